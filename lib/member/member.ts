@@ -123,10 +123,9 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
     this.#switchovers = new Switchovers({
       request: (ms) => this.#host.handover.switchover(ms),
       cancel: () => this.#host.handover.cancel(),
-      stepDownForDisk: (signal) =>
-        this.#host.server.stepDownForDisk()
-          ? this.#waitFor(() => this.role === 'loading', signal).then(() => this.epoch)
-          : undefined,
+      stepDownForDisk: () => this.#host.server.stepDownForDisk(),
+      untilPeerIsPrimary: (signal) =>
+        this.#waitFor(() => this.role === 'loading', signal).then(() => this.epoch),
       isArbiterUnavailable: () =>
         this.#host.arbitration.isArbiterUnreachable || this.#host.health.has('arbiter-unwritable'),
     })
@@ -402,6 +401,7 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
 
   #emit(event: UntimedEvent): void {
     if (event.type === 'role') this.#onRole(event.role)
+    if (event.type === 'role' && event.cause === 'disk-failed') this.#switchovers.onDiskStepDown()
     if (event.type === 'switchover') this.#switchovers.settle(event)
     this.#emitter.emit({ ...event, at: systemClock.wall() })
   }

@@ -53,16 +53,20 @@ interface SwitchoverOwner {
   request(deadlineMs: number): void
   /** Has no effect after the handover. */
   cancel(): void
-  /**
-   * Steps down at once if this primary's disk blocks its frames, which could then never drain.
-   * Resolves with the peer's epoch once that is primary.
-   */
-  stepDownForDisk(signal: AbortSignal): Promise<number> | undefined
+  /** Returns whether this primary has stepped down, because its disk blocks its frames. */
+  stepDownForDisk(): boolean
+  /** After a step-down, resolves with the peer's epoch once that is primary. */
+  untilPeerIsPrimary(signal: AbortSignal): Promise<number>
   /** The arbiter is unreachable or cannot write. */
   isArbiterUnavailable(): boolean
 }
 
-interface Caller {
+interface Times {
+  readonly startedAt: number
+  readonly deadlineMs: number
+}
+
+interface Caller extends Times {
   resolve(result: SwitchoverResult): void
   reject(error: unknown): void
 }
@@ -81,18 +85,12 @@ export class Switchovers {
     checkNumber('deadlineMs', deadlineMs, 1, maxDeadlineMs, false)
     signal?.throwIfAborted()
     const isFirst = this.#callers.length === 0
-    const startedAt = systemClock.now()
-    const taken = isFirst
-      ? this.#owner.stepDownForDisk(AbortSignal.timeout(Math.ceil(deadlineMs)))
-      : undefined
-    if (taken !== undefined) {
-      const epoch = await taken.catch(() => Promise.reject(this.#errorFor('unknown')))
-      return { epoch, tookMs: systemClock.now() - startedAt }
-    }
+    const times = { startedAt: systemClock.now(), deadlineMs }
+    if (isFirst && this.#owner.stepDownForDisk()) return await this.#awaitTakeover(times)
     // Fail at once, or the primary would pause intake until the deadline for nothing.
     if (isFirst && this.#owner.isArbiterUnavailable()) throw this.#errorFor('not-possible')
     const result = new Promise<SwitchoverResult>((resolve, reject) => {
-      this.#callers.push({ resolve, reject })
+      this.#callers.push({ ...times, resolve, reject })
     })
     if (isFirst) this.#owner.request(deadlineMs)
     if (signal === undefined) return result
@@ -107,9 +105,23 @@ export class Switchovers {
     }
   }
 
+  /** The core reports no success then, because the peer takes over instead of being handed the role. */
+  onDiskStepDown(): void {
+    for (const caller of this.#callers.splice(0)) {
+      this.#awaitTakeover(caller).then(caller.resolve, caller.reject)
+    }
+  }
+
   /** The member has stopped, so no event will come. */
   close(): void {
     for (const { reject } of this.#callers.splice(0)) reject(new ClosedError())
+  }
+
+  async #awaitTakeover({ startedAt, deadlineMs }: Times): Promise<SwitchoverResult> {
+    const epoch = await this.#owner
+      .untilPeerIsPrimary(AbortSignal.timeout(Math.ceil(deadlineMs)))
+      .catch(() => Promise.reject(this.#errorFor('unknown')))
+    return { epoch, tookMs: systemClock.now() - startedAt }
   }
 
   #errorFor(failure: Failure): PairError {

@@ -34,6 +34,8 @@ export class DiskWatch<State> {
     const now = this.#context.options.clock.now()
     const since = this.#noteBlock()
     if (now - this.#steppedDownAt > forgetMs) this.#patienceMs = firstPatienceMs
+    // Blocked frames cannot drain, so a switchover would only wait for its deadline.
+    if (this.#primary.isHandingOver && this.stepDown(peerProblems)) return
     if (now - (since ?? now) < this.#patienceMs || !this.stepDown(peerProblems)) return
     this.#steppedDownAt = now
     this.#patienceMs = Math.min(maxPatienceMs, 2 * this.#patienceMs)

@@ -125,6 +125,11 @@ export class Primary<State> {
     return Math.min(replicated, this.#durability.durableFrameNo)
   }
 
+  /** Whether a switchover is being prepared, or is draining. */
+  get isHandingOver(): boolean {
+    return this.isHeld || this.areOutputsHeld || this.drain.isInputPaused
+  }
+
   /** Whether frames commit without an acknowledgement. False from the start of pairing. */
   get isSolo(): boolean {
     return !this.delivery.isBoundByNotices

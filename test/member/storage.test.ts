@@ -13,6 +13,7 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setImmediate } from 'node:timers/promises'
 import { openMember } from 'hotpair'
 import t from 'tap'
 import {
@@ -283,8 +284,15 @@ test("with 'always', a switchover away from a failed disk does not wait for it",
   renameSync(folder, `${folder}.gone`)
   writeFileSync(folder, 'no folder')
   await failed
+  // This frame cannot drain, and its acknowledgement is still on its way.
+  send(primary, 2).catch(() => {})
+  while (primary.status().counts.whole < 2) await setImmediate()
   const { epoch } = await primary.switchover()
   t.equal((await steppedDown).cause, 'disk-failed')
   t.equal(standby.epoch, epoch)
-  await soon(send(standby, 2), 'the standby accepts inputs')
+  await soon(send(standby, 3), 'the standby accepts inputs')
+  t.equal(
+    standby.read(({ count }) => count),
+    3,
+  )
 })

@@ -211,11 +211,26 @@ for (const fault of ['full', 'stalled', 'broken']) {
   })
 }
 
+for (const settings of [{}, { kind: 'service', hasArbiter: true }]) {
+  t.test(`a switchover ends the wait for a failed disk: ${JSON.stringify(settings)}`, async (t) => {
+    const { world, primary, standby } = await running(settings)
+    const member = world.pair.member(primary)
+    world.failDisk(primary, 'full')
+    t.ok(await world.until(() => member.server.storage.status.unwrittenFrames > 0))
+    member.switchover(500)
+    t.ok(await world.until(() => world.pair.primary?.id === standby, 500))
+    world.failDisk(primary, undefined)
+    await assertWhole(t, world)
+  })
+}
+
 t.test('the roles stay if both disks fail', async (t) => {
   const { world } = await running()
   const { promotions } = world
   for (const id of ids) world.failDisk(id, 'full')
-  await world.run(10_000)
+  await world.run(5_000)
+  world.pair.primary.switchover(500)
+  await world.run(5_000)
   for (const id of ids) world.failDisk(id, undefined)
   await assertWhole(t, world)
   t.equal(world.promotions, promotions)
