@@ -25,6 +25,7 @@ const service = defineService({
   queries: {
     count: ({ count }) => count,
     echo: (_state, args) => args,
+    large: () => '\0'.repeat(1_000_000),
     rich: () => ({ map: new Map([[1, 2n]]), set: new Set([new Date(0)]), bytes: Buffer.from('x') }),
   },
 })
@@ -139,6 +140,7 @@ t.test('uploads beyond the bound wait or get 503, and small calls pass them', as
   const options = { method: 'POST', headers: { 'content-length': 2 ** 20 }, agent: false }
   const stalled = Array.from({ length: 32 }, () => request(`http://${first}/queries/echo`, options))
   for (const each of stalled) each.on('error', () => {}).write('"')
+  const evicted = Promise.any(stalled.map((each) => once(each, 'response')))
   await eventually(() => usedBytes() === 32 * 2 ** 20, 'the allowance is taken')
   const text = 'x'.repeat(20_000)
   const waiting = [{}, { 'transfer-encoding': 'chunked' }].map((headers) =>
@@ -150,9 +152,33 @@ t.test('uploads beyond the bound wait or get 503, and small calls pass them', as
     code: 'ERR_HOTPAIR_QUEUE_FULL',
   })
   t.equal((await ask(first, 'POST /queries/echo', '1')).result, 1)
+  t.equal((await evicted)[0].statusCode, 408, 'a stalled upload makes room')
   for (const each of stalled) each.destroy()
   for (const { result } of await Promise.all(waiting)) t.equal(result, text)
   await eventually(() => usedBytes() === 0, 'all is released')
+})
+
+t.test('large results get 503 while too many have not left, and small ones pass', async (t) => {
+  const handler = primary.httpHandler()
+  const unsent = []
+  const congested = await serve(t, (request, response) => {
+    // Each counts as the whole bound, because the member drops those that have stalled for long.
+    Object.defineProperty(response, 'writableLength', { value: 2 ** 27 })
+    request.socket._write = request.socket._writev = () => unsent.push(response)
+    handler(request, response)
+  })
+  while (unsent.length < Math.ceil(2 ** 27 / 6e6)) {
+    const { length } = unsent
+    ask(congested, 'GET /queries/large').catch(() => {})
+    await eventually(() => unsent.length > length, 'the result is written')
+  }
+  t.same(new Set(unsent.map(({ statusCode }) => statusCode)), new Set([200]))
+  t.has(await ask(first, 'GET /queries/large'), { status: 503, code: 'ERR_HOTPAIR_QUEUE_FULL' })
+  t.equal((await ask(first, 'POST /queries/echo', '1')).result, 1)
+  for (const response of unsent) response.destroy()
+  let answer = { status: 503 }
+  while (answer.status === 503) answer = await ask(first, 'GET /queries/large')
+  t.equal(answer.result.length, 1_000_000)
 })
 
 t.test('it mounts in Fastify and Hono', async (t) => {
