@@ -26,6 +26,7 @@ export const problemKinds = [
   'effect-unknown',
   'service-certificate-expiring',
   'service-certificate-invalid',
+  'many-viewers',
 ] as const
 
 /** The kind of a problem. docs/MONITORING.md#problems gives the cause and the remedy of each. */
@@ -63,5 +64,6 @@ export function isWarning({ kind }: Problem): boolean {
     'deliveries-overdue',
     'effects-overdue',
     'service-certificate-expiring',
+    'many-viewers',
   ].includes(kind)
 }

@@ -11,23 +11,38 @@ export interface ClientAccess {
   readonly tls: unknown
   readonly authenticate?: unknown
   readonly canWatch?: unknown
-  readonly origins?: unknown
+  readonly origins?: readonly string[] | undefined
   readonly behindTlsProxy?: boolean
   readonly tokens: readonly string[]
 }
 
 const tokenPrefix = 'token:'
+const originsPrefix = 'origins:'
 /** Enough to tell tokens apart, and too little to find one. */
 const digestLength = 6
 
-/** Words, of which each token has one with its digest. */
+/** Words, of which each token and the list of origins have one with a digest. */
 export function describeAccess(access: ClientAccess, pair: string): string {
   const features = (
     ['listen', 'http', 'tls', 'authenticate', 'canWatch', 'origins'] as const
   ).filter((key) => access[key] !== undefined)
-  const digestOf = (token: string) => createHmac('sha256', token).update(pair).digest('hex')
-  const tokens = access.tokens.map((token) => tokenPrefix + digestOf(token).slice(0, digestLength))
-  return [...features, ...(access.behindTlsProxy ? ['behindTlsProxy'] : []), ...tokens].join(' ')
+  const digestOf = (text: string) =>
+    createHmac('sha256', text).update(pair).digest('hex').slice(0, digestLength)
+  const origins = access.origins && [...new Set(access.origins)].sort().join()
+  return [
+    ...features,
+    ...(access.behindTlsProxy ? ['behindTlsProxy'] : []),
+    ...(origins === undefined ? [] : [originsPrefix + digestOf(origins)]),
+    ...access.tokens.map((token) => tokenPrefix + digestOf(token)),
+  ].join(' ')
+}
+
+/** Only a warning, because a deployment may remove an origin on purpose. */
+export function findAccessDifference(own = '', peer = ''): string | undefined {
+  const lists = `${own} ${peer}`.split(' ').filter((word) => word.startsWith(originsPrefix))
+  return new Set(lists).size > 1
+    ? 'the members differ in the service option origins, so some pages can use only one'
+    : undefined
 }
 
 /** Why the clients of a primary with the one description could not use a standby with the other. */

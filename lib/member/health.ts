@@ -15,7 +15,7 @@ import { systemClock } from '../runtime/clock.js'
 import type { Server } from '../server/server.js'
 import { millis, peerOf } from '../util/branded.js'
 import { clientsKey } from '../wire/settings.js'
-import { findAccessProblem } from './client-access.js'
+import { findAccessDifference, findAccessProblem } from './client-access.js'
 import { StateCheck } from './state-check.js'
 
 interface HealthOwner<State> {
@@ -81,8 +81,17 @@ export class Health<State> {
       ...this.#stateCheck?.problems,
       'peer-refused': this.#refusal,
       'standby-unusable': this.#accessProblem ?? ofService?.['standby-unusable'],
-      'settings-differ': this.#owner.settingDifferences,
+      'settings-differ': this.#differences,
     }
+  }
+
+  get #differences(): string | undefined {
+    const { server, settingDifferences } = this.#owner
+    const ofAccess = findAccessDifference(
+      this.#config.clients,
+      server.peerHello?.settings[clientsKey],
+    )
+    return [settingDifferences, ofAccess].filter(Boolean).join('; ') || undefined
   }
 
   /** Reported by both members, as soon as one of them is primary. */

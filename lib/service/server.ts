@@ -246,6 +246,7 @@ class ServiceHost<State> {
     const certificate = listen || (http && !behindTlsProxy) ? this.#certificate : undefined
     return {
       ...this.#gateway.problems,
+      ...this.#httpTarget.viewers.problems,
       ...(certificate && certificateProblems(certificate, systemClock.wall())),
     }
   }

@@ -196,6 +196,36 @@ t.test('viewers are bounded, and are sent away when the member closes', async (t
   t.equal(await first.next(), undefined)
 })
 
+const kindsOf = ({ member }) =>
+  member
+    .status()
+    .problems.map(({ kind }) => kind)
+    .join()
+
+t.test('both members warn of viewers that one may not hold', async (t) => {
+  const { servers, standby } = await openServers(t, service, { http, maxViewers: 2 })
+  await listen(t, standby.httpAddress, '/watch/tick')
+  t.equal(kindsOf(standby), '')
+  const { response } = await listen(t, standby.httpAddress, '/watch/tick')
+  await eventually(() => servers.every((each) => kindsOf(each) === 'many-viewers'), 'both warn')
+  t.match(standby.member.status(), { readiness: { isReady: true } })
+  response.destroy()
+  await eventually(() => servers.every((each) => kindsOf(each) === ''), 'the warning ends')
+})
+
+t.test('members warn of different origins, in whatever order', async (t) => {
+  const other = 'https://other.example'
+  const ports = await portsOfPair()
+  const open = (id, origins) => openServer(t, service, [id, ports], { http, origins })
+  const [, same] = await Promise.all([open('a', [page, other]), open('b', [other, `${page}/`])])
+  await same.member.until('paired')
+  t.equal(kindsOf(same), '')
+  await same.close()
+  const { member } = await open('b', [page])
+  await member.until('paired')
+  t.match(member.status().problems, [{ kind: 'settings-differ', message: 'origins' }])
+})
+
 t.test('a client stays with its pair', async (t) => {
   const warnings = t.capture(process, 'emitWarning')
   const other = await openSolo(t, { pair: 'staging' })

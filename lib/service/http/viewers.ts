@@ -8,6 +8,7 @@
 
 import type { ServerResponse } from 'node:http'
 import { CallError, isPairError } from '../../api/errors.js'
+import type { ProblemMessages } from '../../api/problems.js'
 import type { Usage } from '../../api/service-status.js'
 import type { ServiceClient } from '../../client/client.js'
 import type { Feed } from '../../client/subscription.js'
@@ -70,6 +71,15 @@ export class Viewers {
 
   get usage(): Usage {
     return { used: this.#viewers.size, limit: this.#options.maxViewers }
+  }
+
+  /** Only a warning, or clients could keep the pair from switching over. */
+  get problems(): ProblemMessages {
+    const { used, limit } = this.usage
+    if (used <= limit / 2) return {}
+    return {
+      'many-viewers': `over half of maxViewers (${limit}) is in use, so one member may not hold the viewers of both; raise it`,
+    }
   }
 
   /** Throws a Refusal once the member is closing. */
