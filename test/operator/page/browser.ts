@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
 import type { Test } from 'tap'
 
-const executablePath = '/usr/bin/chromium'
+const executablePath = '/usr/bin/chromium-headless-shell'
 const pictures = fileURLToPath(new URL('../../../../.tap/page/', import.meta.url))
 
 /** Only guards against a hang; on an idle machine each wait takes about a second. */
@@ -14,7 +14,7 @@ const timeoutMs = 30_000
 /** Why the tests cannot run, for tap's `skip`; where CI is set they have to. */
 export function whyNoBrowser(): string | false {
   if (existsSync(executablePath) || process.env['CI']) return false
-  return `${executablePath} is missing: apt-get install chromium`
+  return `${executablePath} is missing: apt-get install chromium-headless-shell`
 }
 
 export function openBrowser(): Promise<Browser> {
@@ -35,7 +35,7 @@ export async function openPage(
   page.setDefaultTimeout(timeoutMs)
   t.teardown(async () => {
     // The page's text explains a failure better than the selector that timed out.
-    if (!t.passing()) t.comment(await page.evaluate('document.body.innerText'))
+    if (!t.passing() && !page.isClosed()) t.comment(await page.evaluate('document.body.innerText'))
     await page.close()
   })
   page.on('pageerror', (error) => t.fail(`the page threw: ${error.message}`))

@@ -41,7 +41,7 @@ async function openShow(log: string[], signal: AbortSignal): Promise<Show> {
   }
   // Beside a browser on two processors a member may stand still for a second: that is no death.
   const times = { heartbeatMs: 100, windowMs: 5_000, hangAfterMs: 10_000 }
-  const stream = { records: loadRecords(flights()), expected: undefined, rate: 1_000, seed: 1 }
+  const stream = { records: loadRecords(flights()), expected: undefined, rate: 50, seed: 1 }
   const settings = { ...stream, ...times, faults: [], pace: slowPace, serving: { until } }
   const running = run(settings, (line) => log.push(line), signal)
   const stage = await Promise.race([opened, running.then(() => undefined)])
@@ -104,6 +104,7 @@ t.test('a pair on the page', { skip }, async (t) => {
       await waitForText(page, '#list', 'paired with a standby')
       t.equal(await page.evaluate('document.documentElement.scrollWidth'), width, `${width} wide`)
       if (width === 390) await picture(page, 'phone')
+      await page.close()
     }
   })
 
