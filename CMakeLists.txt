@@ -53,6 +53,11 @@ if(HOTPAIR_SANITIZE MATCHES address)
   target_precompile_headers(core PRIVATE ${common_headers})
 endif()
 
+# The addon and the test programs take longer to optimize than to run.
+if(HOTPAIR_SANITIZE MATCHES address AND NOT HOTPAIR_FUZZ)
+  add_compile_options(-Og)
+endif()
+
 if(CMAKE_JS_VERSION)
   # cmake-js brings the headers of Node-API only; libuv's lie beside the Node.js that is installed.
   execute_process(

@@ -7,6 +7,14 @@ import { installTool, Project, pack, root } from './consumer.js'
 
 t.setTimeout(600_000)
 const { tarball, files } = await pack()
+const installed = new Project()
+await installed.run('npm', 'install', tarball)
+
+function copyInstalled() {
+  const app = new Project()
+  cpSync(installed.folder, app.folder, { recursive: true, verbatimSymlinks: true })
+  return app
+}
 
 t.test('contents', async (t) => {
   const page = ['index.html', 'page.css', 'main.js', 'uplot.js', 'uplot-license.txt']
@@ -83,8 +91,7 @@ for (const version of ['this', 'the latest']) {
 }
 
 t.test('the shipped declarations are complete', async (t) => {
-  const app = new Project()
-  await app.run('npm', 'install', tarball)
+  const app = copyInstalled()
   const { exports } = JSON.parse(readFileSync(`${root}package.json`, 'utf8'))
   const entries = Object.keys(exports).filter((name) => exports[name].types)
   const lines = entries.map((name, at) => `export * as entry${at} from 'hotpair${name.slice(1)}'`)
@@ -114,8 +121,7 @@ t.test('pnpm 9', async (t) => {
 })
 
 t.test('a bundle says to mark hotpair external, which works', async (t) => {
-  const app = new Project()
-  await app.run('npm', 'install', tarball)
+  const app = copyInstalled()
   const esbuild = await installTool('esbuild@0.25', '.bin/esbuild')
   const bundle = (...args) => app.run(esbuild, '--bundle', '--platform=node', ...args)
   const [imports, body] = readFileSync(app.quickStart(), 'utf8').split(/(?<=from 'hotpair')/)
@@ -133,8 +139,7 @@ t.test('a bundle says to mark hotpair external, which works', async (t) => {
 })
 
 t.test('a package without a binary says to run hotpair rebuild, which works', async (t) => {
-  const app = new Project()
-  await app.run('npm', 'install', tarball)
+  const app = copyInstalled()
   rmSync(app.path('node_modules/hotpair/prebuilds'), { recursive: true })
   await t.rejects(app.run('node', app.quickStart(), 'a'), { stderr: '`npx hotpair rebuild`' })
   const { path } = JSON.parse(await app.run('npx', 'hotpair', 'rebuild', '--json'))
