@@ -32,7 +32,7 @@ const assignments = [
   ['full', 'process/former-large-state'],
   // Whole builds and exhaustive checks.
   ['full', 'package/release', 'package/git', 'tidy/headers', 'core/reach', 'process/demo-faults'],
-  ['full', 'process/cold-starts'],
+  ['full', 'process/cold-starts', 'sim/scenarios-sweeps'],
   // Twenty faults, and three hosts with three brokers.
   ['full', 'brokers/mqtt-faults', 'brokers/nats-long', 'partitions/cluster'],
   // A real kill and a real switchover.
@@ -60,7 +60,7 @@ const assignments = [
   ['integration', 'server/inspect/digest.', 'replay/player'],
   // Long simulations.
   ['integration', 'sim/scenarios-arbiter', 'sim/repeatable', 'sim/handover', 'sim/mixed'],
-  ['integration', 'sim/storage/', 'sim/scenarios-sweeps', 'sim/hang', 'sim/observer'],
+  ['integration', 'sim/storage/', 'sim/hang', 'sim/observer'],
   ['integration', 'sim/journal', 'sim/bounds', 'sim/limits', 'sim/timers'],
 ]
 
@@ -72,6 +72,7 @@ const covering = /^(core|wire)\//
 export const coverageFolder = join(root, '.cache/coverage')
 /** With extra certificates, Node.js parses its whole trust store at each start: 0.1 s a process. */
 const offline = { NODE_EXTRA_CA_CERTS: undefined }
+const withoutAsyncHooks = ['--require', './scripts/no-async-hooks.cjs']
 const needsRegistry = /^package\//
 /** Many tests wait for timeouts most of the time. */
 const concurrency = 2 * Math.min(availableParallelism(), 8) + 1
@@ -91,7 +92,7 @@ const files = readdirSync(join(root, 'build-dev/test'), { recursive: true, encod
   .sort((a, b) => Number(longest.test(b)) - Number(longest.test(a)))
   .map((name) => ({
     name,
-    args: [`build-dev/test/${name}`],
+    args: [...(name.startsWith('sim/') ? withoutAsyncHooks : []), `build-dev/test/${name}`],
     env: needsRegistry.test(name) ? {} : offline,
     needsSummary: true,
   }))
@@ -133,6 +134,7 @@ export const suites = {
       ...filesOf('full'),
       command('seeds 61 to 1,000', `${sim} --seed 61 --seeds 940`),
       command('checkout with 30 kills', 'build-dev/test/examples/checkout.test.js 30'),
+      command('a service with 30 faults', 'build-dev/test/process/service.test.js 30'),
       command('1,000 viewers over HTTP', 'build-dev/test/process/viewers.test.js 1'),
       command('canaries', `${sim} --canaries`),
       command('storage seeds 16 to 500', `${sim} --storage --seed 16 --seeds 485`),

@@ -1,4 +1,6 @@
 /** The test runner never counts a broken test file as passed. */
+import { writeFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
 import t from 'tap'
 
 const { runJob } = await import(new URL('../../scripts/test-job.js', import.meta.url).href)
@@ -12,4 +14,22 @@ for (const [name, body, counts] of [
 ]) {
   const args = ['--input-type=module', '-e', `import t from 'tap'; ${body}`]
   t.hasStrict(await runJob({ name: `runner ${name}`, args, needsSummary: true }), counts, name)
+}
+
+// With -e, tap's report of an uncaught error fails.
+const file = new URL('../../.cache/runner-fixture.mjs', import.meta.url)
+for (const fault of [
+  "Promise.reject(new Error('stray'))",
+  "setTimeout(() => { throw new Error('stray') })",
+]) {
+  const test = `async (t) => { t.pass(); await 0; ${fault}; await new Promise((end) => setTimeout(end, 50)) }`
+  writeFileSync(file, `import t from 'tap'; t.test('x', ${test})`)
+  const args = ['--require', './scripts/no-async-hooks.cjs', fileURLToPath(file)]
+  const { failed, output } = await runJob({
+    name: 'runner without hooks',
+    args,
+    needsSummary: true,
+  })
+  t.ok(failed > 0, `without async hooks: ${fault}`)
+  t.match(output, /(Error:|not ok.*) stray/)
 }

@@ -13,6 +13,7 @@ import { failureOf } from '../service/support.js'
 
 t.setTimeout(300_000)
 t.jobs = 3
+const rounds = Number(process.argv[2] ?? 12)
 
 /** A witness keeps a stall of the machine from causing a split brain. */
 async function openProcesses(t, service, changes = {}) {
@@ -80,7 +81,7 @@ async function openProcesses(t, service, changes = {}) {
   return { ready, faults, client, statuses, until }
 }
 
-t.test('16 clients through 30 kills, freezes and switchovers', { timeout: 280_000 }, async (t) => {
+t.test('16 clients through kills, freezes and switchovers', { timeout: 280_000 }, async (t) => {
   const { ready, faults, client } = await openProcesses(t, 'ledger')
   const records = new Records()
   const listener = await client()
@@ -101,7 +102,7 @@ t.test('16 clients through 30 kills, freezes and switchovers', { timeout: 280_00
       if (Date.now() > busyUntil) await sleep(50 + 5 * index)
     }
   })
-  for (let round = 0; round < 30; round++) {
+  for (let round = 0; round < rounds; round++) {
     const primary = await ready()
     busyUntil = Date.now() + 180
     await sleep(130)
