@@ -37,6 +37,11 @@ export interface ConnectorHost {
   readonly inputBytes: number
   /** Undefined in any other role, and once the member is closing. */
   role(): 'primary' | 'standby' | undefined
+  /**
+   * Whether the gate is open. Ask in the same turn as each write that only a primary may make: after
+   * a freeze, `role()` and the signal of a delivery learn of a takeover too late.
+   */
+  maySend(): boolean
   /** Like `Member.receive`. Exactly one method of `answer` is called, possibly at once. */
   receive(
     input: { readonly data: Uint8Array; readonly source: string; readonly seq: number },

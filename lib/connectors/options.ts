@@ -1,54 +1,7 @@
-/** The options that all connectors share, and the loading of their client packages. */
+/** What all connectors need to reach a broker: its URL and a client package. */
 
 import { ConfigError, PairError, reasonOf } from '../api/errors.js'
-import type { EtcdTls } from '../api/options.js'
-import { parseTls } from '../config/arbiter.js'
-import { checkSecretString, checkString, withoutCredentials } from '../config/check.js'
-import { decodeText } from '../config/encoding.js'
-import { maxFileBytes, readOptionFile } from '../config/files.js'
-
-/** How a connector identifies itself to its broker. */
-export interface BrokerLogin {
-  readonly user?: string | undefined
-  /** Needs `user`. */
-  readonly password?: string | undefined
-  /** The path of a file that contains the password. */
-  readonly passwordFile?: string | undefined
-  /** Paths of PEM files: the trusted authorities, and a client certificate with its key. */
-  readonly tls?: EtcdTls | undefined
-}
-
-export interface Login {
-  readonly user: string | undefined
-  readonly password: string | undefined
-  readonly tls: ReturnType<typeof parseTls> | undefined
-}
-
-export const loginKeys = ['user', 'password', 'passwordFile', 'tls'] as const
-
-/** `prefix` is the connector's name. Throws ConfigError. */
-export function parseLogin(
-  prefix: string,
-  { user, password, passwordFile, tls }: { readonly [Key in keyof BrokerLogin]?: unknown },
-): Login {
-  const key = `${prefix}.password`
-  if (password !== undefined && passwordFile !== undefined) {
-    throw new ConfigError(key, `set either ${key} or ${key}File, not both`)
-  }
-  const given = passwordFile === undefined ? password : readText(`${key}File`, passwordFile)
-  if (given !== undefined && user === undefined) {
-    throw new ConfigError(`${prefix}.user`, `${key} needs ${prefix}.user`)
-  }
-  return {
-    user: user === undefined ? undefined : checkString(`${prefix}.user`, user, 1, 1_000),
-    password: given === undefined ? undefined : checkSecretString(key, given, 1, 10_000),
-    tls: tls === undefined ? undefined : parseTls(`${prefix}.tls`, tls),
-  }
-}
-
-export function readText(key: string, path: unknown): string {
-  return decodeText(readOptionFile(key, path, maxFileBytes.text)).text.trim()
-}
+import { withoutCredentials } from '../config/check.js'
 
 /** A URL with one of `schemes`, of which the first is the default. Throws ConfigError. */
 export function parseBrokerUrl(key: string, given: unknown, schemes: readonly string[]): URL {

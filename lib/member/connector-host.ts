@@ -39,6 +39,7 @@ export function connectorHostOf<State>(
       const role = roleOf()
       return role === 'primary' || role === 'standby' ? role : undefined
     },
+    maySend: () => server.maySend,
     receive({ data, source, seq }, answer) {
       if (roleOf() === undefined) answer.reject(new ClosedError())
       else server.receive({ data, source, seq, answer, forward: undefined })

@@ -80,7 +80,7 @@ t.test('passwordFile', async (t) => {
   const passwordFile = join(t.testdir(), 'password')
   writeFileSync(passwordFile, `${secret}\n`)
   const options = { ...valid, user: 'u', passwordFile }
-  t.equal(parseMqttOptions(options).password, secret)
+  t.equal(parseMqttOptions(options).password?.(t.error), secret)
   t.notMatch(inspect(mqtt(options), { depth: 5 }), secret)
 })
 

@@ -95,11 +95,9 @@ t.test('a mistake names its key and shows no secret', async (t) => {
 t.test('short forms are expanded', async (t) => {
   t.has(parseNatsOptions(valid), { input: { stream: 'IN' }, requiresTls: false, maxAgeMs: 0 })
   const servers = ['h', 'nats://[::1]:2/', 'tls://h:3']
-  t.has(parseNatsOptions({ ...valid, servers, user: 'u', passwordFile: secretFile }), {
-    servers: ['h', '[::1]:2', 'h:3'],
-    requiresTls: true,
-    password: secret,
-  })
+  const config = parseNatsOptions({ ...valid, servers, user: 'u', passwordFile: secretFile })
+  t.has(config, { servers: ['h', '[::1]:2', 'h:3'], requiresTls: true })
+  t.equal(config.password?.(t.error), secret)
 })
 
 t.test('the option connector is checked against the other options', async (t) => {

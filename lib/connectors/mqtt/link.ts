@@ -2,6 +2,7 @@
 
 import { Socket } from 'node:net'
 import type { IClientOptions, IConnackPacket, MqttClient } from 'mqtt'
+import type { ConnectorHost } from '../../api/connector.js'
 import { PairError, reasonOf } from '../../api/errors.js'
 import { systemClock } from '../../runtime/clock.js'
 import { millis } from '../../util/branded.js'
@@ -31,14 +32,14 @@ export class MqttLink implements Link {
   readonly #name: string
   #cause: PairError | undefined
 
-  constructor(mqtt: MqttPackage, config: MqttConfig, session: IClientOptions) {
+  constructor(mqtt: MqttPackage, config: MqttConfig, host: ConnectorHost, session: IClientOptions) {
     const { url, user, password, tls } = config
     this.#name = `the MQTT broker ${url.host}`
     const client = mqtt.connect(url.href, {
       ...session,
-      ...tls,
+      ...tls?.(host.report),
       ...(user !== undefined && { username: user }),
-      ...(password !== undefined && { password }),
+      ...(password !== undefined && { password: password(host.report) }),
       protocolVersion: 5,
       reconnectPeriod: 0,
       resubscribe: false,

@@ -8,7 +8,8 @@ import {
   checkString,
   invalidValue,
 } from '../../config/check.js'
-import { type BrokerLogin, type Login, loginKeys, parseBrokerUrl, parseLogin } from '../options.js'
+import { type BrokerLogin, type Login, loginKeys, parseLogin } from '../login.js'
+import { parseBrokerUrl } from '../options.js'
 
 /** The options of `mqtt()`. Set `topics`, `output` or both. */
 export interface MqttOptions extends BrokerLogin {

@@ -51,7 +51,7 @@ export class Publisher implements Link {
   constructor(mqtt: MqttPackage, config: MqttConfig, host: ConnectorHost, clientId: string) {
     this.#config = config
     this.#host = host
-    this.#link = new MqttLink(mqtt, config, { clientId, clean: true })
+    this.#link = new MqttLink(mqtt, config, host, { clientId, clean: true })
     this.#link.client.stream.prependListener('data', (chunk) => this.#tooLargeAcks.rewrite(chunk))
     this.ended = this.#link.ended
     void this.ended.then((cause) => {

@@ -77,7 +77,7 @@ export class Subscriber implements Link {
     this.#session = session
     const { clientId } = session
     const properties = { sessionExpiryInterval: neverExpires, receiveMaximum: maxUnacknowledged }
-    this.#link = new MqttLink(mqtt, config, { clientId, clean: false, properties })
+    this.#link = new MqttLink(mqtt, config, host, { clientId, clean: false, properties })
     this.#link.client.handleMessage = (packet, next) =>
       this.#onMessage(packet, () => next(acknowledgeLater))
     this.#pingTimer = systemClock.setTimer(pingMs, () => this.#keepAlive())

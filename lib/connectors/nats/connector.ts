@@ -39,7 +39,7 @@ class NatsConnector implements OpenConnector {
     const host = this.#host
     const packages = await loadNats()
     this.#connection = new Connection({
-      dial: () => NatsLink.dial(packages, this.#config, `hotpair ${host.pair} ${host.member}`),
+      dial: () => NatsLink.dial(packages, this.#config, host),
       onChange: () => {
         this.onRole()
         for (const writer of this.#writers.values()) writer.setLink(this.#connection?.link)

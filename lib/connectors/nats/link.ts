@@ -3,6 +3,7 @@
 import { checkServerIdentity, type PeerCertificate } from 'node:tls'
 import type { JetStreamManager, StoredMsg, StreamInfo } from '@nats-io/jetstream'
 import type { NatsConnection } from '@nats-io/transport-node'
+import type { ConnectorHost } from '../../api/connector.js'
 import { PairError, reasonOf } from '../../api/errors.js'
 import type { Link } from '../connection.js'
 import { isCertificateError, loadPackages } from '../options.js'
@@ -41,15 +42,23 @@ export class NatsLink implements Link {
   /** The server reports a forbidden subject apart from the request, which then only times out. */
   #denial: Error | undefined
 
-  static async dial(packages: NatsPackages, config: NatsConfig, name: string): Promise<NatsLink> {
-    const { user, password, token, credentials, tls, requiresTls } = config
+  static async dial(
+    packages: NatsPackages,
+    config: NatsConfig,
+    { pair, member, report }: ConnectorHost,
+  ): Promise<NatsLink> {
+    const { user, requiresTls } = config
+    const [password, token, credentials] = [config.password, config.token, config.credentials].map(
+      (read) => read?.(report),
+    )
+    const tls = config.tls?.(report)
     const { core, jetstream } = packages
     const pem = Object.entries(tls ?? {}).map(([key, value]) => [key, String(value)])
     try {
       const connection = await core.connect({
         servers: await orderByAnswer(config.servers, connectTimeoutMs),
         noRandomize: true,
-        name,
+        name: `hotpair ${pair} ${member}`,
         reconnect: false,
         timeout: connectTimeoutMs,
         pingInterval: pingIntervalMs,

@@ -1,21 +1,18 @@
 /** The options of `nats()`: defaults and validation. */
 
 import { ConfigError } from '../../api/errors.js'
-import {
-  checkNumber,
-  checkObject,
-  checkSecretString,
-  checkString,
-  invalidValue,
-} from '../../config/check.js'
+import { checkNumber, checkObject, checkString, invalidValue } from '../../config/check.js'
 import {
   type BrokerLogin,
   type Login,
   loginKeys,
-  parseBrokerUrl,
   parseLogin,
+  parseSecret,
+  type Renewable,
   readText,
-} from '../options.js'
+  renewable,
+} from '../login.js'
+import { parseBrokerUrl } from '../options.js'
 
 /** The options of `nats()`. Set `input`, `output` or both. */
 export interface NatsOptions extends BrokerLogin {
@@ -36,6 +33,8 @@ export interface NatsOptions extends BrokerLogin {
   readonly acceptLoss?: readonly string[] | undefined
   /** A token, instead of `user` and `password`. */
   readonly token?: string | undefined
+  /** The path of a file that contains the token. */
+  readonly tokenFile?: string | undefined
   /** The path of a `.creds` file with a JWT and its seed. */
   readonly credentialsFile?: string | undefined
 }
@@ -66,8 +65,8 @@ export interface NatsConfig extends Login {
   readonly replicas: number | undefined
   readonly maxAgeMs: number
   readonly acceptLoss: readonly string[]
-  readonly token: string | undefined
-  readonly credentials: string | undefined
+  readonly token: Renewable<string> | undefined
+  readonly credentials: Renewable<string> | undefined
   readonly partition?: PartitionChecks
 }
 
@@ -79,6 +78,7 @@ const keys = [
   'maxAgeMs',
   'acceptLoss',
   'token',
+  'tokenFile',
   'credentialsFile',
   ...loginKeys,
 ]
@@ -93,7 +93,10 @@ export function parseNatsOptions(options: NatsOptions): NatsConfig {
   if (input === undefined && output === undefined) {
     throw new ConfigError('nats', 'set nats.input, nats.output or both')
   }
-  if ([given.user, token, credentialsFile].filter((each) => each !== undefined).length > 1) {
+  if (
+    [given.user, token ?? given.tokenFile, credentialsFile].filter((each) => each !== undefined)
+      .length > 1
+  ) {
     throw new ConfigError('nats', 'set only one of nats.user, nats.token and nats.credentialsFile')
   }
   const urls = checkList('nats.servers', given.servers, 1, maxServers).map(parseServer)
@@ -110,8 +113,11 @@ export function parseNatsOptions(options: NatsOptions): NatsConfig {
     acceptLoss: checkList('nats.acceptLoss', acceptLoss, 0, 10_000).map((each) =>
       checkString('nats.acceptLoss', each, 1, 300),
     ),
-    token: token === undefined ? undefined : checkSecretString('nats.token', token, 1, 10_000),
-    credentials: credentialsFile === undefined ? undefined : readCredentials(credentialsFile),
+    token: parseSecret('nats.token', { text: token, file: given.tokenFile }),
+    credentials:
+      credentialsFile === undefined
+        ? undefined
+        : renewable([credentialsFile], () => readCredentials(credentialsFile)),
   }
 }
 
