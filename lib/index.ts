@@ -64,6 +64,7 @@ export type {
   InDoubtPolicy,
   Limits,
   MemberOptions,
+  MessageHeaders,
   Output,
   PlainApp,
   ProcessContext,

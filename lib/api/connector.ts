@@ -48,17 +48,22 @@ export interface ConnectorHost {
     answer: { resolve(): void; reject(error: Error): void },
   ): void
   position(source: string): number | undefined
+  /** When the broker stored the message at that position, in microseconds, if that is known. */
+  brokerTime(source: string): number | undefined
   /** The names of all stream sources in the state. */
   streamSources(): readonly string[]
   /** Whether the state remembers any single message. */
   hasMessages(): boolean
-  /** False only if the input at `seq` is the last of `source` and is known to have other data. */
-  matchesLast(source: string, seq: number, data: Uint8Array): boolean
+  /** False only if the input at `seq` is the first or last of `source` and is known to have other data. */
+  matches(source: string, seq: number, data: Uint8Array): boolean
   /** The history in which `init()` made the state. */
   origin(): string
   /** How many outputs of `channel` this state sent before its current numbering began. */
   formerOutputs(channel: string): number
-  /** Sets or clears the lasting problem of one part of the connector. A new one is also a fault. */
+  /**
+   * Sets or clears the lasting problem of one part of the connector. A new one is also a fault. Both
+   * members run the parts `connection` and `input`, so a primary steps down if they fail only for it.
+   */
   setProblem(part: string, error: PairError | undefined): void
   report(error: PairError): void
 }

@@ -149,6 +149,8 @@ export const errorCodes = {
   ERR_HOTPAIR_BROKER_UNREACHABLE: 'the broker does not answer; the connector resumes by itself',
   ERR_HOTPAIR_BROKER_REFUSED:
     'the broker refused the credentials or an operation, or its certificate is not trusted',
+  ERR_HOTPAIR_CONNECTOR_SETTINGS:
+    'a credentials file or a setting of a stream needs attention; the connector goes on',
   ERR_HOTPAIR_STREAM: 'a NATS stream is missing, full or has unsuitable settings',
   ERR_HOTPAIR_INPUTS_LOST:
     'the broker lost unread messages because its stream or session was reset',
@@ -156,7 +158,7 @@ export const errorCodes = {
     'an output stream has a second writer or has lost outputs; the channel waits',
   ERR_HOTPAIR_OUTPUTS_REPEATED: 'outputs cannot be matched with their stream, and may repeat',
   ERR_HOTPAIR_MESSAGE:
-    'a message or output is too large, in the wrong partition or without a usable ID; later ones go on',
+    'a message or output is too large, in the wrong partition or has an unusable ID or header; later ones go on',
   ERR_HOTPAIR_PARTITIONS:
     'the partition count or placement differs from that of the streams, the storage or another host',
   ERR_HOTPAIR_INVARIANT: 'an internal check failed; this member has stopped sending',

@@ -323,7 +323,12 @@ export interface Frame {
   readonly topic?: string
   /** With `topic`: whether this is a retained MQTT message, published before the subscription. */
   readonly isRetained?: boolean
+  /** With `topic`: the headers of a NATS message, if it has any. */
+  readonly headers?: MessageHeaders
 }
+
+/** Names are case-sensitive. A header that occurs more than once has an array of its values. */
+export type MessageHeaders = Readonly<Record<string, string | readonly string[]>>
 
 /** Deterministic replacements for the clock, randomness, timers and I/O. Valid during the call. */
 export interface ProcessContext {

@@ -1,7 +1,7 @@
 /** The definition of a service, and the typed interface through which it is called. Types only. */
 
 import type { CallError } from './errors.js'
-import type { AppHooks, DeliverBatch, ProcessContext } from './options.js'
+import type { AppHooks, DeliverBatch, MessageHeaders, ProcessContext } from './options.js'
 
 /** What `error<Data>()` returns. */
 export interface ErrorDeclaration<Data = unknown> {
@@ -164,6 +164,7 @@ export interface BrokerMessage {
   readonly topic: string
   readonly data: Uint8Array
   readonly isRetained: boolean
+  readonly headers?: MessageHeaders
 }
 
 /** A replicated state with the functions that clients may call (docs/SERVICES.md). */

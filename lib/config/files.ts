@@ -3,7 +3,7 @@
  * pipes and devices report no size.
  */
 
-import { closeSync, createReadStream, openSync, readSync } from 'node:fs'
+import { closeSync, createReadStream, openSync, readSync, statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { ConfigError, reasonOf } from '../api/errors.js'
 import { checkString } from './check.js'
@@ -46,6 +46,10 @@ export async function readOptionFileAsync(
   } catch (error) {
     throw unreadable(key, path, error)
   }
+}
+
+export function isRegularFile(path: string): boolean {
+  return statSync(path, { throwIfNoEntry: false })?.isFile() ?? false
 }
 
 /** Like `readFileSync`, but throws a RangeError after `maxBytes`. */

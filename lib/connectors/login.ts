@@ -1,12 +1,11 @@
 /** How a connector identifies itself. Its files are read at each connection, so they can be rotated. */
 
-import { statSync } from 'node:fs'
 import { ConfigError, PairError, reasonOf } from '../api/errors.js'
 import type { EtcdTls } from '../api/options.js'
 import { parseTls } from '../config/arbiter.js'
 import { checkSecretString, checkString } from '../config/check.js'
 import { decodeText } from '../config/encoding.js'
-import { maxFileBytes, readOptionFile } from '../config/files.js'
+import { isRegularFile, maxFileBytes, readOptionFile } from '../config/files.js'
 
 /** How a connector identifies itself to its broker. Files are read again for each connection. */
 export interface BrokerLogin {
@@ -69,17 +68,16 @@ export function readText(key: string, path: unknown): string {
 export function renewable<Value>(paths: readonly unknown[], read: () => Value): Renewable<Value> {
   let value = read()
   let reported: string | undefined
-  const isFile = (path: unknown) =>
-    typeof path !== 'string' || statSync(path, { throwIfNoEntry: false })?.isFile()
   // A second read of a pipe would block.
-  if (!paths.every(isFile)) return () => value
+  if (paths.some((path) => typeof path === 'string' && !isRegularFile(path))) return () => value
   return (report) => {
     try {
       value = read()
       reported = undefined
     } catch (cause) {
       const text = `${reasonOf(cause)}; the connector uses what it has read before`
-      if (text !== reported) report(new PairError('ERR_HOTPAIR_CONFIG', text, { cause }))
+      if (text !== reported)
+        report(new PairError('ERR_HOTPAIR_CONNECTOR_SETTINGS', text, { cause }))
       reported = text
     }
     return value

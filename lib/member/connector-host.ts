@@ -47,7 +47,8 @@ export function connectorHostOf<State>(
     position: (source) => server.sources.position(source),
     streamSources: () => server.sources.streams(),
     hasMessages: () => server.sources.hasMessages,
-    matchesLast: (source, seq, data) => !server.sources.differs(source, seq, data),
+    brokerTime: (source) => server.sources.brokerTime(source),
+    matches: (source, seq, data) => !server.sources.differs(source, seq, data),
     origin: () => server.origin,
     formerOutputs: (channel) => server.formerOutputs(channel),
     setProblem(part, error) {

@@ -3,6 +3,7 @@
 import type { Agreement } from '../api/status.js'
 import type { PeerLink } from '../ports/peer.js'
 import type { ServerEvents, ServerOptions } from '../ports/server.js'
+import { withoutMetadata } from '../wire/broker-input.js'
 import { maxPacketBytes } from '../wire/limits.js'
 import { type Message, writeMessage } from '../wire/message.js'
 import { PacketWriter } from '../wire/packet.js'
@@ -37,6 +38,12 @@ export class PeerConnection {
     if (this.link === undefined) return true
     writeMessage(this.#writer, message)
     return this.link.write(this.#writer.take())
+  }
+
+  /** Passes an input on to the primary. */
+  forward(source: string, seq: number, input: Uint8Array): void {
+    const data = (this.link?.hello.protocol ?? 0) < 3 ? withoutMetadata(source, input) : input
+    this.send({ type: 'forward', source, seq, data })
   }
 }
 

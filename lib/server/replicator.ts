@@ -84,7 +84,8 @@ export class Replicator<State> implements ReplicatorPort {
     const settings = { epoch: start.epoch, inFlight: limits.inFlight ?? options.inFlight }
     const isCompared = match === 'compared'
     results.restart(isCompared, peerNames)
-    const outbound = new OutboundStream(to, { ...start, isCompared }, maxPacketBytes, {
+    const stream = { ...start, isCompared, omitsMetadata: peerProtocol < 3 }
+    const outbound = new OutboundStream(to, stream, maxPacketBytes, {
       resultsDigest: () => (peerProtocol < 3 ? 0 : results.total),
       saidMessages: (processed) => saidMessages(ledger, settings, processed),
       nearlyCaughtUp: () => {

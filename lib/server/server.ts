@@ -499,7 +499,7 @@ export class Server<State> implements ServerPort {
     return current && { state: current.state, frameNo: this.#replica.frameNo }
   }
 
-  get sources(): Pick<DedupTable, 'position' | 'streams' | 'hasMessages' | 'differs'> {
+  get sources(): Pick<DedupTable, 'brokerTime' | 'position' | 'streams' | 'hasMessages' | 'differs'> {
     return this.#replica.sources
   }
 

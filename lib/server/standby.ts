@@ -186,7 +186,7 @@ export class Standby<State> implements StandbyPort {
     // If the link is down or congested, `forwardOverdue` sends it later.
     const hasRoom = (this.#peer.link?.bufferedBytes ?? maxForwardBytes) < maxForwardBytes
     if (!input.forward || !hasRoom || this.#inbound.epoch === undefined) return
-    this.#peer.send({ type: 'forward', source, seq: input.seq, data: input.data })
+    this.#peer.forward(source, input.seq, input.data)
   }
 
   /** Buffers an input that this member left unanswered when it stopped being primary. */
@@ -215,7 +215,7 @@ export class Standby<State> implements StandbyPort {
     if (this.#inbound.epoch === undefined || this.#peer.link === undefined) return
     const now = this.#options.clock.now()
     for (const { source, seq, data } of this.#inputs.overdue(cutoff, now, maxForwardBytes)) {
-      if (source !== undefined) this.#peer.send({ type: 'forward', source, seq, data })
+      if (source !== undefined) this.#peer.forward(source, seq, data)
     }
   }
 

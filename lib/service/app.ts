@@ -188,10 +188,13 @@ class Machine<State> {
     const run = new FrameRun(this.#handlers, root, frame, ctx)
     if (tables.history !== ctx.history) enterHistory(tables, ctx.history)
     let returned: unknown
-    const { timer, topic, data, isRetained = false } = frame
+    const { timer, topic, data, isRetained = false, headers } = frame
     if (timer !== undefined) returned = run.timer(timer, data)
-    else if (topic !== undefined) returned = run.message({ topic, data, isRetained })
-    else this.#request({ tables, ctx, run, isSkipped: false }, frame)
+    else if (topic !== undefined) {
+      returned = run.message(
+        headers ? { topic, data, isRetained, headers } : { topic, data, isRetained },
+      )
+    } else this.#request({ tables, ctx, run, isSkipped: false }, frame)
     const { started } = run
     if (started.length > 0) this.#observer?.onStarted?.(started)
     if (endOf(tables.events) !== eventsEnd) this.#observer?.onEvents()

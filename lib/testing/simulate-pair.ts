@@ -9,7 +9,15 @@
 
 import { AssertionError } from 'node:assert'
 import type { PairError } from '../api/errors.js'
-import type { App, InDoubtPolicy, Limits, Output, PlainApp, SharedApp } from '../api/options.js'
+import type {
+  App,
+  Frame,
+  InDoubtPolicy,
+  Limits,
+  Output,
+  PlainApp,
+  SharedApp,
+} from '../api/options.js'
 import { program, type WithProgram } from '../api/program.js'
 import { checkString, invalidValue } from '../config/check.js'
 import { parseLimits } from '../config/index.js'
@@ -342,11 +350,15 @@ export class PairSimulation<State> {
   publish(
     topic: string,
     data: Uint8Array | string,
-    { isRetained = false }: { readonly isRetained?: boolean } = {},
+    { isRetained = false, headers }: Pick<Frame, 'isRetained' | 'headers'> = {},
   ): void {
     checkString('topic', topic, 1, 10_000)
     const payload = typeof data === 'string' ? Buffer.from(data) : data
-    const packed = packMessage({ topic, payload, isRetained }, Number.POSITIVE_INFINITY)
+    const packed = packMessage(
+      { topic, payload, isRetained },
+      Number.POSITIVE_INFINITY,
+      headers && { time: 0, headers },
+    )
     if (packed) this.enqueue(packed, `${streamSourcePrefix}1/test`)
   }
 

@@ -1,11 +1,14 @@
 /** The input stream: losses, unsuitable streams, unusable messages and back-pressure. */
 
+import { join } from 'node:path'
 import { nats } from 'hotpair/nats'
 import { defineService } from 'hotpair/service'
 import { eventually } from '../member/support.js'
+import { installFormer, releases, skip } from '../process/former.js'
 import { openServers } from '../service/support.js'
 import { app } from './nats-app.js'
-import { input, runningSite, Site, test } from './nats-site.js'
+import { input, minorVersion, runningSite, Site, test, withHeaders } from './nats-site.js'
+import { startRelay } from './tcp-relay.js'
 
 /** A pair that has read 5 messages, and is stopped while `change` runs. */
 async function afterChange(t, change) {
@@ -84,6 +87,152 @@ test('a recreated stream is detected although it has the same messages and more'
   await site.assertExact('reads the new stream from its beginning')
 })
 
+for (const count of [0, 2, 7]) {
+  test(`a stream that lost its end and has ${count} new messages resumes at the first`, async (t) => {
+    const site = await Site.create(t)
+    site.useStorage()
+    await site.send(5)
+    // After a restart, an update changes the stream's creation time.
+    await site.reconfigure('')
+    await site.openPair()
+    await site.untilStored(5)
+    await site.streams.update('IN', { max_bytes: 1e9 })
+    const loseEnd = await site.saveInput()
+    for (const round of count === 2 ? [1, 2] : [1]) {
+      await site.send(4)
+      const read = site.sent.length
+      await site.untilStored(read)
+      await site.closePair()
+      await loseEnd()
+      await site.send(count)
+      site.faults = []
+      await site.openPair()
+      await site.acceptLoss(await assertBlocked(t, site, read))
+      await site.send(1)
+      await site.assertExact(`loss ${round}: none is skipped or repeated`)
+    }
+    await site.healthy()
+  })
+}
+
+/** Release 0.2.0, for `Site.open`. */
+async function formerRelease(t) {
+  const dist = join(installFormer(t, '0.2.0', releases['0.2.0']), '../../node_modules/hotpair/dist')
+  return { ...(await import(`${dist}/index.js`)), ...(await import(`${dist}/nats/index.js`)) }
+}
+
+test('a 0.2.0 member reads beside a new one, in either role', async (t) => {
+  if (skip) return t.pass(skip, { skip })
+  const site = await Site.create(t)
+  const [former, relay] = [await formerRelease(t), await startRelay(t, site.broker.port)]
+  const send = async (text) => {
+    await site.publish([text, text], 'in.x', withHeaders(['Id', text]))
+    await site.assertExact(text)
+  }
+  await site.send(2)
+  const loseEnd = await site.saveInput()
+  site.useStorage()
+  await site.open('a')
+  site.nats.servers = relay.address
+  const old = await site.open('b', former)
+  await site.paired()
+  if (site.primary === old) await site.switchover()
+  await send('the new one is primary')
+  await site.switchover()
+  await send('the old one is primary')
+  relay.cut()
+  await site.send(2)
+  await eventually(() => old.read(({ count }) => count) === 8, 'the standby has forwarded')
+  relay.isCut = false
+  await site.assertExact('forwarded to the old one')
+  t.strictSame(site.codes, [])
+
+  await site.closePair()
+  await loseEnd()
+  await site.send(3)
+  await site.openPair()
+  const error = await assertBlocked(t, site, 8)
+  t.match(error.message, 'may skip unread', 'the state of 0.2.0 cannot tell which are new')
+  await site.acceptLoss(error, '@3')
+  await site.assertExact('the operator can')
+})
+
+test('a filtered mirror is refused for its filter, and a filtered source works', async (t) => {
+  const site = await Site.create(t)
+  const origin = { name: 'IN', filter_subject: 'in.x' }
+  for (const text of ['m1', 'm2']) {
+    await site.jetstream.publish('in.other', 'filtered')
+    await site.publish([text])
+  }
+  await site.streams.add({ name: 'PART', mirror: origin })
+  site.nats.input = 'PART'
+  await site.openPair()
+  t.match((await site.fault('STREAM')).message, 'mirror with a subject filter')
+  await site.streams.delete('PART')
+  await site.streams.add({ name: 'PART', sources: [origin] })
+  await site.assertExact('the remedy works')
+  t.strictSame(site.codes, ['STREAM'])
+})
+
+test('rollups are warned of, and named as the cause of a gap', async (t) => {
+  const site = await afterChange(t, async (site) => {
+    await site.streams.update('IN', { allow_rollup_hdrs: true })
+    await site.publish(['a', 'b'], 'in.sum', withHeaders(['Nats-Rollup', 'sub']))
+  })
+  t.match((await assertBlocked(t, site, 5)).message, 'rollups')
+  t.match((await site.fault('CONNECTOR_SETTINGS')).message, 'rollups')
+})
+
+test("the server's limits for pulls and consumers are honoured", async (t) => {
+  const site = await Site.create(t)
+  await site.publish(['x'])
+  if (minorVersion >= 10)
+    await site.streams.update('IN', { consumer_limits: { inactive_threshold: 2e10 } })
+  await site.reconfigure('limits { max_request_batch: 3 }')
+  await site.send(20)
+  await site.openPair()
+  await site.assertExact('reads everything')
+  t.strictSame(site.codes, [])
+})
+
+test('a message from before a lower max_payload does not stall the input', async (t) => {
+  const site = await Site.create(t, 'max_payload: 4MB')
+  await site.jetstream.publish('in.x', Buffer.alloc(3e6))
+  site.broker.config = site.broker.config.replace('4MB', '1MB')
+  await site.reconfigure('')
+  await site.send(2)
+  await site.openPair()
+  await site.assertExact('reads on')
+  t.strictSame(site.codes, ['MESSAGE'])
+})
+
+test('an unexpected status of a pull is a problem for as long as it lasts', async (t) => {
+  const site = await Site.create(t)
+  await site.reconfigure('limits { max_request_batch: 3 }')
+  const relay = await startRelay(t, site.broker.port)
+  relay.filter = (chunk) => String(chunk).replaceAll('"max_batch":3', '"max_batch":9')
+  site.nats.servers = relay.address
+  await site.send(2)
+  await site.openPair()
+  t.match((await site.fault('STREAM')).message, '409 Exceeded MaxRequestBatch')
+  await site.problem('stream-unusable')
+  relay.filter = (chunk) => chunk
+  await site.assertExact('resumes by itself')
+  await site.healthy()
+})
+
+if (minorVersion >= 11) {
+  test('a paused consumer is replaced', async (t) => {
+    const site = await runningSite(t, 1)
+    await site.standby.close()
+    for await (const { name } of site.manager.consumers.list('IN')) {
+      await site.manager.consumers.pause('IN', name, new Date(Date.now() + 1e7)).catch(() => {})
+    }
+    await site.send(2)
+    await site.assertExact('reads on')
+  })
+}
+
 test('a pair without a state refuses a stream whose beginning is gone', async (t) => {
   const site = await Site.create(t)
   await site.send(4)
@@ -118,6 +267,14 @@ test('with subjects, a member creates the stream before it has a role', async (t
   await site.streams.delete('IN')
   site.nats = { input, maxAgeMs: 3_600_000 }
   await site.openPair()
+  await site.closePair()
+  site.nats.maxAgeMs = 1_000
+  await site.open('a')
+  t.match(
+    (await site.fault('CONNECTOR_SETTINGS')).message,
+    'nats.maxAgeMs',
+    'a later change is only reported',
+  )
   const { config } = await site.streams.info('IN')
   t.has(config, { subjects: ['in.>'], retention: 'limits', max_age: 3.6e12, num_replicas: 1 })
 })
@@ -152,8 +309,9 @@ test('large messages exceed the bytes of one request', async (t) => {
 })
 
 /** A pair whose outbox is full, because `deliver` waits for `release`. */
-async function stalledSite(t) {
+async function stalledSite(t, prepare = () => {}) {
   const site = await Site.create(t)
+  await prepare(site)
   const [delivered, padding] = [[], Buffer.alloc(4_096)]
   const released = new Promise((resolve) => Object.assign(site, { release: resolve, delivered }))
   site.nats = { output: undefined }
@@ -191,6 +349,42 @@ test('a purge ahead of a running consumer is reported without a further message'
   t.ok(site.delivered.length < 3_000)
 })
 
+test('new messages are not taken for lost ones that still wait in the queue', async (t) => {
+  const site = await stalledSite(t, async (site) => {
+    await site.send(500)
+    site.loseEnd = await site.saveInput()
+  })
+  await site.loseEnd()
+  await site.fault('STREAM')
+  await site.send(1_100)
+  site.release()
+  t.match((await site.fault('INPUTS_LOST')).message, 'continue at message 501 ')
+})
+
+test('headers reach the application, and unusable ones cost no message', async (t) => {
+  const site = await Site.create(t)
+  site.options = { limits: { inputBytes: 4_096 } }
+  site.app = {
+    init: app.init,
+    process: (_, { data, headers }, ctx) =>
+      ctx.send(Buffer.from(`${data.length} ${JSON.stringify(headers)}`)),
+  }
+  const malformed = withHeaders()
+  malformed.headers.headers.set('a name', ['x'])
+  await site.publish(
+    [''],
+    'in.x',
+    withHeaders(['Id', 'ü: 1'], ['to', 'a'], ['to', 'b'], ['__proto__', '']),
+  )
+  await site.publish(['x', 'x'.repeat(4_085)])
+  await site.publish(['xx'], 'in.x', withHeaders(['Long', 'x'.repeat(5_000)]))
+  await site.publish(['xxx'], 'in.x', malformed)
+  await site.openPair()
+  const bare = [1, 4_085, 2, 3].map((length) => `${length} undefined`)
+  t.strictSame(await site.texts(5), ['0 {"Id":"ü: 1","to":["a","b"],"__proto__":""}', ...bare])
+  t.strictSame(site.codes, ['MESSAGE'])
+})
+
 test('a queue that is smaller than one request loses nothing', async (t) => {
   const site = await Site.create(t)
   site.options = { limits: { inputBytes: 4_096, queueBytes: 4_288 } }
@@ -204,14 +398,14 @@ test('a service gets messages in onMessage', async (t) => {
   const service = defineService({
     init: () => ({ count: 0 }),
     commands: {},
-    onMessage(state, { topic, data }, ctx) {
+    onMessage(state, { topic, data, headers }, ctx) {
       state.count += 1
-      ctx.send(Buffer.from(`${state.count} ${topic} ${Buffer.from(data)}`))
+      ctx.send(Buffer.from(`${state.count} ${topic} ${Buffer.from(data)} ${headers?.Id}`))
     },
   })
   const { servers } = await openServers(t, service, { connector: nats(site.natsOptions) })
-  await site.publish(['x'], 'in.one')
+  await site.publish(['x'], 'in.one', withHeaders(['Id', '7']))
   await site.publish(['y'], 'in.twö')
-  t.strictSame(await site.texts(2), ['1 in.one x', '2 in.twö y'])
+  t.strictSame(await site.texts(2), ['1 in.one x 7', '2 in.twö y undefined'])
   await Promise.all(servers.map((server) => server.close()))
 })

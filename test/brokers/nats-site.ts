@@ -1,10 +1,11 @@
 /** One nats-server per test, a client that plays producer and operator, and members that use it. */
 
 import { spawnSync } from 'node:child_process'
+import { cpSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { jetstream, jetstreamManager } from '@nats-io/jetstream'
-import { connect } from '@nats-io/transport-node'
+import { connect, headers } from '@nats-io/transport-node'
 import { openMember } from 'hotpair'
 import { nats } from 'hotpair/nats'
 import t from 'tap'
@@ -13,8 +14,13 @@ import { deadlineMs, eventually, optionsOf, portsOfPair, soon } from '../member/
 import { patient } from '../process/commands.js'
 import { app, outputsFor } from './nats-app.js'
 
+const newer = process.env['HOTPAIR_TEST_NATS']
+if (newer) process.env['PATH'] = `${newer}:${process.env['PATH']}`
 const env = { PATH: `${process.env['PATH']}:/usr/sbin` }
-const skip = spawnSync('nats-server', ['-v'], { env }).error ? 'apt-get install nats-server' : false
+const version = spawnSync(join(newer ?? '', 'nats-server'), ['-v'], { env })
+const skip = version.error ? 'apt-get install nats-server' : false
+/** Of nats-server 2. `test:full` repeats these tests with a newer server. */
+export const minorVersion = Number(/v2\.(\d+)/.exec(String(version.stdout))?.[1])
 
 t.setTimeout(300_000)
 t.jobs = 4
@@ -64,6 +70,33 @@ export class Site {
     await this.connect()
   }
 
+  /** Restarts the broker with further lines in its `jetstream` block, and after that. */
+  async reconfigure(jetstream, rest = '') {
+    await this.broker.stop('SIGTERM')
+    this.broker.config = this.broker.config.replace('jetstream {', `$& ${jetstream}\n`) + rest
+    await this.startBroker()
+  }
+
+  reload(from, to) {
+    this.broker.config = this.broker.config.replace(from, to)
+    writeFileSync(join(this.broker.folder, 'broker.conf'), this.broker.config)
+    process.kill(this.broker.pid, 'SIGHUP')
+  }
+
+  /** Returns a function that takes the input stream back to this moment, as a power cut does. */
+  async saveInput() {
+    const live = join(this.broker.folder, 'jetstream/$G/streams/IN')
+    const copy = join(this.broker.folder, 'saved')
+    const replace = async (to, from) => {
+      await this.broker.stop('SIGTERM')
+      rmSync(to, { recursive: true, force: true })
+      cpSync(from, to, { recursive: true })
+      await this.startBroker()
+    }
+    await replace(copy, live)
+    return () => replace(live, copy)
+  }
+
   createInput(config = {}) {
     return this.streams.add({ name: input.stream, subjects: input.subjects, ...config })
   }
@@ -77,11 +110,11 @@ export class Site {
     this.storageOf = (id) => ({ storage: { folder: join(this.broker.folder, id) } })
   }
 
-  async open(id) {
-    const connector = nats(this.natsOptions)
+  async open(id, release = { nats, openMember }) {
+    const connector = release.nats(this.natsOptions)
     const common = { ...patient, warmup: false, connector, ...this.storageOf?.(id) }
     const options = optionsOf(id, this.ports, this.app, { ...common, ...this.options })
-    const member = await openMember(options)
+    const member = await release.openMember(options)
     member.on('fault', ({ error }) => this.faults.push(error))
     this.members[id] = member
     return member
@@ -111,8 +144,10 @@ export class Site {
   }
 
   /** Restarts the standby and then the primary, with the token in the message of `error`. */
-  async acceptLoss(error) {
-    const tokens = JSON.parse(/acceptLoss: (\[.*\])/.exec(error.message)[1])
+  async acceptLoss(error, suffix = '') {
+    const tokens = JSON.parse(/acceptLoss: (\[.*\])/.exec(error.message)[1]).map(
+      (token) => token + suffix,
+    )
     this.nats.acceptLoss = [...(this.nats.acceptLoss ?? []), ...tokens]
     for (const member of [this.standby, this.primary]) {
       const id = member.status().member
@@ -129,9 +164,9 @@ export class Site {
     return this.publish(Array.from({ length: count }, (_, at) => `m${from + at}`))
   }
 
-  async publish(texts, subject = 'in.x') {
+  async publish(texts, subject = 'in.x', options = {}) {
     this.sent.push(...texts)
-    await Promise.all(texts.map((text) => this.jetstream.publish(subject, text)))
+    await Promise.all(texts.map((text) => this.jetstream.publish(subject, text, options)))
   }
 
   /** Sends until the returned function is called. */
@@ -207,6 +242,13 @@ export class Site {
   switchover() {
     return soon(this.primary.switchover({ deadlineMs }), 'the switchover')
   }
+}
+
+/** The options of a publication with these headers. */
+export function withHeaders(...entries) {
+  const all = headers()
+  for (const [name, value] of entries) all.append(name, value)
+  return { headers: all }
 }
 
 /** A site whose pair has processed and published `count` messages. */

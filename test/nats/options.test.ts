@@ -35,8 +35,13 @@ const mistakes = {
   nats: [
     { input: undefined, output: undefined },
     { user: 'u', token: secret },
+    { user: 'u', tokenFile: secretFile },
     { token: secret, credentialsFile: secretFile },
   ],
+  'nats.domain': ['', 'a.b', 'a b', '*', 1].map((domain) => ({ domain })),
+  'nats.inboxPrefix': ['', 'a.', 'a.>', 'a\r\nb', null].map((inboxPrefix) => ({ inboxPrefix })),
+  'nats.maxBytes': [0, -1, 2_000.5, '1GB'].map((maxBytes) => ({ maxBytes })),
+  'nats.tokenFile': [{ tokenFile: folder }],
   'nats.server': [{ server: 'x' }],
   'nats.servers': [
     undefined,
@@ -98,6 +103,18 @@ t.test('short forms are expanded', async (t) => {
   const config = parseNatsOptions({ ...valid, servers, user: 'u', passwordFile: secretFile })
   t.has(config, { servers: ['h', '[::1]:2', 'h:3'], requiresTls: true })
   t.equal(config.password?.(t.error), secret)
+})
+
+t.test('a file that becomes unusable is reported once, and its last content stays', async (t) => {
+  const [tokenFile, codes] = [join(folder, 'token'), []]
+  writeFileSync(tokenFile, 'first')
+  const { token } = parseNatsOptions({ ...valid, tokenFile })
+  const after = (content) => {
+    writeFileSync(tokenFile, content)
+    return token(({ code }) => codes.push(code))
+  }
+  t.strictSame(['second', '', '', 'third\n'].map(after), ['second', 'second', 'second', 'third'])
+  t.strictSame(codes, ['ERR_HOTPAIR_CONNECTOR_SETTINGS'])
 })
 
 t.test('the option connector is checked against the other options', async (t) => {

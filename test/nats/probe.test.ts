@@ -23,7 +23,7 @@ t.test('the server that answers comes first, and no socket stays open', async (t
   const [hung, alive] = [await listen(t, ''), await listen(t, 'INFO {}\r\n')]
   const gone = `127.0.0.1:${await freePort()}`
   const ordered = await orderByAnswer([hung.address, gone, alive.address], deadlineMs)
-  t.strictSame(ordered, [alive.address, hung.address, gone])
+  t.strictSame(ordered, { servers: [alive.address, hung.address, gone], isTlsFirst: false })
   await t.rejects(orderByAnswer([gone, hung.address], 20), { code: 'ECONNREFUSED' })
   await t.rejects(orderByAnswer([hung.address], 20))
   await eventually(() => hung.open.size + alive.open.size === 0, 'all sockets are closed')

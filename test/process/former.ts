@@ -11,7 +11,7 @@ const root = fileURLToPath(new URL('../../..', import.meta.url))
 const kept = join(root, 'test', 'kept')
 export const releases = { '0.1.0': '38a80e2', '0.2.0': 'f4b3d43' }
 /** What the releases import at run time. */
-const dependencies = ['node-gyp-build', '@msgpack', 'jsonc-parser']
+const dependencies = ['node-gyp-build', '@msgpack', 'jsonc-parser', '@nats-io']
 
 const report = process.report.getReport()
 const isGlibc = 'header' in report && 'glibcVersionRuntime' in Object(report.header)

@@ -246,9 +246,9 @@ t.test(
   async (t) => {
     const app = {
       init: () => ({}),
-      process(_state, { topic, data, isRetained }, ctx) {
+      process(_state, { topic, data, isRetained, headers }, ctx) {
         if (topic !== undefined)
-          ctx.send(Buffer.from(`${topic} ${Buffer.from(data)} ${isRetained}`))
+          ctx.send(Buffer.from(`${topic} ${Buffer.from(data)} ${headers?.Id ?? isRetained}`))
       },
     }
     const faults = {
@@ -260,14 +260,14 @@ t.test(
       for (const delayMs of [0, 0.1, 0.3, 1]) {
         const pair = await simulatePair({ app, limits: { sources: 2 } })
         pair.publish('tanks/1', 'first', { isRetained: true })
-        pair.publish('tanks/2', 'second')
+        pair.publish('tanks/2', 'second', { headers: { Id: '7' } })
         await pair.advance(delayMs)
         fault(pair)
         for (const source of ['x', 'y', 'z']) pair.feed('other', source)
         pair.publish('tanks/1', 'third')
         await pair.advance(500)
         await pair.assertWhole()
-        const expected = ['tanks/1 first true', 'tanks/2 second false', 'tanks/1 third false']
+        const expected = ['tanks/1 first true', 'tanks/2 second 7', 'tanks/1 third false']
         t.strictSame(texts(pair), expected, `${name} after ${delayMs} ms`)
       }
     }

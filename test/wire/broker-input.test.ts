@@ -5,12 +5,14 @@ import { DedupTable } from '#lib/server/replica/dedup.js'
 import { Replica } from '#lib/server/replica/replica.js'
 import { openReferenceOutbox } from '#lib/sim/outbox.js'
 import {
+  brokerTimeOf,
   firstSeqOf,
   isForwardable,
   packMessage,
   packSkipped,
   sourceKindOf,
   unpackMessage,
+  withoutMetadata,
 } from '#lib/wire/broker-input.js'
 
 const stream = '$hotpair/stream/7/1/0/IN'
@@ -28,6 +30,23 @@ t.test('the stored format is fixed', async (t) => {
   t.equal(hex(packMessage({ topic: '', payload: new Uint8Array() }, 7)), '00000000000000')
   t.equal(hex(packSkipped('no')), '020000000000006e6f')
   t.equal(unpackMessage(Buffer.from('020000000000006e6f', 'hex')), 'no')
+})
+
+t.test('metadata has a fixed format, and precedes an unchanged message', async (t) => {
+  const message = { topic: 't', payload: Buffer.from('x'), isRetained: false }
+  const metadata = { time: 2, headers: { a: 'é' } }
+  const data = packMessage(message, 32, metadata)
+  t.equal(hex(data), `0640000000000000000000000a${hex('{"a":"é"}')}${hex(packed('x'))}`)
+  t.equal(packMessage(message, 31, metadata), undefined)
+  t.strictSame(unpackMessage(data), { ...message, headers: metadata.headers })
+  t.strictSame(unpackMessage(packMessage(message, 22, { time: 2 })), message)
+  t.equal(unpackMessage(packSkipped('no', { time: 2 })), 'no')
+  t.strictSame([data, packed('x')].map(brokerTimeOf), [2, undefined])
+  t.equal(hex(withoutMetadata(stream, data)), hex(packed('x')))
+  t.equal(withoutMetadata('sender', data), data)
+  for (const damaged of [data.subarray(0, 5), data.subarray(0, 20), data.with(13, 0)]) {
+    t.type(unpackMessage(damaged), 'string')
+  }
 })
 
 t.test('a message that does not fit is not packed', async (t) => {
@@ -143,6 +162,18 @@ t.test('a stream survives a snapshot and a new history', async (t) => {
   for (const name of ['s', 't', 'u']) copy.sources.record(name, 1, 1)
   t.strictSame([copy.sources.streams(), copy.sources.position(stream)], [[stream], 8])
   t.equal(copy.sources.differs(stream, 8, packed('z')), true)
+})
+
+t.test("the broker's time survives a snapshot, and is no part of the checksum", async (t) => {
+  const replica = createReplica()
+  for (const time of [1.8e15, 1.9e15]) {
+    feed(replica, packMessage({ topic: 't', payload: Buffer.from('x') }, 100, { time }))
+    const { sources } = copyOf(replica)
+    t.equal(sources.brokerTime(stream), time)
+    t.equal(sources.differs(stream, sources.position(stream), packed('x')), false)
+  }
+  feed(replica, packed('x'))
+  t.equal(copyOf(replica).sources.brokerTime(stream), undefined, 'an older time would mislead')
 })
 
 t.test('formerOutputs counts the outputs that earlier histories have sent', async (t) => {

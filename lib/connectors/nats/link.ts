@@ -1,14 +1,19 @@
 /** One connection to NATS, and the JetStream requests that the reader and the writers make. */
 
+import { Socket } from 'node:net'
 import { checkServerIdentity, type PeerCertificate } from 'node:tls'
 import type { JetStreamManager, StoredMsg, StreamInfo } from '@nats-io/jetstream'
 import type { NatsConnection } from '@nats-io/transport-node'
 import type { ConnectorHost } from '../../api/connector.js'
-import { PairError, reasonOf } from '../../api/errors.js'
+import { PairError } from '../../api/errors.js'
+import { systemClock } from '../../runtime/clock.js'
+import { millis } from '../../util/branded.js'
 import type { Link } from '../connection.js'
-import { isCertificateError, loadPackages } from '../options.js'
+import { loadPackages } from '../options.js'
+import { apiCodeOf, apiCodes, errorOf, isDenial } from './errors.js'
 import type { NatsConfig } from './options.js'
 import { orderByAnswer } from './probe.js'
+import { checkSettings, settingsOf, warningsAbout } from './stream-settings.js'
 
 export interface NatsPackages {
   readonly core: typeof import('@nats-io/transport-node')
@@ -20,11 +25,8 @@ export const requestTimeoutMs = 1_500
 const connectTimeoutMs = 2_000
 /** Two unanswered pings end the connection. */
 const pingIntervalMs = 2_000
-
-/** Error codes of the JetStream API. */
-export const apiCodes = { noMessage: 10_037, noStream: 10_059, wrongLastSequence: 10_071 } as const
-/** The cluster has no leader or too few servers at the moment. */
-const temporaryCodes: readonly unknown[] = [10_004, 10_005, 10_008, 10_009, 10_118]
+/** How long closing waits for the last writes to leave. The client package would wait for ever. */
+const lingerMs = millis(500)
 
 export function loadNats(): Promise<NatsPackages> {
   return loadPackages('@nats-io/jetstream @nats-io/transport-node', async () => ({
@@ -38,25 +40,35 @@ export class NatsLink implements Link {
   readonly manager: JetStreamManager
   readonly packages: NatsPackages
   readonly ended: Promise<PairError>
+  /** The subject prefix of the JetStream API. */
+  readonly api: string
   readonly #config: NatsConfig
+  readonly #report: ConnectorHost['report']
+  readonly #socket: Socket | undefined
+  readonly #warnings = new Set<string>()
   /** The server reports a forbidden subject apart from the request, which then only times out. */
   #denial: Error | undefined
+  /** Any other error that the server has sent, which usually precedes the end of the connection. */
+  #complaint: Error | undefined
 
   static async dial(
     packages: NatsPackages,
     config: NatsConfig,
     { pair, member, report }: ConnectorHost,
   ): Promise<NatsLink> {
-    const { user, requiresTls } = config
+    const { user, requiresTls, inboxPrefix } = config
     const [password, token, credentials] = [config.password, config.token, config.credentials].map(
       (read) => read?.(report),
     )
     const tls = config.tls?.(report)
     const { core, jetstream } = packages
     const pem = Object.entries(tls ?? {}).map(([key, value]) => [key, String(value)])
+    const secure = { ...Object.fromEntries(pem), ...identityCheck(config) }
     try {
+      const { servers, isTlsFirst } = await orderByAnswer(config.servers, connectTimeoutMs, secure)
       const connection = await core.connect({
-        servers: await orderByAnswer(config.servers, connectTimeoutMs),
+        servers,
+        inboxPrefix,
         noRandomize: true,
         name: `hotpair ${pair} ${member}`,
         reconnect: false,
@@ -65,13 +77,13 @@ export class NatsLink implements Link {
         ...(user !== undefined && { user, pass: password ?? '' }),
         ...(token !== undefined && { token }),
         ...(credentials && { authenticator: core.credsAuthenticator(Buffer.from(credentials)) }),
-        ...((tls || requiresTls) && {
-          tls: { ...Object.fromEntries(pem), ...identityCheck(config) },
+        ...((tls || requiresTls || isTlsFirst) && {
+          tls: { ...secure, handshakeFirst: isTlsFirst },
         }),
       })
-      const options = { checkAPI: false, timeout: requestTimeoutMs }
+      const options = { checkAPI: false, timeout: requestTimeoutMs, apiPrefix: apiOf(config) }
       const manager = await jetstream.jetstreamManager(connection, options)
-      return new NatsLink({ packages, config, connection, manager })
+      return new NatsLink({ packages, config, connection, manager, report })
     } catch (error) {
       throw errorOf(config, error, 'connecting')
     }
@@ -82,16 +94,23 @@ export class NatsLink implements Link {
     readonly config: NatsConfig
     readonly connection: NatsConnection
     readonly manager: JetStreamManager
+    readonly report: ConnectorHost['report']
   }) {
     const { config, connection } = parts
     this.packages = parts.packages
     this.#config = config
+    this.#report = parts.report
+    this.#socket = socketOf(connection)
+    if (this.#socket) keepErrorListener(this.#socket)
+    this.api = apiOf(config)
     this.connection = connection
     this.manager = parts.manager
     this.ended = connection
       .closed()
-      .then((cause) => errorOf(config, cause ?? 'the server closed it', 'the connection'))
-    void this.#watchDenials()
+      .then((cause) =>
+        errorOf(config, cause ?? this.#complaint ?? 'the server closed it', 'the connection'),
+      )
+    void this.#watchErrors()
   }
 
   /** The largest message, with its headers. */
@@ -99,8 +118,14 @@ export class NatsLink implements Link {
     return this.connection.info?.max_payload ?? 1_048_576
   }
 
-  close(): Promise<void> {
-    return this.connection.close()
+  createInbox(): string {
+    return this.packages.core.createInbox(this.#config.inboxPrefix)
+  }
+
+  async close(): Promise<void> {
+    const timer = systemClock.setTimer(lingerMs, () => this.#socket?.destroy())
+    await this.connection.close()
+    timer.clear()
   }
 
   /** Explains a failure of `action`. */
@@ -119,29 +144,21 @@ export class NatsLink implements Link {
     if (info.cluster?.replicas?.length && !info.cluster.leader) {
       throw new Error(`stream ${name} has no leader`)
     }
-    const { retention, description = '', max_msgs_per_subject: perSubject } = info.config
-    const count = /^hotpair partition \d+ of (\d+)$/.exec(description)?.[1]
-    const expected = this.#config.partition?.count
-    if (count !== undefined && expected !== undefined && Number(count) !== expected) {
-      const text = `stream ${name} was created for ${count} partitions, not ${expected}; the count cannot change, so restore it or use a new name`
-      throw new PairError('ERR_HOTPAIR_PARTITIONS', text)
+    checkSettings(info.config, this.#config)
+    for (const text of warningsAbout(info.config, this.#config)) {
+      this.#warn(new PairError('ERR_HOTPAIR_CONNECTOR_SETTINGS', text))
     }
-    if (retention === 'limits' && !(perSubject > 0)) return info
-    const text = `stream ${name} must have limits retention and no limit per subject, which would leave gaps`
-    throw new PairError('ERR_HOTPAIR_STREAM', text)
+    return info
   }
 
-  createStream(name: string, subjects: readonly string[]): Promise<StreamInfo> {
-    const { replicas = this.connection.info?.cluster ? 3 : 1, maxAgeMs, partition } = this.#config
-    return this.manager.streams.add({
-      name,
-      description: partition
-        ? `hotpair partition ${partition.index} of ${partition.count}`
-        : 'hotpair',
-      subjects: [...subjects],
-      num_replicas: replicas,
-      max_age: maxAgeMs * 1e6,
-    })
+  async createStream(name: string, subjects: readonly string[]): Promise<StreamInfo> {
+    const { replicas, domain } = this.#config
+    const settings = { ...settingsOf(this.#config), name, subjects: [...subjects] }
+    const add = (count: number) => this.manager.streams.add({ ...settings, num_replicas: count })
+    if (replicas !== undefined) return add(replicas)
+    // A single leaf node names a cluster too, and another domain has servers of its own.
+    const mayBeClustered = this.connection.info?.cluster || domain
+    return (mayBeClustered && (await unless(apiCodes.notClustered, add(3)))) || add(1)
   }
 
   /** The message at `seq` or, if that was removed, the next one. */
@@ -160,11 +177,42 @@ export class NatsLink implements Link {
     )
   }
 
-  async #watchDenials(): Promise<void> {
+  async #watchErrors(): Promise<void> {
     for await (const status of this.connection.status()) {
-      if (status.type === 'error' && isDenial(status.error)) this.#denial = status.error
+      if (status.type === 'staleConnection') {
+        this.#complaint ??= this.#denial ?? new Error('the server does not answer')
+        this.#socket?.destroy()
+      }
+      if (status.type !== 'error') continue
+      if (isDenial(status.error)) this.#denial = status.error
+      else this.#complaint = status.error
+      this.#warn(errorOf(this.#config, status.error, 'an operation'))
     }
   }
+
+  /** Reports each cause once per connection. Subjects in quotes have random parts. */
+  #warn(error: PairError): void {
+    const cause = error.message.replace(/".*"/, '')
+    if (this.#warnings.has(cause)) return
+    this.#warnings.add(cause)
+    this.#report(error)
+  }
+}
+
+/** The client package does not export its socket, so a later version may hide it. */
+export function socketOf(connection: NatsConnection): Socket | undefined {
+  const socket: unknown = Reflect.get(connection, 'protocol')?.transport?.socket
+  return socket instanceof Socket ? socket : undefined
+}
+
+/** The package removes all listeners when it closes. A late write error would then end the process. */
+function keepErrorListener(socket: Socket): void {
+  const removeAll = socket.removeAllListeners.bind(socket)
+  socket.removeAllListeners = (...names) => removeAll(...names).on('error', () => {})
+}
+
+function apiOf({ domain }: NatsConfig): string {
+  return domain === undefined ? '$JS.API' : `$JS.${domain}.API`
 }
 
 /** For an IP address, the client package would check the certificate for the name localhost. */
@@ -178,10 +226,6 @@ function identityCheck({ servers }: NatsConfig): object {
   }
 }
 
-function apiCodeOf(error: unknown): unknown {
-  return error instanceof Error && 'code' in error ? error.code : undefined
-}
-
 async function unless<Result>(code: number, request: Promise<Result>): Promise<Result | undefined> {
   try {
     return await request
@@ -189,23 +233,4 @@ async function unless<Result>(code: number, request: Promise<Result>): Promise<R
     if (apiCodeOf(error) === code) return undefined
     throw error
   }
-}
-
-function isDenial(error: unknown): boolean {
-  if (!(error instanceof Error)) return false
-  return /Authoriz|Authentic|Permission/.test(error.name) || isDenial(error.cause)
-}
-
-function errorOf({ servers }: NatsConfig, cause: unknown, action: string): PairError {
-  const code = apiCodeOf(cause)
-  const reason = reasonOf(cause) || String(code)
-  const text = `NATS at ${servers[0]}${servers.length > 1 ? ' and others' : ''}: ${action} failed: ${reason}`
-  if (isDenial(cause) || isCertificateError(cause) || /does not support 'tls'/.test(reason)) {
-    const remedy = isDenial(cause) ? 'check the credentials and permissions' : 'check nats.tls'
-    return new PairError('ERR_HOTPAIR_BROKER_REFUSED', `${text}; ${remedy}`, { cause })
-  }
-  const isLasting = typeof code === 'number' && !temporaryCodes.includes(code)
-  return new PairError(isLasting ? 'ERR_HOTPAIR_STREAM' : 'ERR_HOTPAIR_BROKER_UNREACHABLE', text, {
-    cause,
-  })
 }

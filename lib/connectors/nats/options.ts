@@ -29,6 +29,12 @@ export interface NatsOptions extends BrokerLogin {
   readonly replicas?: number | undefined
   /** How long those streams keep a message. Default: without limit. */
   readonly maxAgeMs?: number | undefined
+  /** The size at which each of those streams drops its oldest messages. Default: without limit. */
+  readonly maxBytes?: number | undefined
+  /** The JetStream domain of the streams. Default: that of the server. */
+  readonly domain?: string | undefined
+  /** The subject under which replies arrive. Default: `_INBOX`. */
+  readonly inboxPrefix?: string | undefined
   /** Tokens from error messages. Each lets the pair continue past one loss or conflict. */
   readonly acceptLoss?: readonly string[] | undefined
   /** A token, instead of `user` and `password`. */
@@ -64,6 +70,9 @@ export interface NatsConfig extends Login {
   readonly output: string | undefined
   readonly replicas: number | undefined
   readonly maxAgeMs: number
+  readonly maxBytes: number | undefined
+  readonly domain: string | undefined
+  readonly inboxPrefix: string
   readonly acceptLoss: readonly string[]
   readonly token: Renewable<string> | undefined
   readonly credentials: Renewable<string> | undefined
@@ -76,6 +85,9 @@ const keys = [
   'output',
   'replicas',
   'maxAgeMs',
+  'maxBytes',
+  'domain',
+  'inboxPrefix',
   'acceptLoss',
   'token',
   'tokenFile',
@@ -90,6 +102,7 @@ const maxAge = 3e12
 export function parseNatsOptions(options: NatsOptions): NatsConfig {
   const given = checkObject<NatsOptions>('nats', options, keys)
   const { input, output, replicas, maxAgeMs, acceptLoss = [], token, credentialsFile } = given
+  const { maxBytes, domain, inboxPrefix = '_INBOX' } = given
   if (input === undefined && output === undefined) {
     throw new ConfigError('nats', 'set nats.input, nats.output or both')
   }
@@ -110,6 +123,12 @@ export function parseNatsOptions(options: NatsOptions): NatsConfig {
       replicas === undefined ? undefined : checkNumber('nats.replicas', replicas, 1, 5, true),
     maxAgeMs:
       maxAgeMs === undefined ? 0 : checkNumber('nats.maxAgeMs', maxAgeMs, 1e3, maxAge, true),
+    maxBytes:
+      maxBytes === undefined
+        ? undefined
+        : checkNumber('nats.maxBytes', maxBytes, 1_024, Number.MAX_SAFE_INTEGER, true),
+    domain: domain === undefined ? undefined : parseDomain(domain),
+    inboxPrefix: parseInboxPrefix(inboxPrefix),
     acceptLoss: checkList('nats.acceptLoss', acceptLoss, 0, 10_000).map((each) =>
       checkString('nats.acceptLoss', each, 1, 300),
     ),
@@ -159,6 +178,22 @@ function parseInput(given: unknown): NatsInput {
     throw invalidValue(key, "must be a subject such as 'orders.>'", subject)
   })
   return { stream, subjects }
+}
+
+function parseDomain(given: unknown): string {
+  const domain = checkString('nats.domain', given, 1, 100)
+  if (!/[\s.*>\p{C}]/u.test(domain)) return domain
+  throw invalidValue('nats.domain', "must be the name of a domain, such as 'hub'", domain)
+}
+
+function parseInboxPrefix(given: unknown): string {
+  const prefix = checkString('nats.inboxPrefix', given, 1, 200)
+  if (prefix.split('.').every((token) => /^[^\s*>\p{C}]+$/u.test(token))) return prefix
+  throw invalidValue(
+    'nats.inboxPrefix',
+    'must be a subject without wildcards or a final dot',
+    prefix,
+  )
 }
 
 function parseOutput(given: unknown): string {

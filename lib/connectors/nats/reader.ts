@@ -5,29 +5,14 @@
  * Whatever goes wrong, the remedy is the same: drop the consumer and start again from the position.
  */
 
-import { randomBytes } from 'node:crypto'
-import type { Msg } from '@nats-io/transport-node'
 import type { ConnectorHost } from '../../api/connector.js'
-import type { Timer } from '../../ports/clock.js'
-import { systemClock } from '../../runtime/clock.js'
-import { millis } from '../../util/branded.js'
+import { PairError } from '../../api/errors.js'
 import { Retry } from '../connection.js'
+import { Consumer } from './consumer.js'
 import type { NatsLink } from './link.js'
+import { placementOf } from './message.js'
 import type { NatsConfig, NatsInput } from './options.js'
-import { currentSource, findStart, packStored, type Start } from './position.js'
-
-/** One request. The next is made once no more than this is waiting for the pair. */
-const batchMessages = 512
-const batchBytes = 2 * 1_048_576
-/** Room for the subjects of a message that has the largest payload. */
-const subjectBytes = 65_536
-const heartbeatMs = millis(1_000)
-/** Counted in checks and not in time, so that a stall of this process drops no consumer. */
-const maxSilentChecks = 3
-const requestLifeMs = 30_000
-/** A standby whose consumer is this far behind the position starts a new one. */
-const maxBehind = 16 * batchMessages
-const nanosPerMs = 1e6
+import { currentSource, findStart, type Start } from './position.js'
 
 export class Reader {
   readonly #host: ConnectorHost
@@ -37,6 +22,8 @@ export class Reader {
     | { readonly link: NatsLink; readonly role: string; readonly abort: AbortController }
     | undefined
   #isConsuming = false
+  /** The consumers whose messages may still be waiting for the pair. */
+  #consumers: Consumer[] = []
 
   constructor(host: ConnectorHost, config: NatsConfig, input: NatsInput) {
     this.#host = host
@@ -76,7 +63,8 @@ export class Reader {
 
   /** Runs one consumer. Resolves with where it started, or undefined if there was none. */
   async #read(link: NatsLink, signal: AbortSignal): Promise<Start | undefined> {
-    const [host, { stream }] = [this.#host, this.#input]
+    const host = this.#host
+    await this.#checkWaiting(link)
     const start = await findStart(link, host, this.#config, this.#input)
     if (signal.aborted) return undefined
     if (start === undefined) {
@@ -84,27 +72,34 @@ export class Reader {
       await this.#untilSourceBegins(signal)
       return undefined
     }
-    const { AckPolicy, DeliverPolicy } = link.packages.jetstream
-    const { name } = await link.manager.consumers.add(stream, {
-      name: `hotpair-${host.member}-${randomBytes(8).toString('hex')}`,
-      ack_policy: AckPolicy.None,
-      deliver_policy: DeliverPolicy.StartSequence,
-      opt_start_seq: start.seq,
-      inactive_threshold: requestLifeMs * nanosPerMs,
-      mem_storage: true,
-      num_replicas: 1,
-    })
+    const consumer = await Consumer.create({ link, host, config: this.#config, start })
+    this.#consumers.push(consumer)
     try {
       if (signal.aborted) return undefined
       this.#isConsuming = true
-      const subject = `$JS.API.CONSUMER.MSG.NEXT.${stream}.${name}`
-      await new Consumer({ link, host, config: this.#config, subject, start }).run(signal)
+      await consumer.run(signal)
       return start
     } finally {
       if (!signal.aborted) this.#isConsuming = false
-      // If this fails, the broker removes the consumer once it is inactive.
-      if (!link.connection.isClosed())
-        link.connection.publish(`$JS.API.CONSUMER.DELETE.${stream}.${name}`)
+      consumer.delete()
+    }
+  }
+
+  /**
+   * The position does not cover messages that wait in the member's queue. If the stream has lost
+   * those, new ones under the same numbers would be dropped as their duplicates.
+   */
+  async #checkWaiting(link: NatsLink): Promise<void> {
+    const { stream } = this.#input
+    this.#consumers = this.#consumers.filter(({ lastWaiting }) => lastWaiting)
+    for (const { lastWaiting } of this.#consumers) {
+      if (lastWaiting === undefined) continue
+      const { seq, time } = lastWaiting
+      const last = (await link.findStream(stream))?.state.last_seq ?? 0
+      const stored = last < seq ? undefined : await link.messageAt(stream, seq)
+      if (last >= seq && (stored === undefined || placementOf(stored).time === time)) continue
+      const text = `input stream ${stream} has lost message ${seq}, which the pair has read and must process before it can continue`
+      throw new PairError('ERR_HOTPAIR_STREAM', text)
     }
   }
 
@@ -115,155 +110,5 @@ export class Reader {
     for (let round = 0; round < 16 && !signal.aborted && nameOf() === former; round += 1) {
       await retry.wait(signal)
     }
-  }
-}
-
-interface ConsumerParts {
-  readonly link: NatsLink
-  readonly host: ConnectorHost
-  readonly config: NatsConfig
-  /** Where pull requests go. */
-  readonly subject: string
-  readonly start: Start
-}
-
-/**
- * Pulls from one consumer. The client package's own loop cannot be paused by bytes and count
- * together, and costs several promises per message.
- */
-class Consumer {
-  readonly #parts: ConsumerParts
-  readonly #inbox: string
-  #nextSeq: number
-  #requestNo = 0
-  /** Messages that the open request may still bring; 0 if there is none. */
-  #requested = 0
-  #pendingCount = 0
-  #pendingBytes = 0
-  #silentChecks = 0
-  #isHeard = false
-  #timer: Timer | undefined
-  #end: ((error?: unknown) => void) | undefined
-
-  constructor(parts: ConsumerParts) {
-    this.#parts = parts
-    this.#inbox = parts.link.packages.core.createInbox()
-    this.#nextSeq = parts.start.seq
-  }
-
-  /** Resolves when the consumer is no longer usable. */
-  run(signal: AbortSignal): Promise<void> {
-    return new Promise((resolve, reject) => {
-      const subscription = this.#parts.link.connection.subscribe(`${this.#inbox}.*`, {
-        callback: (error, message) => (error ? this.#end?.(error) : this.#onMessage(message)),
-      })
-      const abort = () => this.#end?.()
-      signal.addEventListener('abort', abort)
-      this.#end = (error) => {
-        this.#end = undefined
-        this.#timer?.clear()
-        signal.removeEventListener('abort', abort)
-        subscription.unsubscribe()
-        if (error === undefined) resolve()
-        else reject(error)
-      }
-      this.#scheduleCheck()
-      this.#pull()
-    })
-  }
-
-  #pull(): void {
-    const { link, subject } = this.#parts
-    if (this.#requested > 0 || this.#end === undefined || link.connection.isClosed()) return
-    if (this.#pendingCount > batchMessages || this.#pendingBytes > batchBytes) return
-    this.#requested = batchMessages
-    this.#requestNo += 1
-    this.#silentChecks = 0
-    const request = {
-      batch: batchMessages,
-      max_bytes: Math.max(batchBytes, link.maxBytes + subjectBytes),
-      expires: requestLifeMs * nanosPerMs,
-      idle_heartbeat: heartbeatMs * nanosPerMs,
-    }
-    const reply = `${this.#inbox}.${this.#requestNo}`
-    link.connection.publish(subject, JSON.stringify(request), { reply })
-  }
-
-  #onMessage(message: Msg): void {
-    if (this.#end === undefined) return
-    const { host, config, start } = this.#parts
-    const { reply } = message
-    this.#silentChecks = 0
-    if (!reply) return this.#onStatus(message)
-    // $JS.ACK.[domain.account.]stream.consumer.delivered.seq.consumerSeq.timestamp.pending[.token]
-    const tokens = reply.split('.')
-    const at = tokens.length === 9 ? 5 : 7
-    const seq = Number(tokens[at])
-    // `findStart` tells a lost delivery from a hole in the stream.
-    if (seq !== this.#nextSeq) return this.#end()
-    this.#onHeard()
-    this.#nextSeq += 1
-    this.#requested -= 1
-    if (seq > (host.position(start.source) ?? 0)) {
-      const tag = Number(tokens[at + 2]?.slice(-9))
-      const stored = { topic: message.subject, payload: message.data, tag }
-      this.#submit(packStored(host, config, stored, seq), seq)
-    }
-    this.#pull()
-  }
-
-  #submit(data: Uint8Array, seq: number): void {
-    const { host, start } = this.#parts
-    const bytes = data.length
-    this.#pendingCount += 1
-    this.#pendingBytes += bytes
-    const resolve = () => {
-      this.#pendingCount -= 1
-      this.#pendingBytes -= bytes
-      this.#pull()
-    }
-    host.receive({ data, source: start.source, seq }, { resolve, reject: this.#onRejected })
-  }
-
-  readonly #onRejected = (): void => this.#end?.()
-
-  #onStatus({ subject, headers }: Msg): void {
-    if (subject !== `${this.#inbox}.${this.#requestNo}` || this.#requested === 0) return
-    const { code, description = '' } = headers ?? {}
-    if (code === 100) {
-      this.#onHeard()
-      const delivered = Number(headers?.get('Nats-Last-Consumer'))
-      // A purge moves the consumer on without a delivery.
-      const passed = Number(headers?.get('Nats-Last-Stream'))
-      if (delivered > this.#nextSeq - this.#parts.start.seq || passed >= this.#nextSeq)
-        this.#end?.()
-    } else if (code === 408 || /Exceeds MaxBytes|Batch Completed/.test(description)) {
-      this.#requested = 0
-      this.#pull()
-    } else this.#end?.()
-  }
-
-  #onHeard(): void {
-    if (!this.#isHeard) this.#parts.host.setProblem('input', undefined)
-    this.#isHeard = true
-  }
-
-  #scheduleCheck(): void {
-    this.#timer = systemClock.setTimer(heartbeatMs, () => {
-      const { host, start, config } = this.#parts
-      this.#scheduleCheck()
-      if (this.#requested > 0) this.#silentChecks += 1
-      if (this.#silentChecks >= maxSilentChecks) {
-        return this.#end?.(this.#isHeard ? undefined : new Error('its consumer does not answer'))
-      }
-      const position = host.position(start.source)
-      const ahead = this.#nextSeq - 1 - (position ?? start.seq - 1)
-      // The state was replaced by an older one, or the primary has begun another source.
-      const isRolledBack = ahead > 0 && this.#pendingCount === 0
-      const current = currentSource(host, config.input?.stream ?? '')?.name
-      const isSuperseded =
-        position === undefined ? host.role() !== 'primary' : current !== start.source
-      if (isRolledBack || isSuperseded || -ahead > maxBehind) this.#end?.()
-    })
   }
 }

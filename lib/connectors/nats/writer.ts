@@ -14,7 +14,8 @@ import { systemClock } from '../../runtime/clock.js'
 import { millis } from '../../util/branded.js'
 import { Deque } from '../../util/deque.js'
 import { Retry } from '../connection.js'
-import { apiCodes, type NatsLink, requestTimeoutMs } from './link.js'
+import { replyError, wrongSequenceCodes } from './errors.js'
+import { type NatsLink, requestTimeoutMs } from './link.js'
 import type { NatsConfig } from './options.js'
 import { OutputStream, outputHeader } from './output-stream.js'
 
@@ -23,6 +24,8 @@ const headerBytes = 320
 const checkEveryMs = millis(requestTimeoutMs / 3)
 /** Counted in checks and not in time, so that a stall of this process is no timeout. */
 const maxSilentChecks = 3
+/** One rejection is normal after a failover, when the former primary's last outputs arrive late. */
+const maxQuietRejections = 2
 const noData = new Uint8Array(0)
 
 class Job {
@@ -73,6 +76,8 @@ export class Writer {
   #last: Output | undefined
   /** The number of the oldest one. */
   #firstNumber = 0
+  /** For a wrong sequence number, since an output was last stored. */
+  #rejections = 0
 
   constructor(host: ConnectorHost, config: NatsConfig, channel: string) {
     this.#host = host
@@ -110,9 +115,10 @@ export class Writer {
 
   setLink(link: NatsLink | undefined): void {
     if (link === this.#link) return
+    // This lasts through a reconnect, in case the output itself ends each connection.
+    if (this.#link && this.#jobs.length > 0) this.#report(this.#link, 'the connection has ended')
     this.#link = link
     this.#stop()
-    this.#host.setProblem(this.#stream.name, undefined)
     this.#locateSoon(false)
   }
 
@@ -150,6 +156,11 @@ export class Writer {
       try {
         const { storedCount, lastSeq } = await this.#stream.locate(link, [head, ...rest])
         if (signal.aborted) return
+        // After a freeze, the stream's end may be a successor's, which these outputs must not follow.
+        if (!this.#host.maySend()) {
+          await this.#retry.wait(signal)
+          continue
+        }
         for (let count = 0; count < storedCount; count += 1) this.#complete()
         if (lastSeq !== undefined) return this.#begin(link, lastSeq + 1 - head.number - storedCount)
       } catch (error) {
@@ -161,7 +172,7 @@ export class Writer {
   }
 
   #begin(link: NatsLink, offset: number): void {
-    const inbox = link.packages.core.createInbox()
+    const inbox = link.createInbox()
     const subscription = link.connection.subscribe(inbox, {
       callback: (error, message) => {
         if (this.#pipeline !== pipeline) return
@@ -209,14 +220,18 @@ export class Writer {
       this.#stream.onAcknowledged(job.output, seq)
       return this.#complete()
     }
-    const { err_code: code, description = 'no stream has acknowledged the output' } = error ?? {}
-    const isExpected = code === apiCodes.wrongLastSequence
-    this.#fail(pipeline, isExpected ? undefined : Object.assign(new Error(description), { code }))
+    const answer = stream
+      ? `stream ${stream} has stored it as message ${seq}`
+      : 'no stream has acknowledged the output'
+    const { err_code: code, description = answer } = error ?? {}
+    const isExpected = wrongSequenceCodes.includes(code) && this.#rejections++ < maxQuietRejections
+    this.#fail(pipeline, isExpected ? undefined : replyError(description, code))
   }
 
   #complete(): void {
     this.#jobs.shift()?.resolve?.()
     this.#retry.reset()
+    this.#rejections = 0
     this.#host.setProblem(this.#stream.name, undefined)
   }
 

@@ -148,9 +148,19 @@ export class Application<State> {
     if (hasIdentity && sourceKindOf(source) !== 'sender') {
       const message = unpackMessage(data)
       if (typeof message === 'string') return message
-      const { topic, isRetained = false, payload } = message
+      const { topic, isRetained = false, payload, headers } = message
       const copy = this.#inputArena.copy(payload)
-      return { frameNo, now: stamp, source, seq, timer: undefined, data: copy, topic, isRetained }
+      const frame = {
+        frameNo,
+        now: stamp,
+        source,
+        seq,
+        timer: undefined,
+        data: copy,
+        topic,
+        isRetained,
+      }
+      return headers ? Object.assign(frame, { headers }) : frame
     }
     return {
       frameNo,

@@ -13,7 +13,14 @@
 
 import { PairError } from '../../api/errors.js'
 import { Hash64 } from '../../util/hash64.js'
-import { firstSeqOf, type SourceKind, sourceKindOf, withoutFlags } from '../../wire/broker-input.js'
+import {
+  brokerTimeOf,
+  firstSeqOf,
+  type SourceKind,
+  sourceKindOf,
+  withoutFlags,
+  withoutMetadata,
+} from '../../wire/broker-input.js'
 import type { LoggedFrame } from './frame-log.js'
 
 /** A checksum covers the input's length and this many bytes at each end. */
@@ -39,6 +46,8 @@ export interface SourceEntry {
   readonly checksum?: number
   readonly firstSeq?: number
   readonly firstChecksum?: number
+  /** When the broker stored a stream's last message, in microseconds, if that is known. */
+  readonly brokerTime?: number | undefined
 }
 
 interface ArchivedSource {
@@ -65,6 +74,7 @@ class Entry implements SourceEntry {
   checksum: number
   readonly firstSeq: number
   firstChecksum: number
+  brokerTime: number | undefined
   /** The last input, until its checksum has been computed. */
   data: Uint8Array | undefined
   older: Entry = this
@@ -77,10 +87,12 @@ class Entry implements SourceEntry {
     checksum = 0,
     firstSeq = 0,
     firstChecksum = 0,
+    brokerTime,
   }: SourceEntry) {
     this.checksum = checksum
     this.firstSeq = firstSeq
     this.firstChecksum = firstChecksum
+    this.brokerTime = brokerTime
     this.source = source
     this.kind = sourceKindOf(source)
     this.seq = seq
@@ -172,6 +184,12 @@ export class DedupTable {
     return (this.#entries.get(source) ?? this.archive.get(source))?.seq
   }
 
+  /** See `SourceEntry.brokerTime`. */
+  brokerTime(source: string): number | undefined {
+    this.computeChecksums()
+    return this.#entries.get(source)?.brokerTime
+  }
+
   classify(source: string, seq: number): SourceVerdict {
     const entry = this.#entries.get(source)
     const last = entry ?? this.archive.get(source)
@@ -209,7 +227,9 @@ export class DedupTable {
   /** Computes the deferred checksums: one per source and batch instead of one per input. */
   computeChecksums(): void {
     for (let entry = this.#pendingChecksums.pop(); entry; entry = this.#pendingChecksums.pop()) {
-      entry.checksum = checksumOf(entry.data)
+      const { source, kind, data } = entry
+      entry.checksum = checksumOf(data && comparedPart(source, data))
+      if (kind === 'stream') entry.brokerTime = data && brokerTimeOf(data)
       entry.data = undefined
     }
   }
@@ -222,13 +242,22 @@ export class DedupTable {
       const list = this.#lists[kind]
       if (list.size >= this.#maxSources && kind !== 'stream') this.#evict(list.oldest)
       const checksum = checksumOf(data && comparedPart(source, data))
+      const brokerTime = kind === 'stream' ? data && brokerTimeOf(data) : undefined
       this.#add(
-        new Entry({ source, seq, frameNo, checksum, firstSeq: seq, firstChecksum: checksum }),
+        new Entry({
+          source,
+          seq,
+          frameNo,
+          checksum,
+          firstSeq: seq,
+          firstChecksum: checksum,
+          brokerTime,
+        }),
       )
       return
     }
     if (data && entry.data === undefined) this.#pendingChecksums.push(entry)
-    entry.data = entry.kind === 'message' ? data && withoutFlags(data) : data
+    entry.data = data
     entry.seq = seq
     entry.frameNo = frameNo
     const list = this.#lists[entry.kind]
@@ -257,7 +286,13 @@ export class DedupTable {
     for (const [source, seq] of this.#discarded) {
       const entry = this.#entries.get(source)
       if (entry && entry.seq >= seq)
-        Object.assign(entry, { seq: seq - 1, frameNo: last, checksum: 0, firstChecksum: 0 })
+        Object.assign(entry, {
+          seq: seq - 1,
+          frameNo: last,
+          checksum: 0,
+          firstChecksum: 0,
+          brokerTime: undefined,
+        })
       const archived = entry ? undefined : this.archive.get(source)
       if (archived && archived.seq >= seq) this.archive.set(source, { seq: seq - 1, checksum: 0 })
     }
@@ -270,12 +305,12 @@ export class DedupTable {
     this.computeChecksums()
     const list: SourceEntry[] = []
     for (const entry of Object.values(this.#lists).flatMap((each) => [...each])) {
-      const { source, seq, frameNo, checksum, firstSeq, firstChecksum } = entry
-      list.push(
+      const { source, seq, frameNo, checksum, firstSeq, firstChecksum, brokerTime } = entry
+      const listed =
         checksum === 0
           ? { source, seq, frameNo }
-          : { source, seq, frameNo, checksum, firstSeq, firstChecksum },
-      )
+          : { source, seq, frameNo, checksum, firstSeq, firstChecksum }
+      list.push(brokerTime === undefined ? listed : { ...listed, brokerTime })
     }
     return list
   }
@@ -303,7 +338,7 @@ export class DedupTable {
 }
 
 function comparedPart(source: string, data: Uint8Array): Uint8Array {
-  return sourceKindOf(source) === 'message' ? withoutFlags(data) : data
+  return sourceKindOf(source) === 'message' ? withoutFlags(data) : withoutMetadata(source, data)
 }
 
 /** FNV-1a, truncated to a positive small integer. Returns 0 without data. */

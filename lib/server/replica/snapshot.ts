@@ -200,6 +200,7 @@ function unpackSource(value: unknown): SourceEntry {
       firstSeq: asCount(entry['firstSeq'], 'seq'),
       firstChecksum: asCount(entry['firstChecksum'], 'checksum'),
     }),
+    ...(typeof entry['brokerTime'] === 'number' && { brokerTime: entry['brokerTime'] }),
   }
 }
 

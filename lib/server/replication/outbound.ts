@@ -13,6 +13,7 @@ import type { ChunkWriter } from '../../ports/outbox.js'
 import type { PeerLink } from '../../ports/peer.js'
 import type { Epoch, HistoryId, Incarnation, Instant } from '../../util/branded.js'
 import { Deque } from '../../util/deque.js'
+import { withoutMetadata } from '../../wire/broker-input.js'
 import {
   type AcknowledgeMessage,
   type SentNotice,
@@ -59,6 +60,8 @@ export interface StreamStart {
   readonly frameNo: number
   /** The follower runs other code, and acknowledges only frames whose results it has matched. */
   readonly isCompared?: boolean
+  /** The follower cannot read the metadata of a broker's messages. */
+  readonly omitsMetadata?: boolean
 }
 
 interface OutboundHandlers {
@@ -84,6 +87,7 @@ export class OutboundStream {
   readonly requestNo: number
   readonly epoch: Epoch
   readonly isCompared: boolean
+  readonly #omitsMetadata: boolean
   readonly #handlers: OutboundHandlers
   readonly #writer: PacketWriter
   #link: PeerLink | undefined
@@ -131,7 +135,7 @@ export class OutboundStream {
 
   constructor(
     follower: Incarnation,
-    { requestNo, epoch, frameNo, isCompared = false }: StreamStart,
+    { requestNo, epoch, frameNo, isCompared = false, omitsMetadata = false }: StreamStart,
     maxPacketBytes: number,
     handlers: OutboundHandlers,
   ) {
@@ -139,6 +143,7 @@ export class OutboundStream {
     this.requestNo = requestNo
     this.epoch = epoch
     this.isCompared = isCompared
+    this.#omitsMetadata = omitsMetadata
     this.#handlers = handlers
     this.#writer = new PacketWriter(maxPacketBytes)
     this.#acked = frameNo
@@ -348,7 +353,7 @@ export class OutboundStream {
     while (this.#isWritable && this.#snapshot === undefined) {
       const frame = this.#unacked.at(this.#nextToWrite)
       if (frame === undefined) break
-      writeFrame(this.#writer, this.epoch, frame)
+      writeFrame(this.#writer, this.epoch, this.#omitsMetadata ? withoutMetadataIn(frame) : frame)
       this.#nextToWrite += 1
       if (this.#writer.byteLength >= writeBytes) this.#flush()
     }
@@ -490,6 +495,12 @@ export class OutboundStream {
     this.#barrier = undefined
     this.#handlers.caughtUp()
   }
+}
+
+function withoutMetadataIn(frame: LoggedFrame): LoggedFrame {
+  if (frame.kind === 'timer') return frame
+  const { frameNo, stamp, kind, source, seq, data } = frame
+  return { frameNo, stamp, kind, source, seq, data: withoutMetadata(source, data) }
 }
 
 /**

@@ -1,0 +1,84 @@
+/** Turns a message of the input stream into the data of a frame. */
+
+import type { StoredMsg } from '@nats-io/jetstream'
+import type { Msg, MsgHdrs } from '@nats-io/transport-node'
+import type { ConnectorHost } from '../../api/connector.js'
+import { PairError, reasonOf } from '../../api/errors.js'
+import type { MessageHeaders } from '../../api/options.js'
+import { packMessage, packSkipped } from '../../wire/broker-input.js'
+import type { NatsConfig } from './options.js'
+
+/** Where and when the broker stored a message. */
+export interface Placement {
+  readonly seq: number
+  /** In microseconds since 1970. */
+  readonly time: number
+  /** The nanoseconds within the second. */
+  readonly tag: number
+}
+
+/** From `$JS.ACK.[domain.account.]stream.consumer.delivered.seq.consumerSeq.time.pending[.token]`. */
+export function placementIn(reply: string): Placement {
+  const tokens = reply.split('.')
+  const at = tokens.length === 9 ? 5 : 7
+  const nanos = tokens[at + 2] ?? ''
+  return placement(Number(tokens[at]), {
+    seconds: Number(nanos.slice(0, -9)),
+    tag: Number(nanos.slice(-9)),
+  })
+}
+
+export function placementOf({ seq, timestamp }: StoredMsg): Placement {
+  const tag = Number((/\.(\d+)/.exec(timestamp)?.[1] ?? '').padEnd(9, '0'))
+  return placement(seq, { seconds: Math.floor(Date.parse(timestamp) / 1e3), tag })
+}
+
+function placement(
+  seq: number,
+  { seconds, tag }: { readonly seconds: number; readonly tag: number },
+): Placement {
+  return { seq, time: seconds * 1e6 + Math.floor(tag / 1e3), tag }
+}
+
+/** A message that fits `limits.inputBytes` by itself is never skipped because of its metadata. */
+export function packDelivered(
+  { host, config }: { readonly host: ConnectorHost; readonly config: NatsConfig },
+  delivered: Msg,
+  { seq, time, tag }: Placement,
+): Uint8Array {
+  const { inputBytes } = host
+  const message = { topic: delivered.subject, payload: delivered.data, tag }
+  const misrouting = config.partition?.misrouting(message.topic)
+  const headers = headersOf(delivered)
+  if (misrouting === undefined && typeof headers !== 'string') {
+    const whole = packMessage(message, inputBytes, { time, headers })
+    if (whole !== undefined) return whole
+  }
+  const name = `message ${seq} of stream ${config.input?.stream}`
+  const excess = `exceed limits.inputBytes = ${inputBytes}`
+  const bare = packMessage(message, inputBytes, { time }) ?? packMessage(message, inputBytes)
+  if (misrouting !== undefined || bare === undefined) {
+    const cause = misrouting ?? `its ${message.payload.length} bytes ${excess}`
+    return packSkipped(`${name} was skipped: ${cause}`, { time })
+  }
+  if (headers !== undefined) {
+    const cause = typeof headers === 'string' ? headers : `it would ${excess}`
+    host.report(
+      new PairError('ERR_HOTPAIR_MESSAGE', `${name} is processed without its headers: ${cause}`),
+    )
+  }
+  return bare
+}
+
+/** Returns the reason instead if they are malformed, which the server does not check. */
+function headersOf(message: Msg): MessageHeaders | string | undefined {
+  let parsed: MsgHdrs | undefined
+  try {
+    parsed = message.headers
+  } catch (error) {
+    return reasonOf(error)
+  }
+  if (parsed === undefined) return undefined
+  const entries = Array.from(parsed, ([name, all]) => [name, all.length === 1 ? all[0] : all])
+  return entries.length === 0 ? undefined : Object.fromEntries(entries)
+}
