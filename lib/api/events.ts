@@ -72,6 +72,7 @@ export type Verdict = 'process-gone' | 'unreachable' | 'hung'
  * - `higher-epoch`: a newer epoch exists.
  * - `deliver-stuck`: deliveries stalled (`onStuckDeliver: 'switch'`).
  * - `disk-failed`: this member's disk blocked all input (`sync: 'always'`).
+ * - `broker-lost`: only this member's connector could not use the broker.
  * - `suspect`: this member halted before a suspect frame (`onSuspect: 'halt'`).
  * - `reunion`: split-brain resolution.
  * - `invariant`: an internal check failed.
@@ -90,6 +91,7 @@ export type RoleCause =
   | 'peer-lost'
   | 'deliver-stuck'
   | 'disk-failed'
+  | 'broker-lost'
   | 'closed'
   | 'invariant'
   | 'suspect'

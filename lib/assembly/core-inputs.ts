@@ -27,6 +27,7 @@ export function coreInputsFromServer(
     recovered: (stored) => post({ type: 'recovered', stored }),
     stored: (epoch) => post({ type: 'stored', epoch }),
     diskChanged: () => post({ type: 'disk-changed' }),
+    brokerLost: () => post({ type: 'broker-lost' }),
     diskFailed: () => post({ type: 'disk-failed' }),
     drained: () => post({ type: 'drained' }),
     workCounted: (work) => post({ type: 'weighed', ...work }),

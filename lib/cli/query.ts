@@ -258,6 +258,8 @@ function describeRoles(pair: PairStatus): string {
   const start = `${primary} is primary, ${peerOf(primary)}`
   if (state === 'ok') return `${start} can take over`
   if (pair.outlook.remedy === 'switchover') return `${start} can take over and should`
+  if (pair.outlook.blockedBy === 'broker')
+    return `${start} is standby, but ${primary} cannot use the broker`
   return isOnlyRejoinAtRisk(pair, primary)
     ? `${start} is standby, but no new standby could sync after a failover`
     : `${start} CANNOT take over`

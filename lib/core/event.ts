@@ -35,6 +35,8 @@ export type CoreInput =
   | { readonly type: 'stored'; readonly epoch: Epoch }
   /** This primary's disk blocks all input, and the standby's disk works. */
   | { readonly type: 'disk-failed' }
+  /** This primary cannot use its broker, and the standby can. */
+  | { readonly type: 'broker-lost' }
   /** A heartbeat of the peer changed something or ended a silence. See `PeerView`. */
   | {
       readonly type: 'heard'

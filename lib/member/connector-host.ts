@@ -14,7 +14,7 @@ const problemKinds: { readonly [Code in ErrorCode]?: ProblemKind } = {
 
 interface Owner<State> {
   readonly server: Server<State>
-  readonly health: { connectorProblems: ProblemMessages }
+  readonly health: { connectorProblems: ProblemMessages; isBrokerLost: boolean }
   fault(error: PairError): void
 }
 
@@ -31,6 +31,7 @@ export function connectorHostOf<State>(
   const { server } = owner
   const problems = new Map<string, PairError>()
   const report = (error: PairError) => void opened.then(() => owner.fault(error))
+  const isCutOff = (part: string) => (problems.get(part)?.code ?? '') in problemKinds
   return {
     pair,
     member,
@@ -61,6 +62,9 @@ export function connectorHostOf<State>(
         .reverse()
         .map(({ code, message }) => [problemKinds[code] ?? 'stream-unusable', message])
       owner.health.connectorProblems = Object.fromEntries(entries)
+      // Until the primary has begun a stream, its standby does not try to read it.
+      owner.health.isBrokerLost =
+        isCutOff('connection') || (isCutOff('input') && server.sources.streams().length > 0)
       if (error !== undefined && error.code !== previous?.code) report(error)
     },
     report,

@@ -14,7 +14,7 @@ import type { UntimedEvent } from '../ports/runtime.js'
 import { systemClock } from '../runtime/clock.js'
 import type { Server } from '../server/server.js'
 import { millis, peerOf } from '../util/branded.js'
-import { clientsKey } from '../wire/settings.js'
+import { clientsKey, connectorKey } from '../wire/settings.js'
 import { findAccessDifference, findAccessProblem } from './client-access.js'
 import { StateCheck } from './state-check.js'
 
@@ -49,6 +49,8 @@ const mismatches: readonly ErrorCode[] = [
 
 export class Health<State> {
   connectorProblems: ProblemMessages = {}
+  /** The connector cannot reach its broker, or is refused by it. */
+  isBrokerLost = false
   readonly #config: Config<State>
   readonly #owner: HealthOwner<State>
   #stateCheck: StateCheck | undefined
@@ -147,7 +149,10 @@ export class Health<State> {
     this.#timer = systemClock.setTimer(publishEveryMs, () => this.#publish())
     const previous = this.#published
     this.#published = this.#ownProblems
-    this.#owner.server.shareProblems(this.#published)
+    const { server } = this.#owner
+    server.shareProblems(this.#published)
+    server.isBrokerLost =
+      this.isBrokerLost && server.peerHello?.settings[connectorKey] !== undefined
     for (const { kind, message } of listProblems(this.#config.member, this.#published)) {
       const code = faultCodes[kind]
       if (code && previous[kind] === undefined) this.#owner.fault(new PairError(code, message))

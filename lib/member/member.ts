@@ -123,7 +123,7 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
     this.#switchovers = new Switchovers({
       request: (ms) => this.#host.handover.switchover(ms),
       cancel: () => this.#host.handover.cancel(),
-      stepDownForDisk: () => this.#host.server.stepDownForDisk(),
+      stepDownIfBlocked: () => this.#host.server.stepDownIfBlocked(),
       untilPeerIsPrimary: (signal) =>
         this.#waitFor(() => this.role === 'loading', signal).then(() => this.epoch),
       isArbiterUnavailable: () =>
@@ -401,7 +401,9 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
 
   #emit(event: UntimedEvent): void {
     if (event.type === 'role') this.#onRole(event.role)
-    if (event.type === 'role' && event.cause === 'disk-failed') this.#switchovers.onDiskStepDown()
+    if (event.type === 'role' && (event.cause === 'disk-failed' || event.cause === 'broker-lost')) {
+      this.#switchovers.onStepDown()
+    }
     if (event.type === 'switchover') this.#switchovers.settle(event)
     this.#emitter.emit({ ...event, at: systemClock.wall() })
   }

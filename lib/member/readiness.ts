@@ -23,9 +23,6 @@ interface Conditions {
   readonly problems?: readonly Problem[]
 }
 
-/** If only the primary has one of these problems, a takeover is the remedy. */
-const blockingOnStandby: readonly Problem['kind'][] = ['arbiter-unreachable', 'broker-unreachable']
-
 export function readinessOf(state: State, self: MemberId, conditions: Conditions = {}): Readiness {
   const { problems = [] } = conditions
   const differing = problems.find(({ kind }) => kind === 'results-differ')?.member
@@ -45,9 +42,10 @@ export function readinessOf(state: State, self: MemberId, conditions: Conditions
       kind === 'standby-unusable' ||
       kind === 'effect-unknown' ||
       kind === 'service-certificate-invalid' ||
-      // A standby does not publish, so only the primary may notice a missing permission.
       kind === 'broker-refused' ||
-      (member === standby && blockingOnStandby.includes(kind)),
+      kind === 'broker-unreachable' ||
+      // A primary serves without its arbiter, and a takeover needs only the standby's access.
+      (member === standby && kind === 'arbiter-unreachable'),
   )
   // Both members usually report the same cause, so each kind is shown once.
   const causes = problems

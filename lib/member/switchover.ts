@@ -53,8 +53,8 @@ interface SwitchoverOwner {
   request(deadlineMs: number): void
   /** Has no effect after the handover. */
   cancel(): void
-  /** Returns whether this primary has stepped down, because its disk blocks its frames. */
-  stepDownForDisk(): boolean
+  /** Returns whether this primary has stepped down, because its disk or broker blocks draining. */
+  stepDownIfBlocked(): boolean
   /** After a step-down, resolves with the peer's epoch once that is primary. */
   untilPeerIsPrimary(signal: AbortSignal): Promise<number>
   /** The arbiter is unreachable or cannot write. */
@@ -86,7 +86,7 @@ export class Switchovers {
     signal?.throwIfAborted()
     const isFirst = this.#callers.length === 0
     const times = { startedAt: systemClock.now(), deadlineMs }
-    if (isFirst && this.#owner.stepDownForDisk()) return await this.#awaitTakeover(times)
+    if (isFirst && this.#owner.stepDownIfBlocked()) return await this.#awaitTakeover(times)
     // Fail at once, or the primary would pause intake until the deadline for nothing.
     if (isFirst && this.#owner.isArbiterUnavailable()) throw this.#errorFor('not-possible')
     const result = new Promise<SwitchoverResult>((resolve, reject) => {
@@ -106,7 +106,7 @@ export class Switchovers {
   }
 
   /** The core reports no success then, because the peer takes over instead of being handed the role. */
-  onDiskStepDown(): void {
+  onStepDown(): void {
     for (const caller of this.#callers.splice(0)) {
       this.#awaitTakeover(caller).then(caller.resolve, caller.reject)
     }

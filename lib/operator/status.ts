@@ -142,6 +142,8 @@ export interface PairHealth {
   readonly because: string
   /** Present if only the primary's service certificate makes the pair `at-risk`. */
   readonly remedy?: 'switchover'
+  /** Present if only the primary's use of its broker makes the pair `at-risk`. */
+  readonly blockedBy?: 'broker'
 }
 
 /** Whether the member's operator server responded. */
@@ -237,18 +239,20 @@ export function isInvalidCertificateOf(member: MemberId, problem: Problem): bool
   return problem.kind === 'service-certificate-invalid' && problem.member === member
 }
 
-/** In one member's view, clients cannot connect to the primary, but its standby could take over. */
-export function hasOnlyPrimaryCertificateFailed(
+/** In one member's view, the primary's certificate or broker has failed, but its standby could take over. */
+export function hasOnlyPrimaryFailed(
   status: Pick<MemberStatus, 'role' | 'mode' | 'peer' | 'arbiter' | 'problems'>,
   primary: MemberId,
 ): boolean {
   const { role, mode, peer, arbiter, problems = [] } = status
   const isInSync = (mode === 'paired' || role === 'standby') && peer?.condition === 'alive'
   if (!isInSync || arbiter?.isRecordLost) return false
-  const blocking = problems.filter(
-    (each) => !isWarning(each) && !(each.kind === 'broker-unreachable' && each.member === primary),
+  const blocking = problems.filter((each) => !isWarning(each))
+  const kinds = ['service-certificate-invalid', 'broker-unreachable', 'broker-refused']
+  return (
+    blocking.length > 0 &&
+    blocking.every(({ kind, member }) => member === primary && kinds.includes(kind))
   )
-  return blocking.length > 0 && blocking.every((each) => isInvalidCertificateOf(primary, each))
 }
 
 /** Turns the member's cumulative heartbeat statistics into those of about the last minute. */
@@ -290,10 +294,15 @@ function healthFrom(
 ): PairHealth {
   const { isReady, because } = readiness
   if (isReady) return { state: 'ok', ruler: primary, because }
-  const isRemedied = members.every(
-    (each) => each.readiness.isReady || hasOnlyPrimaryCertificateFailed(each, primary),
+  const canTakeOver = members.every(
+    (each) => each.readiness.isReady || hasOnlyPrimaryFailed(each, primary),
   )
-  return { state: 'at-risk', ruler: primary, because, ...(isRemedied && { remedy: 'switchover' }) }
+  const health = { state: 'at-risk', ruler: primary, because } as const
+  if (!canTakeOver) return health
+  const problems = members.flatMap((each) => each.problems ?? [])
+  return problems.some((each) => isInvalidCertificateOf(primary, each))
+    ? { ...health, remedy: 'switchover' }
+    : { ...health, blockedBy: 'broker' }
 }
 
 function summarizeTakeover({ type: _, inDoubt, ...rest }: TakeoverEvent) {

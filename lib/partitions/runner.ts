@@ -159,12 +159,12 @@ export class PartitionRunner<Settings extends CheckedMember> {
     const isExpected = finding.type === 'expected'
     const placed = { running, candidate, peer, isExpected, hasFailed: false, failbacks: 0 }
     this.#placed = placed
-    // Taking the role back to a disk that has failed could make the roles flap.
-    let hasDiskFailed = false
+    // Taking the role back after a failure of the disk or the broker could make the roles flap.
+    let hasSteppedDown = false
     running.member.on('role', ({ role, cause }) => {
-      hasDiskFailed ||= cause === 'disk-failed'
+      hasSteppedDown ||= cause === 'disk-failed' || cause === 'broker-lost'
       if (role === 'primary') placed.failbacks = 0
-      if (role === 'loading' && member === 'a' && this.#plan.failback && !hasDiskFailed)
+      if (role === 'loading' && member === 'a' && this.#plan.failback && !hasSteppedDown)
         placed.failbacks = maxFailbacks
       this.#notify()
     })

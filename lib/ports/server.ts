@@ -112,6 +112,8 @@ export interface ServerEvents {
   stored(epoch: Epoch): void
   /** This primary's disk has blocked input for some time, and the standby's disk works. */
   diskFailed(): void
+  /** This primary has been without its broker for some time, and the standby reaches it. */
+  brokerLost(): void
   fault(error: PairError, frameNo?: number, channel?: string): void
   takeover(report: TakeoverReport): void
   /** A suspect frame was skipped. */

@@ -41,7 +41,6 @@ import type { Message } from '../wire/message.js'
 import { readMessage } from '../wire/read-message.js'
 import { maxNames, type RelayMessage } from '../wire/upgrade-messages.js'
 import { PeerConnection, type ServerContext } from './context.js'
-import { DiskWatch } from './disk-watch.js'
 import { type Durability, memoryOnly } from './durability.js'
 import { bufferedSourceOf, type Input, queueFullError } from './input/queue.js'
 import { bufferedInputOverheadBytes } from './input/standby-buffer.js'
@@ -53,6 +52,7 @@ import { SoloLog } from './replica/solo-log.js'
 import { createStateStore, type StateStore } from './replica/state-store.js'
 import { Replicator } from './replicator.js'
 import { Standby } from './standby.js'
+import { createStepDownWatches, type StepDownWatch } from './step-down-watch.js'
 import { Switchover } from './switchover.js'
 import { Takeover } from './takeover.js'
 import type { TransferStorage } from './transfer/method.js'
@@ -125,6 +125,8 @@ export class Server<State> implements ServerPort {
   onPeerArbiter: ((identity: string) => void) | undefined
   /** The problems that the peer has reported over the current link. */
   peerCauses: ProblemMessages = {}
+  /** This member cannot use its broker, and its peer has a connector too. */
+  isBrokerLost = false
   readonly #options: ServerOptions<State>
   readonly #events: ServerEvents
   readonly #replica: Replica<State>
@@ -133,7 +135,8 @@ export class Server<State> implements ServerPort {
   readonly #outbox: OutboxPort
   readonly #agreed: { current: Agreement }
   readonly #primary: Primary<State>
-  readonly #diskWatch: DiskWatch<State>
+  readonly #watches: readonly StepDownWatch<State>[]
+  #sharedCauses: ProblemMessages = {}
   /** The problems that this member has reported over the current link, as JSON. */
   #sentCauses = '{}'
   #timeoutCheck: Timer | undefined
@@ -189,7 +192,12 @@ export class Server<State> implements ServerPort {
     this.standby = new Standby(context, storage)
     this.switchover = new Switchover(context, this.#primary, this.replicator, this.standby)
     this.takeover = new Takeover(context, this.#primary, this.standby)
-    this.#diskWatch = new DiskWatch(context, this.#primary, () => storage?.isBlocked === true)
+    this.#watches = createStepDownWatches(context, this.#primary, {
+      isDiskBlocked: () => storage?.isBlocked === true,
+      isBrokerLost: () => this.isBrokerLost,
+      hasPendingOutputs: () => this.counts.pending > 0,
+      peerProblems: () => this.peerCauses,
+    })
     this.#scheduleTimeoutCheck()
   }
 
@@ -246,6 +254,8 @@ export class Server<State> implements ServerPort {
     this.peer.link = link
     this.versions.setPeer(link.hello)
     this.#agreed.current = agree(this.#options.configured, link.hello.settings)
+    // First, or this member could be in sync before its peer knows that it is unfit to take over.
+    this.shareProblems({ ...this.#sharedCauses, 'peer-refused': undefined })
     this.standby.onLinkUp(link)
     if (this.versions.match === 'compared') this.#sendNames()
   }
@@ -347,12 +357,12 @@ export class Server<State> implements ServerPort {
     this.standby.onDurable()
   }
 
-  /** See `DiskWatch.stepDown`. */
-  stepDownForDisk(): boolean {
-    return this.#diskWatch.stepDown(this.peerCauses)
+  /** See `StepDownWatch.replaceSwitchover`. */
+  stepDownIfBlocked(): boolean {
+    return this.#watches.some((watch) => watch.replaceSwitchover())
   }
 
-  /** Periodically forwards overdue inputs, and reports a follower or a disk that has stopped working. */
+  /** Periodically forwards overdue inputs, and reports a follower, disk or broker that has failed. */
   #scheduleTimeoutCheck(): void {
     const { clock, windowMs, ackTimeoutMs } = this.#options
     const periodMs = Math.min(windowMs, ackTimeoutMs) / 4
@@ -365,7 +375,7 @@ export class Server<State> implements ServerPort {
       // If this timer fired late, acknowledgements may be unread in the socket buffer. Skip the
       // timeout check this round.
       if (isOverdue && now - dueAt < periodMs) this.#events.ackTimeout()
-      this.#diskWatch.check(this.peerCauses)
+      for (const watch of this.#watches) watch.check()
       this.#scheduleTimeoutCheck()
     })
   }
@@ -499,7 +509,10 @@ export class Server<State> implements ServerPort {
     return current && { state: current.state, frameNo: this.#replica.frameNo }
   }
 
-  get sources(): Pick<DedupTable, 'brokerTime' | 'position' | 'streams' | 'hasMessages' | 'differs'> {
+  get sources(): Pick<
+    DedupTable,
+    'brokerTime' | 'position' | 'streams' | 'hasMessages' | 'differs'
+  > {
     return this.#replica.sources
   }
 
@@ -628,6 +641,7 @@ export class Server<State> implements ServerPort {
 
   /** Sends all problems of this member to the peer, if they have changed. */
   shareProblems(causes: ProblemMessages): void {
+    this.#sharedCauses = causes
     const json = JSON.stringify(causes)
     if (json === this.#sentCauses || (this.peer.link?.hello.protocol ?? 0) < 2) return
     this.#sentCauses = json

@@ -1,9 +1,11 @@
 /** Output streams: exactly once, restarts without storage, and conflicts. */
 
 import { headers } from '@nats-io/transport-node'
+import { nats } from 'hotpair/nats'
 import { codeOf, eventually } from '../member/support.js'
 import { app, outputsFor } from './nats-app.js'
 import { out, runningSite, Site, test } from './nats-site.js'
+import { startRelay } from './tcp-relay.js'
 
 /** Resolves once the standby knows of every output that was sent, so that none is in doubt. */
 function settled(site) {
@@ -220,4 +222,37 @@ test('an oversized output leaves a placeholder', async (t) => {
   const shown = ({ data, header }) => header.get('Hotpair-Skipped') || data.length
   t.strictSame((await site.messages(5)).map(shown), [7_872, 'too-large', 1, 'too-large', 2])
   t.ok(site.codes.includes('MESSAGE'))
+})
+
+test('an output that no stream takes makes the pair not ready', async (t) => {
+  const site = await Site.create(t)
+  await site.streams.add({ name: out, subjects: ['out.xefault'] })
+  const relay = await startRelay(t, site.broker.port)
+  relay.filter = (chunk) => String(chunk).replaceAll('out.xefault', 'out.default')
+  site.nats.servers = relay.address
+  await site.openPair()
+  await site.send(1)
+  await site.problem('broker-unreachable')
+  t.equal(site.primary.status().readiness.isReady, false)
+  await site.streams.update(out, { subjects: ['out.default'] })
+  await site.assertExact('resumes by itself')
+  await site.healthy()
+})
+
+test('a queued output is published only while the gate is open', async (t) => {
+  const site = await Site.create(t)
+  const gate = { isOpen: false, checks: 0 }
+  const connector = nats({ ...site.natsOptions, input: undefined }).create({
+    ...{ pair: 'p', member: 'a', role: () => 'primary', origin: () => 'h', formerOutputs: () => 0 },
+    ...{ setProblem() {}, report() {}, maySend: () => ++gate.checks > 0 && gate.isOpen },
+  })
+  t.teardown(() => connector.close())
+  await connector.open()
+  const output = { history: 'h', channel: 'default', number: 1, digest: 0, data: Buffer.from('x') }
+  const delivered = connector.deliver([output], new AbortController())
+  await eventually(() => gate.checks >= 2, 'the writer waits')
+  t.equal(await site.lastSeq(), 0)
+  gate.isOpen = true
+  await delivered
+  t.strictSame(await site.texts(1), ['x'])
 })

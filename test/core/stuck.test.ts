@@ -1,4 +1,4 @@
-/** When a primary with stuck deliveries or a failed disk steps down, and when it stays. */
+/** When a primary with stuck deliveries, a failed disk or a lost broker steps down, and when it stays. */
 
 import t from 'tap'
 import type { CoreInput } from '#lib/core/event.js'
@@ -28,6 +28,7 @@ const switches: CoreConfig = { ...a, onStuckDeliver: 'switch' }
 const stuck: CoreInput = { type: 'stuck', hasDelivered: false }
 const stuckAgain: CoreInput = { type: 'stuck', hasDelivered: true }
 const diskFailed: CoreInput = { type: 'disk-failed' }
+const brokerLost: CoreInput = { type: 'broker-lost' }
 const paired = primary({ mode: 'paired' })
 const given = primary({ mode: 'paired', isGiven: true })
 
@@ -62,6 +63,7 @@ givesAway(
   stuckAgain,
 )
 givesAway('a primary whose disk blocks input steps down', given, diskFailed, 'disk-failed')
+givesAway('a primary that alone has lost its broker steps down', given, brokerLost, 'broker-lost')
 ignored('and not before: roles do not go to and fro', given, stuck, switches)
 ignored('by default it tries again', paired, stuck, a)
 
@@ -82,6 +84,7 @@ const keeps: Readonly<Record<string, PrimaryState>> = {
 }
 for (const [why, from] of Object.entries(keeps)) {
   ignored(`it stays primary while ${why}`, from, stuck, switches)
+  ignored(`it stays primary without a broker while ${why}`, from, brokerLost, a)
   ignored(`it stays primary with a failed disk while ${why}`, from, diskFailed, a)
 }
 

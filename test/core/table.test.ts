@@ -98,6 +98,7 @@ const inputs: readonly CoreInput[] = [
   { type: 'load-failed' },
   { type: 'ack-timeout' },
   { type: 'disk-failed' },
+  { type: 'broker-lost' },
   { type: 'disk-changed' },
   { type: 'stored', epoch: baseEpoch },
   { type: 'stuck', hasDelivered: true },

@@ -64,6 +64,19 @@ t.test('an untransferable state allows one failover, if nothing else prevents it
   }
 })
 
+t.test('a pair whose primary alone cannot use the broker can still fail over', async (t) => {
+  const having = (...members: string[]) => {
+    const problems = members.map((member) => ({ kind: 'broker-unreachable', member, message: '' }))
+    return pairOf({ readiness: { isReady: false, because: '' }, problems })
+  }
+  t.has(having('a').outlook, { state: 'at-risk', blockedBy: 'broker' })
+  t.match(headlineOf(having('a')), { level: 'no', answer: /^Yes, but member a/ })
+  t.same(
+    [having('b').outlook.blockedBy, having('a', 'b').outlook.blockedBy],
+    [undefined, undefined],
+  )
+})
+
 t.test('a switchover remedies a certificate only if nothing else is wrong', async (t) => {
   const invalid = { kind: 'service-certificate-invalid', member: 'a', message: '' }
   const remedyOf = (more: object[], changes = {}) => {

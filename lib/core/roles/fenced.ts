@@ -76,6 +76,7 @@ export function onFenced(
     case 'ack-timeout':
     case 'stuck':
     case 'disk-failed':
+    case 'broker-lost':
     case 'disk-changed':
     case 'vouched':
     case 'fenced':

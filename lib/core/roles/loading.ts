@@ -76,6 +76,7 @@ export function onLoading(
     case 'ack-timeout':
     case 'stuck':
     case 'disk-failed':
+    case 'broker-lost':
     case 'disk-changed':
     case 'fenced':
     case 'switchover-cancelled':

@@ -77,9 +77,8 @@ export function onPrimary(
         ? stepDownAndFence(state, config, 'deliver-stuck')
         : stay(state)
     case 'disk-failed':
-      return mayStandbyTakeOver(state)
-        ? stepDownAndFence(state, config, 'disk-failed')
-        : stay(state)
+    case 'broker-lost':
+      return mayStandbyTakeOver(state) ? stepDownAndFence(state, config, event.type) : stay(state)
     case 'fenced':
       return event.epoch === state.epoch
         ? stepDownAndFence(state, config, 'renounced')

@@ -97,6 +97,7 @@ export function onStandby(
     case 'ack-timeout':
     case 'stuck':
     case 'disk-failed':
+    case 'broker-lost':
     case 'disk-changed':
     case 'weighed':
     case 'close-asked':

@@ -94,6 +94,7 @@ export function onStarting(
     case 'ack-timeout':
     case 'stuck':
     case 'disk-failed':
+    case 'broker-lost':
     case 'hung':
     case 'vouched':
     case 'fenced':

@@ -248,6 +248,10 @@ function healthCheck(
 function acceptsHandover({ member, role, mixed, problems }: Status): boolean {
   if (problems.some(({ kind }) => kind === 'standby-unusable')) return false
   if (problems.some((each) => isInvalidCertificateOf(member, each))) return false
+  const ofBroker = problems.filter(
+    ({ kind }) => kind === 'broker-unreachable' || kind === 'broker-refused',
+  )
+  if (ofBroker.length > 0 && ofBroker.every((each) => each.member === member)) return false
   return role === 'standby' || (role === 'loading' && mixed?.awaitsHandover === true)
 }
 

@@ -8,7 +8,7 @@ import type { Status } from '../../api/member.js'
 import { isWarning, type Problem } from '../../api/problems.js'
 import { type Instant, peerOf } from '../../util/branded.js'
 import type { SwitchoverAnswer, SwitchoverRequest } from '../client.js'
-import { hasOnlyPrimaryCertificateFailed, isInvalidCertificateOf } from '../status.js'
+import { hasOnlyPrimaryFailed, isInvalidCertificateOf } from '../status.js'
 import { counted } from '../text/format.js'
 import { forcePeer, forceSelf, isAlreadyPrimary, type SwitchoverParts } from './force.js'
 import { noPeerAddress } from './peer-proxy.js'
@@ -47,7 +47,7 @@ export class SwitchoverHandler {
     if (request.force === true) return this.#force({ ...request, deadlineMs }, by)
     if (!isPrimary) return this.#forward(request, deadlineMs)
     const isRemedy = hasOnlyOwnDiskFailed(status)
-    const isPeerReady = readiness.isReady || hasOnlyPrimaryCertificateFailed(status, self)
+    const isPeerReady = readiness.isReady || hasOnlyPrimaryFailed(status, self)
     if (!isPeerReady && !isRemedy && !canCopyState(status))
       throw refused(`the peer cannot take over: ${readiness.because}`)
     if (arbiter?.isReachable === false && !isRemedy) {

@@ -31,6 +31,10 @@ export function headlineOf({
     const answer = `Yes, but clients cannot connect to member ${primary}: switch over`
     return { level: 'no', question, answer, reason }
   }
+  if (outlook.blockedBy === 'broker') {
+    const answer = `Yes, but member ${primary} cannot use the broker now`
+    return { level: 'no', question, answer, reason }
+  }
   const answer = canFailOverOnce(seenMembers(members))
     ? `Only once: ${takeover}, but no new standby could sync`
     : 'No, the service would stop'

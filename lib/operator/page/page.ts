@@ -46,7 +46,8 @@ export class Page {
     })
     this.#charts.update(pair, rates)
     this.#announce(pair, headline)
-    this.#switchButton.disabled = headline.level !== 'yes' && pair.outlook.remedy === undefined
+    const { remedy, blockedBy } = pair.outlook
+    this.#switchButton.disabled = headline.level !== 'yes' && !remedy && !blockedBy
     showService(pair)
     showLimits(pair)
     this.#showFallback(pair)

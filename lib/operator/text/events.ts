@@ -29,6 +29,7 @@ const causes: Readonly<Record<RoleCause, string>> = {
   'higher-epoch': 'a later epoch exists',
   'peer-lost': 'the peer was lost',
   'deliver-stuck': 'deliveries did not settle',
+  'broker-lost': 'only its peer can use the broker',
   'disk-failed': 'its disk cannot be written',
   closed: 'the member was closed',
   invariant: 'an internal invariant was violated',

@@ -1,0 +1,121 @@
+/**
+ * Makes a primary step down when its disk or its broker fails it, and its standby's works
+ * (docs/PROTOCOL.md#7 and #26).
+ */
+
+import type { ProblemKind, ProblemMessages } from '../api/problems.js'
+import type { Instant } from '../util/branded.js'
+import type { ServerContext } from './context.js'
+import type { Primary } from './primary.js'
+
+/** Each step-down doubles the wait up to this, so that two unreliable members do not swap roles often. */
+const maxPatienceFactor = 32
+/** After so long without a step-down, the wait is short again. */
+const forgetMs = 600_000
+
+/** A standby with one of these would serve no better than a primary without a broker. */
+const brokerObstacles: readonly ProblemKind[] = [
+  'broker-unreachable',
+  'broker-refused',
+  'stream-unusable',
+  'storage-blocking',
+  'standby-unusable',
+  'service-certificate-invalid',
+]
+
+interface Failure {
+  /** How long it must last before the first step-down. */
+  readonly patienceMs: number
+  isPresent(): boolean
+  /** Whether a step-down would not help now. The wait goes on meanwhile. */
+  isShared?(): boolean
+  /** Whether a switchover would only wait for its deadline. */
+  blocksDraining(): boolean
+  /** Asks the core for the step-down. */
+  report(): void
+}
+
+interface Conditions {
+  isDiskBlocked(): boolean
+  isBrokerLost(): boolean
+  hasPendingOutputs(): boolean
+  peerProblems(): ProblemMessages
+}
+
+export function createStepDownWatches<State>(
+  context: ServerContext<State>,
+  primary: Primary<State>,
+  conditions: Conditions,
+): readonly StepDownWatch<State>[] {
+  const peerHas = (kind: ProblemKind) => conditions.peerProblems()[kind] !== undefined
+  const disk: Failure = {
+    // A write that fails is retried twice within this time. A stall has already lasted a second.
+    patienceMs: 1_000,
+    isPresent: conditions.isDiskBlocked,
+    isShared: () => peerHas('storage-blocking') || peerHas('storage-failing'),
+    blocksDraining: () => true,
+    report: () => context.events.diskFailed(),
+  }
+  const broker: Failure = {
+    // Two members notice the silence or the return of a broker up to 5 s apart.
+    patienceMs: 6_000,
+    isPresent: () =>
+      conditions.isBrokerLost() &&
+      primary.isActive &&
+      !primary.isSolo &&
+      !brokerObstacles.some(peerHas),
+    blocksDraining: conditions.hasPendingOutputs,
+    report: () => context.events.brokerLost(),
+  }
+  return [disk, broker].map((failure) => new StepDownWatch(context, primary, failure))
+}
+
+export class StepDownWatch<State> {
+  readonly #context: ServerContext<State>
+  readonly #primary: Primary<State>
+  readonly #failure: Failure
+  #failingSince: Instant | undefined
+  #patienceFactor = 1
+  #steppedDownAt = Number.NEGATIVE_INFINITY
+
+  constructor(context: ServerContext<State>, primary: Primary<State>, failure: Failure) {
+    this.#context = context
+    this.#primary = primary
+    this.#failure = failure
+  }
+
+  /** Call periodically. */
+  check(): void {
+    const now = this.#context.options.clock.now()
+    const since = this.#noteFailure()
+    if (now - this.#steppedDownAt > forgetMs) this.#patienceFactor = 1
+    if (this.#primary.isHandingOver && this.replaceSwitchover()) return
+    const patienceMs = this.#patienceFactor * this.#failure.patienceMs
+    if (now - (since ?? now) < patienceMs || !this.#stepDown()) return
+    this.#steppedDownAt = now
+    this.#patienceFactor = Math.min(maxPatienceFactor, 2 * this.#patienceFactor)
+  }
+
+  /** Steps down at once if the failure would block a switchover. Returns whether it has. */
+  replaceSwitchover(): boolean {
+    return this.#failure.blocksDraining() && this.#stepDown()
+  }
+
+  #stepDown(): boolean {
+    const since = this.#noteFailure()
+    const { isSolo, outbound } = this.#primary
+    if (since === undefined || isSolo || outbound === undefined) return false
+    // The standby must have acknowledged the frames from before the failure.
+    if ((outbound.waitingSince ?? Number.POSITIVE_INFINITY) <= since) return false
+    if (this.#failure.isShared?.()) return false
+    this.#failure.report()
+    return !this.#primary.isActive
+  }
+
+  /** Since when the failure has lasted, as far as this class has seen. */
+  #noteFailure(): Instant | undefined {
+    const { clock } = this.#context.options
+    this.#failingSince = this.#failure.isPresent() ? (this.#failingSince ?? clock.now()) : undefined
+    return this.#failingSince
+  }
+}
