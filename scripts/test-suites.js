@@ -102,6 +102,12 @@ const files = readdirSync(join(root, 'build-dev/test'), { recursive: true, encod
 /** @type {(suite: string) => Job[]} */
 const filesOf = (suite) => files.filter((job) => suiteOf(job) === suite)
 
+/** `.ci/install-tools full` puts the server there. */
+const newerNats = { HOTPAIR_TEST_NATS: '/opt/hotpair-nats/usr/sbin' }
+const withNewerNats = files
+  .filter(({ name }) => /^brokers\/nats-(connection|input|output)/.test(name))
+  .map((job) => ({ ...job, name: `${job.name} with a newer server`, env: newerNats }))
+
 const sim = 'build-dev/test/sim/swarm/main.js'
 const demo = 'build-dev/examples/demo/main.js'
 
@@ -138,6 +144,7 @@ export const suites = {
       command('checkout with 30 kills', 'build-dev/test/examples/checkout.test.js 30'),
       command('a service with 30 faults', 'build-dev/test/process/service.test.js 30'),
       command('1,000 viewers over HTTP', 'build-dev/test/process/viewers.test.js 1'),
+      ...withNewerNats,
       command('canaries', `${sim} --canaries`),
       command('storage seeds 16 to 500', `${sim} --storage --seed 16 --seeds 485`),
       command('deployment seeds 16 to 500', `${sim} --deploy --seed 16 --seeds 485`),
