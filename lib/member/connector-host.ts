@@ -57,8 +57,9 @@ export function connectorHostOf<State>(
       if (error === previous) return
       if (error === undefined) problems.delete(part)
       else problems.set(part, error)
-      // The earliest problem of a kind is the likeliest cause of the others.
-      const entries = [...problems.values()]
+      // The connection's problem, or else the earliest of a kind, is the likeliest cause of the others.
+      const entries = [problems.get('connection') ?? [], ...problems.values()]
+        .flat()
         .reverse()
         .map(({ code, message }) => [problemKinds[code] ?? 'stream-unusable', message])
       owner.health.connectorProblems = Object.fromEntries(entries)

@@ -249,3 +249,17 @@ test('a single leaf node with JetStream gets streams with one copy', async (t) =
   await site.send(2)
   await site.assertExact('the output stream is created')
 })
+
+test('a server that answers but has no JetStream is left for another', async (t) => {
+  const [site, [isolated]] = [await Site.create(t), await startNats()]
+  t.teardown(() => isolated.close())
+  isolated.config = isolated.config.replace(/jetstream .*/, '')
+  await Promise.all([isolated.stop(), site.broker.stop()])
+  await isolated.start()
+  site.nats.servers = [isolated.address, site.broker.address]
+  await site.open('a')
+  await site.problem('broker-unreachable')
+  await site.startBroker()
+  await site.send(2)
+  await site.assertExact('resumes')
+})

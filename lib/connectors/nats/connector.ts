@@ -38,8 +38,13 @@ class NatsConnector implements OpenConnector {
   async open(): Promise<void> {
     const host = this.#host
     const packages = await loadNats()
+    let server: string | undefined
     this.#connection = new Connection({
-      dial: () => NatsLink.dial(packages, this.#config, host),
+      dial: async () => {
+        const link = await NatsLink.dial(packages, this.#config, host, server)
+        server = link.server
+        return link
+      },
       onChange: () => {
         this.onRole()
         for (const writer of this.#writers.values()) writer.setLink(this.#connection?.link)

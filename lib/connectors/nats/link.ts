@@ -25,6 +25,8 @@ export const requestTimeoutMs = 1_500
 const connectTimeoutMs = 2_000
 /** Two unanswered pings end the connection. */
 const pingIntervalMs = 2_000
+/** Longer than an election. A server without JetStream for so long may be cut off from its cluster. */
+const maxOutageMs = 10_000
 /** How long closing waits for the last writes to leave. The client package would wait for ever. */
 const lingerMs = millis(500)
 
@@ -42,6 +44,8 @@ export class NatsLink implements Link {
   readonly ended: Promise<PairError>
   /** The subject prefix of the JetStream API. */
   readonly api: string
+  /** The entry of `servers` that has answered first. */
+  readonly server: string | undefined
   readonly #config: NatsConfig
   readonly #report: ConnectorHost['report']
   readonly #socket: Socket | undefined
@@ -50,11 +54,15 @@ export class NatsLink implements Link {
   #denial: Error | undefined
   /** Any other error that the server has sent, which usually precedes the end of the connection. */
   #complaint: Error | undefined
+  /** Since when every request for a stream has failed. */
+  #failingSince: number | undefined
 
+  /** The `former` server is used only if no other one answers. */
   static async dial(
     packages: NatsPackages,
     config: NatsConfig,
     { pair, member, report }: ConnectorHost,
+    former?: string,
   ): Promise<NatsLink> {
     const { user, requiresTls, inboxPrefix } = config
     const [password, token, credentials] = [config.password, config.token, config.credentials].map(
@@ -65,7 +73,11 @@ export class NatsLink implements Link {
     const pem = Object.entries(tls ?? {}).map(([key, value]) => [key, String(value)])
     const secure = { ...Object.fromEntries(pem), ...identityCheck(config) }
     try {
-      const { servers, isTlsFirst } = await orderByAnswer(config.servers, connectTimeoutMs, secure)
+      const probe = (list: readonly string[]) => orderByAnswer(list, connectTimeoutMs, secure)
+      const others = config.servers.filter((server) => server !== former)
+      const { servers, isTlsFirst } = await probe(others).catch((error) =>
+        former ? probe([former]) : Promise.reject(error),
+      )
       const connection = await core.connect({
         servers,
         inboxPrefix,
@@ -83,7 +95,7 @@ export class NatsLink implements Link {
       })
       const options = { checkAPI: false, timeout: requestTimeoutMs, apiPrefix: apiOf(config) }
       const manager = await jetstream.jetstreamManager(connection, options)
-      return new NatsLink({ packages, config, connection, manager, report })
+      return new NatsLink({ packages, config, connection, manager, report, server: servers[0] })
     } catch (error) {
       throw errorOf(config, error, 'connecting')
     }
@@ -94,6 +106,7 @@ export class NatsLink implements Link {
     readonly config: NatsConfig
     readonly connection: NatsConnection
     readonly manager: JetStreamManager
+    readonly server: string | undefined
     readonly report: ConnectorHost['report']
   }) {
     const { config, connection } = parts
@@ -102,6 +115,7 @@ export class NatsLink implements Link {
     this.#report = parts.report
     this.#socket = socketOf(connection)
     if (this.#socket) keepErrorListener(this.#socket)
+    this.server = parts.server
     this.api = apiOf(config)
     this.connection = connection
     this.manager = parts.manager
@@ -138,12 +152,12 @@ export class NatsLink implements Link {
 
   /** Returns undefined if the stream does not exist. */
   async findStream(name: string): Promise<StreamInfo | undefined> {
-    const info = await unless(apiCodes.noStream, this.manager.streams.info(name))
+    const info = await this.#requestInfo(name).catch((error) => {
+      this.#leaveIfCutOff(error)
+      throw error
+    })
+    this.#failingSince = undefined
     if (info === undefined) return undefined
-    // Without a leader, a replica answers from a copy that may be outdated.
-    if (info.cluster?.replicas?.length && !info.cluster.leader) {
-      throw new Error(`stream ${name} has no leader`)
-    }
     checkSettings(info.config, this.#config)
     for (const text of warningsAbout(info.config, this.#config)) {
       this.#warn(new PairError('ERR_HOTPAIR_CONNECTOR_SETTINGS', text))
@@ -175,6 +189,24 @@ export class NatsLink implements Link {
       (await unless(apiCodes.noMessage, this.manager.streams.getMessage(stream, { seq }))) ??
       undefined
     )
+  }
+
+  async #requestInfo(name: string): Promise<StreamInfo | undefined> {
+    const info = await unless(apiCodes.noStream, this.manager.streams.info(name))
+    // Without a leader, a replica answers from a copy that may be outdated.
+    if (info?.cluster?.replicas?.length && !info.cluster.leader) {
+      throw new Error(`stream ${name} has no leader`)
+    }
+    return info
+  }
+
+  #leaveIfCutOff(cause: unknown): void {
+    if (this.#config.servers.length === 1 || isDenial(cause)) return
+    const now = systemClock.now()
+    this.#failingSince ??= now
+    if (now - this.#failingSince < maxOutageMs) return
+    this.#complaint = new Error(`${this.server} has no working JetStream`)
+    void this.close()
   }
 
   async #watchErrors(): Promise<void> {
