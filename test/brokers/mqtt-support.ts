@@ -2,12 +2,21 @@
 
 import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
+import { createServer } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { envelopeOf, mqtt } from 'hotpair/mqtt'
-import { createReceiver } from 'hotpair/receiver'
+import { checksum, createReceiver } from 'hotpair/receiver'
 import { connect } from 'mqtt'
 import { startMosquitto } from '../../examples/brokers/servers.js'
-import { deadlineMs, eventually, open, optionsOf, portsOfPair, soon } from '../member/support.js'
+import {
+  codeOf,
+  deadlineMs,
+  eventually,
+  open,
+  optionsOf,
+  portsOfPair,
+  soon,
+} from '../member/support.js'
 
 const env = { PATH: `${process.env['PATH']}:/usr/sbin` }
 const noMatchingSubscribers = 0x10
@@ -170,6 +179,57 @@ export class Site {
   untilFault(code) {
     return eventually(() => this.faults.includes(code), `the fault ${code}`)
   }
+}
+
+/** A broker that acknowledges no output, and answers SUBSCRIBE with `granted` or not at all. */
+export async function startMock(
+  t,
+  { granted, properties = [], connack = [0, 0, properties.length, ...properties] } = {},
+) {
+  const mock = { isSubscribing: false, connections: 0, connack, onPublish: () => {} }
+  const server = createServer((socket) => {
+    mock.connections += 1
+    socket.on('error', () => {})
+    socket.on('data', ([type, , ...packetId]) => {
+      if (type === 0x10) socket.write(Buffer.of(0x20, mock.connack.length, ...mock.connack))
+      if (type === 0xc0) socket.write(Buffer.of(0xd0, 0))
+      if (type === 0x32) mock.onPublish(socket)
+      if (type !== 0x82) return
+      mock.isSubscribing = true
+      if (granted !== undefined)
+        socket.write(Buffer.of(0x90, 4, ...packetId.slice(0, 2), 0, granted))
+    })
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => void server.close())
+  return Object.assign(mock, { url: `127.0.0.1:${server.address().port}` })
+}
+
+/** A primary's connector without its member. `deliver` resolves with the code of its failure. */
+export async function openConnector(t, options, changes = {}) {
+  const [problems, faults] = [new Map(), []]
+  const host = {
+    pair: `pair${++sites}`,
+    member: 'a',
+    inputBytes: 4_096,
+    role: () => 'primary',
+    maySend: () => true,
+    hasMessages: () => false,
+    setProblem: (part, error) => problems.set(part, error?.code),
+    report: ({ code }) => faults.push(code),
+    ...changes,
+  }
+  const connector = mqtt(options).create(host)
+  await connector.open()
+  t.teardown(() => connector.close())
+  connector.onRole()
+  const deliver = (channel, number, { signal = new AbortController().signal, ...more } = {}) => {
+    const data = Buffer.from(String(number))
+    const identity = { pair: host.pair, history: '0'.repeat(32), epoch: 1, firstOfEpoch: 1 }
+    const output = { ...identity, channel, number, data, digest: checksum(data), isRepeat: false }
+    return codeOf(connector.deliver([{ ...output, ...more }], { signal }))
+  }
+  return { connector, host, problems, faults, deliver }
 }
 
 /** A pair whose receiver takes nothing until `release`, with more readings than it can hold. */

@@ -3,11 +3,10 @@
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { chmodSync, rmSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { openMember } from 'hotpair'
-import { checksum, decodeEnvelope } from 'hotpair/receiver'
+import { decodeEnvelope } from 'hotpair/receiver'
 import { defineService, openService } from 'hotpair/service'
 import t from 'tap'
 import { maxUnacknowledged } from '#lib/connectors/mqtt/subscriber.js'
@@ -16,12 +15,14 @@ import { codeOf, eventually, soon } from '../member/support.js'
 import {
   kindsOf,
   messagesOf,
+  openConnector,
   openStuck,
   range,
   recorder,
   Site,
   skip,
   startBroker,
+  startMock,
   textsOf,
   untilText,
 } from './mqtt-support.js'
@@ -182,15 +183,36 @@ for (const envelope of [false, true]) {
   })
 }
 
-test('its own outputs do not come back as inputs', async (t) => {
+for (const envelope of [false, true]) {
+  test(`replies are inputs, but its own outputs are not, with envelope: ${envelope}`, async (t) => {
+    const site = await Site.create(t, shared)
+    const output = { topic: `${site.name}/out`, envelope }
+    if (envelope) site.decode = ({ payload }) => decodeEnvelope(payload)
+    const [primary] = await site.openSubscribed({ mqtt: { topics: `${site.name}/#`, output } })
+    const readings = range(envelope ? 1 : maxUnacknowledged + 10)
+    await site.publishAll(readings)
+    await site.untilOutputs(readings.length)
+    site.client.removeAllListeners('message')
+    const [{ topic, properties }] = site.packets
+    await site.publish('0', 'echo', { properties })
+    await site.client.publishAsync(topic, 'same topic', { qos: 1, properties })
+    await site.publish('end')
+    await untilText(primary, 'end')
+    t.same(textsOf(primary), [...readings, '0', 'same topic', 'end'])
+  })
+}
+
+test('a new state gets the retained messages, although the session is old', async (t) => {
   const site = await Site.create(t, shared)
-  const [primary] = await site.openSubscribed({ mqtt: { topics: `${site.name}/#` } })
-  const readings = range(maxUnacknowledged + 10)
-  await site.publishAll(readings)
-  await site.untilOutputs(readings.length)
-  await site.publish('end')
-  await untilText(primary, 'end')
-  t.same(textsOf(primary), [...readings, 'end'])
+  await site.publish('limit', 'x', { retain: true })
+  for (const run of ['first', 'second']) {
+    const [primary, standby] = await site.openPair()
+    await untilText(primary, 'limit')
+    await site.publish(run)
+    await untilText(primary, run)
+    t.same(textsOf(primary), ['limit', run])
+    for (const member of [standby, primary]) await member.close()
+  }
 })
 
 test('a stopped broker is reported, and the pair resumes', async (t) => {
@@ -294,28 +316,16 @@ test('wrong credentials fail the open, and a denied output is a problem', async 
 
 test('a refusal or timeout rejects the later outputs too, and a demotion ends it', async (t) => {
   const { site } = await startGuarded(t)
-  const problems = new Map()
-  let role = 'primary'
-  const mqtt = { user: 'pair', password: 'right-secret', topics: undefined }
-  const connector = site.options('a', { mqtt }).connector.create({
-    pair: site.name,
-    member: 'a',
-    role: () => role,
-    setProblem: (part, error) => problems.set(part, error?.code),
+  const login = { user: 'pair', password: 'right-secret', topics: undefined }
+  const { connector, host, problems, deliver } = await openConnector(t, {
+    ...site.section,
+    ...login,
   })
-  await connector.open()
-  t.teardown(() => connector.close())
-  const deliver = (channel, number, { signal } = new AbortController()) => {
-    const data = Buffer.alloc(0)
-    const identity = { pair: site.name, history: '0'.repeat(32), epoch: 1, firstOfEpoch: 1 }
-    const output = { ...identity, channel, number, data, digest: checksum(data), isRepeat: false }
-    return codeOf(connector.deliver([output], { signal }))
-  }
   const expired = { signal: AbortSignal.abort('late') }
   t.same(await Promise.all([deliver('open', 1, expired), deliver('open', 2)]), ['late', 'late'])
   t.equal(await deliver('denied', 1), 'ERR_HOTPAIR_BROKER_REFUSED')
   t.equal(problems.get('publishing'), 'ERR_HOTPAIR_BROKER_REFUSED')
-  role = 'standby'
+  host.role = () => 'standby'
   connector.onRole()
   t.equal(problems.get('publishing'), undefined)
 })
@@ -372,26 +382,6 @@ test('a process exits by itself after close', async (t) => {
   await site.untilOutputs(1)
 })
 
-/** Mosquitto grants every subscription. This broker answers with `reasonCode`, or not at all. */
-async function startMock(t, reasonCode) {
-  const mock = { isSubscribing: false }
-  const server = createServer((socket) => {
-    socket.on('error', () => {})
-    socket.on('data', ([type, , ...packetId]) => {
-      if (type === 0x10) socket.write(Buffer.of(0x20, 3, 0, 0, 0))
-      if (type === 0xc0) socket.write(Buffer.of(0xd0, 0))
-      if (type !== 0x82) return
-      mock.isSubscribing = true
-      if (reasonCode !== undefined) {
-        socket.write(Buffer.of(0x90, 4, ...packetId.slice(0, 2), 0, reasonCode))
-      }
-    })
-  })
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  t.teardown(() => void server.close())
-  return Object.assign(mock, { url: `127.0.0.1:${server.address().port}` })
-}
-
 test('close does not wait for a subscription that is never answered', async (t) => {
   const [site, mock] = [await Site.create(t, shared), await startMock(t)]
   const members = await site.openPair({ mqtt: { url: mock.url } })
@@ -408,7 +398,10 @@ for (const [name, reasonCode] of [
   ['granted at QoS 0', 0],
 ]) {
   test(`a subscription that is ${name} is a problem`, async (t) => {
-    const [site, { url }] = [await Site.create(t, shared), await startMock(t, reasonCode)]
+    const [site, { url }] = [
+      await Site.create(t, shared),
+      await startMock(t, { granted: reasonCode }),
+    ]
     const [primary] = await site.openPair({ mqtt: { url } })
     await untilProblems(primary, ['broker-refused'])
     await site.untilFault('BROKER_REFUSED')

@@ -6,9 +6,18 @@ import { connect, createServer } from 'node:net'
 /** `listen` makes the server, and `relay.filter` may change what the broker sends. */
 export async function startRelay(t, port, listen = createServer) {
   const sockets = new Set()
+  const upstream = new Set()
   const relay = {
     isCut: false,
     filter: (chunk) => chunk,
+    /** Keeps what the member sends in transit, until the returned function is called. */
+    hold() {
+      const held = [...upstream]
+      for (const socket of held) socket.cork()
+      return () => {
+        for (const socket of held) socket.uncork()
+      }
+    },
     cut() {
       relay.isCut = true
       for (const socket of sockets) socket.destroy()
@@ -17,6 +26,7 @@ export async function startRelay(t, port, listen = createServer) {
   const server = listen((near) => {
     if (relay.isCut) return near.destroy()
     const far = connect(port, '127.0.0.1')
+    upstream.add(far)
     for (const [one, other] of [
       [near, far],
       [far, near],

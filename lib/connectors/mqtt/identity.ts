@@ -2,7 +2,7 @@
 
 import { PairError } from '../../api/errors.js'
 import type { Output } from '../../api/options.js'
-import { checkEnvelope, checksum, type Envelope } from '../../receiver/envelope.js'
+import { checkEnvelope, checksum, decodeEnvelope, type Envelope } from '../../receiver/envelope.js'
 
 export const propertyNames = {
   pair: 'hotpair-pair',
@@ -44,6 +44,27 @@ export interface PublishPacket {
   readonly properties?:
     | { readonly userProperties?: Readonly<Record<string, unknown>> | undefined }
     | undefined
+}
+
+/**
+ * Whether `pair` has published this under `prefix`. A reply may have copied the user properties, but
+ * has another topic or payload.
+ */
+export function isOutputOf(
+  { topic, payload, properties }: PublishPacket & { readonly topic: string },
+  { pair, prefix }: { readonly pair: string; readonly prefix: string | undefined },
+): boolean {
+  const identity = properties?.userProperties
+  if (prefix === undefined || identity?.[propertyNames.pair] !== pair) return false
+  if (topic !== `${prefix}/${identity[propertyNames.channel]}`) return false
+  const data = typeof payload === 'string' ? Buffer.from(payload) : payload
+  if (skippedProperty in identity || identity[propertyNames.digest] === String(checksum(data)))
+    return true
+  try {
+    return decodeEnvelope(data).pair === pair
+  } catch {
+    return false
+  }
 }
 
 /**

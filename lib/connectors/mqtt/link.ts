@@ -5,12 +5,12 @@ import type { IClientOptions, IConnackPacket, MqttClient } from 'mqtt'
 import type { ConnectorHost } from '../../api/connector.js'
 import { PairError, reasonOf } from '../../api/errors.js'
 import { systemClock } from '../../runtime/clock.js'
-import { millis } from '../../util/branded.js'
+import { type Millis, millis } from '../../util/branded.js'
 import type { Link } from '../connection.js'
 import { isCertificateError } from '../options.js'
 import type { MqttConfig } from './options.js'
 
-export type MqttPackage = Pick<typeof import('mqtt'), 'connect'>
+export type MqttPackage = Pick<typeof import('mqtt'), 'connect' | 'ReasonCodes'>
 
 const connectTimeoutMs = 3_000
 /** A silent broker counts as gone after one and a half times this. */
@@ -19,10 +19,14 @@ export const keepAliveSeconds = 5
 const lingerMs = millis(1_000)
 const sessionTakenOver = 0x8e
 /**
- * Reason codes that need an operator: a wrong protocol version, client ID, password or
- * authentication method, no authorization, and a ban. 1 and 5 come from an MQTT 3 broker.
+ * Reason codes that need an operator: a wrong client ID, password or authentication method, no
+ * authorization, and a ban. 5 comes from an MQTT 3 broker.
  */
-const refusals: readonly unknown[] = [1, 5, 0x84, 0x85, 0x86, 0x87, 0x8a, 0x8c]
+const refusals: readonly unknown[] = [5, 0x85, 0x86, 0x87, 0x8a, 0x8c]
+/** An unsupported protocol version, in the codes of MQTT 3 and of MQTT 5. */
+const wrongVersion: readonly unknown[] = [1, 0x84]
+/** How long a broker that answers pings may leave a request unanswered. */
+export const answerTimeoutMs: Millis = millis(10_000)
 
 export class MqttLink implements Link {
   readonly client: MqttClient
@@ -49,16 +53,23 @@ export class MqttLink implements Link {
     this.client = client
     if (client.stream instanceof Socket) client.stream.setNoDelay(true)
     client.on('error', (error) => this.fail(this.errorOf(error)))
-    client.on('disconnect', ({ reasonCode }) => {
+    client.on('disconnect', ({ reasonCode = 0, properties }) => {
+      const names: Readonly<Record<number, string>> = mqtt.ReasonCodes
+      const reason = JSON.stringify(properties?.reasonString ?? names[reasonCode] ?? 'unknown')
       const cause =
         reasonCode === sessionTakenOver
           ? `another client has connected as ${session.clientId}`
-          : `it sent reason code ${reasonCode}`
+          : `it sent reason code ${reasonCode}, ${reason}`
       this.fail(this.errorOf(Object.assign(new Error(cause), { code: reasonCode })))
+    })
+    // Some MQTT 3 brokers answer an unknown version in this way.
+    let closing = 'it closed the connection unanswered; check that the port speaks MQTT 5'
+    client.once('connect', () => {
+      closing = 'it closed the connection'
     })
     this.ended = new Promise((resolve) => {
       // The package reports some errors only after it has closed the connection.
-      const settle = () => resolve(this.#cause ?? this.errorOf('it closed the connection'))
+      const settle = () => resolve(this.#cause ?? this.errorOf(closing))
       client.once('close', () => systemClock.nextTurn(settle))
     })
     this.accepted = new Promise((resolve, reject) => {
@@ -69,6 +80,9 @@ export class MqttLink implements Link {
 
   errorOf(cause: unknown): PairError {
     const code: unknown = cause instanceof Error && 'code' in cause ? cause.code : undefined
+    if (wrongVersion.includes(code)) {
+      return this.refusal('it speaks only MQTT 3.1.1 or older', 'hotpair needs MQTT 5')
+    }
     const isRefused = refusals.includes(code) || isCertificateError(cause)
     const reason = reasonOf(cause) || String(code)
     return isRefused

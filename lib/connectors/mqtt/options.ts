@@ -23,8 +23,8 @@ export interface MqttOptions extends BrokerLogin {
    */
   readonly messageId?: ((message: MqttMessage) => string | number | undefined) | undefined
   /**
-   * Whether the retained messages become inputs when the subscription is first made (`'initial'`,
-   * the default) or never (`'ignore'`). A takeover does not repeat them.
+   * Whether the retained messages become inputs for a new state or subscription (`'initial'`, the
+   * default) or never (`'ignore'`). A takeover does not repeat them.
    */
   readonly retained?: 'initial' | 'ignore' | undefined
   /** Where outputs are published, or just the `topic`. Default: they go to `app.deliver`. */
@@ -92,6 +92,10 @@ export function parseMqttOptions(options: MqttOptions): MqttConfig {
     output: output === undefined ? undefined : parseOutput(output),
     clientId: clientId === undefined ? undefined : parseClientId(clientId),
   }
+}
+
+export function isShared(filter: string): boolean {
+  return filter.startsWith('$share/')
 }
 
 function parseClientId(given: unknown): string {

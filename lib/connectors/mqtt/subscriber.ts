@@ -5,7 +5,7 @@
  */
 
 import { createHash, randomBytes } from 'node:crypto'
-import type { IPublishPacket } from 'mqtt'
+import type { IConnackPacket, IPublishPacket } from 'mqtt'
 import type { ConnectorHost } from '../../api/connector.js'
 import { PairError, reasonOf } from '../../api/errors.js'
 import { systemClock } from '../../runtime/clock.js'
@@ -13,9 +13,9 @@ import { millis } from '../../util/branded.js'
 import { Deque } from '../../util/deque.js'
 import { messageSourcePrefix, packMessage, packSkipped } from '../../wire/broker-input.js'
 import type { Link } from '../connection.js'
-import { propertyNames } from './identity.js'
-import { keepAliveSeconds, MqttLink, type MqttPackage } from './link.js'
-import type { MqttConfig } from './options.js'
+import { isOutputOf } from './identity.js'
+import { answerTimeoutMs, keepAliveSeconds, MqttLink, type MqttPackage } from './link.js'
+import { isShared, type MqttConfig } from './options.js'
 
 /**
  * Messages that are read but not yet acknowledged, which a takeover may repeat. Reading pauses at
@@ -24,6 +24,9 @@ import type { MqttConfig } from './options.js'
 export const maxUnacknowledged = 256
 const maxUnacknowledgedBytes = 4 * 1_048_576
 const neverExpires = 0xffff_ffff
+const puback = 0x40
+const pubrec = 0x50
+const sendRetained = { always: 0, ifNew: 1, never: 2 } as const
 const offerAgainMs = millis(10)
 const pingMs = millis((keepAliveSeconds * 1_000) / 2)
 
@@ -32,15 +35,21 @@ const acknowledgeLater = new Error('acknowledged later')
 
 type Timer = ReturnType<typeof systemClock.setTimer>
 
-interface Session {
+/** What a primary knows of the session from one connection to the next. */
+export interface Session {
   readonly clientId: string
   /** Whether the pair is known to have subscribed before. */
-  readonly isExpected: boolean
+  isExpected: boolean
+  /** Whether the state lacks the retained messages. It may be younger than the session. */
+  needsRetained: boolean
+  /** Whether this primary's last connection was subscribed. */
+  wasSubscribed: boolean
 }
 
 interface Pending {
   /** Undefined at QoS 0. */
   readonly packetId: number | undefined
+  readonly ackType: number
   /** Undefined for an output of this pair. */
   readonly input: Parameters<ConnectorHost['receive']>[0] | undefined
   state: 'offered' | 'accepted' | 'rejected'
@@ -60,6 +69,10 @@ export class Subscriber implements Link {
   /** The pending messages in the state `'offered'`. */
   #unanswered = 0
   #acks: number[] = []
+  /** What acknowledges the message that is being read. */
+  #ackType = puback
+  /** How long the broker has been silent since SUBSCRIBE; undefined once that is answered. */
+  #unansweredMs: number | undefined = 0
   /** Reads the next packet; set while reading is paused. */
   #resume: (() => void) | undefined
   /** Set while a pending message is in the state `'rejected'`. */
@@ -78,6 +91,17 @@ export class Subscriber implements Link {
     const { clientId } = session
     const properties = { sessionExpiryInterval: neverExpires, receiveMaximum: maxUnacknowledged }
     this.#link = new MqttLink(mqtt, config, host, { clientId, clean: false, properties })
+    this.#link.client.on('packetreceive', (packet) => {
+      if (packet.cmd === 'suback') {
+        this.#unansweredMs = undefined
+        session.needsRetained = false
+      }
+      if (packet.cmd !== 'publish') return
+      // An inherited session may hold QoS 2 messages. The package would confirm those at once, and
+      // keep the only copy in memory. This way it only answers the PUBREL that follows our PUBREC.
+      this.#ackType = packet.qos === 2 ? pubrec : puback
+      if (packet.qos === 2) packet.qos = 1
+    })
     this.#link.client.handleMessage = (packet, next) =>
       this.#onMessage(packet, () => next(acknowledgeLater))
     this.#pingTimer = systemClock.setTimer(pingMs, () => this.#keepAlive())
@@ -92,25 +116,40 @@ export class Subscriber implements Link {
   /** Resolves once the broker has granted every topic filter at QoS 1. */
   async ready(): Promise<void> {
     const link = this.#link
-    const { sessionPresent } = await link.accepted
-    if (this.#session.isExpected && !sessionPresent) {
-      const text =
-        'the MQTT broker has no session for this pair, so messages published since the last ' +
-        'connection are lost; turn on its persistence, and do not let sessions expire'
-      this.#host.report(new PairError('ERR_HOTPAIR_INPUTS_LOST', text))
-    }
-    // With retain handling 1, the broker sends retained messages only for a new subscription.
-    const rh = this.#config.retained === 'initial' ? 1 : 2
+    this.#checkSession(await link.accepted)
+    const initial = this.#session.needsRetained ? sendRetained.always : sendRetained.ifNew
+    const rh = this.#config.retained === 'initial' ? initial : sendRetained.never
     const subscribing = link.client.subscribeAsync([...this.#config.topics], { qos: 1, rh }).then(
       (granted) => granted.find(({ qos }) => qos !== 1)?.topic,
       (error) => `${this.#config.topics.join(', ')} (${reasonOf(error)})`,
     )
     const refused = await Promise.race([subscribing, this.ended])
+    this.#session.wasSubscribed = refused === undefined
+    this.#session.isExpected ||= this.#session.wasSubscribed
     if (refused === undefined) return
     if (typeof refused !== 'string' || !link.client.connected) throw await this.ended
     // Messages for the granted filters may be pending, and would repeat on every attempt.
     await this.close()
     throw link.refusal(`it does not grant QoS 1 for ${refused}`)
+  }
+
+  #checkSession({ sessionPresent, properties }: IConnackPacket): void {
+    const { isExpected, wasSubscribed } = this.#session
+    if (isExpected && !sessionPresent) {
+      const text =
+        'the MQTT broker has no session for this pair, so messages published since the last ' +
+        'connection are lost; turn on its persistence, and do not let sessions expire'
+      this.#host.report(new PairError('ERR_HOTPAIR_INPUTS_LOST', text))
+    } else if (wasSubscribed && this.#config.topics.some(isShared)) {
+      const text =
+        'if the MQTT broker has restarted, messages for $share filters may have been lost since then; ' +
+        'use plain filters'
+      this.#host.report(new PairError('ERR_HOTPAIR_INPUTS_LOST', text))
+    }
+    const seconds = properties?.sessionExpiryInterval ?? neverExpires
+    if (seconds === neverExpires || wasSubscribed) return
+    const text = `the MQTT broker keeps the pair's session for ${seconds} s, so a longer outage loses messages`
+    this.#host.report(new PairError('ERR_HOTPAIR_CONNECTOR_SETTINGS', text))
   }
 
   /** Takes no more messages, and acknowledges those that the pair still accepts. */
@@ -139,14 +178,19 @@ export class Subscriber implements Link {
   }
 
   /**
-   * The answer to a ping waits behind the unread messages, so the `mqtt` package would give up on a
-   * healthy broker during back-pressure or a backlog.
+   * An answer waits behind the unread messages, so the `mqtt` package would give up on a healthy broker
+   * during back-pressure or a backlog.
    */
   #keepAlive(): void {
     const { client } = this.#link
     if ((this.#hasRead || this.#resume) && client.connected && client.stream.writable) {
       client.reschedulePing(true)
       client.sendPing()
+    } else if (this.#unansweredMs !== undefined) {
+      this.#unansweredMs += pingMs
+      if (this.#unansweredMs >= answerTimeoutMs) {
+        this.#link.fail(this.#link.errorOf('it does not answer the subscription'))
+      }
     }
     this.#hasRead = false
     this.#pingTimer = systemClock.setTimer(pingMs, () => this.#keepAlive())
@@ -156,7 +200,8 @@ export class Subscriber implements Link {
     this.#hasRead = true
     if (this.#isStopped) return next()
     const packetId = packet.qos > 0 ? packet.messageId : undefined
-    const pending: Pending = { packetId, input: this.#inputOf(packet), state: 'offered' }
+    const input = this.#inputOf(packet)
+    const pending: Pending = { packetId, ackType: this.#ackType, input, state: 'offered' }
     this.#pending.push(pending)
     this.#pendingBytes += pending.input?.data.length ?? 0
     this.#offer(pending)
@@ -176,7 +221,8 @@ export class Subscriber implements Link {
     const { topic, payload, properties } = packet
     const userProperties = properties?.userProperties ?? {}
     // An output that matches a filter would otherwise come back as an input, without end.
-    if (userProperties[propertyNames.pair] === this.#host.pair) return undefined
+    if (isOutputOf(packet, { pair: this.#host.pair, prefix: this.#config.output?.topic }))
+      return undefined
     const data = Buffer.isBuffer(payload) ? payload : Buffer.from(payload)
     const packed = this.#pack(packet, data)
     const source = messageSourcePrefix + this.#idOf({ topic, data, userProperties })
@@ -253,14 +299,13 @@ export class Subscriber implements Link {
   /** MQTT requires acknowledgements in the order of the messages. */
   #acknowledge(): void {
     for (let first = this.#pending.first; first?.state === 'accepted'; ) {
-      const { packetId, input } = first
+      const { packetId, ackType, input } = first
       this.#pending.shift()
       first = this.#pending.first
       this.#pendingBytes -= input?.data.length ?? 0
       if (packetId === undefined) continue
       if (this.#acks.length === 0) systemClock.defer(() => this.#flush())
-      // A PUBACK packet.
-      this.#acks.push(0x40, 2, packetId >> 8, packetId & 0xff)
+      this.#acks.push(ackType, 2, packetId >> 8, packetId & 0xff)
     }
     this.#resumeIfRoom()
   }
