@@ -34,7 +34,7 @@ const links = {
   BACKUP_NOT_CURRENT: 'CLI.md#hotpair-backup',
   DIVERGED: 'RECOVERY.md#divergence',
   FORCE: 'API.md#force',
-  INPUTS_LOST: 'BROKERS.md#losses',
+  INPUTS_LOST: 'BROKERS.md#how-mqtt-brokers-drop-messages',
   NONDETERMINISM: 'DETERMINISM.md#the-trap',
   NOT_A_BACKUP: 'CLI.md#hotpair-restore',
   OUTPUT_CONFLICT: 'BROKERS.md#when-a-stream-changes',
