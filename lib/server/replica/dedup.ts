@@ -285,7 +285,12 @@ export class DedupTable {
     this.computeChecksums()
     for (const [source, seq] of this.#discarded) {
       const entry = this.#entries.get(source)
-      if (entry && entry.seq >= seq)
+      // A connector takes any source that the state knows for begun. It would skip the rolled-back end
+      // of a stream's previous source, or not ask for the retained messages.
+      const isFirst =
+        entry?.kind === 'message' || (entry?.kind === 'stream' && seq === firstSeqOf(source))
+      if (isFirst) this.#evict(entry)
+      else if (entry && entry.seq >= seq)
         Object.assign(entry, {
           seq: seq - 1,
           frameNo: last,

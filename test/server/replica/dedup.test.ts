@@ -50,3 +50,18 @@ t.test('other data under the first or last number is a fault; a true retry is no
   sources.checkDuplicate('till', 3, Uint8Array.of(9))
   t.strictSame(faults, Array(3).fill('ERR_HOTPAIR_SEQ_REUSED'))
 })
+
+t.test("a rollback forgets a connector's source whose first input is discarded", async (t) => {
+  const sources = new DedupTable(10)
+  const [former, next] = ['$hotpair/stream/1/1/0/in', '$hotpair/stream/9/2/0/in']
+  const frames = [
+    [former, 1],
+    [former, 2],
+    [next, 9],
+    ['$hotpair/message/x', 1],
+  ].map(([source, seq], at) => ({ source, seq, frameNo: at + 1 }))
+  for (const { source, seq, frameNo } of frames) sources.record(source, seq, frameNo)
+  sources.markDiscarded(frames.slice(1))
+  sources.rollBackDiscarded(1)
+  t.same([sources.streams(), sources.position(former), sources.hasMessages], [[former], 1, false])
+})
