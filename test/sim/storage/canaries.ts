@@ -4,6 +4,7 @@ import type { Presence, StoredState } from '#lib/core/state.js'
 import type { step } from '#lib/core/step.js'
 import type { SimWraps } from '#lib/sim/member.js'
 import { epochOf } from '#lib/util/branded.js'
+import { messageSourcePrefix, streamSourcePrefix } from '#lib/wire/broker-input.js'
 import type { Promised } from '../check/violation.js'
 import type { State } from './judge.js'
 import { ids, type World } from './world.js'
@@ -83,6 +84,15 @@ const effectBeforeDisk: SimWraps<State>['server'] = (server) => {
   return server
 }
 
+/** A snapshot lacks the sources whose names begin with `prefix`. */
+const snapshotWithout = (prefix: string): SimWraps<State> => ({
+  server(server) {
+    const list = server.sources.list.bind(server.sources)
+    server.sources.list = () => list().filter(({ source }) => !source.startsWith(prefix))
+    return server
+  },
+})
+
 export const storageCanaries: Readonly<Record<string, Canary>> = {
   'fsync-skipped': {
     breaks: 'S2',
@@ -99,5 +109,15 @@ export const storageCanaries: Readonly<Record<string, Canary>> = {
   'arbiter-not-told-of-solo': { breaks: 'S2', firstSeed: 27, wraps: { step: soloUnrecorded } },
   'replaced-primary-keeps-sending': { breaks: 'S1', firstSeed: 43, plant: acknowledgeAll },
   'effect-before-disk': { breaks: 'S2', firstSeed: 46, wraps: { server: effectBeforeDisk } },
+  'stream-position-not-in-snapshot': {
+    breaks: 'S2',
+    firstSeed: 3,
+    wraps: snapshotWithout(streamSourcePrefix),
+  },
+  'message-ids-not-in-snapshot': {
+    breaks: 'S2',
+    firstSeed: 5,
+    wraps: snapshotWithout(messageSourcePrefix),
+  },
   'results-not-compared': { breaks: 'S2', deploys: true, wraps: { server: comparisonSkipped } },
 }

@@ -3,6 +3,7 @@
 import { InputError } from '#lib/api/errors.js'
 import type { SimMember } from '#lib/sim/member.js'
 import { Records, violations } from '../../service/ledger.js'
+import { withoutBroker } from './broker.js'
 import type { State } from './judge.js'
 import type { World } from './world.js'
 
@@ -139,7 +140,7 @@ export class ServiceClients implements Load {
   onPromotion(inputs: () => readonly string[], isNewHistory: boolean, altered): void {
     if (!isNewHistory) return
     this.#hasLostState = true
-    const ids = inputs()
+    const ids = withoutBroker(inputs())
     const answered = this.#records.operations.filter(({ value }) => value !== undefined)
     const kept = answered.filter(({ id, value }) => id !== undefined && ids[value - 1] === id)
     const length = Math.max(0, ...kept.map(({ value }) => value))
@@ -149,7 +150,8 @@ export class ServiceClients implements Load {
     }
   }
 
-  check(inputs: readonly string[], state: State): readonly string[] {
+  check(all: readonly string[], state: State): readonly string[] {
+    const inputs = withoutBroker(all)
     const mayFail = this.#world.settings.isTight || this.#hasLostState
     const found = violations(this.#records.operations, inputs, { mayFail })
     found.push(...this.alteredIn(state).map((id) => `the state disagrees with the answer to ${id}`))
@@ -167,7 +169,7 @@ export class ServiceClients implements Load {
 
   alteredIn(state): readonly string[] {
     const chargedAt = (position: number) => Number(state.fees?.[position - 1] ?? 0)
-    const inputs = this.#world.judge.inputsOf(state)
+    const inputs = withoutBroker(this.#world.judge.inputsOf(state))
     return this.#records.operations
       .filter(
         ({ id, value }) => value !== undefined && id !== undefined && inputs[value - 1] === id,

@@ -67,6 +67,7 @@ export function serviceOf(
     ...(command !== 'append' && { renamed: { append: command } }),
     ...(canMigrate && { migrate: (state) => state }),
     queries: { length: ({ calls }) => calls },
+    onMessage: (state, { topic }, ctx) => process(state, topic, ctx),
     onTimer: (state, _timer, ctx) => process(state, undefined, ctx),
     // The world replaces it with that of each member.
     deliver: () => {},

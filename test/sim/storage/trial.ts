@@ -45,6 +45,7 @@ function settingsOf(seed: number, deploys: boolean): Partial<Settings> {
     sendsFiles: dice.oneOf(false, true, true),
     compactsByReplay: dice.oneOf(false, true, true),
     hasOrders: dice.oneOf(false, true),
+    broker: { 3: 'stream', 5: 'messages' }[seed % 7],
   }
 }
 

@@ -22,6 +22,7 @@ import { type MemberId, millis } from '#lib/util/branded.js'
 import { SimArbiter } from '../arbiter.js'
 import { SimDisk } from '../record-disk.js'
 import { streamOf } from '../swarm/random.js'
+import { BrokerMessages, BrokerStream } from './broker.js'
 import { type Load, ServiceClients, Source } from './clients.js'
 import { SimStorageDisk } from './disk.js'
 import { Judge, type State } from './judge.js'
@@ -53,6 +54,8 @@ export interface Settings {
   readonly compactsByReplay: boolean
   /** The service is atomic, and also takes orders with a payment effect. */
   readonly hasOrders: boolean
+  /** A connector's inputs come beside the others. */
+  readonly broker: 'stream' | 'messages' | undefined
 }
 
 const calm: Settings = {
@@ -73,6 +76,7 @@ const calm: Settings = {
   sendsFiles: false,
   compactsByReplay: false,
   hasOrders: false,
+  broker: undefined,
 }
 
 export const ids = ['a', 'b'] as const
@@ -146,6 +150,8 @@ export class World {
     const orders =
       kind === 'service' && settings.hasOrders && new Orders(this, streamOf(seed, 'orders'))
     if (orders) this.#loads = [...this.#loads, orders]
+    const Broker = { stream: BrokerStream, messages: BrokerMessages }[settings.broker]
+    if (Broker) this.#loads = [...this.#loads, new Broker(this, streamOf(seed, 'broker'))]
     this.#feed()
   }
 
@@ -285,8 +291,8 @@ export class World {
     const deliver = (output: Output) => this.#deliver(output, member)
     if (this.settings.kind === 'service') return { ...this.network.appOf(member), deliver }
     const common = {
-      process: (state: State, { timer, source, seq }, ctx: ProcessContext) =>
-        this.#process(state, timer === undefined ? `${source} ${seq}` : undefined, ctx),
+      process: (state: State, { timer, source, seq, topic }, ctx: ProcessContext) =>
+        this.#process(state, timer === undefined ? (topic ?? `${source} ${seq}`) : undefined, ctx),
       deliver,
     }
     const init = () => ({ ...numbers })

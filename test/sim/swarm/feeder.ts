@@ -33,7 +33,7 @@ export class Feeder {
     this.#random = streamOf(settings.seed, 'sources')
     this.sources = Array.from(
       { length: inputs.sources },
-      (_, index) => new Source(index, inputs, check),
+      (_, index) => new Source(index, inputs, check, settings.hasStream && index === 0),
     )
   }
 

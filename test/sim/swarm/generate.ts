@@ -65,6 +65,7 @@ function settingsOf(seed: number, draw: Draw): Settings {
   return {
     ...calm,
     seed,
+    hasStream: seed % 7 === 3,
     heartbeatMs: windowMs / 5,
     windowMs,
     hangAfterMs: Math.max(windowMs * pick(1, 1.2), 100),

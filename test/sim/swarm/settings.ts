@@ -67,6 +67,8 @@ export interface Settings {
   readonly corruptChunks: number
   readonly failedRestores: number
   readonly sources: number
+  /** The first of them is a connector's stream. */
+  readonly hasStream: boolean
   /** Chance that a source gives a member something in a millisecond, and how much at most. */
   readonly pace: number
   readonly rate: number
@@ -136,6 +138,7 @@ export const calm: Settings = {
   corruptChunks: 0,
   failedRestores: 0,
   sources: 1,
+  hasStream: false,
   pace: 1,
   rate: 3,
   sends: 0.5,

@@ -9,6 +9,7 @@
 
 import { InputError } from '#lib/api/errors.js'
 import type { SimMember } from '#lib/sim/member.js'
+import { packMessage, streamSourcePrefix } from '#lib/wire/broker-input.js'
 import type { InputCheck } from '../check/inputs.js'
 import type { State } from './app.js'
 import { type Inputs, idOf } from './order.js'
@@ -27,6 +28,7 @@ interface Offer {
 export class Source {
   readonly name: string
   readonly index: number
+  readonly #isStream: boolean
   readonly #inputs: Inputs
   readonly #check: InputCheck
   readonly #next = new WeakMap<SimMember<State>, number>()
@@ -35,10 +37,11 @@ export class Source {
   #limit = 0
   #dropsAccepted: boolean
 
-  constructor(index: number, inputs: Inputs, check: InputCheck) {
+  constructor(index: number, inputs: Inputs, check: InputCheck, isStream: boolean) {
+    this.#isStream = isStream
     this.index = index
     this.#dropsAccepted = index % 2 === 1
-    this.name = `source ${index}`
+    this.name = isStream ? `${streamSourcePrefix}1/1/0/in` : `source ${index}`
     this.#inputs = inputs
     this.#check = check
   }
@@ -91,7 +94,11 @@ export class Source {
     const { name } = member
     const doneBefore = this.#done
     this.#check.asked(name)
-    member.receive(this.#inputs.bytesOf(order), this.name, seq).then(
+    const payload = this.#inputs.bytesOf(order)
+    const data = this.#isStream
+      ? packMessage({ topic: 'in', payload }, 8_192, { time: seq })
+      : payload
+    member.receive(data, this.name, seq).then(
       ({ frameNo }) => {
         this.#check.answered(name)
         const { state } = member

@@ -1,0 +1,141 @@
+/** The inputs of connectors: a stream as NATS has it, and single messages as MQTT has them. */
+
+import { currentSource } from '#lib/connectors/nats/position.js'
+import { messageSourcePrefix, packMessage, streamSourcePrefix } from '#lib/wire/broker-input.js'
+import type { Load } from './clients.js'
+import type { World } from './world.js'
+
+/** IDs that may be in transit. Twice this fits the smallest `limits.sources` of a deployment. */
+const ahead = 30
+/** The broker has lost these, and the operator accepts that, so a new source begins after each. */
+const isLost = (seq: number) => seq % 12 === 0
+const streamInput = (seq: number) => `broker stream ${seq}`
+const messageInput = (id: number) => `broker message ${id}`
+const pack = (topic: string, metadata?) =>
+  packMessage({ topic, payload: Buffer.alloc(8) }, 1_024, metadata)
+
+export const withoutBroker = (inputs: readonly string[]) =>
+  inputs.filter((input) => !input.startsWith('broker '))
+
+/** Both members read it, each from the position in its own state. */
+export class BrokerStream implements Load {
+  readonly #world: World
+  readonly #random: () => number
+  readonly #readers = new WeakMap()
+  #last = 0
+  /** The member that cannot reach the broker. */
+  #cutOff: string | undefined
+
+  constructor(world: World, random: () => number) {
+    this.#world = world
+    this.#random = random
+  }
+
+  get isDone(): boolean {
+    return this.#world.judge.isAccepted(streamInput(this.#last))
+  }
+
+  onPromotion(): void {}
+
+  feed(): void {
+    const { pair, isFeeding } = this.#world
+    if (isFeeding && pair.primary) this.#last += isLost(this.#last + 1) ? 2 : 1
+    if (this.#random() < 0.05) this.#cutOff = ['a', 'b'][Math.floor(this.#random() * 6)]
+    for (const member of pair.members) {
+      const isReading = ['primary', 'standby'].includes(member.role) && member.id !== this.#cutOff
+      if (isReading) member.act(() => this.#read(member))
+      else this.#readers.delete(member)
+    }
+  }
+
+  check(inputs: readonly string[]): readonly string[] {
+    const expected = Array.from({ length: this.#last }, (_, at) => at + 1).filter(
+      (seq) => !isLost(seq),
+    )
+    const own = inputs.filter((input) => input.startsWith('broker stream '))
+    return own.join() === expected.map(streamInput).join()
+      ? []
+      : ['the stream was not processed once and in order']
+  }
+
+  #read(member): void {
+    const known = this.#readers.get(member)
+    const reader = known?.role === member.role && !isLost(known.seq) ? known : this.#locate(member)
+    this.#readers.set(member, reader)
+    for (; reader && reader.seq <= this.#last && !isLost(reader.seq); reader.seq += 1) {
+      const { seq, source } = reader
+      this.#world.judge.offered(streamInput(seq))
+      member.receive(pack(streamInput(seq), { time: seq }), source, seq).then(
+        () => this.#accept(seq),
+        () => this.#readers.delete(member),
+      )
+    }
+  }
+
+  #locate({ role, server: { sources } }) {
+    const source = currentSource({ streamSources: () => sources.streams() }, 'in')
+    const position = source ? sources.position(source.name) : -1
+    // The answer to this duplicate tells that the stream's end is accepted.
+    if (position === this.#last) return { role, source: source.name, seq: position }
+    if (!isLost(position + 1)) return { role, source: source.name, seq: position + 1 }
+    const name = `${streamSourcePrefix}${position + 2}/${(source?.generation ?? 0) + 1}/0/in`
+    return role === 'primary' ? { role, source: name, seq: position + 2 } : undefined
+  }
+
+  /** An answer covers the earlier messages too. */
+  #accept(last: number): void {
+    const { judge } = this.#world
+    for (let seq = last; seq > 0 && !judge.isAccepted(streamInput(seq)); seq -= 1) {
+      if (!isLost(seq)) judge.accepted(streamInput(seq))
+    }
+  }
+}
+
+/** Only a primary gets them, until they are accepted. The judge finds a lost or doubled one. */
+export class BrokerMessages implements Load {
+  readonly #world: World
+  readonly #random: () => number
+  /** By ID: the members that owe an answer. */
+  readonly #unacknowledged = new Map<number, Set<unknown>>()
+  #count = 0
+
+  constructor(world: World, random: () => number) {
+    this.#world = world
+    this.#random = random
+  }
+
+  get isDone(): boolean {
+    return this.#unacknowledged.size === 0
+  }
+
+  onPromotion(): void {}
+
+  feed(): void {
+    const { pair, judge, isFeeding } = this.#world
+    if (isFeeding && this.#count < Math.min(...this.#unacknowledged.keys()) + ahead) {
+      const isCopy = this.#count > ahead && this.#random() < 0.2
+      this.#unacknowledged.set(
+        isCopy ? this.#count - Math.floor(this.#random() * ahead) : ++this.#count,
+        new Set(),
+      )
+    }
+    for (const member of pair.members.filter(({ role }) => role === 'primary')) {
+      for (const [id, asked] of this.#unacknowledged) {
+        if (asked.has(member)) continue
+        asked.add(member)
+        judge.offered(messageInput(id))
+        member.receive(pack(messageInput(id)), messageSourcePrefix + id, 1).then(
+          () => {
+            judge.accepted(messageInput(id))
+            this.#unacknowledged.delete(id)
+          },
+          () => asked.delete(member),
+        )
+      }
+    }
+  }
+
+  check(): readonly string[] {
+    return []
+  }
+}
