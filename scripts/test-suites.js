@@ -55,7 +55,7 @@ const assignments = [
   ['integration', 'member/rotation', 'member/rejections', 'member/lifecycle', 'member/folder'],
   ['integration', 'member/problems', 'member/large-state', 'native/keeper', 'nemesis/service/run'],
   ['integration', 'member/shared-state', 'member/refused', 'cli/commands/doctor-advice', 'runner.'],
-  ['integration', 'service/external-calls', 'partitions/stop'],
+  ['integration', 'service/external-calls', 'partitions/stop', 'partitions/init'],
   // Take seconds of processor time.
   ['integration', 'service/http.', 'storage/backup'],
   // Thousands of generated cases.

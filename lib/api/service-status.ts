@@ -42,6 +42,8 @@ export interface ServiceStatus {
   /** Every command and query, also those that were never called. */
   readonly calls: readonly CallStatus[]
   readonly latencyBoundsMs: readonly number[]
+  /** Whether it has a `listen` or `http` address. */
+  readonly acceptsClients: boolean
   /** Connections of `hotpair/client`, of `maxClients`. A client connects to both members. */
   readonly clients: Usage
   /** Event streams over HTTP, of `maxViewers`. */

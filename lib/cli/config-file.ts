@@ -1,9 +1,8 @@
 /**
- * Reads settings files (one JSON object, with comments and trailing commas allowed) and the secrets
- * and tokens that they name. No message includes a secret, because messages end up in logs.
+ * Reads settings files and the secrets and tokens that they name. No message includes a secret,
+ * because messages end up in logs.
  */
 
-import { getNodeValue, parseTree, printParseErrorCode, visit } from 'jsonc-parser'
 import { ConfigError } from '../api/errors.js'
 import {
   checkObject,
@@ -14,6 +13,7 @@ import {
 import { decodeText, encodingProblem } from '../config/encoding.js'
 import { maxFileBytes, readOptionFile } from '../config/files.js'
 import { minSecretLength } from '../config/secret.js'
+import { parseSettingsFile } from '../config/settings-file.js'
 import type { OperatorOptions } from '../operator/options.js'
 import { printWarning } from './output.js'
 
@@ -21,81 +21,19 @@ import { printWarning } from './output.js'
 export const secretKeys = ['secret', 'secretFile'] as const
 const operatorKeys = ['listen', 'token', 'tokenFile', 'peer'] as const
 
-/** The parser is recursive. Valid settings nest four levels deep. */
-const maxDepth = 32
-const syntax = { allowTrailingComma: true }
-
 /** Parses the file and validates it with `check`. Throws a ConfigError that names the file. */
 export function readSettings<Settings>(
   path: string,
   check: (given: SettingsObject, warn: Warn) => Settings,
   warn: Warn = printWarning,
 ): Settings {
-  const given = parseFile(path, warn)
+  const given = parseSettingsFile({ key: '--config', path }, warn)
   try {
     return check(given, (message) => warn(`in ${path}: ${message}`))
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error
     throw new ConfigError(error.key, `in ${path}: ${error.message}`)
   }
-}
-
-function parseFile(path: string, warn: Warn): SettingsObject {
-  const { text: saved, isValid } = decodeText(readOptionFile('--config', path, maxFileBytes.text))
-  const text = saved.trimEnd()
-  const fail = (problem: string): never => {
-    throw new ConfigError('--config', `the file ${path} ${problem}`)
-  }
-  if (text === '') fail('is empty')
-  validate(text, (problem) => fail(isValid ? problem : `${problem}; it ${encodingProblem}`))
-  const tree = parseTree(text, [], syntax)
-  if (tree?.type !== 'object') return fail('must contain one JSON object')
-  // The parser's objects have no prototype; their clones are ordinary objects.
-  const given: SettingsObject = structuredClone(getNodeValue(tree))
-  // Undecodable bytes in a comment change nothing.
-  if (!isValid && JSON.stringify(given).includes('\ufffd'))
-    warn(`the file ${path} ${encodingProblem}`)
-  return given
-}
-
-/** Fails at the first syntax error or duplicate key, both of which the parser would ignore. */
-function validate(text: string, fail: (problem: string) => never): void {
-  const open: Set<string>[] = []
-  const enter = (): void => {
-    if (open.push(new Set()) > maxDepth) fail(`is nested more than ${maxDepth} levels deep`)
-  }
-  const leave = (): void => void open.pop()
-  visit(
-    text,
-    {
-      onObjectBegin: enter,
-      onArrayBegin: enter,
-      onObjectEnd: leave,
-      onArrayEnd: leave,
-      onObjectProperty(key, _offset, _length, line) {
-        if (open.at(-1)?.has(key))
-          fail(`has a duplicate key ${JSON.stringify(key)} at line ${line + 1}; remove one`)
-        open.at(-1)?.add(key)
-      },
-      onError(code, offset, length, line, column) {
-        const cause = syntaxCause(printParseErrorCode(code), text.slice(offset, offset + length))
-        fail(`is not valid JSON: ${cause} at line ${line + 1}, column ${column + 1}`)
-      },
-    },
-    syntax,
-  )
-}
-
-/** Quotes only known words: any other `token` may be a secret. */
-function syntaxCause(errorName: string, token: string): string {
-  if (errorName !== 'InvalidSymbol') return errorName.replace(/\B[A-Z]/g, ' $&').toLowerCase()
-  if (token.startsWith('#')) return 'a comment must begin with //'
-  if (token.startsWith('```')) return 'remove the Markdown code fence'
-  if (/^(NaN|Infinity|True|False|None|undefined)$/.test(token))
-    return `${token} is not a JSON value`
-  const invisible = /[\p{C}\p{Z}]/u.exec(token)?.[0].codePointAt(0)
-  if (invisible === undefined) return 'keys and text need straight double quotes'
-  return `invisible character U+${invisible.toString(16).toUpperCase().padStart(4, '0')}`
 }
 
 /**

@@ -14,6 +14,9 @@ import { integerFlag } from './args.js'
 import { readSettings } from './config-file.js'
 import { checkMemberSettings, type MemberSettings } from './member-config.js'
 
+export const noClientsWarning =
+  'the service accepts no clients; add "service": {} to the file, or "service": false if that is intended'
+
 export function isPartitionsFile(given: SettingsObject): boolean {
   return 'partitions' in given || ('hosts' in given && !('pair' in given))
 }

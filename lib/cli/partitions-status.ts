@@ -7,7 +7,14 @@ import type { Layout, Partition } from '../partitions/layout.js'
 import { type MemberId, peerOf } from '../util/branded.js'
 import { printable } from '../util/printable.js'
 import { alignColumns } from './output.js'
-import { type QueryResult, queryPair, type Summary, summarize } from './query.js'
+import { noClientsWarning } from './partitions-file.js'
+import {
+  type AllPartitions,
+  type QueryResult,
+  queryPair,
+  type Summary,
+  summarize,
+} from './query.js'
 import { serviceWarnings } from './service-status.js'
 
 export type PartitionState = Summary['state'] | 'unreachable'
@@ -17,26 +24,28 @@ export interface PartitionResult extends QueryResult {
   readonly state: PartitionState
   /** How the running members differ from the file. */
   readonly mismatch?: string | undefined
+  /** Its service accepts no clients, and the file does not say that this is intended. */
+  readonly lacksService?: boolean
 }
 
 const maxParallelQueries = 32
 /** Worst first. */
 const states: readonly PartitionState[] = ['split', 'down', 'unreachable', 'at-risk', 'ok']
 
-export async function queryPartitions(
-  { partitions }: Layout,
-  token: string | undefined,
-): Promise<readonly PartitionResult[]> {
+export async function queryPartitions(target: AllPartitions): Promise<readonly PartitionResult[]> {
   const results: PartitionResult[] = []
-  const remaining = partitions.values()
+  const remaining = target.layout.partitions.values()
   const work = async () => {
-    for (const partition of remaining) results[partition.index] = await query(partition, token)
+    for (const partition of remaining) results[partition.index] = await query(partition, target)
   }
   await Promise.all(Array.from({ length: maxParallelQueries }, work))
   return results
 }
 
-async function query(partition: Partition, token: string | undefined): Promise<PartitionResult> {
+async function query(
+  partition: Partition,
+  { token, wantsClients }: AllPartitions,
+): Promise<PartitionResult> {
   const seats = [partition.a, partition.b]
   const result = await queryPair(
     seats.map(({ operator }) => new OperatorClient(new URL(`http://${operator}`), token)),
@@ -45,8 +54,22 @@ async function query(partition: Partition, token: string | undefined): Promise<P
   if (pair === undefined) return { ...result, partition, state: 'unreachable' }
   if (pair.pair === partition.pair) {
     const { state } = pair.outlook
-    const mismatch = mismatchOf(partition, pair)
-    return { ...result, partition, mismatch, state: mismatch && state === 'ok' ? 'at-risk' : state }
+    const closed = [pair.members.a, pair.members.b]
+      .filter(isSeen)
+      .find(({ service }) => service?.acceptsClients === false)
+    const refusal =
+      closed && wantsClients
+        ? `member ${closed.member} accepts no clients; restart its host with this file`
+        : undefined
+    const mismatch = mismatchOf(partition, pair) ?? refusal
+    const lacksService = closed !== undefined && wantsClients === undefined
+    return {
+      ...result,
+      partition,
+      mismatch,
+      lacksService,
+      state: mismatch && state === 'ok' ? 'at-risk' : state,
+    }
   }
   const failures = [`its hosts run ${pair.pair}, but this file has ${partition.pair}`]
   return { ...result, pair: undefined, failures, partition, state: 'unreachable' }
@@ -105,6 +128,7 @@ export function partitionsText(
   const warnings = results.flatMap((result) =>
     warningsOf(result).map((text) => printable(`  partition ${result.partition.index}: ${text}`)),
   )
+  if (results.some(({ lacksService }) => lacksService)) warnings.unshift(`  ${noClientsWarning}`)
   return [
     `${label(worstState(results), true)}  ${name}: ${count(ready)} of ${counted(results.length, 'partition')} can fail over`,
     `primaries: ${spread.join(', ')}`,

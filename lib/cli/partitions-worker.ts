@@ -10,6 +10,7 @@ import { type AppModule, loadAppModule } from '../service/app-module.js'
 import { exitAfterClose } from './exit.js'
 import { checkMemberSettings, type MemberSettings } from './member-config.js'
 import { ignoreOutputErrors, printError, printWarning } from './output.js'
+import { noClientsWarning } from './partitions-file.js'
 import { RunningMember } from './running-member.js'
 
 const runners = new Map<number, PartitionRunner<MemberSettings>>()
@@ -24,6 +25,8 @@ async function assign(assignment: Assignment): Promise<void> {
   }
   module ??= loadAppModule(assignment.path)
   const [layout, loaded] = [parseLayout(assignment.given), await module]
+  if (assignment.isFirst && loaded.service && !('service' in assignment.given))
+    printWarning(noClientsWarning)
   const hasInput = loaded.service === undefined || loaded.service.onMessage !== undefined
   const plan = { ...assignment, layout, hasInput }
   const { path, isQuiet, isJson } = assignment

@@ -128,12 +128,19 @@ function readEndpoints(
   })
 }
 
+export interface AllPartitions {
+  readonly layout: Layout
+  readonly token: string | undefined
+  /** Whether the file wants clients accepted. Undefined if it lacks the key `service`. */
+  readonly wantsClients: boolean | undefined
+}
+
 /** Undefined unless the flags ask for all the partitions of one file. Throws ConfigError. */
 export function allPartitions(
   flags: QueryFlags,
   positionals: readonly string[],
   env: NodeJS.ProcessEnv,
-): { readonly layout: Layout; readonly token: string | undefined } | undefined {
+): AllPartitions | undefined {
   const { config: [path, ...others] = [], url = [], partition, 'token-file': tokenFile } = flags
   const isOnePair = partition !== undefined || [...others, ...url, ...positionals].length > 0
   if (path === undefined || isOnePair) return undefined
@@ -141,7 +148,8 @@ export function allPartitions(
   const check = (given: SettingsObject) => {
     if (!isPartitionsFile(given)) return undefined
     const token = sharedToken(given['operator'], flagToken) ?? tokenFromEnv(env, 'HOTPAIR_TOKEN')
-    return { layout: parseLayout(given), token }
+    const wantsClients = 'service' in given ? given['service'] !== false : undefined
+    return { layout: parseLayout(given), token, wantsClients }
   }
   // A member's file is read again by `createClients`, which prints its warnings.
   return readSettings(path, check, () => {})

@@ -1,5 +1,6 @@
 /** A client of a partitioned service: one ordinary client per partition, chosen by key. */
 
+import { fileURLToPath } from 'node:url'
 import { ClosedError } from '../api/errors.js'
 import type { Caller, ServiceShape, UntypedService } from '../api/service.js'
 import { checkNumber, invalidType } from '../config/check.js'
@@ -14,9 +15,9 @@ import { type AccessOptions, accessKeys, createClients } from './dial.js'
 import { checkOptions } from './options.js'
 
 /** The options of `connectPartitions`. */
-export interface PartitionsOptions extends AccessOptions {
-  /** The content of the hosts' partitions file. */
-  readonly layout: PartitionLayout
+export interface PartitionsOptions<Layout = PartitionLayout> extends AccessOptions {
+  /** The hosts' partitions file: its content or, for `connectPartitions`, also its path. */
+  readonly layout: Layout
 }
 
 /** Calls the partitions of a service. Calls to different partitions have no order. */
@@ -49,13 +50,10 @@ const probedCount = 3
  * @throws What `connect` throws, and `ERR_HOTPAIR_PARTITIONS` if the hosts have another layout.
  */
 export async function connectPartitions<Of extends ServiceShape = UntypedService>(
-  options: PartitionsOptions,
+  options: PartitionsOptions<PartitionLayout | string | URL>,
 ): Promise<PartitionsClient<Of>> {
   const { layout, signal } = checkOptions(options, optionKeys)
-  if (typeof layout !== 'object' || layout === null) {
-    throw invalidType('layout', 'must be the parsed content of a partitions file', layout)
-  }
-  const { partitions } = parseLayout(layout)
+  const { partitions } = parseLayout(await contentOf(layout))
   const endpointsOf = ({ a, b }: Partition) => [a.service, b.service]
   const create = createClients(options, partitions.flatMap(endpointsOf))
   const connect = (partition: Partition) => create(endpointsOf(partition), partition.pair)
@@ -81,6 +79,18 @@ export async function connectPartitions<Of extends ServiceShape = UntypedService
     close,
     [Symbol.asyncDispose]: close,
   }
+}
+
+async function contentOf(layout: PartitionLayout | string | URL | undefined): Promise<object> {
+  if (typeof layout === 'string' || layout instanceof URL) {
+    const isFileUrl = layout instanceof URL && layout.protocol === 'file:'
+    const path = isFileUrl ? fileURLToPath(layout) : String(layout)
+    // Other clients need not load the parser.
+    const { parseSettingsFile } = await import('../config/settings-file.js')
+    return parseSettingsFile({ key: 'layout', path }, () => {})
+  }
+  if (typeof layout === 'object' && layout !== null) return layout
+  throw invalidType('layout', 'must be the path or parsed content of a partitions file', layout)
 }
 
 /** Settles as the first of `clients` does, and closes them all. */

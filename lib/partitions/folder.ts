@@ -63,7 +63,7 @@ export function checkFolder(folder: string, layout: Layout): void {
     ({ index, a, b }) => hasMoved(a, remembered[index]?.[0]) && hasMoved(b, remembered[index]?.[1]),
   )
   if (moved === undefined || remembered.length !== partitions.length) return
-  const text = `both members of partition ${moved.index} have other hosts than when this host last ran, so it would start empty; restore the order of hosts, and add new ones under spareHosts. If the members were moved one at a time meanwhile, delete ${path}`
+  const text = `both members of partition ${moved.index} have other hosts than when this host last ran, so it would start empty; give the former order of hosts in hostOrder, and add new ones under spareHosts. If the members were moved one at a time meanwhile, delete ${path}`
   throw new PairError('ERR_HOTPAIR_PARTITIONS', text)
 }
 

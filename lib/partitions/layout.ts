@@ -16,8 +16,10 @@ export interface PartitionLayout {
   readonly name: string
   /** The number of partitions, 1 to 10,000. It can never change. */
   readonly partitions: number
-  /** Two or more hosts by name, each with its address. Their order decides the placement. */
+  /** Two or more hosts by name, each with its address. */
   readonly hosts: Readonly<Record<string, string>>
+  /** All names of `hosts`, in the order that decides the placement. Default: that of its keys. */
+  readonly hostOrder?: readonly string[] | undefined
   /** Further hosts, which run only what `placement` gives them. */
   readonly spareHosts?: Readonly<Record<string, string>> | undefined
   /** By partition: the hosts of members `a` and `b`, instead of the computed ones. */
@@ -30,6 +32,7 @@ export const layoutKeys = [
   'name',
   'partitions',
   'hosts',
+  'hostOrder',
   'spareHosts',
   'placement',
   'port',
@@ -88,7 +91,7 @@ export function parseLayout(given: { readonly [Key in keyof PartitionLayout]?: u
   const count = checkNumber('partitions', given.partitions, 1, maxPartitions, true)
   const lastPort = 65_535 - portsPerPartition * count
   const port = checkNumber('port', given.port ?? 7_400, 1, lastPort, true)
-  const regular = parseHosts('hosts', given.hosts)
+  const regular = inOrder(parseHosts('hosts', given.hosts), given.hostOrder)
   if (regular.length < 2) throw invalidValue('hosts', 'must have at least 2 hosts', regular.length)
   const all = [...regular, ...parseHosts('spareHosts', given.spareHosts ?? {})]
   const repeated = [0, 1].flatMap((column) =>
@@ -135,7 +138,20 @@ function entriesOf(key: string, given: unknown, example: string): [string, unkno
   throw invalidType(key, `must be an object such as ${example}`, given)
 }
 
-function parseHosts(key: string, given: unknown): (readonly [name: string, address: string])[] {
+type Host = readonly [name: string, address: string]
+
+function inOrder(hosts: readonly Host[], order: unknown): readonly Host[] {
+  if (order === undefined) return hosts
+  const names: readonly unknown[] = Array.isArray(order) ? order : []
+  const ranks = new Map(names.map((name, at) => [name, at]))
+  if (names.length !== hosts.length || hosts.some(([name]) => !ranks.has(name))) {
+    const requirement = 'must list each name in hosts once (later hosts belong in spareHosts)'
+    throw invalidValue('hostOrder', requirement, order)
+  }
+  return hosts.toSorted(([x], [y]) => (ranks.get(x) ?? 0) - (ranks.get(y) ?? 0))
+}
+
+function parseHosts(key: string, given: unknown): readonly Host[] {
   return entriesOf(key, given, '{ "h1": "10.0.0.1" }').map(([name, address]) => {
     // An object lists names that are numbers in ascending order, and not as they were written.
     if (!/^[A-Za-z][\w.-]{0,252}$/.test(name)) {

@@ -82,6 +82,7 @@ export function checkPartitionSettings(
     if (value !== undefined) throw new ConfigError(name, `a partitions file cannot have ${name}`)
   }
   rejectUnknownKeys(given, fileKeys, '')
+  if (given['hostOrder'] === undefined) warnOfKeyOrder(Object.keys(given['hosts'] ?? {}), warn)
   const { processes, failback = true } = given
   const file = {
     given,
@@ -102,6 +103,15 @@ export function checkPartitionSettings(
   const { folder, storage, journal } = checked[0]?.config ?? {}
   const folders = [folder, storage?.folder, journal?.folder].flatMap((each) => each ?? [])
   return { ...file, folders: folders.map((each) => dirname(each)) }
+}
+
+/** Tools sort keys by their characters, or with numbers in their numeric order. */
+function warnOfKeyOrder(names: readonly string[], warn: Warn): void {
+  const orders = [undefined, new Intl.Collator('en', { numeric: true }).compare]
+  if (orders.every((compare) => names.toSorted(compare).join() === names.join())) return
+  warn(
+    `sorting the keys of hosts would move the partitions; add "hostOrder": ${JSON.stringify(names)}`,
+  )
 }
 
 export function membersOn(
@@ -148,7 +158,7 @@ export function settingsOfMember<Settings extends CheckedMember>(
         listen: own.operator,
         peer: `http://${partition[peerOf(member)].operator}`,
       },
-      ...(service && { service: { ...service, listen: own.service } }),
+      service: service && { ...service, listen: own.service },
       ...('folder' in given && { folder: ownFolder('folder', given['folder']) }),
       ...withFolder('storage'),
       ...withFolder('journal'),
@@ -164,7 +174,7 @@ export function settingsOfMember<Settings extends CheckedMember>(
 
 function sectionOf(given: SettingsObject, key: string): SettingsObject | undefined {
   const section = given[key]
-  if (section === undefined) return undefined
+  if (section === undefined || (key === 'service' && section === false)) return undefined
   if (typeof section === 'object' && section !== null && !Array.isArray(section)) {
     return { ...section }
   }

@@ -62,7 +62,7 @@ export const lostInputCode = 74
 
 const restartMs = millis(1_000)
 /** The keys that a reload may change. */
-const placementKeys: readonly string[] = ['hosts', 'spareHosts', 'placement']
+const placementKeys: readonly string[] = ['hosts', 'hostOrder', 'spareHosts', 'placement']
 
 export class Supervisor {
   readonly #options: HostOptions

@@ -83,7 +83,7 @@ export class Gateway implements Observer {
     return this.#effects.problems
   }
 
-  get status(): Omit<ServiceStatus, 'viewers' | 'bodyBytes' | 'certificate'> {
+  get status(): Omit<ServiceStatus, 'acceptsClients' | 'viewers' | 'bodyBytes' | 'certificate'> {
     const { clients, maxClients, polls, member } = this.#shared
     return {
       ...this.statistics.status,

@@ -238,7 +238,14 @@ class ServiceHost<State> {
   get #status(): ServiceStatus {
     const { viewers, bodies } = this.#httpTarget
     const certificate = this.#certificate?.status
-    return { ...this.#gateway.status, viewers: viewers.usage, bodyBytes: bodies.usage, certificate }
+    const acceptsClients = Boolean(this.clientListener || this.httpListener)
+    return {
+      ...this.#gateway.status,
+      acceptsClients,
+      viewers: viewers.usage,
+      bodyBytes: bodies.usage,
+      certificate,
+    }
   }
 
   get #problems(): ProblemMessages {

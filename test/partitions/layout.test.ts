@@ -70,6 +70,22 @@ t.test('a spare host and a placement change only the named partition', async (t)
   })
 })
 
+t.test('hostOrder keeps the placement when the keys are sorted', async (t) => {
+  const hosts = { paris: '127.0.0.1', london: '127.0.0.2', berlin: '127.0.0.3' }
+  const sorted = Object.fromEntries(Object.entries(hosts).sort())
+  const warnings = []
+  const read = (changes) =>
+    checkPartitionsFile({ ...base, ...changes }, (text) => warnings.push(text))
+  const released = read({ hosts })
+  t.match(released.layout.partitions[0], { a: { hostName: 'paris' }, b: { hostName: 'london' } })
+  t.match(warnings.splice(0), ['"hostOrder": ["paris","london","berlin"]'])
+  const pinned = read({ hosts: sorted, hostOrder: Object.keys(hosts) })
+  t.strictSame(pinned.layout, released.layout)
+  t.doesNotThrow(() => checkReload(released, pinned))
+  t.throws(() => checkReload(released, read({ hosts: sorted })), { code: 'ERR_HOTPAIR_PARTITIONS' })
+  t.same(warnings, [])
+})
+
 t.test('a member gets its own name, ports and folders', async (t) => {
   const file = check({ storage: { folder: 'data' }, service: {}, nats: { servers: 'localhost' } })
   const { config, operatorConfig, service } = settingsOfMember(
@@ -94,6 +110,11 @@ t.test('a mistake in the file names its key', async (t) => {
     ['hosts', { hosts: { 2: '127.0.0.1', 1: '127.0.0.2' } }],
     ['hosts', { spareHosts: { other: '127.0.0.1' } }],
     ['hosts.x', { hosts: { ...hostsOf(2), x: '127.0.0.9:7400' } }],
+    ...['h0', ['h0', 'h1'], ['h0', 'h1', 'h1'], ['h0', 'h1', 'h2', 'h3']].map((hostOrder) => [
+      'hostOrder',
+      { hostOrder },
+    ]),
+    ['service', { service: true }],
     ['port', { port: 65_520 }],
     ['placement', { placement: { 8: ['h0', 'h1'] } }],
     ['placement.1', { placement: { 1: ['h0', 'h0'] } }],

@@ -40,7 +40,7 @@ const table: Readonly<Record<string, Allowed>> = {
   ports: { types: ['core', 'wire'] },
   config: {
     values: ['server/input/standby-buffer'],
-    packages: /^node:(crypto|fs|net|path|tls|url)$/,
+    packages: /^(jsonc-parser|node:(crypto|fs|net|path|tls|url))$/,
   },
   // The determinism guard replaces exports of `crypto`, `module` and `timers`.
   runtime: {
@@ -129,11 +129,12 @@ const table: Readonly<Record<string, Allowed>> = {
       'partitions/layout',
       'config/addresses',
       'config/check',
+      'config/settings-file',
       'peer/backoff',
       'runtime/clock',
     ],
     types: ['ports'],
-    packages: /^node:(crypto|net|tls)$/,
+    packages: /^node:(crypto|net|tls|url)$/,
   },
   // Runs in browsers, so none of these may import anything of Node.js.
   web: { values: ['calls/structure', 'client/options', 'config/check'] },

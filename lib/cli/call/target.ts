@@ -107,7 +107,7 @@ function commonToken(files: readonly ServiceFile[]): string | undefined {
 }
 
 function readServiceFile(given: SettingsObject, flags: TargetFlags): ServiceFile {
-  if (given['service'] === undefined) {
+  if (given['service'] === undefined || given['service'] === false) {
     throw new ConfigError('service', 'service is missing, so no calls are accepted')
   }
   const keys = [...accessKeys, 'tokenFile']

@@ -6,12 +6,14 @@ import { join, resolve } from 'node:path'
 import { ConfigError, reasonOf } from '../../api/errors.js'
 import { isLoopback, parseMembers } from '../../config/addresses.js'
 import { checkString } from '../../config/check.js'
+import { parseLayout } from '../../partitions/layout.js'
 import { type MemberId, peerOf } from '../../util/branded.js'
 import { type Address, formatAddress } from '../../util/net.js'
-import { commonFlags, parseFlags, parseOrExit } from '../args.js'
+import { commonFlags, integerFlag, parseFlags, parseOrExit } from '../args.js'
 import { print, printError, printJson } from '../output.js'
 
 const usage = `usage: hotpair init PAIR [ADDRESS ADDRESS] [--folder PATH] [--json]
+       hotpair init NAME --partitions N [--folder PATH] [--json]
 
 Create the files for a new pair named PAIR: the settings a.jsonc and b.jsonc, a \`secret\` and a
 \`token\` that only you can read, and a sample service, counter.mjs. No file is overwritten.
@@ -19,9 +21,10 @@ Create the files for a new pair named PAIR: the settings a.jsonc and b.jsonc, a 
 The addresses are the host:port of members a and b (default: 127.0.0.1:7400 and 127.0.0.1:7402).
 
 options:
-  --folder PATH  Where to write the files, which must have the same path on both hosts. Created
-                 if its parent exists (default: the current folder)
-  --json         Print one line of JSON: { "written" }
+  --partitions N  Write partitions.jsonc instead: N pairs on three hosts, all on this machine
+  --folder PATH   Where to write the files, which must have the same path on all hosts. Created
+                  if its parent exists (default: the current folder)
+  --json          Print one line of JSON: { "written" }
 
 example:
   hotpair init line-4 control-a:7400 control-b:7400 --folder /etc/line-4
@@ -41,15 +44,24 @@ interface NewPair {
   readonly folder: string
 }
 
+interface Plan {
+  /** The content of the settings files, by name. */
+  readonly settings: Readonly<Record<string, string>>
+  /** The arguments are the paths of the module and those files, quoted for a shell. */
+  nextSteps(app: string, configs: readonly string[]): readonly string[]
+}
+
 export function initCommand(args: readonly string[]): void {
   const options = parseOrExit(() => parseOptions(args), usage)
   if (options === 'help') return console.log(usage)
-  const { newPair, isJson } = options
-  const { folder } = newPair
+  const { plan, folder, isJson } = options
   const random = () => `${randomBytes(secretBytes).toString('base64url')}\n`
   const files = [
-    { path: join(folder, 'a.jsonc'), content: settingsText(newPair, 'a'), mode: 0o644 },
-    { path: join(folder, 'b.jsonc'), content: settingsText(newPair, 'b'), mode: 0o644 },
+    ...Object.entries(plan.settings).map(([name, content]) => ({
+      path: join(folder, name),
+      content,
+      mode: 0o644,
+    })),
     { path: join(folder, 'secret'), content: random(), mode: 0o600 },
     { path: join(folder, 'token'), content: random(), mode: 0o600 },
   ]
@@ -67,19 +79,71 @@ export function initCommand(args: readonly string[]): void {
     return
   }
   if (isJson) return printJson({ written: paths })
-  const [a, b] = paths.map(shellQuote)
   print(
     ...paths.map((path) => `created ${path}`),
     '',
     'Next steps:',
-    `1. Review a.jsonc and b.jsonc. For two hosts, copy ${folder} to the same path on both.`,
-    `2. Start a: hotpair run ${shellQuote(app)} --config ${a}`,
-    `3. Start b, which a new pair waits for: hotpair run ${shellQuote(app)} --config ${b}`,
-    `4. Check the pair: hotpair status --config ${a}`,
-    `5. Call it: hotpair call add '{"amount":5}' --config ${a}`,
-    `   or: curl -X POST http://127.0.0.1:${servicePorts(newPair.members, 'a').http}/commands/add`,
-    `6. Watch it: hotpair watch added --query count --config ${a} --config ${b}`,
+    ...plan.nextSteps(shellQuote(app), paths.map(shellQuote)),
   )
+}
+
+function pairPlan(newPair: NewPair): Plan {
+  const { folder } = newPair
+  return {
+    settings: { 'a.jsonc': settingsText(newPair, 'a'), 'b.jsonc': settingsText(newPair, 'b') },
+    nextSteps: (app, [a, b]) => [
+      `1. Review a.jsonc and b.jsonc. For two hosts, copy ${folder} to the same path on both.`,
+      `2. Start a: hotpair run ${app} --config ${a}`,
+      `3. Start b, which a new pair waits for: hotpair run ${app} --config ${b}`,
+      `4. Check the pair: hotpair status --config ${a}`,
+      `5. Call it: hotpair call add '{"amount":5}' --config ${a}`,
+      `   or: curl -X POST http://127.0.0.1:${servicePorts(newPair.members, 'a').http}/commands/add`,
+      `6. Watch it: hotpair watch added --query count --config ${a} --config ${b}`,
+    ],
+  }
+}
+
+function partitionsPlan(name: string, partitions: number, folder: string): Plan {
+  const hosts = { h1: '127.0.0.11', h2: '127.0.0.12', h3: '127.0.0.13' }
+  parseLayout({ name, partitions, hosts })
+  const json = JSON.stringify
+  const text = `// Every host and client reads this file (node_modules/hotpair/docs/PARTITIONS.md).
+{
+  "name": ${json(name)},
+  // The count can never change.
+  "partitions": ${partitions},
+
+  // These addresses are all on this machine. The order decides the placement, so never change it.
+  "hosts": { "h1": "${hosts.h1}", "h2": "${hosts.h2}", "h3": "${hosts.h3}" },
+  "hostOrder": ["h1", "h2", "h3"],
+  "secretFile": ${json(`${folder}/secret`)},
+
+  // Without an arbiter, a network partition can make both members of a pair primary. To use one:
+  // "arbiter": { "etcd": { "endpoints": ["http://10.0.0.1:2379"] } },
+  "arbiter": "none",
+  "storage": { "folder": ${json(`${folder}/data`)}, "sync": "interval" },
+
+  // Members accept clients. For other hosts, add "tls": { "cert": PATH, "key": PATH } and a
+  // "tokenFile" that is not the secret.
+  "service": {},
+
+  // To take inputs from NATS JetStream and publish outputs there:
+  // "nats": { "servers": ["127.0.0.1:4222"] },
+
+  "operator": { "tokenFile": ${json(`${folder}/token`)} }
+}
+`
+  return {
+    settings: { 'partitions.jsonc': text },
+    nextSteps: (app, [config]) => [
+      ...Object.keys(hosts).map(
+        (host, at) =>
+          `${at + 1}. Start ${host}: hotpair run ${app} --config ${config} --host ${host}`,
+      ),
+      `4. Check the partitions: hotpair status --config ${config}`,
+      `5. Call one: hotpair call add '{"amount":5}' --config ${config} --partition-key alice`,
+    ],
+  }
 }
 
 function shellQuote(path: string): string {
@@ -89,12 +153,27 @@ function shellQuote(path: string): string {
 function parseOptions(args: readonly string[]) {
   const options = {
     folder: { type: 'string', default: '.' },
+    partitions: { type: 'string' },
     ...commonFlags,
   } as const
   const { values, positionals } = parseFlags({ args: [...args], options, allowPositionals: true })
   if (values.help) return 'help'
   const [name, a = '127.0.0.1:7400', b = '127.0.0.1:7402', ...others] = positionals
   if (name === undefined) throw new ConfigError('pair', 'missing the name of the pair')
+  const common = { folder: resolve(values.folder), isJson: values.json }
+  if (values.partitions !== undefined) {
+    if (positionals.length > 1)
+      throw new ConfigError(
+        '--partitions',
+        '--partitions takes no addresses; edit "hosts" afterwards',
+      )
+    const count = integerFlag('--partitions', values.partitions, {
+      default: 1,
+      min: 1,
+      max: 10_000,
+    })
+    return { ...common, plan: partitionsPlan(name, count, common.folder) }
+  }
   if (positionals.length === 2 || others.length > 0) {
     throw new ConfigError('members', 'expected the addresses of both members, or none')
   }
@@ -105,9 +184,9 @@ function parseOptions(args: readonly string[]) {
   const newPair: NewPair = {
     pair: checkString('PAIR', name, 1, 64),
     members,
-    folder: resolve(values.folder),
+    folder: common.folder,
   }
-  return { newPair, isJson: values.json }
+  return { ...common, plan: pairPlan(newPair) }
 }
 
 /** It imports nothing, because the folder may have no node_modules. */

@@ -19,7 +19,6 @@ import {
   storageText,
 } from '../../operator/text/format.js'
 import { summarizeService } from '../../operator/text/service.js'
-import type { Layout } from '../../partitions/layout.js'
 import { peerOf } from '../../util/branded.js'
 import { printable, printableData } from '../../util/printable.js'
 import { commonFlags, parseFlags, parseOrExit } from '../args.js'
@@ -32,6 +31,7 @@ import {
   worstState,
 } from '../partitions-status.js'
 import {
+  type AllPartitions,
   allPartitions,
   createClients,
   type QueryResult,
@@ -139,11 +139,9 @@ async function pairReport(clients: readonly OperatorClient[], { isJson, hasColou
   }
 }
 
-async function partitionsReport(
-  { layout, token }: { readonly layout: Layout; readonly token: string | undefined },
-  { isJson, hasColour }: Style,
-) {
-  const results = await queryPartitions(layout, token)
+async function partitionsReport(target: AllPartitions, { isJson, hasColour }: Style) {
+  const { layout } = target
+  const results = await queryPartitions(target)
   const label = (state: PartitionState, isHeading: boolean) =>
     labelOf(state, hasColour && isHeading)
   return {
