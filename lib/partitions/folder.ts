@@ -26,6 +26,8 @@ export function createFolder(folder: string): void {
   try {
     if (!existsSync(folder)) mkdirSync(folder, { mode: 0o700 })
   } catch (cause) {
+    // Hosts on one machine may share the folder, and create it at the same time.
+    if (existsSync(folder)) return syncFolder(dirname(folder))
     const text = `the folder ${folder} cannot be created; its parent must exist: ${reasonOf(cause)}`
     throw new PairError('ERR_HOTPAIR_FOLDER', text, { cause })
   }
