@@ -97,6 +97,9 @@ export class BrokerMessages implements Load {
   readonly #random: () => number
   /** By ID: the members that owe an answer. */
   readonly #unacknowledged = new Map<number, Set<unknown>>()
+  readonly #acknowledged = new Set<string>()
+  /** Acknowledged messages that were lost, and that another disk has brought back. */
+  #returned: string[] = []
   #count = 0
 
   constructor(world: World, random: () => number) {
@@ -108,10 +111,16 @@ export class BrokerMessages implements Load {
     return this.#unacknowledged.size === 0
   }
 
-  onPromotion(): void {}
+  onPromotion(inputs: () => readonly string[]): void {
+    const { judge } = this.#world
+    this.#returned = inputs().filter(
+      (input) => this.#acknowledged.has(input) && !judge.isAccepted(input),
+    )
+  }
 
   feed(): void {
     const { pair, judge, isFeeding } = this.#world
+    for (const input of this.#returned.splice(0)) judge.accepted(input)
     if (isFeeding && this.#count < Math.min(...this.#unacknowledged.keys()) + ahead) {
       const isCopy = this.#count > ahead && this.#random() < 0.2
       this.#unacknowledged.set(
@@ -127,6 +136,7 @@ export class BrokerMessages implements Load {
         member.receive(pack(messageInput(id)), messageSourcePrefix + id, 1).then(
           () => {
             judge.accepted(messageInput(id))
+            this.#acknowledged.add(messageInput(id))
             this.#unacknowledged.delete(id)
           },
           () => asked.delete(member),
