@@ -2,6 +2,7 @@
 
 import { connectAsync } from 'mqtt'
 import t from 'tap'
+import { Fence } from '#lib/connectors/mqtt/fence.js'
 import { eventually } from '../member/support.js'
 import { openConnector, range, Site, skip, startBroker, startMock } from './mqtt-support.js'
 import { startRelay } from './tcp-relay.js'
@@ -75,6 +76,16 @@ test("a primary that is refused its peer's client ID warns and publishes", async
   mock.onPublish = (socket) => socket.end()
   await deliver('x', 1, { isRepeat: true })
   t.same(faults, ['ERR_HOTPAIR_CONNECTOR_SETTINGS'])
+})
+
+test('a fence whose connection throws warns and lets outputs through', async (t) => {
+  const seen = []
+  const fence = new Fence({ report: ({ code }) => seen.push(code) }, () => {
+    throw new Error('key values mismatch')
+  })
+  fence.note({ channel: 'x', isRepeat: true })
+  fence.attempt(undefined, () => seen.push(fence.isNeeded))
+  t.same(seen, ['ERR_HOTPAIR_CONNECTOR_SETTINGS', false])
 })
 
 test('an inherited QoS 2 backlog is confirmed only once the pair has accepted it', async (t) => {

@@ -42,7 +42,13 @@ export class Fence {
   /** Calls `onEnd` unless an attempt is running. `own` is this member's connection. */
   attempt(own: MqttLink, onEnd: () => void): void {
     if (this.#link) return
-    const link = this.#connectAsPeer()
+    let link: MqttLink
+    try {
+      link = this.#connectAsPeer()
+    } catch (cause) {
+      // Unusable TLS files throw here, possibly in a timer, which would end the process.
+      return this.#finish(cause, onEnd)
+    }
     this.#link = link
     const end = (cause: unknown) => {
       if (this.#link !== link) return
@@ -50,10 +56,7 @@ export class Fence {
       void link.close()
       // The broker is away, so the next connection tries again.
       if (cause && !own.client.connected) return
-      this.isNeeded = false
-      this.#isDone = true
-      if (cause) this.#warn(cause)
-      onEnd()
+      this.#finish(cause, onEnd)
     }
     void link.accepted.then(() => end(undefined), end)
   }
@@ -61,6 +64,13 @@ export class Fence {
   cancel(): void {
     void this.#link?.close()
     this.#link = undefined
+  }
+
+  #finish(cause: unknown, onEnd: () => void): void {
+    this.isNeeded = false
+    this.#isDone = true
+    if (cause) this.#warn(cause)
+    onEnd()
   }
 
   #warn(cause: unknown): void {
