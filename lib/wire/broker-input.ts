@@ -21,13 +21,14 @@
  * A stream's message may be preceded by its metadata. That is left out of checksums, and is not sent
  * to a peer of protocol version 2, which packs the same message without it.
  *
- *     0       1               9       13
- *     +-------+---------------+-------+---------+
- *     | 6     | time          | n     | headers |
- *     +-------+---------------+-------+---------+
+ *     0       1               9               17      21
+ *     +-------+---------------+---------------+-------+---------+
+ *     | 6     | time          | previous      | n     | headers |
+ *     +-------+---------------+---------------+-------+---------+
  *
- *     time    when the broker stored the message, in microseconds since 1970, as a double
- *     n       the length of the headers, a JSON object; 0 if there are none
+ *     time      when the broker stored the message, in microseconds since 1970, as a double
+ *     previous  the time of the message before it; 0 if that is unknown
+ *     n         the length of the headers, a JSON object; 0 if there are none
  */
 
 import type { MessageHeaders } from '../api/options.js'
@@ -40,7 +41,7 @@ const retainedFlag = 1
 const skippedFlag = 2
 /** Includes `skippedFlag`, so that 0.2.0 reports such a frame in a file instead of misreading it. */
 const metadataMark = 6
-const metadataBytes = 13
+const metadataBytes = 21
 const maxTopicBytes = 65_535
 /** Keeps a skipped message within the smallest `limits.inputBytes` that a connector allows. */
 const maxReasonLength = 600
@@ -58,6 +59,8 @@ export interface BrokerMessage {
 export interface Metadata {
   /** When the broker stored the message, in microseconds since 1970. */
   readonly time: number
+  /** The `time` of the message before it in the stream, if that is known. */
+  readonly previousTime?: number | undefined
   readonly headers?: MessageHeaders | undefined
 }
 
@@ -122,7 +125,8 @@ function allocate(length: number, metadata: Metadata | undefined): Buffer {
   const data = Buffer.allocUnsafe(metadataBytes + jsonBytes + length)
   data[0] = metadataMark
   data.writeDoubleBE(metadata.time, 1)
-  data.writeUInt32BE(jsonBytes, 9)
+  data.writeDoubleBE(metadata.previousTime ?? 0, 9)
+  data.writeUInt32BE(jsonBytes, 17)
   if (json) data.write(json, metadataBytes)
   return data
 }
@@ -154,6 +158,11 @@ export function brokerTimeOf(data: Uint8Array): number | undefined {
   return startOf(data) === 0 ? undefined : bufferOf(data).readDoubleBE(1)
 }
 
+/** The `previousTime` in the metadata of a stream's message, if it has any. */
+export function previousTimeOf(data: Uint8Array): number | undefined {
+  return (startOf(data) !== 0 && bufferOf(data).readDoubleBE(9)) || undefined
+}
+
 /** Returns the data of any other source than a stream unchanged. */
 export function withoutMetadata(source: string, data: Uint8Array): Uint8Array {
   return sourceKindOf(source) === 'stream' ? data.subarray(startOf(data)) : data
@@ -162,7 +171,7 @@ export function withoutMetadata(source: string, data: Uint8Array): Uint8Array {
 /** Where the message begins after its metadata. */
 function startOf(data: Uint8Array): number {
   if (data[0] !== metadataMark || data.length < metadataBytes) return 0
-  return metadataBytes + bufferOf(data).readUInt32BE(9)
+  return metadataBytes + bufferOf(data).readUInt32BE(17)
 }
 
 function bufferOf(bytes: Uint8Array): Buffer {

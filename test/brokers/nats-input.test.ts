@@ -7,7 +7,7 @@ import { eventually } from '../member/support.js'
 import { installFormer, releases, skip } from '../process/former.js'
 import { openServers } from '../service/support.js'
 import { app } from './nats-app.js'
-import { input, minorVersion, runningSite, Site, test, withHeaders } from './nats-site.js'
+import { ids, input, minorVersion, runningSite, Site, test, withHeaders } from './nats-site.js'
 import { startRelay } from './tcp-relay.js'
 
 /** A pair that has read 5 messages, and is stopped while `change` runs. */
@@ -308,10 +308,9 @@ test('large messages exceed the bytes of one request', async (t) => {
   t.strictSame(await site.texts(7), [...'abcdefg'])
 })
 
-/** A pair whose outbox is full, because `deliver` waits for `release`. */
-async function stalledSite(t, prepare = () => {}) {
+/** A pair whose outbox is full after about 256 of `count` messages, until `site.release()`. */
+async function stalledSite(t, count = 3_000) {
   const site = await Site.create(t)
-  await prepare(site)
   const [delivered, padding] = [[], Buffer.alloc(4_096)]
   const released = new Promise((resolve) => Object.assign(site, { release: resolve, delivered }))
   site.nats = { output: undefined }
@@ -321,20 +320,24 @@ async function stalledSite(t, prepare = () => {}) {
     process: (_, _frame, ctx) => ctx.send(padding),
     deliver: ({ number }) => released.then(() => delivered.push(number)),
   }
-  for (let count = 0; count < 3_000; count += 1) site.client.publish('in.x', 'm')
-  await site.untilStored(3_000, 'IN')
-  await site.openPair()
+  for (let sent = 0; sent < count; sent += 1) site.client.publish('in.x', 'm')
+  await site.untilStored(count, 'IN')
+  site.relays = {}
+  for (const id of ids) {
+    site.relays[id] = await startRelay(t, site.broker.port)
+    site.nats.servers = site.relays[id].address
+    await site.open(id)
+  }
+  await site.paired()
   await eventually(() => site.primary.read((_, frameNo) => frameNo) >= 200, 'the outbox fills')
   return site
 }
 
 test('a full outbox leaves the backlog in the broker', async (t) => {
   const site = await stalledSite(t)
-  const consumers = async () =>
-    (await site.manager.consumers.list('IN').next()).map((c) => c.delivered.stream_seq)
   // These round trips give an unbounded reader the time to take everything.
-  for (let round = 0; round < 20; round += 1) await consumers()
-  const positions = await consumers()
+  for (let round = 0; round < 20; round += 1) await site.consumers()
+  const positions = (await site.consumers()).map(({ delivered }) => delivered.stream_seq)
   t.ok(positions.length > 0 && positions.every((seq) => seq < 2_000), `read up to ${positions}`)
   site.release()
   await eventually(() => site.delivered.length >= 3_000, 'the backlog is processed')
@@ -349,17 +352,34 @@ test('a purge ahead of a running consumer is reported without a further message'
   t.ok(site.delivered.length < 3_000)
 })
 
-test('new messages are not taken for lost ones that still wait in the queue', async (t) => {
-  const site = await stalledSite(t, async (site) => {
-    await site.send(500)
-    site.loseEnd = await site.saveInput()
+for (const [reader, count] of [
+  ['primary', 20],
+  ['standby', 20],
+  ['standby', 10],
+  ['standby', 5],
+]) {
+  test(`${count} new messages are not taken for 10 lost ones that the ${reader} has queued`, async (t) => {
+    const site = await stalledSite(t, 400)
+    const { member } = site.primary.status()
+    const relay = site.relays[member]
+    const loseEnd = await site.saveInput()
+    await site.untilRead(400)
+    if (reader === 'standby') relay.filter = () => ''
+    // Only these are large, so the size of the primary's queue shows when it has them all.
+    await site.publish(Array(10).fill('x'.repeat(150_000)))
+    await eventually(() => site.primary?.status().counts.waitingBytes > 1.5e6, 'they are queued')
+    await loseEnd()
+    relay.filter = (chunk) => chunk
+    await site.send(count)
+    await site.untilRead(400 + count, [member])
+    site.release()
+    t.match((await site.fault('INPUTS_LOST')).message, 'continue at message 401 ')
+    t.equal(
+      site.primary.read((_, frameNo) => frameNo),
+      410,
+    )
   })
-  await site.loseEnd()
-  await site.fault('STREAM')
-  await site.send(1_100)
-  site.release()
-  t.match((await site.fault('INPUTS_LOST')).message, 'continue at message 501 ')
-})
+}
 
 test('headers reach the application, and unusable ones cost no message', async (t) => {
   const site = await Site.create(t)

@@ -188,10 +188,30 @@ export class Site {
     return info?.state.last_seq ?? 0
   }
 
-  async untilStored(seq, stream = out) {
+  untilStored(seq, stream = out) {
+    return this.until(
+      async () => (await this.lastSeq(stream)) >= seq,
+      `${stream} has message ${seq}`,
+    )
+  }
+
+  consumers() {
+    return this.manager.consumers.list(input.stream).next()
+  }
+
+  /** Resolves once the broker has sent input `seq` to each of `members`. */
+  untilRead(seq, members = ids) {
+    const hasRead = async () => {
+      const done = (await this.consumers()).filter(({ delivered }) => delivered.stream_seq >= seq)
+      return members.every((id) => done.some(({ name }) => name.startsWith(`hotpair-${id}-`)))
+    }
+    return this.until(hasRead, `message ${seq} is sent to ${members}`)
+  }
+
+  async until(holds, what) {
     const end = Date.now() + deadlineMs
-    while ((await this.lastSeq(stream)) < seq) {
-      if (Date.now() > end) throw new Error(`${stream} lacks message ${seq}: ${this.faults}`)
+    while (!(await holds())) {
+      if (Date.now() > end) throw new Error(`not within ${deadlineMs} ms: ${what}; ${this.faults}`)
       await sleep(20)
     }
   }

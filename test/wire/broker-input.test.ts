@@ -10,6 +10,7 @@ import {
   isForwardable,
   packMessage,
   packSkipped,
+  previousTimeOf,
   sourceKindOf,
   unpackMessage,
   withoutMetadata,
@@ -34,17 +35,20 @@ t.test('the stored format is fixed', async (t) => {
 
 t.test('metadata has a fixed format, and precedes an unchanged message', async (t) => {
   const message = { topic: 't', payload: Buffer.from('x'), isRetained: false }
-  const metadata = { time: 2, headers: { a: 'é' } }
-  const data = packMessage(message, 32, metadata)
-  t.equal(hex(data), `0640000000000000000000000a${hex('{"a":"é"}')}${hex(packed('x'))}`)
-  t.equal(packMessage(message, 31, metadata), undefined)
+  const metadata = { time: 2, previousTime: 1, headers: { a: 'é' } }
+  const data = packMessage(message, 40, metadata)
+  const times = '4000000000000000' + '3ff0000000000000'
+  t.equal(hex(data), `06${times}0000000a${hex('{"a":"é"}')}${hex(packed('x'))}`)
+  t.equal(packMessage(message, 39, metadata), undefined)
   t.strictSame(unpackMessage(data), { ...message, headers: metadata.headers })
-  t.strictSame(unpackMessage(packMessage(message, 22, { time: 2 })), message)
+  t.strictSame(unpackMessage(packMessage(message, 30, { time: 2 })), message)
   t.equal(unpackMessage(packSkipped('no', { time: 2 })), 'no')
   t.strictSame([data, packed('x')].map(brokerTimeOf), [2, undefined])
+  const all = [data, packed('x'), packSkipped('no', { time: 2 })]
+  t.strictSame(all.map(previousTimeOf), [1, undefined, undefined])
   t.equal(hex(withoutMetadata(stream, data)), hex(packed('x')))
   t.equal(withoutMetadata('sender', data), data)
-  for (const damaged of [data.subarray(0, 5), data.subarray(0, 20), data.with(13, 0)]) {
+  for (const damaged of [data.subarray(0, 5), data.subarray(0, 28), data.with(21, 0)]) {
     t.type(unpackMessage(damaged), 'string')
   }
 })
@@ -78,6 +82,23 @@ t.test('a stream begins with the number in its name', async (t) => {
   for (const seq of [6, 8])
     t.strictSame(sources.classify(stream, seq), { type: 'gap', expected: 7 })
   t.strictSame(sources.classify(stream, 7), { type: 'next' })
+})
+
+t.test("a stream's message must follow the accepted one, also after a rollback", async (t) => {
+  const sources = new DedupTable(2)
+  const stored = (time, previousTime) => packSkipped('', { time, previousTime })
+  const verdicts = (seq, ...all) => all.map((data) => sources.classify(stream, seq, data).type)
+  sources.record(stream, 7, 1, stored(70))
+  t.strictSame(verdicts(8, stored(80, 70), stored(81, 71)), ['next', 'gap'])
+  t.strictSame(verdicts(8, stored(80), packed('x')), ['next', 'next'], 'no time to compare')
+  const frame = { source: stream, seq: 8, frameNo: 2, data: stored(80, 70) }
+  sources.record(stream, 8, 2, frame.data)
+  t.strictSame(verdicts(9, stored(90, 80), stored(91, 70)), ['next', 'gap'])
+  sources.markDiscarded([frame])
+  sources.rollBackDiscarded(1)
+  t.strictSame(verdicts(8, stored(81, 70), stored(81, 80)), ['next', 'gap'])
+  sources.record(stream, 8, 2, packed('x'))
+  t.strictSame(verdicts(9, stored(91, 81)), ['next'], 'the accepted one has no time')
 })
 
 t.test('streams are never evicted, and evict no sender', async (t) => {

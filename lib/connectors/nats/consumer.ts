@@ -12,7 +12,7 @@ import { systemClock } from '../../runtime/clock.js'
 import { millis } from '../../util/branded.js'
 import { replyError } from './errors.js'
 import type { NatsLink } from './link.js'
-import { type Placement, packDelivered, placementIn } from './message.js'
+import { packDelivered, placementIn } from './message.js'
 import type { NatsConfig } from './options.js'
 import { currentSource, type Start } from './position.js'
 
@@ -47,6 +47,8 @@ export class Consumer {
   readonly #batch: number
   #requestBytes: number
   #nextSeq: number
+  /** When the broker stored the message before `#nextSeq`. */
+  #previousTime: number | undefined
   #requestNo = 0
   /** Messages that the open request may still bring; 0 if there is none. */
   #requested = 0
@@ -56,7 +58,6 @@ export class Consumer {
   #idleHeartbeats = 0
   /** The message that the stream had at the last audit, but that had not arrived. */
   #overdueSeq: number | undefined
-  #lastSubmitted: Placement | undefined
   /** It has delivered a message, or has shown that it works while there was none. */
   #hasWorked = false
   #timer: Timer | undefined
@@ -84,14 +85,10 @@ export class Consumer {
     this.#info = info
     this.#inbox = parts.link.createInbox()
     this.#nextSeq = parts.start.seq
+    this.#previousTime = parts.start.previousTime
     // The server fills in its `max_request_batch`.
     this.#batch = Math.min(batchMessages, info.config.max_batch || batchMessages)
     this.#requestBytes = Math.max(batchBytes, parts.link.maxBytes + subjectBytes)
-  }
-
-  /** The last message that the member has been given, while it has not answered them all. */
-  get lastWaiting(): Placement | undefined {
-    return this.#pendingCount > 0 ? this.#lastSubmitted : undefined
   }
 
   /** If this fails, the broker removes the consumer once it is inactive. */
@@ -158,9 +155,9 @@ export class Consumer {
     this.#nextSeq += 1
     this.#requested -= 1
     if (seq > (host.position(start.source) ?? 0)) {
-      this.#lastSubmitted = placement
-      this.#submit(packDelivered(this.#parts, message, placement), seq)
+      this.#submit(packDelivered(this.#parts, message, placement, this.#previousTime), seq)
     }
+    this.#previousTime = placement.time
     this.#pull()
   }
 
@@ -212,9 +209,15 @@ export class Consumer {
 
   /** Heartbeats go on while a consumer is paused or stuck, or its stream has lost its leader or its end. */
   async #audit(): Promise<void> {
+    const { link, host, start } = this.#parts
     const seq = this.#nextSeq
-    const last = (await this.#parts.link.findStream(this.#info.stream_name))?.state.last_seq ?? 0
-    if (last < seq - 1) return this.#end?.()
+    const position = host.position(start.source) ?? 0
+    const time = host.brokerTime(start.source)
+    // The pair has accepted another message under the last number that this consumer has seen.
+    if (position === seq - 1 && time !== undefined && time !== this.#previousTime)
+      return this.#end?.()
+    const last = (await link.findStream(this.#info.stream_name))?.state.last_seq ?? 0
+    if (last < Math.max(position, seq - 1)) return this.#end?.()
     if (last < this.#nextSeq) return
     if (this.#overdueSeq === seq) throw new Error(`its consumer does not deliver message ${seq}`)
     this.#overdueSeq = seq

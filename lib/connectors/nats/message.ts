@@ -45,21 +45,23 @@ export function packDelivered(
   { host, config }: { readonly host: ConnectorHost; readonly config: NatsConfig },
   delivered: Msg,
   { seq, time, tag }: Placement,
+  previousTime: number | undefined,
 ): Uint8Array {
   const { inputBytes } = host
   const message = { topic: delivered.subject, payload: delivered.data, tag }
   const misrouting = config.partition?.misrouting(message.topic)
   const headers = headersOf(delivered)
   if (misrouting === undefined && typeof headers !== 'string') {
-    const whole = packMessage(message, inputBytes, { time, headers })
+    const whole = packMessage(message, inputBytes, { time, previousTime, headers })
     if (whole !== undefined) return whole
   }
   const name = `message ${seq} of stream ${config.input?.stream}`
   const excess = `exceed limits.inputBytes = ${inputBytes}`
-  const bare = packMessage(message, inputBytes, { time }) ?? packMessage(message, inputBytes)
+  const times = { time, previousTime }
+  const bare = packMessage(message, inputBytes, times) ?? packMessage(message, inputBytes)
   if (misrouting !== undefined || bare === undefined) {
     const cause = misrouting ?? `its ${message.payload.length} bytes ${excess}`
-    return packSkipped(`${name} was skipped: ${cause}`, { time })
+    return packSkipped(`${name} was skipped: ${cause}`, times)
   }
   if (headers !== undefined) {
     const cause = typeof headers === 'string' ? headers : `it would ${excess}`

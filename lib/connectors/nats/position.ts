@@ -25,6 +25,8 @@ export interface StreamSource {
 export interface Start {
   readonly source: string
   readonly seq: number
+  /** When the broker stored the message before `seq`, if the state knows that. */
+  readonly previousTime?: number | undefined
   readonly info: StreamInfo
 }
 
@@ -83,7 +85,7 @@ export async function findStart(
   const hasMoved = source !== undefined && host.position(source.name) !== position
   if (loss !== undefined && hasMoved) return findStart(link, host, config, input)
   if (source !== undefined && loss === undefined)
-    return { source: source.name, seq: position + 1, info }
+    return { source: source.name, seq: position + 1, previousTime: time, info }
   const seq = loss === undefined ? 1 : acceptedStart(reading, loss)
   if (host.role() !== 'primary') return undefined
   const parts = [seq, (source?.generation ?? 0) + 1, Date.parse(info.created), stream]

@@ -6,11 +6,9 @@
  */
 
 import type { ConnectorHost } from '../../api/connector.js'
-import { PairError } from '../../api/errors.js'
 import { Retry } from '../connection.js'
 import { Consumer } from './consumer.js'
 import type { NatsLink } from './link.js'
-import { placementOf } from './message.js'
 import type { NatsConfig, NatsInput } from './options.js'
 import { currentSource, findStart, type Start } from './position.js'
 
@@ -22,8 +20,6 @@ export class Reader {
     | { readonly link: NatsLink; readonly role: string; readonly abort: AbortController }
     | undefined
   #isConsuming = false
-  /** The consumers whose messages may still be waiting for the pair. */
-  #consumers: Consumer[] = []
 
   constructor(host: ConnectorHost, config: NatsConfig, input: NatsInput) {
     this.#host = host
@@ -64,7 +60,6 @@ export class Reader {
   /** Runs one consumer. Resolves with where it started, or undefined if there was none. */
   async #read(link: NatsLink, signal: AbortSignal): Promise<Start | undefined> {
     const host = this.#host
-    await this.#checkWaiting(link)
     const start = await findStart(link, host, this.#config, this.#input)
     if (signal.aborted) return undefined
     if (start === undefined) {
@@ -73,7 +68,6 @@ export class Reader {
       return undefined
     }
     const consumer = await Consumer.create({ link, host, config: this.#config, start })
-    this.#consumers.push(consumer)
     try {
       if (signal.aborted) return undefined
       this.#isConsuming = true
@@ -82,24 +76,6 @@ export class Reader {
     } finally {
       if (!signal.aborted) this.#isConsuming = false
       consumer.delete()
-    }
-  }
-
-  /**
-   * The position does not cover messages that wait in the member's queue. If the stream has lost
-   * those, new ones under the same numbers would be dropped as their duplicates.
-   */
-  async #checkWaiting(link: NatsLink): Promise<void> {
-    const { stream } = this.#input
-    this.#consumers = this.#consumers.filter(({ lastWaiting }) => lastWaiting)
-    for (const { lastWaiting } of this.#consumers) {
-      if (lastWaiting === undefined) continue
-      const { seq, time } = lastWaiting
-      const last = (await link.findStream(stream))?.state.last_seq ?? 0
-      const stored = last < seq ? undefined : await link.messageAt(stream, seq)
-      if (last >= seq && (stored === undefined || placementOf(stored).time === time)) continue
-      const text = `input stream ${stream} has lost message ${seq}, which the pair has read and must process before it can continue`
-      throw new PairError('ERR_HOTPAIR_STREAM', text)
     }
   }
 

@@ -135,7 +135,7 @@ export class Sequencer<State> {
 
   /** Returns true if `input` is the next one of its source. Otherwise queues its answer. */
   #admit(input: Input, source: string, lastFrameNo: number): boolean {
-    const match = this.#replica.sources.classify(source, input.seq)
+    const match = this.#replica.sources.classify(source, input.seq, input.data)
     switch (match.type) {
       case 'next':
         return true
@@ -150,8 +150,8 @@ export class Sequencer<State> {
   }
 
   /** Returns undefined if the gap has been filled meanwhile. */
-  #gapError({ seq }: Input, source: string): InputError | undefined {
-    const match = this.#replica.sources.classify(source, seq)
+  #gapError({ seq, data }: Input, source: string): InputError | undefined {
+    const match = this.#replica.sources.classify(source, seq, data)
     if (match.type !== 'gap') return undefined
     const { expected } = match
     const text =

@@ -16,6 +16,7 @@ import { Hash64 } from '../../util/hash64.js'
 import {
   brokerTimeOf,
   firstSeqOf,
+  previousTimeOf,
   type SourceKind,
   sourceKindOf,
   withoutFlags,
@@ -144,8 +145,8 @@ export class DedupTable {
   readonly #pendingChecksums: Entry[] = []
   readonly #entries = new Map<string, Entry>()
   #lists = createLists()
-  /** Per source, the first sequence number that this member buffered and then discarded. */
-  readonly #discarded = new Map<string, number>()
+  /** Per source, the first frame that this member buffered and then discarded. */
+  readonly #discarded = new Map<string, { seq: number; previousTime: number | undefined }>()
   #maxSources: number
 
   constructor(maxSources: number, onFault: (error: PairError) => void = () => {}) {
@@ -190,14 +191,15 @@ export class DedupTable {
     return this.#entries.get(source)?.brokerTime
   }
 
-  classify(source: string, seq: number): SourceVerdict {
+  /** With `data`, a stream's message is a gap unless it follows the one that was accepted last. */
+  classify(source: string, seq: number, data?: Uint8Array): SourceVerdict {
     const entry = this.#entries.get(source)
     const last = entry ?? this.archive.get(source)
     if (last === undefined) {
       const expected = sourceKindOf(source) === 'stream' ? firstSeqOf(source) : seq
       return seq === expected ? { type: 'next' } : { type: 'gap', expected }
     }
-    if (seq === last.seq + 1) return { type: 'next' }
+    if (seq === last.seq + 1 && !(entry && data && isForked(entry, data))) return { type: 'next' }
     if (seq > last.seq) return { type: 'gap', expected: last.seq + 1 }
     // An archived source's frame is not kept, but it is no later than that of the newest source.
     const { frameNo } = entry ?? this.#lists.sender.newest
@@ -216,6 +218,8 @@ export class DedupTable {
 
   /** Emits a fault if a duplicate `differs` from its original. */
   checkDuplicate(source: string, seq: number, data: Uint8Array): void {
+    // A stream that reuses numbers is reported by its connector, once the next message is refused.
+    if (sourceKindOf(source) === 'stream' && brokerTimeOf(data) !== undefined) return
     if (!this.differs(source, seq, data)) return
     const text =
       sourceKindOf(source) === 'message'
@@ -271,8 +275,10 @@ export class DedupTable {
    * still count as accepted, because the primary has them.
    */
   markDiscarded(frames: Iterable<LoggedFrame>): void {
-    for (const { kind, source, seq } of frames) {
-      if (kind !== 'timer' && !this.#discarded.has(source)) this.#discarded.set(source, seq)
+    for (const { kind, source, seq, data } of frames) {
+      if (kind === 'timer' || this.#discarded.has(source)) continue
+      const previousTime = sourceKindOf(source) === 'stream' ? previousTimeOf(data) : undefined
+      this.#discarded.set(source, { seq, previousTime })
     }
   }
 
@@ -283,7 +289,7 @@ export class DedupTable {
   rollBackDiscarded(last: number): void {
     if (this.#discarded.size === 0) return
     this.computeChecksums()
-    for (const [source, seq] of this.#discarded) {
+    for (const [source, { seq, previousTime }] of this.#discarded) {
       const entry = this.#entries.get(source)
       // A connector takes any source that the state knows for begun. It would skip the rolled-back end
       // of a stream's previous source, or not ask for the retained messages.
@@ -296,7 +302,7 @@ export class DedupTable {
           frameNo: last,
           checksum: 0,
           firstChecksum: 0,
-          brokerTime: undefined,
+          brokerTime: previousTime,
         })
       const archived = entry ? undefined : this.archive.get(source)
       if (archived && archived.seq >= seq) this.archive.set(source, { seq: seq - 1, checksum: 0 })
@@ -340,6 +346,16 @@ export class DedupTable {
     if (entry.data) this.computeChecksums()
     if (entry.kind === 'sender') this.archive.set(entry.source, entry)
   }
+}
+
+/**
+ * A stream that has lost its end gives the same numbers to new messages. Lost ones may still be on
+ * their way from either member's consumer, so numbers alone would mix the two.
+ */
+function isForked(last: Entry, next: Uint8Array): boolean {
+  if (last.kind !== 'stream') return false
+  const time = last.data ? brokerTimeOf(last.data) : last.brokerTime
+  return time !== undefined && time !== (previousTimeOf(next) ?? time)
 }
 
 function comparedPart(source: string, data: Uint8Array): Uint8Array {

@@ -59,7 +59,7 @@ t.test("a rollback forgets a connector's source whose first input is discarded",
     [former, 2],
     [next, 9],
     ['$hotpair/message/x', 1],
-  ].map(([source, seq], at) => ({ source, seq, frameNo: at + 1 }))
+  ].map(([source, seq], at) => ({ source, seq, frameNo: at + 1, data: new Uint8Array() }))
   for (const { source, seq, frameNo } of frames) sources.record(source, seq, frameNo)
   sources.markDiscarded(frames.slice(1))
   sources.rollBackDiscarded(1)

@@ -23,6 +23,7 @@ export class BrokerStream implements Load {
   readonly #random: () => number
   readonly #readers = new WeakMap()
   #last = 0
+  #lastReused = 0
   /** The member that cannot reach the broker. */
   #cutOff: string | undefined
 
@@ -65,11 +66,21 @@ export class BrokerStream implements Load {
     for (; reader && reader.seq <= this.#last && !isLost(reader.seq); reader.seq += 1) {
       const { seq, source } = reader
       this.#world.judge.offered(streamInput(seq))
-      member.receive(pack(streamInput(seq), { time: seq }), source, seq).then(
-        () => this.#accept(seq),
-        () => this.#readers.delete(member),
-      )
+      if (seq > this.#lastReused + 4 && !isLost(seq - 1)) this.#offerLost(member, source, seq)
+      member
+        .receive(pack(streamInput(seq), { time: seq, previousTime: seq - 1 }), source, seq)
+        .then(
+          () => this.#accept(seq),
+          () => this.#readers.delete(member),
+        )
     }
+  }
+
+  /** A message from a lost end of the stream, which has the number of a new one. */
+  #offerLost(member, source: string, seq: number): void {
+    this.#lastReused = seq
+    const data = pack(`${streamInput(seq)} lost`, { time: seq - 0.5, previousTime: seq - 1.5 })
+    member.receive(data, source, seq).catch(() => {})
   }
 
   #locate({ role, server: { sources } }) {

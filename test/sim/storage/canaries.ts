@@ -93,6 +93,13 @@ const snapshotWithout = (prefix: string): SimWraps<State> => ({
   },
 })
 
+/** A stream's messages are told apart by their numbers alone. */
+const predecessorIgnored: SimWraps<State>['server'] = (server) => {
+  const classify = server.sources.classify.bind(server.sources)
+  server.sources.classify = (source, seq) => classify(source, seq)
+  return server
+}
+
 export const storageCanaries: Readonly<Record<string, Canary>> = {
   'fsync-skipped': {
     breaks: 'S2',
@@ -113,6 +120,11 @@ export const storageCanaries: Readonly<Record<string, Canary>> = {
     breaks: 'S2',
     firstSeed: 3,
     wraps: snapshotWithout(streamSourcePrefix),
+  },
+  'stream-predecessor-ignored': {
+    breaks: 'S2',
+    firstSeed: 3,
+    wraps: { server: predecessorIgnored },
   },
   'message-ids-not-in-snapshot': {
     breaks: 'S2',

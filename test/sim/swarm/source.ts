@@ -96,7 +96,7 @@ export class Source {
     this.#check.asked(name)
     const payload = this.#inputs.bytesOf(order)
     const data = this.#isStream
-      ? packMessage({ topic: 'in', payload }, 8_192, { time: seq })
+      ? packMessage({ topic: 'in', payload }, 8_192, { time: seq, previousTime: seq - 1 })
       : payload
     member.receive(data, this.name, seq).then(
       ({ frameNo }) => {
