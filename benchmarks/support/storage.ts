@@ -1,6 +1,7 @@
 /** Gives each member of a measured pair a storage folder of its own. */
 
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { StorageOption } from 'hotpair'
@@ -20,6 +21,6 @@ export async function withFolders<Result>(use: (next: () => string) => Promise<R
   try {
     return await use(() => join(parent, `${count++}`))
   } finally {
-    rmSync(parent, { recursive: true, force: true, maxRetries: 3 })
+    await rm(parent, { recursive: true, force: true, maxRetries: 3 })
   }
 }

@@ -7,7 +7,8 @@
  * fails. In either case all its processes are stopped.
  */
 
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -101,7 +102,7 @@ export async function run(
     context.members.end()
     context.sink.close()
     const { folder } = context
-    if (folder !== undefined) rmSync(folder, { recursive: true, force: true, maxRetries: 3 })
+    if (folder !== undefined) await rm(folder, { recursive: true, force: true, maxRetries: 3 })
   }
   return evaluateRun(context, context.expected ?? [])
 }

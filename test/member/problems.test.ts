@@ -1,6 +1,7 @@
 /** Problems show in the status of both members, and a loss of state is never silent. */
 
-import { mkdirSync, rmSync } from 'node:fs'
+import { mkdirSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import t from 'tap'
 import { PairError } from '#lib/api/errors.js'
 import { parseMemberOptions } from '#lib/config/index.js'
@@ -63,7 +64,7 @@ t.test('a witness that cannot write makes the pair not ready until it can', asyn
   const arbiter = { witness: { address: `127.0.0.1:${port}`, timeoutMs: 3_000 } }
   const { first, second } = await openPair(t, echo, { secret, arbiter })
   const reach = collect(first, 'arbiter')
-  rmSync(folder, { recursive: true, maxRetries: 3 })
+  await rm(folder, { recursive: true, maxRetries: 3 })
   await untilProblem([first, second], 'arbiter-unwritable')
   for (const member of [first, second]) {
     t.match(member.status().readiness, { isReady: false, because: /ENOENT/ })

@@ -1,6 +1,6 @@
 /** The exit code of `hotpair run` with a partitions file. */
 
-import { rmSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { connectPartitions } from 'hotpair/client'
 import t from 'tap'
@@ -28,6 +28,6 @@ t.test('a host whose stop loses input exits with 1', async (t) => {
   await client.for('a').call('deposit', { key: 'a', amount: 1 })
   await client.close()
   t.equal(await stop('h2'), 0)
-  rmSync(join(site.folder, 'h1', 'data'), { recursive: true, maxRetries: 5 })
+  await rm(join(site.folder, 'h1', 'data'), { recursive: true, maxRetries: 5 })
   t.equal(await stop('h1'), 1)
 })

@@ -1,7 +1,8 @@
 /** `storage` under `hotpair run`: cold starts, compaction by replay, suspect frames and backups. */
 
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import t from 'tap'
 import { eventually, soon } from '../member/support.js'
@@ -37,13 +38,16 @@ t.test('a backup of a running pair restores into empty folders', async (t) => {
   await pair.stop('SIGKILL')
   t.match(await hotpair(t, command('restore', id)), { code: 1, err: /already holds a state/ })
 
-  for (const each of ids) rmSync(join(root, each), { recursive: true, maxRetries: 5 })
+  // A compaction process may outlive its member, and still create a file in the old folder.
+  const empty = join(root, 'empty')
+  mkdirSync(empty)
+  pair.useFolders(empty)
   const damaged = readFileSync(path)
   damaged[damaged.length >> 1] ^= 1
   writeFileSync(`${path}-damaged`, damaged)
   const refused = await hotpair(t, command('restore', 'b', `${path}-damaged`))
   t.match(refused, { code: 1, err: /damaged at offset \d+.*STORAGE_DAMAGED/ })
-  t.same(readdirSync(join(root, 'b')), [])
+  t.same(readdirSync(join(empty, 'b')), [])
   const restored = await soon(startAtTerminal(t, command('restore', 'b')).ended, 'it has ended')
   t.match(restored, { code: 0, out: /\d+ % of .*restored a state of/s })
 
@@ -100,7 +104,7 @@ for (const order of ['one after the other', 'at once']) {
     const pair = await StoredPair.create(t, 'interval')
     for (const id of ids) pair.start(id)
     await pair.work()
-    rmSync(pair.root, { recursive: true, maxRetries: 5 })
+    await rm(pair.root, { recursive: true, maxRetries: 5 })
     const { id: primary } = pair.lines.began[0]
     if (order !== 'at once') await pair.stop('SIGTERM', [primary === 'a' ? 'b' : 'a'])
     await pair.stop('SIGTERM')

@@ -1,6 +1,7 @@
 /** Two `hotpair run` processes with `storage`, running `programs/stored.ts`. */
 
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, writeFileSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -23,18 +24,23 @@ export class StoredPair {
     const ports = await portsOfPair()
     const root = mkdtempSync(join(tmpdir(), 'hp-stored-'))
     const members = { a: `127.0.0.1:${ports.a}`, b: `127.0.0.1:${ports.b}` }
-    Object.assign(pair, { t, root })
+    Object.assign(pair, { t, root, sync, settings: { members, ...settings } })
     t.teardown(async () => {
       await pair.stop('SIGKILL')
-      rmSync(root, { recursive: true, maxRetries: 5 })
+      await rm(root, { recursive: true, maxRetries: 5 })
     })
-    for (const member of ids) {
-      const storage = { folder: join(root, member), sync, compactBytes: 1_048_576 }
-      const common = { pair: 'stored', members, arbiter: 'none', heartbeatMs: 20, ...patient }
-      const config = { ...common, member, storage, ...settings }
-      writeFileSync(pair.configOf(member), JSON.stringify(config))
-    }
+    pair.useFolders(root)
     return pair
+  }
+
+  /** From their next start, the members keep their storage in `parent`. */
+  useFolders(parent) {
+    const common = { pair: 'stored', arbiter: 'none', heartbeatMs: 20, ...patient }
+    for (const member of ids) {
+      const storage = { folder: join(parent, member), sync: this.sync, compactBytes: 1_048_576 }
+      const config = { ...common, member, storage, ...this.settings }
+      writeFileSync(this.configOf(member), JSON.stringify(config))
+    }
   }
 
   configOf(id) {

@@ -175,7 +175,7 @@ export class Injector {
         await Promise.all(members.map((member) => pair.end(member, 'SIGKILL')))
         this.killedAt = performance.now()
       }
-      if (how === 'wipe') for (const member of members) pair.wipe(member)
+      if (how === 'wipe') for (const member of members) await pair.wipe(member)
       const isInOrder = step.isPrimaryFirst === (members[0] === this.primary)
       for (const member of isInOrder ? members : members.toReversed()) {
         await this.#sleep(step.lastsMs / members.length)

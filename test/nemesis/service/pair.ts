@@ -4,7 +4,8 @@
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -175,9 +176,9 @@ export class ServicePair {
   }
 
   /** Deletes the storage and the record of a member that is down. */
-  wipe(member: MemberId): void {
+  async wipe(member: MemberId): Promise<void> {
     // A compaction process may outlive a killed member for a moment.
-    rmSync(this.#diskOf(member), { recursive: true, maxRetries: 5 })
+    await rm(this.#diskOf(member), { recursive: true, maxRetries: 5 })
     this.#settings.timeline.log('main', `wiped the disk of ${member}`)
   }
 
@@ -207,7 +208,7 @@ export class ServicePair {
     this.#killAll()
     await Promise.all([...this.#processes.values()].map(({ ended }) => ended))
     await this.#arbiter?.close()
-    rmSync(this.#home, { recursive: true, force: true, maxRetries: 5 })
+    await rm(this.#home, { recursive: true, force: true, maxRetries: 5 })
   }
 
   #killAll(): void {
