@@ -17,15 +17,36 @@ export interface Placement {
   readonly tag: number
 }
 
-/** From `$JS.ACK.[domain.account.]stream.consumer.delivered.seq.consumerSeq.time.pending[.token]`. */
+/**
+ * From `$JS.ACK.[domain.account.]stream.consumer.delivered.seq.consumerSeq.time.pending[.token]`. It runs
+ * for every message, and so makes no substrings.
+ */
 export function placementIn(reply: string): Placement {
-  const tokens = reply.split('.')
-  const at = tokens.length === 9 ? 5 : 7
-  const nanos = tokens[at + 2] ?? ''
-  return placement(Number(tokens[at]), {
-    seconds: Number(nanos.slice(0, -9)),
-    tag: Number(nanos.slice(-9)),
+  const sixth = afterDots(reply, 0, 5)
+  const seqAt = afterDots(reply, sixth, 4) === 0 ? sixth : afterDots(reply, sixth, 2)
+  const timeAt = afterDots(reply, seqAt, 2)
+  const end = reply.indexOf('.', timeAt)
+  const tagAt = Math.max(timeAt, end - 9)
+  return placement(numberIn(reply, seqAt, reply.indexOf('.', seqAt)), {
+    seconds: numberIn(reply, timeAt, tagAt),
+    tag: numberIn(reply, tagAt, end),
   })
+}
+
+/** The index after `count` further dots, or 0 if there are fewer. */
+function afterDots(text: string, from: number, count: number): number {
+  let at = from
+  for (let found = 0; found < count; found += 1) {
+    at = text.indexOf('.', at) + 1
+    if (at === 0) break
+  }
+  return at
+}
+
+function numberIn(digits: string, from: number, to: number): number {
+  let value = 0
+  for (let at = from; at < to; at += 1) value = 10 * value + digits.charCodeAt(at) - 48
+  return value
 }
 
 export function placementOf({ seq, timestamp }: StoredMsg): Placement {
