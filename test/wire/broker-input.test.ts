@@ -101,6 +101,26 @@ t.test("a stream's message must follow the accepted one, also after a rollback",
   t.strictSame(verdicts(9, stored(91, 81)), ['next'], 'the accepted one has no time')
 })
 
+t.test(
+  "a stream's reused number is a fault, unless the duplicate is the older message",
+  async (t) => {
+    const stored = (text, time) =>
+      packMessage({ topic: 't', payload: Buffer.from(text) }, 100, time && { time })
+    for (const [accepted, duplicate, count] of [
+      [1, 2, 1],
+      [2, 1, 0],
+      [undefined, 1, 1],
+      [1, undefined, 1],
+    ]) {
+      const faults = []
+      const sources = new DedupTable(2, ({ code }) => faults.push(code))
+      sources.record(stream, 7, 1, stored('x', accepted))
+      sources.checkDuplicate(stream, 7, stored('y', duplicate))
+      t.strictSame(faults, Array(count).fill('ERR_HOTPAIR_SEQ_REUSED'), `${accepted}, ${duplicate}`)
+    }
+  },
+)
+
 t.test('streams are never evicted, and evict no sender', async (t) => {
   const sources = new DedupTable(1)
   const streams = ['A', 'B', 'C'].map((name) => `$hotpair/stream/1/1/0/${name}`)

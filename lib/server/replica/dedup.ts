@@ -218,13 +218,18 @@ export class DedupTable {
 
   /** Emits a fault if a duplicate `differs` from its original. */
   checkDuplicate(source: string, seq: number, data: Uint8Array): void {
-    // A stream that reuses numbers is reported by its connector, once the next message is refused.
-    if (sourceKindOf(source) === 'stream' && brokerTimeOf(data) !== undefined) return
     if (!this.differs(source, seq, data)) return
-    const text =
-      sourceKindOf(source) === 'message'
-        ? 'a message has the ID of an earlier one on its topic but other data, and is dropped as a duplicate; messageId must return a different ID for each message'
-        : `source ${JSON.stringify(source)} sent different data under seq ${seq}; its inputs up to seq ${this.position(source)} are dropped as duplicates. A restarted producer needs a new source name`
+    const kind = sourceKindOf(source)
+    const time = kind === 'stream' ? brokerTimeOf(data) : undefined
+    // A lost message that arrives after its replacement hides nothing.
+    if (time !== undefined && time < (this.brokerTime(source) ?? 0)) return
+    const dropped = `up to seq ${this.position(source)} are dropped as duplicates`
+    const text = {
+      message:
+        'a message has the ID of an earlier one on its topic but other data, and is dropped as a duplicate; messageId must return a different ID for each message',
+      stream: `the input stream has reused seq ${seq} after losing its end; its new messages ${dropped}`,
+      sender: `source ${JSON.stringify(source)} sent different data under seq ${seq}; its inputs ${dropped}. A restarted producer needs a new source name`,
+    }[kind]
     this.#onFault(new PairError('ERR_HOTPAIR_SEQ_REUSED', text))
   }
 
