@@ -26,7 +26,7 @@ import { root } from './command.js'
 const assignments = [
   ['lint', 'tidy.'],
   // Need root.
-  ['full', 'process/partitions', 'process/nemesis', 'process/surroundings'],
+  ['full', 'process/partitions', 'process/nemesis', 'process/surroundings', 'kubernetes/'],
   // Use detection windows that need an idle machine.
   ['full', 'process/false-alarms', 'process/zombie', 'process/beat-settings'],
   ['full', 'process/former-large-state'],
