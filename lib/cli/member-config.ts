@@ -1,6 +1,6 @@
 /**
  * A member's settings file: the options of `openMember` that JSON can express, plus `secretFile`,
- * `service`, `operator`, `notify`, and `nats` or `mqtt`.
+ * `service`, `operator`, `probes`, `notify`, and `nats` or `mqtt`.
  */
 
 import { ConfigError } from '../api/errors.js'
@@ -14,7 +14,9 @@ import { type MqttOptions, mqtt } from '../connectors/mqtt/index.js'
 import { type NatsOptions, nats } from '../connectors/nats/index.js'
 import { hookSettingsOf, type NotifyOptions } from '../operator/notify/index.js'
 import { type OperatorSettings, operatorSettings } from '../operator/options.js'
+import { probeSettings } from '../operator/probes.js'
 import { type AccessOptions, accessKeys, parseAccess } from '../service/options.js'
+import type { Address } from '../util/net.js'
 import {
   operatorSection,
   readSecrets,
@@ -35,12 +37,15 @@ export interface MemberSettings {
   readonly service: ServiceSettings
   /** Undefined if the member serves no operator endpoint. */
   readonly operatorConfig: OperatorSettings | undefined
+  /** Where health checks are served without a token, if anywhere. */
+  readonly probes: Address | undefined
   /** The section from which `options.connector` was made. The module may add `messageId`. */
   readonly mqtt: MqttOptions | undefined
   /** The hook to run at each role change, if any. */
   readonly notify: NotifyOptions | undefined
 }
 
+const wildcards: readonly string[] = ['0.0.0.0', '::']
 const notifyKeys = ['command', 'deadlineMs'] as const
 
 /** Lets the other options be validated without loading the application. */
@@ -54,7 +59,7 @@ export function memberSettings(path: string, warn?: Warn): MemberSettings {
 /** Validates the content of a member's file. Throws ConfigError. */
 export function checkMemberSettings(given: SettingsObject, warn: Warn): MemberSettings {
   const { secret, secretFile, operator: section, notify: hook, service: access, ...others } = given
-  const { nats: _nats, mqtt: _mqtt, ...rest } = others
+  const { nats: _nats, mqtt: _mqtt, probes: _probes, ...rest } = others
   for (const key of ['app', 'signal', 'connector']) {
     if (key in rest) throw invalidValue(key, 'must be omitted from a settings file', rest[key])
   }
@@ -68,13 +73,15 @@ export function checkMemberSettings(given: SettingsObject, warn: Warn): MemberSe
   const operatorConfig = operator && operatorSettings(operator)
   const notify = notifySection(hook)
   const config = parseMemberOptions({ ...options, app: stubApp })
-  if (operatorConfig) checkPortConflict(operatorConfig, config.addresses)
+  if (operatorConfig) checkPortConflict('operator', operatorConfig, config.addresses)
+  const probes = given['probes'] === undefined ? undefined : probeSettings(given['probes'])
+  if (probes) checkPortConflict('probes', probes, config.addresses)
   warnIfDubious('operator.token', operatorConfig?.token, warn)
   const { arbiter } = config
   if (arbiter.kind === 'etcd') warnIfDubious('arbiter.etcd.password', arbiter.password, warn)
-  const service = serviceSection(access, config, operatorConfig)
+  const service = serviceSection(access, config, { operator: operatorConfig, probes })
   for (const token of [service.token].flat()) warnIfDubious('service.token', token, warn)
-  return { options, notify, operatorConfig, service, config, mqtt }
+  return { options, notify, operatorConfig, probes, service, config, mqtt }
 }
 
 function brokerSection(given: SettingsObject, warn: Warn) {
@@ -94,8 +101,9 @@ function brokerSection(given: SettingsObject, warn: Warn) {
 function serviceSection(
   given: unknown,
   config: Config<unknown>,
-  operator: OperatorSettings | undefined,
+  { operator, probes }: Readonly<Record<'operator' | 'probes', Address | undefined>>,
 ): ServiceSettings {
+  checkProbePort(probes, [operator])
   if (given === undefined) return {}
   const keys = [...accessKeys, 'tokenFile']
   const { tokenFile, ...rest } = checkObject<ServiceSettings & { tokenFile: unknown }>(
@@ -122,6 +130,7 @@ function serviceSection(
     config,
     'service.',
   )
+  checkProbePort(probes, [listen, http])
   const bound = [listen, http, operator].flatMap((each) =>
     each?.port ? [`${each.host} ${each.port}`] : [],
   )
@@ -129,15 +138,31 @@ function serviceSection(
   throw new ConfigError('service', 'service.listen, service.http and operator.listen must differ')
 }
 
+function checkProbePort(
+  probes: Address | undefined,
+  others: readonly (Address | undefined)[],
+): void {
+  if (!probes?.port) return
+  const overlaps = ({ host }: Address) =>
+    host === probes.host || [host, probes.host].some((each) => wildcards.includes(each))
+  if (!others.some((each) => each?.port === probes.port && overlaps(each))) return
+  const must = 'must use a port other than those of operator and service'
+  throw invalidValue('probes.listen', must, `${probes.host}:${probes.port}`)
+}
+
 /** Without this check, the member would open and then exit when its endpoint cannot listen. */
-function checkPortConflict({ host, port }: OperatorSettings, { self, peer }: Addresses): void {
-  const isWildcard = ['0.0.0.0', '::'].includes(host)
+function checkPortConflict(
+  section: string,
+  { host, port }: Address,
+  { self, peer }: Addresses,
+): void {
+  const isWildcard = wildcards.includes(host)
   const onSameHost = [...self, ...peer].filter(
     (each) => each.host === host || (isWildcard && self.includes(each)),
   )
   if (!onSameHost.some((each) => port === each.port || port === each.port + 1)) return
   const must = "must use a port other than a member's port and the one above it"
-  throw invalidValue('operator.listen', must, `${host}:${port}`)
+  throw invalidValue(`${section}.listen`, must, `${host}:${port}`)
 }
 
 function notifySection(given: unknown): NotifyOptions | undefined {

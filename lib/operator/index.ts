@@ -1,4 +1,4 @@
-/** `hotpair/operator`: the HTTP server and its client, logging, and the notify hook. */
+/** `hotpair/operator`: the HTTP server and its client, probes, logging, and the notify hook. */
 
 import type { SwitchoverRequest } from './client.js'
 import type { HostStatus, PathStatus } from './host-stats.js'
@@ -24,6 +24,7 @@ export { type Operator, serveOperator } from './http/server.js'
 export { type Logger, logTo } from './log.js'
 export { type Notifier, type NotifyOptions, notifyRoles } from './notify/index.js'
 export type { OperatorOptions } from './options.js'
+export { type ProbeOptions, type Probes, serveProbes } from './probes.js'
 export {
   isSeen,
   type LinkStatus,

@@ -11,6 +11,7 @@ import {
   checkNumber,
   checkString,
   invalidType,
+  invalidValue,
   rejectUnknownKeys,
   type SettingsObject,
   type Warn,
@@ -18,7 +19,9 @@ import {
 import { type Config, optionKeys } from '../config/index.js'
 import { natsConnector } from '../connectors/nats/connector.js'
 import { type NatsOptions, parseNatsOptions } from '../connectors/nats/options.js'
+import { probeSettings } from '../operator/probes.js'
 import { type MemberId, peerOf } from '../util/branded.js'
+import type { Address } from '../util/net.js'
 import { type Layout, layoutKeys, type Partition, parseLayout, partitionOf } from './layout.js'
 
 /** What this folder needs of a member's validated settings. */
@@ -39,11 +42,13 @@ export interface PartitionSettings {
   readonly processes: number | undefined
   /** Whether member `a` takes the primary role back after it has rejoined. */
   readonly failback: boolean
+  /** Where each host serves health checks for all of its members, if anywhere. */
+  readonly probes: Address | undefined
   /** The absolute folders under which each member has one of its own. */
   readonly folders: readonly string[]
 }
 
-const ownKeys: readonly string[] = [...layoutKeys, 'processes', 'failback']
+const ownKeys: readonly string[] = [...layoutKeys, 'processes', 'failback', 'probes']
 
 /** Keys that the layout decides, or that several members cannot share. */
 const derivedKeys = [
@@ -90,6 +95,7 @@ export function checkPartitionSettings(
     processes:
       processes === undefined ? undefined : checkNumber('processes', processes, 1, 1_024, true),
     failback: checkBoolean('failback', failback),
+    probes: given['probes'] === undefined ? undefined : probesOf(given['probes'], layout),
     folders: [],
   }
   // Members differ only in their addresses, and of those only the host can make a setting invalid.
@@ -103,6 +109,19 @@ export function checkPartitionSettings(
   const { folder, storage, journal } = checked[0]?.config ?? {}
   const folders = [folder, storage?.folder, journal?.folder].flatMap((each) => each ?? [])
   return { ...file, folders: folders.map((each) => dirname(each)) }
+}
+
+function probesOf(section: unknown, { partitions }: Layout): Address {
+  const address = probeSettings(section)
+  const portOf = (authority: string) => Number(authority.slice(authority.lastIndexOf(':') + 1))
+  const taken = partitions
+    .flatMap(({ a, b }) => [a, b])
+    .flatMap(({ heartbeat, operator, service }) => [
+      ...[heartbeat, operator, service].map(portOf),
+      portOf(heartbeat) + 1,
+    ])
+  if (!taken.includes(address.port)) return address
+  throw invalidValue('probes.listen', 'must use a port that no partition uses', address.port)
 }
 
 /** Tools sort keys by their characters, or with numbers in their numeric order. */

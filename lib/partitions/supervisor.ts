@@ -9,9 +9,11 @@ import { availableParallelism } from 'node:os'
 import { isDeepStrictEqual } from 'node:util'
 import { ConfigError, PairError, reasonOf } from '../api/errors.js'
 import type { SettingsObject } from '../config/check.js'
+import { checkProcess, serveChecks } from '../operator/probes.js'
 import { systemClock } from '../runtime/clock.js'
 import { millis } from '../util/branded.js'
 import { checkFolder, createFolder, rememberPlacement } from './folder.js'
+import { areMembersReady } from './host-readiness.js'
 import { membersOn, type PartitionSettings } from './settings.js'
 
 export interface HostOptions {
@@ -70,6 +72,8 @@ export class Supervisor {
   readonly #workers: Worker[] = []
   #file: PartitionSettings
   #isStopping = false
+  /** Concurrent probes share one round of requests to the members. */
+  #readiness: Promise<boolean> | undefined
   #stop: (failure?: StartFailure) => void = () => {}
 
   constructor(options: HostOptions, owner: SupervisorOwner) {
@@ -80,7 +84,12 @@ export class Supervisor {
 
   /** Resolves with the exit code after a signal. Rejects if a member cannot start. */
   async run(): Promise<number> {
-    const { folders, layout } = this.#file
+    const { folders, layout, probes } = this.#file
+    if (probes)
+      await serveChecks(
+        probes,
+        checkProcess(() => this.#isReady()),
+      )
     for (const folder of folders) {
       createFolder(folder)
       checkFolder(folder, layout)
@@ -98,6 +107,13 @@ export class Supervisor {
     const hasLostInput = this.#workers.some(({ exitCode }) => exitCode === lostInputCode)
     if (failure === undefined) return hasLostInput ? 1 : 0
     throw failure.isConfig ? new ConfigError('module', failure.message) : new Error(failure.message)
+  }
+
+  async #isReady(): Promise<boolean> {
+    this.#readiness ??= areMembersReady(this.#file.layout, this.#options.host).finally(() => {
+      this.#readiness = undefined
+    })
+    return (await this.#readiness) && !this.#isStopping
   }
 
   /** A second signal ends everything at once. A hung worker would otherwise keep its ports. */

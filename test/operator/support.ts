@@ -56,13 +56,22 @@ export async function servePair(
 
 /** Sends a request; `shown` is the bearer token, if any. */
 export function ask(
-  { url }: Operator,
+  { url }: Pick<Operator, 'url'>,
   path: string,
   { shown, ...init }: RequestInit & { readonly shown?: string } = {},
 ): Promise<Response> {
   const headers = new Headers(init.headers)
   if (shown !== undefined) headers.set('authorization', `Bearer ${shown}`)
   return fetch(new URL(path, url), { ...init, headers, signal: AbortSignal.timeout(15_000) })
+}
+
+/** The status codes of the four health checks. */
+export async function probe(server: Pick<Operator, 'url'>): Promise<Record<string, number>> {
+  const codes: Record<string, number> = {}
+  for (const name of ['healthz', 'readyz', 'primary', 'standby']) {
+    codes[name] = (await ask(server, `/${name}`)).status
+  }
+  return codes
 }
 
 /** What may stand in an answer: what was asked for, or why not. */

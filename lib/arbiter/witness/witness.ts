@@ -93,6 +93,11 @@ export class Witness implements SessionHost {
     return this.#servers.flatMap((server) => boundAddress(server) ?? [])
   }
 
+  /** Whether it listens. A failing disk does not count, because only a member's request retries it. */
+  get isServing(): boolean {
+    return !this.#isClosed && this.addresses.length > 0
+  }
+
   get connectionCount(): number {
     return this.#pairOf.size
   }

@@ -4,6 +4,7 @@
  */
 
 import { ConfigError, isPairError, reasonOf } from '../../api/errors.js'
+import { checkMember, serveChecks } from '../../operator/probes.js'
 import { type HostOptions, Supervisor } from '../../partitions/supervisor.js'
 import { loadAppModule } from '../../service/app-module.js'
 import { commonFlags, exitWithUsage, parseFlags, parseOrExit } from '../args.js'
@@ -61,12 +62,19 @@ export async function runCommand(args: readonly string[]): Promise<void> {
 
 /** Resolves with the exit code. */
 async function runMember(options: RunOptions): Promise<number> {
-  const running = await RunningMember.open(await loadAppModule(options.path), options)
+  const { settings, isQuiet, isJson } = options
+  let running: RunningMember | undefined
+  if (settings.probes) {
+    const { url } = await serveChecks(settings.probes, (path) => checkMember(path, running?.member))
+    if (!isQuiet && isJson) printJson({ type: 'probes', url })
+    else if (!isQuiet) print(`probes: ${url}`)
+  }
+  running = await RunningMember.open(await loadAppModule(options.path), options)
   ignoreOutputErrors()
   const code = await new Promise<number>((resolve) => {
     // With `once`, a second signal gets the default action and ends the process immediately.
     for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => resolve(0))
-    void running.failed.then(() => resolve(1))
+    void running?.failed.then(() => resolve(1))
   })
   await running.close()
   return running.hasLostInput ? 1 : code

@@ -13,6 +13,7 @@ import { Witness, type WitnessPair } from '../../arbiter/witness/witness.js'
 import { isLoopback, parseHostPort } from '../../config/addresses.js'
 import type { SettingsObject, Warn } from '../../config/check.js'
 import { checkString, invalidType, invalidValue, rejectUnknownKeys } from '../../config/check.js'
+import { checkProcess, probeSettings, serveChecks } from '../../operator/probes.js'
 import { systemClock } from '../../runtime/clock.js'
 import type { Address } from '../../util/net.js'
 import { commonFlags, flag, parseFlags, parseOrExit } from '../args.js'
@@ -25,7 +26,8 @@ Run the built-in arbiter for one or more pairs. Each event is logged as a line o
 
 options:
   --config FILE  JSON file with "listen" (host:port), "folder" (absolute path) and "pairs", which
-                 maps the name of each pair to its { "secret" } or { "secretFile" }
+                 maps the name of each pair to its { "secret" } or { "secretFile" }.
+                 "probes": { "listen" } serves /healthz and /readyz
   --quiet        Do not log events
   --json         No effect; the output is always JSON
 
@@ -37,7 +39,7 @@ exit codes:
   1  the address or the folder cannot be used
   2  invalid arguments or settings`
 
-const fileKeys: ReadonlySet<string> = new Set(['listen', 'folder', 'pairs', 'quiet'])
+const fileKeys: ReadonlySet<string> = new Set(['listen', 'folder', 'pairs', 'probes', 'quiet'])
 const pairKeys: ReadonlySet<string> = new Set(secretKeys)
 
 const maxAddresses = 8
@@ -49,6 +51,7 @@ export interface WitnessSettings {
   /** The absolute path of the folder with the records. */
   readonly folder: string
   readonly pairs: readonly WitnessPair[]
+  readonly probes: Address | undefined
   readonly quiet: boolean
 }
 
@@ -56,7 +59,7 @@ export interface WitnessSettings {
 export async function witnessCommand(args: readonly string[]): Promise<void> {
   const settings = parseOrExit(() => witnessSettings(args), usage)
   if (settings === 'help') return console.log(usage)
-  const { listen, folder, pairs, quiet } = settings
+  const { listen, folder, pairs, probes, quiet } = settings
   const log = (event: object): void => {
     if (!quiet) printJson(event)
   }
@@ -68,6 +71,8 @@ export async function witnessCommand(args: readonly string[]): Promise<void> {
     pairs,
     onEvent: log,
   })
+  const check = checkProcess(() => witness.isServing)
+  const server = probes && (await serveChecks(probes, check).catch(exitWithError))
   const lock = await lockFolder(folder).catch(exitWithError)
   await witness.open(listen).catch(exitWithError)
   const stop = async (): Promise<void> => {
@@ -77,6 +82,7 @@ export async function witnessCommand(args: readonly string[]): Promise<void> {
   }
   for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => void stop())
   log({ type: 'listening', pid: process.pid, addresses: witness.addresses, pairs: pairs.length })
+  if (server) log({ type: 'probes', url: server.url })
 }
 
 function exitWithError(error: unknown): never {
@@ -105,7 +111,8 @@ function checkFile(given: SettingsObject, warn: Warn): WitnessSettings {
   if (!isAbsolute(folder)) throw invalidValue('folder', 'must be an absolute path', folder)
   const exposed = listen.find(({ host }) => !isLoopback(host))
   const pairs = checkPairs(given['pairs'], exposed, warn)
-  return { listen, folder, pairs, quiet: flag('quiet', given['quiet']) }
+  const probes = given['probes'] === undefined ? undefined : probeSettings(given['probes'])
+  return { listen, folder, pairs, probes, quiet: flag('quiet', given['quiet']) }
 }
 
 function checkListen(given: unknown): readonly Address[] {

@@ -6,7 +6,6 @@
 import { readFile } from 'node:fs/promises'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isPairError, reasonOf } from '../../api/errors.js'
-import type { Status } from '../../api/member.js'
 import { decodeText } from '../../config/encoding.js'
 import type { ClockPort } from '../../ports/clock.js'
 import { millis } from '../../util/branded.js'
@@ -14,8 +13,8 @@ import type { SwitchoverRequest } from '../client.js'
 import type { EventLog } from '../event-log.js'
 import { maxMeasurementMs, measureHost } from '../host-stats.js'
 import { Metrics } from '../metrics.js'
+import { checkMember, sendCheck, urlOf } from '../probes.js'
 import {
-  isInvalidCertificateOf,
   type MemberStatus,
   memberStatusOf,
   type PairStatus,
@@ -99,11 +98,8 @@ export class Router {
     if (request.method === 'OPTIONS') return void response.writeHead(204).end()
     const url = urlOf(request)
     if (url === undefined) return sendJson(response, 400, { message: 'invalid request target' })
-    const check = healthCheck(url.pathname, member)
-    if (check !== undefined) {
-      const headers = { 'content-type': 'text/plain', 'cache-control': 'no-store' }
-      return void response.writeHead(check.isOk ? 200 : 503, headers).end(`${check.body}\n`)
-    }
+    const check = checkMember(url.pathname, member)
+    if (check !== undefined) return sendCheck(response, check)
     const file = request.method === 'GET' ? await readPageFile(url.pathname) : undefined
     if (file !== undefined) {
       const connect = `connect-src 'self' ${peer.origin ?? ''}`
@@ -217,42 +213,6 @@ export class Router {
     // The page polls several times a second; spare it a preflight for each poll.
     response.setHeader('access-control-max-age', '600')
   }
-}
-
-/** Prepends an origin instead of passing a base URL, which would read `//x` as a host. */
-function urlOf({ url = '/' }: IncomingMessage): URL | undefined {
-  const absolute = url.startsWith('/') ? `http://here${url}` : url
-  return URL.canParse(absolute) ? new URL(absolute) : undefined
-}
-
-/** The result of a load balancer's check, or undefined if `path` is not one. */
-function healthCheck(
-  path: string,
-  member: ServedMember,
-): { isOk: boolean; body: string } | undefined {
-  const { role } = member
-  switch (path) {
-    case '/healthz':
-      return { isOk: true, body: 'ok' }
-    case '/readyz':
-      return { isOk: role === 'primary' || acceptsHandover(member.status()), body: role }
-    case '/primary':
-    case '/standby':
-      return { isOk: role === path.slice(1), body: role }
-    default:
-      return undefined
-  }
-}
-
-/** Whether a clean stop of the primary would leave this member serving its clients. */
-function acceptsHandover({ member, role, mixed, problems }: Status): boolean {
-  if (problems.some(({ kind }) => kind === 'standby-unusable')) return false
-  if (problems.some((each) => isInvalidCertificateOf(member, each))) return false
-  const ofBroker = problems.filter(
-    ({ kind }) => kind === 'broker-unreachable' || kind === 'broker-refused',
-  )
-  if (ofBroker.length > 0 && ofBroker.every((each) => each.member === member)) return false
-  return role === 'standby' || (role === 'loading' && mixed?.awaitsHandover === true)
 }
 
 /** A static file of the status page, or undefined if `path` names none. */

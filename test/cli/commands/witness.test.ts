@@ -45,7 +45,7 @@ t.test('a file', async (t) => {
 })
 
 const wrong: readonly [object, RegExp][] = [
-  [{ port: 1 }, /port is not an option; valid options are listen, folder, pairs, quiet/],
+  [{ port: 1 }, /port is not an option; valid options are listen, folder, pairs, probes, quiet/],
   [{ listen: undefined }, /listen must be 'host:port'/],
   [{ listen: [] }, /listen must have 1 to 8 addresses/],
   [{ listen: 'witness' }, /listen must be 'host:port'.*"witness"/],
