@@ -135,14 +135,13 @@ export function warnIfDubious(subject: string, value: unknown, warn: Warn): void
 /** The `operator` section of a member's file. An `override` token replaces the configured one. */
 export function operatorSection(given: unknown, override?: string): OperatorOptions | undefined {
   if (given === undefined) return undefined
-  const { tokenFile, ...rest } = checkObject<Record<(typeof operatorKeys)[number], unknown>>(
-    'operator',
-    given,
-    operatorKeys,
-  )
+  const section = checkObject<SettingsObject>('operator', given, operatorKeys)
+  const { listen, peer } = section
   const token =
     override ??
-    (tokenFile === undefined ? rest.token : tokenInFile('operator.tokenFile', tokenFile))
+    (section['tokenFile'] === undefined
+      ? section['token']
+      : tokenInFile('operator.tokenFile', section['tokenFile']))
   // The caller validates this cast with `operatorSettings`.
-  return { ...rest, ...(token !== undefined && { token }) } as OperatorOptions
+  return { listen, peer, token } as OperatorOptions
 }

@@ -10,6 +10,7 @@ import type { SettingsObject, Warn } from '../config/check.js'
 import { checkBoolean, checkObject, invalidValue } from '../config/check.js'
 import { type Config, parseMemberOptions } from '../config/index.js'
 import { NormalizedSecret } from '../config/secret.js'
+import { requireMember, settingsFor } from '../config/settings-values.js'
 import { type MqttOptions, mqtt } from '../connectors/mqtt/index.js'
 import { type NatsOptions, nats } from '../connectors/nats/index.js'
 import { hookSettingsOf, type NotifyOptions } from '../operator/notify/index.js'
@@ -53,10 +54,15 @@ const stubApp: App<unknown> = { init: () => ({}), process: () => {}, deliver: ()
 
 /** Reads and validates the file at `path`. Throws a ConfigError that names the file. */
 export function memberSettings(path: string, warn?: Warn): MemberSettings {
-  return readSettings(path, checkMemberSettings, warn)
+  return readSettings(path, checkMemberFile, warn)
 }
 
-/** Validates the content of a member's file. Throws ConfigError. */
+/** Validates a file as written, for the member that `flag` or the file names. Throws ConfigError. */
+export function checkMemberFile(given: SettingsObject, warn: Warn, flag?: string): MemberSettings {
+  return checkMemberSettings(settingsFor(given, requireMember(given, flag)), warn)
+}
+
+/** Validates one member's settings, which have only plain values. Throws ConfigError. */
 export function checkMemberSettings(given: SettingsObject, warn: Warn): MemberSettings {
   const { secret, secretFile, operator: section, notify: hook, service: access, ...others } = given
   const { nats: _nats, mqtt: _mqtt, probes: _probes, ...rest } = others

@@ -3,6 +3,7 @@
 import { hostname } from 'node:os'
 import { ConfigError } from '../api/errors.js'
 import type { SettingsObject, Warn } from '../config/check.js'
+import { resolveValues } from '../config/settings-values.js'
 import type { Layout, Partition } from '../partitions/layout.js'
 import {
   checkPartitionSettings,
@@ -12,7 +13,7 @@ import {
 } from '../partitions/settings.js'
 import { integerFlag } from './args.js'
 import { readSettings } from './config-file.js'
-import { checkMemberSettings, type MemberSettings } from './member-config.js'
+import { checkMemberFile, checkMemberSettings, type MemberSettings } from './member-config.js'
 
 export const noClientsWarning =
   'the service accepts no clients; add "service": {} to the file, or "service": false if that is intended'
@@ -21,9 +22,19 @@ export function isPartitionsFile(given: SettingsObject): boolean {
   return 'partitions' in given || ('hosts' in given && !('pair' in given))
 }
 
-/** Throws ConfigError. */
-export function checkPartitionsFile(given: SettingsObject, warn: Warn): PartitionSettings {
-  return checkPartitionSettings(given, warn, checkMemberSettings)
+/** `memberFlag` is the value of `--member`, which is refused. Throws ConfigError. */
+export function checkPartitionsFile(
+  given: SettingsObject,
+  warn: Warn,
+  memberFlag?: string,
+): PartitionSettings {
+  rejectMemberFlag(memberFlag)
+  return checkPartitionSettings(resolveValues(given), warn, checkMemberSettings)
+}
+
+export function rejectMemberFlag(flag: string | undefined): void {
+  if (flag === undefined) return
+  throw new ConfigError('--member', '--member does not apply to a partitions file')
 }
 
 /** The value of `--host`, or else the system's host name. Throws ConfigError. */
@@ -54,14 +65,14 @@ export function rejectPartitionFlag(flag: string | undefined): void {
 /** A member's own file, or this host's member of one partition. Throws ConfigError. */
 export function localMemberSettings(
   path: string,
-  flags: { readonly partition?: string | undefined; readonly host?: string | undefined },
+  flags: { readonly [Name in 'partition' | 'host' | 'member']?: string | undefined },
 ): MemberSettings {
   return readSettings(path, (given, warn) => {
     if (!isPartitionsFile(given)) {
       rejectPartitionFlag(flags.partition ?? flags.host)
-      return checkMemberSettings(given, warn)
+      return checkMemberFile(given, warn, flags.member)
     }
-    const file = checkPartitionsFile(given, warn)
+    const file = checkPartitionsFile(given, warn, flags.member)
     const { index } = partitionFlag(file.layout, flags.partition)
     const host = hostNameOf(file.layout, flags.host)
     const own = membersOn(file.layout, host).find(({ partition }) => partition.index === index)

@@ -7,8 +7,10 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ConfigError, reasonOf } from '../api/errors.js'
+import { reachableAddress } from '../config/addresses.js'
 import type { SettingsObject } from '../config/check.js'
 import { withoutCredentials } from '../config/check.js'
+import { findMember, resolveValues, settingsFor } from '../config/settings-values.js'
 import { OperatorClient, OperatorError } from '../operator/client.js'
 import { defaultListen, operatorSettings, operatorUrl } from '../operator/options.js'
 import {
@@ -38,7 +40,7 @@ export const queryFlags = {
 export const queryUsage = `\
   --url URL          A member's operator endpoint, e.g. control-a:7480. Repeat it to name both
                      members (default: HOTPAIR_URL, then 127.0.0.1:7480)
-  --config FILE      Read both endpoints and the token from a member's settings file
+  --config FILE      Read both endpoints and the token from the members' settings file
   --partition N      The pair to use if FILE is a partitions file
   --token-file FILE  Read the token from FILE (default: HOTPAIR_TOKEN_FILE, then HOTPAIR_TOKEN)`
 
@@ -93,7 +95,9 @@ export function createClients(
   const { config = [], 'token-file': tokenFile } = flags
   const flagToken = tokenFile === undefined ? undefined : tokenInFile('--token-file', tokenFile)
   if (config.length === 0) rejectPartitionFlag(flags.partition)
-  const files = config.map((path) => readEndpoints(path, flagToken, flags.partition))
+  const files = config.map((path) =>
+    readEndpoints(path, { flagToken, partition: flags.partition, env }),
+  )
   const sources: readonly (readonly [key: string, urls: readonly string[]])[] = [
     ['--url', [...(flags.url ?? []), ...positionals]],
     ['--config', files.flatMap(({ urls }) => urls.slice(0, files.length === 1 ? 2 : 1))],
@@ -109,22 +113,42 @@ export function createClients(
 /** Uses only the `operator` section: an operator may not be allowed to read the secret or keys. */
 function readEndpoints(
   path: string,
-  flagToken: string | undefined,
-  partition: string | undefined,
+  {
+    flagToken,
+    partition,
+    env,
+  }: {
+    readonly flagToken: string | undefined
+    readonly partition: string | undefined
+    readonly env: NodeJS.ProcessEnv
+  },
 ): { readonly urls: readonly string[]; readonly token: string | undefined } {
   return readSettings(path, (given) => {
-    const { operator } = given
     if (isPartitionsFile(given)) {
-      const { a, b } = partitionFlag(parseLayout(given), partition)
-      return { urls: [a.operator, b.operator], token: sharedToken(operator, flagToken) }
+      const file = resolveValues(given, { env })
+      const { a, b } = partitionFlag(parseLayout(file), partition)
+      return { urls: [a.operator, b.operator], token: sharedToken(file['operator'], flagToken) }
     }
     rejectPartitionFlag(partition)
-    if (operator === undefined) {
+    if (given['operator'] === undefined) {
       throw new ConfigError('operator', 'operator is missing, so this member cannot be queried')
     }
-    const { host, port, peer, token } = operatorSettings(operatorSection(operator, flagToken))
-    const own = connectableUrl(`http://${formatAddress({ host, port })}`)
-    return { urls: peer === undefined ? [own] : [own, peer.origin], token }
+    const endpointOf = (id: MemberId) => {
+      const file = settingsFor(given, id, env)
+      return { file, ...operatorSettings(operatorSection(file['operator'], flagToken)) }
+    }
+    const member = findMember(given, undefined, env)
+    const own = endpointOf(member ?? 'a')
+    const { token, peer } = own
+    const other = member === undefined && 'members' in given ? endpointOf('b') : undefined
+    // A `peer` that is the same for both is written for one of them.
+    if (other === undefined || (peer !== undefined && peer.origin === other.peer?.origin)) {
+      const url = connectableUrl(`http://${formatAddress(own)}`)
+      return { urls: peer === undefined ? [url] : [url, peer.origin], token }
+    }
+    const urlOf = (one: typeof own, its: typeof own) =>
+      its.peer?.origin ?? `http://${formatAddress(reachableAddress(one, one.file))}`
+    return { urls: [...new Set([urlOf(own, other), urlOf(other, own)])], token }
   })
 }
 
@@ -145,8 +169,9 @@ export function allPartitions(
   const isOnePair = partition !== undefined || [...others, ...url, ...positionals].length > 0
   if (path === undefined || isOnePair) return undefined
   const flagToken = tokenFile === undefined ? undefined : tokenInFile('--token-file', tokenFile)
-  const check = (given: SettingsObject) => {
-    if (!isPartitionsFile(given)) return undefined
+  const check = (written: SettingsObject) => {
+    if (!isPartitionsFile(written)) return undefined
+    const given = resolveValues(written, { env })
     const token = sharedToken(given['operator'], flagToken) ?? tokenFromEnv(env, 'HOTPAIR_TOKEN')
     const wantsClients = 'service' in given ? given['service'] !== false : undefined
     return { layout: parseLayout(given), token, wantsClients }

@@ -87,7 +87,8 @@ async function contentOf(layout: PartitionLayout | string | URL | undefined): Pr
     const path = isFileUrl ? fileURLToPath(layout) : String(layout)
     // Other clients need not load the parser.
     const { parseSettingsFile } = await import('../config/settings-file.js')
-    return parseSettingsFile({ key: 'layout', path }, () => {})
+    const { resolveValues } = await import('../config/settings-values.js')
+    return resolveValues(parseSettingsFile({ key: 'layout', path }, () => {}))
   }
   if (typeof layout === 'object' && layout !== null) return layout
   throw invalidType('layout', 'must be the path or parsed content of a partitions file', layout)

@@ -7,7 +7,13 @@ import { isIP } from 'node:net'
 import { ConfigError } from '../api/errors.js'
 import type { MemberId } from '../util/branded.js'
 import type { Address } from '../util/net.js'
-import { checkString, describeValue, invalidValue, rejectUnknownKeys } from './check.js'
+import {
+  checkString,
+  describeValue,
+  invalidValue,
+  rejectUnknownKeys,
+  type SettingsObject,
+} from './check.js'
 
 /** One end of a link. The data port is `port + 1`. */
 /** The addresses of a pair as one member sees them. `self[n]` and `peer[n]` form link n. */
@@ -58,6 +64,13 @@ export function parseListen(key: string, listen: unknown): Address {
     throw invalidValue(key, "must be 'host:port', with an IPv6 address in brackets", address)
   }
   return { host, port }
+}
+
+/** Replaces a wildcard host with that of the member whose `settings` these are. Throws ConfigError. */
+export function reachableAddress({ host, port }: Address, settings: SettingsObject): Address {
+  if (host !== '0.0.0.0' && host !== '::') return { host, port }
+  const [own] = parseMembers(settings['members'], settings['member'] === 'b' ? 'b' : 'a').self
+  return { host: own?.host ?? host, port }
 }
 
 /** Whether `host` is a port number. Resolvers and `URL` read 7481 as the address 0.0.29.57. */

@@ -43,7 +43,7 @@ t.test('an unusable file is refused without quoting a value', async (t) => {
     t.throws(() => read(text), { code, key: '--config', message: /^(?!.*fake)/ })
   }
   t.throws(() => read('{\u00a0}'), { code, message: 'U+00A0' })
-  t.throws(() => memberSettings(save('{ "__proto__": {} }')), { code, key: '__proto__' })
+  t.throws(() => memberSettings(save('{ "member": 0, "__proto__": {} }')), { code, key: '__proto__' })
 })
 
 t.test('an oversized file is refused with the limit', async (t) => {

@@ -130,6 +130,7 @@ const table: Readonly<Record<string, Allowed>> = {
       'config/addresses',
       'config/check',
       'config/settings-file',
+      'config/settings-values',
       'peer/backoff',
       'runtime/clock',
     ],

@@ -4,7 +4,7 @@
  */
 
 import { ConfigError } from '../../api/errors.js'
-import { isLoopback, parseHostPort, parseListen, parseMembers } from '../../config/addresses.js'
+import { isLoopback, parseHostPort, parseListen, reachableAddress } from '../../config/addresses.js'
 import {
   checkObject,
   checkString,
@@ -14,6 +14,7 @@ import {
 } from '../../config/check.js'
 import { maxFileBytes, readOptionFile } from '../../config/files.js'
 import { pemBlocks } from '../../config/pem.js'
+import { findMember, resolveValues, settingsFor } from '../../config/settings-values.js'
 import { parseLayout, partitionOf } from '../../partitions/layout.js'
 import { accessKeys } from '../../service/options.js'
 import { formatAddress } from '../../util/net.js'
@@ -55,7 +56,9 @@ interface ServiceFile {
 export function findTarget(flags: TargetFlags, env: NodeJS.ProcessEnv): Target {
   const { config = [], url = [], 'token-file': tokenFile } = flags
   if (config.length === 0) rejectPartition(flags)
-  const files = config.map((path) => readSettings(path, (given) => readServiceFile(given, flags)))
+  const files = config.flatMap((path) =>
+    readSettings(path, (given) => readMembers(given, flags, env)),
+  )
   const [pair, otherPair] = new Set(files.map((file) => file.pair))
   if (otherPair !== undefined) {
     throw new ConfigError('--config', `the files are for two pairs, '${pair}' and '${otherPair}'`)
@@ -106,7 +109,21 @@ function commonToken(files: readonly ServiceFile[]): string | undefined {
   return all.find((token) => files.every(({ tokens }) => tokens.includes(token))) ?? all[0]
 }
 
-function readServiceFile(given: SettingsObject, flags: TargetFlags): ServiceFile {
+/** A file that names no member stands for both. */
+function readMembers(
+  given: SettingsObject,
+  flags: TargetFlags,
+  env: NodeJS.ProcessEnv,
+): readonly ServiceFile[] {
+  if (isPartitionsFile(given)) return [readServiceFile(resolveValues(given, { env }), flags, false)]
+  const member = findMember(given, undefined, env)
+  const isLocal = member !== undefined || !('members' in given)
+  const members = member === undefined ? (['a', 'b'] as const) : [member]
+  return members.map((id) => readServiceFile(settingsFor(given, id, env), flags, isLocal))
+}
+
+/** With `isLocal`, plain HTTP on a wildcard address is reached through loopback. */
+function readServiceFile(given: SettingsObject, flags: TargetFlags, isLocal: boolean): ServiceFile {
   if (given['service'] === undefined || given['service'] === false) {
     throw new ConfigError('service', 'service is missing, so no calls are accepted')
   }
@@ -121,7 +138,7 @@ function readServiceFile(given: SettingsObject, flags: TargetFlags): ServiceFile
     return { ...access, pair, endpoints: [a.service, b.service] }
   }
   rejectPartition(flags)
-  const endpoints = flags.url === undefined ? [endpointOf(service, given)] : []
+  const endpoints = flags.url === undefined ? [endpointOf(service, given, isLocal)] : []
   return { ...access, pair: checkString('pair', given['pair'], 1, 64), endpoints }
 }
 
@@ -132,7 +149,7 @@ function tokensOf({ token = [], tokenFile = [] }: SettingsObject): readonly stri
   ]
 }
 
-function endpointOf(service: SettingsObject, { members, member }: SettingsObject): string {
+function endpointOf(service: SettingsObject, given: SettingsObject, isLocal: boolean): string {
   const { listen, http, tls, behindTlsProxy } = service
   const key = listen === undefined ? 'service.http' : 'service.listen'
   if ((listen ?? http) === undefined) {
@@ -140,13 +157,10 @@ function endpointOf(service: SettingsObject, { members, member }: SettingsObject
   }
   const { host, port } = parseListen(key, listen ?? http)
   if (port === 0) throw new ConfigError(key, `${key} has no fixed port; pass --url`)
-  if (listen === undefined && (tls === undefined || behindTlsProxy === true)) {
-    return connectableUrl(`http://${formatAddress({ host, port })}`)
-  }
-  const isWildcard = host === '0.0.0.0' || host === '::'
-  const own = isWildcard ? parseMembers(members, member === 'b' ? 'b' : 'a').self[0] : undefined
-  const address = formatAddress({ host: own?.host ?? host, port })
-  return listen === undefined ? `https://${address}` : address
+  const isPlainHttp = listen === undefined && (tls === undefined || behindTlsProxy === true)
+  if (isPlainHttp && isLocal) return connectableUrl(`http://${formatAddress({ host, port })}`)
+  const address = formatAddress(reachableAddress({ host, port }, given))
+  return listen === undefined ? `${isPlainHttp ? 'http' : 'https'}://${address}` : address
 }
 
 function choosePartition(given: SettingsObject, { partition, 'partition-key': key }: TargetFlags) {

@@ -22,6 +22,7 @@ import { localMemberSettings } from '../partitions-file.js'
 
 const optionsUsage = `options:
   --config FILE      The settings of a member on this host, with "storage"
+  --member ID        That member, if FILE serves both; as for 'hotpair run'
   --partition N      The partition, if FILE is a partitions file
   --host NAME        This host's name in that file (default: the system's host name)
   --json             Print one line of JSON: { "path", "folder", "frames", "bytes", "dataAt",
@@ -175,6 +176,7 @@ function parseOptions(name: keyof typeof commands, args: readonly string[]): Opt
   const options = {
     config: { type: 'string' },
     partition: { type: 'string' },
+    member: { type: 'string' },
     host: { type: 'string' },
     'require-current': { type: 'boolean', default: false },
     ...commonFlags,

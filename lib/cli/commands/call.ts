@@ -18,7 +18,7 @@ const clientUsage = `\
                          Repeat it to name both members (default: HOTPAIR_SERVICE_URL, then
                          127.0.0.1:7500 and 127.0.0.1:7501)
   --config FILE          Read a member's address, token and certificate from its settings file.
-                         Repeat it to name both members
+                         Repeat it to name both members; a file that names no member gives both
   --partition N          The pair to use if FILE is a partitions file
   --partition-key KEY    Use the partition that owns KEY
   --token-file FILE      Read the service's token from FILE (default: HOTPAIR_SERVICE_TOKEN_FILE,

@@ -5,6 +5,7 @@ import { ConfigError } from '../../api/errors.js'
 import { isLoopback } from '../../config/addresses.js'
 import type { SettingsObject, Warn } from '../../config/check.js'
 import type { Config } from '../../config/index.js'
+import { findMember, resolveValues, settingsFor } from '../../config/settings-values.js'
 import { checkPartitionSettings } from '../../partitions/settings.js'
 import { CertificateWatcher } from '../../peer/certificate-watcher.js'
 import { systemClock } from '../../runtime/clock.js'
@@ -12,17 +13,18 @@ import { certificateProblems, parseTls } from '../../service/certificate.js'
 import { type Address, formatAddress } from '../../util/net.js'
 import { commonFlags, parseFlags, parseOrExit } from '../args.js'
 import { readSettings } from '../config-file.js'
-import { checkMemberSettings, type MemberSettings } from '../member-config.js'
+import { checkMemberFile, checkMemberSettings, type MemberSettings } from '../member-config.js'
 import { print, printJson, printWarning } from '../output.js'
-import { isPartitionsFile } from '../partitions-file.js'
+import { isPartitionsFile, rejectMemberFlag } from '../partitions-file.js'
 
-const usage = `usage: hotpair check FILE [FILE] [--json]
+const usage = `usage: hotpair check FILE [FILE | --member ID] [--json]
 
 Validate the settings files of 'hotpair run' without starting anything. Given the files of both
-members, also check that they form a pair.
+members, or one file that names no member, also check that they form a pair.
 
 options:
-  --json  Print one line of JSON: { "isFit", "misfits" }
+  --member ID  Check the file for this member only, as 'hotpair run' would read it
+  --json       Print one line of JSON: { "isFit", "misfits" }
 
 example:
   hotpair check a.jsonc b.jsonc
@@ -36,10 +38,10 @@ export function checkCommand(args: readonly string[]): void {
   const options = parseOrExit(() => parseOptions(args), usage)
   if (options === 'help') return console.log(usage)
   const warnings: string[] = []
-  const results = options.paths.map((path) => settingsOrError(path, warnings))
+  const results = options.paths.map((path) => settingsOrError(path, options, warnings))
   const fileErrors = results.filter((each) => typeof each === 'string')
-  const [one, other] = results.filter((each) => typeof each === 'object')
-  const errors = [...warnings, ...(one && other ? pairErrors([one, other]) : fileErrors)]
+  const [one, other] = results.filter((each) => typeof each === 'object').flat()
+  const errors = [...new Set(warnings), ...(one && other ? pairErrors([one, other]) : fileErrors)]
   const names = options.paths.join(' and ')
   if (options.isJson) printJson({ isFit: errors.length === 0, misfits: errors })
   else if (errors.length === 0) print(`OK  ${names}`)
@@ -47,33 +49,47 @@ export function checkCommand(args: readonly string[]): void {
   process.exitCode = errors.length === 0 ? 0 : 1
 }
 
-function parseOptions(args: readonly string[]) {
+interface Options {
+  readonly paths: readonly string[]
+  readonly member: string | undefined
+  readonly isJson: boolean
+}
+
+function parseOptions(args: readonly string[]): Options | 'help' {
   const { values, positionals: paths } = parseFlags({
     args: [...args],
-    options: commonFlags,
+    options: { member: { type: 'string' }, ...commonFlags },
     allowPositionals: true,
   })
   if (values.help) return 'help'
   if (paths.length < 1 || paths.length > 2) {
     throw new ConfigError('file', `expected one or two files, got ${paths.length}`)
   }
-  return { paths, isJson: values.json }
+  const { member } = values
+  if (member !== undefined && paths.length > 1) {
+    throw new ConfigError('--member', '--member takes only one file')
+  }
+  return { paths, member, isJson: values.json }
 }
 
-/** Returns undefined for a valid partitions file, which has no peer file to compare with. */
-function settingsOrError(path: string, warnings: string[]): MemberSettings | string | undefined {
+/** The members of the file. A valid partitions file gives none, as it has no peer to compare with. */
+function settingsOrError(
+  path: string,
+  { paths, member: flag }: Options,
+  warnings: string[],
+): readonly MemberSettings[] | string {
   const check = (given: SettingsObject, warn: Warn) => {
-    let member: MemberSettings | undefined
-    const checkMember: typeof checkMemberSettings = (...file) => {
-      member = checkMemberSettings(...file)
-      return member
+    if (isPartitionsFile(given)) {
+      rejectMemberFlag(flag)
+      checkPartitions(given, warn)
+      return []
     }
-    const settings = isPartitionsFile(given)
-      ? void checkPartitionSettings(given, warn, checkMember)
-      : checkMember(given, warn)
-    // All partitions share one certificate.
-    if (member) checkServiceCertificate(member, warn)
-    return settings
+    const isForBoth = paths.length === 1 && findMember(given, flag) === undefined
+    const members = isForBoth
+      ? (['a', 'b'] as const).map((id) => checkMemberSettings(settingsFor(given, id), warn))
+      : [checkMemberFile(given, warn, flag)]
+    for (const member of members) checkServiceCertificate(member, warn)
+    return members
   }
   try {
     return readSettings(path, check, (message) => warnings.push(message))
@@ -81,6 +97,16 @@ function settingsOrError(path: string, warnings: string[]): MemberSettings | str
     if (error instanceof ConfigError) return error.message
     throw error
   }
+}
+
+function checkPartitions(given: SettingsObject, warn: Warn): void {
+  let member: MemberSettings | undefined
+  checkPartitionSettings(resolveValues(given), warn, (...file) => {
+    member = checkMemberSettings(...file)
+    return member
+  })
+  // All partitions share one certificate.
+  if (member) checkServiceCertificate(member, warn)
 }
 
 /** Finds the problems that the member would report. One that expires soon does not fail the check. */

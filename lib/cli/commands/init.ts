@@ -12,7 +12,7 @@ import { type Address, formatAddress } from '../../util/net.js'
 import { commonFlags, integerFlag, parseFlags, parseOrExit } from '../args.js'
 import { print, printError, printJson } from '../output.js'
 
-const usage = `usage: hotpair init PAIR [ADDRESS ADDRESS] [--folder PATH] [--json]
+const usage = `usage: hotpair init PAIR [ADDRESS ADDRESS] [--one-file] [--folder PATH] [--json]
        hotpair init NAME --partitions N [--folder PATH] [--json]
 
 Create the files for a new pair named PAIR: the settings a.jsonc and b.jsonc, a \`secret\` and a
@@ -21,6 +21,7 @@ Create the files for a new pair named PAIR: the settings a.jsonc and b.jsonc, a 
 The addresses are the host:port of members a and b (default: 127.0.0.1:7400 and 127.0.0.1:7402).
 
 options:
+  --one-file      Write pair.jsonc, for both members, instead of a.jsonc and b.jsonc
   --partitions N  Write partitions.jsonc instead: N pairs on three hosts, all on this machine
   --folder PATH   Where to write the files, which must have the same path on all hosts. Created
                   if its parent exists (default: the current folder)
@@ -103,6 +104,20 @@ function pairPlan(newPair: NewPair): Plan {
   }
 }
 
+function oneFilePlan(newPair: NewPair): Plan {
+  return {
+    settings: { 'pair.jsonc': settingsText(newPair) },
+    nextSteps: (app, [config]) => [
+      `1. Review pair.jsonc. For two hosts, copy ${newPair.folder} to the same path on both.`,
+      `2. Start a: hotpair run ${app} --config ${config} --member a`,
+      `3. Start b, which a new pair waits for: hotpair run ${app} --config ${config} --member b`,
+      `4. Check the pair: hotpair status --config ${config}`,
+      `5. Call it: hotpair call add '{"amount":5}' --config ${config}`,
+      `6. Watch it: hotpair watch added --query count --config ${config}`,
+    ],
+  }
+}
+
 function partitionsPlan(name: string, partitions: number, folder: string): Plan {
   const hosts = { h1: '127.0.0.11', h2: '127.0.0.12', h3: '127.0.0.13' }
   parseLayout({ name, partitions, hosts })
@@ -154,6 +169,7 @@ function parseOptions(args: readonly string[]) {
   const options = {
     folder: { type: 'string', default: '.' },
     partitions: { type: 'string' },
+    'one-file': { type: 'boolean', default: false },
     ...commonFlags,
   } as const
   const { values, positionals } = parseFlags({ args: [...args], options, allowPositionals: true })
@@ -162,6 +178,8 @@ function parseOptions(args: readonly string[]) {
   if (name === undefined) throw new ConfigError('pair', 'missing the name of the pair')
   const common = { folder: resolve(values.folder), isJson: values.json }
   if (values.partitions !== undefined) {
+    if (values['one-file'])
+      throw new ConfigError('--one-file', 'pass either --one-file or --partitions, not both')
     if (positionals.length > 1)
       throw new ConfigError(
         '--partitions',
@@ -186,7 +204,7 @@ function parseOptions(args: readonly string[]) {
     members,
     folder: common.folder,
   }
-  return { ...common, plan: pairPlan(newPair) }
+  return { ...common, plan: values['one-file'] ? oneFilePlan(newPair) : pairPlan(newPair) }
 }
 
 /** It imports nothing, because the folder may have no node_modules. */
@@ -223,18 +241,33 @@ export function feed(member, { server }) {
 }
 `
 
-/** The content of `member`'s settings file. */
-export function settingsText({ pair, members, folder }: NewPair, member: MemberId): string {
-  const { a, b } = members
-  const own = operatorAddress(members, member)
-  const peer = operatorAddress(members, peerOf(member))
-  const { listen, http } = servicePorts(members, member)
-  const json = JSON.stringify
-  return `// Member ${member} of the pair ${json(pair)}: hotpair run MODULE --config ${member}.jsonc
+function settingsHead(pair: string, member: MemberId | undefined): string {
+  const name = JSON.stringify(pair)
+  if (member === undefined) {
+    return `// Both members of the pair ${name}: hotpair run MODULE --config pair.jsonc --member a
+// { "a": …, "b": … } gives each member its own value, and { "env": "NAME" } reads a variable.
+{
+  "pair": ${name},
+  // Instead of --member, in a StatefulSet: "member": { "env": "POD_NAME" },`
+  }
+  return `// Member ${member} of the pair ${name}: hotpair run MODULE --config ${member}.jsonc
 // The files of both members must match, except for "member", "storage", "service" and "operator".
 {
-  "pair": ${json(pair)},
-  "member": "${member}",
+  "pair": ${name},
+  "member": "${member}",`
+}
+
+/** The content of `member`'s settings file, or else of one for both members. */
+export function settingsText({ pair, members, folder }: NewPair, member?: MemberId): string {
+  const { a, b } = members
+  const json = JSON.stringify
+  const own = (textOf: (id: MemberId) => string) =>
+    member ? json(textOf(member)) : `{ "a": ${json(textOf('a'))}, "b": ${json(textOf('b'))} }`
+  const operator = (id: MemberId) => formatAddress(operatorAddress(members, id))
+  const service = (['listen', 'http'] as const).map(
+    (key) => `"${key}": ${own((id) => `127.0.0.1:${servicePorts(members, id)[key]}`)}`,
+  )
+  return `${settingsHead(pair, member)}
 
   // The heartbeat address of each member. Replication uses the next port up.
   "members": { "a": ${json(formatAddress(a))}, "b": ${json(formatAddress(b))} },
@@ -247,20 +280,20 @@ export function settingsText({ pair, members, folder }: NewPair, member: MemberI
 
   // The state survives a stop of both members (node_modules/hotpair/docs/STORAGE.md). A crash of
   // both can lose the last 100 ms; with "sync": "always", every input waits for the disk instead.
-  "storage": { "folder": ${json(`${folder}/data-${member}`)}, "sync": "interval" },
+  "storage": { "folder": ${own((id) => `${folder}/data-${id}`)}, "sync": "interval" },
 
   // A program to run at each role change (node_modules/hotpair/docs/OPERATING.md):
   // "notify": { "command": ["/usr/local/bin/on-role"] },
 
   // Where a service takes calls: "listen" from hotpair/client, and "http" as JSON. For other
   // hosts, add "tls": { "cert": PATH, "key": PATH } and a "tokenFile" that is not the secret.
-  "service": { "listen": "127.0.0.1:${listen}", "http": "127.0.0.1:${http}" },
+  "service": ${member ? `{ ${service.join(', ')} }` : `{\n    ${service.join(',\n    ')}\n  }`},
 
   // The HTTP endpoint for the status page, 'hotpair status', load balancers and Prometheus.
   "operator": {
-    "listen": ${json(formatAddress(own))},
+    "listen": ${own(operator)},
     "tokenFile": ${json(`${folder}/token`)},
-    "peer": ${json(`http://${formatAddress(peer)}`)}
+    "peer": ${own((id) => `http://${operator(peerOf(id))}`)}
   }
 }
 `

@@ -5,6 +5,7 @@ import { openArbiter } from '../../arbiter/open.js'
 import { type ArbiterConfig, parseArbiter } from '../../config/arbiter.js'
 import type { SettingsObject, Warn } from '../../config/check.js'
 import { checkString, rejectUnknownKeys } from '../../config/check.js'
+import { findMember, resolveValues, settingsFor } from '../../config/settings-values.js'
 import { settingsOfMember } from '../../partitions/settings.js'
 import { systemClock } from '../../runtime/clock.js'
 import { commonFlags, parseFlags, parseOrExit } from '../args.js'
@@ -25,6 +26,7 @@ Print the arbiter's record for a pair as one line of JSON, or null if there is n
 options:
   --config FILE  A member's settings file, or a file with only "pair", "arbiter", and "secret" or
                  "secretFile"
+  --member ID    Whose credentials to use, if FILE serves both members (default: its "member", or a)
   --partition N  The partition, if FILE is a partitions file
   --json         No effect; the output is always JSON
 
@@ -64,28 +66,35 @@ export async function recordCommand(args: readonly string[]): Promise<void> {
 function recordSettings(args: readonly string[]): RecordSettings | 'help' {
   const options = {
     config: { type: 'string' },
+    member: { type: 'string' },
     partition: { type: 'string' },
     ...commonFlags,
   } as const
-  const { config: path, partition, help } = parseFlags({ args: [...args], options }).values
+  const { config: path, help, ...flags } = parseFlags({ args: [...args], options }).values
   if (help) return 'help'
   if (path === undefined) throw new ConfigError('--config', 'missing --config FILE')
   return readSettings(path, (given, warn) => {
-    const settings = checkFile(given, warn, partition)
+    const settings = checkFile(given, warn, flags)
     if (settings.arbiter.kind !== 'none') return settings
     throw new ConfigError('arbiter', "arbiter is 'none', so there is no record to read")
   })
 }
 
-function checkFile(given: SettingsObject, warn: Warn, flag: string | undefined): RecordSettings {
-  if (isPartitionsFile(given)) {
-    const file = checkPartitionsFile(given, warn)
-    return settingsOfMember(file, partitionFlag(file.layout, flag), 'a', {
+function checkFile(
+  written: SettingsObject,
+  warn: Warn,
+  flags: { readonly [Name in 'partition' | 'member']?: string | undefined },
+): RecordSettings {
+  if (isPartitionsFile(written)) {
+    const file = checkPartitionsFile(written, warn, flags.member)
+    return settingsOfMember(file, partitionFlag(file.layout, flags.partition), 'a', {
       check: checkMemberSettings,
     }).config
   }
-  rejectPartitionFlag(flag)
-  if ('members' in given) return checkMemberSettings(given, warn).config
+  rejectPartitionFlag(flags.partition)
+  const member = findMember(written, flags.member) ?? 'a'
+  if ('members' in written) return checkMemberSettings(settingsFor(written, member), warn).config
+  const given = resolveValues(written, { member })
   rejectUnknownKeys(given, shortFileKeys, '')
   const secrets = readSecrets('', given, warn)
   const arbiter = parseArbiter(given['arbiter'], secrets.length > 0)

@@ -10,7 +10,7 @@ import { loadAppModule } from '../../service/app-module.js'
 import { commonFlags, exitWithUsage, parseFlags, parseOrExit } from '../args.js'
 import { readSettings } from '../config-file.js'
 import { exitAfterClose } from '../exit.js'
-import { checkMemberSettings } from '../member-config.js'
+import { checkMemberFile } from '../member-config.js'
 import { ignoreOutputErrors, print, printError, printJson, printWarning } from '../output.js'
 import { checkPartitionsFile, hostNameOf, isPartitionsFile } from '../partitions-file.js'
 import { RunningMember, type RunOptions } from '../running-member.js'
@@ -18,7 +18,7 @@ import { RunningMember, type RunOptions } from '../running-member.js'
 /** `config` is the path of the partitions file. */
 type HostFlags = HostOptions & { readonly config: string }
 
-const usage = `usage: hotpair run MODULE --config FILE [--host NAME] [--quiet] [--json]
+const usage = `usage: hotpair run MODULE --config FILE [--member ID | --host NAME] [--quiet] [--json]
 
 Run a member with the service that MODULE exports, or with its export \`app\`. MODULE may also
 export \`appVersion\`, \`messageId\` for MQTT, and \`feed(member, { signal, server, partition })\`,
@@ -33,12 +33,14 @@ options:
   --config FILE  The member's settings, as 'hotpair init' writes them: the options of openMember
                  as JSON with comments, plus "secretFile", "service", "operator", "notify", and
                  "nats" or "mqtt"
+  --member ID    Overrides "member": a, b, 0, 1, or a pod name that ends in -0 or -1
   --host NAME    This host's name in a partitions file (default: the system's host name)
   --quiet        Print only fatal errors and warnings
   --json         Print each line as JSON
 
 examples:
   hotpair run counter.mjs --config a.jsonc
+  hotpair run counter.mjs --config pair.jsonc --member b
   hotpair run counter.mjs --config partitions.jsonc --host h1
 
 exit codes:
@@ -104,6 +106,7 @@ function runHost({ config, ...options }: HostFlags): Promise<number> {
 function parseOptions(args: readonly string[]): RunOptions | HostFlags | 'help' {
   const options = {
     config: { type: 'string' },
+    member: { type: 'string' },
     host: { type: 'string' },
     quiet: { type: 'boolean', default: false },
     ...commonFlags,
@@ -114,16 +117,16 @@ function parseOptions(args: readonly string[]): RunOptions | HostFlags | 'help' 
   if (path === undefined || others.length > 0) {
     throw new ConfigError('module', `expected one module, got ${positionals.length}`)
   }
-  const { config, host } = values
+  const { config, host, member } = values
   if (config === undefined) throw new ConfigError('--config', 'missing --config FILE')
   const common = { path, isQuiet: values.quiet, isJson: values.json }
   return readSettings(config, (given, warn) => {
     if (isPartitionsFile(given)) {
-      const file = checkPartitionsFile(given, warn)
+      const file = checkPartitionsFile(given, warn, member)
       return { ...common, config, file, host: hostNameOf(file.layout, host) }
     }
     if (host !== undefined) throw new ConfigError('--host', '--host needs a file with "partitions"')
-    const settings = checkMemberSettings(given, warn)
+    const settings = checkMemberFile(given, warn, member)
     if (settings.config.hasRawSecret) {
       printWarning(
         'secretFile has a byte order mark, UTF-16 or extra white space, so its raw form is ' +

@@ -12,7 +12,8 @@ import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ConfigError, isPairError, reasonOf } from '../../api/errors.js'
 import type { SettingsObject } from '../../config/check.js'
-import { checkNumber, checkOneOf, checkString, rejectUnknownKeys } from '../../config/check.js'
+import { checkNumber, checkString, rejectUnknownKeys } from '../../config/check.js'
+import { findMember, requireMember, resolveValues } from '../../config/settings-values.js'
 import { checkSocketPath } from '../../config/unit.js'
 import {
   openUnit,
@@ -23,7 +24,7 @@ import {
 import type { Timer } from '../../ports/clock.js'
 import { systemClock } from '../../runtime/clock.js'
 import { unitSocketPath } from '../../unit/socket-path.js'
-import { millis } from '../../util/branded.js'
+import { type MemberId, millis } from '../../util/branded.js'
 import { commonFlags, exitWithUsage, flag, parseFlags, parseOrExit } from '../args.js'
 import { readSettings } from '../config-file.js'
 import { ignoreOutputErrors, printError, printJson } from '../output.js'
@@ -36,6 +37,7 @@ change is logged as a line of JSON. Supports systemd's Type=notify and watchdog.
 options:
   --config FILE  JSON file with "socket", or "pair" and "member", and optionally "once",
                  "lingerMs" and "quiet". Command-line options override it
+  --member ID    Overrides "member", as for 'hotpair run'
   --socket PATH  The socket to which the server connects: absolute, at most 107 bytes
   --once         Exit when the server closes cleanly
   --linger MS    Exit after MS milliseconds without a server (default: never)
@@ -219,6 +221,7 @@ export function serviceManager(env: NodeJS.ProcessEnv, pid: number): ServiceMana
 export function unitSettings(args: readonly string[]): UnitSettings | 'help' {
   const options = {
     config: { type: 'string' },
+    member: { type: 'string' },
     socket: { type: 'string' },
     once: { type: 'boolean', default: false },
     linger: { type: 'string' },
@@ -227,7 +230,8 @@ export function unitSettings(args: readonly string[]): UnitSettings | 'help' {
   } as const
   const flags = parseFlags({ args: [...args], options }).values
   if (flags.help) return 'help'
-  const file = flags.config === undefined ? checkFile({}) : readSettings(flags.config, checkFile)
+  const check = (given: SettingsObject) => checkFile(given, flags.member)
+  const file = flags.config === undefined ? check({}) : readSettings(flags.config, check)
   const socket =
     flags.socket === undefined ? file.socket : checkSocketPath('--socket', flags.socket)
   if (socket === undefined) {
@@ -247,11 +251,12 @@ function parseWhole(key: string, given: string, max: number): number {
   return checkNumber(key, /^\d+$/.test(given) ? Number(given) : given, 0, max, true)
 }
 
-function checkFile(given: SettingsObject) {
+function checkFile(written: SettingsObject, memberFlag: string | undefined) {
+  const given = resolveValues(written, { member: findMember(written, memberFlag) })
   rejectUnknownKeys(given, fileKeys, '')
   const { once, lingerMs, quiet } = given
   return {
-    socket: configuredSocket(given),
+    socket: configuredSocket(given, () => requireMember(written, memberFlag)),
     once: flag('once', once),
     lingerMs:
       lingerMs === undefined ? undefined : checkNumber('lingerMs', lingerMs, 0, maxLingerMs, true),
@@ -260,12 +265,13 @@ function checkFile(given: SettingsObject) {
 }
 
 /** An explicit path, or the default path that the server derives from `pair` and `member`. */
-function configuredSocket({ socket, pair, member }: SettingsObject): string | undefined {
-  const isNamed = pair !== undefined || member !== undefined
+function configuredSocket(given: SettingsObject, member: () => MemberId): string | undefined {
+  const { socket, pair } = given
+  const isNamed = pair !== undefined || 'member' in given
   if (socket !== undefined) {
     if (isNamed) throw new ConfigError('socket', 'set either socket, or pair and member, not both')
     return checkSocketPath('socket', socket)
   }
   if (!isNamed) return undefined
-  return unitSocketPath(checkString('pair', pair, 1, 64), checkOneOf('member', member, ['a', 'b']))
+  return unitSocketPath(checkString('pair', pair, 1, 64), member())
 }

@@ -13,6 +13,7 @@ import { Witness, type WitnessPair } from '../../arbiter/witness/witness.js'
 import { isLoopback, parseHostPort } from '../../config/addresses.js'
 import type { SettingsObject, Warn } from '../../config/check.js'
 import { checkString, invalidType, invalidValue, rejectUnknownKeys } from '../../config/check.js'
+import { resolveValues } from '../../config/settings-values.js'
 import { checkProcess, probeSettings, serveChecks } from '../../operator/probes.js'
 import { systemClock } from '../../runtime/clock.js'
 import type { Address } from '../../util/net.js'
@@ -104,7 +105,8 @@ export function witnessSettings(args: readonly string[]): WitnessSettings | 'hel
   return { ...settings, quiet: quiet || settings.quiet }
 }
 
-function checkFile(given: SettingsObject, warn: Warn): WitnessSettings {
+function checkFile(written: SettingsObject, warn: Warn): WitnessSettings {
+  const given = resolveValues(written)
   rejectUnknownKeys(given, fileKeys, '')
   const listen = checkListen(given['listen'])
   const folder = checkString('folder', given['folder'], 1, 4_096)
