@@ -1,0 +1,121 @@
+{{/* The labels of all three pods. */}}
+{{- define "hotpair.labels" -}}
+app.kubernetes.io/name: hotpair
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "hotpair.memberLabels" -}}
+{{ include "hotpair.labels" . }}
+app.kubernetes.io/component: member
+{{- end }}
+
+{{- define "hotpair.witnessLabels" -}}
+{{ include "hotpair.labels" . }}
+app.kubernetes.io/component: witness
+{{- end }}
+
+{{/* The name of a Secret. Takes the root and a key of `secrets`. */}}
+{{- define "hotpair.secret" -}}
+{{- $root := index . 0 }}
+{{- get $root.Values.secrets (index . 1) | default (printf "%s-%s" $root.Release.Name (index . 1)) | quote }}
+{{- end }}
+
+{{/* The settings file of both members. Pod 0 is member a, and pod 1 is member b. */}}
+{{- define "hotpair.settings" -}}
+{{- mergeOverwrite (include "hotpair.defaultSettings" . | fromYaml) .Values.settings | toPrettyJson }}
+{{- end }}
+
+{{- define "hotpair.defaultSettings" -}}
+{{- $name := .Release.Name }}
+{{- $domain := printf "%s.svc.%s" .Release.Namespace .Values.clusterDomain }}
+{{- $a := printf "%s-0.%s-members.%s" $name $name $domain }}
+{{- $b := printf "%s-1.%s-members.%s" $name $name $domain -}}
+pair: {{ .Values.pair | default $name | quote }}
+member: { env: POD_NAME }
+members:
+  a: {{ $a }}:7400
+  b: {{ $b }}:7400
+secretFile: /run/secrets/pair/secret
+arbiter:
+  witness:
+    address: {{ $name }}-witness.{{ $domain }}:{{ .Values.witness.port }}
+# Subfolders, because a volume's root may be world-writable.
+folder: /data/record
+storage:
+  folder: /data/state
+service:
+  listen: 0.0.0.0:7500
+  http: 0.0.0.0:7502
+  tokenFile: /run/secrets/tokens/client
+  tls:
+    cert: /run/secrets/tls/tls.crt
+    key: /run/secrets/tls/tls.key
+operator:
+  listen: 0.0.0.0:7480
+  tokenFile: /run/secrets/tokens/operator
+  peer:
+    a: http://{{ $b }}:7480
+    b: http://{{ $a }}:7480
+probes:
+  listen: 0.0.0.0:7481
+{{- end }}
+
+{{/* The part of a pod's spec that members and witness share. */}}
+{{- define "hotpair.pod" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+securityContext: {{ toJson .Values.podSecurityContext }}
+imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+nodeSelector: {{ toJson .Values.nodeSelector }}
+tolerations: {{ toJson .Values.tolerations }}
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
+{{- if .Values.topologyKey }}
+affinity:
+  podAntiAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution:
+      - topologyKey: {{ quote .Values.topologyKey }}
+        labelSelector:
+          matchLabels:
+            {{- include "hotpair.labels" . | nindent 12 }}
+{{- end }}
+{{- end }}
+
+{{- define "hotpair.container" -}}
+image: {{ required "set image to an image with your service" .Values.image | quote }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+{{- end }}
+
+{{- define "hotpair.probes" -}}
+readinessProbe:
+  httpGet: { path: /readyz, port: probes }
+  periodSeconds: 1
+  timeoutSeconds: 2
+  failureThreshold: 2
+# Five minutes: loading a large state blocks the event loop, and the standby replaces a hung primary.
+livenessProbe:
+  httpGet: { path: /healthz, port: probes }
+  periodSeconds: 10
+  timeoutSeconds: 5
+  failureThreshold: 30
+{{- end }}
+
+{{/* Takes the `volume` of the members or the witness. The claims outlive `helm uninstall`. */}}
+{{- define "hotpair.claims" -}}
+volumeClaimTemplates:
+  - metadata:
+      name: data
+    spec:
+      accessModes: [ReadWriteOnce]
+      {{- with .storageClassName }}
+      storageClassName: {{ quote . }}
+      {{- end }}
+      resources:
+        requests:
+          storage: {{ quote .size }}
+{{- end }}

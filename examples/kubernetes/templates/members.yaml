@@ -1,0 +1,111 @@
+{{- if not (regexMatch "^[a-z][a-z0-9-]{0,43}$" .Release.Name) }}
+{{- fail "the release name must begin with a letter, and have at most 44 letters, digits and hyphens" }}
+{{- end }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .Release.Name }}-members
+  labels:
+    {{- include "hotpair.memberLabels" . | nindent 4 }}
+data:
+  member.json: |
+    {{- include "hotpair.settings" . | nindent 4 }}
+---
+# Gives each member a name.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}-members
+  labels:
+    {{- include "hotpair.memberLabels" . | nindent 4 }}
+spec:
+  clusterIP: None
+  # A member becomes ready only after it has found its peer.
+  publishNotReadyAddresses: true
+  selector:
+    {{- include "hotpair.memberLabels" . | nindent 4 }}
+  ports:
+    - { name: client, port: 7500 }
+    - { name: operator, port: 7480 }
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ quote .Release.Name }}
+  labels:
+    {{- include "hotpair.memberLabels" . | nindent 4 }}
+spec:
+  replicas: 2
+  serviceName: {{ .Release.Name }}-members
+  # With OrderedReady, pod 0 would wait for pod 1 after a crash of both, and pod 1 for pod 0.
+  podManagementPolicy: Parallel
+  minReadySeconds: {{ .Values.members.minReadySeconds }}
+  selector:
+    matchLabels:
+      {{- include "hotpair.memberLabels" . | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "hotpair.memberLabels" . | nindent 8 }}
+      annotations:
+        checksum/settings: {{ include "hotpair.settings" . | sha256sum | quote }}
+        {{- with .Values.podAnnotations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+    spec:
+      {{- include "hotpair.pod" . | nindent 6 }}
+      # The handover, and a minute for the final snapshot.
+      terminationGracePeriodSeconds: {{ add 60 (div (.Values.settings.closeTimeoutMs | default 20000) 1000) }}
+      containers:
+        - name: member
+          {{- include "hotpair.container" . | nindent 10 }}
+          {{- if .Values.maintenance }}
+          command: [node, -e, "process.on('SIGTERM', () => process.exit()); setInterval(() => {}, 1e6)"]
+          {{- else }}
+          command: [hotpair]
+          args:
+            - run
+            - {{ required "set module to the file that exports your service" .Values.module | quote }}
+            - --config
+            - /etc/hotpair/member.json
+          {{- include "hotpair.probes" . | nindent 10 }}
+          {{- end }}
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef: { fieldPath: metadata.name }
+            # For `kubectl exec POD -- hotpair status`.
+            - { name: HOTPAIR_TOKEN_FILE, value: /run/secrets/tokens/operator }
+            {{- range .Values.members.env }}
+            - {{ toJson . }}
+            {{- end }}
+          ports:
+            - { name: heartbeat, containerPort: 7400 }
+            - { name: data, containerPort: 7401 }
+            - { name: operator, containerPort: 7480 }
+            - { name: probes, containerPort: 7481 }
+            - { name: client, containerPort: 7500 }
+            - { name: https, containerPort: 7502 }
+          resources: {{ toJson .Values.members.resources }}
+          volumeMounts:
+            - { name: data, mountPath: /data }
+            - { name: tmp, mountPath: /tmp }
+            - { name: settings, mountPath: /etc/hotpair, readOnly: true }
+            {{- range list "pair" "tokens" "tls" }}
+            - { name: {{ . }}, mountPath: /run/secrets/{{ . }}, readOnly: true }
+            {{- end }}
+            {{- range .Values.members.volumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
+      volumes:
+        - { name: tmp, emptyDir: {} }
+        - name: settings
+          configMap: { name: {{ .Release.Name }}-members }
+        {{- range list "pair" "tokens" "tls" }}
+        - name: {{ . }}
+          secret: { secretName: {{ include "hotpair.secret" (list $ .) }}, defaultMode: 288 } # 0440
+        {{- end }}
+        {{- range .Values.members.volumes }}
+        - {{ toJson . }}
+        {{- end }}
+  {{- include "hotpair.claims" .Values.members.volume | nindent 2 }}

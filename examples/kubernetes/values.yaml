@@ -1,0 +1,80 @@
+# docs/CONTAINERS.md explains the chart. RELEASE stands for the name of the Helm release.
+
+# Required: an image with your service and `hotpair` on its PATH, as ../docker/Dockerfile builds it.
+# Give every version a new tag, or a restart could deploy it unnoticed.
+image: ''
+imagePullSecrets: []
+# Required: the module that exports the service, relative to the image's working directory.
+module: ''
+# The pair's name, which is stored with the state and its backups. Default: RELEASE.
+pair: ''
+
+# The names of existing Secrets. Each is mounted under /run/secrets, by its key here.
+secrets:
+  # With the key `secret`. Default: RELEASE-pair.
+  pair: ''
+  # With the keys `client` and `operator`. Default: RELEASE-tokens.
+  tokens: ''
+  # The service's certificate, with the keys `tls.crt` and `tls.key`. Default: RELEASE-tls.
+  tls: ''
+
+# Merged over the members' settings file (templates/_helpers.tpl; docs/CLI.md#hotpair-run).
+settings:
+  storage:
+    # `interval` is faster, but a crash of both members can lose the last 100 ms.
+    sync: always
+
+# The three pods never share a value of this node label. Use topology.kubernetes.io/zone for three
+# zones, or '' on a development cluster with one node.
+topologyKey: kubernetes.io/hostname
+clusterDomain: cluster.local
+nodeSelector: {}
+tolerations: []
+priorityClassName: ''
+podAnnotations: {}
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 1000
+  runAsGroup: 1000
+  fsGroup: 1000
+  seccompProfile:
+    type: RuntimeDefault
+
+members:
+  volume:
+    size: 10Gi
+    storageClassName: ''
+  # Compaction needs memory for a second copy of the state. A CPU limit pauses the heartbeats.
+  resources:
+    requests:
+      cpu: 500m
+      memory: 512Mi
+  env: []
+  volumes: []
+  volumeMounts: []
+  # The pause between the two restarts of a rollout. Keep it above the cluster's DNS cache time,
+  # commonly 30 s, so that every client has found the first pod before the second stops.
+  minReadySeconds: 35
+
+witness:
+  port: 7500
+  volume:
+    size: 1Gi
+    storageClassName: ''
+  resources:
+    requests:
+      cpu: 50m
+      memory: 128Mi
+
+# The Service for clients, named RELEASE.
+service:
+  type: ClusterIP
+  annotations: {}
+
+# A PodMonitor and the alerts of hotpair.rules.yml. They need the Prometheus Operator.
+prometheus:
+  enabled: false
+  labels: {}
+
+# New pods mount their volumes but run no member, so that you can restore a backup.
+maintenance: false

@@ -1,0 +1,71 @@
+/**
+ * Moves a test into network, mount and PID namespaces of its own, with a user's project. Nothing in
+ * there can reach another host, and every process ends with the test.
+ */
+
+import { execFile, spawnSync } from 'node:child_process'
+import fs from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { promisify } from 'node:util'
+
+/** `.ci/install-tools full` installs these. */
+export const tools = '/opt/hotpair-kubernetes/bin'
+export const imageNode = '/opt/hotpair-node26'
+
+/** Holds `project`, with hotpair installed. Set only inside the namespaces. */
+export const scratch = process.env['HOTPAIR_TEST_SCRATCH']
+
+export function whyNoCluster(): string | false {
+  if (process.getuid?.() !== 0) return 'needs root'
+  return ![tools, imageNode].every(fs.existsSync) && 'needs .ci/install-tools full'
+}
+
+/** Outside the namespaces, runs this program again inside them and exits with its result. */
+export async function enterNamespaces(): Promise<void> {
+  if (scratch !== undefined) return void (await sh('mount -t tmpfs none /run; ip link set lo up'))
+  const { Project, pack } = await import('../../package/consumer.js')
+  const outer = new Project()
+  const project = new Project()
+  fs.symlinkSync(project.folder, outer.path('project'))
+  await project.run('npm', 'install', (await pack()).tarball)
+  const flags = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc']
+  const env = {
+    ...outer.env,
+    PATH: `${outer.path('bin')}:${outer.env.PATH}:${tools}`,
+    HOTPAIR_TEST_SCRATCH: outer.folder,
+    KUBECONFIG: outer.path('kubeconfig'),
+    KUBECACHEDIR: outer.path('cache'),
+    REGISTRY: 'registry.example',
+    npm_config_offline: 'true',
+  }
+  // The shell stays process 1, to reap orphans.
+  const command = ['sh', '-c', '"$@"; exit', 'sh', ...process.argv]
+  const { status } = spawnSync('unshare', [...flags, ...command], { env, stdio: 'inherit' })
+  process.exit(status ?? 1)
+}
+
+/** A path below the scratch folder. */
+export const path = (...names: string[]) => join(scratch, ...names)
+
+/** Runs a script in the project, until a command fails. Resolves with its standard output. */
+export async function sh(script: string): Promise<string> {
+  const options = { cwd: path('project'), timeout: 300_000 }
+  return (await promisify(execFile)('bash', ['-euc', script], options)).stdout
+}
+
+export const quote = (word: unknown) => `'${String(word).replaceAll("'", `'\\''`)}'`
+
+/** Polls until `condition` gives a truthy value. An error counts as false. */
+export async function until(what: string, condition: () => unknown) {
+  let failure: unknown
+  for (const end = Date.now() + 180_000; Date.now() < end; await sleep(200)) {
+    try {
+      const value = await condition()
+      if (value) return value
+    } catch (error) {
+      failure = error
+    }
+  }
+  throw new Error(`timed out waiting until ${what}`, { cause: failure })
+}
