@@ -1,7 +1,8 @@
 /** Loads the module that exports an application or a service, for `hotpair run` and `hotpair replay`. */
 
-import { resolve } from 'node:path'
-import { pathToFileURL } from 'node:url'
+import { existsSync } from 'node:fs'
+import { basename, resolve } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import { ConfigError, reasonOf } from '../api/errors.js'
 import type { App } from '../api/options.js'
 import { checkString } from '../config/check.js'
@@ -24,9 +25,10 @@ export async function loadAppModule(path: string): Promise<AppModule> {
   try {
     exports = await import(pathToFileURL(resolve(path)).href)
   } catch (error) {
-    // The mistake is in the user's code, so show the stack.
+    // Any other mistake is in the user's code, so show the stack.
     const stack = error instanceof Error ? error.stack : undefined
-    throw new ConfigError('module', `${path} cannot be loaded: ${stack ?? reasonOf(error)}`)
+    const reason = typeScriptRefusal(error) ?? stack ?? reasonOf(error)
+    throw new ConfigError('module', `${path} cannot be loaded: ${reason}`)
   }
   // CommonJS exports that Node.js cannot detect by name exist only on the default export.
   const defaultExport = exports['default']
@@ -48,6 +50,39 @@ export async function loadAppModule(path: string): Promise<AppModule> {
   // Ignoring an invalid version would make an upgrade look like none, and skip `migrate`.
   const appVersion = given === undefined ? undefined : checkString('appVersion', given, 0, 200)
   return { app, service, appVersion, exports: all }
+}
+
+/** The cause and the remedy, if `error` means that Node.js does not run this TypeScript itself. */
+function typeScriptRefusal(error: unknown): string | undefined {
+  const compile = 'compile it to JavaScript first, or install tsx and set NODE_OPTIONS=--import=tsx'
+  const message = reasonOf(error)
+  const code = propertyOf(error, 'code')
+  if (code === 'ERR_UNKNOWN_FILE_EXTENSION' && /"\.[cm]?ts"/.test(message)) {
+    // The feature is false where it is turned off, and undefined where it does not exist.
+    const remedy =
+      propertyOf(process.features, 'typescript') === false
+        ? 'set NODE_OPTIONS=--experimental-strip-types'
+        : 'use Node.js 22.18 or newer'
+    return `Node.js ${process.version} does not strip TypeScript types; ${remedy}, ${compile}`
+  }
+  if (code === 'ERR_UNKNOWN_FILE_EXTENSION' && message.includes('".tsx"'))
+    return `Node.js does not run .tsx files; ${compile}`
+  if (code === 'ERR_UNSUPPORTED_NODE_MODULES_TYPE_STRIPPING') return `${message}; ${compile}`
+  // Early versions of Node.js 22 report this with the code of a syntax error.
+  const [unsupported] = /TypeScript .* in strip-only mode/.exec(message) ?? []
+  if (unsupported !== undefined || code === 'ERR_UNSUPPORTED_TYPESCRIPT_SYNTAX') {
+    const [place] = /^.*ts:\d+$/m.exec(String(propertyOf(error, 'stack'))) ?? []
+    return `${unsupported ?? message}${place ? ` (${place})` : ''}; rewrite that, ${compile}`
+  }
+  const source = code === 'ERR_MODULE_NOT_FOUND' ? sourceOf(propertyOf(error, 'url')) : undefined
+  return source && `${message}; import ${basename(source)} with that extension, ${compile}`
+}
+
+/** The TypeScript file that a compiler would find for the missing module at `url`. */
+function sourceOf(url: unknown): string | undefined {
+  if (typeof url !== 'string' || !url.startsWith('file:')) return undefined
+  const path = fileURLToPath(url)
+  return [path.replace(/js$/, 'ts'), `${path}.ts`].find((each) => existsSync(each))
 }
 
 /** The export `service`, or else the only export that is a service. */
