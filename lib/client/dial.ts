@@ -96,8 +96,9 @@ function dialer({ host, port }: Address, tls: ConnectionOptions | undefined): Di
   const name = isIP(host) === 0 ? { servername: host } : {}
   return (handler) => {
     // Reading into one buffer bypasses the stream, and an allocation for each read.
-    const callback = (length: number) => {
-      link.receive(buffer.subarray(0, length))
+    // Bun 1.3 passes a buffer of its own instead.
+    const callback = (length: number, filled: Uint8Array) => {
+      link.receive(filled.subarray(0, length))
       return true
     }
     const options = { host, port, onread: { buffer, callback } }
