@@ -7,7 +7,8 @@
  */
 
 import { constants } from 'node:os'
-import { getSystemErrorMap } from 'node:util'
+// A named import would fail on Bun, before a member can be refused there.
+import util from 'node:util'
 import type { FileStats } from '../ports/storage.js'
 import { Deque } from '../util/deque.js'
 import type { FileFacts } from './binding.js'
@@ -69,7 +70,7 @@ function release(thread: number): void {
 function errorOf(errno: number, syscall: string, { path, target }: CallArguments): Error {
   // Node.js has no text for some errors, such as ESTALE and EDQUOT.
   const name = Object.entries(constants.errno).find(([, value]) => value === errno)?.[0]
-  const [code, text] = getSystemErrorMap().get(-errno) ?? [name ?? 'UNKNOWN', `error ${errno}`]
+  const [code, text] = util.getSystemErrorMap().get(-errno) ?? [name ?? 'UNKNOWN', `error ${errno}`]
   const names = [path, target].flatMap((name) => (name === undefined ? [] : [` '${name}'`]))
   const error = new Error(`${code}: ${text}, ${syscall}${names.join(' ->')}`)
   return Object.assign(error, { code, errno: -errno, syscall })

@@ -23,14 +23,27 @@ export function packageRoot(): string {
 }
 
 /**
+ * Throws `ERR_HOTPAIR_NATIVE` on Bun and Deno. They lack libuv's event loop, which the addon calls,
+ * and TLS with pre-shared keys, which members and witnesses use.
+ */
+export function requireNode(subject: string): void {
+  const runtime = ['Bun', 'Deno'].find((name) => name.toLowerCase() in process.versions)
+  if (runtime === undefined) return
+  const message = `${subject} needs Node.js, but this is ${runtime}: start this program with node`
+  throw new NativeError('ERR_HOTPAIR_NATIVE', message)
+}
+
+/**
  * Loads the addon on the first call and returns the same object afterwards.
  *
  * @throws NativeError `ERR_HOTPAIR_NATIVE` if there is no binary for this platform, it cannot be
- * loaded, or its ABI version differs.
+ * loaded, its ABI version differs, or this is not Node.js.
  */
 export function loadBinding(): Binding {
+  if (loaded !== undefined) return loaded
+  requireNode('a member, a unit or access to storage')
   try {
-    loaded ??= checkBinding(loadFrom(packageRoot()))
+    loaded = checkBinding(loadFrom(packageRoot()))
     return loaded
   } catch (cause) {
     // In a bundle this is the bundle's URL, or undefined if the bundle is CommonJS.

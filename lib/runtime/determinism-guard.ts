@@ -9,7 +9,8 @@
  */
 
 import crypto from 'node:crypto'
-import { syncBuiltinESMExports } from 'node:module'
+// A named import would fail on Deno, before a member can be refused there.
+import nodeModule from 'node:module'
 import timers from 'node:timers'
 import { PairError } from '../api/errors.js'
 import { isReplicatedCall, replaceDate } from './replicated-globals.js'
@@ -120,13 +121,13 @@ class Trap {
   #install(): void {
     for (const target of trapTargets()) this.#replace(target)
     this.#replaceDate()
-    syncBuiltinESMExports()
+    nodeModule.syncBuiltinESMExports()
   }
 
   #remove(): void {
     this.#current = undefined
     for (const undo of this.#undo.splice(0).reverse()) undo()
-    syncBuiltinESMExports()
+    nodeModule.syncBuiltinESMExports()
   }
 
   #replace({ holder, name, label, advice }: TrapTarget): void {

@@ -7,7 +7,8 @@
  */
 
 import crypto from 'node:crypto'
-import { syncBuiltinESMExports } from 'node:module'
+// A named import would fail on Deno, before a member can be refused there.
+import nodeModule from 'node:module'
 
 /** The values that both members agree on. */
 export interface ReplicatedValues {
@@ -58,7 +59,7 @@ export function installGlobals(): void {
       current === undefined ? Reflect.apply(original, holder, args) : current.uuid()
     Object.defineProperty(holder, 'randomUUID', { value, writable: true, configurable: true })
   }
-  syncBuiltinESMExports()
+  nodeModule.syncBuiltinESMExports()
 }
 
 /** Makes `Date` take the time from `timeOf`, which is given the previous clock. Cannot be undone. */

@@ -6,6 +6,7 @@ import { type ArbiterConfig, parseArbiter } from '../../config/arbiter.js'
 import type { SettingsObject, Warn } from '../../config/check.js'
 import { checkString, rejectUnknownKeys } from '../../config/check.js'
 import { findMember, resolveValues, settingsFor } from '../../config/settings-values.js'
+import { requireNode } from '../../native/load.js'
 import { settingsOfMember } from '../../partitions/settings.js'
 import { systemClock } from '../../runtime/clock.js'
 import { commonFlags, parseFlags, parseOrExit } from '../args.js'
@@ -53,6 +54,7 @@ export async function recordCommand(args: readonly string[]): Promise<void> {
   const owner = { pair, member: 'a', secrets, clock: systemClock, random: Math.random } as const
   const arbiter = await openArbiter(settings.arbiter, owner)
   try {
+    if (settings.arbiter.kind === 'witness' && secrets.length > 0) requireNode('TLS to a witness')
     printJson((await arbiter?.read()) ?? null)
   } catch (error) {
     const code = isPairError(error) ? ` (${error.code})` : ''

@@ -14,6 +14,7 @@ import { isLoopback, parseHostPort } from '../../config/addresses.js'
 import type { SettingsObject, Warn } from '../../config/check.js'
 import { checkString, invalidType, invalidValue, rejectUnknownKeys } from '../../config/check.js'
 import { resolveValues } from '../../config/settings-values.js'
+import { requireNode } from '../../native/load.js'
 import { checkProcess, probeSettings, serveChecks } from '../../operator/probes.js'
 import { systemClock } from '../../runtime/clock.js'
 import type { Address } from '../../util/net.js'
@@ -60,6 +61,11 @@ export interface WitnessSettings {
 export async function witnessCommand(args: readonly string[]): Promise<void> {
   const settings = parseOrExit(() => witnessSettings(args), usage)
   if (settings === 'help') return console.log(usage)
+  try {
+    requireNode('a witness')
+  } catch (error) {
+    exitWithError(error)
+  }
   const { listen, folder, pairs, probes, quiet } = settings
   const log = (event: object): void => {
     if (!quiet) printJson(event)

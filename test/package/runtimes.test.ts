@@ -1,0 +1,129 @@
+/** The installed package with tsx, and on Bun and Deno, which run clients but no member. */
+
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { pathToFileURL } from 'node:url'
+import t from 'tap'
+import { eventually, soon } from '../member/support.js'
+import { Authority } from '../peer/authority.js'
+import { DeployedPair, token } from '../process/deployed-pair.js'
+import { assertRunsTypeScript } from '../process/typescript.js'
+import { installTool, Project, pack } from './consumer.js'
+
+t.setTimeout(600_000)
+
+/** `.ci/install-tools full` puts them there. */
+const runtimes = {
+  Bun: ['/opt/hotpair-bun/bin/bun', '--no-install'],
+  Deno: ['/opt/hotpair-deno/bin/deno', 'run', '--allow-all', '--cached-only'],
+}
+
+const app = new Project()
+await app.run('npm', 'install', (await pack()).tarball)
+process.chdir(app.folder)
+Object.assign(app.env, {
+  DO_NOT_TRACK: '1',
+  BUN_RUNTIME_TRANSPILER_CACHE_PATH: '0',
+  DENO_NO_UPDATE_CHECK: '1',
+  DENO_DIR: app.path('deno'),
+  NO_COLOR: '1',
+})
+
+/** Prints a line for each answer until its input ends, and then the state. */
+const client = app.write(
+  'client.mjs',
+  `import { connect } from 'hotpair/client'
+const client = await connect(JSON.parse(process.argv[2]))
+let isCalling = true
+process.stdin.on('end', () => (isCalling = false)).resume()
+while (isCalling) console.log(await client.call('deposit'))
+console.log(await client.query('total'))
+await client.close()`,
+)
+
+const opener = app.write(
+  'open.mjs',
+  `import { openMember } from 'hotpair'
+import { openService } from 'hotpair/service'
+const [a, b, listen] = process.argv.slice(2)
+const pair = { pair: 'p', member: 'a', members: { a, b }, arbiter: 'none' }
+const init = () => ({})
+const report = ({ code }) => console.log(code)
+await openMember({ ...pair, app: { init, process() {}, deliver() {} } }).catch(report)
+await openService({ init, commands: {} }, { ...pair, listen }).catch(report)`,
+)
+
+const { cert, key, ca } = new Authority(t).issue()
+
+for (const [name, [program, ...flags]] of Object.entries(runtimes)) {
+  const hotpair = (...args: string[]): Promise<string> =>
+    app.run(program, ...flags, 'node_modules/hotpair/dist/cli/main.js', ...args)
+  const config = ['--config', `${name}/a.json`]
+
+  for (const transport of ['TCP', 'TLS']) {
+    t.test(`a client on ${name} survives a failover over ${transport}`, async (t) => {
+      const pair = await DeployedPair.create(t, `${name}-${transport}`)
+      const tls = transport === 'TLS' && { ca: readFileSync(ca, 'utf8') }
+      if (tls) pair.service = { tls: { cert, key } }
+      await pair.startBoth()
+      const options = { endpoints: Object.values(pair.listen), token, tls, timeoutMs: 60_000 }
+      const child = spawn(program, [...flags, client, JSON.stringify(options)], {
+        env: app.env,
+        stdio: ['pipe', 'pipe', 'inherit'],
+      })
+      t.teardown(() => child.kill('SIGKILL'))
+      const ended = once(child, 'close')
+      let out = ''
+      child.stdout.on('data', (text) => {
+        out += text
+      })
+      const lines = (): string[] => out.split('\n').slice(0, -1)
+      await eventually(() => lines().length > 20, 'calls are answered')
+      await pair.stop((await pair.roles()).primary, 'SIGKILL')
+      const wanted = lines().length + 50
+      await eventually(() => lines().length > wanted, 'the new primary answers')
+      child.stdin.end()
+      t.same(await soon(ended, 'the client has ended'), [0, null])
+      t.equal(Number(lines().at(-1)), lines().length - 1, 'each call was applied once')
+    })
+  }
+
+  t.test(`on ${name}, commands talk to a pair, but cannot be part of one`, async (t) => {
+    const pair = await DeployedPair.create(t, name)
+    await pair.useWitness('witness')
+    await pair.startBoth()
+    const before = await pair.roles()
+    t.match(await hotpair('status', ...config), 'standby')
+    t.match(await hotpair('events', ...config), 'standby')
+    await hotpair('call', 'deposit', ...config)
+    t.equal(Number(await hotpair('query', 'total', ...config)), 1)
+    await hotpair('switchover', ...config)
+    t.equal((await pair.roles()).primary, before.standby)
+
+    await Promise.all(['a', 'b', 'witness'].map((each) => pair.stop(each, 'SIGKILL')))
+    for (const args of [
+      ['run', `${name}/bank-1.mjs`, ...config],
+      ['witness', '--config', `${name}/witness.json`],
+      ['unit', '--socket', app.path('unit')],
+      ['record', ...config],
+    ]) {
+      const stderr = new RegExp(`^hotpair: .* needs Node.js, but this is ${name}.*\\n$`)
+      await t.rejects(hotpair(...args), { code: 1, stderr }, args[0])
+    }
+    const codes = await app.run(
+      program,
+      ...flags,
+      opener,
+      pair.members.a,
+      pair.members.b,
+      pair.listen.a,
+    )
+    t.equal(codes, 'ERR_HOTPAIR_NATIVE\n'.repeat(2))
+  })
+}
+
+t.test('tsx in NODE_OPTIONS reaches the child processes', async (t) => {
+  const tsx = pathToFileURL(await installTool('tsx@4', 'tsx/dist/loader.mjs'))
+  await assertRunsTypeScript(t, { NODE_OPTIONS: `--import ${tsx}` }, 'export enum Side { Buy }')
+})
