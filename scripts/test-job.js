@@ -19,12 +19,12 @@ process.on('exit', () => groups.forEach(killGroup))
  * @param {import('./test-suites.js').Job} job
  * @returns {Promise<Counts & { output: string }>}
  */
-export async function runJob({ name, args, env, needsSummary }) {
+export async function runJob({ name, node = process.execPath, args, env, needsSummary }) {
   mkdirSync(logs, { recursive: true })
   const path = join(logs, `${name.replace(/\W+/g, '-')}.log`)
   const log = openSync(path, 'w')
   // In a process group of its own, so that whatever it started ends with it.
-  const child = spawn(process.execPath, args, {
+  const child = spawn(node, args, {
     cwd: root,
     env: { TAP_TIMEOUT: '300', ...process.env, ...env },
     stdio: ['ignore', log, log],

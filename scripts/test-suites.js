@@ -8,6 +8,7 @@ import { root } from './command.js'
  * @typedef {object} Job One Node.js process.
  * @property {string} name
  * @property {readonly string[]} args
+ * @property {string} [node] The executable, if not that of this process.
  * @property {NodeJS.ProcessEnv} [env]
  * @property {boolean} [needsSummary] It fails unless it prints how many tests it ran.
  *
@@ -33,6 +34,8 @@ const assignments = [
   // Whole builds and exhaustive checks.
   ['full', 'package/release', 'package/git', 'tidy/headers', 'core/reach', 'process/demo-faults'],
   ['full', 'process/cold-starts', 'sim/scenarios-sweeps'],
+  // Needs Bun and Deno.
+  ['full', 'package/runtimes'],
   // Twenty faults, and three hosts with three brokers.
   ['full', 'brokers/mqtt-faults', 'brokers/nats-long', 'partitions/cluster'],
   // A real kill and a real switchover.
@@ -108,6 +111,18 @@ const withNewerNats = files
   .filter(({ name }) => /^brokers\/nats-(connection|input|output)/.test(name))
   .map((job) => ({ ...job, name: `${job.name} with a newer server`, env: newerNats }))
 
+/** The current LTS and newest release, the previous LTS, and the oldest supported version. */
+const quickOnEachNode = ['26', '24', '20'].map((major) => {
+  const bin = `/opt/hotpair-node${major}/bin`
+  return {
+    ...command(`quick suite on Node.js ${major}`, 'scripts/test.js'),
+    node: `${bin}/node`,
+    // Built with a shared libuv, Node.js 20 refuses seteuid() unless io_uring is off, its default.
+    env: { PATH: `${bin}:${process.env['PATH']}`, UV_USE_IO_URING: '0' },
+    needsSummary: true,
+  }
+})
+
 const sim = 'build-dev/test/sim/swarm/main.js'
 const demo = 'build-dev/examples/demo/main.js'
 
@@ -139,6 +154,7 @@ export const suites = {
     concurrency: 1,
     failsOnSkip: true,
     jobs: [
+      ...quickOnEachNode,
       ...filesOf('full'),
       command('seeds 61 to 1,000', `${sim} --seed 61 --seeds 940`),
       command('checkout with 30 kills', 'build-dev/test/examples/checkout.test.js 30'),
