@@ -11,10 +11,14 @@ import {
   type Warn,
 } from '../config/check.js'
 import { decodeText, encodingProblem } from '../config/encoding.js'
-import { maxFileBytes, readOptionFile } from '../config/files.js'
+import { envRemedy, maxFileBytes, pathProblem, readOptionFile } from '../config/files.js'
 import { minSecretLength } from '../config/secret.js'
 import { parseSettingsFile } from '../config/settings-file.js'
-import type { OperatorOptions } from '../operator/options.js'
+import {
+  type OperatorOptions,
+  type OperatorSettings,
+  operatorSettings,
+} from '../operator/options.js'
 import { printWarning } from './output.js'
 
 /** The keys that `readSecrets` reads. */
@@ -111,9 +115,9 @@ const placeholder =
   /\$\{\w+(:?[-?=][^{}]*)?\}|^(\$\{.+\}|\$\(.+\)|\$([A-Z_][A-Z\d_]*|[a-z]+_\w+|env:\w+)|%\w+%|\{\{.+\}\}|<[\w %=.-]+>)$/
 
 const mistakes: readonly (readonly [pattern: RegExp, problem: string])[] = [
-  [placeholder, 'looks like an unfilled placeholder; hotpair does not expand variables'],
+  [placeholder, `looks like an unfilled placeholder; ${envRemedy}`],
   [
-    /^(export )?[A-Z_]*(SECRET|TOKEN|PASSWORD)\w*=./,
+    /^(export )?(?=[A-Z_]*(SECRET|TOKEN|PASSWORD))\w+=./,
     'has the form NAME=value; give only the value',
   ],
   [/^["'“‘].*["'”’]$/, 'is in quotation marks, which count as part of the value'],
@@ -132,9 +136,25 @@ export function warnIfDubious(subject: string, value: unknown, warn: Warn): void
   if (problem !== undefined) warn(`${subject} ${problem}`)
 }
 
+/** Warns about a path that would be created or used as it is written, such as `~/data`. */
+export function warnIfDubiousPath(key: string, path: unknown, warn: Warn): void {
+  const problem = typeof path === 'string' ? pathProblem(path) : undefined
+  if (problem !== undefined) warn(`${key} ${problem}`)
+}
+
+/** Runs the validator of a function's options on `section` of a file, whose keys it then names. */
+export function inSection<Settings>(section: string, check: () => Settings): Settings {
+  try {
+    return check()
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error
+    // Each message begins with its key.
+    throw new ConfigError(`${section}.${error.key}`, `${section}.${error.message}`)
+  }
+}
+
 /** The `operator` section of a member's file. An `override` token replaces the configured one. */
-export function operatorSection(given: unknown, override?: string): OperatorOptions | undefined {
-  if (given === undefined) return undefined
+export function operatorSection(given: unknown, override?: string): OperatorSettings {
   const section = checkObject<SettingsObject>('operator', given, operatorKeys)
   const { listen, peer } = section
   const token =
@@ -142,6 +162,6 @@ export function operatorSection(given: unknown, override?: string): OperatorOpti
     (section['tokenFile'] === undefined
       ? section['token']
       : tokenInFile('operator.tokenFile', section['tokenFile']))
-  // The caller validates this cast with `operatorSettings`.
-  return { listen, peer, token } as OperatorOptions
+  // `operatorSettings` validates this cast.
+  return inSection('operator', () => operatorSettings({ listen, peer, token } as OperatorOptions))
 }

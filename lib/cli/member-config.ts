@@ -7,23 +7,25 @@ import { ConfigError } from '../api/errors.js'
 import type { App, MemberOptions } from '../api/options.js'
 import type { Addresses } from '../config/addresses.js'
 import type { SettingsObject, Warn } from '../config/check.js'
-import { checkBoolean, checkObject, invalidValue } from '../config/check.js'
-import { type Config, parseMemberOptions } from '../config/index.js'
+import { checkBoolean, checkObject, invalidValue, rejectUnknownKeys } from '../config/check.js'
+import { type Config, optionKeys, parseMemberOptions } from '../config/index.js'
 import { NormalizedSecret } from '../config/secret.js'
 import { requireMember, settingsFor } from '../config/settings-values.js'
 import { type MqttOptions, mqtt } from '../connectors/mqtt/index.js'
 import { type NatsOptions, nats } from '../connectors/nats/index.js'
 import { hookSettingsOf, type NotifyOptions } from '../operator/notify/index.js'
-import { type OperatorSettings, operatorSettings } from '../operator/options.js'
+import type { OperatorSettings } from '../operator/options.js'
 import { probeSettings } from '../operator/probes.js'
 import { type AccessOptions, accessKeys, parseAccess } from '../service/options.js'
 import type { Address } from '../util/net.js'
 import {
+  inSection,
   operatorSection,
   readSecrets,
   readSettings,
   tokenInFile,
   warnIfDubious,
+  warnIfDubiousPath,
 } from './config-file.js'
 
 /** Each switches on the module's export of that name. */
@@ -47,6 +49,11 @@ export interface MemberSettings {
 }
 
 const wildcards: readonly string[] = ['0.0.0.0', '::']
+const codeKeys: readonly string[] = ['app', 'signal', 'connector']
+const fileKeys: ReadonlySet<string> = new Set([
+  ...[...optionKeys].filter((key) => !codeKeys.includes(key)),
+  ...['secretFile', 'service', 'operator', 'probes', 'notify', 'nats', 'mqtt'],
+])
 const notifyKeys = ['command', 'deadlineMs'] as const
 
 /** Lets the other options be validated without loading the application. */
@@ -66,28 +73,46 @@ export function checkMemberFile(given: SettingsObject, warn: Warn, flag?: string
 export function checkMemberSettings(given: SettingsObject, warn: Warn): MemberSettings {
   const { secret, secretFile, operator: section, notify: hook, service: access, ...others } = given
   const { nats: _nats, mqtt: _mqtt, probes: _probes, ...rest } = others
-  for (const key of ['app', 'signal', 'connector']) {
+  for (const key of codeKeys) {
     if (key in rest) throw invalidValue(key, 'must be omitted from a settings file', rest[key])
   }
+  rejectUnknownKeys(given, fileKeys, '')
   const { connector, mqtt } = brokerSection(given, warn)
   const [first, second] = readSecrets('', { secret, secretFile }, warn)
   const both = first && second ? ([first, second] as const) : undefined
   const secrets = both && secretFile !== undefined ? new NormalizedSecret(both) : (both ?? first)
-  // `configOf` validates this cast below.
+  // `parseMemberOptions` validates this cast below.
   const options = { ...rest, secret: secrets, connector } as unknown as MemberSettings['options']
-  const operator = operatorSection(section)
-  const operatorConfig = operator && operatorSettings(operator)
+  const operatorConfig = section === undefined ? undefined : operatorSection(section)
   const notify = notifySection(hook)
   const config = parseMemberOptions({ ...options, app: stubApp })
   if (operatorConfig) checkPortConflict('operator', operatorConfig, config.addresses)
   const probes = given['probes'] === undefined ? undefined : probeSettings(given['probes'])
   if (probes) checkPortConflict('probes', probes, config.addresses)
+  warnOfPaths(options, warn)
+  if (['token', 'tokenFile'].every((key) => Object(section)[key] !== undefined)) {
+    warn('operator.token is ignored, because operator.tokenFile is set; remove one')
+  }
   warnIfDubious('operator.token', operatorConfig?.token, warn)
   const { arbiter } = config
   if (arbiter.kind === 'etcd') warnIfDubious('arbiter.etcd.password', arbiter.password, warn)
   const service = serviceSection(access, config, { operator: operatorConfig, probes })
   for (const token of [service.token].flat()) warnIfDubious('service.token', token, warn)
   return { options, notify, operatorConfig, probes, service, config, mqtt }
+}
+
+/** Any other path names a file that has been read by now. */
+function warnOfPaths(options: MemberSettings['options'], warn: Warn): void {
+  const { folder, storage, journal, unitSocket } = options
+  for (const [key, path] of Object.entries({
+    folder,
+    unitSocket,
+    'storage.folder': storage?.folder,
+    'storage.module': String(storage?.module).startsWith('file:') ? undefined : storage?.module,
+    'journal.folder': journal?.folder,
+  })) {
+    warnIfDubiousPath(key, path, warn)
+  }
 }
 
 function brokerSection(given: SettingsObject, warn: Warn) {
@@ -122,6 +147,9 @@ function serviceSection(
       'service.token',
       'set either service.token or service.tokenFile, not both',
     )
+  }
+  if (Array.isArray(tokenFile) && tokenFile.length !== 2) {
+    throw invalidValue('service.tokenFile', 'must be a path, or two during a rotation', tokenFile)
   }
   const read = (path: unknown) => tokenInFile('service.tokenFile', path)
   const readAll = () => (Array.isArray(tokenFile) ? tokenFile.map(read) : read(tokenFile))
@@ -174,8 +202,8 @@ function checkPortConflict(
 function notifySection(given: unknown): NotifyOptions | undefined {
   if (given === undefined) return undefined
   const parts = checkObject<Record<'command' | 'deadlineMs', unknown>>('notify', given, notifyKeys)
-  // `ordersOf` validates this cast.
+  // `hookSettingsOf` validates this cast.
   const notify = parts as unknown as NotifyOptions
-  hookSettingsOf(notify)
+  inSection('notify', () => hookSettingsOf(notify))
   return notify
 }

@@ -12,7 +12,7 @@ import type { SettingsObject } from '../config/check.js'
 import { withoutCredentials } from '../config/check.js'
 import { findMember, resolveValues, settingsFor } from '../config/settings-values.js'
 import { OperatorClient, OperatorError } from '../operator/client.js'
-import { defaultListen, operatorSettings, operatorUrl } from '../operator/options.js'
+import { defaultListen, operatorUrl } from '../operator/options.js'
 import {
   isSeen,
   type MemberStatus,
@@ -135,7 +135,7 @@ function readEndpoints(
     }
     const endpointOf = (id: MemberId) => {
       const file = settingsFor(given, id, env)
-      return { file, ...operatorSettings(operatorSection(file['operator'], flagToken)) }
+      return { file, ...operatorSection(file['operator'], flagToken) }
     }
     const member = findMember(given, undefined, env)
     const own = endpointOf(member ?? 'a')
@@ -181,7 +181,7 @@ export function allPartitions(
 }
 
 function sharedToken(section: unknown, flagToken: string | undefined): string | undefined {
-  return operatorSettings(operatorSection(section ?? {}, flagToken)).token
+  return operatorSection(section ?? {}, flagToken).token
 }
 
 /** A host alone gets the default port; a port alone means this host. */

@@ -107,7 +107,7 @@ function rejectDuplicatePorts(addresses: readonly Address[]): void {
 }
 
 /** Normalizes spellings that are known to mean the same host without asking a resolver. */
-function canonicalHost(host: string): string {
+export function canonicalHost(host: string): string {
   if (isIP(host) === 6) return new URL(`tcp://[${host}]`).host
   const name = host.toLowerCase().replace(/\.$/, '')
   return name === 'localhost' ? '127.0.0.1' : name

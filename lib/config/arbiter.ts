@@ -7,7 +7,14 @@ import { ConfigError } from '../api/errors.js'
 import type { EtcdArbiter, EtcdTls, WitnessArbiter } from '../api/options.js'
 import type { Address } from '../util/net.js'
 import { isLoopback, isPortAsHost, parseHostPort } from './addresses.js'
-import { checkNumber, checkObject, checkString, invalidValue, rejectUnknownKeys } from './check.js'
+import {
+  checkNumber,
+  checkObject,
+  checkString,
+  invalidValue,
+  rejectUnknownKeys,
+  urlOf,
+} from './check.js'
 import { checkPath, maxFileBytes, readOptionFile } from './files.js'
 import { certificatePem, keyPairPem, type NamedFile, parseCertificate } from './pem.js'
 
@@ -114,7 +121,7 @@ function parseEndpoints(key: string, value: unknown, hasTls: boolean): readonly 
   }
   const form = "must be like 'https://etcd-1:2379': a scheme, a host, a port and nothing else"
   return list.map((each) => {
-    const url = typeof each === 'string' && URL.canParse(each) ? new URL(each) : undefined
+    const url = typeof each === 'string' ? urlOf(each) : undefined
     const isHttp = url?.protocol === 'http:'
     const isOrigin = url?.pathname === '/' && url.search === '' && url.username === ''
     if (url === undefined || !(isHttp || url.protocol === 'https:') || !isOrigin) {

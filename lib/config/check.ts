@@ -17,6 +17,9 @@ export type SettingsObject = Readonly<Record<string, unknown>>
 /** Longer values are truncated in messages. */
 const maxShownLength = 100
 
+/** Without the query, which may carry a token. A host name has at most 253 characters. */
+const maxUrlLength = 2_048
+
 /** Properties whose values are masked in messages, at any depth. */
 const secretKeys: ReadonlySet<string> = new Set(['secret', 'password', 'token'])
 
@@ -131,7 +134,13 @@ export function describeValue(value: unknown): string {
 
 function maskSecrets(key: string, value: unknown): unknown {
   if (secretKeys.has(key)) return '…'
-  return typeof value === 'string' && /:.*@/s.test(value) ? withoutCredentials(value) : value
+  return typeof value === 'string' && /^[^:]*:.*@/s.test(value) ? withoutCredentials(value) : value
+}
+
+/** Undefined if `text` is not a URL. The parser takes quadratic time for a long non-ASCII host. */
+export function urlOf(text: string): URL | undefined {
+  const [beforeQuery = ''] = text.split('?', 1)
+  return beforeQuery.length <= maxUrlLength && URL.canParse(text) ? new URL(text) : undefined
 }
 
 /** Hides the credentials in a URL, for a message that may be logged. */

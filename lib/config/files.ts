@@ -15,7 +15,30 @@ export const maxFileBytes: Readonly<Record<'text' | 'pem', number>> = { text: Mi
 
 /** Validates the file path in the option `key`. Throws ConfigError. */
 export function checkPath(key: string, value: unknown): string {
-  return checkString(key, value, 1, 4_096)
+  if (typeof value !== 'string' || !value.includes('-----BEGIN')) {
+    return checkString(key, value, 1, 4_096)
+  }
+  throw new ConfigError(key, `${key} must be the path of a file, not its content`)
+}
+
+/** The advice for a value that was meant to be expanded. */
+export const envRemedy = 'in a settings file, { "env": "NAME" } reads a variable'
+
+const pathMistakes: readonly (readonly [pattern: RegExp, problem: string])[] = [
+  [/^~/, 'begins with ~, which hotpair does not expand; write the absolute path'],
+  [
+    /\$[{(A-Za-z_]|%\w+%|^%[A-Za-z](\/|$)|\{\{|<[\w .-]+>/,
+    `has a placeholder, which hotpair does not expand; ${envRemedy}`,
+  ],
+  [/^["'“‘]/, 'is in quotation marks, which count as part of the path'],
+  [/^\s|\s(\/|$)/, 'has white space at an end of a name, which counts as part of the path'],
+  [/^(file:|[A-Za-z]:[\\/])/, 'is a URL or a Windows path, which counts as a relative path'],
+  [/(?! )[\p{Cc}\p{Cf}\p{Z}]/u, 'contains invisible characters'],
+]
+
+/** Why `path`, taken literally, is probably not what its owner meant. Continues "the path …". */
+export function pathProblem(path: string): string | undefined {
+  return pathMistakes.find(([pattern]) => pattern.test(path))?.[1]
 }
 
 /** Makes the folder in the option `key` absolute; it need not exist. Throws ConfigError. */
@@ -75,5 +98,7 @@ function tooLarge(maxBytes: number): RangeError {
 }
 
 function unreadable(key: string, path: string, cause: unknown): ConfigError {
-  return new ConfigError(key, `${key}: the file ${path} cannot be read: ${reasonOf(cause)}`)
+  const problem = pathProblem(path)
+  const hint = problem === undefined ? '' : `; the path ${problem}`
+  return new ConfigError(key, `${key}: the file ${path} cannot be read: ${reasonOf(cause)}${hint}`)
 }

@@ -8,6 +8,7 @@ import { existsSync } from 'node:fs'
 import { ConfigError } from '../api/errors.js'
 import type { MemberId } from '../util/branded.js'
 import { describeValue, invalidValue, type SettingsObject } from './check.js'
+import { minSecretLength } from './secret.js'
 
 export interface ValueSources {
   /** Without it, a value per member is refused. */
@@ -104,7 +105,10 @@ function readVariable(key: string, form: { env: unknown }, env: NodeJS.ProcessEn
 }
 
 function variableError(key: string, { name }: Variable, problem: string): ConfigError {
-  return new ConfigError(key, `${key}: the environment variable ${name} ${problem}`)
+  // A template may have put the secret itself in place of the name.
+  const couldBeSecret = /(secret|token|password)$/.test(key) && name.length >= minSecretLength
+  const shown = couldBeSecret && /[a-z]/.test(name) ? `${name.slice(0, 2)}…` : name
+  return new ConfigError(key, `${key}: the environment variable ${shown} ${problem}`)
 }
 
 function convert(variable: Variable, { key, pattern }: Place, isPartitions: boolean): unknown {

@@ -1,13 +1,13 @@
 /** What all connectors need to reach a broker: its URL and a client package. */
 
 import { ConfigError, PairError, reasonOf } from '../api/errors.js'
-import { withoutCredentials } from '../config/check.js'
+import { urlOf, withoutCredentials } from '../config/check.js'
 
 /** A URL with one of `schemes`, of which the first is the default. Throws ConfigError. */
 export function parseBrokerUrl(key: string, given: unknown, schemes: readonly string[]): URL {
   const text = typeof given === 'string' ? given : ''
   const full = text.includes('://') ? text : `${schemes[0]}://${text}`
-  const url = URL.canParse(full) ? new URL(full) : undefined
+  const url = urlOf(full)
   // A slash in a password moves the rest of the credentials into the path.
   if (url?.username || url?.password || url?.pathname.includes('@')) {
     throw new ConfigError(key, `${key} must not contain credentials; use user and password`)

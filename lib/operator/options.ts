@@ -1,11 +1,13 @@
 /** The options of `serveOperator`: defaults and validation. */
 
+import { ConfigError } from '../api/errors.js'
 import { isPortAsHost, parseListen } from '../config/addresses.js'
 import {
   checkString,
   checkToken,
   invalidValue,
   rejectUnknownKeys,
+  urlOf,
   withoutCredentials,
 } from '../config/check.js'
 import type { Logger } from './log.js'
@@ -54,7 +56,7 @@ export function operatorSettings(options: OperatorOptions = {}): OperatorSetting
   const { host, port } = parseListen('listen', listen)
   if (token !== undefined) checkToken('token', token)
   else if (!isLocalHost(host)) {
-    throw invalidValue('token', `is needed, because other hosts can reach ${host}`, token)
+    throw new ConfigError('token', `token is needed, because other hosts can reach ${host}`)
   }
   if (logger !== undefined && !isLogger(logger)) {
     throw invalidValue('logger', 'must have the methods info, warn and error', logger)
@@ -72,7 +74,7 @@ export function isLocalHost(host: string): boolean {
  * because requests would silently drop a path or credentials.
  */
 export function operatorUrl(input: string): URL | undefined {
-  const url = URL.canParse(input) ? new URL(input) : undefined
+  const url = urlOf(input)
   if (url === undefined || !['http:', 'https:'].includes(url.protocol)) return undefined
   return url.href === `${url.origin}/` && !isPortAsHost(url.hostname) ? url : undefined
 }

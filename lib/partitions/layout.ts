@@ -5,7 +5,7 @@
 
 import { isIP } from 'node:net'
 import { ConfigError } from '../api/errors.js'
-import { parseHostPort } from '../config/addresses.js'
+import { canonicalHost, parseHostPort } from '../config/addresses.js'
 import { checkNumber, checkString, invalidType, invalidValue } from '../config/check.js'
 import type { MemberId } from '../util/branded.js'
 import { formatAddress } from '../util/net.js'
@@ -107,7 +107,21 @@ export function parseLayout(given: { readonly [Key in keyof PartitionLayout]?: u
       createSeat(hostName, addresses.get(hostName) ?? '', port + portsPerPartition * index)
     return { index, pair: `${name}-${index}of${count}`, a: seatOf(a), b: seatOf(b) }
   })
+  const regularNames = new Set(regular.map(([hostName]) => hostName))
+  const keyOf = ({ hostName }: Seat) =>
+    `${regularNames.has(hostName) ? 'hosts' : 'spareHosts'}.${hostName}`
+  for (const partition of partitions) checkSeats(partition, keyOf)
   return { name, port, hostNames: [...addresses.keys()], addresses, partitions }
+}
+
+/** Only the hosts that have a member must be usable: a released file may list others. */
+function checkSeats({ a, b }: Partition, keyOf: (seat: Seat) => string): void {
+  for (const seat of [a, b]) {
+    if (URL.canParse(`http://${seat.operator}`)) continue
+    throw invalidValue(keyOf(seat), 'must be a host name or an IP address', seat.host)
+  }
+  if (canonicalHost(a.host) !== canonicalHost(b.host)) return
+  throw invalidValue(keyOf(b), `must be another host than ${keyOf(a)}`, b.host)
 }
 
 /** Where a member of partition `index` would be on each host. */
@@ -128,7 +142,8 @@ function createSeat(hostName: string, host: string, port: number): Seat {
 }
 
 function findRepeated(values: readonly string[]): readonly string[] {
-  return values.filter((value, at) => values.indexOf(value) !== at)
+  const seen = new Set<string>()
+  return values.filter((value) => seen.size === seen.add(value).size)
 }
 
 function entriesOf(key: string, given: unknown, example: string): [string, unknown][] {

@@ -6,6 +6,7 @@
 import { dirname, join } from 'node:path'
 import { ConfigError } from '../api/errors.js'
 import type { MemberOptions } from '../api/options.js'
+import { isLoopback } from '../config/addresses.js'
 import {
   checkBoolean,
   checkNumber,
@@ -98,12 +99,7 @@ export function checkPartitionSettings(
     probes: given['probes'] === undefined ? undefined : probesOf(given['probes'], layout),
     folders: [],
   }
-  // Members differ only in their addresses, and of those only the host can make a setting invalid.
-  const configs = layout.hostNames.flatMap((hostName) => {
-    const [first] = membersOn(layout, hostName)
-    return first ? [first] : []
-  })
-  const checked = configs.map(({ partition, member }, at) =>
+  const checked = distinctMembers(file).map(({ partition, member }, at) =>
     settingsOfMember(file, partition, member, { check, warn: at === 0 ? warn : () => {} }),
   )
   const { folder, storage, journal } = checked[0]?.config ?? {}
@@ -122,6 +118,24 @@ function probesOf(section: unknown, { partitions }: Layout): Address {
     ])
   if (!taken.includes(address.port)) return address
   throw invalidValue('probes.listen', 'must use a port that no partition uses', address.port)
+}
+
+/**
+ * One member of each kind. Members differ only in their addresses. A setting can be invalid because
+ * the host is not loopback, or because the certificate, which has room for few names, lacks it.
+ */
+function distinctMembers({ given, layout }: PartitionSettings): ReturnType<typeof membersOn> {
+  const certificate = sectionOf(given, 'certificate')
+  const isByHost = certificate !== undefined && certificate['names'] === undefined
+  const kinds = new Map<string, { partition: Partition; member: MemberId }>()
+  for (const partition of layout.partitions) {
+    for (const member of ['a', 'b'] as const) {
+      const { host } = partition[member]
+      const kind = isByHost ? host : `${member} ${isLoopback(host)}`
+      if (!kinds.has(kind)) kinds.set(kind, { partition, member })
+    }
+  }
+  return [...kinds.values()]
 }
 
 /** Tools sort keys by their characters, or with numbers in their numeric order. */

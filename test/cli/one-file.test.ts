@@ -77,6 +77,7 @@ t.test('a wrong form is refused by its key, without the value', async (t) => {
     ['pair', { pair: { env: 'toString' } }],
     ['pair', { pair: { env: '$POD' } }],
     ['secret', { secret: { env: 'DIGITS', default: digits } }],
+    ['secret', { secret: { env: `x${digits}` } }],
     ['secret', { secret: { a: digits } }],
     ['windowMs', { windowMs: { a: 500, b: 600 } }],
     ['storage', { storage: { a: { folder: 'x' }, b: { folder: 'y' } } }],

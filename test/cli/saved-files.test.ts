@@ -1,5 +1,6 @@
 /** Settings, secrets, tokens and addresses as people save and type them. */
 
+import { resolve } from 'node:path'
 import t from 'tap'
 import { checkCommand } from '#lib/cli/commands/check.js'
 import { readSettings } from '#lib/cli/config-file.js'
@@ -43,7 +44,10 @@ t.test('an unusable file is refused without quoting a value', async (t) => {
     t.throws(() => read(text), { code, key: '--config', message: /^(?!.*fake)/ })
   }
   t.throws(() => read('{\u00a0}'), { code, message: 'U+00A0' })
-  t.throws(() => memberSettings(save('{ "member": 0, "__proto__": {} }')), { code, key: '__proto__' })
+  t.throws(() => memberSettings(save('{ "member": 0, "__proto__": {} }')), {
+    code,
+    key: '__proto__',
+  })
 })
 
 t.test('an oversized file is refused with the limit', async (t) => {
@@ -81,6 +85,7 @@ t.test('a dubious value is used with a warning, and fails the check', async (t) 
     ...inFile.map((content) => settings({ secretFile: save(content) })),
     settings({ operator: { token: placeholder } }),
     settings({ arbiter: { etcd: { endpoints: 'http://e', user: 'u', password: placeholder } } }),
+    settings({ operator: { token: secret, tokenFile: save(secret) } }),
     save(Buffer.from(json({ pair: 'Straße' }), 'latin1')),
   ]) {
     const warnings: string[] = []
@@ -94,6 +99,56 @@ t.test('a dubious value is used with a warning, and fails the check', async (t) 
     const { config } = memberSettings(settings({ secretFile: save(content) }), () => {})
     t.same(config.secrets, [content.toString()], 'as 0.1.0 reads it')
   }
+})
+
+t.test('a path that looks unexpanded is used as written, with a warning', async (t) => {
+  const warningsOf = (changes: object) => {
+    const warnings: string[] = []
+    const { config } = memberSettings(settings(changes), (message) => warnings.push(message))
+    return { config, keys: warnings.map((message) => message.split(' ')[2]) }
+  }
+  for (const folder of ['~/data', `\${DIR}`, '/var/$DIR', '%DIR%', '%S/x', ' /x', '/x ', '"/x"']) {
+    const { config, keys } = warningsOf({ storage: { folder } })
+    t.same([config.storage?.folder, keys], [resolve(folder), ['storage.folder']], folder)
+  }
+  const storage = { folder: '/my data/~1/50%', module: '~/app.mjs' }
+  const others = { folder: '~', journal: { folder: '~' }, unit: 'process', unitSocket: '/$RUN' }
+  t.same(warningsOf({ ...others, storage }).keys, [
+    'folder',
+    'unitSocket',
+    'storage.module',
+    'journal.folder',
+  ])
+})
+
+t.test('a refusal names the key as the file has it', async (t) => {
+  for (const [key, changes] of [
+    ['operator.listen', { operator: { listen: '7480' } }],
+    ['operator.token', { operator: { listen: '0.0.0.0:7480' } }],
+    ['operator.peer', { operator: { peer: 'b' } }],
+    ['notify.command[0]', { notify: { command: ['hook'] } }],
+    ['notify.deadlineMs', { notify: { command: [process.execPath], deadlineMs: 0 } }],
+    ['service.tokenFile', { service: { tokenFile: [save(secret)] } }],
+    ['secretFile', { secretFile: `-----BEGIN ${secret}` }],
+  ] as const) {
+    const message = new RegExp(`: ${key.replace('[', '\\[')} (?!.*fake)`)
+    t.throws(() => memberSettings(settings(changes)), { code, key, message })
+  }
+})
+
+t.test('long values are checked in linear time', async (t) => {
+  // With a quadratic check, each of these takes minutes, and the test times out.
+  const host = Array.from({ length: 300_000 }, (_, at) => String.fromCharCode(0x4e00 + (at % 2e4)))
+  const url = `http://${host.join('')}`
+  for (const [key, changes] of [
+    ['members.a', { members: { ...members, a: ':'.repeat(1e6) } }],
+    ['arbiter.etcd.endpoints', { arbiter: { etcd: { endpoints: url } } }],
+    ['mqtt.url', { mqtt: { url: url.replace('http', 'ws'), topics: 'x' } }],
+    ['service.origins', { service: { origins: [url] } }],
+  ] as const) {
+    t.throws(() => memberSettings(settings(changes)), { code, key })
+  }
+  t.doesNotThrow(() => memberSettings(settings({ secret: 'TOKEN'.repeat(2e5) }), noWarning))
 })
 
 t.test('a port is never read as a host', async (t) => {

@@ -6,7 +6,7 @@ import t from 'tap'
 import { checkMemberSettings } from '#lib/cli/member-config.js'
 import { checkPartitionsFile } from '#lib/cli/partitions-file.js'
 import { parseLayout } from '#lib/partitions/layout.js'
-import { settingsOfMember } from '#lib/partitions/settings.js'
+import { checkPartitionSettings, settingsOfMember } from '#lib/partitions/settings.js'
 import { checkReload } from '#lib/partitions/supervisor.js'
 
 const hostsOf = (count) =>
@@ -84,6 +84,24 @@ t.test('hostOrder keeps the placement when the keys are sorted', async (t) => {
   t.doesNotThrow(() => checkReload(released, pinned))
   t.throws(() => checkReload(released, read({ hosts: sorted })), { code: 'ERR_HOTPAIR_PARTITIONS' })
   t.same(warnings, [])
+})
+
+t.test('an unusable host is refused by its key, unless it has no member', async (t) => {
+  const spareHosts = { x: '127.0.0.256' }
+  t.throws(() => check({ hosts: { ...base.hosts, ...spareHosts } }), { key: 'hosts.x' })
+  t.throws(() => check({ spareHosts, placement: { 0: ['h0', 'x'] } }), { key: 'spareHosts.x' })
+  t.throws(() => check({ hosts: { x: 'host', y: 'HOST.' } }), { key: 'hosts.y' })
+  t.doesNotThrow(() => check({ spareHosts }))
+})
+
+t.test('one member of each kind is checked, however many hosts there are', async (t) => {
+  const hosts = Object.fromEntries(
+    Array.from({ length: 10_000 }, (_, at) => [`h${at}`, `127.1.${at >> 8}.${at & 255}`]),
+  )
+  const checkMember = t.captureFn(checkMemberSettings)
+  checkPartitionSettings({ ...base, partitions: 10_000, hosts }, () => {}, checkMember)
+  t.equal(checkMember.calls.length, 2)
+  t.throws(() => check({ hosts: { ...base.hosts, x: '192.0.2.1' } }), { key: 'operator.token' })
 })
 
 t.test('a member gets its own name, ports and folders', async (t) => {

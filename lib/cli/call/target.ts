@@ -142,10 +142,17 @@ function readServiceFile(given: SettingsObject, flags: TargetFlags, isLocal: boo
   return { ...access, pair: checkString('pair', given['pair'], 1, 64), endpoints }
 }
 
+/** A member refuses more than two. */
 function tokensOf({ token = [], tokenFile = [] }: SettingsObject): readonly string[] {
   return [
-    ...[token].flat().map((each) => checkToken('service.token', each)),
-    ...[tokenFile].flat().map((path) => tokenInFile('service.tokenFile', path)),
+    ...[token]
+      .flat()
+      .slice(0, 2)
+      .map((each) => checkToken('service.token', each)),
+    ...[tokenFile]
+      .flat()
+      .slice(0, 2)
+      .map((path) => tokenInFile('service.tokenFile', path)),
   ]
 }
 

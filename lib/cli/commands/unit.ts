@@ -11,7 +11,7 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ConfigError, isPairError, reasonOf } from '../../api/errors.js'
-import type { SettingsObject } from '../../config/check.js'
+import type { SettingsObject, Warn } from '../../config/check.js'
 import { checkNumber, checkString, rejectUnknownKeys } from '../../config/check.js'
 import { findMember, requireMember, resolveValues } from '../../config/settings-values.js'
 import { checkSocketPath } from '../../config/unit.js'
@@ -26,7 +26,7 @@ import { systemClock } from '../../runtime/clock.js'
 import { unitSocketPath } from '../../unit/socket-path.js'
 import { type MemberId, millis } from '../../util/branded.js'
 import { commonFlags, exitWithUsage, flag, parseFlags, parseOrExit } from '../args.js'
-import { readSettings } from '../config-file.js'
+import { readSettings, warnIfDubiousPath } from '../config-file.js'
 import { ignoreOutputErrors, printError, printJson } from '../output.js'
 
 const usage = `usage: hotpair unit (--config FILE | --socket PATH) [OPTION...]
@@ -230,8 +230,8 @@ export function unitSettings(args: readonly string[]): UnitSettings | 'help' {
   } as const
   const flags = parseFlags({ args: [...args], options }).values
   if (flags.help) return 'help'
-  const check = (given: SettingsObject) => checkFile(given, flags.member)
-  const file = flags.config === undefined ? check({}) : readSettings(flags.config, check)
+  const check = (given: SettingsObject, warn: Warn) => checkFile(given, warn, flags.member)
+  const file = flags.config === undefined ? check({}, () => {}) : readSettings(flags.config, check)
   const socket =
     flags.socket === undefined ? file.socket : checkSocketPath('--socket', flags.socket)
   if (socket === undefined) {
@@ -251,10 +251,11 @@ function parseWhole(key: string, given: string, max: number): number {
   return checkNumber(key, /^\d+$/.test(given) ? Number(given) : given, 0, max, true)
 }
 
-function checkFile(written: SettingsObject, memberFlag: string | undefined) {
+function checkFile(written: SettingsObject, warn: Warn, memberFlag: string | undefined) {
   const given = resolveValues(written, { member: findMember(written, memberFlag) })
   rejectUnknownKeys(given, fileKeys, '')
-  const { once, lingerMs, quiet } = given
+  const { socket, once, lingerMs, quiet } = given
+  warnIfDubiousPath('socket', socket, warn)
   return {
     socket: configuredSocket(given, () => requireMember(written, memberFlag)),
     once: flag('once', once),

@@ -19,7 +19,7 @@ import { checkProcess, probeSettings, serveChecks } from '../../operator/probes.
 import { systemClock } from '../../runtime/clock.js'
 import type { Address } from '../../util/net.js'
 import { commonFlags, flag, parseFlags, parseOrExit } from '../args.js'
-import { readSecrets, readSettings, secretKeys } from '../config-file.js'
+import { readSecrets, readSettings, secretKeys, warnIfDubiousPath } from '../config-file.js'
 import { ignoreOutputErrors, printError, printJson } from '../output.js'
 
 const usage = `usage: hotpair witness --config FILE [--quiet] [--json]
@@ -116,6 +116,7 @@ function checkFile(written: SettingsObject, warn: Warn): WitnessSettings {
   rejectUnknownKeys(given, fileKeys, '')
   const listen = checkListen(given['listen'])
   const folder = checkString('folder', given['folder'], 1, 4_096)
+  warnIfDubiousPath('folder', folder, warn)
   if (!isAbsolute(folder)) throw invalidValue('folder', 'must be an absolute path', folder)
   const exposed = listen.find(({ host }) => !isLoopback(host))
   const pairs = checkPairs(given['pairs'], exposed, warn)
@@ -150,7 +151,9 @@ function checkPair(
   exposed: Address | undefined,
   warn: Warn,
 ): WitnessPair {
-  const key = `pairs.${checkString('a name in pairs', name, 1, 64)}`
+  if (name.length < 1 || name.length > 64)
+    throw invalidValue('pairs', 'must have names of 1 to 64 characters', name)
+  const key = `pairs.${name}`
   if (typeof given !== 'object' || given === null || Array.isArray(given))
     throw invalidType(
       key,

@@ -2,7 +2,7 @@
 
 import type { IncomingMessage } from 'node:http'
 import { checkOptions, checkTimeout } from '../../client/options.js'
-import { checkBoolean, checkFunction, invalidValue } from '../../config/check.js'
+import { checkBoolean, checkFunction, invalidValue, urlOf } from '../../config/check.js'
 import type { CanWatch } from '../callers.js'
 
 /** The options of `ServiceServer.httpHandler`. */
@@ -65,8 +65,8 @@ export function checkOrigins(key: string, option: unknown): readonly string[] {
   return option.map((origin) => {
     if (origin === '*') return origin
     const isOrigin = typeof origin === 'string' && /^[\w+.-]+:\/\/[^/?#@*,\s]+\/?$/.test(origin)
-    if (!isOrigin || !URL.canParse(origin)) throw invalid(origin)
-    const { protocol, host } = new URL(origin)
-    return `${protocol}//${host}`
+    const url = isOrigin ? urlOf(origin) : undefined
+    if (url === undefined) throw invalid(origin)
+    return `${url.protocol}//${url.host}`
   })
 }

@@ -65,7 +65,7 @@ const wrong: readonly [object, RegExp][] = [
   [{ pairs: { one: { secret: [secret, secret, secret] } } }, /one secret, or two/],
   [{ pairs: { one: { secretFile: '/nowhere' } } }, /\/nowhere cannot be read: ENOENT/],
   [{ pairs: { one: { sekret: secret } } }, /pairs\.one\.sekret is not an option/],
-  [{ pairs: { ['x'.repeat(65)]: { secret } } }, /a name in pairs must be a string of 1 to 64/],
+  [{ pairs: { ['x'.repeat(65)]: { secret } } }, /pairs must have names of 1 to 64/],
   [{ listen: '127.0.0.1:1', pairs: { one: {}, two: { secret } } }, /for every pair or for none/],
   [{ quiet: 'yes' }, /quiet must be true or false/],
 ]
