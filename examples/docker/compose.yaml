@@ -26,23 +26,23 @@ services:
     <<: *member
     environment: { MEMBER: a, HOTPAIR_TOKEN_FILE: /run/secrets/operator }
     ports: ['127.0.0.1:7500:7500', '127.0.0.1:7502:7502']
-    volumes: ['a:/data']
+    volumes: ['data-a:/data']
   b:
     <<: *member
     environment: { MEMBER: b, HOTPAIR_TOKEN_FILE: /run/secrets/operator }
     ports: ['127.0.0.1:7501:7500', '127.0.0.1:7503:7502']
-    volumes: ['b:/data']
+    volumes: ['data-b:/data']
   witness:
     <<: *container
     command: [witness, --config, /etc/hotpair/witness.json]
     configs: [{ source: witness, target: /etc/hotpair/witness.json }]
     secrets: [secret]
-    volumes: ['witness:/data']
+    volumes: ['data-witness:/data']
 
 volumes:
-  a:
-  b:
-  witness:
+  data-a:
+  data-b:
+  data-witness:
 
 configs:
   member: { file: member.json }

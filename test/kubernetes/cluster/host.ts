@@ -7,6 +7,7 @@ import { execFile, spawnSync } from 'node:child_process'
 import fs from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 
 /** `.ci/install-tools full` installs these. */
@@ -14,16 +15,14 @@ export const tools = '/opt/hotpair-kubernetes/bin'
 export const imageNode = '/opt/hotpair-node26'
 
 /** Holds `project`, with hotpair installed. Set only inside the namespaces. */
-export const scratch = process.env['HOTPAIR_TEST_SCRATCH']
+const scratch = process.env['HOTPAIR_TEST_SCRATCH']
 
-export function whyNoCluster(): string | false {
-  if (process.getuid?.() !== 0) return 'needs root'
-  return ![tools, imageNode].every(fs.existsSync) && 'needs .ci/install-tools full'
-}
-
-/** Outside the namespaces, runs this program again inside them and exits with its result. */
-export async function enterNamespaces(): Promise<void> {
-  if (scratch !== undefined) return void (await sh('mount -t tmpfs none /run; ip link set lo up'))
+/** Runs a file of tests in the namespaces, and exits with its result. */
+export async function runInNamespaces(tests: URL): Promise<void> {
+  if (process.getuid?.() !== 0 || ![tools, imageNode].every(fs.existsSync)) {
+    const { default: t } = await import('tap')
+    return void t.pass('containers', { skip: 'needs root and .ci/install-tools full' })
+  }
   const { Project, pack } = await import('../../package/consumer.js')
   const outer = new Project()
   const project = new Project()
@@ -40,7 +39,8 @@ export async function enterNamespaces(): Promise<void> {
     npm_config_offline: 'true',
   }
   // The shell stays process 1, to reap orphans.
-  const command = ['sh', '-c', '"$@"; exit', 'sh', ...process.argv]
+  const script = 'mount -t tmpfs none /run; ip link set lo up; "$@"; exit'
+  const command = ['sh', '-ec', script, 'sh', process.execPath, fileURLToPath(tests)]
   const { status } = spawnSync('unshare', [...flags, ...command], { env, stdio: 'inherit' })
   process.exit(status ?? 1)
 }
