@@ -1,6 +1,7 @@
 /** Which folders may hold records, journals and reports, and where the default one is. */
 
-import { chmodSync, chownSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { chmodSync, chownSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
@@ -40,12 +41,13 @@ t.test("another user's volume must be writable through one of our groups", asRoo
 })
 
 t.test('a user without a passwd entry has a default folder', asRoot, async (t) => {
-  process.seteuid?.(unnamed)
-  try {
-    t.equal(defaultUserFolder(), join(tmpdir(), `hotpair-${unnamed}`))
-  } finally {
-    process.seteuid?.(0)
-  }
+  // Some builds of Node.js 20 disable seteuid(). That user may be unable to enter the folders of the
+  // checkout or of Node.js, so the child uses neither path.
+  const source = readFileSync(new URL('../../../dist/files/own-folder.js', import.meta.url), 'utf8')
+  const script = `${source}\nprocess.stdout.write(defaultUserFolder())`
+  const options = { uid: unnamed, cwd: '/', env: { TMPDIR: home }, encoding: 'utf8' } as const
+  const folder = execFileSync('/proc/self/exe', ['--input-type=module', '-e', script], options)
+  t.equal(folder, join(home, `hotpair-${unnamed}`))
 })
 
 t.test('no file is written through a symbolic link', async (t) => {
