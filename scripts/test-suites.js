@@ -75,6 +75,9 @@ const longest =
 /** Tests whose coverage counts. Collecting it slows a test down, so the others run without. */
 const covering = /^(core|wire)\//
 export const coverageFolder = join(root, '.cache/coverage')
+const withCoverage = { NODE_V8_COVERAGE: coverageFolder }
+/** Saves 0.1 s a process from Node.js 22, but makes coverage imprecise. */
+const withCompileCache = { NODE_COMPILE_CACHE: join(root, '.cache/compiled') }
 /** With extra certificates, Node.js parses its whole trust store at each start: 0.1 s a process. */
 const offline = { NODE_EXTRA_CA_CERTS: undefined }
 const withoutAsyncHooks = ['--require', './scripts/no-async-hooks.cjs']
@@ -117,8 +120,7 @@ const quickOnEachNode = ['26', '24', '20'].map((major) => {
   return {
     ...command(`quick suite on Node.js ${major}`, 'scripts/test.js'),
     node: `${bin}/node`,
-    // Built with a shared libuv, Node.js 20 refuses seteuid() unless io_uring is off, its default.
-    env: { PATH: `${bin}:${process.env['PATH']}`, UV_USE_IO_URING: '0' },
+    env: { PATH: `${bin}:${process.env['PATH']}` },
     needsSummary: true,
   }
 })
@@ -133,7 +135,7 @@ export const suites = {
     concurrency,
     jobs: filesOf('quick').map((job) => ({
       ...job,
-      env: { ...job.env, ...(covering.test(job.name) && { NODE_V8_COVERAGE: coverageFolder }) },
+      env: { ...job.env, ...(covering.test(job.name) ? withCoverage : withCompileCache) },
     })),
     after: [
       // The two excluded modules hold only types.
