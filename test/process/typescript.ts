@@ -7,8 +7,8 @@ import { eventually } from '../member/support.js'
 import { hotpair } from './commands.js'
 import { ids, StoredPair } from './stored-pair.js'
 
-/** The compaction process has a low priority, so a busy machine delays it. */
-const compactionMs = 120_000
+/** A busy machine delays a loader's start, and the compaction process with its low priority. */
+const patienceMs = 120_000
 
 /** Makes the pair's program import a TypeScript file that ends with `extra`, and returns that file. */
 export function useTypeScript(pair: StoredPair, extra = ''): string {
@@ -30,12 +30,13 @@ export async function assertRunsTypeScript(
   const storageFaults = () =>
     pair.lines.fault.filter(({ error }) => error.code === 'ERR_HOTPAIR_STORAGE')
   for (const id of ids) pair.start(id, env)
-  await pair.work()
-  await eventually(() => pair.highest('compactions') > 0, 'a snapshot was built', compactionMs)
+  const isPaired = () => pair.lines.role.some(({ role }) => role === 'standby')
+  await eventually(isPaired, 'the members are paired', patienceMs)
+  await eventually(() => pair.highest('compactions') > 0, 'a snapshot was built', patienceMs)
   t.same(storageFaults(), [], 'by the compaction process')
 
   appendFileSync(inner, '\n// Version 2.\n')
-  await eventually(() => storageFaults().length > 0, 'the next one is refused', compactionMs)
+  await eventually(() => storageFaults().length > 0, 'the next one is refused', patienceMs)
   t.match(storageFaults()[0].error.message, `${inner} has changed`)
   await pair.stop('SIGTERM')
   const replay = await hotpair(t, ['replay', join(pair.root, 'a'), '--app', pair.program], env)
