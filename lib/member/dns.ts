@@ -1,6 +1,7 @@
 /**
  * Resolves the host names in `members`. This member's own must resolve when it opens. The peer's
- * are resolved again while the peer is absent, because it may return with another address.
+ * are resolved again, because it may return with another address. DNS may lag behind such a move, so
+ * an address at which the peer has authenticated itself takes precedence.
  */
 
 import { lookup } from 'node:dns/promises'
@@ -15,8 +16,8 @@ import type { Address } from '../util/net.js'
 /** An IP version; 0 means either. */
 type Family = 0 | 4 | 6
 
-/** Resolves a name to an IP address, or rejects. */
-type Resolve = (host: string, family: Family) => Promise<string>
+/** Resolves a name to an IP address, or rejects. Of several, it keeps to `current`. */
+type Resolve = (host: string, family: Family, current?: string) => Promise<string>
 
 /** The IP addresses of both ends of each link, in the order of `members`. */
 export interface ResolvedHosts {
@@ -26,9 +27,9 @@ export interface ResolvedHosts {
 }
 
 interface ResolverOwner {
-  /** No heartbeats arrive, so the peer may have moved. */
+  /** No heartbeats arrive from the process that was linked last, so the peer may have moved. */
   isPeerAbsent(): boolean
-  /** The peer's name on `link` now resolves to `host`. */
+  /** The peer's IP address on `link` is now `host`. */
   changed(link: number, host: string): void
   /**
    * The peer's `address` does not resolve (reported once, until it resolves again), or its new
@@ -43,12 +44,15 @@ interface ResolverOwner {
  */
 const openTimeoutMs = 15_000
 
-/** The back-off between lookups while the peer is absent. */
-const minRetryMs = 500
-const maxRetryMs = 10_000
+/** Lookups are frequent for a minute after the data link changes: twice a usual DNS cache's 30 s. */
+const fastRetryMs = 1_000
+const fastRetries = 60
+const slowRetryMs = 10_000
 
-export const systemResolve: Resolve = async (host, family) =>
-  (await lookup(host, { family })).address
+export const systemResolve: Resolve = async (host, family, current) => {
+  const ips = (await lookup(host, { family, all: true })).map(({ address }) => address)
+  return ips.find((ip) => ip === current) ?? ips[0] ?? host
+}
 
 /** Tracks the IP address of the peer on each link. */
 export class PeerResolver {
@@ -65,7 +69,12 @@ export class PeerResolver {
   #self: readonly { readonly name: string; readonly ip: string }[] = []
   /** Undefined once closed. */
   #timer: Timer | undefined
-  #retryMs = minRetryMs
+  #watcher: { readonly clock: ClockPort; readonly owner: ResolverOwner } | undefined
+  #fastRetriesLeft = fastRetries
+  /** Identifies the current data link. */
+  #dataLink: symbol | undefined
+  /** The peer has authenticated itself at its last known address, so lookups are suspended. */
+  #isConfirmed = false
 
   constructor(addresses: readonly Address[], resolve: Resolve) {
     this.#addresses = addresses
@@ -121,43 +130,94 @@ export class PeerResolver {
     return ips
   }
 
-  /** Repeats the lookups with back-off while the peer is absent, until `close`. */
+  /** Repeats the lookups while the peer's address is unconfirmed, until `close`. */
   watch(clock: ClockPort, owner: ResolverOwner): void {
+    this.#watcher = { clock, owner }
     this.#reportUnresolved(owner)
-    if (this.#addresses.every(({ host }, link) => host === this.#resolved[link])) return
-    const timer = clock.setTimer(millis(this.#retryMs), () => {
-      const isAbsent = owner.isPeerAbsent()
-      const doubled = Math.max(minRetryMs, 2 * this.#retryMs)
-      this.#retryMs = isAbsent ? Math.min(doubled, maxRetryMs) : minRetryMs
-      const refreshed = isAbsent ? this.#refresh(owner) : Promise.resolve()
-      void refreshed.then(() => {
-        if (this.#timer === timer) this.watch(clock, owner)
-      })
-    })
-    this.#timer = timer
+    this.#schedule(fastRetryMs)
   }
 
-  /** The peer has other addresses from now on. Call `watch` again afterwards. */
+  /**
+   * The data link is up, with `ip` at its other end. NAT may have rewritten that, so it is used only
+   * if `isPeerThere` agrees. With several links, it is not known which one `ip` belongs to.
+   */
+  async onLinkUp(ip: string, isPeerThere: () => Promise<boolean>): Promise<void> {
+    const dataLink = Symbol()
+    this.#dataLink = dataLink
+    this.#fastRetriesLeft = fastRetries
+    const isSingle = this.#addresses.length === 1
+    this.#isConfirmed = isSingle && ip === this.#resolved[0]
+    if (this.#isConfirmed) return
+    this.#schedule(1)
+    if (!isSingle || !this.#mayBePeer(ip) || !(await isPeerThere())) return
+    if (this.#dataLink !== dataLink) return
+    this.#isConfirmed = true
+    this.#move(0, ip)
+  }
+
+  onLinkDown(): void {
+    this.#dataLink = undefined
+    this.#fastRetriesLeft = fastRetries
+    this.#schedule(fastRetryMs)
+  }
+
+  /** The peer has other addresses from now on. */
   replace(addresses: readonly Address[]): void {
-    this.close()
     this.#addresses = addresses
-    this.#retryMs = 1
+    this.#isConfirmed = false
+    this.#fastRetriesLeft = fastRetries
+    this.#schedule(1)
   }
 
   close(): void {
     this.#timer?.clear()
     this.#timer = undefined
+    this.#watcher = undefined
   }
 
+  /** A configured IP address is never replaced, and a proxy on this host is not the peer. */
+  #mayBePeer(ip: string): boolean {
+    const own = this.#self[0]?.ip ?? ''
+    if (isIP(this.#addresses[0]?.host ?? '') !== 0 || ip.includes('%')) return false
+    return ip !== own && isIP(ip) === this.#families[0] && isLoopback(ip) === isLoopback(own)
+  }
+
+  #schedule(delayMs: number): void {
+    if (this.#watcher === undefined) return
+    const { clock, owner } = this.#watcher
+    this.#timer?.clear()
+    this.#timer = undefined
+    if (this.#addresses.every(({ host }, link) => host === this.#resolved[link])) return
+    const timer = clock.setTimer(millis(delayMs), () => {
+      if (this.#dataLink === undefined && owner.isPeerAbsent()) this.#isConfirmed = false
+      void this.#refresh(owner).then(() => {
+        if (this.#timer !== timer) return
+        this.#schedule(this.#fastRetriesLeft-- > 0 ? fastRetryMs : slowRetryMs)
+      })
+    })
+    this.#timer = timer
+  }
+
+  /** One name at a time, so that a slow name server occupies only one thread of the libuv pool. */
   async #refresh(owner: ResolverOwner): Promise<void> {
-    for (const [link, address] of this.#addresses.entries()) {
+    const addresses = this.#addresses
+    for (const link of addresses.keys()) {
+      if (this.#isConfirmed) return
       const ip = await this.#lookup(link)
-      if (ip === undefined || ip === this.#resolved[link] || this.#timer === undefined) continue
-      this.#resolved[link] = ip
-      owner.changed(link, ip)
-      const message = this.#loopbackProblem(link, ip)
-      if (message !== undefined) owner.failed(address, message)
+      if (this.#isConfirmed || this.#watcher === undefined || addresses !== this.#addresses) return
+      if (ip !== undefined) this.#move(link, ip)
     }
+    if (owner.isPeerAbsent()) this.#reportUnresolved(owner)
+  }
+
+  #move(link: number, ip: string): void {
+    const owner = this.#watcher?.owner
+    const address = this.#addresses[link]
+    if (owner === undefined || address === undefined || ip === this.#resolved[link]) return
+    this.#resolved[link] = ip
+    owner.changed(link, ip)
+    const message = this.#loopbackProblem(link, ip)
+    if (message !== undefined) owner.failed(address, message)
   }
 
   /** Joins the lookup in progress, if there is one. */
@@ -170,7 +230,7 @@ export class PeerResolver {
   async #startLookup(link: number): Promise<string | undefined> {
     const { host = '' } = this.#addresses[link] ?? {}
     try {
-      const ip = await this.#resolve(host, this.#families[link] ?? 0)
+      const ip = await this.#resolve(host, this.#families[link] ?? 0, this.#resolved[link])
       this.#unresolved.delete(link)
       return ip
     } catch (cause) {

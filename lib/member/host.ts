@@ -29,6 +29,7 @@ import { nativeSnapshot } from '../native/snapshot.js'
 import { Certificates } from '../peer/certificates.js'
 import { Peer } from '../peer/peer.js'
 import type { HeartbeatState } from '../ports/heartbeat.js'
+import type { PeerHandlers } from '../ports/peer.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import { systemClock, wallText } from '../runtime/clock.js'
 import { setTrap, type TrapHandle } from '../runtime/determinism-guard.js'
@@ -39,7 +40,7 @@ import { type FolderLock, openStorage, storageOptionsOf } from '../storage/syste
 import { regionKey, settingsDigest } from '../unit/keys.js'
 import type { RemoteHeartbeat } from '../unit/remote-heartbeat.js'
 import { frameNo, type Incarnation, incarnationOf, peerOf } from '../util/branded.js'
-import type { Address } from '../util/net.js'
+import { type Address, hostOf } from '../util/net.js'
 import { packetLimit } from '../wire/limits.js'
 import { decodePresence } from '../wire/presence.js'
 import {
@@ -89,6 +90,8 @@ export class Host<State> {
   #guard: TrapHandle | undefined
   #keeper: Keeper | undefined
   #storageLock: FolderLock | undefined
+  /** The process at the other end of the most recent data link. */
+  #lastLinked: Incarnation | undefined
   /** The overridden settings that were reported last. */
   #overridden: string | undefined
 
@@ -201,7 +204,7 @@ export class Host<State> {
       await this.journal?.open()
       const { storage } = this.server
       if (storage) this.#storageLock = await openStorage(storage.place, () => storage.open())
-      await this.#openDataLink()
+      await this.#openDataLink(hosts)
       signal?.throwIfAborted()
     } catch (error) {
       await this.#release()
@@ -243,7 +246,6 @@ export class Host<State> {
     this.peerAddresses = this.peerAddresses.map(({ port }) => ({ host, port }))
     this.#peer.dialInstead(this.peerAddresses.map(dataAddress))
     this.#resolver.replace(this.peerAddresses)
-    this.#watchPeerNames()
   }
 
   /** Returns a function that ends the announced block early. */
@@ -296,7 +298,7 @@ export class Host<State> {
         fault: (error, frame, channel) => this.fault(error, frame, channel),
         takeover: (report) => this.#emit(this.#detection.takeoverEvent(report)),
         orphaned: (orphans) => this.orphans.report(orphans),
-        peerHeard: () => this.#peer.dialNow(),
+        peerHeard: () => this.#peer.onPeerHeard(() => this.heartbeat?.peerIncarnation),
         linkChanged: ({ address }, reason) =>
           this.#emit({ type: 'link', up: reason === undefined, address, reason }),
         changeArbiter: (identity) => this.arbitration.change(identity),
@@ -334,22 +336,28 @@ export class Host<State> {
     })
   }
 
-  #openDataLink(): Promise<void> {
-    return this.#peer.open({
+  #openDataLink(hosts: ResolvedHosts): Promise<void> {
+    const handlers: PeerHandlers = {
       linkUp: (link) => {
+        this.#lastLinked = link.hello.incarnation
         this.secrets.onLinkUp()
         this.#assembly.linkUp(link)
         this.#reportOverriddenSettings(link.address)
+        void this.#resolver.onLinkUp(hostOf(link.address), () => this.#peer.listensAtLinkAddress())
       },
       packet: (link, body) => this.server.onPacket(link, body),
       drained: () => this.server.onLinkWritable(),
-      linkDown: (link, reason) => this.#assembly.linkDown(link, reason),
+      linkDown: (link, reason) => {
+        this.#resolver.onLinkDown()
+        this.#assembly.linkDown(link, reason)
+      },
       refused: (refusal) => {
         // Heartbeats use the same host names, so the resolver reports this failure already.
         const isReported = refusal.code === 'ERR_HOTPAIR_ADDRESS' && this.#resolver.hasUnresolved
         if (!isReported) this.#emit({ type: 'refused', ...refusal })
       },
-    })
+    }
+    return this.#peer.open(handlers, hosts.self)
   }
 
   /** Programs that watch `refused` for differing settings still learn of them. */
@@ -377,8 +385,14 @@ export class Host<State> {
 
   #watchPeerNames(): void {
     this.#resolver.watch(systemClock, {
-      isPeerAbsent: () => this.state.peer?.condition !== 'alive',
-      changed: (link, host) => this.#assembly.unit?.setPeerHost(link, host),
+      isPeerAbsent: () => {
+        const { peer } = this.state
+        return peer?.condition !== 'alive' || peer.incarnation !== this.#lastLinked
+      },
+      changed: (link, host) => {
+        this.#assembly.unit?.setPeerHost(link, host)
+        this.#peer.dialNow()
+      },
       failed: ({ host, port }, message) => {
         const address = `${host}:${port}`
         this.#emit({ type: 'refused', code: 'ERR_HOTPAIR_ADDRESS', message, address })

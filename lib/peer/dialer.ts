@@ -6,7 +6,7 @@
  * link and reports when it goes down.
  */
 
-import { connect, type Socket } from 'node:net'
+import { connect, isIP, type Socket } from 'node:net'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
 import { type Address, formatAddress } from '../util/net.js'
@@ -47,6 +47,8 @@ export interface DialerOptions {
 export class Dialer {
   /** A replacement must have the same length, and applies from the next round. */
   addresses: readonly Address[]
+  /** By path: the IP address to connect from. The peer learns from it where this member listens. */
+  sources: readonly string[] = []
   readonly #options: DialerOptions
   readonly #clock: ClockPort
   readonly #backoff: Backoff
@@ -181,7 +183,9 @@ export class Dialer {
   }
 
   async #connect(target: Address): Promise<Socket | undefined> {
-    const socket = connect(target)
+    const localAddress = this.sources[this.#currentPath] ?? ''
+    const isUsable = isIP(localAddress) === isIP(target.host)
+    const socket = connect({ ...target, ...(isUsable && { localAddress }) })
     this.#sockets.add(socket)
     socket.once('close', () => this.#sockets.delete(socket))
     const isConnected = await this.#step(false, (finish) => {

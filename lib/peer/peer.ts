@@ -7,9 +7,9 @@
 
 import { ClosedError } from '../api/errors.js'
 import type { CertificateStatus } from '../api/status.js'
-import type { ClockPort } from '../ports/clock.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
 import type { PeerCounters, PeerHandlers, PeerPort } from '../ports/peer.js'
-import { elapsed, type Incarnation, type MemberId } from '../util/branded.js'
+import { elapsed, type Incarnation, type MemberId, millis } from '../util/branded.js'
 import type { Address } from '../util/net.js'
 import {
   commonProtocol,
@@ -25,6 +25,7 @@ import type { Certificates } from './certificates.js'
 import type { Paths } from './data-path.js'
 import { Dialer } from './dialer.js'
 import type { HandshakeContext, HandshakeOutcome } from './handshake.js'
+import { identify } from './identify.js'
 import { Link, type LinkLimits, type LinkOwner } from './link.js'
 import { Listener } from './listener.js'
 import type { PacketSocket } from './packet-socket.js'
@@ -72,6 +73,9 @@ const writeLimitBytes = 134_217_728
 // as member `b` would replace each other's link hundreds of times per second.
 const stableLinkMs = 1_000
 
+// Lets a takeover read the old link first, and the heartbeats catch up with a new one.
+const staleLinkMs = millis(500)
+
 export class Peer implements PeerPort {
   readonly #options: PeerOptions
   readonly #limits: LinkLimits
@@ -99,6 +103,8 @@ export class Peer implements PeerPort {
   #connection: PacketSocket | undefined
   #lastUnauthenticated: string | undefined
   #secretInUse = 0
+  #staleLinkTimer: Timer | undefined
+  #addressCheck: AbortController | undefined
   #closing: Promise<void> | undefined
 
   /** @throws RangeError if the pair name or a setting is too long for a hello. */
@@ -163,11 +169,17 @@ export class Peer implements PeerPort {
     return this.#options.certificates?.status
   }
 
-  async open(handlers: PeerHandlers): Promise<void> {
+  /** `ips` are those of the `listen` addresses, if known. A second lookup might give others. */
+  async open(handlers: PeerHandlers, ips: readonly string[] = []): Promise<void> {
     if (this.#handlers !== undefined) throw new Error('the data connection is already open')
     this.#handlers = handlers
+    const listen = this.#options.listen.map(({ host, port }, at) => ({
+      host: ips[at] ?? host,
+      port,
+    }))
+    if (this.#dialer) this.#dialer.sources = ips
     try {
-      await this.#listener.open(this.#options.listen, this.#resolver)
+      await this.#listener.open(listen, this.#resolver)
       if (this.#closing !== undefined) throw new ClosedError()
     } catch (error) {
       await this.close()
@@ -179,6 +191,36 @@ export class Peer implements PeerPort {
 
   dialNow(): void {
     this.#dialer?.dialNow()
+  }
+
+  /**
+   * Heartbeats arrive from the process that `heard` returns. A link to another one leads to a host
+   * that has vanished, and with unacknowledged data TCP would keep it for about 15 minutes.
+   */
+  onPeerHeard(heard: () => bigint | undefined): void {
+    this.dialNow()
+    const link = this.#link
+    if (link === undefined || link.hello.incarnation === heard()) return
+    this.#staleLinkTimer ??= this.#options.clock.setTimer(staleLinkMs, () => {
+      this.#staleLinkTimer = undefined
+      if (link.hello.incarnation !== heard()) link.close('the peer has restarted')
+    })
+  }
+
+  /**
+   * Whether the linked peer's data port is reachable at the link's remote IP address. Member `b` has
+   * dialed it. Member `a` sees a source address, and tries a handshake there. Never rejects.
+   */
+  async listensAtLinkAddress(): Promise<boolean> {
+    const link = this.#link
+    const [configured] = this.#options.dial
+    if (link === undefined || configured === undefined) return false
+    if (this.#dialer !== undefined) return true
+    this.#addressCheck?.abort()
+    this.#addressCheck = new AbortController()
+    const address = { host: link.remote.host, port: configured.port }
+    const found = await identify(address, this.#context, this.#addressCheck.signal)
+    return found === link.hello.incarnation
   }
 
   counters(): PeerCounters {
@@ -195,6 +237,7 @@ export class Peer implements PeerPort {
     const stopped = this.#dialer?.stop()
     const closed = this.#listener.close()
     this.#sides.close()
+    this.#addressCheck?.abort()
     this.#link?.close('this member is closing')
     this.#connection?.completeTeardown()
     await Promise.all([stopped, closed])
@@ -213,7 +256,9 @@ export class Peer implements PeerPort {
           outcome.kind === 'aborted' && outcome.cause !== 'cancelled' && hasReceivedData
         // Member `b` only dials, so it never adopts an incoming connection.
         const isMisdialled = outcome.kind === 'accepted' && this.#dialer !== undefined
-        if (isUnauthenticated || isMisdialled) {
+        const isAddressCheck =
+          isMisdialled && outcome.hello.incarnation === this.#link?.hello.incarnation
+        if (isUnauthenticated || (isMisdialled && !isAddressCheck)) {
           this.#counters.unauthenticated++
           this.#lastUnauthenticated = address
         }
@@ -300,6 +345,8 @@ export class Peer implements PeerPort {
 
   #down(link: Link, reason: string): void {
     this.#link = undefined
+    this.#staleLinkTimer?.clear()
+    this.#staleLinkTimer = undefined
     this.#sides.linkDown()
     const uptime = elapsed(link.since, this.#options.clock.now())
     // Notify the dialer first, so that the `linkDown` handler can call `dialNow`.

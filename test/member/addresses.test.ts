@@ -4,11 +4,10 @@
  */
 
 import { createSocket } from 'node:dgram'
-import dns from 'node:dns/promises'
-import { syncBuiltinESMExports } from 'node:module'
 import { createServer } from 'node:net'
 import { NativeError, openMember } from 'hotpair'
 import t, { type Test } from 'tap'
+import { stubNames } from './names.js'
 import {
   collect,
   echo,
@@ -101,21 +100,11 @@ for (const self of ['a', 'b'] as const) {
 
 t.test("the peer's name is known later: they find each other then", async (t) => {
   const ports = await portsOfPair()
-  const { lookup } = dns
   let isKnown = false
-  // Every module that asks for a name, the library too, gets this answer from here on.
-  Object.assign(dns, {
-    lookup: (host: string, options: object) =>
-      lookup(host === 'control-a' && isKnown ? '127.0.0.1' : host, options),
-  })
-  syncBuiltinESMExports()
-  t.teardown(() => {
-    Object.assign(dns, { lookup })
-    syncBuiltinESMExports()
-  })
+  stubNames(t, () => (isKnown ? ['127.0.0.1'] : []))
   const first = await open(t, optionsOf('a', ports, echo([]), { secret }))
   await soon(first.until('primary'), 'member a is primary')
-  const members = { a: `control-a:${ports.a}`, b: `127.0.0.1:${ports.b}` }
+  const members = { a: `control-a.test:${ports.a}`, b: `127.0.0.1:${ports.b}` }
   const patient = { members, secret, startWindowMs: 60_000 }
   const second = await open(t, optionsOf('b', ports, echo([]), patient))
   const { message } = await nextEvent(second, 'refused')
@@ -133,3 +122,21 @@ t.test('two members find each other by name', async (t) => {
   const second = await open(t, optionsOf('b', ports, echo([]), { members }))
   await soon(second.until('standby'), 'member b stands by')
 })
+
+for (const unit of ['embedded', 'process'] as const) {
+  t.test(`heartbeats follow a peer whose DNS record is stale (unit: ${unit})`, async (t) => {
+    const ports = await portsOfPair()
+    stubNames(t, () => ['127.0.0.2'])
+    const optionsWith = (self: 'a' | 'b', host: string) => {
+      const members = { a: `127.0.0.1:${ports.a}`, b: `${host}:${ports.b}` }
+      return optionsOf(self, ports, echo([]), { pair: `moved-${ports.a}`, members, secret })
+    }
+    const a = await open(t, { ...optionsWith('a', 'b.test'), unit })
+    await soon(a.until('primary'), 'member a is primary')
+    const b = await open(t, optionsWith('b', '127.0.0.3'))
+    const heardByUdp = () => b.beatStatistics().links[0]?.udp.heard ?? 0
+    await eventually(() => heardByUdp() > 0, 'UDP heartbeats reach the new address')
+    await soon(b.until('standby'), 'member b stands by')
+    t.equal(b.status().refused.connections, 0, 'the check of its address is no stranger')
+  })
+}

@@ -1,6 +1,6 @@
 /**
- * The peer's host names are resolved again with back-off while it is absent, and changes are
- * reported.
+ * The peer's host names are resolved again until it has authenticated itself at an address, and
+ * changes are reported.
  */
 
 import { getEventListeners } from 'node:events'
@@ -22,9 +22,8 @@ t.test('a name that resolves later, or anew, is followed while the peer is absen
   t.same(await names.resolvePeer([4], clock), [undefined], 'at open it may be unknown')
   const changes: string[] = []
   const unknown: string[] = []
-  let isPeerAbsent = true
   names.watch(clock, {
-    isPeerAbsent: () => isPeerAbsent,
+    isPeerAbsent: () => true,
     changed: (link, host) => changes.push(`${link} ${host}`),
     failed: (_, message) => unknown.push(message),
   })
@@ -37,15 +36,76 @@ t.test('a name that resolves later, or anew, is followed while the peer is absen
     ["the peer's address control-b:7400 cannot be resolved: no such host"],
     'and that it was unknown, twice, is reported once',
   )
-  t.ok(asked < 13, `pauses grow to 10 s: ${asked} questions in a minute`)
-  isPeerAbsent = false
+  await clock.run(70_000)
   const before = asked
-  await clock.run(120_000)
-  t.ok(asked <= before + 1, 'no lookups while the peer is alive')
+  await clock.run(130_000)
+  t.equal(asked - before, 6, 'after a minute the pause is 10 s')
   names.close()
-  isPeerAbsent = true
   await clock.run(180_000)
-  t.ok(asked <= before + 1, 'after close nobody is asked')
+  t.equal(asked - before, 6, 'after close nobody is asked')
+})
+
+/** A resolver at 10.0.0.1 whose peer's name resolves to `world.answer`. */
+async function watched(host = 'control-b') {
+  const clock = new VirtualClock()
+  const world = { answer: '10.0.0.2', isPeerAbsent: false, lookups: 0, changes: [] as string[] }
+  const names = new PeerResolver([{ host, port: 7400 }], async (name) => {
+    world.lookups += 1
+    return name === 'control-a' ? '10.0.0.1' : world.answer
+  })
+  await names.resolveAll([{ host: 'control-a', port: 7400 }], clock)
+  names.watch(clock, {
+    isPeerAbsent: () => world.isPeerAbsent,
+    changed: (_, ip) => world.changes.push(ip),
+    failed: (_, message) => world.changes.push(message),
+  })
+  return { names, world, pass: (ms: number) => clock.run(clock.now() + ms) }
+}
+
+t.test('a confirmed address outranks DNS until the peer is gone', async (t) => {
+  const { names, world, pass } = await watched()
+  await names.onLinkUp('10.0.0.3', async () => true)
+  const { lookups } = world
+  await pass(30_000)
+  names.onLinkDown()
+  await pass(30_000)
+  t.same(world.changes, ['10.0.0.3'], 'the stale record is ignored')
+  t.equal(world.lookups, lookups, 'and not even looked up')
+  Object.assign(world, { isPeerAbsent: true, answer: '10.0.0.4' })
+  await pass(1_000)
+  t.same(world.changes, ['10.0.0.3', '10.0.0.4'])
+})
+
+t.test('behind NAT, late DNS is followed although the peer is alive', async (t) => {
+  const { names, world, pass } = await watched()
+  await pass(300_000)
+  await names.onLinkUp('10.9.9.9', async () => false)
+  await pass(30_000)
+  world.answer = '10.0.0.3'
+  await pass(1_000)
+  t.same(world.changes, ['10.0.0.3'])
+})
+
+t.test('a source address that cannot be the peer is not even tried', async (t) => {
+  const cases = [
+    ['10.0.0.2', '10.0.0.3'],
+    ['control-b', '10.0.0.1'],
+    ['control-b', '127.0.0.6'],
+    ['control-b', '2001:db8::1'],
+  ] as const
+  for (const [host, source] of cases) {
+    const { names, world } = await watched(host)
+    await names.onLinkUp(source, async () => true)
+    t.same(world.changes, [], `${source} for ${host}`)
+  }
+})
+
+t.test('a confirmation that outlasts its link is ignored', async (t) => {
+  const { names, world } = await watched()
+  const confirming = names.onLinkUp('10.0.0.3', async () => true)
+  names.onLinkDown()
+  await confirming
+  t.same(world.changes, [])
 })
 
 t.test('numeric addresses are asked for once', async (t) => {
