@@ -9,6 +9,7 @@ import { maxTokenLength } from '../calls/messages.js'
 import { SocketLink } from '../calls/socket-link.js'
 import { isLoopback, parseHostPort } from '../config/addresses.js'
 import { checkSecretString, invalidType } from '../config/check.js'
+import { createLookup } from '../peer/address.js'
 import { systemClock } from '../runtime/clock.js'
 import type { Address } from '../util/net.js'
 import { ServiceClient } from './client.js'
@@ -63,7 +64,13 @@ export function createClients(
     name,
     dial: dialer(parseHostPort('endpoints', name), tls),
   })
-  return (names, pair) => new ServiceClient({ ...settings, pair, endpoints: names.map(endpointOf) })
+  return (names, pair) =>
+    new ServiceClient({
+      ...settings,
+      pair,
+      endpoints: names.map(endpointOf),
+      isBalanced: names.length === 1,
+    })
 }
 
 function parseToken(token: AccessOptions['token']): string | (() => string) {
@@ -94,6 +101,7 @@ const buffer = new Uint8Array(65_536)
 
 function dialer({ host, port }: Address, tls: ConnectionOptions | undefined): Dial {
   const name = isIP(host) === 0 ? { servername: host } : {}
+  const lookup = createLookup()
   return (handler) => {
     // Reading into one buffer bypasses the stream, and an allocation for each read.
     // Bun 1.3 passes a buffer of its own instead.
@@ -102,7 +110,9 @@ function dialer({ host, port }: Address, tls: ConnectionOptions | undefined): Di
       return true
     }
     const options = { host, port, onread: { buffer, callback } }
-    const socket = tls ? connectTls({ ...name, ...tls, ...options }) : connectTcp(options)
+    const socket = tls
+      ? connectTls({ lookup, ...name, ...tls, ...options })
+      : connectTcp({ lookup, ...options })
     const link: SocketLink = new SocketLink(socket)
     link.handler = {
       ...handler,

@@ -4,6 +4,9 @@
  *
  * A frozen primary keeps its connection open. The client leaves it as soon as its peer announces a
  * higher epoch, so no timeout of the client's is part of a failover.
+ *
+ * A single endpoint may lead to either member. Unless it has led to a responsive primary, the client
+ * opens trial connections, and moves to one that reaches a better member.
  */
 
 import { PairError, reasonOf } from '../api/errors.js'
@@ -27,6 +30,14 @@ const maxSilentChecks = 4
 const maxRedialMs = millis(500)
 /** While another member takes the calls, dialing would only compete with its takeover. */
 const redialBesideLinkMs = 50
+/** Calls work through a standby, which may be all that the endpoint ever leads to. */
+const maxTrialBesideStandbyMs = millis(5_000)
+/** The wait for a connection's first answer before a trial starts beside it. */
+const hedgeMs = 250
+/** A second without a status. One silent check can be jitter. */
+const suspectChecks = 2
+/** A trial at a silent address lasts for `maxSilentChecks`, and must not hold up the next. */
+const maxTrials = 4
 /** Above the largest `limits.resultBytes`, plus the other replies of its message. */
 const maxResponseBytes = 64 * 1_048_576
 
@@ -42,6 +53,8 @@ export interface EndpointOptions {
   /** Called once for each endpoint that belongs to another pair. */
   readonly warn?: (error: PairError) => void
   readonly endpoints: readonly { readonly name: string; readonly dial: Dial }[]
+  /** There is one endpoint, and each connection to it may reach another member. */
+  readonly isBalanced?: boolean
 }
 
 export interface EndpointsOwner {
@@ -63,7 +76,6 @@ class Endpoint {
   failure: PairError | undefined
   redial: Timer | undefined
   silentChecks = 0
-  isReported = false
   checkedBytes = 0
   readonly name: string
   readonly dial: Dial
@@ -73,6 +85,13 @@ class Endpoint {
     this.name = name
     this.dial = dial
     this.backoff = new Backoff(random)
+  }
+
+  close(): void {
+    this.redial?.clear()
+    this.link?.close()
+    this.link = undefined
+    this.status = undefined
   }
 
   /** Higher is better, and 0 is unusable. */
@@ -88,7 +107,13 @@ export class Endpoints {
   readonly #options: EndpointOptions
   readonly #codec: Codec
   readonly #owner: EndpointsOwner
-  readonly #endpoints: readonly Endpoint[]
+  #endpoints: readonly Endpoint[]
+  /** Further connections to a balanced endpoint, until their first status. */
+  readonly #trials = new Set<Endpoint>()
+  readonly #trialBackoff: Backoff
+  #trialTimer: Timer | undefined
+  /** The names of the endpoints that were reported to belong to another pair. */
+  readonly #reported = new Set<string>()
   #chosen: Endpoint | undefined
   #pair: string
   #check: Timer | undefined
@@ -98,6 +123,7 @@ export class Endpoints {
     this.#codec = codec
     this.#owner = owner
     this.#pair = options.expectedPair ?? ''
+    this.#trialBackoff = new Backoff(options.random)
     this.#endpoints = options.endpoints.map((each) => new Endpoint(each, options.random))
   }
 
@@ -134,13 +160,10 @@ export class Endpoints {
 
   close(): void {
     this.#check?.clear()
+    this.#trialTimer?.clear()
     this.#chosen = undefined
-    for (const endpoint of this.#endpoints) {
-      endpoint.redial?.clear()
-      endpoint.link?.close()
-      endpoint.link = undefined
-      endpoint.status = undefined
-    }
+    for (const endpoint of [...this.#endpoints, ...this.#trials]) endpoint.close()
+    this.#trials.clear()
   }
 
   #dial(endpoint: Endpoint): void {
@@ -158,7 +181,7 @@ export class Endpoints {
       onDrain: () => {},
       onClose: (cause) => {
         const hint = endpoint.status ? '' : '; check the port, and that both or neither use TLS'
-        const text = cause ? `failed: ${cause.message.trim()}` : `closed the connection${hint}`
+        const text = cause ? `failed: ${describeFailure(cause)}` : `closed the connection${hint}`
         const code = cause instanceof PairError ? cause.code : 'ERR_HOTPAIR_UNREACHABLE'
         this.#drop(endpoint, code, text)
       },
@@ -174,6 +197,45 @@ export class Endpoints {
       const text = `got no token: ${reasonOf(error)}`
       clock.defer(() => this.#drop(endpoint, 'ERR_HOTPAIR_UNAUTHORIZED', text))
     }
+    if (!this.#trials.has(endpoint)) this.#restartTrials()
+  }
+
+  /** Call when the condition of the current connection has changed. */
+  #restartTrials(): void {
+    this.#trialBackoff.reset()
+    this.#scheduleTrial()
+  }
+
+  #scheduleTrial(): void {
+    const { isBalanced, clock, random } = this.#options
+    const [current] = this.#endpoints
+    this.#trialTimer?.clear()
+    // Without a link, the endpoint is about to be dialed again.
+    if (!isBalanced || current?.link === undefined) return
+    const isSuspect = current.silentChecks >= suspectChecks
+    if (current.status?.rank === ranks.primary && !isSuspect) return
+    const isServed = current.score > 0 && !isSuspect
+    const backoff = this.#trialBackoff.next(isServed ? maxTrialBesideStandbyMs : maxRedialMs)
+    const delay = current.status ? Math.max(redialBesideLinkMs, backoff) : hedgeMs
+    this.#trialTimer = clock.setTimer(millis(delay), () => {
+      this.#scheduleTrial()
+      if (this.#trials.size >= maxTrials) return
+      const trial = new Endpoint(current, random)
+      this.#trials.add(trial)
+      this.#dial(trial)
+    })
+  }
+
+  /** Moves to `trial` if its member is better than the current one, and otherwise closes it. */
+  #endTrial(trial: Endpoint): void {
+    const [current] = this.#endpoints
+    this.#trials.delete(trial)
+    if (current?.status !== undefined && trial.score <= current.score) return trial.close()
+    this.#endpoints = [trial]
+    this.#choose()
+    current?.close()
+    this.#restartTrials()
+    this.#owner.onChange()
   }
 
   #onResponse(endpoint: Endpoint, response: Response): void {
@@ -190,9 +252,11 @@ export class Endpoints {
     const isNew = endpoint.status === undefined
     if (isNew) endpoint.link?.setLimit(maxResponseBytes)
     else endpoint.backoff.reset()
-    endpoint.status = response
-    endpoint.failure = undefined
+    const { score, silentChecks } = endpoint
+    Object.assign(endpoint, { status: response, failure: undefined, silentChecks: 0 })
     this.maxBytes = response.maxBytes
+    if (this.#trials.has(endpoint)) return this.#endTrial(endpoint)
+    if (isNew || endpoint.score !== score || silentChecks >= suspectChecks) this.#restartTrials()
     this.#choose()
     if (isNew) this.#owner.onChange()
   }
@@ -200,8 +264,9 @@ export class Endpoints {
   #dropForeign(endpoint: Endpoint, pair: string): void {
     const text = `belongs to the pair ${JSON.stringify(pair)}, and this client stays with ${JSON.stringify(this.#pair)}; check its endpoints`
     this.#drop(endpoint, 'ERR_HOTPAIR_WRONG_PAIR', text)
-    if (endpoint.failure && !endpoint.isReported) this.#options.warn?.(endpoint.failure)
-    endpoint.isReported = true
+    const { failure, name } = endpoint
+    if (failure && !this.#reported.has(name)) this.#options.warn?.(failure)
+    this.#reported.add(name)
   }
 
   #drop(endpoint: Endpoint, code: PairError['code'], text: string): void {
@@ -213,6 +278,8 @@ export class Endpoints {
     this.#choose()
     link.close()
     endpoint.failure = new PairError(code, `${endpoint.name} ${text}`)
+    if (this.#trials.delete(endpoint)) return
+    this.#restartTrials()
     const least = this.link === undefined ? 0 : redialBesideLinkMs
     const delay = millis(Math.max(least, endpoint.backoff.next(maxRedialMs)))
     endpoint.redial = this.#options.clock.setTimer(delay, () => this.#dial(endpoint))
@@ -232,15 +299,22 @@ export class Endpoints {
   #scheduleCheck(): void {
     this.#check = this.#options.clock.setTimer(millis(statusIntervalMs), () => {
       this.#scheduleCheck()
-      for (const endpoint of this.#endpoints) {
+      for (const endpoint of [...this.#endpoints, ...this.#trials]) {
         if (endpoint.link === undefined) continue
         const { receivedBytes } = endpoint.link
         const isSilent = receivedBytes === endpoint.checkedBytes
         endpoint.silentChecks = isSilent ? endpoint.silentChecks + 1 : 0
         endpoint.checkedBytes = receivedBytes
+        if (endpoint.status && endpoint.silentChecks === suspectChecks) this.#restartTrials()
         if (endpoint.silentChecks < maxSilentChecks) continue
         this.#drop(endpoint, 'ERR_HOTPAIR_UNREACHABLE', 'is not answering')
       }
     })
   }
+}
+
+/** Connecting to a name with several addresses fails with one error for each, and no message. */
+function describeFailure(cause: Error): string {
+  const errors: readonly unknown[] = cause instanceof AggregateError ? cause.errors : [cause]
+  return errors.map((error) => reasonOf(error).trim()).join(', ')
 }

@@ -20,7 +20,10 @@ export { connectPartitions, type PartitionsClient, type PartitionsOptions } from
 
 /** The options of `connect`. */
 export interface ClientOptions extends AccessOptions {
-  /** The `listen` address of each member as `host:port`; 1 to 8. */
+  /**
+   * The `listen` address of each member as `host:port`; 1 to 8. A single one may also be a load
+   * balancer in front of both members, or a name with the addresses of both.
+   */
   readonly endpoints: readonly string[]
   /** The pair's name. Members of other pairs are not used. Default: that of the first to answer. */
   readonly pair?: string | undefined

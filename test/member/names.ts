@@ -1,17 +1,18 @@
-/** A name server for tests. Names under `.test` never reach the system's resolver. */
+/** A name server for tests. The stubbed names never reach the system's resolver. */
 
 import dns, { type LookupAddress, type LookupOptions } from 'node:dns'
 import { syncBuiltinESMExports } from 'node:module'
 import type { Test } from 'tap'
 
-/** Until the test ends, `answer` gives the IPv4 addresses of such a name; none means unknown. */
+/** Until the test ends, `answer` gives the IPv4 addresses of `names`; none means unknown. */
 export function stubNames(
   t: Test,
   answer: (host: string) => readonly string[] | Promise<readonly string[]>,
+  names = /\.test$/,
 ): void {
   const [withCallback, withPromise] = [dns.lookup, dns.promises.lookup]
   const lookup = async (host: string, options: LookupOptions) => {
-    if (!host.endsWith('.test')) return withPromise(host, options)
+    if (!names.test(host)) return withPromise(host, options)
     const found = (await answer(host)).map((address): LookupAddress => ({ address, family: 4 }))
     if (found.length > 0) return options.all ? found : found[0]
     throw Object.assign(new Error(`getaddrinfo ENOTFOUND ${host}`), { code: 'ENOTFOUND' })
@@ -19,7 +20,7 @@ export function stubNames(
   Object.assign(dns.promises, { lookup })
   Object.assign(dns, {
     lookup(host: string, options: LookupOptions, done: (...results: unknown[]) => void) {
-      if (!host.endsWith('.test')) return withCallback(host, options, done)
+      if (!names.test(host)) return withCallback(host, options, done)
       lookup(host, options).then(
         (found) => (Array.isArray(found) ? done(null, found) : done(null, found?.address, 4)),
         done,

@@ -9,6 +9,7 @@
 import { Agent as HttpAgent, request as httpRequest } from 'node:http'
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https'
 import { reasonOf } from '../../api/errors.js'
+import { createLookup } from '../../peer/address.js'
 import type { ClockPort } from '../../ports/clock.js'
 import type { Millis } from '../../util/branded.js'
 
@@ -52,14 +53,19 @@ interface GatewayRequest {
 
 export class Gateway {
   readonly #options: GatewayOptions
-  readonly #httpAgent = new HttpAgent({ keepAlive: true })
+  readonly #httpAgent = new HttpAgent({ keepAlive: true, lookup: createLookup() })
   readonly #httpsAgent: HttpsAgent
   /** For each pending request, the function that fails it. */
   readonly #pending = new Set<(cause: unknown) => void>()
 
   constructor(options: GatewayOptions) {
     this.#options = options
-    this.#httpsAgent = new HttpsAgent({ keepAlive: true, minVersion: 'TLSv1.2', ...options.tls })
+    this.#httpsAgent = new HttpsAgent({
+      keepAlive: true,
+      lookup: createLookup(),
+      minVersion: 'TLSv1.2',
+      ...options.tls,
+    })
   }
 
   /** Rejects with a `NoResponseError`. */
@@ -96,9 +102,10 @@ export class Gateway {
           resolve({ status: response.statusCode ?? 0, body: parseBody(Buffer.concat(chunks)) })
         })
       })
-      const timer = clock.setTimer(timeout, () =>
-        fail(new Error(`no response within ${timeout} ms`)),
-      )
+      const timer = clock.setTimer(timeout, () => {
+        closeIdle(options.agent)
+        fail(new Error(`no response within ${timeout} ms`))
+      })
       const cleanUp = (): void => {
         isSettled = true
         timer.clear()
@@ -131,6 +138,11 @@ export class Gateway {
     this.#httpAgent.destroy()
     this.#httpsAgent.destroy()
   }
+}
+
+/** After a timeout the host may have vanished, and each idle connection would cost another one. */
+function closeIdle({ freeSockets }: HttpAgent): void {
+  for (const socket of Object.values(freeSockets).flat()) socket?.destroy()
 }
 
 function parseBody(bytes: Buffer): unknown {
