@@ -202,6 +202,13 @@ export interface MemberOptions<State> {
   readonly warmup?: boolean
   /** Buffer and table sizes. */
   readonly limits?: Partial<Limits>
+  /**
+   * How long opening waits for each name that it listens on to resolve to an address of this host,
+   * before it fails with `ERR_HOTPAIR_ADDRESS`. 0 to 3,600,000; default 0, and 60,000 in `hotpair run`.
+   */
+  readonly addressWaitMs?: number
+  /** Called with a line for the log when such a wait begins. */
+  readonly onAddressWait?: (message: string) => void
   /** Cancels opening, or closes the member if it aborts later. */
   readonly signal?: AbortSignal
 }

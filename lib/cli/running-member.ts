@@ -7,10 +7,12 @@ import type { Member } from '../api/member.js'
 import type { AnyDeclarations } from '../api/service.js'
 import { type MqttOptions, mqtt } from '../connectors/mqtt/index.js'
 import { openPairMember } from '../member/member.js'
+import { commandAddressWaitMs, waitForOwnAddress } from '../member/own-address.js'
 import { EventLog } from '../operator/event-log.js'
 import { type Operator, serveWithEventLog } from '../operator/http/server.js'
 import { type Notifier, notifyRoles } from '../operator/notify/index.js'
 import { describeCause, eventText } from '../operator/text/events.js'
+import { systemClock } from '../runtime/clock.js'
 import type { AppModule } from '../service/app-module.js'
 import type { Authenticate, CanWatch } from '../service/callers.js'
 import { openServiceHost, type ServiceServer } from '../service/server.js'
@@ -94,6 +96,7 @@ export class RunningMember {
     const { storage } = settings.options
     const memberOptions = {
       ...settings.options,
+      ...addressWaitOf(options),
       ...(appVersion !== undefined && { appVersion }),
       ...(storage && { storage: { module: resolve(path), ...storage } }),
       ...(settings.mqtt && { connector: mqtt({ ...settings.mqtt, messageId }) }),
@@ -159,6 +162,8 @@ export class RunningMember {
     })
     try {
       if (settings.operatorConfig) {
+        const wait = { ...addressWaitOf(this.#options), signal: this.#shutdown.signal }
+        await waitForOwnAddress(settings.operatorConfig, wait, systemClock)
         this.#operator = await serveWithEventLog(member, settings.operatorConfig, events)
         // `url` has the bound port, which matters if port 0 was configured.
         const url = `${connectableUrl(this.#operator.url)}/`
@@ -223,6 +228,12 @@ export class RunningMember {
     this.#lastOrigin = origin
     console.error(printableBlock(String(cause.stack)))
   }
+}
+
+/** A partition's member does not wait by default, because its runner retries it. */
+function addressWaitOf({ settings, partition }: RunOptions) {
+  const { addressWaitMs = partition === undefined ? commandAddressWaitMs : 0 } = settings.options
+  return { addressWaitMs, onAddressWait: printWarning }
 }
 
 function exportedFunction<Type>(

@@ -62,6 +62,8 @@ export interface Config<State> extends Policies, UnitConfig {
   readonly digestEvery: number
   readonly stateCheckMs: number
   readonly closeTimeoutMs: number
+  readonly addressWaitMs: number
+  readonly onAddressWait: ((message: string) => void) | undefined
   readonly warmup: boolean
   /** `app.deliverBatch`, if `batchOutputs` is on. */
   readonly deliverBatch: DeliverBatch | undefined
@@ -89,6 +91,7 @@ type NumberKey =
   | 'digestEvery'
   | 'stateCheckMs'
   | 'closeTimeoutMs'
+  | 'addressWaitMs'
 
 type Bounds<Default = number> = readonly [defaultValue: Default, min: number, max: number]
 
@@ -107,6 +110,7 @@ export const numberBounds: Readonly<Record<NumberKey, Bounds<number | undefined>
   digestEvery: [1_000, 0, 1_000_000_000],
   stateCheckMs: [5_000, 0, 3_600_000],
   closeTimeoutMs: [20_000, 0, 3_600_000],
+  addressWaitMs: [0, 0, 3_600_000],
 }
 
 /** The numeric options that are counts. The others are milliseconds and may be fractional. */
@@ -146,6 +150,7 @@ export const optionKeys: ReadonlySet<string> = new Set([
   'warmup',
   'batchOutputs',
   'signal',
+  'onAddressWait',
   ...Object.keys(numberBounds),
 ])
 
@@ -193,6 +198,8 @@ export function parseMemberOptions<State>(options: MemberOptions<State>): Config
     digestEvery: parseNumber(options, 'digestEvery'),
     stateCheckMs: parseNumber(options, 'stateCheckMs'),
     closeTimeoutMs: parseNumber(options, 'closeTimeoutMs'),
+    addressWaitMs: parseNumber(options, 'addressWaitMs'),
+    onAddressWait: checkOnAddressWait(options.onAddressWait),
     trap: checkOneOf('trap', trap, ['off', 'report', 'throw']),
     warmup: checkBoolean('warmup', warmup),
     limits,
@@ -310,6 +317,11 @@ function checkApp<State>(app: App<State>, stateBytes: number, isPublished: boole
   if (state === undefined || state.bytes <= stateBytes) return app
   const requirement = `must be at least the size of app.state, ${state.bytes} bytes`
   throw invalidValue('limits.stateBytes', requirement, stateBytes)
+}
+
+function checkOnAddressWait<Listener>(listener: Listener): Listener {
+  if (listener === undefined || typeof listener === 'function') return listener
+  throw invalidValue('onAddressWait', 'must be a function', listener)
 }
 
 function checkSignal(signal: unknown): AbortSignal | undefined {

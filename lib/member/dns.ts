@@ -12,6 +12,7 @@ import { isLoopback } from '../config/addresses.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
 import type { Address } from '../util/net.js'
+import { type AddressWait, waitForOwnAddress } from './own-address.js'
 
 /** An IP version; 0 means either. */
 type Family = 0 | 4 | 6
@@ -92,9 +93,12 @@ export class PeerResolver {
   async resolveAll(
     self: readonly Address[],
     clock: ClockPort,
-    signal?: AbortSignal,
+    wait: AddressWait = { addressWaitMs: 0 },
   ): Promise<ResolvedHosts> {
-    const lookups = Promise.all(self.map((each) => resolveOwn(each, this.#resolve)))
+    const { signal } = wait
+    const local: Address[] = []
+    for (const each of self) local.push(await waitForOwnAddress(each, wait, clock))
+    const lookups = Promise.all(local.map((each) => resolveOwn(each, this.#resolve)))
     const selfIps = await abortable(lookups, signal)
     this.#self = self.map(({ host }, link) => ({ name: host, ip: selfIps[link] ?? '' }))
     const peerIps = await abortable(this.resolvePeer(selfIps.map(familyOf), clock), signal)
@@ -298,6 +302,7 @@ function abortable<Value>(promise: Promise<Value>, signal?: AbortSignal): Promis
   if (signal === undefined) return promise
   return new Promise((resolve, reject) => {
     const abort = () => reject(signal.reason)
+    if (signal.aborted) abort()
     signal.addEventListener('abort', abort, { once: true })
     promise.finally(() => signal.removeEventListener('abort', abort)).then(resolve, reject)
   })

@@ -196,7 +196,7 @@ export class Host<State> {
       if (first !== undefined) await first()
       this.#installGuard()
       if (this.#config.keeper) this.#keeper = Keeper.acquire()
-      const hosts = await this.#resolver.resolveAll(addresses.self, systemClock, signal)
+      const hosts = await this.#resolver.resolveAll(addresses.self, systemClock, this.#config)
       this.#heartbeat = await this.#openHeartbeat(hosts)
       this.#assembly.attachHeartbeat(this.#heartbeat)
       signal?.throwIfAborted()

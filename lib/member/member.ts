@@ -59,7 +59,7 @@ export function openMember<State>(options: BatchOptions<State>): Promise<Member<
  *
  * @throws ConfigError if an option is invalid.
  * @throws PairError `ERR_HOTPAIR_ADDRESS` or `ERR_HOTPAIR_ADDRESS_IN_USE` if this member's address
- * cannot be used. A peer name that does not resolve is retried in the background.
+ * cannot be used (see `addressWaitMs`). A peer name that does not resolve is retried later.
  * @throws PairError `ERR_HOTPAIR_NATIVE`, `ERR_HOTPAIR_NO_MEMORY`, `ERR_HOTPAIR_SHARED_MEMORY`,
  * `ERR_HOTPAIR_UNIT`, `ERR_HOTPAIR_FOLDER` or `ERR_HOTPAIR_JOURNAL` if that resource fails.
  * @throws PairError `ERR_HOTPAIR_STORAGE`, `ERR_HOTPAIR_STORAGE_IN_USE`,

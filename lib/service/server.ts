@@ -24,8 +24,10 @@ import { invalidValue, rejectUnknownKeys } from '../config/check.js'
 import { optionKeys, parseMemberOptions } from '../config/index.js'
 import { describeAccess } from '../member/client-access.js'
 import { PairMember } from '../member/member.js'
+import { type AddressWait, waitForOwnAddress } from '../member/own-address.js'
 import { CertificateWatcher } from '../peer/certificate-watcher.js'
 import { systemClock } from '../runtime/clock.js'
+import type { Address } from '../util/net.js'
 import { appOf, type Observer } from './app.js'
 import { guardAuthenticate, guardCanWatch, parseExpose, type Reporter } from './callers.js'
 import { certificateProblems, type ServiceCertificate } from './certificate.js'
@@ -165,6 +167,7 @@ class ServiceHost<State> {
   readonly clientListener: Listener | undefined
   readonly httpListener: Listener | undefined
   readonly #access: Access
+  readonly #wait: AddressWait
   readonly #httpTarget: HttpTarget
   readonly #gateway: Gateway
   readonly #relay: Relay
@@ -182,6 +185,7 @@ class ServiceHost<State> {
     })
     const { inputBytes, queueBytes } = config.limits
     this.#access = access
+    this.#wait = config
     this.member = new PairMember(
       {
         ...config,
@@ -275,8 +279,9 @@ class ServiceHost<State> {
     })
     try {
       await this.member.open(async () => {
-        if (listen) await this.clientListener?.listen('listen', listen)
-        if (http) await this.httpListener?.listen('http', http)
+        const local = (address: Address) => waitForOwnAddress(address, this.#wait, systemClock)
+        if (listen) await this.clientListener?.listen('listen', await local(listen))
+        if (http) await this.httpListener?.listen('http', await local(http))
       })
     } catch (error) {
       await this.#closeConnections()

@@ -190,7 +190,7 @@ t.test('a signal ends the wait for a name, of either member', async (t) => {
       host === silent ? new Promise(() => {}) : Promise.resolve('10.0.0.1'),
     )
     const hosts = names
-      .resolveAll(self, new VirtualClock(), signal)
+      .resolveAll(self, new VirtualClock(), { addressWaitMs: 0, signal })
       .catch((error: unknown) => error)
     await new Promise((turn) => setImmediate(turn))
     t.equal(getEventListeners(signal, 'abort').length, silent === 'none' ? 0 : 1)

@@ -14,13 +14,14 @@ import { isLoopback, parseHostPort } from '../../config/addresses.js'
 import type { SettingsObject, Warn } from '../../config/check.js'
 import { checkString, invalidType, invalidValue, rejectUnknownKeys } from '../../config/check.js'
 import { resolveValues } from '../../config/settings-values.js'
+import { commandAddressWaitMs, waitForOwnAddress } from '../../member/own-address.js'
 import { requireNode } from '../../native/load.js'
 import { checkProcess, probeSettings, serveChecks } from '../../operator/probes.js'
 import { systemClock } from '../../runtime/clock.js'
 import type { Address } from '../../util/net.js'
 import { commonFlags, flag, parseFlags, parseOrExit } from '../args.js'
 import { readSecrets, readSettings, secretKeys, warnIfDubiousPath } from '../config-file.js'
-import { ignoreOutputErrors, printError, printJson } from '../output.js'
+import { ignoreOutputErrors, printError, printJson, printWarning } from '../output.js'
 
 const usage = `usage: hotpair witness --config FILE [--quiet] [--json]
 
@@ -81,7 +82,10 @@ export async function witnessCommand(args: readonly string[]): Promise<void> {
   const check = checkProcess(() => witness.isServing)
   const server = probes && (await serveChecks(probes, check).catch(exitWithError))
   const lock = await lockFolder(folder).catch(exitWithError)
-  await witness.open(listen).catch(exitWithError)
+  const wait = { addressWaitMs: commandAddressWaitMs, onAddressWait: printWarning }
+  await Promise.all(listen.map((address) => waitForOwnAddress(address, wait, systemClock)))
+    .then((local) => witness.open(local))
+    .catch(exitWithError)
   const stop = async (): Promise<void> => {
     await witness.close()
     await lock.release()
