@@ -242,6 +242,8 @@ export interface Status {
   readonly addresses: Readonly<Record<MemberId, readonly string[]>>
   /** Whether the standby could take over now, as far as this member can tell. */
   readonly readiness: Readiness
+  /** Whether this member answers calls, or would after a clean stop of the primary: `/readyz`. */
+  readonly canServe: boolean
   /** What weakens the pair now, as found by this member or its linked peer (docs/MONITORING.md#problems). */
   readonly problems: readonly Problem[]
   /** Set if the pair started with empty state although this member knew of an earlier history. */

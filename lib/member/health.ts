@@ -16,6 +16,7 @@ import type { Server } from '../server/server.js'
 import { millis, peerOf } from '../util/branded.js'
 import { clientsKey, connectorKey } from '../wire/settings.js'
 import { findAccessDifference, findAccessProblem } from './client-access.js'
+import { isInterrupted } from './readiness.js'
 import { StateCheck } from './state-check.js'
 
 interface HealthOwner<State> {
@@ -28,6 +29,8 @@ interface HealthOwner<State> {
 }
 
 const publishEveryMs = millis(250)
+/** What a failover may take after its verdict, for the arbiter's grant and the record. */
+const failoverMarginMs = 1_000
 
 /** The other kinds have events of their own, or are not errors. */
 const faultCodes: { readonly [Kind in ProblemKind]?: ErrorCode } = {
@@ -59,6 +62,8 @@ export class Health<State> {
   /** Why the last handshake failed; cleared when a link comes up. */
   #refusal: string | undefined
   #isLinked = false
+  /** Sampled at each `#publish`. */
+  #interruptedSince: number | undefined
 
   constructor(config: Config<State>, owner: HealthOwner<State>) {
     this.#config = config
@@ -110,6 +115,17 @@ export class Health<State> {
     )
   }
 
+  /** Calls have been waiting for longer than a failover takes. */
+  get isOverdue(): boolean {
+    const since = this.#interruptedSince
+    const limitMs = this.#owner.server.agreement.windowMs + failoverMarginMs
+    return since !== undefined && systemClock.now() - since > limitMs && this.#isInterrupted
+  }
+
+  get #isInterrupted(): boolean {
+    return isInterrupted(this.#owner.state, this.#owner.server.isPrimary)
+  }
+
   has(kind: ProblemKind): boolean {
     return this.problems.some((problem) => problem.kind === kind)
   }
@@ -147,6 +163,8 @@ export class Health<State> {
 
   #publish(): void {
     this.#timer = systemClock.setTimer(publishEveryMs, () => this.#publish())
+    if (this.#isInterrupted) this.#interruptedSince ??= systemClock.now()
+    else this.#interruptedSince = undefined
     const previous = this.#published
     this.#published = this.#ownProblems
     const { server } = this.#owner

@@ -158,6 +158,10 @@ export class Host<State> {
     return this.#assembly.runtime.state
   }
 
+  get isClosing(): boolean {
+    return this.#isClosing
+  }
+
   get handover(): Assembly<State>['handover'] {
     return this.#assembly.handover
   }

@@ -1,12 +1,15 @@
 /**
  * Decides whether the pair would survive the failure of its primary now, from one member's point of
- * view, and gives the reason in a sentence for operators. Pure.
+ * view, and gives the reason in a sentence for operators. Also decides whether the member itself can
+ * serve, for `/readyz`. Pure.
  */
 
-import type { Problem } from '../api/problems.js'
+import type { Role } from '../api/events.js'
+import type { Problem, ProblemKind } from '../api/problems.js'
 import type { Readiness } from '../api/status.js'
 import { mayBeForced } from '../core/roles/force.js'
 import type { StartingState, State } from '../core/state.js'
+import { isAlive } from '../core/transition.js'
 import { type MemberId, peerOf } from '../util/branded.js'
 
 type Primary = Extract<State, { role: 'primary' }>
@@ -21,6 +24,68 @@ interface Conditions {
   /** The records show a newer state than any disk has. */
   readonly lacksRecordedState?: boolean
   readonly problems?: readonly Problem[]
+}
+
+/** What `canServe` depends on besides the core's state. */
+interface ServingConditions {
+  /** As the user sees it: a new primary shows its old role until it accepts inputs. */
+  readonly role: Role
+  readonly problems: readonly Problem[]
+  readonly isClosing: boolean
+  readonly isRecordLost: boolean
+  /** `isInterrupted` has held for longer than a failover takes. */
+  readonly isOverdue: boolean
+  /** Set while the peer runs other code. */
+  readonly mixed: { readonly awaitsHandover: boolean } | undefined
+}
+
+const brokerKinds: readonly ProblemKind[] = [
+  'broker-unreachable',
+  'broker-refused',
+  'stream-unusable',
+]
+const arbiterKinds: readonly ProblemKind[] = ['arbiter-unreachable', 'arbiter-unwritable']
+
+/** Whether this member answers calls as primary, or would after a clean stop of the primary. */
+export function canServe(state: State, self: MemberId, conditions: ServingConditions): boolean {
+  const { role, problems, isClosing, isRecordLost, isOverdue, mixed } = conditions
+  const reporters = (...kinds: readonly ProblemKind[]) =>
+    problems.filter(({ kind }) => kinds.includes(kind)).map(({ member }) => member)
+  if (isClosing || isOverdue) return false
+  if (reporters('storage-blocking', 'service-certificate-invalid').includes(self)) return false
+  const isArbiterDown = isRecordLost || reporters(...arbiterKinds).includes(self)
+  if (isArbiterDown && hasLostPartner(state)) return false
+  if (role === 'primary') return true
+
+  if (reporters('standby-unusable').length > 0) return false
+  const lackBroker = reporters(...brokerKinds)
+  if (lackBroker.includes(self) && !lackBroker.includes(peerOf(self))) return false
+  // Other code can fall out of sync at any frame. Returning takes a transfer and the arbiter's grant.
+  const mayRejoin =
+    !isRecordLost && reporters(...arbiterKinds, 'state-not-transferable').length === 0
+  if (mixed !== undefined && !mayRejoin) return false
+  if (role === 'loading') return !hasLostPartner(state) && mixed?.awaitsHandover === true
+  // After a stall, the primary may have continued without this member.
+  return role === 'standby' && (state.role !== 'standby' || state.distrustsBefore === undefined)
+}
+
+/**
+ * Whether calls wait for the peer, the arbiter or the end of a takeover. That is brief in any
+ * failover. A switchover does not count, because it has its own deadline.
+ */
+export function isInterrupted(state: State, isAccepting: boolean): boolean {
+  if (hasLostPartner(state)) return true
+  const { link } = state
+  if (state.role === 'standby') return link !== state.primary || state.handover !== undefined
+  if (state.role !== 'primary') return false
+  if (!isAccepting || state.distrustsBefore !== undefined) return true
+  return state.mode === 'paired' && (link !== state.mirror || state.hasAsked)
+}
+
+/** Whether the primary of a follower, or the standby of a paired primary, is gone or has restarted. */
+function hasLostPartner(state: State): boolean {
+  if (state.role !== 'primary') return 'primary' in state && !isAlive(state, state.primary)
+  return state.mode === 'paired' && state.mirror !== undefined && !isAlive(state, state.mirror)
 }
 
 export function readinessOf(state: State, self: MemberId, conditions: Conditions = {}): Readiness {

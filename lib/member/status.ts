@@ -8,7 +8,7 @@ import { crashAgeMs } from '../unit/unit.js'
 import { type MemberId, peerOf } from '../util/branded.js'
 import { formatAddress } from '../util/net.js'
 import type { Host } from './host.js'
-import { readinessOf } from './readiness.js'
+import { canServe, readinessOf } from './readiness.js'
 
 export function statusOf<State>(
   config: Config<State>,
@@ -19,6 +19,7 @@ export function statusOf<State>(
   const { state, server, heartbeat, arbitration } = host
   const { peer } = state
   const { problems } = host.health
+  const { mixed } = server
   const isLinked = state.link !== undefined
   const stallMs = heartbeat?.peerLoopStallMs ?? 0
   const isHung = peer?.hungIn !== undefined && peer.condition === 'alive'
@@ -42,6 +43,12 @@ export function statusOf<State>(
       lacksRecordedState: host.lacksRecordedState,
       problems,
     }),
+    canServe: canServe(state, member, {
+      ...{ role, problems, mixed },
+      isClosing: host.isClosing,
+      isRecordLost: arbitration.isRecordLost,
+      isOverdue: host.health.isOverdue,
+    }),
     problems,
     stateLost: host.stateLoss.status,
     peer: peer && {
@@ -58,7 +65,7 @@ export function statusOf<State>(
     keeper: host.keeper,
     counts: server.counts,
     skipped: server.skipped,
-    mixed: server.mixed,
+    mixed,
     shared: server.shared,
     ...host.secrets.status(isLinked),
     refused: host.rejections.status,

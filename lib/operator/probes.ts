@@ -5,11 +5,10 @@
 
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import type { Member, Status } from '../api/member.js'
+import type { Member } from '../api/member.js'
 import { parseListen } from '../config/addresses.js'
 import { checkObject } from '../config/check.js'
 import { type Address, boundAddress, formatAddress, listen } from '../util/net.js'
-import { isInvalidCertificateOf } from './status.js'
 
 export interface ProbeOptions {
   /** The `host:port` to listen on, such as `0.0.0.0:7481`; port 0 picks a free port. */
@@ -101,10 +100,7 @@ export function checkMember(
     case '/healthz':
       return { isOk: true, body: 'ok' }
     case '/readyz':
-      return {
-        isOk: role === 'primary' || (!!member && acceptsHandover(member.status())),
-        body: role,
-      }
+      return { isOk: member?.status().canServe === true, body: role }
     case '/primary':
     case '/standby':
       return { isOk: role === path.slice(1), body: role }
@@ -123,17 +119,6 @@ export function checkProcess(isReady: () => boolean | Promise<boolean>): HealthC
     if (path === '/healthz') return { isOk: true, body: 'ok' }
     return path === '/readyz' ? checkReady() : undefined
   }
-}
-
-/** Whether a clean stop of the primary would leave this member serving its clients. */
-function acceptsHandover({ member, role, mixed, problems }: Status): boolean {
-  if (problems.some(({ kind }) => kind === 'standby-unusable')) return false
-  if (problems.some((each) => isInvalidCertificateOf(member, each))) return false
-  const ofBroker = problems.filter(
-    ({ kind }) => kind === 'broker-unreachable' || kind === 'broker-refused',
-  )
-  if (ofBroker.length > 0 && ofBroker.every((each) => each.member === member)) return false
-  return role === 'standby' || (role === 'loading' && mixed?.awaitsHandover === true)
 }
 
 export function sendCheck(response: ServerResponse, { isOk, body }: CheckResult): void {

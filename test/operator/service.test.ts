@@ -62,6 +62,7 @@ t.test('a switchover leaves an expired certificate, and never returns to it', as
   t.match(before.outlook, { state: 'at-risk', remedy: 'switchover' })
   t.match(summarize(before).answer, 'b can take over')
   t.match(headlineOf(before), { level: 'no', answer: /switch over/ })
+  t.equal((await ask(a, '/readyz')).status, 503, 'no client can connect to the primary')
   t.equal((await ask(b, '/readyz')).status, 200)
   t.equal((await post(b, '/switchover', {})).status, 200)
 

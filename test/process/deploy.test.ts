@@ -26,6 +26,12 @@ t.test('a version that changes every reply is deployed and rolled back', options
   await pair.untilReady(standby)
   t.same(await pair.depositOverHttp(standby), { result: 1 }, 'the primary answers for its peer')
   await eventually(() => pair.running[standby].err.includes('"deposit"'), 'a warning with --quiet')
+  await pair.stop('witness')
+  await pair.untilStatus(standby, reports('arbiter-unreachable'))
+  t.equal(await pair.probe(standby, '/readyz'), 503, 'it could not get back in sync')
+  t.equal(await pair.probe(primary, '/readyz'), 200)
+  await pair.resumeWitness('witness')
+  await pair.untilReady(standby)
   await pair.restart(primary)
   await pair.untilAnswered()
   t.equal(pair.answers.at(-1), 2)
@@ -39,6 +45,21 @@ t.test('a version that changes every reply is deployed and rolled back', options
     'one version answers at a time',
   )
   t.notOk(pair.faults.includes('ERR_HOTPAIR_DIVERGED'))
+
+  const last = await pair.roles()
+  await pair.stop('witness')
+  await pair.untilStatus(last.standby, reports('arbiter-unreachable'))
+  t.equal(
+    await pair.probe(last.standby, '/readyz'),
+    200,
+    'the same code needs no arbiter for a stop',
+  )
+  await pair.stop(last.standby, 'SIGKILL')
+  await pair.untilStatus(last.primary, ({ peer }) => peer.condition !== 'alive')
+  t.equal(await pair.probe(last.primary, '/readyz'), 503, 'the primary waits for the arbiter')
+  await pair.resumeWitness('witness')
+  await pair.untilReady(last.primary)
+  t.same(await pair.depositOverHttp(last.primary), { result: 1 })
 })
 
 // One pair serves for both changes, because starting processes takes most of the time.

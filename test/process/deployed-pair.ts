@@ -47,9 +47,13 @@ export class DeployedPair {
   /** Starts a witness, which each member uses from its next start. */
   async useWitness(name) {
     const [listen, folder] = [await freeAddress(), `${this.folder}/${name}`]
-    const file = writeJson(`${folder}.json`, { listen, folder, pairs: { bank: { secret } } })
-    this.running[name] = start(this.t, ['witness', '--config', file])
+    writeJson(`${folder}.json`, { listen, folder, pairs: { bank: { secret } } })
     this.settings.arbiter = { witness: { address: listen } }
+    await this.resumeWitness(name)
+  }
+
+  async resumeWitness(name) {
+    this.running[name] = start(this.t, ['witness', '--config', `${this.folder}/${name}.json`])
     await eventually(() => this.running[name].out.includes('listening'), `${name} listens`)
   }
 

@@ -1,12 +1,20 @@
 /** A service with TLS and a token, as other hosts must use it. */
 
 import { once } from 'node:events'
-import { readFileSync, writeFileSync } from 'node:fs'
+import {
+  copyFileSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { get } from 'node:https'
+import { join } from 'node:path'
 import { connect } from 'hotpair/client'
 import t from 'tap'
 import { codeOf, eventually, portsOfPair } from '../member/support.js'
-import { Authority, dayMs, replace } from '../peer/authority.js'
+import { Authority, dayMs } from '../peer/authority.js'
 import { ledger } from './ledger.js'
 import { openClient, openServer, openServers } from './support.js'
 
@@ -33,7 +41,17 @@ t.test(
   'an expired certificate is a problem until its files are renewed, in any PEM form',
   async (t) => {
     const paths = authority.issue({ from: -2 * dayMs, until: -dayMs })
-    const tls = { cert: paths.cert, key: paths.key }
+    // As in a Kubernetes secret volume, the files are behind a link that is swapped.
+    const volume = t.testdir()
+    const mount = (files) => {
+      const version = mkdtempSync(join(volume, '..version'))
+      for (const name of ['cert', 'key']) copyFileSync(files[name], join(version, name))
+      symlinkSync(version, join(volume, '..next'))
+      renameSync(join(volume, '..next'), join(volume, '..data'))
+    }
+    const tls = { cert: join(volume, 'cert'), key: join(volume, 'key') }
+    for (const name of ['cert', 'key']) symlinkSync(join('..data', name), tls[name])
+    mount(paths)
     const server = await openServer(t, ledger, ['a', await portsOfPair()], { ...access, tls })
     const problems = () =>
       server.member
@@ -45,12 +63,13 @@ t.test(
       await codeOf(openClient(t, [server], { tls: { ca }, token })),
       'ERR_HOTPAIR_UNAUTHORIZED',
     )
-    replace(paths, authority.issue({ from: -90 * dayMs, until: dayMs }))
+    const renewed = authority.issue({ from: -90 * dayMs, until: dayMs })
     writeFileSync(
-      tls.cert,
-      `\ufeff  ${readFileSync(tls.cert, 'utf8').replaceAll('\n', ' ')}`,
+      renewed.cert,
+      `\ufeff  ${readFileSync(renewed.cert, 'utf8').replaceAll('\n', ' ')}`,
       'utf16le',
     )
+    mount(renewed)
     await eventually(() => problems() === 'service-certificate-expiring', 'the files are reloaded')
     await openClient(t, [server], { tls: { ca }, token })
     const [response] = await once(

@@ -44,10 +44,13 @@ t.test('health checks return the role', async (t) => {
   await soon(first.switchover(), 'the switchover completes')
   t.equal((await ask(a, '/primary')).status, 503)
   t.equal((await ask(b, '/primary')).status, 200)
-  await first.close()
+  const closed = first.close()
+  t.match(first.status(), { canServe: false }, 'one that is closing is not ready')
+  await closed
   t.equal((await ask(a, '/readyz')).status, 503, 'one that is closed is not ready')
   t.equal((await ask(a, '/healthz')).status, 200, 'and its process lives')
   await eventually(() => second.mode === 'solo', 'b is alone')
+  t.equal((await ask(b, '/readyz')).status, 200)
 })
 
 t.test('the status shows both members, each as it sees itself', async (t) => {
