@@ -41,7 +41,7 @@ export function readSettings<Settings>(
 }
 
 /**
- * Returns the secrets given by `secret` (one, or two during a rotation) or by `secretFile`, or none
+ * Returns the secrets given by `secret` or `secretFile` (one, or two during a rotation), or none
  * if both keys are absent. Messages put `prefix` before the keys.
  *
  * @throws ConfigError
@@ -54,13 +54,22 @@ export function readSecrets(
   const key = `${prefix}secret`
   if (secret !== undefined && secretFile !== undefined)
     throw new ConfigError(key, `set either ${key} or ${prefix}secretFile, not both`)
-  if (secretFile !== undefined) return secretsInFile(`${prefix}secretFile`, secretFile, warn)
+  if (secretFile !== undefined) {
+    const fileKey = `${key}File`
+    const forms = oneOrTwo(fileKey, secretFile).map((path) => secretsInFile(fileKey, path, warn))
+    // A rotation leaves no room for the raw forms.
+    return forms.length === 1 ? forms.flat() : forms.flatMap((each) => each.slice(0, 1))
+  }
   if (secret === undefined) return []
-  const list: readonly unknown[] = Array.isArray(secret) ? secret : [secret]
-  if (list.length < 1 || list.length > 2)
-    throw new ConfigError(key, `${key} must be one secret, or two during a rotation`)
+  const list = oneOrTwo(key, secret)
   for (const each of list) warnIfDubious(key, each, warn)
   return list.map((each) => checkSecret(key, each))
+}
+
+function oneOrTwo(key: string, given: unknown): readonly unknown[] {
+  const list: readonly unknown[] = [given].flat()
+  if (list.length === 1 || list.length === 2) return list
+  throw new ConfigError(key, `${key} must be one secret, or two during a rotation`)
 }
 
 function checkSecret(key: string, given: unknown): string {

@@ -57,7 +57,12 @@ const fileKeys: ReadonlySet<string> = new Set([
 const notifyKeys = ['command', 'deadlineMs'] as const
 
 /** Lets the other options be validated without loading the application. */
-const stubApp: App<unknown> = { init: () => ({}), process: () => {}, deliver: () => {} }
+const stubApp: App<unknown> = {
+  init: () => ({}),
+  process: () => {},
+  deliver: () => {},
+  wasReceived: () => false,
+}
 
 /** Reads and validates the file at `path`. Throws a ConfigError that names the file. */
 export function memberSettings(path: string, warn?: Warn): MemberSettings {
@@ -80,7 +85,8 @@ export function checkMemberSettings(given: SettingsObject, warn: Warn): MemberSe
   const { connector, mqtt } = brokerSection(given, warn)
   const [first, second] = readSecrets('', { secret, secretFile }, warn)
   const both = first && second ? ([first, second] as const) : undefined
-  const secrets = both && secretFile !== undefined ? new NormalizedSecret(both) : (both ?? first)
+  const isOneFile = secretFile !== undefined && [secretFile].flat().length === 1
+  const secrets = both && isOneFile ? new NormalizedSecret(both) : (both ?? first)
   // `parseMemberOptions` validates this cast below.
   const options = { ...rest, secret: secrets, connector } as unknown as MemberSettings['options']
   const operatorConfig = section === undefined ? undefined : operatorSection(section)

@@ -168,3 +168,17 @@ t.test('the one file of init means the same as its two files', async (t) => {
     t.same(settingsFor(parse(settingsText(pair)), member), parse(settingsText(pair, member)))
   }
 })
+
+t.test('a rotation can take both secrets from files', async (t) => {
+  const secretFile = [save(`\ufeff${digits}\r\n`), save(`${token}\n`)]
+  t.hasStrict(read({ secretFile }, 'a').config, { secrets: [digits, token], hasRawSecret: false })
+  t.equal(read({ secretFile: secretFile.slice(0, 1) }, 'a').config.hasRawSecret, true)
+  for (const count of [0, 3]) {
+    const given = { secretFile: Array(count).fill(secretFile[1]) }
+    t.throws(() => read(given, 'a'), { code, key: 'secretFile' })
+  }
+})
+
+t.test("a file may have the policy 'ask', which the module is checked for later", async (t) => {
+  t.same(read({ inDoubt: { alarm: 'ask' } }, 'a').options.inDoubt, { alarm: 'ask' })
+})

@@ -18,7 +18,7 @@ t.test('a start, a deployment, a crash and a stop', { timeout: 300_000 }, async 
   t.teardown(() => {
     for (const [name, container] of compose.containers) {
       container.kill()
-      if (!t.passing()) console.error(fs.readFileSync(path(`${name}.log`), 'utf8'))
+      if (!t.passing()) t.comment(fs.readFileSync(path(`${name}.log`), 'utf8'))
     }
   })
   saveFirstVersion()

@@ -33,7 +33,7 @@ export async function serveExec(containerOf: (pod: string) => Container): Promis
         channels.result,
         Buffer.from(JSON.stringify(code === 0 ? { status: 'Success' } : failure)),
       )
-      socket.close()
+      socket.close(1000)
     })
   })
   await once(server.listen(0, '127.0.0.1').unref(), 'listening')

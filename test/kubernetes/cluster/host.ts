@@ -51,7 +51,7 @@ export const path = (...names: string[]) => join(scratch, ...names)
 /** Runs a script in the project, until a command fails. Resolves with its standard output. */
 export async function sh(script: string): Promise<string> {
   const options = { cwd: path('project'), timeout: 300_000 }
-  return (await promisify(execFile)('bash', ['-euc', script], options)).stdout
+  return (await promisify(execFile)('bash', ['--norc', '-euc', script], options)).stdout
 }
 
 export const quote = (word: unknown) => `'${String(word).replaceAll("'", `'\\''`)}'`
