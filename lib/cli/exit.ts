@@ -1,7 +1,8 @@
-/** Ends a process that has closed its members, even if a disk does not answer. */
+/** Ends a process that has closed its members, even if a disk or DNS does not answer. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { printError } from './output.js'
+import { exitNow } from './signals.js'
 
 const pollMs = 50
 /** The members have already waited for their disks. */
@@ -14,15 +15,20 @@ export function noteFailingDisk(): void {
   isDiskFailing = true
 }
 
-/** `process.exit` waits for the thread pool, and so for a call to a stalled disk. */
+/** `process.exit` waits for the thread pool, and so for a call to a stalled disk or name server. */
 export async function exitAfterClose(code: number): Promise<never> {
-  const isBusy = () => process.getActiveResourcesInfo().some((name) => name.startsWith('FSReq'))
-  for (let waitedMs = 0; isDiskFailing && isBusy(); waitedMs += pollMs) {
+  const isPending = (call: string) =>
+    process.getActiveResourcesInfo().some((name) => name.startsWith(call))
+  for (let waitedMs = 0; isDiskFailing && isPending('FSReq'); waitedMs += pollMs) {
     if (waitedMs >= patienceMs) {
       printError('the disk does not answer, so this process can end only by SIGKILL')
       process.kill(process.pid, 'SIGKILL')
+      // Process 1 cannot kill itself.
+      exitNow(137)
     }
     await sleep(pollMs)
   }
+  // As the last listener, it runs after those of the application.
+  if (isPending('GetAddrInfo') && !isPending('FSReq')) process.once('exit', exitNow)
   process.exit(code)
 }

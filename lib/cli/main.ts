@@ -2,6 +2,7 @@
 /** The `hotpair` executable: loads the named command and passes it the remaining arguments. */
 
 import { closestMatch, exitWithUsage } from './args.js'
+import { handleSignals } from './signals.js'
 
 interface Command {
   readonly summary: string
@@ -105,6 +106,7 @@ exit codes:
   3  no member is reachable`
 
 const [name, ...rest] = process.argv.slice(2)
+handleSignals({ stopsCleanly: name === 'run' || name === 'unit' || name === 'witness' })
 const names = Object.keys(commands)
 const command = names.includes(name ?? '') ? commands[name ?? ''] : undefined
 if (command !== undefined) await (await command.load())(rest)

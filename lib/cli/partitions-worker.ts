@@ -1,5 +1,6 @@
 /** The entry point of a worker process: it runs the members that the supervisor assigns to it. */
 
+import { setMaxListeners } from 'node:events'
 import { ConfigError, isPairError, reasonOf } from '../api/errors.js'
 import { Warmup } from '../member/warmup.js'
 import { parseLayout } from '../partitions/layout.js'
@@ -15,7 +16,9 @@ import { RunningMember } from './running-member.js'
 
 const runners = new Map<number, PartitionRunner<MemberSettings>>()
 let module: Promise<AppModule> | undefined
-let isStopping = false
+const stopping = new AbortController()
+// Each member that is being opened listens.
+setMaxListeners(0, stopping.signal)
 
 async function assign(assignment: Assignment): Promise<void> {
   const { warmup, unit } = assignment.given
@@ -32,11 +35,12 @@ async function assign(assignment: Assignment): Promise<void> {
   const { path, isQuiet, isJson } = assignment
   const ownerOf = (partition: number): RunnerOwner<MemberSettings> => ({
     check: checkMemberSettings,
-    open: (settings) => RunningMember.open(loaded, { path, settings, isQuiet, isJson, partition }),
+    open: (settings) =>
+      RunningMember.open(loaded, { path, settings, isQuiet, isJson, partition }, stopping.signal),
     startFailed: reportStartFailure,
     warn: printWarning,
   })
-  if (isStopping) return
+  if (stopping.signal.aborted) return
   for (const index of assignment.partitions) {
     const runner = runners.get(index)
     if (runner) runner.update(plan)
@@ -53,8 +57,8 @@ function reportStartFailure(error: unknown): void {
 }
 
 async function stop(): Promise<void> {
-  if (isStopping) return
-  isStopping = true
+  if (stopping.signal.aborted) return
+  stopping.abort()
   const losses = await Promise.all(Array.from(runners.values(), (runner) => runner.stop()))
   await exitAfterClose(losses.includes(true) ? lostInputCode : 0)
 }

@@ -1,5 +1,6 @@
 /** A member as `hotpair run` keeps it: with its log, its operator server, its hook and its `feed`. */
 
+import { once } from 'node:events'
 import { resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ConfigError, type PairError, reasonOf } from '../api/errors.js'
@@ -22,6 +23,8 @@ import type { MemberSettings } from './member-config.js'
 import { connectableUrl, print, printError, printJson, printWarning } from './output.js'
 
 const handOverPollMs = 250
+/** An aborted opening may still wait for a broker or a disk. It has accepted nothing, so it is left. */
+const abortGraceMs = 1_000
 
 /** Faults whose cause is an error of the application. */
 const thrownCodes: readonly string[] = [
@@ -73,8 +76,36 @@ export class RunningMember {
   /** The message and top stack frame of the error that was printed last. */
   #lastOrigin: string | undefined
 
-  /** Rejects as `openMember` does. */
-  static async open(module: AppModule, options: RunOptions): Promise<RunningMember> {
+  /**
+   * Rejects as `openMember` does. Resolves with undefined if `stop` aborts first; the caller must
+   * then end the process. Afterwards `stop` has no effect, because `close` has more to do.
+   */
+  static async open(
+    module: AppModule,
+    options: RunOptions,
+    stop: AbortSignal,
+  ): Promise<RunningMember | undefined> {
+    if (stop.aborted) return undefined
+    const opening = new AbortController()
+    const abort = () => opening.abort()
+    const { signal } = opening
+    const abandoned = once(signal, 'abort').then(() => sleep(abortGraceMs, undefined))
+    stop.addEventListener('abort', abort)
+    try {
+      return await Promise.race([RunningMember.#open(module, options, signal), abandoned])
+    } catch (error) {
+      if (signal.aborted) return undefined
+      throw error
+    } finally {
+      stop.removeEventListener('abort', abort)
+    }
+  }
+
+  static async #open(
+    module: AppModule,
+    options: RunOptions,
+    signal: AbortSignal,
+  ): Promise<RunningMember> {
     const { app, service, appVersion, exports } = module
     const { path, settings } = options
     const feed = exportedFunction<Feed>(exports, 'feed', path)
@@ -97,6 +128,7 @@ export class RunningMember {
     const memberOptions = {
       ...settings.options,
       ...addressWaitOf(options),
+      signal,
       ...(appVersion !== undefined && { appVersion }),
       ...(storage && { storage: { module: resolve(path), ...storage } }),
       ...(settings.mqtt && { connector: mqtt({ ...settings.mqtt, messageId }) }),

@@ -75,6 +75,15 @@ export interface Binding {
   /** Takes an exclusive flock(2) without waiting. Returns 0, or else errno. */
   tryLock(descriptor: number): number
   /**
+   * Reaps the calling thread's zombies that `child_process` does not wait for. Returns false if it
+   * stopped at one that it does wait for, which may hide others.
+   */
+  reapOrphans(): boolean
+  /** Calls _exit(2) with a code from 0 to 255. */
+  exitNow(code: number): never
+  /** From now on, SIGTERM and SIGINT call _exit(2) with 128 plus their number, and no listener. */
+  exitOnSignal(): void
+  /**
    * Makes one call of native/disk/file_call.hpp on `thread`, which is below `facts.diskThreads` and
    * idle. The process stays alive until `done`, whose result is a number, names, or `FileFacts`.
    * `parts` must not change until then. Throws `ERR_HOTPAIR_NATIVE` if the thread cannot start.

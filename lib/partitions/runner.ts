@@ -33,7 +33,8 @@ interface Running {
 /** What the worker process does for its runners. */
 export interface RunnerOwner<Settings> {
   readonly check: CheckMember<Settings>
-  open(settings: Settings): Promise<Running>
+  /** Resolves with undefined if the process is stopping. */
+  open(settings: Settings): Promise<Running | undefined>
   /** A member could not open under an assignment with `isFirst`. */
   startFailed(error: unknown): void
   warn(message: string): void
@@ -156,6 +157,7 @@ export class PartitionRunner<Settings extends CheckedMember> {
     const partition = { ...planned, [peerOf(member)]: peer }
     const settings = settingsOfMember(file, partition, member, { check, hasInput })
     const running = await this.#owner.open(settings)
+    if (running === undefined) return retryMs
     const isExpected = finding.type === 'expected'
     const placed = { running, candidate, peer, isExpected, hasFailed: false, failbacks: 0 }
     this.#placed = placed

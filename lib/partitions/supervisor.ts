@@ -82,14 +82,18 @@ export class Supervisor {
     this.#file = options.file
   }
 
-  /** Resolves with the exit code after a signal. Rejects if a member cannot start. */
-  async run(): Promise<number> {
+  /**
+   * Resolves with the exit code after a signal; `early` aborts for one that precedes this class's
+   * handlers. Rejects if a member cannot start.
+   */
+  async run(early: AbortSignal): Promise<number> {
     const { folders, layout, probes } = this.#file
     if (probes)
       await serveChecks(
         probes,
         checkProcess(() => this.#isReady()),
       )
+    if (early.aborted) return 0
     for (const folder of folders) {
       createFolder(folder)
       checkFolder(folder, layout)

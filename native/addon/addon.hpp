@@ -51,6 +51,7 @@ void register_unit(Napi::Env env, Napi::Object exports);
 void register_file_lock(Napi::Env env, Napi::Object exports);
 void register_disk(Napi::Env env, Napi::Object exports, Napi::Object facts);
 void register_keeper(Napi::Env env, Napi::Object exports);
+void register_process_one(Napi::Env env, Napi::Object exports);
 void register_region(Napi::Env env, Napi::Object exports, Napi::Object facts);
 void register_snapshot(Napi::Env env, Napi::Object exports, Napi::Object facts);
 

@@ -239,11 +239,13 @@ t.test('the open functions require their arguments', async (t) => {
     tryLock: [2 ** 30],
     callFile: [0, [6, 0, 0, '.', '', []], () => {}],
     openKeeper: [],
+    reapOrphans: [],
     openUnit: [socketPath(), noManager, () => {}],
   }
+  t.throws(() => Reflect.apply(binding.exitNow, binding, []), TypeError)
   for (const { name, parameters } of membersOf('Binding')) {
     const list = valid[name]
-    if (parameters === undefined) continue
+    if (parameters === undefined || name.startsWith('exit')) continue
     if (!list) throw new Error(`this test knows no arguments for ${name}`)
     const call = Reflect.get(binding, name) as (...list: unknown[]) => unknown
     t.equal(requiredArguments(call, list), parameters, name)

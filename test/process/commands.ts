@@ -35,6 +35,15 @@ export function startProgram(t: Test, path: string, args: readonly string[]): Ru
   return follow(t, spawn(process.execPath, [path, ...args], { env: bare }))
 }
 
+/** Like `start`, as the arguments of `launcher`, which ends with Node.js and its options. */
+export function startUnder(
+  t: Test,
+  [command, ...launcher]: readonly [string, ...string[]],
+  args: readonly string[],
+): Running {
+  return follow(t, spawn(command, [...launcher, program, ...args], { env: bare }))
+}
+
 /** Runs a command in a pseudo-terminal and exits with its exit code. */
 const terminal = 'import os, pty, sys; sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))'
 

@@ -14,6 +14,7 @@ import { checkMemberFile } from '../member-config.js'
 import { ignoreOutputErrors, print, printError, printJson, printWarning } from '../output.js'
 import { checkPartitionsFile, hostNameOf, isPartitionsFile } from '../partitions-file.js'
 import { RunningMember, type RunOptions } from '../running-member.js'
+import { onStop, stopSignal } from '../signals.js'
 
 /** `config` is the path of the partitions file. */
 type HostFlags = HostOptions & { readonly config: string }
@@ -66,18 +67,20 @@ export async function runCommand(args: readonly string[]): Promise<void> {
 async function runMember(options: RunOptions): Promise<number> {
   const { settings, isQuiet, isJson } = options
   let running: RunningMember | undefined
+  ignoreOutputErrors()
   if (settings.probes) {
     const { url } = await serveChecks(settings.probes, (path) => checkMember(path, running?.member))
     if (!isQuiet && isJson) printJson({ type: 'probes', url })
     else if (!isQuiet) print(`probes: ${url}`)
   }
-  running = await RunningMember.open(await loadAppModule(options.path), options)
-  ignoreOutputErrors()
-  const code = await new Promise<number>((resolve) => {
-    // With `once`, a second signal gets the default action and ends the process immediately.
-    for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => resolve(0))
-    void running?.failed.then(() => resolve(1))
-  })
+  const stopped = new Promise<undefined>((resolve) => onStop(() => resolve(undefined)))
+  // An import cannot be aborted.
+  const module = stopSignal.aborted
+    ? undefined
+    : await Promise.race([loadAppModule(options.path), stopped])
+  running = module && (await RunningMember.open(module, options, stopSignal))
+  if (running === undefined) return 0
+  const code = await Promise.race([stopped.then(() => 0), running.failed.then(() => 1)])
   await running.close()
   return running.hasLostInput ? 1 : code
 }
@@ -99,7 +102,7 @@ function runHost({ config, ...options }: HostFlags): Promise<number> {
       print(`${host} runs ${names}; worker pids: ${pids.join(' ') || 'none'}`)
     },
   })
-    .run()
+    .run(stopSignal)
     .finally(() => clearInterval(keepAlive))
 }
 

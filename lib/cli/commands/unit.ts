@@ -28,6 +28,7 @@ import { type MemberId, millis } from '../../util/branded.js'
 import { commonFlags, exitWithUsage, flag, parseFlags, parseOrExit } from '../args.js'
 import { readSettings, warnIfDubiousPath } from '../config-file.js'
 import { ignoreOutputErrors, printError, printJson } from '../output.js'
+import { onStop } from '../signals.js'
 
 const usage = `usage: hotpair unit (--config FILE | --socket PATH) [OPTION...]
 
@@ -95,10 +96,10 @@ class UnitProcess {
   }
 
   async run(): Promise<void> {
+    onStop(() => this.#exit())
     const unit = await listen(this.#settings, (report) => this.#onChange(report))
     this.#unit = unit
     this.#socketId = fileId(this.#settings.socket)
-    for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => this.#exit())
     ignoreOutputErrors()
     this.#watchSocket()
     this.#onChange(unit.report())

@@ -22,6 +22,7 @@ import type { Address } from '../../util/net.js'
 import { commonFlags, flag, parseFlags, parseOrExit } from '../args.js'
 import { readSecrets, readSettings, secretKeys, warnIfDubiousPath } from '../config-file.js'
 import { ignoreOutputErrors, printError, printJson, printWarning } from '../output.js'
+import { onStop } from '../signals.js'
 
 const usage = `usage: hotpair witness --config FILE [--quiet] [--json]
 
@@ -91,7 +92,7 @@ export async function witnessCommand(args: readonly string[]): Promise<void> {
     await lock.release()
     process.exit(0)
   }
-  for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => void stop())
+  onStop(() => void stop())
   log({ type: 'listening', pid: process.pid, addresses: witness.addresses, pairs: pairs.length })
   if (server) log({ type: 'probes', url: server.url })
 }
