@@ -12,6 +12,12 @@ namespace {
 // Between attempts that fail for lack of descriptors or kernel memory.
 constexpr Nanos kRetryAfter = Nanos::millis(100);
 
+// 0.0.0.0 or :: stands for a peer whose name does not resolve. The kernel would take it for this
+// host, so a member would hear itself, or mistake a refusal here for its peer's death.
+bool is_unspecified(const Address& address) noexcept {
+  return origin_of(address).host == Origin{}.host;
+}
+
 }  // namespace
 
 Result<Link> Link::open(const LinkConfig& config) {
@@ -75,7 +81,7 @@ std::optional<std::span<const std::uint8_t>> Link::receive(Address& from) noexce
 }
 
 void Link::send(std::span<const std::uint8_t> packet, const Address& to) noexcept {
-  send_to(udp_, packet, to);
+  if (!is_unspecified(to)) send_to(udp_, packet, to);
 }
 
 Stream* Link::accept(Instant now) noexcept {
@@ -124,6 +130,7 @@ Link::Begun Link::connect(Role role, Instant now) noexcept {
   Stream* stream = free_stream();
   CHECK(stream != nullptr);
   const Address& peer = role == Role::kProbeData ? addresses_.peer_data : addresses_.peer;
+  if (is_unspecified(peer)) return {Io::kFailed, nullptr};
   ConnectResult begun = begin_connect(self_, peer);
   if (begun.status != Io::kDone && begun.status != Io::kAgain) return {begun.status, nullptr};
   stream->fd = std::move(begun.fd);

@@ -140,3 +140,12 @@ for (const unit of ['embedded', 'process'] as const) {
     t.equal(b.status().refused.connections, 0, 'the check of its address is no stranger')
   })
 }
+
+t.test("nothing is sent to this host while the peer's name is unknown", async (t) => {
+  stubNames(t, () => [])
+  const ports = await portsOfPair()
+  const members = { a: `a.test:${ports.b}`, b: `127.0.0.1:${ports.b}` }
+  const b = await open(t, optionsOf('b', ports, echo([]), { members, secret }))
+  await eventually(() => b.role === 'primary', 'b has given up waiting')
+  t.same(b.status().refused, { beats: 0, connections: 0, links: 0 })
+})
