@@ -59,7 +59,7 @@ Napi::Value exit_now(const Napi::CallbackInfo& info) {
 }
 
 Napi::Value exit_on_signal(const Napi::CallbackInfo&) {
-  struct sigaction action {};
+  struct sigaction action{};
   action.sa_handler = [](int number) { ::_exit(128 + number); };
   CHECK(::sigaction(SIGTERM, &action, nullptr) == 0);
   CHECK(::sigaction(SIGINT, &action, nullptr) == 0);
