@@ -125,6 +125,9 @@ const quickOnEachNode = ['26', '24', '20'].map((major) => {
   }
 })
 
+/** The files of the full suite that only compile or simulate. */
+const computing = /^(package\/(release|git)|tidy\/|core\/|sim\/)/
+
 const sim = 'build-dev/test/sim/swarm/main.js'
 const demo = 'build-dev/examples/demo/main.js'
 
@@ -155,24 +158,26 @@ export const suites = {
   full: {
     concurrency: 1,
     failsOnSkip: true,
+    // Real processes come first, because their results vary.
     jobs: [
-      ...quickOnEachNode,
-      ...filesOf('full'),
-      command('seeds 61 to 1,000', `${sim} --seed 61 --seeds 940`),
+      command('benchmarks', 'build-dev/benchmarks/main.js all --quick --json'),
+      command('demo', `${demo} --seed 1`),
+      command('short demos', `${demo} --short --runs 4 --seed 2`),
+      command('demo with cold starts', `${demo} --short --seed 1 --faults power-cut,shutdown`),
+      ...filesOf('full').filter(({ name }) => !computing.test(name)),
       command('checkout with 30 kills', 'build-dev/test/examples/checkout.test.js 30'),
       command('a service with 30 faults', 'build-dev/test/process/service.test.js 30'),
       command('1,000 viewers over HTTP', 'build-dev/test/process/viewers.test.js 1'),
       ...withNewerNats,
-      command('canaries', `${sim} --canaries`),
-      command('storage seeds 16 to 500', `${sim} --storage --seed 16 --seeds 485`),
-      command('deployment seeds 16 to 500', `${sim} --deploy --seed 16 --seeds 485`),
+      ...quickOnEachNode,
       command('C++ without Node.js', 'scripts/ci-native.js plain'),
       command('ThreadSanitizer', 'scripts/ci-native.js thread'),
       command('fuzzers', 'scripts/fuzz.js --seconds 2'),
-      command('demo', `${demo} --seed 1`),
-      command('short demos', `${demo} --short --runs 4 --seed 2`),
-      command('demo with cold starts', `${demo} --short --seed 1 --faults power-cut,shutdown`),
-      command('benchmarks', 'build-dev/benchmarks/main.js all --quick --json'),
+      ...filesOf('full').filter(({ name }) => computing.test(name)),
+      command('seeds 61 to 1,000', `${sim} --seed 61 --seeds 940`),
+      command('canaries', `${sim} --canaries`),
+      command('storage seeds 16 to 500', `${sim} --storage --seed 16 --seeds 485`),
+      command('deployment seeds 16 to 500', `${sim} --deploy --seed 16 --seeds 485`),
     ],
   },
 }
