@@ -245,15 +245,19 @@ t.test('the chart', { timeout: 1_500_000 }, async (t) => {
     t.equal(cluster.pod('booking-0'), kept, 'pod 0 was not replaced')
   })
 
-  scenario(t, 'a rolling update that migrates the state, begun while pod 0 is down', async () => {
-    const pod = cluster.pod('booking-0')
-    const solo = cluster.pod('booking-1')
-    await sh(`kubectl drain ${pod.manifest.spec.nodeName} --delete-emptydir-data`)
+  scenario(t, 'a rolling update that migrates the state, first tried during a drain', async (t) => {
+    const [drained, solo] = members.map((name) => cluster.pod(name))
+    const { nodeName } = drained.manifest.spec
+    await sh(`kubectl drain ${nodeName} --delete-emptydir-data`)
     editService("version: '2',", "version: '2', migrate: (seats) => new Map(seats),")
-    await deploy('4')
-    await replaced(solo)
+    await t.rejects(deploy('4'), /pod 0 is not ready/)
     await traffic.progress()
-    await sh(`kubectl uncordon ${pod.manifest.spec.nodeName}; ${rolledOut}`)
+    await sh(`kubectl uncordon ${nodeName}`)
+    await replaced(drained)
+    t.notOk(solo.isTerminating, 'the only copy kept running')
+    await deploy('4')
+    await sh(rolledOut)
+    t.same(solo.exitCodes, [0])
   })
 
   scenario(t, 'a backup and its restore', async (t) => {

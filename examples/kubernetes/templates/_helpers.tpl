@@ -20,17 +20,21 @@ app.kubernetes.io/component: witness
 {{- get $root.Values.secrets (index . 1) | default (printf "%s-%s" $root.Release.Name (index . 1)) | quote }}
 {{- end }}
 
+{{/* The full name of a Service. Takes the root and `members` or `witness`. */}}
+{{- define "hotpair.domain" -}}
+{{- $root := index . 0 }}
+{{- printf "%s-%s.%s.svc.%s" $root.Release.Name (index . 1) $root.Release.Namespace $root.Values.clusterDomain }}
+{{- end }}
+
 {{/* The settings file of both members. Pod 0 is member a, and pod 1 is member b. */}}
 {{- define "hotpair.settings" -}}
 {{- mergeOverwrite (include "hotpair.defaultSettings" . | fromYaml) .Values.settings | toPrettyJson }}
 {{- end }}
 
 {{- define "hotpair.defaultSettings" -}}
-{{- $name := .Release.Name }}
-{{- $domain := printf "%s.svc.%s" .Release.Namespace .Values.clusterDomain }}
-{{- $a := printf "%s-0.%s-members.%s" $name $name $domain }}
-{{- $b := printf "%s-1.%s-members.%s" $name $name $domain -}}
-pair: {{ .Values.pair | default $name | quote }}
+{{- $a := printf "%s-0.%s" .Release.Name (include "hotpair.domain" (list . "members")) }}
+{{- $b := printf "%s-1.%s" .Release.Name (include "hotpair.domain" (list . "members")) -}}
+pair: {{ .Values.pair | default .Release.Name | quote }}
 member: { env: POD_NAME }
 members:
   a: {{ $a }}:7400
@@ -38,7 +42,7 @@ members:
 secretFile: /run/secrets/pair/secret
 arbiter:
   witness:
-    address: {{ $name }}-witness.{{ $domain }}:{{ .Values.witness.port }}
+    address: {{ include "hotpair.domain" (list . "witness") }}:{{ .Values.witness.port }}
 # Subfolders, because a volume's root may be world-writable.
 folder: /data/record
 storage:
@@ -60,7 +64,7 @@ probes:
   listen: 0.0.0.0:7481
 {{- end }}
 
-{{/* The part of a pod's spec that members and witness share. */}}
+{{/* The part of the spec that all pods share. */}}
 {{- define "hotpair.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
@@ -71,7 +75,10 @@ tolerations: {{ toJson .Values.tolerations }}
 {{- with .Values.priorityClassName }}
 priorityClassName: {{ quote . }}
 {{- end }}
-{{- if .Values.topologyKey }}
+{{- end }}
+
+{{- define "hotpair.affinity" -}}
+{{- if .Values.topologyKey -}}
 affinity:
   podAntiAffinity:
     requiredDuringSchedulingIgnoredDuringExecution:

@@ -54,6 +54,7 @@ spec:
         {{- end }}
     spec:
       {{- include "hotpair.pod" . | nindent 6 }}
+      {{- include "hotpair.affinity" . | nindent 6 }}
       # The handover, and a minute for the final snapshot.
       terminationGracePeriodSeconds: {{ add 60 (div (.Values.settings.closeTimeoutMs | default 20000) 1000) }}
       containers:

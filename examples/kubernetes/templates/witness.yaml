@@ -52,6 +52,7 @@ spec:
       {{- end }}
     spec:
       {{- include "hotpair.pod" . | nindent 6 }}
+      {{- include "hotpair.affinity" . | nindent 6 }}
       containers:
         - name: witness
           {{- include "hotpair.container" . | nindent 10 }}

@@ -6,7 +6,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { api, namespace, startControlPlane } from './control-plane.js'
-import { serveExec } from './exec.js'
+import { serveKubeletApi } from './kubelet-api.js'
 import { Network, type Route } from './network.js'
 import { Pod } from './pod.js'
 
@@ -23,7 +23,7 @@ export class Cluster {
   static async start(): Promise<Cluster> {
     const cluster = new Cluster(await Network.open(`${domain} svc.cluster.local cluster.local`))
     await startControlPlane()
-    const Port = await serveExec((name) => cluster.pod(name).container)
+    const Port = await serveKubeletApi((name) => cluster.pod(name))
     for (const name of ['node-1', 'node-2', 'node-3']) {
       const capacity = { cpu: '2', memory: '4Gi', pods: '10' }
       await api('POST', '/api/v1/nodes', {
@@ -80,9 +80,12 @@ export class Cluster {
   async #runPods(): Promise<void> {
     const scheduled = (await list(`${namespace}/pods`)).filter(({ spec }) => spec.nodeName)
     for (const manifest of scheduled) {
-      const { uid, deletionTimestamp } = manifest.metadata
+      const { uid } = manifest.metadata
       if (!this.pods.has(uid)) this.pods.set(uid, new Pod(manifest, this.network))
-      if (deletionTimestamp) this.pods.get(uid).terminate()
+    }
+    const kept = scheduled.filter(({ metadata }) => !metadata.deletionTimestamp)
+    for (const [uid, pod] of this.pods) {
+      if (!kept.some(({ metadata }) => metadata.uid === uid)) pod.terminate()
     }
   }
 

@@ -18,9 +18,14 @@ const controllers = [
 /** Rejects with the API's `Status`, whose `code` is the HTTP status. */
 export async function api(method: string, resource: string, body?: unknown) {
   const type = method === 'PATCH' ? 'merge-patch+json' : 'json'
-  const headers = { authorization: `Bearer ${token}`, 'content-type': `application/${type}` }
+  const text = JSON.stringify(body) ?? ''
+  const headers = {
+    authorization: `Bearer ${token}`,
+    'content-type': `application/${type}`,
+    'content-length': Buffer.byteLength(text),
+  }
   const sent = request(server + resource, { method, headers, ca: fs.readFileSync(path('api.crt')) })
-  const [response] = await once(sent.end(body && JSON.stringify(body)), 'response')
+  const [response] = await once(sent.end(text), 'response')
   const result = await json(response)
   if (response.statusCode < 300) return result
   throw Object.assign(new Error(result.message), result)

@@ -45,14 +45,20 @@ export class Pod {
 
   async #run(): Promise<void> {
     this.ip = await this.#network.addHost()
+    const { restartPolicy } = this.manifest.spec
     while (!this.isTerminating) {
+      if (restartPolicy === 'Never' && this.exitCodes.length > 0) {
+        await sleep(100)
+        continue
+      }
       const container = await this.#start()
       this.container = container
       if (this.isTerminating) container.kill()
       await this.#report(false)
       await this.#probe(container)
       this.exitCodes.push(await container.exited)
-      await this.#report(false)
+      const phase = this.exitCodes[0] === 0 ? 'Succeeded' : 'Failed'
+      await this.#report(false, restartPolicy === 'Never' ? phase : 'Running')
       if (!this.isTerminating) await sleep(restartDelayMs)
     }
     await this.#network.removeHost(this.ip)
@@ -62,7 +68,7 @@ export class Pod {
 
   async #start(): Promise<Container> {
     const { spec } = this.manifest
-    const [{ image, command, args = [], env = [], volumeMounts }] = spec.containers
+    const [{ image, command, args = [], env = [], volumeMounts = [] }] = spec.containers
     const { runAsUser, runAsGroup } = spec.securityContext
     const host = `${spec.hostname}.${spec.subdomain}.default.svc.cluster.local ${spec.hostname}`
     const fields = { 'metadata.name': this.name }
@@ -137,11 +143,11 @@ export class Pod {
     )
   }
 
-  async #report(isReady: boolean): Promise<void> {
+  async #report(isReady: boolean, phase = 'Running'): Promise<void> {
     this.isReady = isReady
     const lastTransitionTime = new Date().toISOString()
     const conditions = [{ type: 'Ready', status: isReady ? 'True' : 'False', lastTransitionTime }]
-    const status = { phase: 'Running', podIP: this.ip, podIPs: [{ ip: this.ip }], conditions }
+    const status = { phase, podIP: this.ip, podIPs: [{ ip: this.ip }], conditions }
     await this.#request('PATCH', '/status', {
       metadata: { uid: this.manifest.metadata.uid },
       status,

@@ -1,23 +1,25 @@
-/** The kubelet's side of `kubectl exec`: the WebSocket protocol v5.channel.k8s.io. */
+/** The kubelet's side of `kubectl logs`, and of `kubectl exec` with the protocol v5.channel.k8s.io. */
 
 import { once } from 'node:events'
 import fs from 'node:fs'
 import { createServer } from 'node:https'
 import { WebSocketServer } from 'ws'
-import type { Container } from './container.js'
 import { path } from './host.js'
+import type { Pod } from './pod.js'
 
 /** The first byte of a message. */
 const channels = { stdin: 0, stdout: 1, stderr: 2, result: 3, close: 255 }
 
 /** Resolves with the port. */
-export async function serveExec(containerOf: (pod: string) => Container): Promise<number> {
+export async function serveKubeletApi(findPod: (name: string) => Pod): Promise<number> {
   const [cert, key] = ['api.crt', 'api.key'].map((name) => fs.readFileSync(path(name)))
-  const server = createServer({ cert, key })
+  const podOf = ({ url }) => findPod(url.split('/')[3])
+  const server = createServer({ cert, key }, (request, response) =>
+    response.end(fs.readFileSync(podOf(request).log)),
+  )
   new WebSocketServer({ server }).on('connection', (socket, request) => {
     const url = new URL(request.url, 'https://node')
-    const [, , , pod] = url.pathname.split('/')
-    const child = containerOf(pod).exec(url.searchParams.getAll('command'))
+    const child = podOf(request).container.exec(url.searchParams.getAll('command'))
     const send = (channel: number, data: Buffer) =>
       socket.send(Buffer.concat([Buffer.of(channel), data]))
     for (const name of ['stdout', 'stderr'])
