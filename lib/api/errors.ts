@@ -11,7 +11,7 @@
 /** Every error code with a description. The keys are stable; the descriptions may change. */
 export const errorCodes = {
   ERR_HOTPAIR_CONFIG: 'an option is missing, invalid or conflicting; nothing was opened',
-  ERR_HOTPAIR_NATIVE: 'the addon is missing or mismatched, or a system call failed',
+  ERR_HOTPAIR_NATIVE: 'the addon cannot be loaded, this is not Node.js, or a system call failed',
   ERR_HOTPAIR_ADDRESS: 'an address cannot be resolved or used on this host',
   ERR_HOTPAIR_ADDRESS_IN_USE: "this member's port or socket is taken",
   ERR_HOTPAIR_NO_MEMORY: 'allocation failed, or the heap is too full for a transfer to 0.1.0',

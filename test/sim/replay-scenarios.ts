@@ -1,4 +1,4 @@
-/** Replays test/scenarios/ in a worker thread. docs/TESTING.md describes the format. */
+/** Replays test/scenarios/ in a worker thread. test/scenarios/README.md describes the format. */
 
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'

@@ -1,5 +1,5 @@
 /**
- * Reads and writes scenario files: JSON with one line of text per step (see docs/TESTING.md).
+ * Reads and writes scenario files: JSON with one line of text per step (see test/scenarios/README.md).
  *
  * With a `sweep`, the scenario runs once for each value of `T` in its steps.
  */

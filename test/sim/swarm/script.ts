@@ -1,6 +1,6 @@
 /**
  * A scenario: settings, timed steps and expectations. Seeds generate scenarios, the shrinker
- * reduces them, and tests replay them from files. docs/TESTING.md has the grammar.
+ * reduces them, and tests replay them from files. test/scenarios/README.md has the grammar.
  */
 
 import type { Settings } from './settings.js'
@@ -93,7 +93,7 @@ export type Action =
   | { readonly do: 'expect'; readonly that: Condition; readonly isMeant: boolean }
   /**
    * All faults end; within a stated time the pair is whole, and everything is checked: see
-   * docs/TESTING.md.
+   * test/scenarios/README.md.
    */
   | { readonly do: 'heal' }
   /** Nothing but time. */
