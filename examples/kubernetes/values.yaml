@@ -11,7 +11,8 @@ pair: ''
 
 # The names of existing Secrets. Each is mounted under /run/secrets, by its key here.
 secrets:
-  # With the key `secret`. Default: RELEASE-pair.
+  # With the key `secret`. Default: RELEASE-pair. For a rotation (docs/SECURITY.md), add a key and
+  # list both files in settings.secretFile.
   pair: ''
   # With the keys `client` and `operator`. Default: RELEASE-tokens.
   tokens: ''
