@@ -1,6 +1,6 @@
 /**
- * The Helm chart on a test cluster, installed with the commands of docs/CONTAINERS.md. Two clients
- * call throughout: one names both pods, and one the Service. Nobody forces a member.
+ * The Helm chart on a test cluster, installed with the commands of docs/CONTAINERS.md. Clients call
+ * throughout, by the pods' names, through the Service, and both ways. Nobody forces a member.
  */
 
 import fs from 'node:fs'
@@ -78,10 +78,12 @@ function scenario(parent: Test, name: string, body: (t: Test) => Promise<unknown
   })
 }
 
+const byPod = members.map((name) => `${name}.booking-members:7500`)
 const startTraffic = () =>
   Traffic.start({
-    'the pods': members.map((name) => `${name}.booking-members:7500`),
+    'the pods': byPod,
     'the Service': ['booking:7500'],
+    'all three': [...byPod, 'booking:7500'],
   })
 
 t.setTimeout(1_500_000)
