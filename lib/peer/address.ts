@@ -39,7 +39,7 @@ export function createLookup(): LookupFunction {
   const offered = new Map<string, readonly string[]>()
   const inTurn = (host: string, found: readonly LookupAddress[]): LookupAddress[] => {
     const before = offered.get(host) ?? []
-    // The resolver's order of IP versions stands, because the other one may have no route.
+    // Keep the resolver's first IP version first, because the other one may have no route.
     const rank = ({ address, family }: LookupAddress) =>
       family === found[0]?.family ? before.indexOf(address) : before.length
     const sorted = found.toSorted((one, other) => rank(one) - rank(other))

@@ -136,8 +136,8 @@ for (const unit of ['embedded', 'process'] as const) {
     const b = await open(t, optionsWith('b', '127.0.0.3'))
     const heardByUdp = () => b.beatStatistics().links[0]?.udp.heard ?? 0
     await eventually(() => heardByUdp() > 0, 'UDP heartbeats reach the new address')
-    await soon(b.until('standby'), 'member b stands by')
-    t.equal(b.status().refused.connections, 0, 'the check of its address is no stranger')
+    await soon(b.until('standby'), 'member b is standby')
+    t.equal(b.status().refused.connections, 0, 'the address check is not counted as refused')
   })
 }
 
