@@ -3,8 +3,9 @@
  *
  *   node scripts/keep-version.js [COMMIT]
  *
- * Run once for each release, after a build. The archive is what a user installs from COMMIT (default
- * HEAD), without comments, types and the status page, and with the addon for linux-x64 only.
+ * Run once for each release, after a build. The archives hold what a user installs from COMMIT
+ * (default HEAD): one the JavaScript, without comments, types and the status page, and one the addon
+ * for linux-x64.
  */
 import {
   cpSync,
@@ -23,13 +24,13 @@ const addon = 'prebuilds/linux-x64/hotpair.glibc.node'
 const bare = ['--removeComments', '--declarationMap', 'false', '--sourceMap', 'false']
 /** Equal contents make equal archives, whoever packs them and when. */
 const plain = ['--sort=name', '--owner=0', '--group=0', '--numeric-owner', '--mtime=2000-01-01']
-/** With gzip or xz's defaults, the archive would exceed the project's limit for one file. */
+/** The archives stay in the repository's history, so size matters more than time. */
 const compressor = 'xz --x86 --lzma2=preset=9e'
 
 /**
  * @param {string} commit
  * @param {string} stage An empty folder.
- * @returns {string} The archive's path.
+ * @returns {string[]} The archives' paths.
  */
 function keep(commit, stage) {
   if (run('git', ['diff', '--name-only', commit, '--', 'native', 'binding.gyp']) !== '') {
@@ -46,16 +47,21 @@ function keep(commit, stage) {
   writeFileSync(join(folder, 'COMMIT'), run('git', ['rev-parse', `${commit}^{commit}`]))
 
   const { version } = JSON.parse(readFileSync(join(source, 'package.json'), 'utf8'))
-  const archive = join(root, `test/kept/hotpair-${version}.tar.xz`)
-  const contents = ['--mode=go=rX', '--exclude=*.d.ts', '-C', stage, 'hotpair']
-  run('tar', ['-cf', archive, '-I', compressor, ...plain, ...contents])
-  return archive
+  return Object.entries({
+    [version]: ['--exclude=*.d.ts', '--exclude=prebuilds', 'hotpair'],
+    [`${version}-linux-x64`]: ['hotpair/prebuilds'],
+  }).map(([name, contents]) => {
+    const archive = join(root, `test/kept/hotpair-${name}.tar.xz`)
+    const options = ['-I', compressor, ...plain, '--mode=go=rX', '-C', stage]
+    run('tar', ['-cf', archive, ...options, ...contents])
+    return archive
+  })
 }
 
 await main(() => {
   const stage = mkdtempSync(join(tmpdir(), 'hotpair-kept-'))
   try {
-    console.log(keep(process.argv[2] ?? 'HEAD', stage))
+    console.log(keep(process.argv[2] ?? 'HEAD', stage).join('\n'))
   } finally {
     rmSync(stage, { recursive: true })
   }

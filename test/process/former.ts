@@ -1,7 +1,15 @@
 /** Installs the releases in test/kept. */
 
 import { spawnSync } from 'node:child_process'
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -9,7 +17,7 @@ import { program } from './outside.js'
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
 const kept = join(root, 'test', 'kept')
-export const releases = { '0.1.0': '38a80e2', '0.2.0': 'f4b3d43' }
+export const releases = { '0.1.0': '38a80e2', '0.2.0': 'f4b3d43', '0.3.0': '9fc4d51' }
 /** What the releases import at run time. */
 const dependencies = ['node-gyp-build', '@msgpack', 'jsonc-parser', '@nats-io']
 
@@ -20,13 +28,14 @@ export const skip = isKeptFor ? false : 'the former version is kept for linux-x6
 
 /** Unpacks a former version and returns a member program that imports it. */
 export function installFormer(t, version, commit): string {
-  const archive = `hotpair-${version}.${version === '0.1.0' ? 'tgz' : 'tar.xz'}`
   const folder = mkdtempSync(join(tmpdir(), 'hotpair-former-'))
   t.teardown(() => rmSync(folder, { recursive: true, force: true }))
   const modules = join(folder, 'node_modules')
   mkdirSync(modules)
-  const { status, stderr } = spawnSync('tar', ['-xf', join(kept, archive), '-C', modules])
-  if (status !== 0) throw new Error(`${archive} cannot be opened: ${stderr}`)
+  for (const archive of readdirSync(kept).filter((name) => name.startsWith(`hotpair-${version}`))) {
+    const { status, stderr } = spawnSync('tar', ['-xf', join(kept, archive), '-C', modules])
+    if (status !== 0) throw new Error(`${archive} cannot be opened: ${stderr}`)
+  }
   t.equal(readFileSync(join(modules, 'hotpair/COMMIT'), 'utf8').slice(0, 7), commit)
   for (const name of dependencies)
     symlinkSync(join(root, 'node_modules', name), join(modules, name))

@@ -139,7 +139,7 @@ for (const [version, commit] of Object.entries(releases)) {
   const install = (t: Test) =>
     join(installFormer(t, version, commit), '../../node_modules/hotpair/dist')
 
-  t.test(`a unit of ${version} is attached again with the new timing`, { skip }, async (t) => {
+  t.test(`a unit of ${version} takes on the new timing`, { skip }, async (t) => {
     const pair = await openPair(t, await startUnit(t, install(t)))
     const { unitPid } = pair.a
     pair.a.retime({ ...slow })
@@ -147,7 +147,7 @@ for (const [version, commit] of Object.entries(releases)) {
     pair.a.retime(fast)
     pair.b.retime(fast)
     await sends(pair.a, 20)
-    t.same(pair.moves, ['process'])
+    t.same(pair.moves, version < '0.3.0' ? ['process'] : [], 'an older one is attached again')
     t.equal(pair.a.unitPid, unitPid)
     isUndisturbed(t, pair)
   })
