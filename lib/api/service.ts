@@ -40,6 +40,12 @@ export interface StartedEffect<Name extends string = string> {
   readonly key: string
 }
 
+/** The options of `ctx.start`. */
+export interface StartOptions {
+  /** The `key` that `run` gets, in place of a generated one (docs/EFFECTS.md). */
+  readonly key?: string | undefined
+}
+
 type ErrorParameters<Data> = undefined extends Data
   ? [data?: Data, message?: string]
   : [data: Data, message?: string]
@@ -77,7 +83,11 @@ export interface CommandContext<Of extends AnyDeclarations = Declarations>
    * @throws PairError `ERR_HOTPAIR_UNKNOWN_EFFECT`, `ERR_HOTPAIR_EFFECTS_FULL`, or
    * `ERR_HOTPAIR_ARGUMENTS` if `args` cannot be encoded or exceeds `limits.resultBytes`.
    */
-  start<Name extends keyof Of['effects'] & string>(name: Name, args?: unknown): StartedEffect<Name>
+  start<Name extends keyof Of['effects'] & string>(
+    name: Name,
+    args?: unknown,
+    options?: StartOptions,
+  ): StartedEffect<Name>
   /** A deep copy. With `atomic`, `structuredClone` does not accept the objects of the state. */
   clone<Value>(value: Value): Value
   /** Queues an output for `deliver`, like `ProcessContext.send`. */
@@ -107,7 +117,7 @@ export type Query<State, Context = QueryContext> = (
 
 /** The second argument of an effect's `run`. */
 export interface EffectContext {
-  /** A UUID that is the same in every attempt, on any member. Use it as the idempotency key. */
+  /** The idempotency key: a UUID, or the key given to `ctx.start`. The same in every attempt. */
   readonly key: string
   /** Aborts after `timeoutMs`, and when this member stops being primary. */
   readonly signal: AbortSignal
@@ -182,7 +192,13 @@ export interface Service<
    * it together with `migrate`.
    */
   readonly version?: string
-  /** Undoes what a handler has changed if it fails. Not with `snapshot`. Default `false`. */
+  /**
+   * Turns on the safe defaults (docs/SERVICES.md#strict-mode): `atomic` unless there is a `snapshot`,
+   * `replicateGlobals`, `trap: 'report'`, and `ERR_HOTPAIR_STATE` for an atomic handler that stores
+   * what cannot be transferred. An explicit option overrides it. Default `false`.
+   */
+  readonly strict?: boolean
+  /** Undoes what a handler has changed if it fails. Not with `snapshot`. Default: see `strict`. */
   readonly atomic?: boolean
   readonly commands: Commands
   /** What `ctx.start` can start: each an `Effect`, or the result of `effect()`. */

@@ -81,6 +81,8 @@ export interface TrapHandle {
 
 export interface TrapOptions {
   readonly mode: 'report' | 'throw'
+  /** Mode `report` then also covers files, the network and facts about the host. */
+  readonly isStrict?: boolean | undefined
   /** Called once per call site in mode `report`, and never in mode `throw`. */
   readonly report: (error: PairError, frameNo: number) => void
 }

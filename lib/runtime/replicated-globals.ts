@@ -50,16 +50,61 @@ export function isReplicatedCall(label: string): boolean {
 export function installGlobals(): void {
   if (isInstalled) return
   isInstalled = true
-  const { random } = Math
-  Math.random = () => (current === undefined ? random() : current.random())
   replaceDate((read) => (current === undefined ? read() : current.now))
-  for (const holder of [crypto, globalThis.crypto]) {
-    const original = holder.randomUUID
-    const value = (...args: unknown[]): unknown =>
-      current === undefined ? Reflect.apply(original, holder, args) : current.uuid()
-    Object.defineProperty(holder, 'randomUUID', { value, writable: true, configurable: true })
+  replaceFunctions(randomFunctions(), () => current)
+}
+
+/**
+ * Runs `load`, which imports an application, so that the references which its modules save, as in
+ * `const { random } = Math`, can be replicated too. They behave like the originals until `replicate`
+ * is called, because only the loaded application says whether it wants that.
+ */
+export async function loadWithGlobals<Loaded>(
+  load: () => Promise<Loaded>,
+): Promise<{ readonly loaded: Loaded; replicate(): void }> {
+  let isReplicated = false
+  const functions: Replaced[] = [...randomFunctions(), [Date, 'now', ({ now }) => now]]
+  const restore = replaceFunctions(functions, () => (isReplicated ? current : undefined))
+  const replicate = () => {
+    isReplicated = true
   }
-  nodeModule.syncBuiltinESMExports()
+  try {
+    return { loaded: await load(), replicate }
+  } finally {
+    restore()
+  }
+}
+
+type Replaced = readonly [holder: object, name: string, read: (from: ReplicatedValues) => unknown]
+
+function randomFunctions(): Replaced[] {
+  const uuid = (values: ReplicatedValues) => values.uuid()
+  return [
+    [Math, 'random', (values) => values.random()],
+    [crypto, 'randomUUID', uuid],
+    [globalThis.crypto ?? crypto.webcrypto, 'randomUUID', uuid],
+  ]
+}
+
+/** Returns a function that restores those which nobody has replaced again. */
+function replaceFunctions(
+  functions: readonly Replaced[],
+  valuesOf: () => ReplicatedValues | undefined,
+): () => void {
+  const undos = functions.map(([holder, name, read]) => {
+    const original = Reflect.get(holder, name)
+    const value = (...args: unknown[]): unknown => {
+      const values = valuesOf()
+      return values === undefined ? Reflect.apply(original, holder, args) : read(values)
+    }
+    Reflect.defineProperty(holder, name, { value, writable: true, configurable: true })
+    return () => Reflect.get(holder, name) === value && Reflect.set(holder, name, original)
+  })
+  nodeModule.syncBuiltinESMExports?.()
+  return () => {
+    for (const undo of undos) undo()
+    nodeModule.syncBuiltinESMExports?.()
+  }
 }
 
 /** Makes `Date` take the time from `timeOf`, which is given the previous clock. Cannot be undone. */

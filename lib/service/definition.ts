@@ -15,7 +15,6 @@ import type {
 } from '../api/service.js'
 import { maxNameLength } from '../calls/messages.js'
 import {
-  checkBoolean,
   checkFunction,
   checkNumber,
   checkObject,
@@ -27,6 +26,7 @@ import { isThenable } from '../util/thenable.js'
 import { checkHandler, entriesOf, parseErrors, parseEvents } from './declarations.js'
 import { type Effects, type ParsedEffect, parseEffects } from './effects/definition.js'
 import { callerOf, setSourceFile, wrappedHandler } from './fingerprint.js'
+import { parseSafeguards, type Safeguards } from './strict.js'
 
 /** Without a `Context`, these admit the handlers of any service. */
 export type Commands<State, Context = never> = Readonly<Record<string, Command<State, Context>>>
@@ -39,7 +39,7 @@ type ContextOf<Errors, Events, EffectName extends string> = CommandContext<
 >
 
 /** A validated definition. The maps keep names such as `constructor` from finding anything. */
-export interface ParsedService<State> {
+export interface ParsedService<State> extends Safeguards {
   readonly hooks: AnyService<State>
   readonly commands: ReadonlyMap<string, Command<State, never>>
   readonly queries: ReadonlyMap<string, Query<State, never>>
@@ -47,7 +47,6 @@ export interface ParsedService<State> {
   /** The HTTP status of each declared error. */
   readonly errors: ReadonlyMap<string, number>
   readonly events: ReadonlySet<string>
-  readonly isAtomic: boolean
   /** The present name by the former one. `commands`, `queries` and `effects` have both. */
   readonly renamed: ReadonlyMap<string, string>
   readonly limits: ServiceLimits
@@ -86,6 +85,7 @@ const definitionKeys: ReadonlySet<string> = new Set([
   'version',
   'commands',
   'queries',
+  'strict',
   'atomic',
   'effects',
   'errors',
@@ -204,16 +204,8 @@ export function parseService<State>(hooks: AnyService<State>): ParsedService<Sta
   rejectUnknownKeys(hooks, definitionKeys, '')
   checkFunction('init', hooks.init)
   for (const key of hookKeys) if (hooks[key] !== undefined) checkFunction(key, hooks[key])
-  checkBoolean('replicateGlobals', hooks.replicateGlobals ?? false)
   if ((hooks.snapshot === undefined) !== (hooks.restore === undefined)) {
     throw new ConfigError('snapshot', 'set both snapshot and restore, or neither')
-  }
-  const isAtomic = checkBoolean('atomic', hooks.atomic ?? false)
-  if (isAtomic && hooks.snapshot !== undefined) {
-    const text =
-      'atomic cannot be combined with snapshot and restore, because it cannot undo changes to ' +
-      'class instances; keep plain data in the state, or remove atomic'
-    throw new ConfigError('atomic', text)
   }
   if (hooks.version !== undefined) checkString('version', hooks.version, 0, 200)
   const commands = parseHandlers('commands', hooks.commands)
@@ -227,7 +219,7 @@ export function parseService<State>(hooks: AnyService<State>): ParsedService<Sta
     effects: withFormerNames(effects, renamed),
     errors: parseErrors(hooks.errors ?? {}),
     events: parseEvents(hooks.events ?? {}),
-    isAtomic,
+    ...parseSafeguards(hooks),
     renamed,
     limits: parseServiceLimits(hooks.limits ?? {}),
   }

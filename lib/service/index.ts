@@ -22,6 +22,7 @@ export type {
   ServiceLimits,
   ShapeOf,
   StartedEffect,
+  StartOptions,
   Watched,
   WatchOptions,
 } from '../api/service.js'

@@ -140,8 +140,8 @@ function parseOptions<State>(
   const { listen, http, token, tls, maxClients, authenticate, expose, ...rest } = options
   const { canWatch, origins, behindTlsProxy, maxViewers, ...memberOptions } = rest
   const app = appOf(service, observer, fingerprintOf(service.hooks, true))
-  const { appVersion = service.hooks.version ?? '' } = memberOptions
-  const config = parseMemberOptions({ ...memberOptions, appVersion, app })
+  const { appVersion = service.hooks.version ?? '', trap = service.trap } = memberOptions
+  const config = parseMemberOptions({ ...memberOptions, appVersion, trap, app })
   if (config.connector?.hasInput && service.hooks.onMessage === undefined) {
     throw new ConfigError('onMessage', 'a service needs onMessage to take inputs from a broker')
   }

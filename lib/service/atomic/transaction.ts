@@ -60,6 +60,11 @@ export class Transaction implements Tracker {
   /** By raw object. */
   #deferring: Map<object, DeferringDraft> | undefined
   #isOpen = true
+  readonly checksStoredValues: boolean
+
+  constructor(options?: { readonly checksStoredValues: boolean }) {
+    this.checksStoredValues = options?.checksStoredValues ?? false
+  }
 
   read<Value>(value: Value): Value {
     if (!isObject(value)) return value
