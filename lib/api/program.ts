@@ -6,6 +6,8 @@ export const program: unique symbol = Symbol('program')
 export interface Program {
   /** The fingerprint of the code. */
   readonly code: string
+  /** The service has `strict: true`. */
+  readonly isStrict?: boolean
   /** What can be called or started, each as `nameOfCall` gives it. */
   readonly names: readonly string[]
   /** Describes why `data`, which the code `from` has written, does not fit this code. */

@@ -93,7 +93,7 @@ export function appOf<State>(
     init: () => ({ state: checkInitial(hooks.init()), tables: createTables() }),
     process: outsideRequests((root, frame, ctx) => machine.process(root, frame, contextOf(ctx))),
     [skipFrame]: (root, frame, ctx) => machine.skip(root, frame, contextOf(ctx)),
-    replicateGlobals: hooks.replicateGlobals ?? false,
+    replicateGlobals: service.replicatesGlobals,
     deliver: deliver ? outsideRequests(deliver.bind(hooks)) : refuseOutput,
     ...(deliverBatch && { deliverBatch: outsideRequests(deliverBatch.bind(hooks)) }),
     ...(wasReceived && { wasReceived: outsideRequests(wasReceived.bind(hooks)) }),
@@ -125,11 +125,12 @@ function partsOf(data: unknown): ServiceState<never> {
 }
 
 function programOf<State>(
-  { hooks, commands, queries, effects }: ParsedService<State>,
+  { hooks, commands, queries, effects, isStrict }: ParsedService<State>,
   code: string,
 ): Program {
   return {
     code,
+    isStrict,
     names: [
       ...Array.from(commands.keys(), (name) => nameOfCall('command', name)),
       ...Array.from(queries.keys(), (name) => nameOfCall('query', name)),
