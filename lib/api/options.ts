@@ -144,6 +144,16 @@ export interface MemberOptions<State> {
    */
   readonly stateCheckMs?: number
   /**
+   * Also runs `restore` on a copy of the live state, to report lost data before a transfer or restart
+   * loses it. `restore` must then have no side effects. Default `false`.
+   */
+  readonly checkRestore?: boolean
+  /**
+   * Makes a service's changed code refuse a state of the same version that lacks what its `init()`
+   * has gained (`ERR_HOTPAIR_MIGRATE`). The check may call `init()`. Default `true`.
+   */
+  readonly checkShape?: boolean
+  /**
    * How long `close()` on a primary waits for a joining peer to receive the state. Default 20,000,
    * from 0 to 3,600,000.
    */

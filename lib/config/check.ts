@@ -7,9 +7,9 @@ import { ConfigError } from '../api/errors.js'
 
 /**
  * Reports a value that works but is probably a mistake. It is not an error, because a running pair
- * may depend on it; `hotpair check` fails on it.
+ * may depend on it; `hotpair check` fails on it, unless it is harmless as it stands.
  */
-export type Warn = (message: string) => void
+export type Warn = (message: string, level?: 'harmless') => void
 
 /** The content of a settings file. */
 export type SettingsObject = Readonly<Record<string, unknown>>

@@ -65,6 +65,8 @@ export interface Config<State> extends Policies, UnitConfig {
   readonly addressWaitMs: number
   readonly onAddressWait: ((message: string) => void) | undefined
   readonly warmup: boolean
+  readonly checkRestore: boolean
+  readonly checkShape: boolean
   /** `app.deliverBatch`, if `batchOutputs` is on. */
   readonly deliverBatch: DeliverBatch | undefined
   readonly limits: Limits
@@ -148,6 +150,8 @@ export const optionKeys: ReadonlySet<string> = new Set([
   'limits',
   'trap',
   'warmup',
+  'checkRestore',
+  'checkShape',
   'batchOutputs',
   'signal',
   'onAddressWait',
@@ -202,6 +206,8 @@ export function parseMemberOptions<State>(options: MemberOptions<State>): Config
     onAddressWait: checkOnAddressWait(options.onAddressWait),
     trap: checkOneOf('trap', trap, ['off', 'report', 'throw']),
     warmup: checkBoolean('warmup', warmup),
+    checkRestore: checkBoolean('checkRestore', options.checkRestore ?? false),
+    checkShape: checkBoolean('checkShape', options.checkShape ?? true),
     limits,
     signal: checkSignal(options.signal),
   } as const
