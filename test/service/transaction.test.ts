@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { inspect, types } from 'node:util'
-import { serialize } from 'node:v8'
+import { deserialize, serialize } from 'node:v8'
 import fc from 'fast-check'
 import t from 'tap'
 import { draftOf } from '#lib/service/atomic/draft.js'
@@ -253,4 +253,76 @@ t.test('views print like their objects, and change nothing after the end', async
     t.throws(change, TypeError)
   }
   t.ok(serialize(state).equals(before))
+})
+
+t.test('a copy of a view is right, or throws', async (t) => {
+  const copyOf = (value, copy) => {
+    const state = { value }
+    const transaction = new Transaction()
+    const view = transaction.read(state)
+    view.copy = copy(view.value)
+    transaction.commit()
+    return state.copy
+  }
+  for (const value of [new Map([['a', { b: 1 }]]), new Set([1, 2])]) {
+    const { constructor: Type } = value
+    const isKnown = (view) => types.isMap(view) || types.isSet(view)
+    t.throws(() => copyOf(value, (view) => structuredClone({ view })), { name: 'DataCloneError' })
+    t.throws(() => copyOf(value, (view) => deserialize(serialize(view))))
+    t.throws(() => copyOf(value, (view) => [...Type.prototype.values.call(view)]), TypeError)
+    t.throws(() => copyOf(value, (view) => Type.prototype.clear.call(view)), TypeError)
+    t.strictSame(
+      copyOf(value, (view) => new Type(isKnown(view) ? view : [])),
+      value,
+    )
+  }
+  const bytes = counting(new Uint8Array(17_000))
+  t.throws(() => copyOf(bytes, (view) => (ArrayBuffer.isView(view) ? view.slice() : { ...view })))
+  assert.deepEqual(copyOf(bytes, Object.values), [...bytes])
+  t.equal(
+    copyOf(new Error(), (view) => Object.prototype.toString.call(view)),
+    '[object Error]',
+  )
+  const heir = copyOf({}, (view) => Object.create(Reflect.get(view, '__proto__')))
+  t.ok(Object.getPrototypeOf(heir) === Object.prototype)
+})
+
+t.test('every built-in method of this Node.js is rolled back', async (t) => {
+  const makers = [
+    ...[64, 17_000].flatMap((size) => [
+      () => counting(Buffer.alloc(size)),
+      () => counting(new Float64Array(size / 8)),
+      () => new DataView(new ArrayBuffer(size)),
+    ]),
+    () => counting(new Uint8Array(new ArrayBuffer(16, { maxByteLength: 32 }))).buffer,
+    ...[() => new Date(5), () => /a/g, () => [3, 1], () => new Map([[1, 2]]), () => new Set([1])],
+  ]
+  const calls = [[], [1], [7, 9], [2, 3, 6], ['abcd'.repeat(12)], [[1, 2], 3], [4, () => 1]]
+  const namesOf = (object) =>
+    object === Object.prototype
+      ? []
+      : [...Object.getOwnPropertyNames(object), ...namesOf(Object.getPrototypeOf(object))]
+  const detach = (view) => structuredClone(0, { transfer: [view.buffer ?? view] })
+  for (const make of makers) {
+    const names = namesOf(Object.getPrototypeOf(make())).filter(
+      (name) => !/^constructor|Locale/.test(name),
+    )
+    const changes = names.flatMap((name) =>
+      calls.map((args) => [name, (view) => view[name](...args)]),
+    )
+    for (const [name, change] of [...changes, ['a transfer', detach]]) {
+      const value = make()
+      const state = { value, again: new Map([[0, value]]) }
+      const before = describe(state)
+      const transaction = new Transaction()
+      try {
+        change(transaction.read(state).value)
+      } catch {
+        // Most methods refuse most of the arguments.
+      }
+      transaction.rollBack()
+      assert.deepEqual(describe(state), before, `${name} of ${value.constructor.name}`)
+    }
+    t.pass(make().constructor.name)
+  }
 })

@@ -1,5 +1,7 @@
 /**
- * The drafts of maps and sets. Their views are ordinary objects, which are faster than proxies.
+ * The drafts of maps and sets. Their views are real maps and sets with other methods, because
+ * libraries ask `util.types.isMap` before they copy the entries. Code that bypasses the methods, as
+ * `structuredClone` does, finds a single entry that throws when it is used.
  *
  * Deleted keys stay in the collection until the commit. From the first deletion on, new keys wait in
  * a *tail*, because a deleted key may return at the end.
@@ -154,10 +156,34 @@ class CollectionDraft implements DeferringDraft {
 
 type Visit = (value: unknown, key: unknown, collection: unknown) => void
 
-class MapView {
+function refuseBypass(): never {
+  throw new TypeError(
+    'with atomic, a Map or Set of the state works only through its own methods; copy it with ctx.clone()',
+  )
+}
+
+/** Every operation on it throws, and no serializer accepts a proxy. */
+const unusable: object = new Proxy({}, new Proxy({}, { get: () => refuseBypass }))
+
+/** Without their methods' types, which the views do not keep. */
+const [BareMap, BareSet]: readonly [new () => object, new () => object] = [Map, Set]
+const { set: setInMap } = Map.prototype
+const { add: addToSet } = Set.prototype
+const [sizeOfMap, sizeOfSet] = [Map, Set].map(
+  ({ prototype }) => Object.getOwnPropertyDescriptor(prototype, 'size')?.get,
+)
+
+/** Throws if a call such as `Map.prototype.set.call(view, …)` has made a change that would be lost. */
+export function checkNotBypassed(view: object): void {
+  if ((view.constructor === Map ? sizeOfMap : sizeOfSet)?.call(view) !== 1) refuseBypass()
+}
+
+class MapView extends BareMap {
   readonly #draft: CollectionDraft
 
   constructor(tracker: Tracker, raw: Collection) {
+    super()
+    setInMap.call(this, unusable, unusable)
     this.#draft = new CollectionDraft(tracker, raw, this)
   }
 
@@ -187,10 +213,12 @@ class MapView {
   }
 }
 
-class SetView {
+class SetView extends BareSet {
   readonly #draft: CollectionDraft
 
   constructor(tracker: Tracker, raw: Collection) {
+    super()
+    addToSet.call(this, unusable)
     this.#draft = new CollectionDraft(tracker, raw, this)
   }
 

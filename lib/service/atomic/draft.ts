@@ -28,6 +28,10 @@ export interface Tracker {
   defer(draft: DeferringDraft): void
   /** Call for each place that takes a new object, which the commit may have to replace by a copy. */
   onReplace(update: (resolve: Resolve) => void): void
+  /** Call for an object that may change so that it can no longer be transferred. */
+  noteUnusual(raw: object): void
+  /** Call during the rollback for an object that is beyond repair. The state gets `substitute`. */
+  substitute(raw: object, substitute: object): void
   clone(value: unknown): unknown
 }
 

@@ -14,9 +14,35 @@ export function kindOf(raw: object): Kind {
   if (raw instanceof Map) return 'map'
   if (raw instanceof Set || types.isSet(raw)) return 'set'
   if (types.isMap(raw)) return 'map'
-  const isBytes = ArrayBuffer.isView(raw) || types.isAnyArrayBuffer(raw)
-  const isLeaf = isBytes || types.isDate(raw) || types.isRegExp(raw) || types.isBoxedPrimitive(raw)
+  const isLeaf =
+    isBinary(raw) || types.isDate(raw) || types.isRegExp(raw) || types.isBoxedPrimitive(raw)
   return isLeaf ? 'leaf' : 'object'
+}
+
+export function isBinary(raw: object): raw is ArrayBufferView | ArrayBufferLike {
+  return types.isArrayBufferView(raw) || types.isAnyArrayBuffer(raw)
+}
+
+/** What `object` holds, without calling a getter. The keys of a map or set come without a key. */
+export function* childrenOf(
+  object: object,
+  kind: Kind = kindOf(object),
+): Generator<readonly [key: unknown, value: unknown]> {
+  if (kind === 'map' || kind === 'set') {
+    // `kindOf` has checked the type.
+    for (const entry of (object as Set<unknown>).entries()) {
+      yield [undefined, entry[0]]
+      if (kind === 'map') yield entry
+    }
+  } else if (Array.isArray(object)) {
+    const values = Object.values(object)
+    // Listing the keys is slow, and needed only with holes or named properties.
+    yield* values.length === object.length ? values.entries() : Object.entries(object)
+  } else if (kind === 'object') {
+    for (const key of Reflect.ownKeys(object)) {
+      yield [key, Reflect.getOwnPropertyDescriptor(object, key)?.value]
+    }
+  }
 }
 
 /** An array, error or object like `raw`, without its properties. */

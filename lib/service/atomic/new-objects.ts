@@ -1,7 +1,7 @@
 /** Takes the views out of the objects that a handler has made and stored, as in `{ ...order }`. */
 
 import { namedKeysOf } from '../../server/inspect/clone-check.js'
-import { draftOf, isObject, type Properties, type Resolve, rawOf } from './draft.js'
+import { draftKey, draftOf, isObject, type Properties, type Resolve, rawOf } from './draft.js'
 import { copyProperties, emptyLike, kindOf } from './kinds.js'
 
 /**
@@ -15,8 +15,26 @@ export function removeViews(objects: Set<object>): Resolve | undefined {
     return draft?.raw ?? value
   }
   let isComplete = true
-  for (const object of objects) isComplete = replaceChildren(object, visit) && isComplete
+  for (const object of objects) {
+    // A copy made by `Object.create(view.__proto__)` inherits from a view.
+    if (Reflect.get(object, draftKey))
+      Object.setPrototypeOf(object, rawOf(Object.getPrototypeOf(object)))
+    isComplete = replaceChildren(object, visit) && isComplete
+  }
   return isComplete ? undefined : copyReadOnly(objects)
+}
+
+/** Replaces objects in everything that `roots` lead to, which takes a walk of it all. */
+export function replaceEverywhere(
+  roots: readonly object[],
+  substitutes: ReadonlyMap<unknown, object>,
+): void {
+  const objects = new Set(roots)
+  const visit: Resolve = (value) => {
+    if (isObject(value)) objects.add(value)
+    return substitutes.get(value) ?? value
+  }
+  for (const object of objects) replaceChildren(object, visit)
 }
 
 function copyReadOnly(objects: ReadonlySet<object>): Resolve {

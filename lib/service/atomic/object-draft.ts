@@ -6,7 +6,7 @@
  * *detaches*: it copies the properties to the shadow, and works on that until the commit.
  */
 
-import { inspect } from 'node:util'
+import { inspect, types } from 'node:util'
 import {
   type DeferringDraft,
   draftKey,
@@ -52,7 +52,11 @@ export class ObjectDraft implements DeferringDraft, ProxyHandler<object> {
   }
 
   get(shadow: object, key: Key): unknown {
-    if (key === draftKey) return this
+    if (typeof key === 'symbol') {
+      if (key === draftKey) return this
+      // Libraries recognize an error by `Object.prototype.toString`, which ignores a proxy's target.
+      if (key === Symbol.toStringTag && types.isNativeError(this.raw)) return 'Error'
+    }
     if (this.isDetached) return Reflect.get(shadow, key)
     const holder = this.#deleted?.has(key) ? Object.getPrototypeOf(this.raw) : this.raw
     return this.tracker.read(holder?.[key])
@@ -159,6 +163,7 @@ export class ObjectDraft implements DeferringDraft, ProxyHandler<object> {
       return this.overwrite(key, value)
     }
     this.tracker.onRollback(() => delete raw[key])
+    if (typeof key === 'symbol' || raw instanceof Error) this.tracker.noteUnusual(raw)
     if (this.#last && !isIndex(key)) this.#last.add(key)
     const stored = this.store(key, value)
     if (key !== '__proto__') return assign(raw, key, stored)
@@ -167,9 +172,8 @@ export class ObjectDraft implements DeferringDraft, ProxyHandler<object> {
 
   /** Returns what to put under `key` for `value`. */
   protected store(key: PropertyKey, value: unknown): unknown {
-    if (!isObject(value)) return value
     const stored = this.tracker.store(value)
-    if (stored !== value) return stored
+    if (!isObject(value) || stored !== value) return stored
     this.tracker.onReplace((resolve) => {
       const place = resolve(value) === value ? undefined : this.find(value, key)
       if (place !== undefined) Reflect.set(this.raw, place, resolve(value))
@@ -185,6 +189,7 @@ export class ObjectDraft implements DeferringDraft, ProxyHandler<object> {
   /** Returns the shadow, on which any change can be made. */
   protected change(): object {
     this.tracker.defer(this)
+    this.tracker.noteUnusual(this.raw)
     this.#detach()
     return this.#shadow
   }

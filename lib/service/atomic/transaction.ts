@@ -10,7 +10,7 @@
 
 import { ArrayDraft } from './array-draft.js'
 import { cloneValue } from './clone.js'
-import { viewOfMap, viewOfSet } from './collection-drafts.js'
+import { checkNotBypassed, viewOfMap, viewOfSet } from './collection-drafts.js'
 import {
   type DeferringDraft,
   draftOf,
@@ -21,8 +21,9 @@ import {
 } from './draft.js'
 import { kindOf } from './kinds.js'
 import { viewOfLeaf } from './leaves.js'
-import { removeViews } from './new-objects.js'
+import { removeViews, replaceEverywhere } from './new-objects.js'
 import { ObjectDraft } from './object-draft.js'
+import { checkStoredValues } from './store-check.js'
 
 /** Most handlers reach no more objects than this. For so few, a list is faster than a Map. */
 const maxListed = 12
@@ -43,6 +44,13 @@ class Views {
     return this.#others?.get(raw)
   }
 
+  /** In the order in which they were set. */
+  objects(): object[] {
+    const listed: object[] = []
+    for (let each = this.#first; each; each = each.next) listed.unshift(each.raw)
+    return [...listed, ...(this.#others?.keys() ?? [])]
+  }
+
   set(raw: object, view: object): void {
     if (this.#listedCount < maxListed) {
       this.#first = { raw, view, next: this.#first }
@@ -60,10 +68,14 @@ export class Transaction implements Tracker {
   /** By raw object. */
   #deferring: Map<object, DeferringDraft> | undefined
   #isOpen = true
-  readonly checksStoredValues: boolean
+  readonly #checksStoredValues: boolean
+  #unusual: Set<unknown> | undefined
+  #collections: object[] | undefined
+  #substitutes: Map<unknown, object> | undefined
 
+  /** The first `read` must be that of the state. */
   constructor(options?: { readonly checksStoredValues: boolean }) {
-    this.checksStoredValues = options?.checksStoredValues ?? false
+    this.#checksStoredValues = options?.checksStoredValues ?? false
   }
 
   read<Value>(value: Value): Value {
@@ -78,6 +90,7 @@ export class Transaction implements Tracker {
   }
 
   store(value: unknown): unknown {
+    if (typeof value === 'function' || typeof value === 'symbol') this.noteUnusual(value)
     if (!isObject(value)) return value
     const draft = draftOf(value)
     if (draft !== undefined) return draft.raw
@@ -104,9 +117,17 @@ export class Transaction implements Tracker {
     this.#places.push(update)
   }
 
+  noteUnusual(value: unknown): void {
+    if (this.#checksStoredValues) this.#unusual = (this.#unusual ?? new Set()).add(value)
+  }
+
+  substitute(raw: object, substitute: object): void {
+    this.#substitutes = (this.#substitutes ?? new Map<unknown, object>()).set(raw, substitute)
+  }
+
   /** A deep copy of `value` as the handler sees it, without views. */
   clone<Value>(value: Value): Value {
-    return cloneValue(value, (raw) => this.#deferring?.get(raw)?.view ?? raw)
+    return cloneValue(value, (raw) => this.#sourceOf(raw))
   }
 
   /** The same data as `value`, for reading only, and without the cost of a view if possible. */
@@ -114,9 +135,18 @@ export class Transaction implements Tracker {
     return this.#deferring === undefined ? rawOf(value) : value
   }
 
-  /** Throws what a getter of a new object throws. `rollBack` is still possible then. */
+  /** If this throws, as a check or a getter of a new object may, `rollBack` is still possible. */
   commit(): void {
+    this.#collections?.forEach(checkNotBypassed)
     const replace = this.#added && removeViews(this.#added)
+    if (this.#checksStoredValues && (this.#added || this.#unusual)) {
+      checkStoredValues({
+        added: this.#added,
+        unusual: this.#unusual,
+        reached: () => this.#views.objects(),
+        sourceOf: (raw) => this.#sourceOf(raw),
+      })
+    }
     this.#isOpen = false
     if (replace) for (const update of this.#places ?? []) update(replace)
     if (this.#deferring)
@@ -126,6 +156,17 @@ export class Transaction implements Tracker {
   rollBack(): void {
     this.#isOpen = false
     for (let undo = this.#undoLog.pop(); undo; undo = this.#undoLog.pop()) undo()
+    if (this.#substitutes) replaceEverywhere(this.#views.objects().slice(0, 1), this.#substitutes)
+  }
+
+  #sourceOf(raw: object): object {
+    return this.#deferring?.get(raw)?.view ?? raw
+  }
+
+  #watch(collection: object): object {
+    if (this.#collections) this.#collections.push(collection)
+    else this.#collections = [collection]
+    return collection
   }
 
   #createView(raw: object): object {
@@ -137,9 +178,9 @@ export class Transaction implements Tracker {
       case 'array':
         return new ArrayDraft(this, checked).view
       case 'map':
-        return viewOfMap(this, checked)
+        return this.#watch(viewOfMap(this, checked))
       case 'set':
-        return viewOfSet(this, checked)
+        return this.#watch(viewOfSet(this, checked))
       case 'leaf':
         return this.#isOpen ? viewOfLeaf(this, raw) : this.clone(raw)
     }
