@@ -6,6 +6,7 @@
 import { serialize } from 'node:v8'
 import { Worker } from 'node:worker_threads'
 import { isPairError, PairError, reasonOf } from '../api/errors.js'
+import { programOf } from '../api/program.js'
 import { setTrap, shiftDate, type TrapHandle } from '../runtime/determinism-guard.js'
 import { type AppModule, loadAppModule } from '../service/app-module.js'
 import { JournalFile } from './journal-file.js'
@@ -32,9 +33,11 @@ class Run {
   readonly #player: Player<unknown>
   /** If the member's guard threw, those exceptions are part of the recorded results. */
   readonly #guardMode: 'report' | 'throw'
+  readonly #isStrict: boolean | undefined
   #guard: TrapHandle | undefined
 
   constructor({ journal, checkpoint }: OpenRequest, { app, appVersion }: AppModule) {
+    this.#isStrict = programOf(app)?.isStrict
     const file = new JournalFile(journal)
     const { settings } = file.head()
     this.#guardMode = settings['trap'] === 'throw' ? 'throw' : 'report'
@@ -73,7 +76,7 @@ class Run {
       calls.push({ frameNo, message })
     }
     // A guard reports each call site only once, so every advance gets a new one.
-    this.#guard = setTrap({ mode: this.#guardMode, report })
+    this.#guard = setTrap({ mode: this.#guardMode, isStrict: this.#isStrict, report })
     const resultsDigest = this.#player.advance(to)
     this.#guard.close()
     const stateDigest = this.#player.digest()
@@ -121,12 +124,16 @@ async function open(request: OpenRequest): Promise<RunResponse> {
 }
 
 async function openLog({ app, settings }: OpenLogRequest): Promise<RunResponse> {
+  // As above, for the references that the application saves.
+  setTrap({ mode: 'report', report: () => {} })
+  const module = await loadAppModule(app)
   const guard = setTrap({
+    isStrict: programOf(module.app)?.isStrict,
     // If the member's guard threw, those exceptions are part of the logged results.
     mode: settings['trap'] === 'throw' ? 'throw' : 'report',
     report: ({ message }) => logRun?.noteNondeterminism(message),
   })
-  logRun = new LogRun(await loadAppModule(app), settings, (frameNo) => {
+  logRun = new LogRun(module, settings, (frameNo) => {
     progress.markFrame(frameNo)
     guard.markFrame(frameNo)
   })

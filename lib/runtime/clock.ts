@@ -12,6 +12,15 @@ const maxDelayMs = 2 ** 31 - 1
 
 // Cached because the global is a getter, which costs as much as reading the time.
 const { performance: monotonic } = globalThis
+// Bound before the determinism guard can wrap it, which would cost a stack trace in every frame.
+const readMonotonic = monotonic.now.bind(monotonic)
+
+let isScheduling = false
+
+/** Whether this clock, and not the application, is setting a timer at this moment. */
+export function isClockScheduling(): boolean {
+  return isScheduling
+}
 
 /** Milliseconds since boot, on the clock that the heartbeat thread uses for its timestamps. */
 export function monotonicMs(): number {
@@ -49,19 +58,23 @@ function runDeferred(run: () => void): void {
 
 export const systemClock: ClockPort = {
   now(): Instant {
-    return instant(monotonic.now())
+    return instant(readMonotonic())
   },
   wall(): number {
     return Date.now()
   },
   setTimer(delay: Millis, fire: () => void): Timer {
+    isScheduling = true
     const handle = setTimeout(fire, timerDelay(delay))
+    isScheduling = false
     return { clear: () => clearTimeout(handle) }
   },
   defer(run: () => void): void {
     void settled.then(() => runDeferred(run))
   },
   nextTurn(run: () => void): void {
+    isScheduling = true
     setImmediate(run)
+    isScheduling = false
   },
 }

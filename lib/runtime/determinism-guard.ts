@@ -3,9 +3,8 @@
  *
  * Reading a clock in `process` passes every test with one member, and makes a pair diverge in
  * production. The `trap` option wraps the built-in sources of time, randomness and deferred work.
- * The wrappers report or throw during a frame, and otherwise only forward the call. This adds a
- * check to every such call, so it is meant for development. References to the original functions
- * that were taken before the trap was set are not covered.
+ * The wrappers report or throw during a frame, and otherwise only forward the call. References to the
+ * original functions that were taken before the trap was set are not covered.
  */
 
 import crypto from 'node:crypto'
@@ -13,7 +12,8 @@ import crypto from 'node:crypto'
 import nodeModule from 'node:module'
 import timers from 'node:timers'
 import { PairError } from '../api/errors.js'
-import { isReplicatedCall, replaceDate } from './replicated-globals.js'
+import { isClockScheduling } from './clock.js'
+import { isReplicatedCall, replaceDate, withGlobals } from './replicated-globals.js'
 
 /** A function to wrap, `holder[name]`, with its name in messages and the advice to give. */
 interface TrapTarget {
@@ -21,13 +21,23 @@ interface TrapTarget {
   readonly name: string
   readonly label: string
   readonly advice: string
+  readonly isStrictOnly?: boolean
 }
+
+type Call = Omit<TrapTarget, 'holder' | 'name'>
 
 const timeAdvice = 'use ctx.now'
 const randomAdvice = 'use ctx.random() or ctx.uuid()'
 const timerAdvice = 'use ctx.setTimer()'
 const deferAdvice = 'deferred code changes the state outside a frame; do the work in process()'
 const ioAdvice = 'make the request outside process() and pass the result to receive()'
+
+/** The same in the terms of a strict service. */
+const strictAdvice: ReadonlyMap<string, string> = new Map([
+  [randomAdvice, `${randomAdvice}, or make a secret in an effect`],
+  [deferAdvice, 'do the work synchronously, or in an effect'],
+  [ioAdvice, 'do that in an effect, or pass the result as an argument'],
+])
 
 function targetsIn(holder: unknown, path: string, advice: string, names: string): TrapTarget[] {
   return names.split(' ').map((name) => ({ holder, name, label: `${path}${name}()`, advice }))
@@ -65,6 +75,33 @@ function trapTargets(): readonly TrapTarget[] {
   ]
 }
 
+/** What a strict service has reported in addition, by module. Writes are left out for loggers. */
+const strictCalls: readonly (readonly [module: string, advice: string, names: string])[] = [
+  ['fs', ioAdvice, 'readFileSync readSync readdirSync existsSync statSync lstatSync accessSync'],
+  ['fs', ioAdvice, 'readFile createReadStream'],
+  ['fs/promises', ioAdvice, 'readFile readdir stat open'],
+  ['child_process', ioAdvice, 'execSync execFileSync spawnSync exec execFile spawn'],
+  ['http', ioAdvice, 'request get'],
+  ['https', ioAdvice, 'request get'],
+  ['net', ioAdvice, 'connect createConnection'],
+  ['os', ioAdvice, 'hostname uptime loadavg freemem totalmem cpus networkInterfaces userInfo'],
+  ['process', ioAdvice, 'memoryUsage cpuUsage'],
+  ['process', timeAdvice, 'uptime'],
+  ['timers/promises', timerAdvice, 'setTimeout setImmediate setInterval'],
+  ['crypto', randomAdvice, 'randomFill randomUUIDv7 generateKeySync generateKeyPairSync'],
+]
+
+function strictTargets(): readonly TrapTarget[] {
+  return strictCalls
+    .flatMap(([name, advice, names]) =>
+      targetsIn(process.getBuiltinModule(name), `${name}.`, advice, names),
+    )
+    .map((target) => ({ ...target, isStrictOnly: true }))
+}
+
+/** Enough to reach `console` from a stream that a test runner has put in place of stdout. */
+const stackDepth = 12
+
 /** Limit on the call sites remembered in order to report each only once. */
 const maxSites = 1_000
 
@@ -81,9 +118,9 @@ export interface TrapHandle {
 
 export interface TrapOptions {
   readonly mode: 'report' | 'throw'
-  /** Mode `report` then also covers files, the network and facts about the host. */
+  /** Also reports, in either mode, calls that read files, the network or facts about the host. */
   readonly isStrict?: boolean | undefined
-  /** Called once per call site in mode `report`, and never in mode `throw`. */
+  /** Called once for each call site that does not throw. */
   readonly report: (error: PairError, frameNo: number) => void
 }
 
@@ -100,23 +137,26 @@ interface MemberContext {
 }
 
 class Trap {
-  readonly #users = new Set<TrapHandle>()
+  #userCount = 0
+  #hasStrictTargets = false
   readonly #undo: (() => void)[] = []
   #current: MemberContext | undefined
 
   join(options: TrapOptions): TrapHandle {
     const frame: MemberContext = { options, sites: new Set(), frameNo: 0 }
+    let isOpen = true
     const user: TrapHandle = {
       markFrame: (frameNo) => {
         frame.frameNo = frameNo
         this.#current = frameNo > 0 ? frame : undefined
       },
       close: () => {
-        if (this.#users.delete(user) && this.#users.size === 0) this.#remove()
+        if (isOpen && --this.#userCount === 0) this.#remove()
+        isOpen = false
       },
     }
-    if (this.#users.size === 0) this.#install()
-    this.#users.add(user)
+    if (this.#userCount++ === 0) this.#install()
+    if (options.isStrict && !this.#hasStrictTargets) this.#installStrict()
     return user
   }
 
@@ -126,18 +166,26 @@ class Trap {
     nodeModule.syncBuiltinESMExports()
   }
 
+  #installStrict(): void {
+    this.#hasStrictTargets = true
+    for (const target of strictTargets()) this.#replace(target)
+    nodeModule.syncBuiltinESMExports()
+  }
+
   #remove(): void {
+    this.#hasStrictTargets = false
     this.#current = undefined
     for (const undo of this.#undo.splice(0).reverse()) undo()
     nodeModule.syncBuiltinESMExports()
   }
 
-  #replace({ holder, name, label, advice }: TrapTarget): void {
+  #replace(call: TrapTarget): void {
+    const { holder, name } = call
     if (!isObject(holder)) return
     const original: unknown = Reflect.get(holder, name)
     if (typeof original !== 'function') return
     const apply = (target: typeof original, self: unknown, args: unknown[]): unknown => {
-      this.#check(label, advice, apply)
+      this.#check(call, apply)
       return Reflect.apply(target, self, args)
     }
     this.#patch(holder, name, new Proxy(original, { apply }))
@@ -148,12 +196,12 @@ class Trap {
     const original = Date
     const advice = 'use new Date(ctx.now)'
     const construct = (target: typeof original, args: unknown[], newTarget: unknown): object => {
-      if (args.length === 0) this.#check('new Date()', advice, construct)
+      if (args.length === 0) this.#check({ label: 'new Date()', advice }, construct)
       const isSubclass = newTarget !== replaced && typeof newTarget === 'function'
       return Reflect.construct(target, args, isSubclass ? newTarget : target)
     }
     const apply = (target: typeof original): unknown => {
-      this.#check('Date()', advice, apply)
+      this.#check({ label: 'Date()', advice }, apply)
       return target()
     }
     const replaced = new Proxy(original, { construct, apply })
@@ -174,27 +222,39 @@ class Trap {
     })
   }
 
-  #check(label: string, advice: string, wrapper: (...args: never[]) => unknown): void {
+  #check(call: Call, wrapper: (...args: never[]) => unknown): void {
     const current = this.#current
-    if (current === undefined || isReplicatedCall(label)) return
-    // Calls made while reporting are not the application's.
+    if (current === undefined || isClockScheduling() || isReplicatedCall(call.label)) return
+    if (call.isStrictOnly && !current.options.isStrict) return
+    // Calls made while reporting are not the application's, and must not draw its random values.
     this.#current = undefined
     try {
-      const call = `${label}, which differs between the members: ${advice}`
-      this.#report(current, call, callerOf(wrapper))
+      withGlobals(undefined, () => this.#report(current, call, callersOf(wrapper)))
     } finally {
       this.#current = current
     }
   }
 
-  #report({ options, sites, frameNo }: MemberContext, call: string, site: string): void {
+  #report(
+    { options, sites, frameNo }: MemberContext,
+    call: Call,
+    callers: readonly string[],
+  ): void {
+    // What throws is part of the results, so it must stay as in earlier releases.
+    const throws = options.mode === 'throw' && !call.isStrictOnly
+    // The export of `node:crypto` cannot be wrapped, but calls the global.
+    const isForwarded = !throws && /getRandomValues.*\(node:crypto/.test(callers[0] ?? '')
+    const site = (callers[isForwarded ? 1 : 0] ?? '').replace(/^\s*at (?:.*\((.*)\)|)/, '$1').trim()
     // Node.js or this library made the call, so the application cannot avoid it.
     if (site.includes('node:') || site.includes(libraryUrl())) return
-    if (options.mode === 'report' && (sites.has(site) || sites.size >= maxSites)) return
+    const isLogging = callers.some((line) => line.includes('node:internal/console'))
+    if (!throws && (isLogging || sites.has(site) || sites.size >= maxSites)) return
     sites.add(site)
-    const text = `process() of frame ${frameNo} called ${call} (at ${site})`
+    const handler = options.isStrict ? 'a handler in' : 'process() of'
+    const advice = (options.isStrict && strictAdvice.get(call.advice)) || call.advice
+    const text = `${handler} frame ${frameNo} called ${call.label}, which differs between the members: ${advice} (at ${site})`
     const error = new PairError('ERR_HOTPAIR_NONDETERMINISM', text)
-    if (options.mode === 'throw') throw error
+    if (throws) throw error
     options.report(error, frameNo)
   }
 }
@@ -206,12 +266,15 @@ function isObject(value: unknown): value is object {
   return (typeof value === 'object' && value !== null) || typeof value === 'function'
 }
 
-/** The source location that called `wrapper`. */
-function callerOf(wrapper: (...args: never[]) => unknown): string {
+/** The lines of the stack below `wrapper`, without those of the replicated globals. */
+function callersOf(wrapper: (...args: never[]) => unknown): string[] {
   const holder: { stack?: unknown } = {}
+  const { stackTraceLimit } = Error
+  Reflect.set(Error, 'stackTraceLimit', stackDepth)
   Error.captureStackTrace(holder, wrapper)
-  const [, first = ''] = String(holder.stack).split('\n')
-  return first.replace(/^\s*at (?:.*\((.*)\)|)/, '$1').trim()
+  Reflect.set(Error, 'stackTraceLimit', stackTraceLimit)
+  const lines = String(holder.stack).split('\n').slice(1)
+  return lines.filter((line) => !line.includes('/runtime/replicated-globals.'))
 }
 
 /**

@@ -29,9 +29,12 @@ const replacedCalls: ReadonlySet<string> = new Set([
 let current: ReplicatedValues | undefined
 let isInstalled = false
 
-/** Calls `run` with the globals returning `values`. */
-export function withGlobals<Result>(values: ReplicatedValues, run: () => Result): Result {
-  installGlobals()
+/** Calls `run` with the globals returning `values`, or their own values if that is undefined. */
+export function withGlobals<Result>(
+  values: ReplicatedValues | undefined,
+  run: () => Result,
+): Result {
+  if (values !== undefined) installGlobals()
   const outer = current
   current = values
   try {

@@ -6,6 +6,7 @@
 import { type Dial, LocalLink } from '../calls/link.js'
 import { ServiceClient } from '../client/client.js'
 import { parseLimits } from '../config/index.js'
+import { setTrap } from '../runtime/determinism-guard.js'
 import { appOf } from '../service/app.js'
 import { parseExpose } from '../service/callers.js'
 import type { ParsedService } from '../service/definition.js'
@@ -26,6 +27,7 @@ import {
 type NetworkOptions = Pick<SimulatedPairOptions<unknown>, 'seed' | 'limits' | 'latencyMs'> & {
   readonly effects?: EffectStubs
   readonly expose?: readonly string[]
+  readonly trap?: 'off' | 'report' | 'throw'
 }
 
 /** One start of a member, as its clients see it. */
@@ -64,7 +66,26 @@ export class ClientNetwork<State> implements MemberHooks<ServiceState<State>> {
       maxClients: Number.POSITIVE_INFINITY,
     })
     this.#sites.set(member.id, { member, gateway, connections: new Set() })
-    return appOf(service, gateway)
+    const app = appOf(service, gateway)
+    const { trap: mode = service.trap } = this.#options
+    if (mode === 'off') return app
+    // A simulation has no end, so the trap stays set. Outside a frame it only forwards calls.
+    const trap = setTrap({
+      mode,
+      isStrict: service.isStrict,
+      report: serviceMemberOf(member).report,
+    })
+    return {
+      ...app,
+      process(root, frame, ctx) {
+        trap.markFrame(frame.frameNo)
+        try {
+          return app.process(root, frame, ctx)
+        } finally {
+          trap.markFrame(0)
+        }
+      },
+    }
   }
 
   onEvent({ id }: SimMember<ServiceState<State>>, { type }: { readonly type: string }): void {

@@ -15,7 +15,7 @@ import type {
 import { maxNameLength } from '../calls/messages.js'
 import { ServiceClient } from '../client/client.js'
 import { checkTimeout, defaultTimeoutMs } from '../client/options.js'
-import { checkString } from '../config/check.js'
+import { checkOneOf, checkString } from '../config/check.js'
 import { appOf } from '../service/app.js'
 import {
   type Commands,
@@ -35,6 +35,8 @@ export type SimulatedServiceOptions = Omit<SimulatedPairOptions<unknown>, 'app'>
   readonly effects?: EffectStubs
   /** As in `openService`, for the clients of `connect`. */
   readonly expose?: readonly string[]
+  /** As in `openService`. Reports appear in `faults`. Default: `'report'` if strict, else `'off'`. */
+  readonly trap?: 'off' | 'report' | 'throw'
 }
 
 /**
@@ -80,6 +82,7 @@ export class SimulatedService<
   ) {
     const parsed = parseService<State>(service)
     checkStubs(parsed.effects, options.effects)
+    checkOneOf('trap', options.trap ?? 'off', ['off', 'report', 'throw'])
     const network = new ClientNetwork(parsed, options)
     super({ appVersion: service.version ?? '', ...options, app: appOf(parsed) }, network)
     this.#network = network

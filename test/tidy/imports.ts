@@ -160,7 +160,16 @@ const table: Readonly<Record<string, Allowed>> = {
     packages: /^node:(async_hooks|crypto|diagnostics_channel|fs|https?|net|path|tls|url|util)$/,
   },
   testing: {
-    values: ['sim', 'config', 'server', 'calls', 'client', 'service', 'wire/broker-input'],
+    values: [
+      'sim',
+      'config',
+      'server',
+      'calls',
+      'client',
+      'service',
+      'runtime/determinism-guard',
+      'wire/broker-input',
+    ],
     types: ['ports'],
     packages: harmlessOfNode,
   },
