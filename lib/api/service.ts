@@ -23,7 +23,8 @@ type DeclaredType<Declaration> = Declaration extends EventDeclaration<infer Valu
 export interface Declarations<
   Errors = Readonly<Record<string, ErrorDeclaration>>,
   Events = Readonly<Record<string, EventDeclaration>>,
-  Effects = Readonly<Record<string, unknown>>,
+  // biome-ignore lint/suspicious/noExplicitAny: `defineService` must accept a spread service.
+  Effects = Readonly<Record<string, any>>,
 > {
   readonly errors: Errors
   readonly events: Events
@@ -114,6 +115,28 @@ export type Query<State, Context = QueryContext> = (
   args: never,
   ctx: Context,
 ) => unknown
+
+type WithOptional<Type, Key> = Omit<Type, Key & keyof Type> & Partial<Pick<Type, Key & keyof Type>>
+
+/** The `ctx` that a unit test passes to a handler. It needs these four only if the handler does. */
+export type TestContext<Context = CommandContext> = WithOptional<
+  Context,
+  'caller' | 'error' | 'start' | 'clone'
+>
+
+/** Gives each handler that takes a `ctx` a signature with a `TestContext`. */
+export type Testable<Handlers> = {
+  [Name in keyof Handlers]: Handlers[Name] extends (
+    state: infer State,
+    args: infer Args,
+    ctx: infer Context,
+  ) => infer Result
+    ? unknown extends Context
+      ? unknown
+      : // As a method, it also admits a function that takes the whole context.
+        { run(state: State, args: Args, ctx: TestContext<Context>): Result }['run']
+    : unknown
+}
 
 /** The second argument of an effect's `run`. */
 export interface EffectContext {
@@ -252,6 +275,9 @@ export interface ServiceLimits {
   readonly effectBytes: number
 }
 
+/** Exported as `ServiceLimits`. A service without effects need not list their limits. */
+export interface ListedLimits extends WithOptional<ServiceLimits, 'effects' | 'effectBytes'> {}
+
 type UntypedHandlers = Readonly<Record<string, (state: never, args: unknown) => unknown>>
 
 /** What the types of a client need from a service. */
@@ -266,9 +292,12 @@ export type ShapeOf<Commands, Queries, Of> = {
   readonly queries: Queries
 } & Of
 
-type Part<Of, Key extends keyof Declarations> = Key extends keyof Of
-  ? NonNullable<Of[Key]>
-  : Declarations[Key]
+/** Distributive, so that a generic `Of` is judged by its constraint. */
+type Part<Of, Key extends keyof Declarations> = Of extends unknown
+  ? Key extends keyof Of
+    ? NonNullable<Of[Key]>
+    : Declarations[Key]
+  : never
 
 /** A service with any names, arguments and results. */
 export interface UntypedService {
@@ -332,6 +361,15 @@ type AnswerOf<Result, Effects, Seen = never> = unknown extends Result
       : AnswerOf<DoneOf<Effects[Name & keyof Effects]>, Effects, Seen | Name>
     : Result
 
+/** Without effects a result is left alone, because `AnswerOf` cannot resolve a generic one. */
+type CallResult<Result, Of> = Of extends unknown
+  ? string extends keyof Part<Of, 'effects'>
+    ? unknown extends Part<Of, 'effects'>[keyof Part<Of, 'effects'>]
+      ? Result
+      : AnswerOf<Result, Part<Of, 'effects'>>
+    : AnswerOf<Result, Part<Of, 'effects'>>
+  : never
+
 type CallParameters<Handler, Options> =
   undefined extends ArgsOf<Handler>
     ? [args?: ArgsOf<Handler>, options?: Options]
@@ -352,8 +390,7 @@ export type Watched<State = unknown, Event = unknown> =
   | { readonly state: State; readonly event?: never }
   | { readonly event: Event; readonly state?: never }
 
-/** Calls a service. The calls of one caller run in the order in which they were made. */
-export interface Caller<Of extends ServiceShape = UntypedService, MoreOptions = unknown> {
+interface BasicCalls<Of extends ServiceShape, MoreOptions> {
   /**
    * Runs a command once, through any takeover, and resolves with its result.
    *
@@ -362,7 +399,7 @@ export interface Caller<Of extends ServiceShape = UntypedService, MoreOptions = 
   call<Name extends keyof Of['commands'] & string>(
     name: Name,
     ...rest: CallParameters<Of['commands'][Name], CallOptions & MoreOptions>
-  ): Promise<AnswerOf<ResultOf<Of['commands'][Name]>, Part<Of, 'effects'>>>
+  ): Promise<CallResult<ResultOf<Of['commands'][Name]>, Of>>
   /**
    * Runs a linearizable query.
    *
@@ -384,6 +421,11 @@ export interface Caller<Of extends ServiceShape = UntypedService, MoreOptions = 
     topic: Topic,
     options?: { readonly signal?: AbortSignal | undefined },
   ): AsyncIterableIterator<Value & DeclaredType<Part<Of, 'events'>[Topic]>>
+}
+
+/** Calls a service. The calls of one caller run in the order in which they were made. */
+export interface FullCaller<Of extends ServiceShape = UntypedService, MoreOptions = unknown>
+  extends BasicCalls<Of, MoreOptions> {
   /**
    * Yields the result of a query as `{ state }`, and then exactly the later values of `topic` as
    * `{ event }`, through any failover. If it falls behind the event log, or the pair starts a new
@@ -404,8 +446,32 @@ export interface Caller<Of extends ServiceShape = UntypedService, MoreOptions = 
   ): error is DeclaredCallError<Name, DeclaredType<Part<Of, 'errors'>[Name]>>
 }
 
+/** Lets an interface extend a conditional type. Only a comment of this form reaches the .d.ts file. */
+// biome-ignore lint/suspicious/noTsIgnore: the users' compiler may not report this.
+/** @ts-ignore The compiler cannot prove that this interface is a `Base`. */
+interface MembersOf<Base extends object> extends Base {}
+
+// biome-ignore lint/suspicious/noExplicitAny: no other type can be both left out and called.
+type Omissible = { watch?: any; isError?: any }
+
+type DeclaredPart<Of> = {
+  [Key in keyof Declarations]: string extends keyof Part<Of, Key> ? never : Key
+}[keyof Declarations]
+
+/**
+ * What a wrapper or a test double must have. It is a `FullCaller` if the service declares errors,
+ * events or effects. Otherwise `watch` and `isError` are optional and untyped.
+ */
+export interface Caller<Of extends ServiceShape = UntypedService, MoreOptions = unknown>
+  extends BasicCalls<Of, MoreOptions>,
+    MembersOf<
+      [DeclaredPart<Of>] extends [never]
+        ? Omissible
+        : Pick<FullCaller<Of, MoreOptions>, keyof Omissible>
+    > {}
+
 /** A connection to both members of a service. It keeps the process alive until it is closed. */
-export interface Client<Of extends ServiceShape = UntypedService> extends Caller<Of> {
+export interface Client<Of extends ServiceShape = UntypedService> extends FullCaller<Of> {
   /** Ends the subscriptions, waits until all calls are settled, and disconnects. Idempotent. */
   close(): Promise<void>
   /** The same as `close()`, for `await using`. */

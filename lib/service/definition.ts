@@ -12,6 +12,8 @@ import type {
   Service,
   ServiceLimits,
   StandardSchema,
+  Testable,
+  TestContext,
 } from '../api/service.js'
 import { maxNameLength } from '../calls/messages.js'
 import {
@@ -130,7 +132,13 @@ export function defineService<
     >,
     ContextOf<Errors, Events, EffectName>
   >,
-): Service<State, CommandMap, QueryMap, Declarations<Errors, Events, EffectMap>>
+): Service<
+  State,
+  Testable<CommandMap> & CommandMap,
+  Testable<QueryMap> & QueryMap,
+  Declarations<Errors, Events, EffectMap>,
+  TestContext
+>
 export function defineService<State>(service: AnyService<State>): AnyService<State> {
   parseService(service)
   setSourceFile(service, callerOf(defineService))

@@ -7,10 +7,10 @@ import type { Member } from '../api/member.js'
 import type { ProblemMessages } from '../api/problems.js'
 import type {
   AnyDeclarations,
-  Caller,
   CallerOption,
   CommandContext,
   Declarations,
+  FullCaller,
   QueryContext,
   Service,
   ShapeOf,
@@ -53,7 +53,7 @@ export interface ServiceServer<
   CommandMap extends object,
   QueryMap extends object,
   Of extends AnyDeclarations = Declarations,
-> extends Caller<ShapeOf<CommandMap, QueryMap, Of>, CallerOption> {
+> extends FullCaller<ShapeOf<CommandMap, QueryMap, Of>, CallerOption> {
   readonly member: Member<State>
   /** The option `listen`, with the port that was bound. */
   readonly address: string | undefined

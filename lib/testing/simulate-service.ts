@@ -2,12 +2,12 @@
 
 import type {
   AnyDeclarations,
-  Caller,
   CallerOption,
   CallOptions,
   Client,
   CommandContext,
   Declarations,
+  FullCaller,
   QueryContext,
   Service,
   ShapeOf,
@@ -68,10 +68,10 @@ export class SimulatedService<
   Of extends AnyDeclarations = Declarations,
 > extends PairSimulation<ServiceState<State>> {
   /** Runs a command as `server.call` does, and advances time until it is answered. */
-  readonly call: Caller<ShapeOf<CommandMap, QueryMap, Of>, CallerOption>['call']
+  readonly call: FullCaller<ShapeOf<CommandMap, QueryMap, Of>, CallerOption>['call']
   /** The same for a query. */
-  readonly query: Caller<ShapeOf<CommandMap, QueryMap, Of>, CallerOption>['query']
-  readonly isError: Caller<ShapeOf<CommandMap, QueryMap, Of>, CallerOption>['isError']
+  readonly query: FullCaller<ShapeOf<CommandMap, QueryMap, Of>, CallerOption>['query']
+  readonly isError: FullCaller<ShapeOf<CommandMap, QueryMap, Of>, CallerOption>['isError']
   readonly #stubs: EffectStubs | undefined
   readonly #network: ClientNetwork<State>
 
@@ -100,7 +100,7 @@ export class SimulatedService<
         this.run(ownClient().query(name, args, callOptions)),
     }
     // The types are those of `service`.
-    const typed = untyped as unknown as Caller<ShapeOf<CommandMap, QueryMap, Of>, CallerOption>
+    const typed = untyped as unknown as FullCaller<ShapeOf<CommandMap, QueryMap, Of>, CallerOption>
     this.call = typed.call
     this.query = typed.query
     this.isError = typed.isError

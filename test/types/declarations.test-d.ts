@@ -133,3 +133,19 @@ export async function watched(): Promise<void> {
   const untyped = await web.connect({ endpoints: [] })
   for await (const item of untyped.watch('any', { query: 'any' })) is<web.Watched>()(item)
 }
+
+// A `Caller` of a service with declarations has every method, and any other can still call them.
+declare const caller: web.Caller<typeof shop>
+declare const failure: unknown
+if (caller.isError(failure, 'FORBIDDEN')) is<string>()(failure.data.account)
+void ((client: web.Client<typeof shop>): web.Caller<typeof shop> => client)
+void ((plain: web.Caller) => plain.watch('topic', { query: 'all' }))
+void (<Of extends { commands: object }>(any: web.Caller<Of>) => any.isError)
+
+const extended = defineService({
+  ...shop,
+  strict: true,
+  commands: { ...shop.commands, count: (_state, _args: undefined, ctx) => ctx.publish('count', 1) },
+})
+declare const extendedCaller: web.Caller<typeof extended>
+for await (const count of extendedCaller.subscribe('count')) is<number>()(count)
