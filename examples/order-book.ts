@@ -2,7 +2,7 @@
  * A matching engine from npm as a replicated service: `hotpair run order-book.js --config a.jsonc`.
  *
  * `nodejs-order-book` knows nothing of hotpair. Its book is made of class instances, which
- * `snapshot` and `restore` convert, and it stamps orders with `Date.now()`, which `replicateGlobals`
+ * `snapshot` and `restore` convert, and it stamps orders with `Date.now()`, which `strict`
  * makes equal on both members.
  */
 
@@ -17,8 +17,8 @@ const limitOrder = marketOrder.extend({ price: z.int().positive() })
 const snapshotOf = (book: OrderBook) => ({ orders: book.snapshot(), price: book.marketPrice })
 
 export const exchange = defineService({
+  strict: true,
   init: () => new OrderBook(),
-  replicateGlobals: true,
   snapshot: snapshotOf,
   restore: ({ orders, price }: ReturnType<typeof snapshotOf>) =>
     Object.assign(new OrderBook({ snapshot: orders }), { _marketPrice: price }),

@@ -15,6 +15,7 @@ const offer = z.object({
 })
 
 export const auction = defineService({
+  strict: true,
   init: (): { bids: Bid[] } => ({ bids: [] }),
   errors: { TOO_LOW: error<{ minimum: number }>(409) },
   events: { bids: event<Bid>() },

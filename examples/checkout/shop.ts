@@ -19,7 +19,7 @@ const provider = process.env['PROVIDER_URL'] ?? 'http://127.0.0.1:7600'
 const centsPerItem = 500
 
 export const shop = defineService({
-  atomic: true,
+  strict: true,
   init: () => ({
     stock: new Map(Object.entries({ tea: 1_000_000, teapot: 1 })),
     orders: new Map<string, PlacedOrder>(),

@@ -57,7 +57,7 @@ export const errorCodes = {
     "`process` returned a promise but must be synchronous; the frame's outputs are dropped",
   ERR_HOTPAIR_SUSPECT:
     'the member halted before a frame that hung or crashed a primary or a recovery',
-  ERR_HOTPAIR_NONDETERMINISM: '`process` used a clock, randomness, a timer or I/O',
+  ERR_HOTPAIR_NONDETERMINISM: 'a handler or `process` used a clock, randomness, a timer or I/O',
   ERR_HOTPAIR_SEND_OUTSIDE: '`send` was called outside its `process` call; the output was dropped',
   ERR_HOTPAIR_OUTPUT:
     'an output has invalid or oversized data or an invalid channel, or exceeds `limits.channels`',
@@ -66,7 +66,7 @@ export const errorCodes = {
   /** @deprecated Never raised: a full outbox pauses intake or resynchronizes the standby. */
   ERR_HOTPAIR_OUTBOX_FULL: 'deprecated and never raised',
   ERR_HOTPAIR_STATE:
-    'the state cannot be cloned or restored, or its snapshot loses data; the previous one is kept',
+    'the state, or a value that a strict handler stores, cannot be transferred whole; the previous state is kept',
   ERR_HOTPAIR_STATE_LOST: 'the pair started with empty state although an earlier history is known',
   ERR_HOTPAIR_LAST_COPY: 'the only current copy of the state was closed',
   ERR_HOTPAIR_CLOCK: "`ctx.now` is far from the primary's wall clock",

@@ -214,8 +214,8 @@ export const service = {
   // The format of the state. New code deploys and rolls back under the same version. A new format
   // needs a new version and migrate(state, fromVersion): node_modules/hotpair/docs/UPGRADING.md.
   version: '1',
-  // A command that throws changes nothing.
-  atomic: true,
+  // Safe defaults: a failed command changes nothing, and Date and Math.random() are replicated.
+  strict: true,
   init: () => ({ count: 0 }),
   // Commands and queries run on both members, so they must be synchronous and deterministic.
   commands: {
