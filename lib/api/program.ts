@@ -10,6 +10,16 @@ export interface Program {
   readonly isStrict?: boolean
   /** What can be called or started, each as `nameOfCall` gives it. */
   readonly names: readonly string[]
+  readonly shapes: InitShapes
+}
+
+/** Remembers for each state what `init()` had created. `data` is a state as a snapshot holds it. */
+export interface InitShapes {
+  /** `data` is the result of `init` or `migrate`. */
+  record(data: unknown): void
+  /** What a snapshot of `data` must carry to `load`. */
+  save(data: unknown): unknown
+  load(data: unknown, saved: unknown): void
   /** Describes why `data`, which the code `from` has written, does not fit this code. */
   findMisfit(data: unknown, from: string): string | undefined
 }

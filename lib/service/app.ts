@@ -20,9 +20,9 @@ import {
 import { FrameContext, type SkipAware, skipFrame } from '../server/replica/application.js'
 import type { ParsedService } from './definition.js'
 import { releaseAnswer } from './effects/tables.js'
-import { fingerprintOf, hasSameInit } from './fingerprint.js'
+import { fingerprintOf } from './fingerprint.js'
 import { FrameRun, Handlers, type ServiceState } from './handlers.js'
-import { findMissingProperty } from './state-shape.js'
+import { ServiceShapes } from './state-shape.js'
 import {
   addReply,
   confirmReplies,
@@ -136,16 +136,7 @@ function programOf<State>(
       ...Array.from(queries.keys(), (name) => nameOfCall('query', name)),
       ...Array.from(effects.keys(), (name) => nameOfCall('effect', name)),
     ],
-    findMisfit: (data, from) => {
-      try {
-        const initial = hooks.init()
-        const expected = hooks.snapshot ? hooks.snapshot(initial) : initial
-        const sameInit = hasSameInit(code, from) ? String(hooks.init) : undefined
-        return findMissingProperty(expected, partsOf(data).state, sameInit)
-      } catch (error) {
-        return `init() threw: ${reasonOf(error)}`
-      }
-    },
+    shapes: new ServiceShapes(hooks, code),
   }
 }
 

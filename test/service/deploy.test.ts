@@ -5,7 +5,6 @@ import { join } from 'node:path'
 import { defineService } from 'hotpair/service'
 import t from 'tap'
 import { fingerprintOf, setSourceFile } from '#lib/service/fingerprint.js'
-import { findMissingProperty } from '#lib/service/state-shape.js'
 import { eventually, soon } from '../member/support.js'
 import { failureOf, openClient, openServer, openServers } from './support.js'
 
@@ -79,14 +78,6 @@ t.test('the version of a service is the default of appVersion', async (t) => {
   })
   await untilPaired(standby)
   t.equal(primary.member.status().mixed.versions.appVersion, '7')
-})
-
-t.test('what a command may have removed does not count as a misfit', async (t) => {
-  const expected = { round: 0, limits: { daily: 1 } }
-  t.match(findMissingProperty(expected, { round: 0, limits: {} }, undefined), /limits\.daily/)
-  t.match(findMissingProperty(expected, { round: '', limits: {} }, undefined), /state\.round/)
-  t.equal(findMissingProperty(expected, { limits: {} }, '() => ({ round: 0, ...more })'), undefined)
-  t.match(findMissingProperty(expected, {}, '() => ({ round: 0, ...more })'), /state\.limits/)
 })
 
 t.test('the fingerprint covers imported code, but not its path', async (t) => {

@@ -36,13 +36,15 @@ interface Place {
 
 type Kind = 'primitive' | 'object' | 'array' | 'map' | 'set' | 'date' | 'binary' | 'other'
 
-/** Whether `findMissingData` would look at `state` at all. */
-export function isPlainData(state: unknown): boolean {
-  return kindOf(state) !== 'other'
-}
-
-/** Returns at most `maxResults` places, each with another pattern. */
-export function findMissingData(live: unknown, copy: unknown): MissingData[] {
+/**
+ * Returns at most `maxResults` places, each with another pattern. `mask` is what has been applied to
+ * the values of `live`.
+ */
+export function findMissingData(
+  live: unknown,
+  copy: unknown,
+  mask = (value: unknown): unknown => value,
+): MissingData[] {
   const found = new Map<string, MissingData>()
   const seen = new Set<unknown>()
   /** Absent values, and collections with an absent entry, of which one report is enough. */
@@ -54,7 +56,8 @@ export function findMissingData(live: unknown, copy: unknown): MissingData[] {
     if (kind === 'other' || place.live === undefined || seen.has(place.live)) continue
     if (kind !== 'primitive') seen.add(place.live)
     if (place.copy !== absent && kindOf(place.copy) === 'other') continue
-    const isDifferent = place.copy !== absent && differs(kind, place)
+    const isDifferent =
+      place.copy !== absent && differs(kind, { live: place.live, copy: mask(place.copy) })
     // Half of the room is left for the siblings of a large collection.
     const room = Math.ceil((maxValues - queue.length) / 2)
     if (!isDifferent && room === 0 && kind !== 'primitive') continue
@@ -69,7 +72,7 @@ export function findMissingData(live: unknown, copy: unknown): MissingData[] {
   return [...found.values()]
 }
 
-function kindOf(value: unknown): Kind {
+export function kindOf(value: unknown): Kind {
   if (typeof value === 'function' || typeof value === 'symbol') return 'other'
   if (!isObject(value)) return 'primitive'
   if (types.isProxy(value)) return 'other'
@@ -97,7 +100,7 @@ function differs(kind: Kind, { live, copy }: Place): boolean {
   return first.length <= maxComparedBytes && Buffer.compare(first, second) !== 0
 }
 
-function bytesOf(value: unknown): Uint8Array {
+export function bytesOf(value: unknown): Uint8Array {
   if (types.isArrayBuffer(value)) return new Uint8Array(value)
   if (!ArrayBuffer.isView(value)) return new Uint8Array()
   return new Uint8Array(value.buffer, value.byteOffset, value.byteLength)
@@ -139,7 +142,7 @@ function* entriesOf(
   }
 }
 
-function propertyOf(object: unknown, key: PropertyKey): unknown {
+export function propertyOf(object: unknown, key: PropertyKey): unknown {
   const property = isObject(object) ? Object.getOwnPropertyDescriptor(object, key) : undefined
   if (property === undefined) return absent
   if (!('value' in property)) return opaque

@@ -1,13 +1,17 @@
 /**
  * Checks that `restore(snapshot(state))` keeps the plain data of a state. Digests cover only the
  * result of `snapshot`, so nothing else would notice what it leaves out.
+ *
+ * `restore` may have side effects, such as rebuilding an index in a module variable. So a sample of
+ * the state is compared wherever a snapshot is really restored, and trial runs need `checkRestore`.
  */
 
 import { serialize } from 'node:v8'
 import { PairError } from '../../api/errors.js'
 import { deserializeState } from '../replica/snapshot.js'
 import { isObject } from './clone-check.js'
-import { findMissingData, isPlainData, type MissingData } from './missing-data.js'
+import { findMissingData, kindOf, type MissingData } from './missing-data.js'
+import { mask, sampleOf } from './state-sample.js'
 import { StateScan } from './state-scan.js'
 
 /** Larger data is not checked, because neither cloning nor `restore` can be sliced. */
@@ -15,6 +19,8 @@ const maxScanSteps = 20_000
 const maxBytes = 1_048_576
 /** The keys of an object that serves as a dictionary would give ever new paths. */
 const maxReportedPaths = 20
+/** A string of this length may be an encoded image. It is the smallest page of SQLite. */
+const minImageLength = 512
 
 interface RoundTripOptions {
   /** Calls the application's `restore`. */
@@ -41,8 +47,28 @@ export class RoundTripCheck {
 
   /** Like `findLoss`, but leaves out the paths that an earlier call has named. */
   findNewLoss(live: unknown, data: unknown): PairError | undefined {
+    return this.#report(() => this.#find(live, () => data))
+  }
+
+  sampleOf(live: unknown): unknown {
+    return sampleOf(this.#userPartOf(live)).data
+  }
+
+  /** Like `findNewLoss`, for a state that was restored from a snapshot with this `sample`. */
+  findRestoredLoss(sample: unknown, restored: unknown): PairError | undefined {
+    return this.#report(() => findMissingData(sample, this.#userPartOf(restored), mask))
+  }
+
+  /** Whether the snapshot of `live` is the binary image of a library's object, such as a database. */
+  isImage(live: unknown, dataOf: () => unknown): boolean {
+    if (!sampleOf(this.#userPartOf(live)).hasOpaque) return false
+    const { hasBytes, maxText } = sampleOf(this.#userPartOf(dataOf()))
+    return hasBytes || maxText >= minImageLength
+  }
+
+  #report(find: () => MissingData[]): PairError | undefined {
     if (this.#reported.size >= maxReportedPaths) return undefined
-    const missing = this.#find(live, () => data).filter((each) => !this.#reported.has(each.pattern))
+    const missing = find().filter((each) => !this.#reported.has(each.pattern))
     if (missing.length === 0) return undefined
     for (const { pattern } of missing) this.#reported.add(pattern)
     return new PairError('ERR_HOTPAIR_STATE', describeLoss(missing))
@@ -50,7 +76,7 @@ export class RoundTripCheck {
 
   #find(root: unknown, dataOf: () => unknown): MissingData[] {
     const live = this.#userPartOf(root)
-    if (this.#isStopped || !isPlainData(live)) return []
+    if (this.#isStopped || kindOf(live) === 'other') return []
     try {
       const data = cloneIfSmall(this.#userPartOf(dataOf()))
       return data === undefined ? [] : findMissingData(live, this.#restore(data, live))

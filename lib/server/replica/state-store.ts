@@ -10,15 +10,17 @@
 import { serialize } from 'node:v8'
 import { PairError, reasonOf } from '../../api/errors.js'
 import type { App, PlainApp, SharedApp } from '../../api/options.js'
-import { programOf } from '../../api/program.js'
+import { type InitShapes, programOf } from '../../api/program.js'
 import type { IncomingTransfer, RegionPort } from '../../ports/region.js'
 import { withGlobals } from '../../runtime/replicated-globals.js'
 import { historyId } from '../../util/branded.js'
 import { isThenable } from '../../util/thenable.js'
 import { checkState } from '../inspect/check-state.js'
+import { isObject } from '../inspect/clone-check.js'
 import { repair, withoutCauses } from '../inspect/clone-repairs.js'
 import { digestOf } from '../inspect/digest.js'
 import { ifHeapAllows } from '../inspect/heap-guard.js'
+import { findMissingData } from '../inspect/missing-data.js'
 import { RoundTripCheck } from '../inspect/round-trip.js'
 import { FrameRandom } from './application.js'
 import {
@@ -39,6 +41,9 @@ const maxSnapshotSlices = 8
 
 /** A larger snapshot is not checked for lost data, because even measuring its data can take long. */
 const maxCheckedSnapshotBytes = 4 * 1_048_576
+
+/** The version of `checks`, which a plain state adds to the metadata. Readers skip any other. */
+const checksVersion = 1
 
 /** The pages received for a region, staged until they are installed. */
 export type ReceivedPages = Pick<IncomingTransfer, 'arrived' | 'install'>
@@ -68,10 +73,18 @@ export interface StateStore<State> {
   readonly isConverted: boolean
   /** What is transferred and compared in place of `state`. Throws `ERR_HOTPAIR_STATE`. */
   dataOf(state: State): unknown
-  /** Describes the plain data that `restore(snapshot(state))` loses, if any. Never throws. */
+  /**
+   * Describes the plain data that `restore(snapshot(state))` loses, if any. Without `checkRestore`,
+   * that is what a restored snapshot has lost. Never throws.
+   */
   findDataLoss(state: State): string | undefined
   /** Creates the initial state. Throws `ERR_HOTPAIR_STATE` if the application's `init()` fails. */
   init(): State
+  /**
+   * `restore(snapshot(state))`, which replaces `state`. Call it after another restored state was
+   * discarded, because `restore` may have kept references to that one. Throws `ERR_HOTPAIR_STATE`.
+   */
+  reload(state: State): State
   digest(state: State | undefined, timers: TimerTable): bigint
   /**
    * Marks a point at which both members have the same state, so that a later transfer can skip
@@ -102,7 +115,10 @@ interface PlainOptions {
   readonly digestOf?: typeof digestOf | undefined
   /** If set, the snapshot of a state of more than `maxSnapshotSlices` such slices has no digest. */
   readonly digestSliceWork?: number | undefined
-  /** If set, snapshots are checked as by `findDataLoss`. Each path is reported once. */
+  /** See `MemberOptions`. */
+  readonly checkRestore?: boolean | undefined
+  readonly checkShape?: boolean | undefined
+  /** Reports the plain data that a snapshot loses, each path once. */
   readonly onDataLoss?: (error: PairError) => void
 }
 
@@ -124,7 +140,9 @@ class PlainStateStore<State> implements StateStore<State> {
   readonly #digestOf: typeof digestOf
   readonly #maxDigestedValues: number
   readonly #roundTrip: RoundTripCheck
-  readonly #onDataLoss: PlainOptions['onDataLoss']
+  readonly #options: PlainOptions
+  readonly #shapes: InitShapes | undefined
+  #restoredLoss: string | undefined
 
   constructor(app: PlainApp<State>, options: PlainOptions) {
     this.#app = app
@@ -136,10 +154,52 @@ class PlainStateStore<State> implements StateStore<State> {
       restore: (data) => this.#convert('restore', () => app.restore?.(data)),
       isService: programOf(app) !== undefined,
     })
-    this.#onDataLoss = options.onDataLoss
+    this.#options = options
+    this.#shapes = programOf(app)?.shapes
   }
 
   init(): State {
+    return this.#create(() => this.#callInit())
+  }
+
+  /**
+   * A library's object may write another image after a load than after its creation, as SQLite does.
+   * Every other copy of this state will be a restored one, so this one starts as such too.
+   */
+  #create(create: () => State): State {
+    const state = create()
+    let isImage = false
+    let data: unknown
+    const dataOf = () => (data ??= this.dataOf(state))
+    try {
+      this.#shapes?.record(dataOf())
+      isImage = this.isConverted && this.#roundTrip.isImage(state, dataOf)
+      if (!isImage) return state
+      const digest = digestOf(data)
+      const copy = this.reload(state)
+      const isWhole = findMissingData(state, copy).length === 0
+      if (isWhole && digestOf(this.dataOf(copy)) === digest) return copy
+    } catch {
+      // A transfer reports a `snapshot` or `restore` that fails.
+    }
+    // The hook that ran last must be the one whose result is used.
+    return isImage ? create() : state
+  }
+
+  reload(state: State): State {
+    if (!this.isConverted) return state
+    const data = this.dataOf(state)
+    const { problem, repairs } = checkState(data)
+    if (problem !== undefined) throw notTransferable(problem)
+    const { dictionaries, causes, locked } = repairs
+    const parts = [{ dictionaries, causes, locked }, data]
+    const [clonedRepairs, clone] = partsOf(withoutCauses(repairs, () => serialize(parts)))
+    repair(clonedRepairs)
+    this.#shapes?.load(clone, this.#shapes.save(data))
+    return this.#convert('restore', () => this.#app.restore?.(clone))
+  }
+
+  #callInit(): State {
     const state = callInit(() => this.#app.init())
     if (!isThenable(state)) return state
     throw new PairError('ERR_HOTPAIR_STATE', 'init() returned a promise; it must be synchronous')
@@ -151,7 +211,8 @@ class PlainStateStore<State> implements StateStore<State> {
   }
 
   findDataLoss(state: State): string | undefined {
-    return this.isConverted ? this.#roundTrip.findLoss(state, () => this.dataOf(state)) : undefined
+    if (!this.isConverted || !this.#options.checkRestore) return this.#restoredLoss
+    return this.#roundTrip.findLoss(state, () => this.dataOf(state))
   }
 
   /** Calls `app.snapshot` or `app.restore`. They run outside a frame, so time stands at 0. */
@@ -180,10 +241,16 @@ class PlainStateStore<State> implements StateStore<State> {
     maxVersion: SnapshotVersion = 6,
   ): Uint8Array {
     const data = this.dataOf(live)
-    const snapshot = this.#serialize(meta, data, maxVersion)
-    if (this.#onDataLoss && this.isConverted && snapshot.length <= maxCheckedSnapshotBytes) {
+    const { checkRestore, onDataLoss } = this.#options
+    const shape = data === undefined ? undefined : this.#shapes?.save(data)
+    const sample = this.isConverted ? this.#roundTrip.sampleOf(live) : undefined
+    const checks = (shape ?? sample) !== undefined && {
+      checks: { version: checksVersion, shape, sample },
+    }
+    const snapshot = this.#serialize({ ...meta, ...checks }, data, maxVersion)
+    if (checkRestore && this.isConverted && snapshot.length <= maxCheckedSnapshotBytes) {
       const loss = this.#roundTrip.findNewLoss(live, data)
-      if (loss) this.#onDataLoss(loss)
+      if (loss) onDataLoss?.(loss)
     }
     return snapshot
   }
@@ -194,10 +261,7 @@ class PlainStateStore<State> implements StateStore<State> {
     maxVersion: SnapshotVersion,
   ): Uint8Array {
     const { problem, repairs: found, values } = checkState(state, meta.timers)
-    if (problem !== undefined) {
-      const text = `cannot send a snapshot: the state holds ${problem}; store plain data, or add snapshot() and restore()`
-      throw new PairError('ERR_HOTPAIR_STATE', text)
-    }
+    if (problem !== undefined) throw notTransferable(problem)
     const digestState = () => digestOf([state, meta.timers])
     const isSmall = values <= this.#maxDigestedValues
     // Without a digest, the checksums of the chunks still protect the transfer.
@@ -227,26 +291,47 @@ class PlainStateStore<State> implements StateStore<State> {
     _pages: ReceivedPages | undefined,
     from: OtherProgram = {},
   ): RestoredSnapshot<State> {
-    const [packed, state] = partsOf(snapshot)
-    const meta = unpackMeta(packed)
+    const { meta, state, sample } = this.#unpack(snapshot)
     check(meta)
-    if (meta.repairs) repair(meta.repairs)
     if (meta.digest !== undefined) {
       const digest = ifHeapAllows(() => digestOf([state, meta.timers]))
       if (digest !== undefined && digest !== meta.digest) throw digestMismatch(meta)
     }
-    if (from.version !== undefined) return { meta, state: this.#migrate(state, from.version) }
-    if (from.code !== undefined) this.#checkFit(state, from.code)
+    const { version, code } = from
+    if (version !== undefined) {
+      // `migrate` may change its argument, so a second call needs a new one.
+      const unused = [state]
+      const migrate = () => this.#migrate(unused.pop() ?? this.#unpack(snapshot).state, version)
+      return { meta, state: this.#create(migrate) }
+    }
+    if (code !== undefined && this.#options.checkShape !== false) this.#checkFit(state, code)
     if (!this.isConverted) return { meta, state }
-    return { meta, state: this.#convert('restore', () => this.#app.restore?.(state)) }
+    const restored: State = this.#convert('restore', () => this.#app.restore?.(state))
+    // Other code may build another state from the same data.
+    const loss = code === undefined && this.#roundTrip.findRestoredLoss(sample, restored)
+    if (loss) {
+      this.#restoredLoss = loss.message
+      this.#options.onDataLoss?.(loss)
+    }
+    return { meta, state: restored }
+  }
+
+  #unpack(snapshot: Uint8Array) {
+    const [packed, state] = partsOf(snapshot)
+    const meta = unpackMeta(packed)
+    if (meta.repairs) repair(meta.repairs)
+    const { shape, sample } = checksOf(packed)
+    if (shape !== undefined) this.#shapes?.load(state, shape)
+    return { meta, state, sample }
   }
 
   #checkFit(data: unknown, fromCode: string): void {
-    const misfit = programOf(this.#app)?.findMisfit(data, fromCode)
+    const misfit = this.#shapes?.findMisfit(data, fromCode)
     if (misfit === undefined) return
     const text =
       `the code has changed but its version has not, and the state does not fit it: ${misfit}; ` +
-      'give the service a new version and a migrate function, or start the former code'
+      'give the service a new version and a migrate function, start the former code, ' +
+      'or set the option checkShape to false if the code handles both shapes'
     throw new PairError('ERR_HOTPAIR_MIGRATE', text)
   }
 
@@ -306,6 +391,10 @@ class SharedStateStore<State> implements StateStore<State> {
   }
 
   findDataLoss(): undefined {}
+
+  reload(state: State): State {
+    return state
+  }
 
   digest(_state: State | undefined, timers: TimerTable): bigint {
     this.#canonicalise()
@@ -383,6 +472,16 @@ function deserializeSnapshot(snapshot: Uint8Array): unknown {
     const text = `the snapshot cannot be deserialized: ${reasonOf(cause)}`
     throw new PairError('ERR_HOTPAIR_STATE', text, { cause })
   }
+}
+
+function checksOf(packed: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
+  const { checks } = packed
+  return isObject(checks) && checks['version'] === checksVersion ? checks : {}
+}
+
+function notTransferable(problem: string): PairError {
+  const text = `cannot send a snapshot: the state holds ${problem}; store plain data, or add snapshot() and restore()`
+  return new PairError('ERR_HOTPAIR_STATE', text)
 }
 
 function formatError(): PairError {

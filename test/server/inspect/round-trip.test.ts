@@ -1,9 +1,11 @@
 /** Plain data that `restore(snapshot(state))` loses is reported, and nothing else is. */
 
+import { deserialize, serialize } from 'node:v8'
 import { simulatePair, simulateService } from 'hotpair/testing'
 import t from 'tap'
 import { StateCheck } from '#lib/member/state-check.js'
 import { findMissingData } from '#lib/server/inspect/missing-data.js'
+import { mask, sampleOf } from '#lib/server/inspect/state-sample.js'
 import { createStateStore } from '#lib/server/replica/state-store.js'
 
 class Library {
@@ -35,6 +37,7 @@ t.test('missing and changed plain data is found at its path', async (t) => {
     [new Set([1, 2]), new Set([1]), ['state[2]']],
     [new Set([{ n: 1 }]), new Set(), ['state[…]']],
     [{ at: new Date(1), b: Buffer.of(1) }, { at: 1, b: Buffer.of(2) }, ['state.at', 'state.b']],
+    [{ a: 'x', b: 'y', c: new Set('ab') }, { a: 'x', b: 'z', c: new Set('ba') }, ['state.b']],
     [cycle(1), cycle(2), ['state.n']],
     [{ long, log: [1] }, { long, log: [] }, ['state.log[0]']],
     [new Set([{ n: 1 }, 1]), new Set([1, { n: 1 }]), []],
@@ -48,30 +51,59 @@ t.test('missing and changed plain data is found at its path', async (t) => {
       findMissingData(live, copy).map(({ path }) => path),
       paths,
     )
+    const sample = deserialize(serialize(sampleOf(live).data))
+    t.strictSame(
+      findMissingData(sample, copy, mask).map(({ path }) => path),
+      paths,
+    )
   }
 })
 
-t.test('restore gets a clone, and is not called if that is slow or unsafe', async (t) => {
-  const countCalls = (state, restore) => {
-    let calls = 0
-    const app = { ...lossy, snapshot: (same) => same, restore: (data) => ++calls && restore(data) }
-    const store = createStateStore(app, undefined)
-    for (let round = 0; round < 2; round++) store.findDataLoss(state)
-    return calls
+t.test('a sample is small, matches its state, and holds none of its text', async (t) => {
+  const rows = Array.from({ length: 50_000 }, (_, id) => ({ id, tags: ['hidden'] }))
+  const chain = rows.reduce((next) => ({ next }), {})
+  const byId = new Map(rows.entries())
+  const state = {
+    key: 'hidden',
+    keys: new Set(['hidden']),
+    bytes: Buffer.from('hidden'),
+    chain,
+    rows,
+    byId,
   }
-  const state = { log: [1] }
-  const consume = (data) => ({ log: data.log.splice(0) })
-  t.strictSame([countCalls(state, consume), state], [2, { log: [1] }])
-  t.equal(countCalls(state, fail), 1)
-  t.equal(
-    countCalls(state, () => state),
-    1,
-  )
-  for (const log of [Array(30_000).fill(0), 'x'.repeat(2 ** 21)])
-    t.equal(countCalls({ log }, consume), 0)
+  const bytes = serialize(sampleOf(state).data)
+  t.same([bytes.length < 50_000, bytes.includes('hidden')], [true, false])
+  t.same(findMissingData(deserialize(bytes), state, mask), [])
 })
 
-t.test('a transfer goes ahead, and reports each path once', async (t) => {
+t.test(
+  'checkRestore: restore gets a clone, and is not called if that is slow or unsafe',
+  async (t) => {
+    const countCalls = (state, restore) => {
+      let calls = 0
+      const app = {
+        ...lossy,
+        snapshot: (same) => same,
+        restore: (data) => ++calls && restore(data),
+      }
+      const store = createStateStore(app, undefined, { checkRestore: true })
+      for (let round = 0; round < 2; round++) store.findDataLoss(state)
+      return calls
+    }
+    const state = { log: [1] }
+    const consume = (data) => ({ log: data.log.splice(0) })
+    t.strictSame([countCalls(state, consume), state], [2, { log: [1] }])
+    t.equal(countCalls(state, fail), 1)
+    t.equal(
+      countCalls(state, () => state),
+      1,
+    )
+    for (const log of [Array(30_000).fill(0), 'x'.repeat(2 ** 21)])
+      t.equal(countCalls({ log }, consume), 0)
+  },
+)
+
+t.test('a transfer goes ahead, and its receiver reports the loss', async (t) => {
   const pair = await simulatePair({ app: lossy })
   for (let round = 0; round < 2; round++) {
     pair.feed('x')
@@ -79,7 +111,7 @@ t.test('a transfer goes ahead, and reports each path once', async (t) => {
     pair.restart(pair.primary === 'a' ? 'b' : 'a')
     await pair.until(() => pair.isPaired)
   }
-  t.equal(pair.faults.length, 1)
+  t.equal(pair.faults.length, 2, 'once for each start')
   t.match(pair.faults[0].error, { code: 'ERR_HOTPAIR_STATE', message: / state\.log\[0\],/ })
 })
 
