@@ -35,6 +35,8 @@ export interface AccessOptions {
   readonly origins?: readonly string[] | undefined
   /** Serves `http` without TLS, also to other hosts, because a proxy ends it. Default `false`. */
   readonly behindTlsProxy?: boolean | undefined
+  /** Lets HTTP accept arguments that are rounded or dropped (docs/WEB.md#calls). Default `false`. */
+  readonly lenientArguments?: boolean | undefined
   /** This member's certificate chain and private key, as PEM or as paths, which are reloaded. */
   readonly tls?:
     | { readonly cert: string | Uint8Array; readonly key: string | Uint8Array }
@@ -56,6 +58,7 @@ export interface Access {
   readonly canWatch: CanWatch | undefined
   readonly origins: readonly string[] | undefined
   readonly behindTlsProxy: boolean
+  readonly lenientArguments: boolean
   readonly tls: CertificateSource<ServiceCertificate> | undefined
   readonly maxViewers: number
   readonly maxClients: number
@@ -72,6 +75,7 @@ export const accessKeys = [
   'canWatch',
   'origins',
   'behindTlsProxy',
+  'lenientArguments',
   'maxViewers',
 ] as const
 
@@ -125,6 +129,7 @@ export function parseAccess(
     canWatch,
     origins,
     behindTlsProxy,
+    lenientArguments: checkBoolean(`${prefix}lenientArguments`, options.lenientArguments ?? false),
     tls,
     maxClients,
     maxViewers,

@@ -5,7 +5,7 @@ import { createServer, request } from 'node:http'
 
 export async function ask(address, line, body, headers = {}) {
   const [method, path] = line.split(' ')
-  const sent = request(`http://${address}${path}`, { method, headers, agent: false })
+  const sent = request(`http://${address}`, { method, path, headers, agent: false })
   const [response] = await once(sent.end(body), 'response')
   sent.on('error', () => {})
   const text = Buffer.concat(await response.toArray()).toString()

@@ -5,7 +5,7 @@ import { CallError, ConfigError, isPairError, type PairError, reasonOf } from '.
 import type { Client } from '../../api/service.js'
 import { maxNameLength } from '../../calls/messages.js'
 import { checkString } from '../../config/check.js'
-import { parseExactJson, toJson } from '../../service/http/json.js'
+import { parseJson, toJson } from '../../service/http/json.js'
 import { printable } from '../../util/printable.js'
 import { commonFlags, exitWithUsage, integerFlag, parseFlags, parseOrExit } from '../args.js'
 import { connectTo } from '../call/connect.js'
@@ -204,7 +204,7 @@ async function execute(usage: string, parse: () => Job | 'help'): Promise<void> 
 /** Rejects with an Error that continues "the arguments …". */
 async function readArguments(json: string | undefined): Promise<unknown> {
   if (json === undefined) return undefined
-  if (json !== '-') return parseExactJson(json)
+  if (json !== '-') return parseJson(json)
   const chunks: Buffer[] = []
   let bytes = 0
   for await (const chunk of process.stdin) {
@@ -212,7 +212,7 @@ async function readArguments(json: string | undefined): Promise<unknown> {
     if (bytes > maxInputBytes) throw new Error(`have more than ${maxInputBytes} bytes`)
     chunks.push(chunk)
   }
-  return parseExactJson(Buffer.concat(chunks))
+  return parseJson(Buffer.concat(chunks))
 }
 
 /** Aborts at SIGINT or SIGTERM, so that a call reports its outcome, and when the output fails. */

@@ -7,14 +7,25 @@ import { describeValue } from '../../config/check.js'
 import { fromTagged } from '../../web/values.js'
 import { smallBytes } from '../turn-budget.js'
 import type { Body } from './bodies.js'
-import { checkParsedJson, parseExactJson } from './json.js'
+import { checkParsedJson, InexactJson, parseJson } from './json.js'
 import { isTagged, Refusal } from './responses.js'
+
+const lenientHint = '(the option lenientArguments accepts this)'
+
+/**
+ * A plus is a space, but was hardly meant as one in a phone number, a time zone or an exponent,
+ * "C++", an e-mail address or base64.
+ */
+const literalPlus = /"\+\d|\d[eE]?\+\d|[^+,:[{]\+{1,2}"|\+[\w.-]*@|\+[A-Za-z\d/]*={1,2}"/
 
 /** The query string of a URL. `URLSearchParams` would replace bytes that are not UTF-8. */
 export class Parameters {
+  /** Whether this request may have arguments that are dropped or altered. */
+  readonly isLenient: boolean
   #unread: readonly (readonly [name: string, encoded: string])[]
 
-  constructor(search: string) {
+  constructor(search: string, isLenient: boolean) {
+    this.isLenient = isLenient
     this.#unread = search
       .split('&')
       .filter(Boolean)
@@ -25,26 +36,32 @@ export class Parameters {
   }
 
   take(name: string): string | undefined {
-    const [first, second] = this.#unread.filter(([each]) => each === name)
-    if (first === undefined) return undefined
-    if (second) throw new Refusal(400, `the URL has the parameter ${name} twice`)
-    this.#unread = this.#unread.filter((each) => each !== first)
+    const [encoded, ...others] = this.#unread.flatMap(([each, value]) =>
+      each === name ? [value] : [],
+    )
+    if (encoded === undefined) return undefined
+    this.#unread = this.#unread.filter(([each]) => each !== name)
+    if (this.isLenient) return new URLSearchParams(`value=${encoded}`).get('value') ?? ''
+    if (others.some((other) => other !== encoded))
+      throw new Refusal(400, `the URL has the parameter ${name} twice ${lenientHint}`)
     // An encoder that writes a space as a plus would have encoded the quotes too.
-    if (first[1].includes('+') && first[1].includes('"')) {
+    if (encoded.includes('"') && literalPlus.test(encoded)) {
       throw new Refusal(
         400,
-        `the + in the parameter ${name} would become a space; write %2B or %20`,
+        `the + in the parameter ${name} would become a space; write %2B or %20 ${lenientHint}`,
       )
     }
-    return decodePercent(first[1].replaceAll('+', ' '), { of: `the parameter ${name}` })
+    // A percent sign that begins no escape stands for itself, as in the URL standard.
+    const escaped = encoded.replaceAll('+', ' ').replace(/%(?![\da-f]{2})/gi, '%25')
+    return decodePercent(escaped, { of: `the parameter ${name}` })
   }
 
   refuseUnread(): void {
     const [name] = this.#unread[0] ?? []
-    if (name === undefined) return
+    if (name === undefined || this.isLenient) return
     throw new Refusal(
       400,
-      `the URL has the unknown parameter ${describeValue(name)}; pass the arguments as ?args=JSON, or as a JSON body`,
+      `the URL has the unknown parameter ${describeValue(name)}; pass the arguments as ?args=JSON, or as a JSON body ${lenientHint}`,
     )
   }
 }
@@ -85,11 +102,13 @@ export async function readArgs(
   request: IncomingMessage,
   sources: Sources,
 ): Promise<(() => unknown) | undefined> {
-  const inUrl = sources.parameters.take('args')
-  const inBody = await readBody(request, sources.body)
-  if (inUrl !== undefined && inBody)
-    throw new Refusal(400, 'both the URL and the body have arguments; send one')
-  const parse = inUrl === undefined ? inBody : () => parseExactJson(inUrl)
+  const { isLenient } = sources.parameters
+  const text = sources.parameters.take('args')
+  const inUrl = text === undefined ? undefined : () => parseJson(text, isLenient)
+  const inBody = await readBody(request, sources)
+  if (inUrl && inBody && !isLenient)
+    throw new Refusal(400, `both the URL and the body have arguments; send one ${lenientHint}`)
+  const parse = request.method === 'GET' ? (inUrl ?? inBody) : (inBody ?? inUrl)
   if (parse === undefined) return undefined
   return () => {
     let verb = ''
@@ -98,14 +117,19 @@ export async function readArgs(
       verb = 'cannot be decoded: '
       return isTagged(request) ? fromTagged(json) : json
     } catch (error) {
-      throw new Refusal(400, `the arguments ${verb}${reasonOf(error)}`, 'ERR_HOTPAIR_ARGUMENTS')
+      const hint = error instanceof InexactJson ? ` ${lenientHint}` : ''
+      throw new Refusal(
+        400,
+        `the arguments ${verb}${reasonOf(error)}${hint}`,
+        'ERR_HOTPAIR_ARGUMENTS',
+      )
     }
   }
 }
 
 async function readBody(
   request: IncomingMessage,
-  body: Body,
+  { body, parameters: { isLenient } }: Sources,
 ): Promise<(() => unknown) | undefined> {
   const { headers, method, readableEnded: isRead } = request
   const isJson = /^application\/([\w.-]+\+)?json\s*(;|$)/i.test(headers['content-type'] ?? '')
@@ -121,7 +145,8 @@ async function readBody(
   if (!isRead && /gzip|deflate|br|zstd|compress/i.test(headers['content-encoding'] ?? '')) {
     throw new Refusal(415, 'the body is compressed; send it without a Content-Encoding')
   }
-  if (content instanceof Uint8Array) return bytes === 0 ? undefined : () => parseExactJson(content)
+  if (content instanceof Uint8Array)
+    return bytes === 0 ? undefined : () => parseJson(content, isLenient)
   if (content === undefined) {
     throw new Refusal(
       500,
@@ -130,7 +155,7 @@ async function readBody(
   }
   if (!isJson) throw notJson()
   return () => {
-    checkParsedJson(content)
+    if (!isLenient) checkParsedJson(content)
     return content
   }
 }

@@ -17,6 +17,7 @@ import { type AccessRules, admitOrigin, authenticate, unauthorized } from './acc
 import { decodePercent, keyOf, Parameters, readArgs } from './arguments.js'
 import { type Bodies, Body, parseCost } from './bodies.js'
 import { parseEventId } from './event-format.js'
+import { ignoresArguments } from './handler-source.js'
 import { checkHttpOptions, checkOrigins, type HttpOptions } from './options.js'
 import { isTagged, problemOf, Refusal, readerOf, respond, stringify } from './responses.js'
 import { failStream, type Viewers } from './viewers.js'
@@ -33,6 +34,7 @@ export interface HttpTarget extends AccessRules, TopicRules {
   readonly client: Pick<ServiceClient, 'call' | 'query'>
   readonly member: Reporter
   readonly service: Exposable
+  readonly lenientArguments?: boolean
   readonly greeting: Greeting
   readonly viewers: Viewers
   readonly bodies: Bodies
@@ -41,7 +43,11 @@ export interface HttpTarget extends AccessRules, TopicRules {
   readonly statistics: Statistics
 }
 
-type Settings = HttpTarget & Required<Pick<HttpOptions, 'timeoutMs' | 'requireKey' | 'prefix'>>
+type Settings = HttpTarget &
+  Required<Pick<HttpOptions, 'timeoutMs' | 'requireKey' | 'prefix'>> & {
+    /** The routes, as `KIND/NAME`, whose handlers cannot notice a dropped or altered argument. */
+    readonly withoutArguments: ReadonlySet<string>
+  }
 
 interface Route {
   /** A key of `methods`, or empty. */
@@ -80,6 +86,8 @@ export function createHttpHandler(target: HttpTarget, options: HttpOptions = {})
     ...{ caller, requireKey, prefix, timeoutMs },
     exposed: parseExpose(options.expose, target.service) ?? target.exposed,
     behindTlsProxy: options.behindTlsProxy ?? target.behindTlsProxy,
+    lenientArguments: options.lenientArguments ?? target.lenientArguments ?? false,
+    withoutArguments: routesWithoutArguments(target.service),
     origins: origins ? checkOrigins('origins', origins) : target.origins,
     canWatch: canWatch ? guardCanWatch(canWatch, target.member) : target.canWatch,
   }
@@ -90,6 +98,15 @@ export function createHttpHandler(target: HttpTarget, options: HttpOptions = {})
     if (next && (route.kind === '' || (route.kind === 'watch' && !ownsWatch))) return next()
     void new Exchange({ request, response }, route, settings).run()
   }
+}
+
+function routesWithoutArguments(service: Exposable): ReadonlySet<string> {
+  const routes = new Set<string>()
+  for (const kind of ['commands', 'queries'] as const) {
+    for (const [name, handler] of service[kind])
+      if (ignoresArguments(handler)) routes.add(`${kind}/${name}`)
+  }
+  return routes
 }
 
 function routeOf({ url = '' }: IncomingMessage, prefix: string): Route {
@@ -110,7 +127,6 @@ class Exchange {
   readonly #response: ServerResponse
   readonly #route: Route
   readonly #settings: Settings
-  readonly #parameters: Parameters
   readonly #body: Body
   #caller: string | undefined
 
@@ -123,7 +139,6 @@ class Exchange {
     this.#response = response
     this.#route = route
     this.#settings = settings
-    this.#parameters = new Parameters(route.search)
     this.#body = new Body(settings.bodies, request, settings.timeoutMs)
   }
 
@@ -188,24 +203,21 @@ class Exchange {
     )
   }
 
-  async #readArgs(): ReturnType<typeof readArgs> {
+  async #readArgs(parameters: Parameters): ReturnType<typeof readArgs> {
     const { caller } = this.#settings
-    const args = await readArgs(this.#request, {
-      parameters: this.#parameters,
-      body: this.#body,
-    })
+    const args = await readArgs(this.#request, { parameters, body: this.#body })
     // Without arguments, other parameters are probably meant as such, unless `caller` may read them.
     const isGetOfQuery = this.#route.kind === 'queries' && this.#request.method === 'GET'
-    if (args === undefined && (caller === undefined || isGetOfQuery))
-      this.#parameters.refuseUnread()
+    if (args === undefined && (caller === undefined || isGetOfQuery)) parameters.refuseUnread()
     return args
   }
 
   async #call(name: string): Promise<unknown> {
-    const { client, timeoutMs, requireKey } = this.#settings
+    const { client, timeoutMs, requireKey, lenientArguments, withoutArguments } = this.#settings
     const isQuery = this.#route.kind === 'queries'
     this.#checkExposed(isQuery ? 'query' : 'command', name)
-    const args = await this.#readArgs()
+    const isLenient = lenientArguments || withoutArguments.has(`${this.#route.kind}/${name}`)
+    const args = await this.#readArgs(new Parameters(this.#route.search, isLenient))
     const options = { timeoutMs, caller: this.#caller, signal: this.#abandonment() }
     // An `await` here or below would keep the parsed arguments alive.
     if (isQuery) return client.query(name, args?.(), options)
@@ -228,15 +240,16 @@ class Exchange {
   }
 
   async #watch(topic: string): Promise<void> {
-    const { viewers, timeoutMs } = this.#settings
-    const [name, inUrl] = [this.#parameters.take('query'), this.#parameters.take('lastEventId')]
+    const { viewers, timeoutMs, lenientArguments = false } = this.#settings
+    const parameters = new Parameters(this.#route.search, lenientArguments)
+    const [name, inUrl] = [parameters.take('query'), parameters.take('lastEventId')]
     // An `EventSource` keeps its first URL, and sends later IDs in the header.
     const lastId = parseEventId(this.#request.headers['last-event-id']?.toString() ?? inUrl)
     if (topic.length > maxNameLength)
       throw new Refusal(400, `a topic has at most ${maxNameLength} characters`)
     if (this.#body.declaredBytes !== 0 && this.#request.httpVersionMajor === 1)
       throw new Refusal(400, 'a watch has no body; use ?args=JSON')
-    const args = await this.#readArgs()
+    const args = await this.#readArgs(parameters)
     if (name !== undefined) this.#checkExposed('query', name)
     else if (args) throw new Refusal(400, 'the arguments need a query: ?query=NAME')
     await this.#checkTopic(topic)

@@ -9,8 +9,11 @@ const doubleDigits = 17
 /** From here on, programs write a double with an exponent. */
 const minExponentForm = 1e21
 
+/** The JSON is valid, but its value is not what was written. */
+export class InexactJson extends Error {}
+
 /** Throws an Error that continues "the arguments …". */
-export function parseExactJson(source: Uint8Array | string): unknown {
+export function parseJson(source: Uint8Array | string, isLenient = false): unknown {
   let text: string
   let value: unknown
   try {
@@ -20,7 +23,7 @@ export function parseExactJson(source: Uint8Array | string): unknown {
   } catch (error) {
     throw new Error(`are not JSON in UTF-8: ${reasonOf(error)}`)
   }
-  checkTokens(text)
+  if (!isLenient) checkTokens(text)
   return value
 }
 
@@ -31,7 +34,7 @@ export function checkParsedJson(value: unknown, depth = 0): void {
   }
   if (typeof value !== 'number' || Math.abs(value) <= Number.MAX_SAFE_INTEGER) return
   if (Math.abs(value) >= minExponentForm && Number.isFinite(value)) return
-  throw new Error(
+  throw new InexactJson(
     `have the number ${value}, which the body parser may have rounded; send it as a string, or mount the handler before the parser`,
   )
 }
@@ -52,10 +55,10 @@ function checkTokens(text: string): void {
     else if (token === ':') {
       const name = quoted.includes('\\') ? JSON.stringify(JSON.parse(quoted)) : quoted
       if (objects.at(-1)?.has(name))
-        throw new Error(`have the property ${name.slice(0, 100)} twice`)
+        throw new InexactJson(`have the property ${name.slice(0, 100)} twice`)
       objects.at(-1)?.add(name)
     } else if (!isExact(token)) {
-      throw new Error(
+      throw new InexactJson(
         `have the number ${token.slice(0, 100)}, which would become ${Number(token)}; send it as a string`,
       )
     }
@@ -72,7 +75,8 @@ function isExact(token: string): boolean {
   const value = Number(token)
   const digits = digitsOf(token)
   if (value === 0 || !Number.isFinite(value)) return digits === ''
-  if (/^\d+(\.0+)?$/.test(token)) return digits === digitsOf(String(value))
+  if (/^\d+(\.0+)?$/.test(token))
+    return [value, BigInt(value)].some((each) => digits === digitsOf(String(each)))
   return (
     digits.length <= doubleDigits ||
     digits === digitsOf(value.toPrecision(Math.min(digits.length, 100)))

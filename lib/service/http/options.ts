@@ -18,6 +18,8 @@ export interface HttpOptions {
   readonly requireKey?: boolean
   /** Accepts plain HTTP from other hosts, because a proxy in front ends TLS. Default: the service's. */
   readonly behindTlsProxy?: boolean
+  /** Accepts arguments that are rounded or dropped (docs/WEB.md#calls). Default: the service's. */
+  readonly lenientArguments?: boolean
   /** The time until a call is answered with 503 or 504. Default 30,000. */
   readonly timeoutMs?: number
   /** The other sites whose pages may use this handler. Default: the service's `origins`. */
@@ -33,6 +35,7 @@ const optionKeys: ReadonlySet<string> = new Set([
   'expose',
   'requireKey',
   'behindTlsProxy',
+  'lenientArguments',
   'timeoutMs',
   'origins',
   'canWatch',
@@ -44,7 +47,7 @@ export function checkHttpOptions(options: HttpOptions): void {
   const { timeoutMs, origins, prefix } = checkOptions(options, optionKeys)
   for (const key of ['caller', 'canWatch'] as const)
     if (options[key] !== undefined) checkFunction(key, options[key])
-  for (const key of ['requireKey', 'behindTlsProxy'] as const)
+  for (const key of ['requireKey', 'behindTlsProxy', 'lenientArguments'] as const)
     if (options[key] !== undefined) checkBoolean(key, options[key])
   if (timeoutMs !== undefined) checkTimeout(timeoutMs)
   if (origins !== undefined) checkOrigins('origins', origins)
