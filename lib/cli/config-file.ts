@@ -33,7 +33,7 @@ export function readSettings<Settings>(
 ): Settings {
   const given = parseSettingsFile({ key: '--config', path }, warn)
   try {
-    return check(given, (message) => warn(`in ${path}: ${message}`))
+    return check(given, (message, level) => warn(`in ${path}: ${message}`, level))
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error
     throw new ConfigError(error.key, `in ${path}: ${error.message}`)

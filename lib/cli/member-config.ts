@@ -4,7 +4,7 @@
  */
 
 import { ConfigError } from '../api/errors.js'
-import type { App, MemberOptions } from '../api/options.js'
+import type { App, DeliverBatch, MemberOptions } from '../api/options.js'
 import type { Addresses } from '../config/addresses.js'
 import type { SettingsObject, Warn } from '../config/check.js'
 import { checkBoolean, checkObject, invalidValue, rejectUnknownKeys } from '../config/check.js'
@@ -57,10 +57,11 @@ const fileKeys: ReadonlySet<string> = new Set([
 const notifyKeys = ['command', 'deadlineMs'] as const
 
 /** Lets the other options be validated without loading the application. */
-const stubApp: App<unknown> = {
+const stubApp: App<unknown> & { readonly deliverBatch: DeliverBatch } = {
   init: () => ({}),
   process: () => {},
   deliver: () => {},
+  deliverBatch: () => {},
   wasReceived: () => false,
 }
 
@@ -97,7 +98,7 @@ export function checkMemberSettings(given: SettingsObject, warn: Warn): MemberSe
   if (probes) checkPortConflict('probes', probes, config.addresses)
   warnOfPaths(options, warn)
   if (['token', 'tokenFile'].every((key) => Object(section)[key] !== undefined)) {
-    warn('operator.token is ignored, because operator.tokenFile is set; remove one')
+    warn('operator.token is ignored, because operator.tokenFile is set; remove one', 'harmless')
   }
   warnIfDubious('operator.token', operatorConfig?.token, warn)
   const { arbiter } = config

@@ -144,6 +144,7 @@ function warnOfKeyOrder(names: readonly string[], warn: Warn): void {
   if (orders.every((compare) => names.toSorted(compare).join() === names.join())) return
   warn(
     `sorting the keys of hosts would move the partitions; add "hostOrder": ${JSON.stringify(names)}`,
+    'harmless',
   )
 }
 

@@ -85,7 +85,6 @@ t.test('a dubious value is used with a warning, and fails the check', async (t) 
     ...inFile.map((content) => settings({ secretFile: save(content) })),
     settings({ operator: { token: placeholder } }),
     settings({ arbiter: { etcd: { endpoints: 'http://e', user: 'u', password: placeholder } } }),
-    settings({ operator: { token: secret, tokenFile: save(secret) } }),
     save(Buffer.from(json({ pair: 'Straße' }), 'latin1')),
   ]) {
     const warnings: string[] = []

@@ -17,13 +17,14 @@ import { checkMemberFile, checkMemberSettings, type MemberSettings } from '../me
 import { print, printJson, printWarning } from '../output.js'
 import { isPartitionsFile, rejectMemberFlag } from '../partitions-file.js'
 
-const usage = `usage: hotpair check FILE [FILE | --member ID] [--json]
+const usage = `usage: hotpair check FILE [FILE | --member ID] [--lenient] [--json]
 
 Validate the settings files of 'hotpair run' without starting anything. Given the files of both
 members, or one file that names no member, also check that they form a pair.
 
 options:
   --member ID  Check the file for this member only, as 'hotpair run' would read it
+  --lenient    Only warn of dubious values, with which a member still starts
   --json       Print one line of JSON: { "isFit", "misfits" }
 
 example:
@@ -37,28 +38,40 @@ exit codes:
 export function checkCommand(args: readonly string[]): void {
   const options = parseOrExit(() => parseOptions(args), usage)
   if (options === 'help') return console.log(usage)
-  const warnings: string[] = []
-  const results = options.paths.map((path) => settingsOrError(path, options, warnings))
+  const [dubious, warnings] = [new Set<string>(), new Set<string>()]
+  const warn: Warn = (message, level) => {
+    if (level === 'harmless' || options.isLenient) warnings.add(message)
+    else dubious.add(message)
+  }
+  const results = options.paths.map((path) => settingsOrError(path, options, warn))
+  for (const warning of warnings) printWarning(warning)
   const fileErrors = results.filter((each) => typeof each === 'string')
   const [one, other] = results.filter((each) => typeof each === 'object').flat()
-  const errors = [...new Set(warnings), ...(one && other ? pairErrors([one, other]) : fileErrors)]
+  const errors = [...dubious, ...(one && other ? pairErrors([one, other]) : fileErrors)]
   const names = options.paths.join(' and ')
   if (options.isJson) printJson({ isFit: errors.length === 0, misfits: errors })
   else if (errors.length === 0) print(`OK  ${names}`)
   else print(`FAIL  ${names}:`, ...errors.map((error) => `  ${error}`))
+  if (dubious.size > 0 && !options.isJson)
+    print('A member starts with a dubious value; --lenient only warns of it.')
   process.exitCode = errors.length === 0 ? 0 : 1
 }
 
 interface Options {
   readonly paths: readonly string[]
   readonly member: string | undefined
+  readonly isLenient: boolean
   readonly isJson: boolean
 }
 
 function parseOptions(args: readonly string[]): Options | 'help' {
   const { values, positionals: paths } = parseFlags({
     args: [...args],
-    options: { member: { type: 'string' }, ...commonFlags },
+    options: {
+      member: { type: 'string' },
+      lenient: { type: 'boolean', default: false },
+      ...commonFlags,
+    },
     allowPositionals: true,
   })
   if (values.help) return 'help'
@@ -69,14 +82,14 @@ function parseOptions(args: readonly string[]): Options | 'help' {
   if (member !== undefined && paths.length > 1) {
     throw new ConfigError('--member', '--member takes only one file')
   }
-  return { paths, member, isJson: values.json }
+  return { paths, member, isLenient: values.lenient, isJson: values.json }
 }
 
 /** The members of the file. A valid partitions file gives none, as it has no peer to compare with. */
 function settingsOrError(
   path: string,
   { paths, member: flag }: Options,
-  warnings: string[],
+  onWarning: Warn,
 ): readonly MemberSettings[] | string {
   const check = (given: SettingsObject, warn: Warn) => {
     if (isPartitionsFile(given)) {
@@ -92,7 +105,7 @@ function settingsOrError(
     return members
   }
   try {
-    return readSettings(path, check, (message) => warnings.push(message))
+    return readSettings(path, check, onWarning)
   } catch (error) {
     if (error instanceof ConfigError) return error.message
     throw error
@@ -208,6 +221,7 @@ function serviceErrors(first: MemberSettings, second: MemberSettings): readonly 
     'canWatch',
     'origins',
     'behindTlsProxy',
+    'lenientArguments',
   ] as const) {
     if (!one[key] !== !other[key]) errors.push(`only one member has service.${key}`)
   }

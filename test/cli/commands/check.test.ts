@@ -8,6 +8,7 @@ import t from 'tap'
 import { pairErrors } from '#lib/cli/commands/check.js'
 import { settingsText } from '#lib/cli/commands/init.js'
 import { memberSettings } from '#lib/cli/member-config.js'
+import { hotpair } from '../../process/commands.js'
 
 const folder = mkdtempSync(join(tmpdir(), 'hp-check-'))
 t.teardown(() => rmSync(folder, { recursive: true }))
@@ -144,4 +145,17 @@ t.test('the service section is checked in each file and between them', async (t)
   ]) {
     t.throws(() => settings('a', { service }), { key })
   }
+})
+
+t.test('a harmless value only warns, and a dubious one fails unless --lenient', async (t) => {
+  const path = join(folder, 'a.json')
+  const operator = { token: 'fake-token-for-tests-only', tokenFile: join(folder, 'token') }
+  settings('a', { operator, batchOutputs: true })
+  t.match(await hotpair(t, ['check', path]), { code: 0, err: /operator\.token/ })
+  settings('a', { folder: '~/data' })
+  t.match(await hotpair(t, ['check', path]), { code: 1, out: /--lenient/ })
+  t.match(await hotpair(t, ['check', path, '--lenient']), { code: 0, err: /folder/ })
+  const hosts = { west: '127.0.0.1', east: '127.0.0.2' }
+  writeFileSync(path, JSON.stringify({ name: 'x', partitions: 1, hosts, arbiter: 'none' }))
+  t.match(await hotpair(t, ['check', path]), { code: 0, err: /hostOrder/ })
 })
