@@ -40,6 +40,13 @@ type ContextOf<Errors, Events, EffectName extends string> = CommandContext<
   Declarations<Errors, Events, Readonly<Record<EffectName, unknown>>>
 >
 
+/** As the default of `EffectMap` itself, this would leave effects untyped under TypeScript 5. */
+type EffectsOrDefault<EffectMap> = string extends keyof EffectMap
+  ? unknown extends EffectMap[keyof EffectMap]
+    ? Declarations['effects']
+    : EffectMap
+  : EffectMap
+
 /** A validated definition. The maps keep names such as `constructor` from finding anything. */
 export interface ParsedService<State> extends Safeguards {
   readonly hooks: AnyService<State>
@@ -117,7 +124,7 @@ export function defineService<
   Errors extends Declarations['errors'] = Declarations['errors'],
   Events extends Declarations['events'] = Declarations['events'],
   EffectName extends string = string,
-  EffectMap = Declarations['effects'],
+  EffectMap = Readonly<Record<string, unknown>>,
 >(
   service: Service<
     State,
@@ -136,7 +143,7 @@ export function defineService<
   State,
   Testable<CommandMap> & CommandMap,
   Testable<QueryMap> & QueryMap,
-  Declarations<Errors, Events, EffectMap>,
+  Declarations<Errors, Events, EffectsOrDefault<EffectMap>>,
   TestContext
 >
 export function defineService<State>(service: AnyService<State>): AnyService<State> {
