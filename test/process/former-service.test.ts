@@ -1,5 +1,5 @@
 /**
- * A rolling upgrade from release 0.2.0: a service with storage and a witness, run by `hotpair run`,
+ * A rolling upgrade from each release with services: a service with storage and a witness, run by `hotpair run`,
  * under traffic from a client of each version.
  */
 
@@ -25,7 +25,6 @@ import { patient, start, startProgram } from './commands.js'
 import { installFormer, releases, skip } from './former.js'
 
 t.setTimeout(300_000)
-enterScratchFolder()
 
 const ids = ['a', 'b']
 
@@ -159,9 +158,10 @@ async function assertServes(t, { pair, callers, keyed }, name) {
   }
 }
 
-t.test('a rolling upgrade from 0.2.0 loses no call', { skip, timeout: 300_000 }, async (t) => {
+async function assertUpgrades(t, release) {
+  enterScratchFolder()
   const oldPackage = join(
-    installFormer(t, '0.2.0', releases['0.2.0']),
+    installFormer(t, release, releases[release]),
     '../../node_modules/hotpair',
   )
   const pair = await MixedPair.create(t, oldPackage)
@@ -227,4 +227,10 @@ t.test('a rolling upgrade from 0.2.0 loses no call', { skip, timeout: 300_000 },
     [],
     'the members agreed',
   )
-})
+}
+
+for (const release of ['0.2.0', '0.3.0']) {
+  t.test(`a rolling upgrade from ${release} loses no call`, { skip, timeout: 300_000 }, (t) =>
+    assertUpgrades(t, release),
+  )
+}
