@@ -88,14 +88,24 @@ export type LoggedRequest =
   | CallsRequest
   | { readonly type: 'open'; readonly client: string }
   | { readonly type: 'end'; readonly client: string; readonly session: number }
-  | { readonly type: 'barrier' }
+  | { readonly type: 'barrier'; readonly scheme?: KeyScheme }
   | ResultRequest
+
+/** The version of the effect keys for the rest of `epoch`. Only the primary's own counts. */
+export interface KeyScheme {
+  readonly version: number
+  readonly epoch: number
+  /** The history in which `init()` made the state. It keeps the keys of two pairs apart. */
+  readonly origin: string
+}
 
 /** What the effect with `key` has returned or thrown. Only the primary submits it. */
 export interface ResultRequest {
   readonly type: 'result'
   readonly key: string
   readonly reply: string
+  /** That of the pending effect, if it has one. */
+  readonly id?: string
 }
 
 /** Asks for the events of `topic` from the position `from` on, as soon as there are any. */
@@ -274,8 +284,11 @@ export function readRequest(codec: Codec, bytes: Uint8Array): Request {
       return { type: 'open', client: fields.text(64) }
     case requestTypes.end:
       return { type: 'end', client: fields.text(64), session: fields.count() }
-    case requestTypes.barrier:
-      return { type: 'barrier' }
+    case requestTypes.barrier: {
+      if (fields.isDone) return { type: 'barrier' }
+      const scheme = { version: fields.count(), epoch: fields.count(), origin: fields.text(64) }
+      return { type: 'barrier', scheme }
+    }
     case requestTypes.poll: {
       const [id, topic] = [fields.count(), fields.text()]
       const [history, from] = [fields.text(), fields.count()]
@@ -283,8 +296,10 @@ export function readRequest(codec: Codec, bytes: Uint8Array): Request {
     }
     case requestTypes.wait:
       return { type: 'wait', ticket: fields.text(64) }
-    case requestTypes.result:
-      return { type: 'result', key: fields.text(64), reply: fields.packed().join('') }
+    case requestTypes.result: {
+      const [key, reply] = [fields.text(), fields.packed().join('')]
+      return { type: 'result', key, reply, ...(!fields.isDone && { id: fields.text(64) }) }
+    }
     case requestTypes.unsubscribe:
       return { type: 'unsubscribe', id: fields.count() }
     default:

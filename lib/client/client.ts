@@ -318,8 +318,13 @@ function checkCallOptions(
   if (caller !== undefined && typeof caller !== 'string')
     throw invalidValue('caller', 'must be a string', caller)
   if (timeoutMs !== undefined) checkTimeout(timeoutMs)
-  if (key === undefined) return
+  if (key !== undefined) checkKey('idempotencyKey', key)
+}
+
+/** Validates the idempotency key of a call or an effect. Throws ConfigError. */
+export function checkKey(option: string, value: unknown): string {
+  const key = checkString(option, value, 1, maxNameLength)
   // UTF-8 would turn different keys with lone surrogates into the same one.
-  if (!/\p{Surrogate}/u.test(checkString('idempotencyKey', key, 1, maxNameLength))) return
-  throw invalidValue('idempotencyKey', 'must be well-formed text', key)
+  if (!/\p{Surrogate}/u.test(key)) return key
+  throw invalidValue(option, 'must be well-formed text', key)
 }

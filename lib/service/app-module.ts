@@ -6,6 +6,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { ConfigError, reasonOf } from '../api/errors.js'
 import type { App } from '../api/options.js'
 import { checkString } from '../config/check.js'
+import { loadWithGlobals } from '../runtime/replicated-globals.js'
 import { appOf } from './app.js'
 import { type AnyService, looksLikeService, parseService } from './definition.js'
 import { fingerprintOf, setSourceFile } from './fingerprint.js'
@@ -21,24 +22,22 @@ export interface AppModule {
 
 /** Imports `path` and finds its `app`, default export or service. Rejects with ConfigError. */
 export async function loadAppModule(path: string): Promise<AppModule> {
-  let exports: Readonly<Record<string, unknown>>
-  try {
-    exports = await import(pathToFileURL(resolve(path)).href)
-  } catch (error) {
+  const load = (): Promise<AppModule['exports']> => import(pathToFileURL(resolve(path)).href)
+  const { loaded: exports, replicate } = await loadWithGlobals(load).catch((error: unknown) => {
     // Any other mistake is in the user's code, so show the stack.
     const stack = error instanceof Error ? error.stack : undefined
     const reason = typeScriptRefusal(error) ?? stack ?? reasonOf(error)
     throw new ConfigError('module', `${path} cannot be loaded: ${reason}`)
-  }
+  })
   // CommonJS exports that Node.js cannot detect by name exist only on the default export.
   const defaultExport = exports['default']
   const all = typeof defaultExport === 'object' ? { ...defaultExport, ...exports } : exports
   const plainApp = [all['app'], defaultExport].find(isApp)
   const service = plainApp ? undefined : findService(path, all)
   if (service) setSourceFile(service, resolve(path))
-  const app = service
-    ? appOf(parseService(service), undefined, fingerprintOf(service, true))
-    : plainApp
+  const parsed = service && parseService(service)
+  if (parsed?.isStrict) replicate()
+  const app = parsed ? appOf(parsed, undefined, fingerprintOf(parsed.hooks, true)) : plainApp
   if (app === undefined) {
     throw new ConfigError(
       'module',

@@ -109,8 +109,8 @@ export class Gateway implements Observer {
     this.#shared.polls.onChange()
   }
 
-  onStarted(keys: readonly string[]): void {
-    this.#effects.onStarted(keys)
+  onStarted(keys: readonly string[], hasIgnoredKey = false): void {
+    this.#effects.onStarted(keys, hasIgnoredKey)
   }
 
   onDone(ticket: string | undefined, faults: readonly PairError[]): void {

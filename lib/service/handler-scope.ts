@@ -13,7 +13,9 @@ import { cloneValue } from './atomic/clone.js'
 import { rawOf } from './atomic/draft.js'
 import { Transaction } from './atomic/transaction.js'
 import type { ParsedService } from './definition.js'
-import { EffectStarts, type Origin } from './effects/starts.js'
+import { Causes, type Origin } from './effects/causes.js'
+import { keyTableAt } from './effects/key-scheme.js'
+import { EffectStarts, parseStartOptions } from './effects/starts.js'
 import { addEvent, type Tables } from './tables.js'
 import { DeclaredError, StartError } from './thrown.js'
 
@@ -29,6 +31,7 @@ const noKeys: readonly string[] = []
 
 export class HandlerScope<State> {
   readonly #parts: ScopeParts<State>
+  readonly #causes: Causes | undefined
   #context: CommandContext | undefined
   #starts: EffectStarts | undefined
   /** Undefined while no handler runs, or only a query. */
@@ -40,7 +43,9 @@ export class HandlerScope<State> {
   #hasSucceeded = false
 
   constructor(parts: ScopeParts<State>) {
+    const table = keyTableAt(parts.root.tables, parts.frame)
     this.#parts = parts
+    this.#causes = table && new Causes(table, parts.input, parts.frame)
   }
 
   get isAtomic(): boolean {
@@ -56,6 +61,10 @@ export class HandlerScope<State> {
     return this.#starts?.keys ?? noKeys
   }
 
+  get hasIgnoredKey(): boolean {
+    return this.#starts?.hasIgnoredKey === true
+  }
+
   /** Returns the state as the handler must get it. */
   begin(origin: Origin): State {
     const { service, root, frame } = this.#parts
@@ -64,7 +73,7 @@ export class HandlerScope<State> {
     this.#hasSucceeded = false
     if (!service.isAtomic) return root.state
     frame.beginAtomic()
-    this.#transaction = new Transaction()
+    this.#transaction = new Transaction(service)
     return this.#transaction.read(root.state)
   }
 
@@ -88,6 +97,7 @@ export class HandlerScope<State> {
       }
     }
     if (this.#transaction) frame.endAtomic(this.#hasSucceeded)
+    this.#causes?.end(this.#hasSucceeded || !this.#transaction)
     this.#starts?.end(this.#hasSucceeded)
     this.#origin = undefined
     this.#transaction = undefined
@@ -131,9 +141,13 @@ export class HandlerScope<State> {
       setTimer: (name, delayMs, value) => {
         if (!hooks.onTimer) throw new PairError('ERR_HOTPAIR_TIMER', 'the service has no onTimer')
         frame.setTimer(name, delayMs, Buffer.from(this.#encode(value)))
+        this.#causes?.onTimerSet(name, this.#origin ?? 'command')
       },
-      clearTimer: (name) => frame.clearTimer(name),
-      start: (name, args) => this.#start(name, args, caller),
+      clearTimer: (name) => {
+        frame.clearTimer(name)
+        this.#causes?.onTimerCleared(name)
+      },
+      start: (name, value, options) => this.#start(name, { value, options }, caller),
       clone: (value) => (this.#transaction ? this.#transaction.clone(value) : cloneValue(value)),
       error: this.#error,
     }
@@ -159,10 +173,10 @@ export class HandlerScope<State> {
 
   #start<Name extends string>(
     name: Name,
-    value: unknown,
+    { value, options }: { readonly value: unknown; readonly options: unknown },
     caller: string | undefined,
   ): StartedEffect<Name> {
-    const { service, root, input, frame } = this.#parts
+    const { service, root, input, frame, codec } = this.#parts
     const origin = this.#running('start')
     if (!service.effects.has(name)) {
       const shown = JSON.stringify(String(name).slice(0, maxNameLength))
@@ -175,8 +189,15 @@ export class HandlerScope<State> {
       const text = `the arguments of effect ${JSON.stringify(name)} cannot be stored: ${reasonOf(cause)}`
       throw new StartError('ERR_HOTPAIR_ARGUMENTS', text)
     }
-    this.#starts ??= new EffectStarts({ tables: root.tables, limits: service.limits, input, frame })
-    return this.#starts.add({ name, args, caller }, origin)
+    this.#starts ??= new EffectStarts({
+      tables: root.tables,
+      limits: service.limits,
+      input,
+      frame,
+      codec,
+      causes: this.#causes,
+    })
+    return this.#starts.add({ name, args, caller }, origin, parseStartOptions(options))
   }
 
   #publish(topic: string, value: unknown): void {

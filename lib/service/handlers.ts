@@ -22,12 +22,14 @@ import {
 import { MessagePack } from '../calls/msgpack.js'
 import type { FrameContext } from '../server/replica/application.js'
 import { isThenable } from '../util/thenable.js'
+import { StoreError } from './atomic/store-check.js'
 import { isRefusalOf, otherNamesOf, type ParsedService } from './definition.js'
 import {
   addAnswer,
   addWaitingCall,
   joinWaitingCall,
   type PendingEffect,
+  pendingKeyOf,
   removeEffect,
 } from './effects/tables.js'
 import { HandlerScope } from './handler-scope.js'
@@ -109,6 +111,11 @@ export class FrameRun<State> {
     return this.#scope.started
   }
 
+  /** A handler has given `ctx.start` a key that an older peer would not use. */
+  get hasIgnoredKey(): boolean {
+    return this.#scope.hasIgnoredKey
+  }
+
   /** Runs a command, unless its idempotency key is known. */
   command(call: EncodedCall): string {
     const reply = this.#command(call)
@@ -171,12 +178,14 @@ export class FrameRun<State> {
   }
 
   /** Runs `done`, unless an earlier result has. An effect that this code lacks stays pending. */
-  result({ key, reply: outcome }: ResultRequest): void {
+  result(request: ResultRequest): void {
+    const { key, reply: outcome } = request
     const { service, codec } = this.#handlers
-    const pending = this.#root.tables.effects?.pending.get(key)
+    const pendingKey = pendingKeyOf(this.#root.tables, request)
+    const pending = this.#root.tables.effects?.pending.get(pendingKey)
     const effect = pending && service.effects.get(pending.name)
     if (pending === undefined || effect === undefined) return
-    removeEffect(this.#root.tables, key)
+    removeEffect(this.#root.tables, pendingKey)
     const name = `done() of effect ${JSON.stringify(pending.name)}`
     const handler = (state: State, _args: unknown, ctx: CommandContext) =>
       effect.done(state, codec.decode(pending.args), readEffectResult(codec, outcome), ctx)
@@ -205,8 +214,9 @@ export class FrameRun<State> {
   }
 
   /** Ends an effect without its `done`, which would hang or crash this member too. */
-  skipResult({ key }: ResultRequest): void {
-    const pending = removeEffect(this.#root.tables, key)
+  skipResult(request: ResultRequest): void {
+    const { tables } = this.#root
+    const pending = removeEffect(tables, pendingKeyOf(tables, request))
     const text = "the former primary hung or crashed in the effect's done(), so that was skipped"
     if (pending)
       this.#answer(pending, this.#handlers.failure('ERR_HOTPAIR_SUSPECT', 'executed', text))
@@ -349,6 +359,7 @@ export class FrameRun<State> {
         return failureReply(codec, { code, outcome, message, issues })
       }
       if (cause instanceof StartError) return this.#notStarted(name, cause)
+      if (cause instanceof StoreError) return this.#bug(cause.code, `${name} failed: ${message}`)
       const thrown = propertiesOf(cause)
       if (isEffectError(cause)) {
         const code = thrown['code'] === 'ERR_HOTPAIR_RESULT' ? thrown['code'] : 'ERR_HOTPAIR_EFFECT'

@@ -9,6 +9,7 @@
 
 import type { ServiceLimits } from '../api/service.js'
 import { isPending, maxPendingCalls } from '../calls/messages.js'
+import type { KeyTable } from './effects/key-scheme.js'
 import type { EffectTables } from './effects/tables.js'
 
 export interface Tables {
@@ -23,6 +24,8 @@ export interface Tables {
   readonly events: EventLog
   /** Absent until the first effect, so that other services have the tables of release 0.2.0. */
   effects?: EffectTables
+  /** Absent until a primary announces a version of the effect keys. */
+  effectKeys?: KeyTable
 }
 
 export interface Session {

@@ -43,6 +43,8 @@ interface ContextParts {
   /** Holds the copies of outputs. */
   readonly arena: Arena
   readonly channels?: Pick<Channels, 'open' | 'has' | 'room'>
+  /** The epoch of the current frame. */
+  readonly epoch?: () => number
 }
 
 /**
@@ -55,6 +57,33 @@ export interface SkipAware<State> {
   readonly [skipFrame]?: App<State>['process']
 }
 
+/** Where the primary's next frame belongs, and who must be able to process it. */
+export interface EpochInfo {
+  readonly history: HistoryId
+  readonly epoch: number
+  /** The history in which `init()` made the state. */
+  readonly origin: HistoryId
+  /** The most recent peer has a protocol version below 4. */
+  readonly hasOlderPeer: boolean
+}
+
+/**
+ * An application has `Announcements` under this key if it can process frames in a way that older
+ * peers cannot. It is not public: a service uses it for the version of its effect keys.
+ */
+export const announcements: unique symbol = Symbol('announcements')
+
+export interface Announcements<State> {
+  /** The data of an input that must precede any further frame, if there is one. */
+  next(state: State, info: EpochInfo): Uint8Array | undefined
+  /** Whether the log may have frames that an older peer would process differently. */
+  hasAny(state: State): boolean
+}
+
+export interface Announcing<State> {
+  readonly [announcements]?: Announcements<State>
+}
+
 /** The result of processing one frame. */
 export interface FrameResult {
   readonly outputs: readonly ProducedOutput[]
@@ -63,7 +92,7 @@ export interface FrameResult {
 }
 
 export class Application<State> {
-  readonly #app: App<State> & SkipAware<State>
+  readonly #app: App<State> & SkipAware<State> & Announcing<State>
   readonly #parts: ContextParts
   /**
    * Separate from the arena for outputs, because `process` may overwrite the buffer of its input.
@@ -97,6 +126,17 @@ export class Application<State> {
   /** Changes the history and keeps the state. */
   setHistory(history: HistoryId): void {
     this.#history = history
+  }
+
+  /** See `Announcements.next`. */
+  nextAnnouncement(info: EpochInfo): Uint8Array | undefined {
+    return this.#current && this.#app[announcements]?.next(this.#current.state, info)
+  }
+
+  /** See `Announcements.hasAny`. */
+  get hasAnnounced(): boolean {
+    const current = this.#current
+    return current !== undefined && this.#app[announcements]?.hasAny(current.state) === true
   }
 
   /** Calls `process`. Requires a state. */
@@ -215,6 +255,15 @@ export class FrameContext implements ProcessContext {
   /** Takes a service's replies and events. */
   get results(): Results | undefined {
     return this.#parts.results
+  }
+
+  get epoch(): number {
+    return this.#parts.epoch?.() ?? 0
+  }
+
+  /** In a timer's frame, when that timer was due. */
+  get timerDue(): number {
+    return this.#parts.timers.firedDue
   }
 
   end(): void {

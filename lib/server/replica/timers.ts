@@ -33,6 +33,8 @@ export const maxDelayMs: number = 10 * 365 * 86_400_000
 
 export class Timers {
   maxTimers: number
+  /** The due time of the timer that has fired last. It is valid only within that frame. */
+  firedDue = 0
   readonly #table = new Map<string, TimerEntry>()
   /**
    * Ordered by due time. Entries that are no longer in the table are removed when they reach the
@@ -98,7 +100,9 @@ export class Timers {
    * Removes a timer whose frame is being processed. Returns false if it was cleared or replaced.
    */
   fire(name: string, setting: number): boolean {
-    if (this.#table.get(name)?.setting !== setting) return false
+    const entry = this.#table.get(name)
+    if (entry?.setting !== setting) return false
+    this.firedDue = entry.due
     return this.#table.delete(name)
   }
 

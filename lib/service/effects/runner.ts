@@ -30,6 +30,7 @@ export interface RunnerOptions {
 
 interface Run {
   readonly key: string
+  readonly id: string | undefined
   readonly args: string
   /** When it became pending, on the monotonic clock. */
   readonly since: number
@@ -67,8 +68,8 @@ export class EffectRunner {
     return `effect ${JSON.stringify(name)} is not done after ${overdueMs} ms (${this.#runs.size} pending, the oldest with key ${oldest.key}${reason})`
   }
 
-  add({ key, args, since }: Pick<Run, 'key' | 'args' | 'since'>): void {
-    const run = { key, args, since, attempt: 0 }
+  add({ key, id, args, since }: Pick<Run, 'key' | 'id' | 'args' | 'since'>): void {
+    const run = { key, id, args, since, attempt: 0 }
     this.#runs.add(run)
     this.#enqueue(run)
   }
@@ -195,6 +196,7 @@ export class EffectRunner {
   #submit(run: Run, reply: string): void {
     const { clock, codec, member } = this.#options
     const fields = [requestTypes.result, run.key, ...packTexts([reply])]
+    if (run.id !== undefined) fields.push(run.id)
     member.receive(Buffer.from(codec.messages.encode(fields))).then(
       () => this.#runs.delete(run),
       () => {

@@ -1,18 +1,21 @@
-/** The effects that the handlers of one frame start, and their keys and tickets. */
+/**
+ * The effects that the handlers of one frame start, and their keys and tickets.
+ *
+ * Replays must find the same keys, so a change here or in `causes.ts` needs a new version in
+ * `key-scheme.ts`. Keys avoid `ctx.random`, of which other code may draw more.
+ */
 
-import { createHash } from 'node:crypto'
+import { reasonOf } from '../../api/errors.js'
 import type { Frame } from '../../api/options.js'
-import type { ServiceLimits, StartedEffect as Started } from '../../api/service.js'
+import type { ServiceLimits, StartedEffect as Started, StartOptions } from '../../api/service.js'
+import type { Codec } from '../../calls/codec.js'
+import { checkKey } from '../../client/client.js'
+import { checkObject } from '../../config/check.js'
 import type { FrameContext } from '../../server/replica/application.js'
 import type { Tables } from '../tables.js'
 import { StartError } from '../thrown.js'
+import { type Causes, digestOf, type Origin } from './causes.js'
 import { addEffect, bytesOf, type PendingEffect } from './tables.js'
-
-/** The running handler: a command, `onTimer` or `onMessage`, or the `done` of this effect. */
-export type Origin =
-  | 'command'
-  | 'hook'
-  | { readonly key: string; readonly ticket: string | undefined }
 
 /** Only a command can be repeated by its caller, so the others may use this multiple of the limits. */
 const reserve = 2
@@ -22,7 +25,12 @@ interface StartsParts {
   readonly limits: ServiceLimits
   readonly input: Frame
   readonly frame: FrameContext
+  readonly codec: Codec
+  /** Undefined under version 1. */
+  readonly causes: Causes | undefined
 }
+
+type Start = Pick<PendingEffect, 'name' | 'args' | 'caller'>
 
 /** A class, so that the codec refuses it anywhere but as the whole result. */
 class StartedEffect<Name extends string> implements Started<Name> {
@@ -42,9 +50,14 @@ class StartedEffect<Name extends string> implements Started<Name> {
 export class EffectStarts {
   /** Of the handlers that have succeeded. */
   readonly keys: string[] = []
+  /** A handler has given a key, which version 1 does not use. */
+  hasIgnoredKey = false
   readonly #parts: StartsParts
   /** Of the running handler, by what `ctx.start` has returned. */
   readonly #new = new Map<unknown, { key: string; ticket: string; effect: PendingEffect }>()
+  readonly #newKeys = new Set<string>()
+  /** Of identical starts. A frame with a repeatable cause has only one handler. */
+  readonly #counts = new Map<string, number>()
   #newBytes = 0
 
   constructor(parts: StartsParts) {
@@ -52,14 +65,19 @@ export class EffectStarts {
   }
 
   add<Name extends string>(
-    given: Pick<PendingEffect, 'args' | 'caller'> & { readonly name: Name },
+    given: Start & { readonly name: Name },
     origin: Origin,
+    givenKey: string | undefined,
   ): Started<Name> {
     this.#checkRoom(bytesOf(given), origin === 'command' ? 1 : reserve)
     const parent = typeof origin === 'string' ? undefined : origin
-    const { key, ticket } = this.#identify(parent && [parent.key, given.name])
+    const { now, frameNo } = this.#parts.frame
+    const { key: byPosition, ticket } = this.#byPosition(parent && [parent.key, given.name])
+    const key = this.#keyOf(given, origin, givenKey) ?? byPosition
+    const id = key === byPosition ? undefined : { id: `${now} ${frameNo} ${this.#index}` }
     const started = new StartedEffect(given.name, key)
-    const effect = { ...given, at: this.#parts.frame.now, ticket: undefined }
+    const effect = { ...given, at: now, ticket: undefined, ...id }
+    this.#newKeys.add(key)
     this.#new.set(started, { key, ticket: parent?.ticket ?? ticket, effect })
     this.#newBytes += bytesOf(given)
     return started
@@ -73,14 +91,22 @@ export class EffectStarts {
   }
 
   end(hasSucceeded: boolean): void {
-    const { tables, frame } = this.#parts
+    const { tables, frame, codec } = this.#parts
     for (const { key, effect } of hasSucceeded ? this.#new.values() : []) {
       addEffect(tables, key, effect)
       frame.results?.add('effect', effect.name, effect.args)
+      // Whoever finds another key, such as release 0.3.0 in a replay, must notice that.
+      if (effect.id !== undefined) frame.results?.add('effect', effect.name, codec.encode({ key }))
       this.keys.push(key)
     }
     this.#new.clear()
+    this.#newKeys.clear()
     this.#newBytes = 0
+  }
+
+  /** The place of the next start within the frame. */
+  get #index(): number {
+    return this.keys.length + this.#new.size
   }
 
   #checkRoom(bytes: number, factor: number): void {
@@ -93,16 +119,62 @@ export class EffectStarts {
     throw new StartError('ERR_HOTPAIR_EFFECTS_FULL', text)
   }
 
+  #isPending(key: string): boolean {
+    return this.#newKeys.has(key) || this.#parts.tables.effects?.pending.has(key) === true
+  }
+
   /**
-   * Replays must find the same keys, so this must not change. It avoids `ctx.random`, of which another
-   * version may draw more. The input's time and source tell the two sides of a split brain apart.
+   * The key of version 1, and the ticket. The input's time and source tell the two sides of a split
+   * brain apart.
    */
-  #identify(parent: readonly string[] | undefined): { key: string; ticket: string } {
+  #byPosition(parent: readonly string[] | undefined): { key: string; ticket: string } {
     const { frameNo, now, source, seq, timer } = this.#parts.input
     const cause = parent ?? [this.#parts.frame.history, frameNo, now, source, seq, timer]
-    const seed = JSON.stringify([...cause, this.keys.length + this.#new.size])
-    const hex = createHash('sha256').update(seed).digest('hex')
-    const key = hex.replace(/^(.{8})(.{4}).(.{3}).(.{3})(.{12}).*/, '$1-$2-4$3-8$4-$5')
-    return { key, ticket: hex.slice(32) }
+    const hex = digestOf([...cause, this.#index])
+    return { key: uuidOf(hex), ticket: hex.slice(32) }
   }
+
+  /** Only identical starts are counted, so that a key does not depend on the handler's other ones. */
+  #byContent({ name, args, caller }: Start, cause: string): string {
+    const content = digestOf([cause, name, args, caller])
+    for (let count = this.#counts.get(content) ?? 0; ; count += 1) {
+      const key = uuidOf(digestOf([content, count]))
+      // A chain can meet its own earlier run if the application gives one key twice.
+      if (this.#isPending(key)) continue
+      this.#counts.set(content, count + 1)
+      return key
+    }
+  }
+
+  /** Undefined if the key of version 1 applies. */
+  #keyOf(start: Start, origin: Origin, given: string | undefined): string | undefined {
+    const { causes } = this.#parts
+    if (causes === undefined) {
+      this.hasIgnoredKey ||= given !== undefined
+      return undefined
+    }
+    if (given === undefined) {
+      const cause = causes.repeatable(origin)
+      return cause && this.#byContent(start, cause)
+    }
+    if (!this.#isPending(given)) return given
+    const text = `an effect with the key ${JSON.stringify(given)} is already pending; give each effect its own key`
+    throw new StartError('ERR_HOTPAIR_KEY_REUSED', text)
+  }
+}
+
+/** Returns the key in the options of `ctx.start`, if any. */
+export function parseStartOptions(options: unknown): string | undefined {
+  // A bound `start` as the callback of `forEach` gets an index.
+  if (options === undefined || typeof options === 'number') return undefined
+  try {
+    const { key } = checkObject<StartOptions>('options', options, ['key'])
+    return key === undefined ? undefined : checkKey('options.key', key)
+  } catch (cause) {
+    throw new StartError('ERR_HOTPAIR_ARGUMENTS', `ctx.start(): ${reasonOf(cause)}`)
+  }
+}
+
+function uuidOf(hex: string): string {
+  return hex.replace(/^(.{8})(.{4}).(.{3}).(.{3})(.{12}).*/, '$1-$2-4$3-8$4-$5')
 }

@@ -15,6 +15,10 @@ import type { Tables } from '../tables.js'
 import type { ParsedEffect } from './definition.js'
 import { EffectRunner, pollMs, type RunnerOptions } from './runner.js'
 
+const ignoredKeyText =
+  'an effect runs under a derived key instead of the one given to ctx.start(), because the peer ' +
+  'runs a release before 0.4.0; upgrade hotpair there'
+
 interface SupervisorOptions extends RunnerOptions {
   readonly effects: ReadonlyMap<string, ParsedEffect>
   readonly submissions: Submissions
@@ -61,12 +65,15 @@ export class EffectSupervisor {
   }
 
   /** Called inside a frame. */
-  onStarted(keys: readonly string[]): void {
+  onStarted(keys: readonly string[], hasIgnoredKey: boolean): void {
     const work = this.#work
     if (work === undefined) return
-    const now = this.#options.clock.now()
+    const { clock, member } = this.#options
+    const now = clock.now()
     for (const key of keys) work.unconfirmed.set(key, now)
     this.#scheduleConfirm(work)
+    if (!hasIgnoredKey || !this.#reported.admits(ignoredKeyText, now)) return
+    clock.defer(() => member.report(new PairError('ERR_HOTPAIR_EFFECT', ignoredKeyText)))
   }
 
   close(): void {
@@ -133,7 +140,7 @@ export class EffectSupervisor {
       if (pending === undefined || effect === undefined) continue
       const runner = work.runners.get(effect.name) ?? new EffectRunner(effect, this.#options)
       work.runners.set(effect.name, runner)
-      runner.add({ key, args: pending.args, since })
+      runner.add({ key, id: pending.id, args: pending.args, since })
     }
     work.isConfirming = false
     this.#scheduleConfirm(work)

@@ -24,6 +24,8 @@ export interface PendingEffect {
   readonly at: number
   /** Set if a call waits for the result of `done`. */
   ticket: string | undefined
+  /** Where in the log it was started. Set if the key depends on what the handler has passed. */
+  readonly id?: string
 }
 
 export interface WaitingCall {
@@ -68,6 +70,19 @@ export function addEffect(holder: Holder, key: string, effect: PendingEffect): v
   tables.pending.set(key, effect)
   tables.counts.set(effect.name, (tables.counts.get(effect.name) ?? 0) + 1)
   tables.bytes += bytesOf(effect)
+}
+
+/**
+ * The key of the pending effect that a result belongs to. A replay in which a handler passes other
+ * arguments derives another key, but must not run the effect again for that.
+ */
+export function pendingKeyOf(
+  { effects }: Holder,
+  { key, id }: { readonly key: string; readonly id?: string },
+): string {
+  if (id === undefined || effects?.pending.has(key)) return key
+  for (const [other, effect] of effects?.pending ?? []) if (effect.id === id) return other
+  return key
 }
 
 export function removeEffect({ effects: tables }: Holder, key: string): PendingEffect | undefined {
