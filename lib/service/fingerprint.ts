@@ -1,31 +1,43 @@
 /**
- * The fingerprint of a service's code (docs/UPGRADING.md#how-changed-code-is-recognized). It covers
- * the text of the definition's functions and, if known, the file that defines the service and the
- * files that it imports by relative paths.
+ * The fingerprint of a service's code (docs/UPGRADING.md#how-changed-code-is-recognized), which
+ * `api/fingerprint.ts` compares.
  *
- * A change that it misses is still found, but only by the periodic comparison of the states.
+ * Its first part covers the text of the definition's functions and, if known, the file that defines
+ * the service and the files that it imports by relative paths. Release 0.3.0 computes the same, so that
+ * part must not change. The second covers all modules that the service loads.
  */
 
 import { createHash } from 'node:crypto'
-import { readFileSync, statSync } from 'node:fs'
-import { dirname, isAbsolute, resolve } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { dirname, resolve } from 'node:path'
+import { joinFingerprint } from '../api/fingerprint.js'
+import { filesOf, pathOfScript } from '../files/loaded-scripts.js'
+import {
+  codeFile,
+  isInstalled,
+  maxFileBytes,
+  moduleGraphOf,
+  readSource,
+} from '../files/module-graph.js'
+import { packageOf, resolveImport, sizeOf } from '../files/module-resolution.js'
 
 /** What `validated` or `effect` has wrapped. Registered, as the CLI may be another copy. */
 export const wrappedHandler: unique symbol = Symbol.for('hotpair.wrappedHandler')
 
 const maxFiles = 2_000
-const maxFileBytes = 64 * 1_048_576
 const initLength = 8
+/** Raise it whenever the same files would get another digest. */
+const modulesVersion = 1
 
-/** JSON and other data is left out, because it often holds the settings of one host. */
-const codeFile = /\.[cm]?[jt]sx?$/
 const relativeImport = /\b(?:from|import|require)\s*\(?\s*['"](\.\.?\/[^'"\n]*)['"]/g
 
 const sourceFiles = new WeakMap<object, string>()
+/** Kept, because the process goes on to load other modules. */
+const moduleDigests = new WeakMap<object, string | undefined>()
 
 export function setSourceFile(service: object, path: string | undefined): void {
-  if (path !== undefined) sourceFiles.set(service, path)
+  if (path === undefined) return
+  sourceFiles.set(service, path)
+  moduleDigests.delete(service)
 }
 
 /** The file whose code has called `callee`. */
@@ -35,9 +47,7 @@ export function callerOf(callee: (...args: never) => unknown): string | undefine
   try {
     Error.prepareStackTrace = (_, sites) => sites[0]?.getFileName()
     Error.captureStackTrace(holder, callee)
-    const name = String(holder.stack)
-    if (name.startsWith('file:')) return fileURLToPath(name)
-    return isAbsolute(name) ? name : undefined
+    return pathOfScript(String(holder.stack))
   } catch {
     // The intrinsics are frozen.
     return undefined
@@ -52,7 +62,59 @@ export function fingerprintOf(service: { readonly init: unknown }, readsFiles: b
   const path = readsFiles ? sourceFiles.get(service) : undefined
   for (const source of path === undefined ? [] : sourcesFrom(path)) hash.update(source)
   const init = createHash('sha256').update(textOf(service.init)).digest('hex')
-  return init.slice(0, initLength) + hash.digest('hex').slice(0, 16)
+  const code = init.slice(0, initLength) + hash.digest('hex').slice(0, 16)
+  if (!readsFiles) return code
+  if (!moduleDigests.has(service)) moduleDigests.set(service, digestOfModules(service))
+  return joinFingerprint(code, moduleDigests.get(service))
+}
+
+/** Depends on neither the paths nor the number of copies of a package. */
+function digestOfModules(service: object): string | undefined {
+  const roots = rootsOf(service).flatMap((path) => realPathOf(path) ?? [])
+  const graph = moduleGraphOf(roots)
+  if (graph.size === 0) return undefined
+  const homes = new Set(roots.map((path) => packageOf(dirname(path))))
+  const libraries = new Set<unknown>(
+    [...graph.keys()].flatMap((path) => (codeFile.test(path) && packageOf(dirname(path))) || []),
+  )
+  // The launcher and the application's JSON often hold the settings of one host.
+  const launcher = !sourceFiles.has(service) && realPathOf(process.argv[1] ?? '')
+  const isOwnData = (path: string) => {
+    if (!path.endsWith('.json')) return false
+    const owner = packageOf(dirname(path))
+    return homes.has(owner) || !(isInstalled(path) || libraries.has(owner))
+  }
+  const digestOf = (path: string) =>
+    path === launcher || isOwnData(path) ? undefined : graph.get(path)?.digest
+  const lines = [...graph].flatMap(([path, { imports }]) => [
+    digestOf(path) ?? [],
+    imports.flatMap((each) => digestOf(each.path)?.concat(each.specifier) ?? []),
+  ])
+  const text = [...new Set(lines.flat())].sort().join('\n')
+  return `${modulesVersion}.${createHash('sha256').update(text).digest('hex').slice(0, 16)}`
+}
+
+/** Without `defineService`, only the functions tell where a service comes from. */
+function rootsOf(service: object): readonly string[] {
+  const path = sourceFiles.get(service)
+  try {
+    return path === undefined ? filesOf(functionsOf(service)) : [path]
+  } catch {
+    // The runtime has no inspector.
+    return []
+  }
+}
+
+function functionsOf(value: unknown): readonly unknown[] {
+  const inner: unknown = Object(value)[wrappedHandler] ?? value
+  if (typeof inner === 'function') return [inner]
+  return typeof inner === 'object' && inner !== null
+    ? Object.values(inner).flatMap(functionsOf)
+    : []
+}
+
+function realPathOf(path: string): string | undefined {
+  return resolveImport(path, { from: path, kind: 'require' })
 }
 
 export function hasSameInit(one: string, other: string): boolean {
@@ -73,7 +135,7 @@ function textOf(value: unknown): string {
 function* sourcesFrom(entry: string): Generator<string> {
   const paths = new Set([entry])
   for (const path of paths) {
-    const source = readSource(path)
+    const source = readSource(path, 'utf8')
     yield source
     for (const [, specifier = ''] of source.matchAll(relativeImport)) {
       const found = findFile(resolve(dirname(path), specifier))
@@ -86,22 +148,4 @@ function findFile(base: string): string | undefined {
   const extensions = ['.js', '.ts', '/index.js', '/index.ts']
   const candidates = [base, base.replace(/js$/, 'ts'), ...extensions.map((each) => base + each)]
   return candidates.find((path) => codeFile.test(path) && sizeOf(path) <= maxFileBytes)
-}
-
-/** Infinite unless `path` is a regular file. */
-function sizeOf(path: string): number {
-  try {
-    const stats = statSync(path)
-    return stats.isFile() ? stats.size : Number.POSITIVE_INFINITY
-  } catch {
-    return Number.POSITIVE_INFINITY
-  }
-}
-
-function readSource(path: string): string {
-  try {
-    return sizeOf(path) <= maxFileBytes ? readFileSync(path, 'utf8').replaceAll('\r\n', '\n') : ''
-  } catch {
-    return ''
-  }
 }

@@ -1,11 +1,12 @@
 /**
- * Finds code that was replaced on disk while a member was running, as a deployment does before its
+ * Finds code and imported data that was replaced on disk while a member was running, as a deployment does before its
  * restart. A snapshot built with that code would not be the member's state.
  */
 
 import { realpathSync, statSync } from 'node:fs'
-import { isAbsolute } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { createRequire } from 'node:module'
+import { loadedFiles } from '../files/loaded-scripts.js'
+import { moduleGraphOf } from '../files/module-graph.js'
 
 export interface CodeOrigin {
   /** The module without symbolic links, which a deployment may point elsewhere. */
@@ -28,23 +29,11 @@ export function codeOriginOf(module: string, startedAt: number): CodeOrigin {
 /** Returns a file that this process has loaded, and that may differ from the member's. */
 export async function findChangedCode(origin: CodeOrigin): Promise<string | undefined> {
   if (statSync(origin.path).ino !== origin.inode) return origin.path
+  // JSON files and addons are no scripts.
+  const required = Object.keys(createRequire(import.meta.url).cache)
+  const imported = moduleGraphOf([origin.path]).keys()
   // Unlike the modification time, the change time cannot be set by an archive or by rsync.
-  return [origin.path, ...(await loadedFiles())].find(
+  return [origin.path, ...loadedFiles(), ...required, ...imported].find(
     (path) => (statSync(path, { throwIfNoEntry: false })?.ctimeMs ?? 0) > origin.startedAt,
   )
-}
-
-/** Only the debugger lists ES modules. It announces all existing scripts when it is enabled. */
-async function loadedFiles(): Promise<string[]> {
-  const { Session } = await import('node:inspector')
-  const files: string[] = []
-  const session = new Session()
-  session.connect()
-  session.on('Debugger.scriptParsed', ({ params: { url } }) => {
-    if (url.startsWith('file:')) files.push(fileURLToPath(url))
-    else if (isAbsolute(url)) files.push(url)
-  })
-  session.post('Debugger.enable')
-  session.disconnect()
-  return files
 }
