@@ -28,6 +28,7 @@ import {
   queryKeys,
   refusal,
   subscribeKeys,
+  underKey,
   watchKeys,
 } from './options.js'
 import type { PendingCall } from './pending-call.js'
@@ -282,7 +283,9 @@ export class ServiceClient implements Client {
         })
       } catch (error) {
         const prefix = code === 'ERR_HOTPAIR_ARGUMENTS' ? 'the argument cannot be encoded: ' : ''
-        reject(error instanceof CallError ? error : refusal(code, prefix + reasonOf(error), error))
+        const failure =
+          error instanceof CallError ? error : refusal(code, prefix + reasonOf(error), error)
+        reject(options?.idempotencyKey === undefined ? failure : underKey(failure))
       }
     })
   }

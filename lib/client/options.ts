@@ -23,6 +23,48 @@ export function refusal(code: ErrorCode, reason: string, cause?: unknown): CallE
   return new CallError(code, 'not-executed', `the call was refused: ${reason}`, options)
 }
 
+/** These refusals depend on the moment, and come before the pair has looked the key up. */
+const inconclusiveCodes: readonly ErrorCode[] = [
+  'ERR_HOTPAIR_TIMEOUT',
+  'ERR_HOTPAIR_ABORTED',
+  'ERR_HOTPAIR_CLOSED',
+  'ERR_HOTPAIR_QUEUE_FULL',
+  'ERR_HOTPAIR_UNREACHABLE',
+  'ERR_HOTPAIR_TOO_MANY_CLIENTS',
+  'ERR_HOTPAIR_CLIENT_PROTOCOL',
+  'ERR_HOTPAIR_UNAUTHORIZED',
+  'ERR_HOTPAIR_WRONG_PAIR',
+  'ERR_HOTPAIR_HTTP_REQUEST',
+]
+
+const attemptErrors = new WeakMap<CallError, CallError>()
+
+/**
+ * The error for a call with an idempotency key. An earlier call with that key may have run although
+ * this attempt has not, and only the pair can rule that out.
+ */
+export function underKey(error: CallError): CallError {
+  return inconclusiveCodes.includes(error.code) ? asUnknown(error) : error
+}
+
+/** Withdraws the claim that the call was not executed. */
+export function asUnknown(error: CallError): CallError {
+  if (error.outcome !== 'not-executed') return error
+  const unknown = new CallError(error.code, 'unknown', bareMessage(error), error)
+  attemptErrors.set(unknown, error)
+  return unknown
+}
+
+/** The reverse of `asUnknown`: what has happened to this one attempt. */
+export function attemptErrorOf(error: CallError): CallError {
+  return attemptErrors.get(error) ?? error
+}
+
+/** The message without the outcome that `CallError` appends. */
+export function bareMessage({ message }: CallError): string {
+  return message.replace(/ \((not executed|outcome unknown)\)$/, '')
+}
+
 /** `Infinity` means no timeout. Throws ConfigError. */
 export function checkTimeout(timeoutMs: unknown): number {
   return checkNumber('timeoutMs', timeoutMs, 1, Number.POSITIVE_INFINITY, false)

@@ -4,6 +4,7 @@ import { CallError, type ErrorCode } from '../api/errors.js'
 import type { EncodedCall } from '../calls/messages.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
+import { underKey } from './options.js'
 
 export interface PendingCall extends EncodedCall {
   /** On the monotonic clock. */
@@ -35,7 +36,8 @@ export function givenUp(
 ): CallError {
   const outcome = call.sends === 0 ? 'not-executed' : 'unknown'
   const message = `the call of ${JSON.stringify(call.name)} ${text}`
-  return new CallError(code, outcome, message, cause === undefined ? {} : { cause })
+  const error = new CallError(code, outcome, message, cause === undefined ? {} : { cause })
+  return call.key === '' ? error : underKey(error)
 }
 
 interface WatchdogOwner {

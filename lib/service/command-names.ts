@@ -92,8 +92,8 @@ function isNamed({ kind }: EncodedCall): boolean {
   return kind === callKinds.command || kind === callKinds.query
 }
 
-function replace({ kind, name, caller }: EncodedCall): EncodedCall {
-  return { kind, name: '', key: '', args: name, caller }
+function replace({ kind, name, key, caller }: EncodedCall): EncodedCall {
+  return { kind, name: '', key, args: name, caller }
 }
 
 function isReplaced(call: EncodedCall): boolean {

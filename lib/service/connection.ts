@@ -41,6 +41,7 @@ import type { AnswerWaits, Waiter } from './effects/answer-waits.js'
 import type { WaitingCall } from './effects/tables.js'
 import type { EventPolls, Subscriber } from './events/polls.js'
 import { PollFilter, type TopicRules } from './events/topic-access.js'
+import { correctRefusals } from './known-keys.js'
 import { PacedQueue } from './paced-queue.js'
 import type { Statistics } from './statistics.js'
 import type { Measured, ServiceMember, Submissions, Submitter } from './submissions.js'
@@ -226,7 +227,8 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
     } else if (request.type === 'calls' && answer.type === 'evicted') {
       this.send([responseTypes.evicted, request.session, request.first])
     } else if (request.type === 'calls' && answer.type === 'replies') {
-      const replies = this.#shared.names.explain(request, answer.replies, this.#exposed)
+      const explained = this.#shared.names.explain(request, answer.replies, this.#exposed)
+      const replies = correctRefusals(request, explained, this.#shared)
       if (!this.#isClosed) this.#sendReplies(request, replies, measured)
       const { statistics, clock } = this.#shared
       statistics.add(request.calls, replies, clock.now() - measured.submittedAt)

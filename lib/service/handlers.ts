@@ -247,7 +247,9 @@ export class FrameRun<State> {
   /** The wording of an error counts only if it is the application's, not ours or the engine's. */
   #record(kind: 'command' | 'query' | 'done', name: string, reply: string): void {
     if (!isFailure(reply)) return this.#frame.results?.add(kind, name, reply)
-    const { code, outcome, cause } = readFailure(this.#handlers.codec, reply)
+    const { code, outcome: given, cause, issues } = readFailure(this.#handlers.codec, reply)
+    // Logs have this digest for every refusal by a schema, also in a recursive call.
+    const outcome = issues ? 'not-executed' : given
     const thrown = Reflect.get(Object(cause), 'name')
     const isOurs = String(Reflect.get(Object(cause), 'code')).startsWith('ERR_HOTPAIR_')
     const isOwn = code === 'ERR_HOTPAIR_HANDLER' && !isOurs && !bugNames.includes(thrown)

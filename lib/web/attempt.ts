@@ -73,8 +73,3 @@ export function failureOf(json: unknown): Failure | undefined {
     return { kind: 'unusable', error }
   return { kind: [408, 429, 503, 504].includes(status) ? 'transient' : 'final', error }
 }
-
-/** The message without the outcome that `CallError` appends. */
-export function bareMessage({ message }: CallError): string {
-  return message.replace(/ \((not executed|outcome unknown)\)$/, '')
-}

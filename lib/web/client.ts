@@ -10,6 +10,7 @@ import {
   queryKeys,
   refusal,
   subscribeKeys,
+  underKey,
   watchKeys,
 } from '../client/options.js'
 import { checkString, invalidValue } from '../config/check.js'
@@ -48,7 +49,7 @@ export class WebClient {
   }
 
   call(name: string, args?: unknown, options: CallOptions = {}): Promise<unknown> {
-    return this.#ask(() => {
+    const call = this.#ask(() => {
       const { idempotencyKey: key = randomKey() } = checkOptions(options, commandKeys)
       if (!/^[ -~]+$/.test(checkString('idempotencyKey', key, 1, maxNameLength))) {
         throw invalidValue('idempotencyKey', 'must be printable ASCII', key)
@@ -60,6 +61,8 @@ export class WebClient {
         after: this.#opened,
       }
     })
+    if (options?.idempotencyKey === undefined) return call
+    return call.catch((error: CallError) => Promise.reject(underKey(error)))
   }
 
   query(name: string, args?: unknown, options: QueryOptions = {}): Promise<unknown> {

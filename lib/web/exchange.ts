@@ -4,8 +4,8 @@
  */
 
 import { CallError, type ErrorCode, reasonOf } from '../api/errors.js'
-import { refusal } from '../client/options.js'
-import { attempt, bareMessage, type Failure } from './attempt.js'
+import { asUnknown, bareMessage, refusal } from '../client/options.js'
+import { attempt, type Failure } from './attempt.js'
 import { backoffMs, setTimer, wallMs } from './clock.js'
 
 /** A frozen member keeps its connections open. */
@@ -19,12 +19,8 @@ const maxReplaceMs = 48_000
 /** A body gets at least the time of a slow upload. */
 const uploadBytesPerMs = 3
 
-/** These refusals would have met an earlier attempt too. */
-const certainCodes: readonly ErrorCode[] = [
-  'ERR_HOTPAIR_ARGUMENTS',
-  'ERR_HOTPAIR_KEY_REUSED',
-  'ERR_HOTPAIR_INPUT_TOO_LARGE',
-]
+/** The pair has looked the key up, and would refuse an attempt that is still under way too. */
+const certainCodes: readonly ErrorCode[] = ['ERR_HOTPAIR_ARGUMENTS', 'ERR_HOTPAIR_KEY_REUSED']
 
 export interface Members {
   readonly endpoints: readonly string[]
@@ -208,13 +204,10 @@ class Exchange<Value> {
 
   /** One member's refusal says nothing about a command's attempt at the other. */
   #fail(error: CallError): void {
-    const { code, outcome } = error
     const mayHaveRun = this.#uncertainCount > 0 && this.#question.repeatableMs !== undefined
-    const isUnknown = mayHaveRun && outcome === 'not-executed' && !certainCodes.includes(code)
+    const isUnknown = mayHaveRun && !certainCodes.includes(error.code)
     this.#end()
-    this.#settlers.reject(
-      isUnknown ? new CallError(code, 'unknown', bareMessage(error), error) : error,
-    )
+    this.#settlers.reject(isUnknown ? asUnknown(error) : error)
   }
 
   #end(): void {
