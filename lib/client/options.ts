@@ -61,7 +61,7 @@ export function attemptErrorOf(error: CallError): CallError {
 }
 
 /** The message without the outcome that `CallError` appends. */
-export function bareMessage({ message }: CallError): string {
+export function bareMessage({ message }: Error): string {
   return message.replace(/ \((not executed|outcome unknown)\)$/, '')
 }
 

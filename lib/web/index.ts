@@ -4,7 +4,7 @@
 
 import { CallError, PairError } from '../api/errors.js'
 import type { Client, ServiceShape, UntypedService } from '../api/service.js'
-import { checkOptions, checkTimeout, defaultTimeoutMs } from '../client/options.js'
+import { bareMessage, checkOptions, checkTimeout, defaultTimeoutMs } from '../client/options.js'
 import {
   checkFunction,
   checkOneOf,
@@ -13,7 +13,6 @@ import {
   checkTokenCharacters,
   invalidValue,
 } from '../config/check.js'
-import { bareMessage } from './attempt.js'
 import { readResult, WebClient } from './client.js'
 import { ask, type Members } from './exchange.js'
 import { type Greeting, greetingPath, pairHeader, valuesHeader } from './protocol.js'
