@@ -1,6 +1,7 @@
 /** Replays the entries of a backup or storage folder with one application. It delivers nothing. */
 
 import { type ErrorCode, isPairError, PairError } from '../api/errors.js'
+import { modulesKey, otherFingerprint, settingsOfFingerprint } from '../api/fingerprint.js'
 import type { App } from '../api/options.js'
 import { programOf } from '../api/program.js'
 import { openOutbox } from '../native/outbox.js'
@@ -154,13 +155,13 @@ export class LogRun {
 
 /** The settings of a member that runs `module` in place of the one that wrote the log. */
 function settingsOf({ app, appVersion }: AppModule, written: Settings): Settings {
-  const { [codeKey]: _, ...others } = written
+  const { [codeKey]: _code, [modulesKey]: _modules, ...others } = written
   const code = programOf(app)?.code
   return {
     ...others,
     // A module without a version gets it from the settings file, which is assumed to be unchanged.
     ...(appVersion !== undefined && { appVersion }),
-    ...(code !== undefined && { [codeKey]: code }),
+    ...settingsOfFingerprint(code),
     state: app.state === undefined ? 'plain' : `shared ${app.state.bytes} ${app.state.digest}`,
   }
 }
@@ -169,7 +170,7 @@ function settingsOf({ app, appVersion }: AppModule, written: Settings): Settings
 function treatmentOf(own: Settings, written: Settings): RunSummary['state'] {
   if (own['state'] !== 'plain') return 'loaded'
   if ((own['appVersion'] ?? '') !== (written['appVersion'] ?? '')) return 'migrated'
-  return codeKey in written && own[codeKey] !== written[codeKey] ? 'checked' : 'loaded'
+  return otherFingerprint(own, written) ? 'checked' : 'loaded'
 }
 
 /** They apply unless the snapshot has limits of its own. */
