@@ -125,7 +125,7 @@ export function withCallers(request: CallsRequest, ofConnection: string | undefi
 }
 
 /** The tables hold these, so the function must not change. */
-function scopedKey({ caller, key }: Readonly<Record<'caller' | 'key', string>>): string {
+export function scopedKey({ caller, key }: Readonly<Record<'caller' | 'key', string>>): string {
   return createHash('sha256')
     .update(JSON.stringify([caller, key]))
     .digest('base64url')
