@@ -5,6 +5,7 @@
 
 import type { Connector } from '../api/connector.js'
 import { ConfigError } from '../api/errors.js'
+import { settingsOfFingerprint } from '../api/fingerprint.js'
 import type { App, DeliverBatch, Limits, MemberOptions } from '../api/options.js'
 import type { ProblemMessages } from '../api/problems.js'
 import { programOf } from '../api/program.js'
@@ -345,7 +346,7 @@ function handshakeSettings<State>(config: Omit<Config<State>, 'settings'>): Reco
   const code = programOf(config.app)?.code
   return {
     appVersion: config.appVersion,
-    ...(code !== undefined && { code }),
+    ...settingsOfFingerprint(code),
     arbiter: arbiterIdentity(config.arbiter),
     node: process.versions.node,
     v8: process.versions.v8,

@@ -46,6 +46,7 @@ export class Primary<State> {
   areOutputsHeld = false
   readonly #options: ServerOptions<State>
   readonly #agreed: ServerContext<State>['agreed']
+  readonly #versions: ServerContext<State>['versions']
   readonly #replica: Replica<State>
   readonly #soloLog: SoloLog
   readonly #durability: Durability
@@ -69,6 +70,7 @@ export class Primary<State> {
     const { app, clock, ackTimeoutMs } = options
     const { queueBytes, unacknowledgedBytes } = options.limits
     this.#agreed = agreed
+    this.#versions = context.versions
     this.#options = options
     this.#replica = replica
     this.#soloLog = soloLog
@@ -156,6 +158,19 @@ export class Primary<State> {
     this.delivery.inFlight = agreed.inFlight
     if (hasChanged) this.#replica.changeLimits(limits)
     return hasChanged
+  }
+
+  /** Returns to what an older peer can process. Call before it is given the state. */
+  announceToOlderPeer(): void {
+    const data = this.#replica.nextAnnouncement(true)
+    if (data === undefined) return
+    const now = this.#options.clock.now()
+    this.#sequencer.beginTurn(0, now)
+    const frame = this.#sequencer.own(this.#lastNumbered + 1, data)
+    this.#append(frame, now)
+    this.#durability.flush()
+    this.#processBatch([frame])
+    this.schedule()
   }
 
   /** Becomes primary, or continues in a new epoch, after the last frame processed. */
@@ -308,15 +323,27 @@ export class Primary<State> {
   #numberBatch(maxFrames: number, now: Instant): readonly LoggedFrame[] {
     const frames: LoggedFrame[] = []
     while (frames.length < maxFrames && !this.#isThrottled()) {
-      const frame = this.#sequencer.next(this.#lastNumbered + 1)
+      const first = frames.length === 0 ? this.#announcement() : undefined
+      const frame = first ?? this.#sequencer.next(this.#lastNumbered + 1)
       if (frame === undefined) break
-      this.#lastNumbered = frame.frameNo
-      this.#outbound?.push(frame, now)
-      if (this.#sequencer.isForwarded) this.#outbound?.hurry(frame.frameNo)
-      this.#durability.append(frame)
+      this.#append(frame, now)
       frames.push(frame)
     }
     return frames
+  }
+
+  /** It waits for other work, so that an idle primary has no frame that its peer lacks. */
+  #announcement(): LoggedFrame | undefined {
+    const data = this.#replica.nextAnnouncement(this.#versions.hasOlderPeer)
+    if (data === undefined || !this.#sequencer.hasWorkInTurn) return undefined
+    return this.#sequencer.own(this.#lastNumbered + 1, data)
+  }
+
+  #append(frame: LoggedFrame, now: Instant): void {
+    this.#lastNumbered = frame.frameNo
+    this.#outbound?.push(frame, now)
+    if (this.#sequencer.isForwarded) this.#outbound?.hurry(frame.frameNo)
+    this.#durability.append(frame)
   }
 
   /** Whether inputs must wait: for a state transfer, a switchover, the disk or room in a queue. */

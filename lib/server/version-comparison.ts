@@ -1,6 +1,7 @@
 /** Compares this member's program with the one in the peer's most recent handshake. */
 
 import { PairError } from '../api/errors.js'
+import { otherFingerprint } from '../api/fingerprint.js'
 import type { PeerHello } from '../ports/peer.js'
 import { canMigrate, codeKey, isObserver, type Settings, versionKeys } from '../wire/settings.js'
 import type { OtherProgram } from './replica/state-store.js'
@@ -33,11 +34,13 @@ export class VersionComparison {
     if (hello.incarnation !== this.#peer?.incarnation) this.peerNames = undefined
     this.#peer = hello
     this.#incomingNames = []
-    const keys = [...versionKeys, codeKey].filter((key) => this.#differs(key))
+    const keys: string[] = versionKeys.filter((key) => this.#differs(key))
+    const code = codeKey in this.#local ? otherFingerprint(this.#local, hello.settings) : undefined
+    if (code !== undefined) keys.push(codeKey)
     // The determinism guard's exceptions are part of the results.
     const traps = [this.#local['trap'], hello.settings['trap']]
     if (this.#differs('trap') && traps.includes('throw')) keys.push('trap')
-    const entries = keys.map((key) => [key, hello.settings[key]])
+    const entries = keys.map((key) => [key, key === codeKey ? code : hello.settings[key]])
     this.differences = keys.length === 0 ? undefined : Object.fromEntries(entries)
     this.match = keys.length === 0 ? 'equal' : this.#matchOf(hello)
   }
@@ -62,6 +65,11 @@ export class VersionComparison {
   /** The protocol version of the most recent link. */
   get peerProtocol(): number {
     return this.#peer?.protocol ?? 1
+  }
+
+  /** The most recent link had a protocol version below 4. False before the first link. */
+  get hasOlderPeer(): boolean {
+    return this.#peer !== undefined && this.#peer.protocol < 4
   }
 
   /** Whether a switchover may pass on outputs that have not started: both members run a service. */

@@ -5,6 +5,7 @@
  */
 
 import { PairError } from '../api/errors.js'
+import { otherFingerprint } from '../api/fingerprint.js'
 import { partBytes } from '../files/log-file.js'
 import { toLocalTimerFrame } from '../server/mixed-version.js'
 import type { LoggedFrame } from '../server/replica/frame-log.js'
@@ -77,6 +78,8 @@ export class LogPlayer<State> {
   #written: Settings
   /** The fingerprint of the service that wrote the current file. Release 0.2.0 wrote none. */
   #writtenCode: string | undefined
+  /** The same, if that is not this member's. */
+  #otherCode: string | undefined
   /** The last frame that other code has written. */
   #lastForeignFrame = 0
   #incoming: { readonly begin: JournalBegin; readonly bytes: Uint8Array; at: number } | undefined
@@ -136,6 +139,7 @@ export class LogPlayer<State> {
   #beginFile(settings: Settings): void {
     this.#written = settings
     this.#writtenCode = settings[codeKey]
+    this.#otherCode = otherFingerprint(this.#options.settings, settings)
     if (settings['state'] === this.#options.settings['state']) return
     throw versionError('has another layout of the shared state; start the version that wrote it')
   }
@@ -144,11 +148,6 @@ export class LogPlayer<State> {
   get #otherVersion(): string | undefined {
     const { appVersion = '' } = this.#written
     return appVersion === (this.#options.settings['appVersion'] ?? '') ? undefined : appVersion
-  }
-
-  /** The fingerprint of the service that wrote the current file, if that is not this member's. */
-  get #otherCode(): string | undefined {
-    return this.#writtenCode === this.#options.settings[codeKey] ? undefined : this.#writtenCode
   }
 
   #verify(bytes: Uint8Array): void {

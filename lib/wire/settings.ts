@@ -3,6 +3,7 @@
  * and values are part of the wire protocol.
  */
 
+import { modulesKey } from '../api/fingerprint.js'
 import type { MemberId } from '../util/branded.js'
 
 export type Settings = Readonly<Record<string, string>>
@@ -31,7 +32,7 @@ export const codeKey = 'code'
 /** How clients can reach a service. */
 export const clientsKey = 'clients'
 /** Settings that protocol version 1 lacks. They are compared only if both members send them. */
-export const laterKeys: readonly string[] = ['locale', 'storage', codeKey, clientsKey]
+export const laterKeys: readonly string[] = ['locale', 'storage', codeKey, modulesKey, clientsKey]
 
 /** Settings for which members of protocol version 3 agree on a common value if theirs differ. */
 export const agreedKeys = [
@@ -87,7 +88,9 @@ function mayDiffer(key: string, a: Sender, b: Sender): boolean {
   const isFlexible = Math.min(a.protocol, b.protocol) >= 3
   if (isFlexible && isNegotiable(key, a, b)) return true
   if (versionKeys.some((each) => each === key)) return canMigrate(a) || canMigrate(b)
-  if ([migrateKey, observeKey, connectorKey, 'storage', codeKey, clientsKey].includes(key)) {
+  if (
+    [migrateKey, observeKey, connectorKey, 'storage', codeKey, modulesKey, clientsKey].includes(key)
+  ) {
     return true
   }
   if (laterKeys.includes(key)) return [a, b].some(({ settings }) => !Object.hasOwn(settings, key))

@@ -69,6 +69,18 @@ export class Sequencer<State> {
     return frame && this.#soloLog.addFrame(frame)
   }
 
+  /** Whether this turn has a waiting input or a due timer. */
+  get hasWorkInTurn(): boolean {
+    this.#stamp()
+    return this.hasWork
+  }
+
+  /** A frame with an input of the member's own, which nobody waits for. */
+  own(frameNo: number, data: Uint8Array): LoggedFrame {
+    const stamp = this.#stamp()
+    return this.#soloLog.addFrame({ frameNo, stamp, kind: 'input', source: '', seq: 0, data })
+  }
+
   /**
    * Calls `wake` when the earliest timer becomes due. It does not for one that is due already, so
    * check `hasWork` afterwards.

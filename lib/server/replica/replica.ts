@@ -116,7 +116,14 @@ export class Replica<State> {
     const outputBytes = maxOutputBytes(limits)
     const { channels } = this.ledger
     const { timers, results } = this
-    const parts = { timers, results, outputBytes, arena: new Arena(), channels }
+    const parts = {
+      timers,
+      results,
+      outputBytes,
+      arena: new Arena(),
+      channels,
+      epoch: () => this.epoch,
+    }
     this.#contextParts = parts
     this.#application = new Application(app, parts)
     this.digests = new StateDigests({
@@ -213,6 +220,17 @@ export class Replica<State> {
   /** Added to an output's number, this gives a number that continues across histories. */
   formerOutputs(channel: string): number {
     return this.#formerOutputs.get(channel) ?? 0
+  }
+
+  /** The data of an input that the application needs before any further frame, if there is one. */
+  nextAnnouncement(hasOlderPeer: boolean): Uint8Array | undefined {
+    const { history, epoch, origin } = this
+    return this.#application.nextAnnouncement({ history, epoch, origin, hasOlderPeer })
+  }
+
+  /** Whether the log may have frames that a peer before protocol version 4 would process differently. */
+  get hasAnnounced(): boolean {
+    return this.#application.hasAnnounced
   }
 
   /** Whether the last snapshot lacks a digest. */

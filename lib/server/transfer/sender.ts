@@ -113,6 +113,7 @@ export class TransferSender<State> implements SenderPort {
     this.#requestNo = undefined
     if (versions.migrationError) return this.#fail(requestNo, versions.migrationError)
     if (options.sharesArbiter?.() === false) return this.#refuse(requestNo, postponedReason)
+    if (versions.hasOlderPeer) primary.announceToOlderPeer()
     if (primary.applyLimits()) this.#storage?.replaceLog()
     const method = this.#chooseMethod(requestNo, preface?.type === 'position' ? preface : undefined)
     if (method === undefined) return this.#refuse(requestNo, postponedReason)
@@ -141,9 +142,11 @@ export class TransferSender<State> implements SenderPort {
     const { region, clock } = options
     const snapshots = this.#snapshots
     if (this.#storage?.isResuming) return undefined
-    const mayUseLog = position && this.failureCount === 0 && !versions.differences
+    const canReplay = !(versions.hasOlderPeer && replica.hasAnnounced)
+    const mayUseLog = canReplay && position && this.failureCount === 0 && !versions.differences
     const log = mayUseLog ? this.#storage?.sendLog(position) : undefined
-    const files = log ? undefined : this.#files(requestNo, mayUseLog ? position : undefined)
+    const files =
+      log || !canReplay ? undefined : this.#files(requestNo, mayUseLog ? position : undefined)
     this.#hasSentFiles = files !== undefined
     if (log ?? files) return log ?? files
     if (region) return new PageSender({ region, replica, snapshots, throttle: this.#throttle })
