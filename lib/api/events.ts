@@ -142,6 +142,11 @@ export interface TakeoverEvent {
   readonly frameNo: FrameNo
   /** The frame in which the former primary is known to have hung or crashed. */
   readonly suspect: FrameNo | undefined
+  /**
+   * The last frames of a service whose results the former primary did not send. It had usually not
+   * answered them either. Absent if there are none.
+   */
+  readonly uncomparedFrames?: number
   /** Outputs that the former primary may have sent, each with the `inDoubt` policy applied. */
   readonly inDoubt: readonly {
     readonly channel: string

@@ -109,6 +109,12 @@ export interface MemberOptions<State> {
    */
   readonly onStuckDeliver?: 'retry' | 'switch'
   /**
+   * What a standby does if another `version` of a service answers differently. With `'wait'`, the
+   * default, it leaves sync and waits for a handover. With `'continue'` on a member that has `migrate`,
+   * it can still take over, with a state that may contradict the answers that clients were given.
+   */
+  readonly onResultsDiffer?: 'wait' | 'continue'
+  /**
    * How to resolve a split brain (`arbiter: 'none'` only) in which both members accepted inputs. A
    * member that accepted none always yields (docs/RECOVERY.md). Default `'more-work'`. Must match.
    *

@@ -27,10 +27,18 @@ export const problemKinds = [
   'service-certificate-expiring',
   'service-certificate-invalid',
   'many-viewers',
+  'diverged',
 ] as const
 
 /** The kind of a problem. docs/MONITORING.md#problems gives the cause and the remedy of each. */
 export type ProblemKind = (typeof problemKinds)[number]
+
+/** While either member has one of these, a standby that loses sync cannot return. */
+export const rejoinObstacles: readonly ProblemKind[] = [
+  'arbiter-unreachable',
+  'arbiter-unwritable',
+  'state-not-transferable',
+]
 
 /** A condition that weakens the pair. It stays in `status().problems` for as long as it lasts. */
 export interface Problem {

@@ -22,6 +22,7 @@ export function coreInputsFromServer(
       if (addressee === self) post({ type: 'told-in-sync', incarnation, epoch })
     },
     lostSync: (reason) => post({ type: 'out-of-step', reason }),
+    transferOffered: () => post({ type: 'load-offered' }),
     ackTimeout: () => post({ type: 'ack-timeout' }),
     deliveryStuck: (hasDelivered) => post({ type: 'stuck', hasDelivered }),
     recovered: (stored) => post({ type: 'recovered', stored }),

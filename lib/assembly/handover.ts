@@ -1,11 +1,12 @@
 /**
  * Prepares a planned change of the primary, by a switchover or a clean stop (docs/PROTOCOL.md#27).
  *
- * A peer with other code can fall out of sync at any frame. The primary therefore holds its input
- * until the peer is in sync and has matched every frame, by a state transfer if necessary. Only then
- * is the core asked, which changes the roles as in any switchover.
+ * A peer with other code, or with a handler that is not deterministic, can differ at any frame. The
+ * primary therefore holds its input until the peer is in sync and has matched every frame, by a state
+ * transfer if necessary. Only then is the core asked, which changes the roles as in any switchover. A
+ * service's state is compared before the input is held, because that takes long if it is large.
  *
- * A service's `deliver` may call the service, and so cannot end while input waits. Before all else,
+ * A service's `deliver` may call the service, and so cannot end while input waits. Before that,
  * its primary therefore starts no further output and lets the running ones end (docs/PROTOCOL.md#17).
  */
 
@@ -26,6 +27,13 @@ const closingDrainMs = 2_000
 const closingQueueMs = 100
 /** A transfer that has failed this often with the input held will not succeed. */
 const maxFailures = 2
+/** A state of up to this many slices, each a millisecond or two, is compared again with the input held. */
+const maxHeldSlices = 4
+/** The part of the deadline that the comparison of a large state may use. */
+const comparisonShare = 0.5
+const offerEveryMs = 20
+/** Without a data link nothing can be verified. After this long, a closing primary steps down anyway. */
+const maxUnlinkedMs = 2_000
 
 type SwitchoverEvent = Extract<UntimedEvent, { type: 'switchover' }>
 
@@ -41,10 +49,16 @@ interface Attempt {
   readonly startedAt: number
   readonly deadline: number
   readonly failuresBefore: number
+  readonly startFrameNo: number
   /** Set until the core is asked. */
   timer: Timer | undefined
   preparedMs: number
-  awaitsDeliveries: boolean
+  /** What it waits for: the comparison of the states, running deliveries, or the peer. */
+  phase: 'comparing' | 'delivering' | 'holding'
+  /** The member closes, and an equal peer takes over from its step-down without a switchover. */
+  readonly stepsDown: boolean
+  offeredAt: number
+  linkedAt: number
 }
 
 export class Handover<State> {
@@ -52,9 +66,15 @@ export class Handover<State> {
   #attempt: Attempt | undefined
   #lastOutcome: SwitchoverOutcome | undefined
   #isClosing = false
+  #hasChecked = false
+  /** Lets a closing member continue as soon as an attempt has ended. */
+  #onEnd: (() => void) | undefined
 
   constructor(parts: HandoverParts<State>) {
     this.#parts = parts
+    parts.server.switchover.check.onVerified = () => {
+      if (this.#attempt?.timer) this.#prepare(this.#attempt)
+    }
   }
 
   /** The outcome arrives as a `switchover` event. */
@@ -62,8 +82,9 @@ export class Handover<State> {
     const { runtime, server } = this.#parts
     if (this.#attempt !== undefined) return
     const { match, passesOutputs } = server.versions
-    const needsPreparing = match === 'compared' || (passesOutputs && this.#isPaired)
-    if (needsPreparing && this.#canPeerTakeState) this.#begin(deadlineMs)
+    const mayDiffer = match === 'compared' || server.sender.hasFollowerDiverged
+    const needsPreparing = mayDiffer || (passesOutputs && this.#isPaired)
+    if (needsPreparing && this.#canPeerTakeState) this.#begin(deadlineMs, false)
     else runtime.post({ type: 'switchover-asked', deadline: millis(deadlineMs) })
   }
 
@@ -81,22 +102,28 @@ export class Handover<State> {
   }
 
   /**
-   * Calls `close` once a joining peer has the state, and one with other code also the primary role,
-   * or after `timeoutMs`. That is within this call if there is nothing to wait for.
+   * Calls `close` once a joining peer has the state, that of a service is verified, and one with other
+   * code has the primary role, or after `timeoutMs`. That is within this call if there is nothing to
+   * wait for.
    */
   beforeClose(timeoutMs: number, isHopeless: () => boolean, close: () => void): void {
     const { clock, runtime, server } = this.#parts
     const startedAt = clock.now()
     const poll = (): void => {
+      this.#onEnd = undefined
       const waitedMs = clock.now() - startedAt
       const remainingMs = timeoutMs - waitedMs
-      const isDue = this.#isSwitchoverDue(remainingMs)
+      const isDue = this.#isSwitchoverDue(remainingMs) || this.#isCheckDue(remainingMs)
       const isQueued = server.counts.waiting > 0 && waitedMs < closingQueueMs
-      if (isDue && !isQueued) this.#begin(remainingMs)
+      if (isDue && !isQueued) this.#begin(remainingMs, server.versions.isMonitored)
       const isJoining = remainingMs > 0 && isPeerJoining(runtime.state, runtime.config)
       const isWaiting = isDue || this.#attempt !== undefined || (isJoining && !isHopeless())
-      if (isWaiting) clock.setTimer(closePollMs, poll)
-      else close()
+      if (!isWaiting) return close()
+      const timer = clock.setTimer(isDue && isQueued ? preparePollMs : closePollMs, poll)
+      this.#onEnd = () => {
+        timer.clear()
+        clock.defer(poll)
+      }
     }
     this.#isClosing = true
     this.#lastOutcome = undefined
@@ -108,6 +135,14 @@ export class Handover<State> {
     if (!isNeeded || this.#attempt !== undefined) return false
     if (this.#lastOutcome === undefined) return remainingMs > 0 || this.#isReady
     return remainingMs > 0 && !this.#parts.server.switchover.isAcknowledged
+  }
+
+  #isCheckDue(remainingMs: number): boolean {
+    const { runtime, server } = this.#parts
+    if (!server.versions.isMonitored || this.#attempt !== undefined || remainingMs <= 0)
+      return false
+    if (this.#hasChecked || runtime.state.peer?.condition !== 'alive') return false
+    return this.#isPaired || (server.sender.hasFollowerDiverged && this.#canPeerTakeState)
   }
 
   /** Whether this member is the primary, and its peer is in sync or could be brought in sync. */
@@ -132,38 +167,43 @@ export class Handover<State> {
     return this.#isPaired && isIdle && server.switchover.isAcknowledged
   }
 
-  #begin(timeoutMs: number): void {
+  #begin(timeoutMs: number, stepsDown: boolean): void {
     const { clock, server } = this.#parts
     const startedAt = clock.now()
-    const times = { startedAt, deadline: startedAt + timeoutMs, preparedMs: 0 }
-    // A closing member takes no calls, so waiting would not help a delivery.
-    const awaitsDeliveries = server.versions.passesOutputs && !this.#isClosing
-    const failuresBefore = server.sender.failureCount
-    const attempt = { ...times, failuresBefore, awaitsDeliveries, timer: undefined }
+    const attempt: Attempt = {
+      ...{ startedAt, deadline: startedAt + timeoutMs, preparedMs: 0, linkedAt: startedAt },
+      offeredAt: Number.NEGATIVE_INFINITY,
+      failuresBefore: server.sender.failureCount,
+      startFrameNo: server.current?.frameNo ?? 0,
+      phase: 'comparing',
+      stepsDown,
+      timer: undefined,
+    }
     this.#attempt = attempt
-    if (awaitsDeliveries) server.switchover.holdOutputs()
-    else server.switchover.holdInput()
+    this.#hasChecked = stepsDown
     this.#prepare(attempt)
   }
 
   #prepare(attempt: Attempt): void {
     const { clock, runtime, server } = this.#parts
-    const { role, peer } = runtime.state
-    const remainingMs = attempt.deadline - clock.now()
+    const { role, peer, link } = runtime.state
+    const now = clock.now()
+    const remainingMs = attempt.deadline - now
+    attempt.timer?.clear()
     attempt.timer = undefined
-    attempt.preparedMs = clock.now() - attempt.startedAt
+    attempt.preparedMs = now - attempt.startedAt
+    if (link !== undefined) attempt.linkedAt = now
     if (role !== 'primary') return this.#fail(role === 'stopped' ? 'closed' : 'unknown')
-    const isEqual = server.versions.match === 'equal'
-    if (attempt.awaitsDeliveries && (this.#isClosing || !server.switchover.isDelivering)) {
-      attempt.awaitsDeliveries = false
-      if (!isEqual) server.switchover.holdInput()
-    }
-    if (!attempt.awaitsDeliveries && (isEqual || this.#isReady)) {
+    if (attempt.phase === 'comparing') this.#compare(attempt)
+    if (attempt.phase === 'delivering') this.#awaitDeliveries(attempt)
+    if (attempt.phase === 'holding' && this.#catchUp(attempt)) {
+      if (attempt.stepsDown) return this.#end('done')
       const deadline = millis(this.#isClosing ? closingDrainMs : Math.max(1, remainingMs))
       return runtime.post({ type: 'switchover-asked', deadline })
     }
     const hasFailed = server.sender.failureCount - attempt.failuresBefore >= maxFailures
-    const isLost = peer?.condition !== 'alive' || peer.presence.role === 'stopped'
+    const isCutOff = attempt.stepsDown && now - attempt.linkedAt > maxUnlinkedMs
+    const isLost = peer?.condition !== 'alive' || peer.presence.role === 'stopped' || isCutOff
     if (isLost || hasFailed || (!this.#isPaired && server.versions.migrationError)) {
       return this.#fail('standby-lost')
     }
@@ -171,12 +211,51 @@ export class Handover<State> {
     attempt.timer = clock.setTimer(preparePollMs, () => this.#prepare(attempt))
   }
 
+  /** Compares the states while calls are still answered. */
+  #compare(attempt: Attempt): void {
+    const { switchover, versions } = this.#parts.server
+    const { check } = switchover
+    const isOpen =
+      versions.isVerifiable && this.#isPaired && check.verifiedAt < attempt.startFrameNo
+    const hasTime = attempt.preparedMs < comparisonShare * (attempt.deadline - attempt.startedAt)
+    if (isOpen && hasTime) return check.isRunning ? undefined : switchover.verify(true)
+    if (isOpen) check.cancel()
+    attempt.phase = 'delivering'
+    // A closing member takes no calls, so waiting would not help a delivery.
+    if (versions.passesOutputs && !this.#isClosing) switchover.holdOutputs()
+  }
+
+  #awaitDeliveries(attempt: Attempt): void {
+    const { switchover, versions } = this.#parts.server
+    if (versions.passesOutputs && !this.#isClosing && switchover.isDelivering) return
+    attempt.phase = 'holding'
+    if (versions.match !== 'equal' || versions.isVerifiable) switchover.holdInput()
+  }
+
+  /** Returns whether the peer can take the role without changing a result. */
+  #catchUp(attempt: Attempt): boolean {
+    const { clock, server } = this.#parts
+    const { switchover, versions } = server
+    if (!versions.isVerifiable) return versions.match === 'equal' || this.#isReady
+    const { isRunning, stateSlices } = switchover.check
+    if (this.#isPaired) {
+      if (switchover.isVerified) return attempt.stepsDown || this.#isReady
+      if (!isRunning) switchover.verify(stateSlices <= maxHeldSlices)
+    } else if (clock.now() - attempt.offeredAt >= offerEveryMs) {
+      attempt.offeredAt = clock.now()
+      switchover.offerState()
+    }
+    return false
+  }
+
   #fail(outcome: SwitchoverOutcome): void {
     const { clock, runtime, emit } = this.#parts
     const { state } = runtime
     const tookMs = clock.now() - (this.#attempt?.startedAt ?? 0)
+    const isSwitchover = this.#attempt?.stepsDown !== true
     this.#end(outcome)
-    emit({ type: 'switchover', outcome, epoch: 'epoch' in state ? state.epoch : noEpoch, tookMs })
+    if (isSwitchover)
+      emit({ type: 'switchover', outcome, epoch: 'epoch' in state ? state.epoch : noEpoch, tookMs })
   }
 
   /** A closing primary keeps the input held, so that its peer stays in sync until it steps down. */
@@ -185,5 +264,8 @@ export class Handover<State> {
     this.#attempt = undefined
     this.#lastOutcome = outcome
     this.#parts.server.switchover.release({ keepsInput: this.#isClosing })
+    const onEnd = this.#onEnd
+    this.#onEnd = undefined
+    onEnd?.()
   }
 }

@@ -9,6 +9,7 @@ export interface Policies {
   readonly onLoss: 'wait' | 'go'
   readonly onSuspect: 'retry' | 'skip' | 'halt'
   readonly onStuckDeliver: 'retry' | 'switch'
+  readonly onResultsDiffer: 'wait' | 'continue'
   /** The policy for split-brain resolution. */
   readonly reunion: 'more-work' | 'halt'
   /** By channel; channels that are not listed use `'resend'`. */
@@ -20,6 +21,7 @@ export const policyKeys = [
   'onLoss',
   'onSuspect',
   'onStuckDeliver',
+  'onResultsDiffer',
   'reunion',
   'inDoubt',
 ] as const
@@ -27,12 +29,13 @@ export const policyKeys = [
 /** Throws ConfigError. */
 export function parsePolicies<State>(options: MemberOptions<State>): Policies {
   const { observe = false, onLoss = 'wait', onSuspect = 'retry' } = options
-  const { onStuckDeliver = 'retry', reunion = 'more-work' } = options
+  const { onStuckDeliver = 'retry', onResultsDiffer = 'wait', reunion = 'more-work' } = options
   return {
     observe: checkBoolean('observe', observe),
     onLoss: checkOneOf('onLoss', onLoss, ['wait', 'go']),
     onSuspect: checkOneOf('onSuspect', onSuspect, ['retry', 'skip', 'halt']),
     onStuckDeliver: checkOneOf('onStuckDeliver', onStuckDeliver, ['retry', 'switch']),
+    onResultsDiffer: checkOneOf('onResultsDiffer', onResultsDiffer, ['wait', 'continue']),
     reunion: checkOneOf('reunion', reunion, ['more-work', 'halt']),
     inDoubt: parseInDoubt(options),
   }

@@ -86,6 +86,8 @@ export type CoreInput =
       readonly epoch: Epoch
       readonly history: HistoryId
     }
+  /** The primary holds its input for a handover, so a state transfer needs no back-off. */
+  | { readonly type: 'load-offered' }
   /** The primary refused to resume the stream, so a state transfer is needed. */
   | { readonly type: 'resume-refused'; readonly incarnation: Incarnation }
   /** A snapshot is installed, and this member follows the frames after it. */

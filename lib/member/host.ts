@@ -35,6 +35,7 @@ import { systemClock, wallText } from '../runtime/clock.js'
 import { setTrap, type TrapHandle } from '../runtime/determinism-guard.js'
 import { traceTransition } from '../runtime/diagnostics.js'
 import { outboxCapacity } from '../server/input/flow-control.js'
+import { defaultSliceWork } from '../server/inspect/state-digests.js'
 import type { Server } from '../server/server.js'
 import { type FolderLock, openStorage, storageOptionsOf } from '../storage/system.js'
 import { regionKey, settingsDigest } from '../unit/keys.js'
@@ -46,6 +47,7 @@ import { decodePresence } from '../wire/presence.js'
 import {
   clientsKey,
   connectorKey,
+  continueSetting,
   laterKeys,
   migrateSetting,
   observeSetting,
@@ -66,9 +68,6 @@ import { Warmup } from './warmup.js'
 
 /** The core's inputs that come from the user. */
 type UserRequest = Extract<CoreInput, { type: 'force-asked' | 'force-cancelled' }>
-
-/** A slice of a digest takes about 0.2 ms. A state of a few hundred objects needs only one. */
-const digestSliceWork = 3_072
 
 /** Construct it, await `open()`, and end it with `close()`. */
 export class Host<State> {
@@ -292,7 +291,7 @@ export class Host<State> {
           openOutbox: () => openOutbox(outboxCapacity(config.limits.outboxBytes)),
           snapshot: nativeSnapshot,
           clock: systemClock,
-          digestSliceWork,
+          digestSliceWork: defaultSliceWork,
           // Only a separate unit outlives this process and can send the delivery marks.
           marks: config.unit === 'process' ? forwardMarks(() => this.#heartbeat) : undefined,
         },
@@ -512,7 +511,9 @@ function createPeer<State>(
     incarnation,
     settings: {
       ...settings,
-      ...(app.state === undefined && app.migrate && migrateSetting),
+      ...(app.state === undefined &&
+        app.migrate &&
+        (config.onResultsDiffer === 'continue' ? continueSetting : migrateSetting)),
       ...(config.observe && observeSetting),
       ...(config.connector && { [connectorKey]: config.connector.broker }),
       ...(config.storage && { storage: config.storage.sync }),

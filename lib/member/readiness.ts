@@ -5,7 +5,7 @@
  */
 
 import type { Role } from '../api/events.js'
-import type { Problem, ProblemKind } from '../api/problems.js'
+import { type Problem, type ProblemKind, rejoinObstacles } from '../api/problems.js'
 import type { Readiness } from '../api/status.js'
 import { mayBeForced } from '../core/roles/force.js'
 import type { StartingState, State } from '../core/state.js'
@@ -61,9 +61,8 @@ export function canServe(state: State, self: MemberId, conditions: ServingCondit
   const lackBroker = reporters(...brokerKinds)
   if (lackBroker.includes(self) && !lackBroker.includes(peerOf(self))) return false
   // Other code can fall out of sync at any frame. Returning takes a transfer and the arbiter's grant.
-  const mayRejoin =
-    !isRecordLost && reporters(...arbiterKinds, 'state-not-transferable').length === 0
-  if (mixed !== undefined && !mayRejoin) return false
+  const mayRejoin = !isRecordLost && reporters(...rejoinObstacles).length === 0
+  if ((mixed !== undefined || reporters('diverged').length > 0) && !mayRejoin) return false
   if (role === 'loading') return !hasLostPartner(state) && mixed?.awaitsHandover === true
   // After a stall, the primary may have continued without this member.
   return role === 'standby' && (state.role !== 'standby' || state.distrustsBefore === undefined)
@@ -106,6 +105,7 @@ export function readinessOf(state: State, self: MemberId, conditions: Conditions
       kind === 'stream-unusable' ||
       kind === 'standby-unusable' ||
       kind === 'effect-unknown' ||
+      kind === 'diverged' ||
       kind === 'service-certificate-invalid' ||
       kind === 'broker-refused' ||
       kind === 'broker-unreachable' ||

@@ -60,6 +60,7 @@ export interface ServerOptions<State> {
   readonly digestEvery: number
   /** Values per slice of a large state's digest. Without it, every digest is computed whole. */
   readonly digestSliceWork?: number | undefined
+  readonly onResultsDiffer?: 'wait' | 'continue' | undefined
   /** Computes a state digest. Default: the canonical walk (docs/PROTOCOL.md#16). */
   readonly digestOf?: ((value: unknown) => bigint) | undefined
   readonly clock: ClockPort
@@ -94,6 +95,8 @@ export interface ServerEvents {
   /** The primary `from` has declared `addressee` in sync. */
   inSyncReceived(addressee: Incarnation, from: Incarnation, epoch: Epoch): void
   lostSync(reason: SyncLossReason): void
+  /** The primary holds its input until this member has asked for the state. */
+  transferOffered(): void
   /** The follower has left a frame or notice unacknowledged for `ackTimeoutMs`. */
   ackTimeout(): void
   /** No delivery on some channel has settled for `deliverTimeoutMs`. */
@@ -209,7 +212,7 @@ export interface TakeoverTimes {
 }
 
 /** The server's part of the `takeover` event. */
-export type TakeoverReport = Pick<TakeoverEvent, 'epoch' | 'verdict' | 'inDoubt' | 'tookMs'> & {
+export type TakeoverReport = Pick<TakeoverEvent, 'epoch' | 'verdict' | 'inDoubt' | 'tookMs' | 'uncomparedFrames'> & {
   /** The server does not see the two phases before the decision. */
   readonly phases: Omit<TakeoverEvent['phases'], 'detectMs' | 'confirmMs'>
   readonly frameNo: number

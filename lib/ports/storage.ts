@@ -1,6 +1,7 @@
 /** The disk under journals and `storage`, and the settings of a member's storage. Types only. */
 
 import type { JournalHead } from '../wire/journal.js'
+import type { LoggedSlice } from '../wire/verification.js'
 
 /** A file that is open for appending. Calls must not overlap. */
 export interface JournalWriter {
@@ -86,10 +87,17 @@ export interface StorageOptions extends StoragePlace {
   /** A larger state reaches a follower from the files instead of a new snapshot. Default: none does. */
   readonly inlineStateBytes?: number | undefined
   /**
-   * Writes the state as of the start of log `no` to `path`, without using the event loop. Without
-   * it, the member serializes its own state.
+   * Builds a snapshot by replay, without using the event loop. Rejects with
+   * `ERR_HOTPAIR_RESULTS_DIFFER` if that is not the live state. Without it, the member serializes its own.
    */
-  readonly buildSnapshot?:
-    | ((no: number, path: string, signal: AbortSignal) => Promise<void>)
-    | undefined
+  readonly buildSnapshot?: ((job: SnapshotJob, signal: AbortSignal) => Promise<void>) | undefined
+}
+
+/** Asks for the state as of the start of log `no`, in the file `path`. */
+export interface SnapshotJob {
+  readonly no: number
+  readonly path: string
+  /** A pass over the live state that began no earlier, and ended before log `endNo`. */
+  readonly slices: readonly LoggedSlice[]
+  readonly endNo: number
 }

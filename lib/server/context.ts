@@ -25,6 +25,8 @@ export interface ServerContext<State> {
   readonly agreed: { readonly current: Agreement }
   readonly durability: Durability
   readonly peer: PeerConnection
+  /** Whether a standby that resynchronized now could expect to be in sync again. */
+  canRejoin(): boolean
 }
 
 /** The data link, whichever one is up. */

@@ -22,8 +22,11 @@ export interface Durability {
   append(frame: LoggedFrame): void
   /** Call on the primary when the receiver has confirmed these outputs. */
   onSent(outputs: readonly SentMark[]): void
-  /** Call after a batch of frames. */
+  /** Call on a follower when it has received a batch of frames. */
   flush(): void
+  /** Call on the primary before and after it processes a batch. One of them flushes. */
+  beforeBatch(): void
+  afterBatch(): void
   /** The replica has begun an epoch. `match` describes the program of the primary it follows. */
   beginEpoch(as: 'solo' | 'paired' | 'follower', match?: ProgramMatch): void
   /** Whether this member may start alone after a stop. Only a solo primary may set it. */
@@ -52,6 +55,8 @@ export const memoryOnly: Durability = {
   append() {},
   onSent() {},
   flush() {},
+  beforeBatch() {},
+  afterBatch() {},
   beginEpoch() {},
   setSolo() {},
   mark() {},

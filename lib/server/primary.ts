@@ -18,6 +18,7 @@ import { FlowControl, turnMs } from './input/flow-control.js'
 import { type Input, InputQueue } from './input/queue.js'
 import { Sequencer } from './input/sequencer.js'
 import { DigestScheduler } from './inspect/digest-scheduler.js'
+import { FollowerCheck } from './inspect/follower-check.js'
 import { releaseData } from './output/channel-queue.js'
 import type { Channel, OutputItem } from './output/channels.js'
 import { Delivery } from './output/delivery.js'
@@ -38,6 +39,7 @@ export class Primary<State> {
   readonly queue: InputQueue
   readonly delivery: Delivery
   readonly digests: DigestScheduler
+  readonly check: FollowerCheck
   readonly throttle: TransferThrottle
   readonly drain: DrainTracker
   /** No input is numbered, whatever the core says, because a handover is being prepared. */
@@ -97,6 +99,7 @@ export class Primary<State> {
     })
     this.#sequencer = new Sequencer(replica, this.queue, { clock, soloLog })
     this.digests = new DigestScheduler(replica, options)
+    this.check = new FollowerCheck(replica, this.digests, options)
     this.throttle = new TransferThrottle({ clock, unacknowledgedBytes, ackTimeoutMs })
     const flowOptions = {
       clock,
@@ -221,6 +224,8 @@ export class Primary<State> {
     this.#outbound = outbound
     this.#acked = outbound.acked
     this.digests.begin(outbound.acked, acceptsSlices)
+    this.check.cancel()
+    this.check.verifiedAt = -1
     this.#notices = []
     this.#reportDurable()
   }
@@ -235,6 +240,7 @@ export class Primary<State> {
     const outputs = () => [...ledger.channels].flatMap(outputsOf)
     if (this.#outbound) this.#soloLog.addUnacknowledged(this.#outbound.unacknowledged, outputs)
     this.digests.cancelPass()
+    this.check.cancel()
     this.#outbound?.close()
     this.#outbound = undefined
     this.#replica.results.isCompared = false
@@ -313,8 +319,9 @@ export class Primary<State> {
       const frames = this.#numberBatch(Math.min(remaining, this.#flowControl.maxPerBatch), now)
       if (frames.length === 0) return
       this.#outbound?.pump()
-      this.#durability.flush()
+      this.#durability.beforeBatch()
       at = this.#processBatch(frames)
+      this.#durability.afterBatch()
       remaining -= frames.length
     }
   }
@@ -361,8 +368,11 @@ export class Primary<State> {
     for (const frame of frames) {
       this.#replica.apply(frame)
       const outbound = this.#outbound
-      if (outbound?.isCompared) outbound.results(frame.frameNo, digestsOf(results.all))
-      else this.digests.afterFrame(outbound, startedAt)
+      if (outbound?.isCompared || outbound?.isMonitored) {
+        outbound.results(frame.frameNo, digestsOf(results.all))
+      }
+      if (!outbound?.isCompared && !this.check.isRunning)
+        this.digests.afterFrame(outbound, startedAt)
       if (ledger.isBatchLarge) this.flushOutputs()
     }
     this.flushOutputs()

@@ -44,6 +44,7 @@ export class Replicator<State> implements ReplicatorPort {
     this.sender.onLinkDown()
     this.#primary.outbound?.detach()
     this.#primary.digests.cancelPass()
+    this.#primary.check.cancel()
   }
 
   /** Returns undefined if the message is not one for a primary. */
@@ -52,6 +53,9 @@ export class Replicator<State> implements ReplicatorPort {
       case 'ask-resume':
         this.#resumeFrom = message.frameNo
         this.#context.events.resumeRequested(from, message.epoch, message.history)
+        return true
+      case 'verified':
+        this.#primary.check.onConfirmed(message.checkNo)
         return true
       case 'forward':
         this.#onForward(message)
@@ -84,7 +88,13 @@ export class Replicator<State> implements ReplicatorPort {
     const settings = { epoch: start.epoch, inFlight: limits.inFlight ?? options.inFlight }
     const isCompared = match === 'compared'
     results.restart(isCompared, peerNames)
-    const stream = { ...start, isCompared, omitsMetadata: peerProtocol < 3 }
+    const stream = {
+      ...start,
+      isCompared,
+      isMonitored: versions.isMonitored,
+      comparesByValue: peerProtocol >= 4 && options.region === undefined,
+      omitsMetadata: peerProtocol < 3,
+    }
     const outbound = new OutboundStream(to, stream, maxPacketBytes, {
       resultsDigest: () => (peerProtocol < 3 ? 0 : results.total),
       saidMessages: (processed) => saidMessages(ledger, settings, processed),
@@ -124,7 +134,8 @@ export class Replicator<State> implements ReplicatorPort {
     // A standby that was stalled sends one request for each link that came up meanwhile, all over
     // the last one. One answer is enough.
     if (outbound.usesLink(link)) return
-    if (!outbound.resume(link, from)) this.refuseResume()
+    if (outbound.resume(link, from)) this.#primary.digests.compareSoon(outbound)
+    else this.refuseResume()
   }
 
   refuseResume(): void {

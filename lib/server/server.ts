@@ -21,7 +21,7 @@
 import { agree } from '../api/agreement.js'
 import { ClosedError, InputError, PairError } from '../api/errors.js'
 import type { SkippedFrame } from '../api/events.js'
-import type { ProblemMessages } from '../api/problems.js'
+import { type ProblemMessages, rejoinObstacles } from '../api/problems.js'
 import { nameOfCall, programOf } from '../api/program.js'
 import type {
   Agreement,
@@ -164,7 +164,11 @@ export class Server<State> implements ServerPort {
     const replicaEvents = { fault: events.fault, skipped }
     const replica = new Replica(app, outbox, limits, loop, replicaEvents, stateStore, journal)
     const soloLog = new SoloLog(limits.orphanBytes)
-    const versions = new VersionComparison(options.settings ?? {}, !app.state && !!app.migrate)
+    const versions = new VersionComparison(
+      options.settings ?? {},
+      !app.state && !!app.migrate,
+      options.onResultsDiffer,
+    )
     const agreed = { current: options.configured }
     this.#agreed = agreed
     this.#outbox = outbox
@@ -184,7 +188,11 @@ export class Server<State> implements ServerPort {
       changed: () => this.#onStorageChange(),
     })
     const parts = { options, events, replica, soloLog, versions, agreed, peer: this.peer }
-    const context = { ...parts, durability: storage ?? memoryOnly }
+    const context = {
+      ...parts,
+      durability: storage ?? memoryOnly,
+      canRejoin: () => this.#canRejoin,
+    }
     this.storage = storage
     this.#primary = new Primary(context, () => this.sender.onOverflow())
     this.replicator = new Replicator(context, this.#primary, storage)
@@ -257,7 +265,7 @@ export class Server<State> implements ServerPort {
     // First, or this member could be in sync before its peer knows that it is unfit to take over.
     this.shareProblems({ ...this.#sharedCauses, 'peer-refused': undefined })
     this.standby.onLinkUp(link)
-    if (this.versions.match === 'compared') this.#sendNames()
+    if (this.versions.match !== 'equal' && link.hello.protocol >= 3) this.#sendNames()
   }
 
   #sendNames(): void {
@@ -349,6 +357,13 @@ export class Server<State> implements ServerPort {
       default:
         return this.replicator.onMessage(message, from) ?? this.standby.onMessage(message)
     }
+  }
+
+  get #canRejoin(): boolean {
+    const isBlocked = rejoinObstacles.some(
+      (kind) => this.#sharedCauses[kind] ?? this.peerCauses[kind],
+    )
+    return this.peer.link !== undefined && !isBlocked
   }
 
   #onStorageChange(): void {
@@ -497,6 +512,11 @@ export class Server<State> implements ServerPort {
     return this.isPrimary && this.#options.isGateOpen()
   }
 
+  /** Whether this follower's results are known to be wrong, so that it must not answer with them. */
+  get hasDiverged(): boolean {
+    return this.standby.divergence.cause !== undefined
+  }
+
   /** Whether the peer is an observer, which never becomes primary. */
   get isPeerObserver(): boolean {
     return this.versions.isPeerObserver
@@ -626,6 +646,7 @@ export class Server<State> implements ServerPort {
     const { isActive, outbound, digests } = this.#primary
     const transfer = (isActive ? this.sender : this.standby.receiver).failure
     const digest = isActive ? outbound && digests.failure : this.standby.divergence.failure
+    const { cause } = this.standby.divergence
     const offsetMs = isActive ? this.#replica.clock.offsetFrom(clock.now(), clock.wall()) : 0
     const seconds = Math.round(Math.abs(offsetMs) / 1_000)
     const offset = `ctx.now is ${seconds} s ${offsetMs > 0 ? 'ahead of' : 'behind'} the wall clock`
@@ -634,6 +655,7 @@ export class Server<State> implements ServerPort {
       'transfer-failing': transfer && `the state transfer failed: ${transfer}`,
       'comparison-stopped': digest && `state comparison has stopped: ${digest}`,
       'results-differ': isActive ? undefined : this.standby.differenceText,
+      diverged: cause && `${cause}; a failover before the resync would keep that difference`,
       'deliveries-overdue': this.#primary.delivery.overdue,
       'clock-offset': Math.abs(offsetMs) > maxClockOffsetMs ? offset : undefined,
     }

@@ -88,7 +88,7 @@ export class Standby<State> implements StandbyPort {
     this.#durability = context.durability
     this.#peer = peer
     this.resultCheck = new ResultCheck(replica.results)
-    this.divergence = new DivergenceCheck(context)
+    this.divergence = new DivergenceCheck(context, (reason) => this.#loseSync(reason))
     this.#turnBudget = new TurnBudget(options.clock)
     this.#inputs = new StandbyBuffer(options.limits.queueBytes)
     this.#deferred = new DeferredAnswers(this.#inputs)
@@ -132,6 +132,7 @@ export class Standby<State> implements StandbyPort {
     // A restarted peer may run other code.
     if (hello.incarnation !== this.#incarnation) this.resultCheck.difference = undefined
     this.#incarnation = hello.incarnation
+    this.#announceDivergence()
   }
 
   onLinkDown(): void {
@@ -142,7 +143,12 @@ export class Standby<State> implements StandbyPort {
   /** Returns false for a protocol violation. */
   onMessage(message: Message): boolean {
     if (message.type === 'results') {
-      if (message.epoch === this.#inbound.epoch) this.resultCheck.expect(message.frames)
+      const check = this.resultCheck.isActive ? this.resultCheck : this.divergence
+      if (message.epoch === this.#inbound.epoch) check.expect(message.frames)
+      return true
+    }
+    if (message.type === 'offer-load') {
+      if (!this.receiver.isBusy) this.#events.transferOffered()
       return true
     }
     if (message.type !== 'refuse-forward') return this.#inbound.onMessage(message)
@@ -252,6 +258,11 @@ export class Standby<State> implements StandbyPort {
   requestTransfer(highest: Epoch): void {
     this.#endStream()
     this.abandonTransfer()
+    if (this.divergence.cause !== undefined) {
+      // The member has lost sync for another reason before its repair was due.
+      this.#durability.mark('altered')
+      this.#hasDiverged = true
+    }
     const diverged = this.#hasDiverged ? 'divergence' : undefined
     this.receiver.request(
       highest,
@@ -260,6 +271,7 @@ export class Standby<State> implements StandbyPort {
   }
 
   abandonTransfer(): void {
+    this.divergence.stop()
     this.receiver.cancel()
     const frames = this.#inbound.reset()
     if (frames.length === 0) return
@@ -319,7 +331,12 @@ export class Standby<State> implements StandbyPort {
     const isExplained = reason === 'lag' || this.resultCheck.difference !== undefined
     if (!isExplained) this.#durability.mark('altered')
     this.#hasDiverged = !isExplained && (reason === 'state' || reason === 'divergence')
+    this.#announceDivergence()
     this.#events.lostSync(reason)
+  }
+
+  #announceDivergence(): void {
+    if (this.#hasDiverged && this.#versions.isVerifiable) this.#peer.send({ type: 'diverged' })
   }
 
   // The hot path, in the order in which a frame takes it
@@ -396,6 +413,7 @@ export class Standby<State> implements StandbyPort {
   #process(frame: LoggedFrame): SyncLossReason | undefined {
     this.#replica.apply(this.divergence.toLocalFrame(frame))
     if (this.#isClosed) return undefined
+    this.divergence.checkResults(frame.frameNo)
     if (this.resultCheck.isFirstDifference(frame.frameNo)) return this.#onDifference(frame)
     const { ledger } = this.#replica
     return ledger.isBatchLarge && !ledger.store() ? 'overflow' : undefined
@@ -430,7 +448,10 @@ export class Standby<State> implements StandbyPort {
     const remedy = this.#versions.canTakeState
       ? 'switch over to it, which pauses calls while it copies the state, or restart it with the code of the primary'
       : 'it has no migrate function for the state of the primary, so restart it with one, or with the code of the primary'
-    return `${difference} differs from the primary's, so this member is not in sync and does not take over after a failure; ${remedy}`
+    const option = this.#versions.passesOutputs
+      ? ". To fail over anyway, set onResultsDiffer: 'continue' for a new version with migrate"
+      : ''
+    return `${difference} differs from the primary's, so this member is not in sync and does not take over after a failure; ${remedy}${option}`
   }
 
   // Changes of role
@@ -486,9 +507,11 @@ export class Standby<State> implements StandbyPort {
     for (const frame of frames) {
       if (frame.frameNo === skip) this.#replica.skip(this.divergence.toLocalFrame(frame))
       else this.#replica.apply(this.divergence.toLocalFrame(frame))
+      this.divergence.checkResults(frame.frameNo)
       // Notices free the outbox space that later frames need.
       if (ledger.isBatchLarge) this.#applyDueReports(reports)
     }
+    this.divergence.stop()
     this.#applyDueReports(reports)
     this.#replica.sources.rollBackDiscarded(this.#replica.frameNo)
   }

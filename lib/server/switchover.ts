@@ -13,6 +13,7 @@ import type { HandOverMessage } from '../wire/message.js'
 import type { NumbersMessage } from '../wire/mixed-version.js'
 import { renumber, type ServerContext } from './context.js'
 import { bufferedSourceOf, type Input } from './input/queue.js'
+import type { FollowerCheck } from './inspect/follower-check.js'
 import { numbersMessages } from './mixed-version.js'
 import type { Primary } from './primary.js'
 import type { Replica } from './replica/replica.js'
@@ -70,6 +71,29 @@ export class Switchover<State> implements SwitchoverPort {
   /** Whether the follower has acknowledged, and so matched, every frame. */
   get isAcknowledged(): boolean {
     return this.#primary.isAcknowledged
+  }
+
+  get check(): FollowerCheck {
+    return this.#primary.check
+  }
+
+  /** Whether a check that began after the last frame has succeeded, or the state was copied then. */
+  get isVerified(): boolean {
+    return this.check.verifiedAt === this.#replica.frameNo
+  }
+
+  /** Has the follower confirm all results so far and, if `withState`, what it can of the state. */
+  verify(withState: boolean): void {
+    const { match, peerProgram } = this.#context.versions
+    const { outbound } = this.#primary
+    // Other code may set other timers, and another version has another format.
+    const scope = match === 'equal' ? 'data' : peerProgram.version === undefined ? 'state' : 'none'
+    if (outbound) this.check.start(outbound, withState ? scope : 'none')
+  }
+
+  /** Ends the back-off of a follower that is out of sync. Call it while the input is held. */
+  offerState(): void {
+    this.#context.peer.send({ type: 'offer-load' })
   }
 
   pauseInput(): void {
@@ -152,6 +176,7 @@ export class Switchover<State> implements SwitchoverPort {
 
   acceptHandOver(epoch: Epoch, formerPrimary: Incarnation): void {
     this.#standby.finish()
+    this.#standby.divergence.onPromotion()
     for (const channel of this.#replica.ledger.channels) this.#primary.delivery.inherit(channel, 0)
     this.#primary.beginEpoch(epoch, 'paired', 'failover')
     const start = { requestNo: this.#peerRequestNo, epoch, frameNo: this.#replica.frameNo }

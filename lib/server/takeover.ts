@@ -86,6 +86,7 @@ export class Takeover<State> {
     })
     const reconciledAt = clock.now()
 
+    const uncomparedFrames = this.#standby.divergence.onPromotion()
     this.#becomePrimary(epoch, 'failover')
     const doneAt = clock.now()
     events.takeover({
@@ -101,6 +102,7 @@ export class Takeover<State> {
         openMs: elapsed(reconciledAt, doneAt),
       },
       suspect: suspect?.frameNo,
+      ...(uncomparedFrames > 0 && { uncomparedFrames }),
     })
   }
 
@@ -118,6 +120,7 @@ export class Takeover<State> {
       const isExact = wasLastPrimary && hasAllDeliveries
       this.#carryStateInto(history, isExact ? this.#inFlight : Number.POSITIVE_INFINITY)
     }
+    this.#standby.divergence.onPromotion()
     if (this.#primary.applyLimits()) durability.mark('altered')
     this.#becomePrimary(epoch, over === 'state' || start.isOverriding ? 'override' : undefined)
   }

@@ -3,7 +3,14 @@
 import { PairError } from '../api/errors.js'
 import { otherFingerprint } from '../api/fingerprint.js'
 import type { PeerHello } from '../ports/peer.js'
-import { canMigrate, codeKey, isObserver, type Settings, versionKeys } from '../wire/settings.js'
+import {
+  canMigrate,
+  codeKey,
+  continuesIfResultsDiffer,
+  isObserver,
+  type Settings,
+  versionKeys,
+} from '../wire/settings.js'
 import type { OtherProgram } from './replica/state-store.js'
 
 /**
@@ -21,11 +28,13 @@ export class VersionComparison {
   peerNames: ReadonlySet<string> | undefined
   readonly #local: Settings
   readonly #canMigrate: boolean
+  readonly #continues: boolean
   #peer: PeerHello | undefined
   #incomingNames: string[] = []
 
   /** A version that is missing from `local` is not compared. */
-  constructor(local: Settings, hasMigrate = false) {
+  constructor(local: Settings, hasMigrate = false, onResultsDiffer: 'wait' | 'continue' = 'wait') {
+    this.#continues = hasMigrate && onResultsDiffer === 'continue'
     this.#local = local
     this.#canMigrate = hasMigrate
   }
@@ -57,8 +66,9 @@ export class VersionComparison {
 
   #matchOf(peer: PeerHello): ProgramMatch {
     if (peer.protocol < 3) return 'mixed'
-    if (codeKey in this.#local && codeKey in peer.settings) return 'compared'
     const isUpgrade = versionKeys.some((key) => this.#differs(key))
+    const mayDiffer = peer.protocol >= 4 && (this.#continues || continuesIfResultsDiffer(peer))
+    if (codeKey in this.#local && codeKey in peer.settings && !mayDiffer) return 'compared'
     return isUpgrade && (this.#canMigrate || canMigrate(peer)) ? 'mixed' : 'compared'
   }
 
@@ -79,6 +89,16 @@ export class VersionComparison {
       this.#peer?.settings[codeKey] !== undefined &&
       this.match !== 'mixed'
     )
+  }
+
+  /** Whether the primary can have its follower confirm results and state (docs/PROTOCOL.md#29). */
+  get isVerifiable(): boolean {
+    return this.peerProtocol >= 4 && this.passesOutputs
+  }
+
+  /** Whether results are compared although the programs are equal. No commit waits for that. */
+  get isMonitored(): boolean {
+    return this.match === 'equal' && this.isVerifiable
   }
 
   get hasPeerStorage(): boolean {

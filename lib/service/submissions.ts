@@ -28,6 +28,7 @@ export interface ServiceMember {
     | undefined
   readonly server: {
     readonly maySend: boolean
+    readonly hasDiverged?: boolean
     readonly storage?: { sync(): Promise<unknown> } | undefined
   }
   receive(data: Uint8Array, id?: InputId, options?: { readonly forward: true }): Promise<Received>
@@ -168,6 +169,8 @@ export class Submissions {
     const { current } = this.#member
     const tables = current?.state.tables
     if (processed !== undefined && processed.tables === tables) {
+      // The answer waits until this state is replaced, or takes over.
+      if (this.#member.server?.hasDiverged) return
       if (!this.#remove(submission)) return
       // In a new history, a refusal would not show that the request has never run.
       if (tables.history !== submission.history) return submitter.onLost()

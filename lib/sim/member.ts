@@ -29,7 +29,7 @@ import { crc32c } from '../wire/crc32c.js'
 import { protocolVersion } from '../wire/hello.js'
 import { packetLimit } from '../wire/limits.js'
 import { PacketDecoder } from '../wire/packet.js'
-import { codeKey, migrateSetting, observeSetting } from '../wire/settings.js'
+import { codeKey, continueSetting, migrateSetting, observeSetting } from '../wire/settings.js'
 import { processClock, type SimTime } from './clock.js'
 import type { SimHost } from './host.js'
 import type { SimEndOwner } from './network.js'
@@ -389,6 +389,7 @@ function serverOptionsOf<App>(
     windowMs,
     ackTimeoutMs,
     digestEvery: options.digestEvery ?? defaultDigestEvery,
+    onResultsDiffer: options.onResultsDiffer,
     digestSliceWork: options.digestSliceWork,
     digestOf: options.wraps?.digestOf,
     openOutbox: () =>
@@ -460,7 +461,7 @@ function programOf<App>(options: SimOptions<App>, member: SimMember<App>): Progr
     node,
     ...settingsOf(configured),
     ...(code !== undefined && { [codeKey]: code }),
-    ...(canMigrate && migrateSetting),
+    ...(canMigrate && (options.onResultsDiffer === 'continue' ? continueSetting : migrateSetting)),
     ...(options.observer === id && observeSetting),
     ...(sync && { storage: sync }),
   }

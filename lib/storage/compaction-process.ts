@@ -1,7 +1,7 @@
 /**
  * The entry point of the process that compacts a storage folder: it replays the snapshot and the logs
  * with the application's module, and writes the result to a new snapshot. It answers its parent with
- * an empty string, or with the reason why it failed.
+ * a `CompactionResult`.
  */
 
 import { constants, setPriority } from 'node:os'
@@ -16,11 +16,11 @@ import { Replica } from '../server/replica/replica.js'
 import { createStateStore } from '../server/replica/state-store.js'
 import { loadAppModule } from '../service/app-module.js'
 import { findChangedCode } from './code-changes.js'
-import { buildSnapshot } from './compaction.js'
-import type { CompactionJob } from './system.js'
+import { buildSnapshot, hasReplayDiffered, replayDiffers } from './compaction.js'
+import type { CompactionJob, CompactionResult } from './system.js'
 
 async function compact(job: CompactionJob): Promise<void> {
-  const { code, head, limits, no, path } = job
+  const { code, head, limits } = job
   // If the member's guard throws, those exceptions are part of the results.
   const guard = job.trap === 'throw' ? setTrap({ mode: 'throw', report: () => {} }) : undefined
   const { app, appVersion = head.settings['appVersion'] } = await loadAppModule(code.path)
@@ -28,7 +28,7 @@ async function compact(job: CompactionJob): Promise<void> {
     throw new Error(`${code.path} now has appVersion ${JSON.stringify(appVersion)}`)
   }
   const changed = await findChangedCode(code)
-  if (changed !== undefined) throw new Error(`${changed} has changed since this member started`)
+  if (changed !== undefined) throw replayDiffers(`${changed} has changed since this member started`)
   const memory = app.state && allocateMemory(app.state.bytes)
   const loop = {
     markFrame: (frameNo: number) => guard?.markFrame(frameNo),
@@ -38,13 +38,16 @@ async function compact(job: CompactionJob): Promise<void> {
   const events = { fault: () => {}, skipped: () => {} }
   const replica = new Replica(app, outbox, limits, loop, events, createStateStore(app, memory))
   const place = { disk: systemDisk, folder: job.folder, head, crc32c: loadBinding().crc32c }
-  await buildSnapshot(place, replica, { no, path, region: memory?.buffer })
+  await buildSnapshot(place, replica, { ...job, region: memory?.buffer })
 }
 
 process.on('disconnect', () => process.exit(1))
 process.once('message', (job: CompactionJob) => {
   void compact(job)
-    .then(() => '', reasonOf)
+    .then(
+      (): CompactionResult => ({}),
+      (error: unknown) => ({ failure: reasonOf(error), hasDiffered: hasReplayDiffered(error) }),
+    )
     .then((result) => process.send?.(result, () => process.exit(0)))
 })
 try {

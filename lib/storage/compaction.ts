@@ -3,12 +3,13 @@
  * continues in a new file meanwhile, so nothing waits for the snapshot to be written.
  */
 
-import { reasonOf } from '../api/errors.js'
+import { isPairError, PairError, reasonOf } from '../api/errors.js'
 import type { ClockPort } from '../ports/clock.js'
-import type { StorageOptions, StoragePlace } from '../ports/storage.js'
+import type { SnapshotJob, StorageOptions, StoragePlace } from '../ports/storage.js'
 import type { Replica } from '../server/replica/replica.js'
 import { StorageFolder, sizeOf } from './folder.js'
 import type { StorageLog } from './log.js'
+import { type StateRecorder, StateVerifier } from './logged-states.js'
 import { captureImage, LogPlayer } from './player.js'
 import { blocksOf, type StateImage, writeSnapshotFile } from './snapshot-file.js'
 
@@ -29,6 +30,11 @@ const keptForReaders = 4
 
 const tooSlow = 'it hangs, or is slower than the log grows'
 
+type CompactionOptions = StorageOptions & {
+  readonly clock: ClockPort
+  readonly states: StateRecorder
+}
+
 export class Compaction {
   /** Why the last attempt failed, until one succeeds. */
   failure: string | undefined
@@ -40,19 +46,21 @@ export class Compaction {
   readers = 0
   readonly #folder: StorageFolder
   readonly #log: StorageLog
-  readonly #options: StorageOptions & { readonly clock: ClockPort }
+  readonly #options: CompactionOptions
   /** Returns undefined while the replica and the log do not match. May throw. */
   readonly #capture: () => StateImage | undefined
   #running: { readonly done: Promise<void>; readonly abort: AbortController } | undefined
   /** After a failure, the size of the log at which to try again. */
   #retryAtBytes = 0
   #hasReplayFailed = false
+  /** The files do not lead to the live state, so a snapshot of that is due at once. */
+  #isUrgent = false
   #restUntil = 0
 
   constructor(
     folder: StorageFolder,
     log: StorageLog,
-    options: StorageOptions & { readonly clock: ClockPort },
+    options: CompactionOptions,
     capture: () => StateImage | undefined,
   ) {
     this.#folder = folder
@@ -79,7 +87,7 @@ export class Compaction {
     if (this.#running || !this.#log.hasWritten || this.#log.failure !== undefined) return
     const overgrowth = this.#options.clock.now() < this.#restUntil ? maxOvergrowth : 1
     const dueBytes = Math.max(overgrowth * this.#limitBytes, this.#retryAtBytes)
-    if (logBytes >= dueBytes) void this.run(this.#usesReplay)
+    if (logBytes >= dueBytes || this.#isUrgent) void this.run(this.#usesReplay)
   }
 
   /** Never rejects. */
@@ -92,6 +100,7 @@ export class Compaction {
         this.failure = `${byReplay ? 'the replay' : 'the snapshot'} failed: ${reasonOf(reason)}`
         // The log must not grow without limit, so the next attempt accepts the pause.
         this.#hasReplayFailed = byReplay
+        this.#isUrgent = hasReplayDiffered(reason)
         this.#retryAtBytes = sizeOf(this.#folder.chain) + this.#limitBytes / 4
       })
       .finally(() => {
@@ -132,8 +141,14 @@ export class Compaction {
     const image = byReplay ? undefined : this.#capture()
     this.#restUntil = startedAt + restFactor * (clock.now() - startedAt)
     if (!byReplay && image === undefined) return
+    const { frames } = this.#log
     const start = await this.#log.checkpoint(true)
     if (start === undefined) return
+    const slices = byReplay ? await this.#options.states.record(frames, signal) : []
+    if (slices === undefined) return
+    const hasAdvanced = slices.some(({ position }) => position > frames)
+    const end = hasAdvanced ? await this.#log.checkpoint(true) : start
+    if (end === undefined) return
     const onProgress = () => {
       this.writes += 1
       signal.throwIfAborted()
@@ -141,36 +156,56 @@ export class Compaction {
     await this.#folder.addSnapshot(start.no, async (path) => {
       signal.throwIfAborted()
       if (image) await writeSnapshotFile(place, path, blocksOf(place, image), { onProgress })
-      else await this.#options.buildSnapshot?.(start.no, path, signal)
+      else
+        await this.#options.buildSnapshot?.({ no: start.no, path, slices, endNo: end.no }, signal)
     })
     if (!signal.aborted)
       await this.#folder.prune((this.readers > 0 ? keptForReaders : 1) * this.#limitBytes)
     this.count += 1
     this.#retryAtBytes = 0
+    this.#isUrgent = false
     // A failed replay stays reported until one succeeds.
     if (!this.#hasReplayFailed) this.failure = undefined
     this.#hasReplayFailed = false
   }
 }
 
-/** Replays the files before log `no` into the empty `replica`, and writes its snapshot to `path`. */
+export function replayDiffers(reason: string): PairError {
+  return new PairError('ERR_HOTPAIR_RESULTS_DIFFER', reason)
+}
+
+export function hasReplayDiffered(error: unknown): boolean {
+  return isPairError(error) && error.code === 'ERR_HOTPAIR_RESULTS_DIFFER'
+}
+
+/** Does the job on the empty `replica`. The replay continues past the snapshot until it is verified. */
 export async function buildSnapshot<State>(
   place: StoragePlace,
   replica: Replica<State>,
-  {
-    no,
-    path,
-    region,
-  }: { readonly no: number; readonly path: string; readonly region?: ArrayBuffer | undefined },
+  { no, path, slices, endNo, region }: SnapshotJob & { readonly region?: ArrayBuffer | undefined },
 ): Promise<void> {
+  const states = new StateVerifier(replica, slices)
   const player = new LogPlayer(replica, { settings: place.head.settings, region })
   const folder = new StorageFolder(place)
   await folder.open()
-  for await (const { entries } of folder.read(no)) {
-    for (const entry of entries) player.apply(entry)
+  const firstLater = folder.pathOf(no, 'log')
+  let image: StateImage | undefined
+  for await (const block of folder.read(endNo)) {
+    if (block.path === firstLater) image ??= captureImage(replica, region)
+    for (const entry of block.entries) {
+      if (player.isNew(entry)) states.verify()
+      player.apply(entry)
+    }
     replica.sources.computeChecksums()
   }
-  if (player.difference) throw new Error(`${player.difference.text} differs from the logged one`)
-  if (player.mismatch !== undefined) throw new Error(player.mismatch)
-  await writeSnapshotFile(place, path, blocksOf(place, captureImage(replica, region)))
+  states.verify()
+  const result = player.difference && `${player.difference.text} differs from the logged one`
+  const difference = result ?? player.mismatch ?? states.difference
+  if (difference !== undefined) {
+    const advice =
+      'the live state is used instead. Look for a changed file, a clock or randomness in the handlers'
+    throw replayDiffers(`${difference}; ${advice}`)
+  }
+  if (!states.isDone) throw new Error('the log ends before the state is verified')
+  await writeSnapshotFile(place, path, blocksOf(place, image ?? captureImage(replica, region)))
 }

@@ -23,6 +23,7 @@ import type { ProgramMatch } from '../server/version-comparison.js'
 import type { BlockReader } from '../wire/read-journal.js'
 import { type LogPosition, type StorageEntry, storageBlocks } from '../wire/storage-entries.js'
 import type { BeginFilesMessage, EndLogMessage } from '../wire/storage-messages.js'
+import { decodeLoggedSlice } from '../wire/verification.js'
 import { StorageFolder } from './folder.js'
 import { LogFeed, type LogSource } from './log-feed.js'
 import { type LogStart, rejected } from './log-transfer.js'
@@ -149,6 +150,8 @@ export class FileReceiver<State> implements IncomingFiles<State> {
 
   #apply(entry: StorageEntry): void {
     const { match, maxStateBytes } = this.#options
+    // It describes the primary's state, which other code need not share.
+    if (entry.type === 'part' && this.#saved && decodeLoggedSlice(entry.bytes)) return
     // The follower's own files have the primary's history and series, so they are past every renumbering.
     if (entry.type === 'renumber' && this.#hasOwnBase) return
     if (entry.type === 'begin' && entry.snapshotBytes > maxStateBytes) {

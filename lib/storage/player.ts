@@ -98,6 +98,11 @@ export class LogPlayer<State> {
     ).length
   }
 
+  /** Whether other code has written any of the replayed frames. */
+  get hasForeignFrames(): boolean {
+    return this.#lastForeignFrame > 0
+  }
+
   /** Whether `entry` is a frame that the replica has yet to process. */
   isNew(entry: StorageEntry): entry is InputEntry {
     return entry.type === 'input' && entry.position > this.#replica.frames

@@ -19,6 +19,7 @@ import { CompletedFrames, findCompletedFrames } from './completed-frames.js'
 import { noFlags } from './flags.js'
 import { type StorageFolder, sizeOf } from './folder.js'
 import type { ResultDifference } from './logged-results.js'
+import { findLoggedSlices, StateVerifier } from './logged-states.js'
 import type { LogPlayer } from './player.js'
 import { damageError, type FileBlock } from './read-blocks.js'
 import { ReplayNote } from './replay-note.js'
@@ -26,6 +27,8 @@ import { ReplayNote } from './replay-note.js'
 interface RecoveryOptions {
   readonly clock: ClockPort
   readonly onSuspect: 'retry' | 'skip' | 'halt'
+  /** Whether the state is checked against the digests in the log. */
+  readonly verifiesState: boolean
   /**
    * The log cannot be replayed further. Resolves if the operator gives up what is in the way, which
    * only `isSalvageable` allows.
@@ -53,6 +56,7 @@ export class Recovery<State> {
   #isCancelled = false
   /** The operator has accepted the results of changed code. */
   #acceptsResults = false
+  #states: StateVerifier | undefined
 
   constructor(
     folder: StorageFolder,
@@ -77,9 +81,13 @@ export class Recovery<State> {
     await this.#note.open()
     // The proof comes after the frame, so it takes a pass of its own.
     if (this.#note.hasSuspects) this.#note.acquit(await findCompletedFrames(this.#folder))
+    if (this.#options.verifiesState) {
+      this.#states = new StateVerifier(this.#replica, await findLoggedSlices(this.#folder))
+    }
     try {
       await this.#replay()
       await this.#checkLastFrames()
+      await this.#checkState()
     } catch (error) {
       const problem = asPairError(error, 'ERR_HOTPAIR_STORAGE_DAMAGED')
       const isDamage = problem.code === 'ERR_HOTPAIR_STORAGE_DAMAGED'
@@ -138,6 +146,7 @@ export class Recovery<State> {
       if (position > 0 && isCareful) note.beginFrame(position)
       const isSkipped = note.skipped.includes(position)
       this.isSalvaged ||= isSkipped
+      if (position > 0) this.#verifyState()
       replica.isMuted = !isSkipped
       try {
         player.apply(entry, isSkipped)
@@ -164,10 +173,31 @@ export class Recovery<State> {
     await this.#blockForResults(problem)
   }
 
+  #verifyState(): void {
+    try {
+      this.#states?.verify()
+    } catch {
+      // A failing `snapshot` or a short heap says nothing against the state.
+      this.#states = undefined
+    }
+  }
+
+  /** A snapshot alone needs no check, and may have been migrated. */
+  async #checkState(): Promise<void> {
+    if (this.#frames === 0 || this.isSalvaged || this.#isCancelled) return
+    this.#verifyState()
+    const difference = this.#states?.difference
+    if (difference !== undefined) await this.#blockForResults(difference)
+  }
+
   async #blockForResults(problem: string): Promise<void> {
+    const remedy = this.#player.hasForeignFrames
+      ? 'start the former code once'
+      : 'the code is unchanged, so a handler depends on something else, such as a file, the ' +
+        'environment, a clock or randomness; put that back if you can, start this member once'
     const text =
       `the replay of ${this.#folder.place.folder} has stopped, and no file is changed: ${problem}; ` +
-      'start the former code once and close it cleanly, which leaves a snapshot, or force this ' +
+      `${remedy} and close it cleanly, which leaves a snapshot, or force this ` +
       'member to accept the results of the present code'
     await this.#block(new PairError('ERR_HOTPAIR_RESULTS_DIFFER', text), true)
     this.#acceptsResults = true

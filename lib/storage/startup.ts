@@ -10,6 +10,7 @@ import type { StorageOptions } from '../ports/storage.js'
 import type { ServerContext } from '../server/context.js'
 import { epochOf } from '../util/branded.js'
 import { maxU48 } from '../wire/packet.js'
+import { codeKey } from '../wire/settings.js'
 import type { LogFlags, LogPosition } from '../wire/storage-entries.js'
 import type { Flags } from './flags.js'
 import { StorageFolder } from './folder.js'
@@ -97,6 +98,7 @@ export class Startup<State> {
     const recovery = new Recovery(folder, context.replica, player, {
       clock,
       onSuspect: options.onSuspect ?? 'retry',
+      verifiesState: codeKey in settings && context.options.digestEvery > 0,
       onBlocked: (error, isSalvageable) => this.#block(error, isSalvageable),
     })
     this.#recovery = recovery

@@ -37,6 +37,7 @@ import { StorageLog } from './log.js'
 import type { LogSource } from './log-feed.js'
 import { LogReceiver, logSender, logStartFor } from './log-transfer.js'
 import { type FrameEffects, ResultRecorder } from './logged-results.js'
+import { StateRecorder } from './logged-states.js'
 import { captureImage, type LogPlayer } from './player.js'
 import type { Recovery } from './recovery.js'
 import type { StateImage } from './snapshot-file.js'
@@ -66,12 +67,11 @@ export class Storage<State> implements StoragePort<State> {
   readonly #startup: Startup<State>
   readonly #compaction: Compaction
   readonly #results = new ResultRecorder((bytes) => this.log.append({ type: 'part', bytes }))
+  readonly #states: StateRecorder
+  readonly #isService: boolean
   readonly #isAlways: boolean
-  /**
-   * A frame counts as durable only once the disk proves that it has completed, so that no recovery
-   * can skip a frame that was accepted. That takes a second write.
-   */
-  readonly #awaitsProof: boolean
+  /** The member has recovered from a crash, and has had no peer since. A frame may have caused it. */
+  #isAfterCrash = false
   #loss: StorageStatus['loss']
   /** The log does not reproduce the replica, or the replica may differ from the peer's. */
   #isAltered = false
@@ -104,7 +104,7 @@ export class Storage<State> implements StoragePort<State> {
     this.#soloLog = owner.soloLog
     this.#owner = owner
     this.#isAlways = options.sync === 'always'
-    this.#awaitsProof = this.#isAlways && options.onSuspect === 'skip'
+    this.#isService = codeKey in options.head.settings
     const flags = new Flags(options.sync, () => this.#committedFrames === this.log.frames)
     const folder = new StorageFolder(options, (change) => this.#onFilesLost(change))
     const log = new StorageLog(folder, options, clock, {
@@ -117,7 +117,17 @@ export class Storage<State> implements StoragePort<State> {
     this.#flags = flags
     this.folder = folder
     this.log = log
-    this.#compaction = new Compaction(folder, log, { ...options, clock }, () => this.#capture())
+    const states = new StateRecorder(replica, {
+      clock,
+      digestEvery: owner.options.digestEvery,
+      sliceWork: owner.options.digestSliceWork,
+      isReplayable: () => !this.#isAltered && !log.hasGap,
+      append: (bytes) => log.append({ type: 'part', bytes }),
+    })
+    this.#states = states
+    this.#compaction = new Compaction(folder, log, { ...options, clock, states }, () =>
+      this.#capture(),
+    )
     this.#startup = new Startup({
       ...{ context: owner, options, folder, log, flags },
       isLogging: () => this.#timer !== undefined,
@@ -127,7 +137,7 @@ export class Storage<State> implements StoragePort<State> {
     })
     replica.isOriginProtected = true
     replica.checkSuccessor = (next) => this.#refuseOlderState(next)
-    if (!(codeKey in options.head.settings)) return
+    if (!this.#isService) return
     replica.onEffects = (position, effects) => {
       if (!this.#startup.isRecovering && !this.#isAltered) this.#results.add(position, effects)
     }
@@ -152,6 +162,7 @@ export class Storage<State> implements StoragePort<State> {
 
   #onRecovered(recovery: Recovery<State>, player: LogPlayer<State>): void {
     this.#isAltered = player.isAltered || recovery.isSalvaged
+    this.#isAfterCrash = !recovery.flags.isClosed
     this.#forgetDeliveries()
     if (!this.#isAltered) this.#unloggedResults = player.results.unverified
     this.#snapshotFrames = this.#replica.frames - recovery.progress.frames
@@ -230,12 +241,11 @@ export class Storage<State> implements StoragePort<State> {
 
   sendFiles({ position, match, stateBytes }: FilesRequest): TransferMethod | undefined {
     const { folder, log } = this
-    const { inlineStateBytes = Number.POSITIVE_INFINITY, head } = this.#options
+    const { inlineStateBytes = Number.POSITIVE_INFINITY } = this.#options
     const isLarge = (Number.isFinite(stateBytes) ? stateBytes : folder.bytes) > inlineStateBytes
     const isWhole = log.hasWritten && log.failure === undefined && this.#isInStep
     // Only a service logs the results that other code must match.
-    const isComparable =
-      match === 'compared' && codeKey in head.settings && this.#compaction.canReplay
+    const isComparable = match === 'compared' && this.#isService && this.#compaction.canReplay
     if (!isLarge || !isWhole || (match !== 'equal' && !isComparable)) return undefined
     return fileSender(this.#sourceFor(isComparable), {
       epochs: () => this.#replica.epochHistory.epochs,
@@ -287,6 +297,7 @@ export class Storage<State> implements StoragePort<State> {
   ): void {
     this.#startup.cancel()
     this.#flags.beginEpoch(false, match)
+    this.#isAfterCrash = false
     this.#isMixed = match !== 'equal'
     if (hasOrphans) this.log.keepFiles(true)
     this.#rebase(received)
@@ -294,6 +305,15 @@ export class Storage<State> implements StoragePort<State> {
   }
 
   // What the roles may rely on
+
+  /**
+   * A frame counts as durable only once the disk proves that it has completed, which takes a second
+   * write. So no recovery can skip a frame that was accepted, or lack the results of one.
+   */
+  get #awaitsProof(): boolean {
+    const isCareful = this.#options.onSuspect === 'skip' || (this.#isService && this.#isAfterCrash)
+    return this.#isAlways && isCareful
+  }
 
   get durableFrameNo(): number {
     if (!this.#isAlways) return Number.POSITIVE_INFINITY
@@ -348,6 +368,25 @@ export class Storage<State> implements StoragePort<State> {
     if (this.#awaitsProof) this.#server.clock.defer(() => this.log.flushProof())
   }
 
+  /**
+   * A service's frames go into one write with their results, so that a recovery can check every answer.
+   * A frame that crashes the process is then missing from this log, until `#awaitsProof` holds.
+   */
+  beforeBatch(): void {
+    if (!this.#isService || this.#awaitsProof) this.flush()
+  }
+
+  afterBatch(): void {
+    if (!this.#isService || !this.#isAlways) return
+    this.#logState(true)
+    if (!this.#awaitsProof) this.flush()
+  }
+
+  #logState(isCallWaiting: boolean): void {
+    if (!this.#isService || this.#flags.isClosing) return
+    if (this.#replica.frames > this.#snapshotFrames) this.#states.log({ isCallWaiting })
+  }
+
   sync(): Promise<unknown> {
     return this.#isAlways || this.log.failure !== undefined
       ? Promise.resolve()
@@ -366,6 +405,7 @@ export class Storage<State> implements StoragePort<State> {
 
   setSolo(isSolo: boolean): void {
     this.#flags.setSolo(isSolo)
+    this.#isAfterCrash &&= isSolo
     this.#activate()
     this.log.flush()
   }
@@ -408,6 +448,7 @@ export class Storage<State> implements StoragePort<State> {
     this.#snapshotFrames = frames
     this.#unloggedResults = []
     this.#results.clear()
+    this.#states.cancel()
     this.#forgetDeliveries()
     if (received && 'rest' in received) {
       this.#snapshotFrames = received.end.frames
@@ -462,6 +503,7 @@ export class Storage<State> implements StoragePort<State> {
     this.#timer ??= this.#server.clock.setTimer(intervalMs, () => {
       this.#timer = undefined
       this.#activate()
+      this.#logState(false)
       this.#results.flush()
       this.log.tick()
       if (this.#flags.isClosing) return
@@ -578,6 +620,7 @@ export class Storage<State> implements StoragePort<State> {
     const isReplaceable = this.#startup.isIdle && this.#replica.current !== undefined
     this.#startup.cancel()
     this.#flags.beginClose(isClean)
+    this.#states.cancel()
     this.#checkTimer?.clear()
     const save = async () => {
       await this.#compaction.cancel()

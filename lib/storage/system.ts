@@ -6,10 +6,11 @@ import { PairError, reasonOf } from '../api/errors.js'
 import type { Config } from '../config/index.js'
 import { systemDisk } from '../files/disk.js'
 import { loadBinding } from '../native/load.js'
-import type { StorageOptions, StoragePlace } from '../ports/storage.js'
+import type { SnapshotJob, StorageOptions, StoragePlace } from '../ports/storage.js'
 import { systemClock } from '../runtime/clock.js'
 import type { Incarnation } from '../util/branded.js'
 import { type CodeOrigin, codeOriginOf } from './code-changes.js'
+import { replayDiffers } from './compaction.js'
 import { SystemStorageLock } from './lock.js'
 
 const MiB = 1_048_576
@@ -21,13 +22,16 @@ const maxSegmentBytes = 8 * MiB
 const inlineStateBytes = MiB / 4
 
 /** What the compaction process is told (`storage/compaction-process.ts`). */
-export interface CompactionJob extends Pick<StoragePlace, 'folder' | 'head'> {
+export interface CompactionJob extends SnapshotJob, Pick<StoragePlace, 'folder' | 'head'> {
   readonly code: CodeOrigin
   readonly limits: Config<unknown>['limits']
   readonly trap: Config<unknown>['trap']
-  /** It writes the state as of the start of log `no` to `path`. */
-  readonly no: number
-  readonly path: string
+}
+
+/** Its answer, which is empty after a success. */
+export interface CompactionResult {
+  readonly failure?: string
+  readonly hasDiffered?: boolean
 }
 
 export interface FolderLock {
@@ -58,8 +62,7 @@ export function storageOptionsOf<State>(
     maxQueuedBytes: Math.max(64 * MiB, limits.unacknowledgedBytes) + 2 * limits.inputBytes,
     inlineStateBytes,
     buildSnapshot:
-      code &&
-      ((no, path, signal) => compact({ folder, head, code, limits, trap, no, path }, signal)),
+      code && ((job, signal) => compact({ ...job, folder, head, code, limits, trap }, signal)),
   }
 }
 
@@ -100,14 +103,16 @@ function compact(job: CompactionJob, signal: AbortSignal): Promise<void> {
       signal,
       killSignal: 'SIGKILL',
     })
-    let result: string | undefined
-    child.on('message', (message) => {
-      result = String(message)
+    let result: CompactionResult | undefined
+    child.on('message', (message: CompactionResult) => {
+      result = message
     })
     child.on('error', (error) => child.pid === undefined && reject(error))
     child.on('close', (code, killedBy) => {
-      if (result === '') resolve()
-      else reject(new Error(result ?? `its process ended with ${killedBy ?? `exit code ${code}`}`))
+      const ending = `its process ended with ${killedBy ?? `exit code ${code}`}`
+      const { failure, hasDiffered }: CompactionResult = result ?? { failure: ending }
+      if (failure === undefined) resolve()
+      else reject(hasDiffered ? replayDiffers(failure) : new Error(failure))
     })
     child.send(job)
   })

@@ -14,6 +14,11 @@ import { type MixedMessage, writeMixed } from './mixed-version.js'
 import type { PacketWriter } from './packet.js'
 import { type StorageMessage, writeStorageMessage } from './storage-messages.js'
 import { isUpgradeMessage, type UpgradeMessage, writeUpgradeMessage } from './upgrade-messages.js'
+import {
+  isVerificationMessage,
+  type VerificationMessage,
+  writeVerificationMessage,
+} from './verification.js'
 
 /**
  * Type bytes, from `firstLinkType` on; `storage-messages.ts` has 36 to 40, 46 and 47, and `upgrade-messages.ts`
@@ -133,6 +138,7 @@ export type Message =
   | FrameMessage
   | AcknowledgeMessage
   | ProgressMessage
+  | VerificationMessage
   /**
    * Requests a state transfer. The follower numbers its requests in `ask`, which the replies
    * repeat. `highest` is the highest epoch that it knows of or may have used.
@@ -269,6 +275,7 @@ export function writeMessage(writer: PacketWriter, message: Message): void {
       writer.end()
       return
     default:
+      if (isVerificationMessage(message)) return writeVerificationMessage(writer, message)
       if (isUpgradeMessage(message)) writeUpgradeMessage(writer, message)
       else writeStorageMessage(writer, message)
   }

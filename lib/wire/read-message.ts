@@ -20,6 +20,7 @@ import {
 import { readMixedProgress, readNumbers } from './mixed-version.js'
 import { readStorageMessage } from './storage-messages.js'
 import { readUpgradeMessage } from './upgrade-messages.js'
+import { readVerificationMessage } from './verification.js'
 
 const sharedReader = new BodyReader()
 
@@ -95,7 +96,11 @@ function readFields(type: number, reader: BodyReader): Message | undefined {
     case messageType.problems:
       return readProblems(reader)
     default:
-      return readUpgradeMessage(type, reader) ?? readStorageMessage(type, reader)
+      return (
+        readUpgradeMessage(type, reader) ??
+        readVerificationMessage(type, reader) ??
+        readStorageMessage(type, reader)
+      )
   }
 }
 

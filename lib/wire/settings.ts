@@ -58,6 +58,13 @@ export const connectorKey = 'connector'
 /** Set by a member whose application has `migrate`. */
 export const migrateSetting: Settings = { [migrateKey]: 'yes' }
 
+/** The same with `onResultsDiffer: 'continue'`. Released members would refuse a key of its own. */
+export const continueSetting: Settings = { [migrateKey]: 'continue' }
+
+export function continuesIfResultsDiffer({ settings }: Pick<Sender, 'settings'>): boolean {
+  return settings[migrateKey] === continueSetting[migrateKey]
+}
+
 /** Set by an observer, which never becomes primary. */
 export const observeSetting: Settings = { [observeKey]: 'yes' }
 

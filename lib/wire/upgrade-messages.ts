@@ -26,7 +26,10 @@ export interface FrameResults {
   readonly digests: readonly number[]
 }
 
-/** Precedes the progress message that covers these frames. Frames without results are omitted. */
+/**
+ * Precedes the progress message that covers these frames. Between differing programs, frames without
+ * results are omitted.
+ */
 export interface ResultsMessage {
   readonly type: 'results'
   readonly epoch: Epoch

@@ -109,6 +109,13 @@ transition('it asks when its time has come', {
   to: { ...waiting, isHeldOff: false },
   effects: [{ type: 'request-transfer' }],
 })
+transition('an offer for a handover ends the back-off', {
+  from: waiting,
+  event: { type: 'load-offered' },
+  as: b,
+  to: { ...waiting, isHeldOff: false },
+  effects: [{ type: 'clear-timer', name: 'ask' }, { type: 'request-transfer' }],
+})
 transition('with no link at that time it asks over the next one', {
   from: { ...waiting, link: undefined },
   event: ask,

@@ -106,6 +106,7 @@ const inputs: readonly CoreInput[] = [
   { type: 'switchover-asked', deadline: millis(0) },
   { type: 'switchover-cancelled' },
   { type: 'drained' },
+  { type: 'load-offered' },
   { type: 'close-asked' },
   { type: 'broken' },
   { type: 'stalled', seq: 0n },

@@ -111,7 +111,7 @@ t.test('a hello with a fault in one field is none', async (t) => {
 })
 
 t.test('a later version may append, and is still understood', async (t) => {
-  const later = helloOf({ protocol: 4 })
+  const later = helloOf({ protocol: 5 })
   t.strictSame(decodeHello(Buffer.concat([bodyOf(encodeHello(later)), Uint8Array.of(0)])), later)
 })
 

@@ -224,7 +224,8 @@ t.test('whatever the bytes, reading does not throw', (t) => {
 })
 
 t.test('an unknown type is no message', (t) => {
-  const known = new Set<number>(Object.values(messageType))
+  // `diverged` and `offer-load` have no fields.
+  const known = new Set<number>([...Object.values(messageType), 50, 51])
   for (let type = 0; type < 256; type += 1) {
     if (!known.has(type)) t.equal(readMessage(Uint8Array.of(type)), undefined)
   }

@@ -67,6 +67,7 @@ export function onFenced(
     case 'link-down':
     case 'load-asked':
     case 'resume-refused':
+    case 'load-offered':
     case 'load-installed':
     case 'load-failed':
     case 'near':

@@ -11,6 +11,7 @@ import type { CoreConfig, LoadingState, StandbyState, State } from '../state.js'
 import {
   announce,
   assertNever,
+  chain,
   commonFields,
   emitRole,
   fence,
@@ -56,6 +57,8 @@ export function onLoading(
       return retryLater(state)
     case 'timer':
       return event.name === 'ask' ? onRetryTimer(state) : stay(state)
+    case 'load-offered':
+      return chain(go(state, { type: 'clear-timer', name: 'ask' }), onRetryTimer)
     case 'told-in-sync':
       return event.epoch === state.epoch && state.phase === 'catching-up'
         ? becomeStandby(state, config)

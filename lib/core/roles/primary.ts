@@ -89,6 +89,7 @@ export function onPrimary(
     case 'opened':
     case 'link-up':
     case 'resume-refused':
+    case 'load-offered':
     case 'load-installed':
     case 'load-failed':
     case 'told-in-sync':

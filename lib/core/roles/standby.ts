@@ -91,6 +91,7 @@ export function onStandby(
     case 'opened':
     case 'link-down':
     case 'load-asked':
+    case 'load-offered':
     case 'load-installed':
     case 'near':
     case 'covered':

@@ -85,6 +85,7 @@ export function onStarting(
     case 'load-asked':
     case 'resume-asked':
     case 'resume-refused':
+    case 'load-offered':
     case 'load-installed':
     case 'load-failed':
     case 'near':

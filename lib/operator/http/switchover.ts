@@ -150,9 +150,11 @@ export function parseSwitchoverRequest(body: unknown): SwitchoverRequest | strin
 function canCopyState({ member, mixed, problems }: Status): boolean {
   const isBlocking = (problem: Problem) =>
     problem.kind !== 'results-differ' &&
+    problem.kind !== 'diverged' &&
     !isWarning(problem) &&
     !isInvalidCertificateOf(member, problem)
-  return mixed?.awaitsHandover === true && !problems.some(isBlocking)
+  const hasDiverged = problems.some(({ kind }) => kind === 'diverged')
+  return (hasDiverged || mixed?.awaitsHandover === true) && !problems.some(isBlocking)
 }
 
 /** The pair is not ready then, but a switchover is the remedy. */

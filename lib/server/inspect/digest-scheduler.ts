@@ -1,8 +1,9 @@
 /**
  * Decides when the primary sends its follower a state digest (docs/PROTOCOL.md#16): every
  * `digestEvery` frames, and after `process` has thrown, since that may have left a change half done.
+ * A service's state is also due some time after any frame, so that a quiet pair compares it too.
  *
- * A small state is digested whole, after the frame at which that is due. A large one is digested in
+ * A small state is digested at once, after the frame at which that is due. A large one is digested in
  * a *pass* of slices, which a timer spreads out so that neither member pauses. A version 1 follower
  * understands only whole digests, which are then not started if they are expected to be too slow.
  */
@@ -34,8 +35,16 @@ const digestBytesPerMs = 40_000
 const minRetryMs = 10_000
 const maxRetryMs = 3_600_000
 
+/** The default `digestEvery` stands for this long on a quiet pair: 250 ms. */
+const quietMsPerFrame = 0.25
+/** A quiet pair rests this many times as long as its last pass took. */
+const quietRestFactor = 4
+
 type DigestSource = Pick<Replica<unknown>, 'frameNo' | 'lastFaultFrame' | 'digests' | 'markEqual'>
-type DigestTarget = Pick<OutboundStream, 'digest' | 'epoch' | 'isReadyForSlice' | 'pump'>
+type DigestTarget = Pick<
+  OutboundStream,
+  'digest' | 'compare' | 'comparesByValue' | 'isMonitored' | 'epoch' | 'isReadyForSlice' | 'pump'
+>
 type DigestOptions = Pick<
   ServerOptions<unknown>,
   'clock' | 'digestEvery' | 'digestSliceWork' | 'ackTimeoutMs' | 'region'
@@ -47,6 +56,7 @@ interface Pass {
   /** The frames after which the first and the latest slice were computed. */
   startFrameNo: number
   lastFrameNo: number
+  readonly startedAt: Instant
   lastAt: Instant
   nextIndex: number
   timer: Timer | undefined
@@ -66,6 +76,8 @@ export class DigestScheduler {
   #slowDigests = 0
   #isSliced = false
   #pass: Pass | undefined
+  #lastPassMs = 0
+  #quietTimer: Timer | undefined
 
   constructor(replica: DigestSource, options: DigestOptions) {
     this.#replica = replica
@@ -103,6 +115,8 @@ export class DigestScheduler {
 
   /** Call when the stream or its link ends, because the follower may have missed a slice. */
   cancelPass(): void {
+    this.#quietTimer?.clear()
+    this.#quietTimer = undefined
     this.#pass?.timer?.clear()
     this.#pass = undefined
   }
@@ -113,10 +127,32 @@ export class DigestScheduler {
    */
   afterFrame(outbound: DigestTarget | undefined, batchStartedAt: Instant): void {
     const { frameNo, lastFaultFrame } = this.#replica
-    const { digestEvery, digestSliceWork, region } = this.#options
-    if (outbound === undefined || digestEvery === 0 || this.#pass !== undefined) return
+    const { digestEvery } = this.#options
+    if (outbound === undefined || digestEvery === 0) return
+    if (this.#quietTimer === undefined) this.compareSoon(outbound)
     if (frameNo - this.#comparedAt < digestEvery && lastFaultFrame <= this.#comparedAt) return
-    if (batchStartedAt < this.#pausedUntil) return
+    if (this.#pass === undefined && batchStartedAt >= this.#pausedUntil) this.#start(outbound)
+  }
+
+  /** Compares a service's state after the frames so far, even if no more follow. */
+  compareSoon(outbound: DigestTarget): void {
+    const { digestEvery } = this.#options
+    if (!outbound.isMonitored || digestEvery === 0) return
+    const delayMs = Math.max(digestEvery * quietMsPerFrame, quietRestFactor * this.#lastPassMs, 10)
+    const { frameNo } = this.#replica
+    this.#quietTimer ??= this.#clock.setTimer(millis(delayMs), () => {
+      this.#quietTimer = undefined
+      const isResting = this.#pass !== undefined || this.#clock.now() < this.#pausedUntil
+      if (this.#comparedAt < frameNo && !isResting && outbound.isReadyForSlice) {
+        this.#start(outbound)
+        outbound.pump()
+      }
+      if (this.#comparedAt < this.#replica.frameNo) this.compareSoon(outbound)
+    })
+  }
+
+  #start(outbound: DigestTarget): void {
+    const { digestSliceWork, region } = this.#options
     const expectedMs = Math.min(
       this.#replica.digests.expectedMs / 2,
       this.stateBytes / digestBytesPerMs,
@@ -151,7 +187,8 @@ export class DigestScheduler {
 
   #beginPass(outbound: DigestTarget, work: number): Pass {
     const { frameNo } = this.#replica
-    const times = { startFrameNo: frameNo, lastFrameNo: frameNo, lastAt: this.#clock.now() }
+    const now = this.#clock.now()
+    const times = { startFrameNo: frameNo, lastFrameNo: frameNo, startedAt: now, lastAt: now }
     this.#pass = { outbound, work, nextIndex: 0, timer: undefined, ...times }
     return this.#pass
   }
@@ -171,6 +208,8 @@ export class DigestScheduler {
     let result: SliceResult | undefined
     try {
       result = this.#replica.digests.slice({ index, work })
+      if (outbound.comparesByValue && result?.isLast && index === 0)
+        this.#replica.digests.journalWhole()
     } catch (error) {
       return this.#failPass(reasonOf(error))
     }
@@ -183,14 +222,18 @@ export class DigestScheduler {
     }
     if (index === 0) pass.startFrameNo = frameNo
     if (result.isLast) this.#pass = undefined
-    if (result.isLast && index === 0) return this.#sendWhole(outbound, startedAt)
-    outbound.digest({ frameNo, digest: result.digest, slice: { index, work } })
-    const isLight = frameNo - pass.lastFrameNo <= lightFramesPerMs * (startedAt - pass.lastAt)
+    const isSmall = result.isLast && index === 0
+    if (outbound.comparesByValue) outbound.compare({ ...result, frameNo, scope: 'all', checkNo: 0 })
+    else if (isSmall) return this.#sendWhole(outbound, startedAt)
+    else outbound.digest({ frameNo, digest: result.digest, slice: { index, work } })
+    const isLight =
+      !isSmall && frameNo - pass.lastFrameNo <= lightFramesPerMs * (startedAt - pass.lastAt)
     const restMs =
       (isHuge ? tookMs : Math.min(tookMs, maxSliceMs)) * (isLight ? lightRestFactor : restFactor)
     Object.assign(pass, { nextIndex: index + 1, lastFrameNo: frameNo, lastAt: startedAt })
     if (!result.isLast) return this.#scheduleSlice(pass, restMs)
     this.#comparedAt = pass.startFrameNo
+    this.#lastPassMs = elapsed(pass.startedAt, startedAt)
     this.#error = undefined
     this.#rest(restMs)
   }

@@ -2,25 +2,47 @@
  * Compares a follower's state and outputs with the primary's, and reports a difference as a fault.
  * The states of different programs are not compared. If their outputs may differ too,
  * `MixedOutputTracker` interprets the reports.
+ *
+ * The follower of an `app` resynchronizes at once. A service may differ in every call, and would then
+ * never have a standby. Its follower therefore stays able to take over until a *repair* is due
+ * (docs/PROTOCOL.md#29).
  */
 
 import { PairError, reasonOf } from '../../api/errors.js'
 import type { SyncLossReason } from '../../core/event.js'
-import type { ClockPort } from '../../ports/clock.js'
+import type { ClockPort, Timer } from '../../ports/clock.js'
 import type { ServerEvents } from '../../ports/server.js'
-import { type Epoch, elapsed } from '../../util/branded.js'
+import { type Epoch, elapsed, millis } from '../../util/branded.js'
 import type { StateDigest } from '../../wire/message.js'
+import type { FrameResults } from '../../wire/upgrade-messages.js'
+import type { Comparison } from '../../wire/verification.js'
 import type { ServerContext } from '../context.js'
 import { MixedOutputTracker, toLocalTimerFrame } from '../mixed-version.js'
 import type { LoggedFrame } from '../replica/frame-log.js'
 import type { Replica } from '../replica/replica.js'
 import type { OutputReport } from '../replication/inbound.js'
 import type { VersionComparison } from '../version-comparison.js'
+import { ResultMonitor } from './result-monitor.js'
+import type { StatePass } from './state-digests.js'
 
 const divergenceAdvice =
   'the standby will resynchronize. Look for a clock, randomness or I/O in process().'
 
+const serviceAdvice =
+  'Look for a clock, randomness, a file, the environment or a module variable in the handler; ' +
+  'strict: true replicates the first two'
+
+/** A verdict on a failed primary comes within one window, and must find the standby in sync. */
+const repairAfterWindows = 2
+/** Between two repairs: long enough that the core does not count them as consecutive resyncs. */
+const repairEveryWindows = 12
+/** The rest after a repair as a multiple of its duration, so that repairs take 5 % of the time. */
+const repairRestFactor = 19
+const maxRepairRestMs = 600_000
+
 export class DivergenceCheck<State> {
+  /** Describes how the state of a service has come to differ, until it is replaced or takes over. */
+  cause: string | undefined
   /** Why the last digest could not be computed here. */
   failure: string | undefined
   readonly #replica: Replica<State>
@@ -33,8 +55,20 @@ export class DivergenceCheck<State> {
   #isSameProgram = true
   /** Whether the primary's digests include the results since the stream began. */
   #hasResults = false
+  readonly #context: ServerContext<State>
+  readonly #repair: (reason: SyncLossReason) => void
+  #monitor: ResultMonitor | undefined
+  /** The primary's check that is in progress. */
+  #check: StatePass | undefined
+  #repairTimer: Timer | undefined
+  #repairStartedAt: number | undefined
+  #nextRepairAt = 0
 
-  constructor({ replica, options, versions, events }: ServerContext<State>) {
+  /** `repair` makes the member resynchronize. */
+  constructor(context: ServerContext<State>, repair: (reason: SyncLossReason) => void) {
+    const { replica, options, versions, events } = context
+    this.#context = context
+    this.#repair = repair
     this.#replica = replica
     this.#clock = options.clock
     this.#versions = versions
@@ -59,6 +93,81 @@ export class DivergenceCheck<State> {
     this.#isSameProgram = match === 'equal'
     this.#hasResults = peerProtocol >= 3
     this.#mixedOutputs = match === 'mixed' ? new MixedOutputTracker(ledger, frameNo) : undefined
+    this.#monitor = this.#versions.isMonitored
+      ? new ResultMonitor(this.#replica.results)
+      : undefined
+    this.cause = undefined
+    this.stop()
+    if (this.#repairStartedAt === undefined) return
+    const now = this.#clock.now()
+    const restMs = Math.min(maxRepairRestMs, repairRestFactor * (now - this.#repairStartedAt))
+    this.#nextRepairAt = now + repairEveryWindows * this.#context.agreed.current.windowMs + restMs
+    this.#repairStartedAt = undefined
+  }
+
+  /** The stream has ended. */
+  stop(): void {
+    this.#repairTimer?.clear()
+    this.#repairTimer = undefined
+    this.#check = undefined
+  }
+
+  /** This member's state becomes the pair's. Returns `ResultMonitor.uncomparedFrames`. */
+  onPromotion(): number {
+    const { cause } = this
+    const uncomparedFrames = this.#monitor?.uncomparedFrames ?? 0
+    this.cause = undefined
+    this.#monitor = undefined
+    if (cause === undefined) return uncomparedFrames
+    const text = `this member has taken over although ${cause}; its state may contradict answers that clients were given`
+    this.#events.fault(new PairError('ERR_HOTPAIR_DIVERGED', text))
+    return uncomparedFrames
+  }
+
+  expect(frames: readonly FrameResults[]): void {
+    this.#monitor?.expect(frames)
+  }
+
+  /** Compares the results of the frame just processed. */
+  checkResults(frameNo: number): void {
+    const found = this.#monitor?.findDifference(frameNo)
+    if (found === undefined || this.cause !== undefined) return
+    this.#onServiceDiverged(`${found} in frame ${frameNo} differs from the primary's`, 'divergence')
+  }
+
+  #onServiceDiverged(cause: string, reason: SyncLossReason): void {
+    this.cause = cause
+    this.#scheduleRepair(reason)
+    const text = `${cause}; the standby will resynchronize, and a failover until then keeps its own results. ${serviceAdvice}`
+    this.#events.fault(new PairError('ERR_HOTPAIR_DIVERGED', text), this.#replica.frameNo)
+  }
+
+  #scheduleRepair(reason: SyncLossReason): void {
+    const minMs = repairAfterWindows * this.#context.agreed.current.windowMs
+    const delayMs = Math.max(minMs, this.#nextRepairAt - this.#clock.now())
+    this.#repairTimer = this.#clock.setTimer(millis(delayMs), () => {
+      if (!this.#context.canRejoin()) return this.#scheduleRepair(reason)
+      this.#repairStartedAt = this.#clock.now()
+      this.#repair(reason)
+    })
+  }
+
+  /** Confirms a slice of the primary's check, unless that or anything before it has differed. */
+  #answerCheck(comparison: Comparison): SyncLossReason | undefined {
+    const { slice, scope, checkNo } = comparison
+    if (this.cause !== undefined) return 'divergence'
+    if (slice.index === 0) this.#check = this.#replica.digests.createPass(scope)
+    let isEqual = false
+    try {
+      isEqual = this.#check?.matches(comparison) === true
+    } catch (error) {
+      this.failure = reasonOf(error)
+      return 'state'
+    }
+    if (isEqual) return void this.#context.peer.send({ type: 'verified', checkNo })
+    // Other code may store other values on purpose.
+    if (this.#isSameProgram) this.#onStatesDiffer()
+    return 'state'
   }
 
   /** Returns the primary's frame in the form that this member's version must process. */
@@ -74,22 +183,43 @@ export class DivergenceCheck<State> {
   }
 
   /** Compares the state with the primary's digest for the last frame processed. */
-  checkState({ frameNo, digest, slice }: StateDigest, epoch: Epoch): SyncLossReason | undefined {
-    if (!this.#isSameProgram) return undefined
+  checkState(expected: StateDigest | Comparison, epoch: Epoch): SyncLossReason | undefined {
+    if ('checkNo' in expected && expected.checkNo > 0) return this.#answerCheck(expected)
+    if (!this.#isSameProgram || this.cause !== undefined) return undefined
+    const { frameNo, digest, slice } = expected
+    const guide = 'repeats' in expected ? expected.repeats : undefined
     let own: { readonly digest: bigint; readonly isLast: boolean } | undefined
     try {
       own = slice
-        ? this.#replica.digests.slice(slice)
+        ? this.#replica.digests.slice(slice, guide)
         : { digest: this.#wholeDigest(), isLast: true }
+      if (own?.isLast && slice?.index === 0) this.#replica.digests.journalWhole()
     } catch (error) {
       this.failure = reasonOf(error)
     }
     if (slice?.index === 0) this.#passStartedAt = frameNo
     if (own === undefined) return undefined
-    if ((own.digest ^ BigInt(this.#hasResults ? this.#replica.results.total : 0)) === digest) {
+    if (
+      (own.digest ^ BigInt(this.#hasResults && !guide ? this.#replica.results.total : 0)) ===
+      digest
+    ) {
       if (slice === undefined) this.markEqual(epoch)
       else if (own.isLast) this.#onPassEqual()
       return undefined
+    }
+    return this.#onStatesDiffer()
+  }
+
+  #onStatesDiffer(): SyncLossReason | undefined {
+    const { frameNo } = this.#replica
+    const commands = this.#monitor?.commandsSince(this.#equalAt)
+    if (commands) {
+      const suspects =
+        commands.length > 0
+          ? `command ${commands.join(' or ')}`
+          : 'a timer, a message, a query or a replay of the log'
+      const cause = `the state differs from the primary's at frame ${frameNo}, after ${suspects}`
+      return void this.#onServiceDiverged(cause, 'state')
     }
     const text =
       `the states or replies of the members differ after frame ${frameNo} ` +

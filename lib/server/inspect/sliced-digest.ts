@@ -3,9 +3,9 @@
  * (docs/PROTOCOL.md#16). The result describes no single frame. It is equal on two members that
  * compute slices of the same size after the same frames, unless their states differ.
  *
- * The walk is depth-first and does not number objects, so its memory does not grow with the state.
- * It skips only the objects on its path, large ones that it has finished, and a sample of those
- * visited in the current slice. A small shared object may be hashed again, at a bounded cost.
+ * The walk is depth-first and remembers few objects (`VisitedObjects`), so it needs little memory. A
+ * small shared object may be hashed again, at a bounded cost. Logs hold these digests, so a change of
+ * the walk needs a new version in `wire/verification.ts`.
  */
 
 import { types } from 'node:util'
@@ -13,6 +13,7 @@ import { Hash64 } from '../../util/hash64.js'
 import { type AnyObject, isObject } from './clone-check.js'
 import { digestOf, hashPrimitive, maxHoleRun } from './digest.js'
 import { requireHeap } from './heap-guard.js'
+import { VisitedObjects } from './visited-objects.js'
 
 /** Work is counted in values. These amounts of text and binary data take as long as one value. */
 const charactersPerValue = 16
@@ -42,12 +43,14 @@ const kinds = {
 const visitedTag = 40
 const holeTag = 41
 const endTag = 42
+const differsTag = 43
 type Kind = (typeof kinds)[keyof typeof kinds]
 
 const noText: AnyObject = {}
 
 /** A container on the path, and how far it is hashed. */
 class Level {
+  no = 0
   object: AnyObject
   readonly kind: Kind
   /** The walk's total work when this level began. */
@@ -75,10 +78,8 @@ export class SlicedDigest {
   mostKeys = 0
   readonly #hash = new Hash64()
   readonly #path: Level[] = []
-  readonly #finished = new WeakSet<object>()
-  readonly #sampled = new Set<object>()
-  /** How many levels of the path are in `#sampled`. */
-  #sampledDepth = 0
+  readonly #visited = new VisitedObjects(this.#path)
+  #levels = 0
   #work = 0
 
   constructor(root: unknown) {
@@ -89,8 +90,22 @@ export class SlicedDigest {
     return this.#path.length === 0
   }
 
-  /** Hashes about `work` more values. Returns the digest of all values so far. */
-  advance(work: number): bigint {
+  /** The work done so far. */
+  get work(): number {
+    return this.#work
+  }
+
+  /** Those of the last slice, unless it had a guide. */
+  get repeats(): readonly number[] {
+    return this.#visited.repeats
+  }
+
+  /**
+   * Hashes about `work` more values. Returns the digest of all values so far. With the `repeats` of
+   * another state as `guide`, object identity does not count.
+   */
+  advance(work: number, guide?: readonly number[]): bigint {
+    this.#visited.beginSlice(guide)
     const path = this.#path
     this.mostKeys = 0
     this.#followReplacements()
@@ -99,8 +114,7 @@ export class SlicedDigest {
     let sampleAt = 0
     for (let level = path.at(-1); level && this.#work < end; level = path.at(-1)) {
       if (this.#work >= sampleAt) {
-        for (const { object } of path.slice(this.#sampledDepth)) this.#sampled.add(object)
-        this.#sampledDepth = path.length
+        this.#visited.samplePath()
         sampleAt = this.#work + sampleEvery
       }
       if (level.position < level.end || (level.isAtKey && level.kind === kinds.map)) {
@@ -108,11 +122,8 @@ export class SlicedDigest {
         continue
       }
       path.pop()
-      this.#sampledDepth = Math.min(this.#sampledDepth, path.length)
-      if (this.#work - level.startedAt >= largeWork) this.#finished.add(level.object)
+      this.#visited.finish(level, this.#work - level.startedAt >= largeWork)
     }
-    this.#sampled.clear()
-    this.#sampledDepth = 0
     return this.#hash.digest()
   }
 
@@ -215,7 +226,8 @@ export class SlicedDigest {
   }
 
   #enter(object: AnyObject): void {
-    if (this.#isVisited(object)) return this.#hash.word(visitedTag)
+    const found = this.#visited.classify(object)
+    if (found !== 'new') return this.#hash.word(found === 'repeat' ? visitedTag : differsTag)
     const kind = kindOf(object)
     if (kind === kinds.properties) this.#enterProperties(object)
     else if (kind === kinds.leaf) this.#hashLeaf(object)
@@ -247,17 +259,10 @@ export class SlicedDigest {
     return keys
   }
 
-  #isVisited(object: AnyObject): boolean {
-    const path = this.#path
-    for (let depth = this.#sampledDepth; depth < path.length; depth += 1) {
-      if (path[depth]?.object === object) return true
-    }
-    return this.#sampled.has(object) || this.#finished.has(object)
-  }
-
   #push(object: AnyObject, kind: Kind, size: number): Level {
     const level = new Level(object, kind, this.#work)
     level.end = size
+    level.no = this.#levels++
     this.#hash.word(kind)
     this.#hash.word(size | 0)
     if (this.#path.push(level) % checkHeapEveryLevels === 0) requireHeap(0, 'the state digest')
@@ -272,6 +277,13 @@ export class SlicedDigest {
     this.#work += chunkValues
     hashPrimitive(this.#hash, digestOf(object))
   }
+}
+
+/** Whether two states hold the same values, however they share objects. */
+export function areEqualByValue(one: unknown, other: unknown): boolean {
+  const reference = new SlicedDigest([one])
+  const digest = reference.advance(Number.POSITIVE_INFINITY)
+  return new SlicedDigest([other]).advance(reference.work + 1, reference.repeats) === digest
 }
 
 /** What `level` holds now at the place where the next level was found. */

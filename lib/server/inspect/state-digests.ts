@@ -2,7 +2,16 @@
 
 import type { JournalPort } from '../../ports/journal.js'
 import type { DigestSlice } from '../../wire/message.js'
+import { type DigestScope, maxRepeats, type PassSlice } from '../../wire/verification.js'
 import { SlicedDigest } from './sliced-digest.js'
+
+/** A slice takes about 0.2 ms. A state of a few hundred objects needs only one. */
+export const defaultSliceWork = 3_072
+
+/** For a pass that something waits for. With one slice a millisecond, it takes a third of the time. */
+export function fastSliceWork(sliceWork: number = defaultSliceWork): number {
+  return 2 * sliceWork
+}
 
 interface DigestSource {
   /** Receives each digest. */
@@ -12,12 +21,11 @@ interface DigestSource {
   frameNo(): number
   whole(): bigint
   /** What a pass walks. */
-  root(): unknown
+  root(scope: DigestScope): unknown
   runBlocking<Result>(run: () => Result): Result
 }
 
-export interface SliceResult {
-  readonly digest: bigint
+export interface SliceResult extends PassSlice {
   readonly isLast: boolean
   /** The largest step that could not be divided. */
   readonly mostKeys: number
@@ -26,8 +34,8 @@ export interface SliceResult {
 export class StateDigests {
   readonly #source: DigestSource
   #expectedMs = 0
-  /** The pass in progress, and the index of its next slice. */
-  #pass: { readonly walk: SlicedDigest; nextIndex: number } | undefined
+  /** The periodic pass in progress. */
+  #pass: StatePass | undefined
 
   constructor(source: DigestSource) {
     this.#source = source
@@ -55,22 +63,69 @@ export class StateDigests {
     return digest
   }
 
-  /** Index 0 starts a pass. Returns undefined if the previous slice was not computed here. */
-  slice(slice: DigestSlice): SliceResult | undefined {
+  /** A program that has turned digests off does not expect its `snapshot` to be called for one. */
+  allowsPass(digestEvery: number): boolean {
+    return digestEvery > 0 || !this.#source.isConverted
+  }
+
+  /** Begins a pass beside the periodic one. The journal does not get it. */
+  createPass(scope: DigestScope): StatePass {
+    return new StatePass(this.#source, scope)
+  }
+
+  /**
+   * Advances the periodic pass, which index 0 starts. Returns undefined if the previous slice was not
+   * computed here.
+   */
+  slice(slice: DigestSlice, guide?: readonly number[]): SliceResult | undefined {
     const source = this.#source
     const isFirst = slice.index === 0
-    if (isFirst)
-      this.#pass = { walk: new SlicedDigest(source.runBlocking(source.root)), nextIndex: 0 }
-    const pass = this.#pass
+    const pass = isFirst ? this.createPass('all') : this.#pass
     this.#pass = undefined
     if (pass?.nextIndex !== slice.index) return undefined
-    const digest = source.runBlocking(() => pass.walk.advance(slice.work))
-    const isLast = pass.walk.isComplete
-    pass.nextIndex += 1
-    if (!isLast) this.#pass = pass
+    const result = pass.advance(slice.work, guide)
+    if (!result.isLast) this.#pass = pass
     // A state that fits into one slice gets a whole digest instead.
-    if (!isLast || !isFirst) source.journal?.digest(source.frameNo(), digest, slice)
-    const mostKeys = isFirst && source.isConverted ? Number.POSITIVE_INFINITY : pass.walk.mostKeys
-    return { digest, isLast, mostKeys }
+    if (!result.isLast || !isFirst) source.journal?.digest(source.frameNo(), result.digest, slice)
+    return result
+  }
+
+  /** Gives the journal, if there is one, the whole digest of a state that fits into one slice. */
+  journalWhole(): void {
+    if (this.#source.journal) this.whole()
+  }
+}
+
+/** One walk over a state. Its methods throw if `app.snapshot` fails or the heap is short. */
+export class StatePass {
+  nextIndex = 0
+  readonly #source: DigestSource
+  readonly #scope: DigestScope
+  #walk: SlicedDigest | undefined
+
+  constructor(source: DigestSource, scope: DigestScope) {
+    this.#source = source
+    this.#scope = scope
+  }
+
+  advance(work: number, guide?: readonly number[]): SliceResult {
+    const source = this.#source
+    const index = this.nextIndex++
+    return source.runBlocking(() => {
+      this.#walk ??= new SlicedDigest(source.root(this.#scope))
+      const walk = this.#walk
+      const digest = walk.advance(work, guide)
+      const { isComplete: isLast, repeats } = walk
+      if (repeats.length > maxRepeats) throw new RangeError('the state is nested too deeply')
+      const mostKeys = index === 0 && source.isConverted ? Number.POSITIVE_INFINITY : walk.mostKeys
+      // Only the work ends a guided walk in a cycle that this state lacks.
+      const slice = { index, work: isLast && index === 0 ? Math.min(work, walk.work + 1) : work }
+      return { slice, digest, repeats, isLast, mostKeys }
+    })
+  }
+
+  /** Takes the same step as another state has, and returns whether it has found the same values. */
+  matches({ slice, digest, repeats }: PassSlice): boolean {
+    return this.advance(slice.work, repeats).digest === digest
   }
 }

@@ -9,6 +9,7 @@
 import { PairError } from '../../api/errors.js'
 import type { SkippedFrame } from '../../api/events.js'
 import type { App } from '../../api/options.js'
+import { programOf } from '../../api/program.js'
 import type { JournalPort } from '../../ports/journal.js'
 import type { OutboxPort } from '../../ports/outbox.js'
 import type { LoopPort, ServerEvents } from '../../ports/server.js'
@@ -16,6 +17,7 @@ import { Arena } from '../../util/arena.js'
 import { type Epoch, epochOf, frameNo, type HistoryId, type Instant } from '../../util/branded.js'
 import type { SegmentCause } from '../../wire/journal.js'
 import type { RenumberEntry } from '../../wire/storage-entries.js'
+import type { DigestScope } from '../../wire/verification.js'
 import { StateDigests } from '../inspect/state-digests.js'
 import type { Channel } from '../output/channels.js'
 import { Ledger, type ProducedOutput } from '../output/ledger.js'
@@ -131,9 +133,16 @@ export class Replica<State> {
       isConverted: stateStore.isConverted,
       frameNo: () => this.#frameNo,
       whole: () => stateStore.digest(this.current?.state, timers.list()),
-      root: () => [this.stateData(), timers.list()],
+      root: (scope) => this.#rootOf(scope, programOf(app) !== undefined),
       runBlocking: (run) => this.runBlocking(run),
     })
+  }
+
+  #rootOf(scope: DigestScope, isService: boolean): unknown {
+    if (scope === 'none') return undefined
+    const all = this.stateData()
+    const data: unknown = isService && scope !== 'all' ? Reflect.get(Object(all), 'state') : all
+    return scope === 'state' ? [data] : [data, this.timers.list()]
   }
 
   get limits(): ReplicaLimits {

@@ -20,6 +20,7 @@ import type {
   StateDigest,
 } from '../../wire/message.js'
 import type { MixedProgressMessage } from '../../wire/mixed-version.js'
+import type { Comparison } from '../../wire/verification.js'
 import type { PeerConnection } from '../context.js'
 import { FrameLog, type LoggedFrame } from '../replica/frame-log.js'
 
@@ -117,6 +118,7 @@ export class InboundStream {
         if (message.epoch === this.#epoch) this.#reports.addSaid(message)
         return true
       case 'digest':
+      case 'compare':
         if (message.epoch === this.#epoch) this.#digests.add(message)
         this.#handlers.changed()
         return true
@@ -198,7 +200,7 @@ export class InboundStream {
   }
 
   /** The primary's next digest for the last frame taken. */
-  takeDigest(): StateDigest | undefined {
+  takeDigest(): StateDigest | Comparison | undefined {
     return this.#digests.take(this.#lastProcessed)
   }
 
@@ -313,11 +315,13 @@ class AckState {
  * or out of order is dropped, which only loses one comparison or pass.
  */
 export class ExpectedDigests {
-  readonly #queue = new Deque<StateDigest>()
+  readonly #queue = new Deque<StateDigest | Comparison>()
   /** The last digest was dropped, so the rest of its pass must be dropped too. */
   #hasDropped = false
 
-  add(digest: StateDigest): void {
+  add(digest: StateDigest | Comparison): void {
+    // The primary waits for the answer to a check, and bounds how many slices are unanswered.
+    if ('checkNo' in digest && digest.checkNo > 0) return void this.#queue.push(digest)
     const { last, length } = this.#queue
     const continuesPass = digest.slice !== undefined && digest.slice.index > 0
     const isOutOfOrder = last !== undefined && last.frameNo > digest.frameNo
@@ -327,7 +331,7 @@ export class ExpectedDigests {
   }
 
   /** Removes the digests before `frameNo`, and the next one for that frame, which it returns. */
-  take(frameNo: number): StateDigest | undefined {
+  take(frameNo: number): StateDigest | Comparison | undefined {
     for (let { first } = this.#queue; first !== undefined; { first } = this.#queue) {
       if (first.frameNo > frameNo) return undefined
       this.#queue.shift()

@@ -24,6 +24,7 @@ import {
 import type { MixedProgressMessage } from '../../wire/mixed-version.js'
 import { PacketWriter } from '../../wire/packet.js'
 import type { FrameResults } from '../../wire/upgrade-messages.js'
+import type { Comparison } from '../../wire/verification.js'
 import { FrameLog, type LoggedFrame } from '../replica/frame-log.js'
 
 /** Bytes of frames that are collected for one socket write. */
@@ -60,6 +61,10 @@ export interface StreamStart {
   readonly frameNo: number
   /** The follower runs other code, and acknowledges only frames whose results it has matched. */
   readonly isCompared?: boolean
+  /** The follower runs the same service, and compares results after it has acknowledged a frame. */
+  readonly isMonitored?: boolean
+  /** The follower takes `compare` in place of `digest`. */
+  readonly comparesByValue?: boolean
   /** The follower cannot read the metadata of a broker's messages. */
   readonly omitsMetadata?: boolean
 }
@@ -87,6 +92,10 @@ export class OutboundStream {
   readonly requestNo: number
   readonly epoch: Epoch
   readonly isCompared: boolean
+  readonly isMonitored: boolean
+  readonly comparesByValue: boolean
+  /** The follower has rebuilt its state by replay, so it is not caught up until that is verified. */
+  awaitsVerification = false
   readonly #omitsMetadata: boolean
   readonly #handlers: OutboundHandlers
   readonly #writer: PacketWriter
@@ -120,11 +129,11 @@ export class OutboundStream {
   #urgentFrameNo = 0
   #reportedFrameNo: number
   readonly #notices = new NoticeQueue()
-  /** The results of unacknowledged frames, and how many of them this link has carried. */
-  readonly #results = new Deque<FrameResults>()
+  /** The results that the follower may lack, and how many of them this link has carried. */
+  readonly #results = new Deque<FrameResults & { progressNo: number }>()
   #writtenResults = 0
   /** A newer digest replaces one that is not written yet. */
-  #pendingDigest: StateDigest | undefined
+  #pendingDigest: StateDigest | Comparison | undefined
   /** The last frame on the primary's disk, and the last that was reported on this link. */
   #durable = -1
   #reportedDurable = -1
@@ -135,11 +144,14 @@ export class OutboundStream {
 
   constructor(
     follower: Incarnation,
-    { requestNo, epoch, frameNo, isCompared = false, omitsMetadata = false }: StreamStart,
+    start: StreamStart,
     maxPacketBytes: number,
     handlers: OutboundHandlers,
   ) {
+    const { requestNo, epoch, frameNo, isCompared = false, omitsMetadata = false } = start
     this.follower = follower
+    this.isMonitored = start.isMonitored ?? false
+    this.comparesByValue = start.comparesByValue ?? false
     this.requestNo = requestNo
     this.epoch = epoch
     this.isCompared = isCompared
@@ -218,7 +230,8 @@ export class OutboundStream {
 
   /** Whether a slice of a digest would be written promptly, without replacing the previous one. */
   get isReadyForSlice(): boolean {
-    return this.#isWritable && this.#isNearlyCaughtUp && this.#pendingDigest === undefined
+    const isFollowing = this.#isNearlyCaughtUp || this.awaitsVerification
+    return this.#isWritable && isFollowing && this.#pendingDigest === undefined
   }
 
   // The link
@@ -331,9 +344,18 @@ export class OutboundStream {
     this.#pendingDigest = { ...digest, digest: digest.digest ^ results }
   }
 
+  /** As `digest`. The follower compares results by themselves, so they are not mixed in. */
+  compare(comparison: Comparison): void {
+    this.#pendingDigest = comparison
+    this.hurry(comparison.frameNo)
+  }
+
   /** Queues the results of the frame just processed. They are written before its progress. */
   results(frameNo: number, digests: readonly number[]): void {
-    if (digests.length > 0) this.#results.push({ frameNo, digests })
+    if (digests.length > 0 || this.isMonitored)
+      this.#results.push({ frameNo, digests, progressNo: 0 })
+    // They must leave before the answer does, or a crash could change that unnoticed.
+    if (digests.length > 0) this.hurry(frameNo)
   }
 
   /** Queues the last frame on the primary's disk, if there is news. */
@@ -384,7 +406,9 @@ export class OutboundStream {
     const pending = this.#pendingDigest
     if (pending === undefined || this.#nextToWrite <= pending.frameNo) return
     this.#pendingDigest = undefined
-    writeMessage(this.#writer, { type: 'digest', epoch: this.epoch, ...pending })
+    const { epoch } = this
+    if ('scope' in pending) writeMessage(this.#writer, { type: 'compare', epoch, ...pending })
+    else writeMessage(this.#writer, { type: 'digest', epoch, ...pending })
   }
 
   #writeDurable(): void {
@@ -414,10 +438,14 @@ export class OutboundStream {
 
   #writeResults(): void {
     while (this.#writtenResults < this.#results.length) {
-      const length = Math.min(maxResultFrames, this.#results.length - this.#writtenResults)
-      const frames = Array.from({ length }, () => this.#results.at(this.#writtenResults++))
-      const message = { epoch: this.epoch, frames: frames.filter((each) => each !== undefined) }
-      writeMessage(this.#writer, { type: 'results', ...message })
+      const frames: FrameResults[] = []
+      while (frames.length < maxResultFrames && this.#writtenResults < this.#results.length) {
+        const frame = this.#results.at(this.#writtenResults++)
+        if (frame === undefined) break
+        frame.progressNo = this.#progressNo
+        frames.push(frame)
+      }
+      writeMessage(this.#writer, { type: 'results', epoch: this.epoch, frames })
     }
   }
 
@@ -448,10 +476,13 @@ export class OutboundStream {
       const { bytes } = this.#unacked
       this.#unacked.trim(message.frameNo)
       this.#acknowledgedBytes += bytes - this.#unacked.bytes
-      while ((this.#results.first?.frameNo ?? Number.POSITIVE_INFINITY) <= message.frameNo) {
-        this.#results.shift()
-        this.#writtenResults = Math.max(0, this.#writtenResults - 1)
-      }
+    }
+    while (
+      this.#writtenResults > 0 &&
+      (this.#results.first?.progressNo ?? 0) <= message.progressNo
+    ) {
+      this.#results.shift()
+      this.#writtenResults -= 1
     }
     if (hasAdvanced) this.#waitingSince = this.#isAllAcked ? undefined : now
     return { hasAdvanced, notices }
@@ -460,7 +491,7 @@ export class OutboundStream {
   /** Calls `nearlyCaughtUp` and `caughtUp`, each once, when acknowledgements have come that far. */
   reportCatchUp(): void {
     const isCandidate = !this.#isNearlyCaughtUp && this.#snapshot === undefined
-    if (isCandidate && this.#unacked.spanMs <= maxPairingLagMs) {
+    if (isCandidate && !this.awaitsVerification && this.#unacked.spanMs <= maxPairingLagMs) {
       this.#isNearlyCaughtUp = true
       this.#handlers.nearlyCaughtUp()
     }

@@ -84,6 +84,11 @@ export class TransferReceiver<State> {
     return this.#requestNo
   }
 
+  /** Whether a request is unanswered, or its answer is still arriving. */
+  get isBusy(): boolean {
+    return this.#current !== undefined
+  }
+
   /** Undefined unless the pages of a shared state are being received. */
   get pageProgress(): RegionProgress | undefined {
     return this.#pages?.progress

@@ -32,6 +32,8 @@ export class TransferSender<State> implements SenderPort {
   /** Why the last transfer over this link failed, and how many have, until one succeeds. */
   failure: string | undefined
   failureCount = 0
+  /** The follower has lost sync over this link because it differed. It may do so again at any frame. */
+  hasFollowerDiverged = false
   readonly #context: ServerContext<State>
   readonly #storage: TransferStorage<State> | undefined
   readonly #primary: Primary<State>
@@ -75,6 +77,7 @@ export class TransferSender<State> implements SenderPort {
   }
 
   onLinkDown(): void {
+    this.hasFollowerDiverged = false
     this.#requestNo = undefined
     this.#preface = undefined
     this.#filesRequestNo = undefined
@@ -86,6 +89,7 @@ export class TransferSender<State> implements SenderPort {
   onMessage(message: Message, from: Incarnation): true | undefined {
     const current = this.#current
     if (message.type === 'position' || message.type === 'differs') this.#preface = message
+    else if (message.type === 'diverged') this.hasFollowerDiverged = true
     else if (message.type === 'files' && message.step === 'offer')
       this.#filesRequestNo = message.ask
     else if (message.type === 'log-read' || message.type === 'files') {
@@ -142,7 +146,9 @@ export class TransferSender<State> implements SenderPort {
     const { region, clock } = options
     const snapshots = this.#snapshots
     if (this.#storage?.isResuming) return undefined
-    const canReplay = !(versions.hasOlderPeer && replica.hasAnnounced)
+    // Release 0.2.0 cannot read the metadata that the log has with a stream's messages.
+    const isReadable = versions.peerProtocol >= 3 || replica.sources.streams().length === 0
+    const canReplay = isReadable && !(versions.hasOlderPeer && replica.hasAnnounced)
     const mayUseLog = canReplay && position && this.failureCount === 0 && !versions.differences
     const log = mayUseLog ? this.#storage?.sendLog(position) : undefined
     const files =
@@ -150,7 +156,9 @@ export class TransferSender<State> implements SenderPort {
     this.#hasSentFiles = files !== undefined
     if (log ?? files) return log ?? files
     if (region) return new PageSender({ region, replica, snapshots, throttle: this.#throttle })
-    return snapshots.isBackingOff ? undefined : new SnapshotSender(snapshots, clock)
+    return snapshots.isBackingOff && !this.#primary.isHeld
+      ? undefined
+      : new SnapshotSender(snapshots, clock)
   }
 
   #files(requestNo: number, position: PositionMessage | undefined): TransferMethod | undefined {
@@ -198,9 +206,12 @@ export class TransferSender<State> implements SenderPort {
     const { clock } = options
     if (snapshot === undefined) {
       outbound.beginAfterLog(link, replica.clock.stamp(clock.now(), clock.wall()))
-      if (!outbound.isCompared) this.#primary.digests.verifyTransfer(outbound)
+      outbound.awaitsVerification = outbound.isMonitored
+      if (outbound.isMonitored) this.#primary.check.start(outbound, 'all')
+      else if (!outbound.isCompared) this.#primary.digests.verifyTransfer(outbound)
       return
     }
+    this.#primary.check.verifiedAt = outbound.acked
     this.#throttle?.beginSnapshot(outbound, this.#snapshots.lastMs)
     try {
       const chunks = options.snapshot.cut(snapshot, chunkBytes)

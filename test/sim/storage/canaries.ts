@@ -16,6 +16,8 @@ interface Canary {
   readonly firstSeed?: number
   /** Only seeds with deployments can find it. */
   readonly deploys?: boolean
+  /** Only seeds with hidden input can. */
+  readonly hasHiddenInput?: boolean
   readonly wraps?: SimWraps<State>
   readonly plant?: (world: World) => void
 }
@@ -100,6 +102,22 @@ const predecessorIgnored: SimWraps<State>['server'] = (server) => {
   return server
 }
 
+function handoverUnverified(server) {
+  Object.defineProperty(server.switchover, 'isVerified', { value: true })
+  server.switchover.verify = () => {
+    server.switchover.check.verifiedAt = server.current.frameNo
+  }
+  return server
+}
+
+function differenceUnreported(server) {
+  server.standby.divergence.onPromotion = function () {
+    this.cause = undefined
+    return 0
+  }
+  return server
+}
+
 export const storageCanaries: Readonly<Record<string, Canary>> = {
   'fsync-skipped': {
     breaks: 'S2',
@@ -132,4 +150,14 @@ export const storageCanaries: Readonly<Record<string, Canary>> = {
     wraps: snapshotWithout(messageSourcePrefix),
   },
   'results-not-compared': { breaks: 'S2', deploys: true, wraps: { server: comparisonSkipped } },
+  'handover-not-verified': {
+    breaks: 'S2',
+    hasHiddenInput: true,
+    wraps: { server: handoverUnverified },
+  },
+  'takeover-hides-difference': {
+    breaks: 'S2',
+    hasHiddenInput: true,
+    wraps: { server: differenceUnreported },
+  },
 }

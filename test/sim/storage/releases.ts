@@ -40,11 +40,12 @@ interface Parts {
   readonly isTight: boolean
   readonly canMigrate: boolean
   readonly hasOrders?: boolean
+  readonly moreCommands?: object
 }
 
 export function serviceOf(
   name: ReleaseName,
-  { init, process, isTight, canMigrate, hasOrders }: Parts,
+  { init, process, isTight, canMigrate, hasOrders, moreCommands }: Parts,
 ) {
   const { fee: feeAt, altersOutputs, command = 'append' }: Release = releases[name]
   const append = (state, id, ctx) => {
@@ -62,6 +63,7 @@ export function serviceOf(
     commands: {
       [command]: Object.assign(append, { [wrappedHandler]: new Function(`// ${name}`) }),
       ...(hasOrders && { checkout }),
+      ...moreCommands,
     },
     ...(hasOrders && { atomic: true, effects: { charge } }),
     ...(command !== 'append' && { renamed: { append: command } }),

@@ -22,6 +22,13 @@ t.test('seeds with deployments are clean', async (t) => {
   }
 })
 
+t.test('seeds with hidden input are clean', async (t) => {
+  for (let seed = 1; seed <= 10; seed += 1) {
+    const { violations } = await new StorageTrial(seed, undefined, false, true).run()
+    t.same(violations, [], `npm run sim -- --hidden --seed ${seed} --seeds 1 --trace`)
+  }
+})
+
 for (const [canary, { firstSeed = 1 }] of Object.entries(storageCanaries)) {
   t.test(`the seeds find the planted bug ${canary}`, async (t) => {
     let isFound = false

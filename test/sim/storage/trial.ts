@@ -2,7 +2,8 @@
  * One seed of `npm run sim -- --storage`: a pair with storage, and often with a service and an
  * arbiter, goes through rounds of overlapping faults under load. A round may begin before the pair
  * has recovered from the one before, so many faults hit a recovery, a transfer or a compaction.
- * With `--deploy`, most rounds are deployments.
+ * With `--deploy`, most rounds are deployments. With `--hidden`, the service is not deterministic, and
+ * half of the rounds are planned handovers.
  */
 
 import { streamOf } from '../swarm/random.js'
@@ -27,7 +28,10 @@ const expectedCodes = new Set(
 /** Faults that changed code causes. */
 const deployCodes = ['ERR_HOTPAIR_RESULTS_DIFFER', 'ERR_HOTPAIR_STORAGE_VERSION']
 
-function settingsOf(seed: number, deploys: boolean): Partial<Settings> {
+/** Faults that hidden input causes. */
+const hiddenCodes = ['ERR_HOTPAIR_DIVERGED', 'ERR_HOTPAIR_RESULTS_DIFFER', 'ERR_HOTPAIR_LOAD']
+
+function settingsOf(seed: number, deploys: boolean, hasHiddenInput: boolean): Partial<Settings> {
   const dice = new Dice(streamOf(seed, 'settings'))
   return {
     seed,
@@ -46,6 +50,13 @@ function settingsOf(seed: number, deploys: boolean): Partial<Settings> {
     compactsByReplay: dice.oneOf(false, true, true),
     hasOrders: dice.oneOf(false, true),
     broker: { 3: 'stream', 5: 'messages' }[seed % 7],
+    digestSliceWork: dice.oneOf(16, 3_072),
+    // A handover compares a state exactly only if it has few slices.
+    ...(hasHiddenInput && {
+      kind: 'service',
+      hiddenInput: dice.oneOf('random', 'rare', 'file', 'host'),
+      ...(seed % 3 === 0 && { digestSliceWork: 3_072 }),
+    }),
   }
 }
 
@@ -60,9 +71,10 @@ export class StorageTrial {
     seed: number,
     canary?: string,
     deploys = storageCanaries[canary ?? '']?.deploys ?? false,
+    hasHiddenInput = storageCanaries[canary ?? '']?.hasHiddenInput ?? false,
   ) {
     const { wraps, plant } = storageCanaries[canary ?? ''] ?? {}
-    this.world = new World(settingsOf(seed, deploys), wraps)
+    this.world = new World(settingsOf(seed, deploys, hasHiddenInput), wraps)
     this.#dice = new Dice(streamOf(seed, 'faults'))
     this.#faults = new Faults(this.world, this.#dice)
     this.#diskLoss = new DiskLoss(this.world, this.#dice, this.#faults)
@@ -82,7 +94,7 @@ export class StorageTrial {
     const rounds = world.settings.deploys ? roundsWithDeployments : roundsPerSeed
     for (let round = 0; round < rounds && judge.violations.length === 0; round += 1) {
       await world.run(this.#dice.upTo(5, 50, 300))
-      faults += await this.#round()
+      faults += await (world.quotes ? this.#hiddenRound() : this.#round())
       await world.until(() => this.#faults.areOver, 60_000)
       world.start(...ids)
       if (this.#dice.oneOf(false, true, true)) await world.until(() => pair.isPaired, 3_000)
@@ -120,6 +132,41 @@ export class StorageTrial {
     return 1
   }
 
+  async #hiddenRound(): Promise<number> {
+    const [world, dice, faults] = [this.world, this.#dice, this.#faults]
+    const { quotes, pair, judge } = world
+    const kind = dice.oneOf('switchover', 'close', 'close both', 'overlap', 'overlap', 'both')
+    quotes.file += dice.oneOf(0, 1)
+    quotes.isPlanned = kind !== 'overlap' && kind !== 'both'
+    await world.run(dice.upTo(5, 50, 300))
+    world.note(`round: ${kind}`)
+    const count = kind === 'overlap' ? faults.overlap() : kind === 'both' ? faults.stopBoth() : 1
+    if (kind === 'switchover') pair.primary?.switchover(2_000)
+    if (kind === 'close') await world.close(world.lastPrimary)
+    if (kind === 'close both') await this.#closeBoth()
+    await world.until(() => faults.areOver, 60_000)
+    await world.run(50)
+    world.start(...ids)
+    await this.#forceIfBlocked()
+    await this.#untilSound()
+    const state = pair.isPaired && world.stateOf(pair.primary)
+    for (const text of state ? quotes.check([], state) : []) judge.report('S2', text)
+    return count
+  }
+
+  /** The way out that the error names, if a replay has differed. */
+  async #forceIfBlocked(): Promise<void> {
+    const { world } = this
+    if (await world.until(() => world.pair.isPaired, 3_000)) return
+    const isBlocked = world.pair.members.some(({ server }) =>
+      /force this member to accept/.test(server.storage.problems['storage-unusable'] ?? ''),
+    )
+    if (!isBlocked || world.pair.primary) return
+    if (world.quotes.isPlanned) world.judge.report('S6', 'a planned stop needs an operator')
+    world.judge.excuses.isInDoubt = true
+    world.force(world.lastPrimary)
+  }
+
   /** Waits until both disks have what the members have, except for the current interval. */
   async #untilSound(): Promise<boolean> {
     const { world } = this
@@ -152,6 +199,7 @@ export class StorageTrial {
       // A pause of the process can make a write of its record seem slow.
       if (code === 'ERR_HOTPAIR_FOLDER' && /has taken more/.test(message)) continue
       if (settings.deploys && deployCodes.includes(code)) continue
+      if (settings.hiddenInput && hiddenCodes.includes(code)) continue
       const isSideBroken = settings.kind === 'shared' && !/log/.test(message)
       if (code === 'ERR_HOTPAIR_LOAD' && (isSideBroken || isUnreadable)) continue
       if (expectedCodes.has(code) || (code === 'ERR_HOTPAIR_STORAGE_DAMAGED' && isUnreadable))

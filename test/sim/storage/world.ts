@@ -27,6 +27,7 @@ import { type Load, ServiceClients, Source } from './clients.js'
 import { SimStorageDisk } from './disk.js'
 import { Judge, type State } from './judge.js'
 import { Orders } from './orders.js'
+import { type HiddenInput, Quotes, quoteCommands } from './quotes.js'
 import { type ReleaseName, releases, serviceOf } from './releases.js'
 
 export interface Settings {
@@ -56,6 +57,9 @@ export interface Settings {
   readonly hasOrders: boolean
   /** A connector's inputs come beside the others. */
   readonly broker: 'stream' | 'messages' | undefined
+  /** The service also has commands that depend on this. */
+  readonly hiddenInput?: HiddenInput
+  readonly digestSliceWork?: number
 }
 
 const calm: Settings = {
@@ -101,6 +105,7 @@ export class World {
   /** By identity. */
   readonly arbiters = new Map<string, SimArbiter>()
   readonly network: ClientNetwork<State>
+  readonly quotes: Quotes | undefined
   readonly orphans: { readonly id: MemberId; readonly frameCount: number }[] = []
   readonly faults: { readonly id: MemberId; readonly error: PairError }[] = []
   readonly trail: string[] = []
@@ -141,7 +146,8 @@ export class World {
     const { seed, kind } = settings
     this.arbiter = settings.hasArbiter ? this.#arbiterAt('witness') : undefined
     const effects = { charge: (id, context) => orders.provide(id, context) }
-    this.network = new ClientNetwork(this.#service('first'), { seed, effects })
+    this.network = new ClientNetwork(this.#service('first', 'a'), { seed, effects })
+    this.install('b', 'first')
     this.pair = new SimPair({ ...this.#pairOptions(around(0.2)), ...this.#callbacks(), wraps })
     this.#loads =
       kind === 'service'
@@ -152,6 +158,8 @@ export class World {
     if (orders) this.#loads = [...this.#loads, orders]
     const Broker = { stream: BrokerStream, messages: BrokerMessages }[settings.broker]
     if (Broker) this.#loads = [...this.#loads, new Broker(this, streamOf(seed, 'broker'))]
+    this.quotes = settings.hiddenInput && new Quotes(this, streamOf(seed, 'quotes'))
+    if (this.quotes) this.#loads = [...this.#loads, this.quotes]
     this.#feed()
   }
 
@@ -195,7 +203,7 @@ export class World {
 
   /** Takes effect at the member's next start. */
   install(id: MemberId, name: ReleaseName): void {
-    this.network.services[id] = this.#service(name)
+    this.network.services[id] = this.#service(name, id)
     this.versions[id] = releases[name].version ?? ''
   }
 
@@ -319,7 +327,7 @@ export class World {
     return arbiter
   }
 
-  #service(name: ReleaseName) {
+  #service(name: ReleaseName, id: MemberId) {
     const { isTight, deploys: canMigrate, hasOrders } = this.settings
     const process = this.#process.bind(this)
     return serviceOf(name, {
@@ -328,6 +336,7 @@ export class World {
       isTight,
       canMigrate,
       hasOrders,
+      moreCommands: this.settings.hiddenInput && quoteCommands(() => this.quotes.priceAt(id)),
     })
   }
 
@@ -369,10 +378,10 @@ export class World {
   }
 
   /** Stands for the compaction process. */
-  async #buildSnapshot(id: MemberId, no: number, path: string): Promise<void> {
+  async #buildSnapshot(id: MemberId, job): Promise<void> {
     const { server } = this.pair.member(id)
     const spare = server.createSpare()
-    await buildSnapshot(server.storage.place, spare.replica, { no, path }).finally(spare.close)
+    await buildSnapshot(server.storage.place, spare.replica, job).finally(spare.close)
   }
 
   #pairOptions(delay: () => ReturnType<typeof millis>): SimOptions<State> {
@@ -384,7 +393,7 @@ export class World {
       inlineStateBytes: settings.sendsFiles ? 0 : undefined,
       buildSnapshot:
         settings.compactsByReplay && settings.kind !== 'shared'
-          ? (no: number, path: string) => this.#buildSnapshot(id, no, path)
+          ? (job) => this.#buildSnapshot(id, job)
           : undefined,
     })
     const drift = () => ({ rate: 1, wallOffsetMs: (this.#random() - 0.5) * 4_000 })
@@ -402,6 +411,7 @@ export class World {
           return referenceSnapshot.cut(...args)
         },
       },
+      digestSliceWork: settings.digestSliceWork,
       heartbeatMs: 20,
       windowMs: 100,
       hangAfterMs: 500,
@@ -440,10 +450,12 @@ export class World {
         if (!/_(DELIVER|EFFECT)$/.test(error.code))
           this.note(`${id} ${error.code} ${error.message}`)
         this.faults.push({ id, error })
+        this.quotes?.onFault(error.code)
         if (error.code === 'ERR_HOTPAIR_STORAGE_LOSS') this.judge.isLossReported = true
       },
       onTakeover: (_member, report) => {
         this.takeovers += 1
+        if (report.uncomparedFrames) this.quotes?.onReport()
         this.judge.takenOver(report)
       },
       onOrphaned: ({ id }, { frameCount }) => {
@@ -485,6 +497,7 @@ export class World {
     this.promotions += 1
     this.lastPrimary = id
     this.onPromotion(member)
+    this.quotes?.onPrimary(state, cause)
     const altered = this.#loads.flatMap((load) => load.alteredIn?.(state) ?? [])
     const isNew = this.judge.becamePrimary({ name, state, history, cause, altered })
     for (const load of this.#loads)

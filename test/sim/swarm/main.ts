@@ -26,6 +26,7 @@ const usage = `npm run sim -- [options]
   --workers W      worker threads (default: one per core, at most 4)
   --storage        simulate a pair with storage and a service, under overlapping faults
   --deploy         as --storage, while an operator deploys code and changes settings
+  --hidden         as --storage, with commands that depend on hidden input
   --json           print the result as JSON on the last line
   --trace          print every step and event (with --seeds 1 or --replay)
   --canary NAME    inject a known bug and stop when it is found
@@ -42,6 +43,7 @@ const { values } = parseArgs({
     workers: { type: 'string', default: String(Math.min(availableParallelism(), 4)) },
     storage: { type: 'boolean', default: false },
     deploy: { type: 'boolean' },
+    hidden: { type: 'boolean' },
     json: { type: 'boolean', default: false },
     trace: { type: 'boolean', default: false },
     canary: { type: 'string' },
@@ -68,12 +70,12 @@ const integer = (text: string, name: string) => {
 const count = integer(values.seeds, 'seeds')
 const first = integer(values.seed, 'seed')
 const threads = Math.max(1, Math.min(integer(values.workers, 'workers'), count))
-const { canary, deploy: deploys } = values
-const isStorage = values.storage || deploys
+const { canary, deploy: deploys, hidden } = values
+const isStorage = values.storage || deploys || hidden
 const canaryNames = Object.keys(isStorage ? storageCanaries : canaries)
 const wraps = (): Wraps => (canary ? (canaries[canary]?.() ?? {}) : {})
 const print = (text: string) => process.stdout.write(`${text}\n`)
-const mode = deploys ? '--deploy ' : isStorage ? '--storage ' : ''
+const mode = deploys ? '--deploy ' : hidden ? '--hidden ' : isStorage ? '--storage ' : ''
 const replayOf = (seed: number) =>
   `npm run sim -- ${mode}--seed ${seed} --seeds 1 --trace${canary ? ` --canary ${canary}` : ''}`
 
@@ -110,6 +112,7 @@ async function runMany(): Promise<number> {
     isFirstEnough,
     isStorage,
     deploys,
+    hidden,
   })
   const took = (performance.now() - began) / 1_000
   const reported = violationsOf(report)
@@ -180,7 +183,7 @@ async function runScripts(scripts: readonly Script[]): Promise<number> {
 }
 
 async function traceStorageSeed(): Promise<number> {
-  const { trail, violations } = await new StorageTrial(first, canary, deploys).run()
+  const { trail, violations } = await new StorageTrial(first, canary, deploys, hidden).run()
   for (const line of trail) print(line)
   for (const { promise, atMs, text } of violations) {
     print(`seed ${first} violates ${promise} at ${atMs.toFixed(1)} ms: ${text}`)

@@ -54,13 +54,18 @@ export interface Work {
   readonly isStorage?: boolean | undefined
   /** With `isStorage`: an operator deploys. */
   readonly deploys?: boolean | undefined
+  /** With `isStorage`: the service is not deterministic. */
+  readonly hidden?: boolean | undefined
   /** Nothing is begun once something is found. */
   readonly isFirstEnough: boolean
 }
 
 /** What a thread is given. `shared`: [seeds taken, stop]. */
 export interface ThreadData
-  extends Pick<Work, 'first' | 'count' | 'canary' | 'isFirstEnough' | 'isStorage' | 'deploys'> {
+  extends Pick<
+    Work,
+    'first' | 'count' | 'canary' | 'isFirstEnough' | 'isStorage' | 'deploys' | 'hidden'
+  > {
   readonly shared: Int32Array
   readonly share: number
 }
@@ -106,7 +111,7 @@ export function added(one: Report, other: Report): Report {
 }
 
 export async function runSeeds(work: Work): Promise<Report> {
-  const { first, count, canary, isFirstEnough, isStorage, deploys, threads } = work
+  const { first, count, canary, isFirstEnough, isStorage, deploys, hidden, threads } = work
   const shared = new Int32Array(new SharedArrayBuffer(8))
   const data: ThreadData = {
     first,
@@ -115,6 +120,7 @@ export async function runSeeds(work: Work): Promise<Report> {
     isFirstEnough,
     isStorage,
     deploys,
+    hidden,
     shared,
     share,
   }

@@ -11,7 +11,7 @@ import { scriptOf } from './generate.js'
 import type { Report, ThreadData } from './pool.js'
 import { type Outcome, Trial } from './trial.js'
 
-const { first, count, canary, isFirstEnough, isStorage, deploys, shared, share } =
+const { first, count, canary, isFirstEnough, isStorage, deploys, hidden, shared, share } =
   workerData as ThreadData
 // The simulation makes thousands of errors on purpose; nobody reads where they came from.
 Error.stackTraceLimit = 0
@@ -27,7 +27,7 @@ for (;;) {
   for (let seed = first + from; seed < first + Math.min(from + share, count); seed += 1) {
     if (Atomics.load(shared, 1) !== 0) break
     const trial = isStorage
-      ? new StorageTrial(seed, canary, deploys)
+      ? new StorageTrial(seed, canary, deploys, hidden)
       : new Trial(scriptOf(seed), canary ? canaries[canary]?.() : {})
     const outcome = await trial.run()
     parentPort?.postMessage(reportOf(seed, outcome))
