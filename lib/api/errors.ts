@@ -131,7 +131,8 @@ export const errorCodes = {
   ERR_HOTPAIR_EFFECTS_FULL:
     'the pending effects have reached `limits.effects` or `limits.effectBytes`',
   ERR_HOTPAIR_EFFECT: "an effect's `run` failed; it is retried, or its `done` gets the error",
-  ERR_HOTPAIR_KEY_REUSED: 'the idempotency key belongs to a call with another name or arguments',
+  ERR_HOTPAIR_KEY_REUSED:
+    'the idempotency key belongs to a call with another name or arguments, or to a pending effect',
   ERR_HOTPAIR_KEYS_FULL: 'the table of idempotency keys is full of unexpired keys',
   ERR_HOTPAIR_EVICTED:
     "the pair no longer has the call's session or reply, and will not run it again",
@@ -204,7 +205,8 @@ export class InputError extends PairError {
 /**
  * Whether a failed call has run.
  *
- * - `not-executed`: it has not run and never will, so it is safe to make it again.
+ * - `not-executed`: it has not run and never will, so it is safe to make it again. With an
+ *   `idempotencyKey`, this includes earlier attempts.
  * - `unknown`: it has run at most once, or still may. Repeat it only with its `idempotencyKey`.
  * - `executed`: it ran once, and the error is that run's own.
  */

@@ -82,7 +82,8 @@ export interface CommandContext<Of extends AnyDeclarations = Declarations>
    * Starts one of the service's `effects` with a copy of `args`, if this handler succeeds.
    *
    * @throws PairError `ERR_HOTPAIR_UNKNOWN_EFFECT`, `ERR_HOTPAIR_EFFECTS_FULL`, or
-   * `ERR_HOTPAIR_ARGUMENTS` if `args` cannot be encoded or exceeds `limits.resultBytes`.
+   * `ERR_HOTPAIR_ARGUMENTS` if `args` cannot be encoded or exceeds `limits.resultBytes`, or the key is
+   * invalid; `ERR_HOTPAIR_KEY_REUSED` if an effect with that key is pending.
    */
   start<Name extends keyof Of['effects'] & string>(
     name: Name,

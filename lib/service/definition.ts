@@ -178,8 +178,13 @@ export function validated<State, Input, Output, Context, Result>(
       )
     }
     if ('issues' in result && result.issues) throw argumentsError(result.issues, checked)
-    // A result without issues has a value.
-    return handler(state, (result as { readonly value: Output }).value, ctx)
+    try {
+      // A result without issues has a value.
+      return handler(state, (result as { readonly value: Output }).value, ctx)
+    } catch (thrown) {
+      // The handler has called itself, and may have changed the state before.
+      throw isRefusalOf(checked, thrown) ? Object.assign(thrown, { outcome: 'executed' }) : thrown
+    }
   }
   return Object.assign(checked, { [wrappedHandler]: handler })
 }

@@ -138,7 +138,7 @@ function parseOptions<State>(
   const memberKeys = [...optionKeys].filter((key) => key !== 'app')
   rejectUnknownKeys(options, new Set([...accessKeys, ...memberKeys]), '')
   const { listen, http, token, tls, maxClients, authenticate, expose, ...rest } = options
-  const { canWatch, origins, behindTlsProxy, maxViewers, ...memberOptions } = rest
+  const { canWatch, origins, behindTlsProxy, maxViewers, lenientArguments, ...memberOptions } = rest
   const app = appOf(service, observer, fingerprintOf(service.hooks, true))
   const { appVersion = service.hooks.version ?? '', trap = service.trap } = memberOptions
   const config = parseMemberOptions({ ...memberOptions, appVersion, trap, app })
@@ -180,7 +180,7 @@ class ServiceHost<State> {
     const { config, access, exposed } = parseOptions(service, options, {
       claim: (frame) => this.#gateway.claim(frame),
       onEvents: () => this.#gateway.onEvents(),
-      onStarted: (keys) => this.#gateway.onStarted(keys),
+      onStarted: (...args) => this.#gateway.onStarted(...args),
       onDone: (ticket, faults) => this.#gateway.onDone(ticket, faults),
     })
     const { inputBytes, queueBytes } = config.limits
@@ -227,6 +227,7 @@ class ServiceHost<State> {
     const { origins, behindTlsProxy, maxViewers, tls } = access
     this.#httpTarget = {
       ...{ ...rules, origins, behindTlsProxy, budget, backlog, statistics },
+      lenientArguments: access.lenientArguments,
       client: this.calls,
       member: this.member,
       greeting: { pair: config.pair, keyRetentionMs: service.limits.keyRetentionMs },
