@@ -9,6 +9,8 @@ export interface Safeguards {
   readonly isAtomic: boolean
   /** A handler fails if it stores what a state transfer would refuse or alter. */
   readonly checksStoredValues: boolean
+  /** A callback that uses the state or `ctx` after its handler does not end the process. */
+  readonly toleratesLateUse: boolean
   readonly replicatesGlobals: boolean
   /** The default of the member's option `trap`. */
   readonly trap: 'off' | 'report'
@@ -34,6 +36,7 @@ export function parseSafeguards({ strict, atomic, replicateGlobals, snapshot }: 
     isStrict,
     isAtomic,
     checksStoredValues: isStrict && isAtomic,
+    toleratesLateUse: isStrict,
     replicatesGlobals: checkBoolean('replicateGlobals', replicateGlobals ?? isStrict),
     trap: isStrict ? 'report' : 'off',
   }

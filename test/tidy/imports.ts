@@ -155,6 +155,7 @@ const table: Readonly<Record<string, Allowed>> = {
       'member/member',
       'member/own-address',
       'runtime/clock',
+      'runtime/late-errors',
       'runtime/replicated-globals',
       'server/inspect/clone-check',
       'server/inspect/state-scan',

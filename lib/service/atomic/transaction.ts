@@ -8,6 +8,8 @@
  * Objects that the handler has made itself need no draft, so they keep their identity.
  */
 
+import { tolerate } from '../../runtime/late-errors.js'
+import type { Safeguards } from '../strict.js'
 import { ArrayDraft } from './array-draft.js'
 import { cloneValue } from './clone.js'
 import { checkNotBypassed, viewOfMap, viewOfSet } from './collection-drafts.js'
@@ -27,6 +29,8 @@ import { checkStoredValues } from './store-check.js'
 
 /** Most handlers reach no more objects than this. For so few, a list is faster than a Map. */
 const maxListed = 12
+
+type Options = Partial<Pick<Safeguards, 'checksStoredValues' | 'toleratesLateUse'>>
 
 interface Listed {
   readonly raw: object
@@ -68,14 +72,14 @@ export class Transaction implements Tracker {
   /** By raw object. */
   #deferring: Map<object, DeferringDraft> | undefined
   #isOpen = true
-  readonly #checksStoredValues: boolean
+  readonly #options: Options
   #unusual: Set<unknown> | undefined
   #collections: object[] | undefined
   #substitutes: Map<unknown, object> | undefined
 
   /** The first `read` must be that of the state. */
-  constructor(options?: { readonly checksStoredValues: boolean }) {
-    this.#checksStoredValues = options?.checksStoredValues ?? false
+  constructor(options: Options = {}) {
+    this.#options = options
   }
 
   read<Value>(value: Value): Value {
@@ -118,7 +122,7 @@ export class Transaction implements Tracker {
   }
 
   noteUnusual(value: unknown): void {
-    if (this.#checksStoredValues) this.#unusual = (this.#unusual ?? new Set()).add(value)
+    if (this.#options.checksStoredValues) this.#unusual = (this.#unusual ?? new Set()).add(value)
   }
 
   substitute(raw: object, substitute: object): void {
@@ -139,7 +143,7 @@ export class Transaction implements Tracker {
   commit(): void {
     this.#collections?.forEach(checkNotBypassed)
     const replace = this.#added && removeViews(this.#added)
-    if (this.#checksStoredValues && (this.#added || this.#unusual)) {
+    if (this.#options.checksStoredValues && (this.#added || this.#unusual)) {
       checkStoredValues({
         added: this.#added,
         unusual: this.#unusual,
@@ -187,7 +191,8 @@ export class Transaction implements Tracker {
   }
 
   checkOpen(): void {
-    if (!this.#isOpen)
-      throw new TypeError('the state cannot be changed after its handler has ended')
+    if (this.#isOpen) return
+    const error = new TypeError('the state cannot be changed after its handler has ended')
+    throw this.#options.toleratesLateUse ? tolerate(error) : error
   }
 }
