@@ -1,25 +1,12 @@
 /** What the chart renders for values that the test cluster does not run. */
 
 import { spawnSync } from 'node:child_process'
-import fs from 'node:fs'
-import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { packageVersion } from '#lib/operator/version.js'
-import { tools } from './cluster/host.js'
+import { chart, helm, objectsOf, skip } from './helm.js'
 
-const chart = fileURLToPath(new URL('../../../examples/kubernetes', import.meta.url))
-const skip = !fs.existsSync(tools) && 'needs .ci/install-tools full'
-const helm = (...args: string[]) => spawnSync(`${tools}/helm`, args, { encoding: 'utf8' })
 const required = ['--set', 'image=shop:1,module=shop.mjs']
-
-/** The objects of a release, by `kind/name`. */
-function render(...args: string[]) {
-  const input = helm('template', 'shop', chart, ...required, ...args).stdout
-  const toJson = ['label', '--local', '--filename=-', '--output=json', 'test=test']
-  const { stdout } = spawnSync(`${tools}/kubectl`, toJson, { input, encoding: 'utf8' })
-  const objects = stdout.split(/^(?=\{)/m).map((each) => JSON.parse(each))
-  return Object.fromEntries(objects.map((each) => [`${each.kind}/${each.metadata.name}`, each]))
-}
+const render = (...args: string[]) => objectsOf('shop', [...required, ...args])
 
 t.test('the chart has the version of the package, and passes the linter', { skip }, async (t) => {
   t.match(helm('show', 'chart', chart).stdout, `version: ${packageVersion}\n`)
