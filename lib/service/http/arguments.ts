@@ -7,7 +7,7 @@ import { describeValue } from '../../config/check.js'
 import { fromTagged } from '../../web/values.js'
 import { smallBytes } from '../turn-budget.js'
 import type { Body } from './bodies.js'
-import { checkParsedJson, InexactJson, parseJson } from './json.js'
+import { type Checked, checkParsedJson, InexactJson, parseJson } from './json.js'
 import { isTagged, Refusal } from './responses.js'
 
 const lenientHint = '(the option lenientArguments accepts this)'
@@ -20,12 +20,14 @@ const literalPlus = /"\+\d|\d[eE]?\+\d|[^+,:[{]\+{1,2}"|\+[\w.-]*@|\+[A-Za-z\d/]
 
 /** The query string of a URL. `URLSearchParams` would replace bytes that are not UTF-8. */
 export class Parameters {
+  readonly checked: Checked
   /** Whether this request may have arguments that are dropped or altered. */
   readonly isLenient: boolean
   #unread: readonly (readonly [name: string, encoded: string])[]
 
-  constructor(search: string, isLenient: boolean) {
-    this.isLenient = isLenient
+  constructor(search: string, checked: Checked) {
+    this.checked = checked
+    this.isLenient = checked?.size === 0
     this.#unread = search
       .split('&')
       .filter(Boolean)
@@ -102,9 +104,9 @@ export async function readArgs(
   request: IncomingMessage,
   sources: Sources,
 ): Promise<(() => unknown) | undefined> {
-  const { isLenient } = sources.parameters
+  const { checked, isLenient } = sources.parameters
   const text = sources.parameters.take('args')
-  const inUrl = text === undefined ? undefined : () => parseJson(text, isLenient)
+  const inUrl = text === undefined ? undefined : () => parseJson(text, checked)
   const inBody = await readBody(request, sources)
   if (inUrl && inBody && !isLenient)
     throw new Refusal(400, `both the URL and the body have arguments; send one ${lenientHint}`)
@@ -129,7 +131,7 @@ export async function readArgs(
 
 async function readBody(
   request: IncomingMessage,
-  { body, parameters: { isLenient } }: Sources,
+  { body, parameters: { checked } }: Sources,
 ): Promise<(() => unknown) | undefined> {
   const { headers, method, readableEnded: isRead } = request
   const isJson = /^application\/([\w.-]+\+)?json\s*(;|$)/i.test(headers['content-type'] ?? '')
@@ -146,7 +148,7 @@ async function readBody(
     throw new Refusal(415, 'the body is compressed; send it without a Content-Encoding')
   }
   if (content instanceof Uint8Array)
-    return bytes === 0 ? undefined : () => parseJson(content, isLenient)
+    return bytes === 0 ? undefined : () => parseJson(content, checked)
   if (content === undefined) {
     throw new Refusal(
       500,
@@ -155,7 +157,7 @@ async function readBody(
   }
   if (!isJson) throw notJson()
   return () => {
-    if (!isLenient) checkParsedJson(content)
+    checkParsedJson(content, checked)
     return content
   }
 }

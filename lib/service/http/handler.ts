@@ -17,7 +17,8 @@ import { type AccessRules, admitOrigin, authenticate, unauthorized } from './acc
 import { decodePercent, keyOf, Parameters, readArgs } from './arguments.js'
 import { type Bodies, Body, parseCost } from './bodies.js'
 import { parseEventId } from './event-format.js'
-import { ignoresArguments } from './handler-source.js'
+import { visibleProperties } from './handler-source.js'
+import type { Checked } from './json.js'
 import { checkHttpOptions, checkOrigins, type HttpOptions } from './options.js'
 import { isTagged, problemOf, Refusal, readerOf, respond, stringify } from './responses.js'
 import { failStream, type Viewers } from './viewers.js'
@@ -34,7 +35,7 @@ export interface HttpTarget extends AccessRules, TopicRules {
   readonly client: Pick<ServiceClient, 'call' | 'query'>
   readonly member: Reporter
   readonly service: Exposable
-  readonly lenientArguments?: boolean
+  readonly lenientArguments: boolean
   readonly greeting: Greeting
   readonly viewers: Viewers
   readonly bodies: Bodies
@@ -45,8 +46,8 @@ export interface HttpTarget extends AccessRules, TopicRules {
 
 type Settings = HttpTarget &
   Required<Pick<HttpOptions, 'timeoutMs' | 'requireKey' | 'prefix'>> & {
-    /** The routes, as `KIND/NAME`, whose handlers cannot notice a dropped or altered argument. */
-    readonly withoutArguments: ReadonlySet<string>
+    /** What each handler can see of its argument, by `KIND/NAME`. */
+    readonly visible: ReadonlyMap<string, Checked>
   }
 
 interface Route {
@@ -86,8 +87,8 @@ export function createHttpHandler(target: HttpTarget, options: HttpOptions = {})
     ...{ caller, requireKey, prefix, timeoutMs },
     exposed: parseExpose(options.expose, target.service) ?? target.exposed,
     behindTlsProxy: options.behindTlsProxy ?? target.behindTlsProxy,
-    lenientArguments: options.lenientArguments ?? target.lenientArguments ?? false,
-    withoutArguments: routesWithoutArguments(target.service),
+    lenientArguments: options.lenientArguments ?? target.lenientArguments,
+    visible: visibleByRoute(target.service),
     origins: origins ? checkOrigins('origins', origins) : target.origins,
     canWatch: canWatch ? guardCanWatch(canWatch, target.member) : target.canWatch,
   }
@@ -100,11 +101,11 @@ export function createHttpHandler(target: HttpTarget, options: HttpOptions = {})
   }
 }
 
-function routesWithoutArguments(service: Exposable): ReadonlySet<string> {
-  const routes = new Set<string>()
+function visibleByRoute(service: Exposable): Settings['visible'] {
+  const routes = new Map<string, Checked>()
   for (const kind of ['commands', 'queries'] as const) {
     for (const [name, handler] of service[kind])
-      if (ignoresArguments(handler)) routes.add(`${kind}/${name}`)
+      routes.set(`${kind}/${name}`, visibleProperties(handler))
   }
   return routes
 }
@@ -203,6 +204,12 @@ class Exchange {
     )
   }
 
+  #parametersFor(name: string): Parameters {
+    const { lenientArguments, visible } = this.#settings
+    const { kind, search } = this.#route
+    return new Parameters(search, lenientArguments ? new Set() : visible.get(`${kind}/${name}`))
+  }
+
   async #readArgs(parameters: Parameters): ReturnType<typeof readArgs> {
     const { caller } = this.#settings
     const args = await readArgs(this.#request, { parameters, body: this.#body })
@@ -213,11 +220,10 @@ class Exchange {
   }
 
   async #call(name: string): Promise<unknown> {
-    const { client, timeoutMs, requireKey, lenientArguments, withoutArguments } = this.#settings
+    const { client, timeoutMs, requireKey } = this.#settings
     const isQuery = this.#route.kind === 'queries'
     this.#checkExposed(isQuery ? 'query' : 'command', name)
-    const isLenient = lenientArguments || withoutArguments.has(`${this.#route.kind}/${name}`)
-    const args = await this.#readArgs(new Parameters(this.#route.search, isLenient))
+    const args = await this.#readArgs(this.#parametersFor(name))
     const options = { timeoutMs, caller: this.#caller, signal: this.#abandonment() }
     // An `await` here or below would keep the parsed arguments alive.
     if (isQuery) return client.query(name, args?.(), options)
@@ -240,8 +246,8 @@ class Exchange {
   }
 
   async #watch(topic: string): Promise<void> {
-    const { viewers, timeoutMs, lenientArguments = false } = this.#settings
-    const parameters = new Parameters(this.#route.search, lenientArguments)
+    const { viewers, timeoutMs } = this.#settings
+    const parameters = this.#parametersFor(topic)
     const [name, inUrl] = [parameters.take('query'), parameters.take('lastEventId')]
     // An `EventSource` keeps its first URL, and sends later IDs in the header.
     const lastId = parseEventId(this.#request.headers['last-event-id']?.toString() ?? inUrl)

@@ -9,11 +9,14 @@ const doubleDigits = 17
 /** From here on, programs write a double with an exponent. */
 const minExponentForm = 1e21
 
+/** The top-level properties that must be exact. If empty, nothing must be; if undefined, everything. */
+export type Checked = ReadonlySet<string> | undefined
+
 /** The JSON is valid, but its value is not what was written. */
 export class InexactJson extends Error {}
 
 /** Throws an Error that continues "the arguments …". */
-export function parseJson(source: Uint8Array | string, isLenient = false): unknown {
+export function parseJson(source: Uint8Array | string, checked?: Checked): unknown {
   let text: string
   let value: unknown
   try {
@@ -23,14 +26,18 @@ export function parseJson(source: Uint8Array | string, isLenient = false): unkno
   } catch (error) {
     throw new Error(`are not JSON in UTF-8: ${reasonOf(error)}`)
   }
-  if (!isLenient) checkTokens(text)
+  if (checked?.size !== 0) checkTokens(text, Array.isArray(value) ? undefined : checked)
   return value
 }
 
 /** The same for the result of a body parser, in which only the size of a number shows a loss. */
-export function checkParsedJson(value: unknown, depth = 0): void {
+export function checkParsedJson(value: unknown, checked: Checked, depth = 0): void {
+  if (checked?.size === 0) return
   if (typeof value === 'object' && value !== null && depth <= maxDepth) {
-    for (const item of Object.values(value)) checkParsedJson(item, depth + 1)
+    const items = checked
+      ? Array.from(checked, (key) => Reflect.get(value, key))
+      : Object.values(value)
+    for (const item of items) checkParsedJson(item, undefined, depth + 1)
   }
   if (typeof value !== 'number' || Math.abs(value) <= Number.MAX_SAFE_INTEGER) return
   if (Math.abs(value) >= minExponentForm && Number.isFinite(value)) return
@@ -40,11 +47,12 @@ export function checkParsedJson(value: unknown, depth = 0): void {
 }
 
 /** `text` is valid JSON. */
-function checkTokens(text: string): void {
+function checkTokens(text: string, checked: Checked): void {
   // A number matches if it has an exponent or may have more than 15 digits.
   const tokens = /["{}:]|(?<![\d.])(?:[\d.]+[eE][-+]?\d+|[\d.]{16,})/g
   const objects: Set<string>[] = []
   let quoted = ''
+  let isChecked = true
   for (let match = tokens.exec(text); match; match = tokens.exec(text)) {
     const [token] = match
     if (token === '"') {
@@ -54,10 +62,11 @@ function checkTokens(text: string): void {
     else if (token === '}') objects.pop()
     else if (token === ':') {
       const name = quoted.includes('\\') ? JSON.stringify(JSON.parse(quoted)) : quoted
-      if (objects.at(-1)?.has(name))
+      if (checked && objects.length === 1) isChecked = checked.has(name.slice(1, -1))
+      if (isChecked && objects.at(-1)?.has(name))
         throw new InexactJson(`have the property ${name.slice(0, 100)} twice`)
       objects.at(-1)?.add(name)
-    } else if (!isExact(token)) {
+    } else if (isChecked && !isExact(token)) {
       throw new InexactJson(
         `have the number ${token.slice(0, 100)}, which would become ${Number(token)}; send it as a string`,
       )
