@@ -213,7 +213,8 @@ export class Server<State> implements ServerPort {
     const { app, loop, limits, inFlight } = this.#options
     const outbox = this.#options.openOutbox()
     const ignore = () => {}
-    const store = createStateStore(app, undefined, this.#options)
+    const { fault } = this.#events
+    const store = createStateStore(app, undefined, { ...this.#options, onDataLoss: fault })
     const replica = new Replica(
       app,
       outbox,
@@ -223,7 +224,12 @@ export class Server<State> implements ServerPort {
       store,
     )
     const onBlocked = (tookMs: number) => this.#replica.expectCollections(tookMs / 2)
-    return { replica, onBlocked, close: () => outbox.close() }
+    const close = () => {
+      outbox.close()
+      const error = this.#replica.discard(replica)
+      if (error) fault(error)
+    }
+    return { replica, onBlocked, close }
   }
 
   // Inputs and the data link

@@ -36,7 +36,9 @@ async function compact(job: CompactionJob): Promise<void> {
   }
   const outbox = openOutbox(outboxCapacity(limits.outboxBytes))
   const events = { fault: () => {}, skipped: () => {} }
-  const replica = new Replica(app, outbox, limits, loop, events, createStateStore(app, memory))
+  // The member has already accepted this state.
+  const store = createStateStore(app, memory, { checkShape: false })
+  const replica = new Replica(app, outbox, limits, loop, events, store)
   const place = { disk: systemDisk, folder: job.folder, head, crc32c: loadBinding().crc32c }
   await buildSnapshot(place, replica, { ...job, region: memory?.buffer })
 }

@@ -6,7 +6,7 @@
  * together.
  */
 
-import { PairError } from '../../api/errors.js'
+import { asPairError, PairError } from '../../api/errors.js'
 import type { SkippedFrame } from '../../api/events.js'
 import type { App } from '../../api/options.js'
 import { programOf } from '../../api/program.js'
@@ -250,8 +250,9 @@ export class Replica<State> {
   /** Starts `history` with a new state from the application's `init()`. */
   init(history: HistoryId): void {
     const init = () => this.#stateStore.init()
-    // Clearing a large existing state can take long.
-    const state = this.current === undefined ? init() : this.runBlocking(init)
+    // Clearing a large existing state, or converting a large new one, can take long.
+    const isQuick = this.current === undefined && !this.#stateStore.isConverted
+    const state = isQuick ? init() : this.runBlocking(init)
     this.#application.begin(history, state)
     this.digests.cancelPass()
     this.#frameNo = 0
@@ -416,6 +417,22 @@ export class Replica<State> {
     const meta = { ...live, pending: [...live.pending], digest: undefined }
     this.#checkReplacement(meta)
     this.runBlocking(() => this.#install({ meta, state: current.state }, undefined, now))
+  }
+
+  /**
+   * Unless `other` was adopted, restores this state anew, because the application's `restore` may
+   * have kept references to that one's. Returns the error if that fails.
+   */
+  discard(other: Replica<State>): PairError | undefined {
+    const [own, built, store] = [this.current, other.current, this.#stateStore]
+    if (!store.isConverted || !own || !built || own.state === built.state) return undefined
+    try {
+      this.runBlocking(() => this.#application.begin(this.history, store.reload(own.state)))
+      this.digests.cancelPass()
+      return undefined
+    } catch (cause) {
+      return asPairError(cause, 'ERR_HOTPAIR_STATE')
+    }
   }
 
   /** Takes the causes of its epochs from the primary's history, because a log has none. */
