@@ -17,8 +17,15 @@ import {
   readRequest,
   retryReply,
 } from '../calls/messages.js'
-import { FrameContext, type SkipAware, skipFrame } from '../server/replica/application.js'
+import {
+  type Announcing,
+  announcements,
+  FrameContext,
+  type SkipAware,
+  skipFrame,
+} from '../server/replica/application.js'
 import type { ParsedService } from './definition.js'
+import { adoptScheme, announcementFor } from './effects/key-scheme.js'
 import { releaseAnswer } from './effects/tables.js'
 import { fingerprintOf } from './fingerprint.js'
 import { FrameRun, Handlers, type ServiceState } from './handlers.js'
@@ -74,7 +81,7 @@ export interface Observer {
   /** The event log has changed. */
   onEvents(): void
   /** The effects with these keys have become pending. */
-  onStarted?(keys: readonly string[]): void
+  onStarted?(keys: readonly string[], hasIgnoredKey: boolean): void
   /** An effect's `done` has run, and has produced the answer for `ticket`, if any. */
   onDone?(ticket: string | undefined, faults: readonly PairError[]): void
 }
@@ -84,7 +91,10 @@ export function appOf<State>(
   service: ParsedService<State>,
   observer?: Observer,
   code: string = fingerprintOf(service.hooks, false),
-): PlainApp<ServiceState<State>> & SkipAware<ServiceState<State>> & WithProgram {
+): PlainApp<ServiceState<State>> &
+  SkipAware<ServiceState<State>> &
+  Announcing<ServiceState<State>> &
+  WithProgram {
   const { hooks } = service
   const { snapshot, restore, migrate, deliver, deliverBatch, wasReceived, prepare } = hooks
   const machine = new Machine(service, observer)
@@ -93,6 +103,11 @@ export function appOf<State>(
     init: () => ({ state: checkInitial(hooks.init()), tables: createTables() }),
     process: outsideRequests((root, frame, ctx) => machine.process(root, frame, contextOf(ctx))),
     [skipFrame]: (root, frame, ctx) => machine.skip(root, frame, contextOf(ctx)),
+    [announcements]: {
+      next: ({ tables }, info) =>
+        service.effects.size > 0 ? announcementFor(tables, info) : undefined,
+      hasAny: ({ tables }) => tables.effectKeys !== undefined,
+    },
     replicateGlobals: service.replicatesGlobals,
     deliver: deliver ? outsideRequests(deliver.bind(hooks)) : refuseOutput,
     ...(deliverBatch && { deliverBatch: outsideRequests(deliverBatch.bind(hooks)) }),
@@ -188,7 +203,7 @@ class Machine<State> {
       )
     } else this.#request({ tables, ctx, run, isSkipped: false }, frame)
     const { started } = run
-    if (started.length > 0) this.#observer?.onStarted?.(started)
+    if (started.length > 0) this.#observer?.onStarted?.(started, run.hasIgnoredKey)
     if (endOf(tables.events) !== eventsEnd) this.#observer?.onEvents()
     return returned
   }
@@ -217,6 +232,10 @@ class Machine<State> {
       if (scope.isSkipped) run.skipResult(request)
       else run.result(request)
       this.#observer?.onDone?.(run.answered, run.faults)
+    } else if (request.type === 'barrier') {
+      // A client's request has a source.
+      if (request.scheme && frame.source === undefined)
+        adoptScheme(tables, request.scheme, ctx.history)
     } else if (request.type === 'open') {
       const { sessions } = this.#handlers.service.limits
       const id = Math.floor(ctx.random() * 2 ** 48)

@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { CallError, ConfigError, isPairError, type PairError, reasonOf } from '../../api/errors.js'
 import type { Client } from '../../api/service.js'
 import { maxNameLength } from '../../calls/messages.js'
+import { bareMessage } from '../../client/options.js'
 import { checkString } from '../../config/check.js'
 import { parseJson, toJson } from '../../service/http/json.js'
 import { printable } from '../../util/printable.js'
@@ -92,6 +93,8 @@ const timeoutBounds = { default: 10_000, min: 1, max: 86_400_000 }
 const maxInputBytes = 2 ** 26
 
 interface Job {
+  /** An earlier call with the same idempotency key may have run. */
+  readonly isKeyed?: boolean
   readonly target: Target
   readonly timeoutMs: number
   readonly isJson: boolean
@@ -111,7 +114,7 @@ export function callCommand(args: readonly string[]): Promise<void> {
     const idempotencyKey = optionalName('--idempotency-key', values['idempotency-key'])
     const run: Job['run'] = async (client, args, signal) =>
       printResult(await client.call(name, args, { idempotencyKey, signal }), values.json)
-    return { ...parseCommon(values), json, run }
+    return { ...parseCommon(values), json, run, isKeyed: idempotencyKey !== undefined }
   })
 }
 
@@ -192,7 +195,8 @@ async function execute(usage: string, parse: () => Job | 'help'): Promise<void> 
     if (job.isEndless && signal.aborted) return
     if (error instanceof ConfigError) exitWithUsage(error.message, usage)
     if (!isPairError(error)) throw error
-    printFailure(error, job)
+    const isUnknown = job.isKeyed && client === undefined
+    printFailure(isUnknown ? new CallError(error.code, 'unknown', bareMessage(error)) : error, job)
     process.exitCode = client === undefined ? unreachableExitCode : 1
   } finally {
     await client?.close()

@@ -1,17 +1,18 @@
 /** A service over HTTP, for browsers, curl and other languages (docs/WEB.md): the routes. */
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { CallError } from '../../api/errors.js'
+import { CallError, reasonOf } from '../../api/errors.js'
 import type { RefusalReason } from '../../api/service-status.js'
 import { maxNameLength } from '../../calls/messages.js'
 import type { ServiceClient } from '../../client/client.js'
-import { defaultTimeoutMs } from '../../client/options.js'
+import { asUnknown, defaultTimeoutMs } from '../../client/options.js'
 import { describeValue } from '../../config/check.js'
 import { type Greeting, greetingPath, pairHeader } from '../../web/protocol.js'
-import { type Exposable, guardCanWatch, parseExpose, type Reporter } from '../callers.js'
+import { type Exposable, guardCanWatch, parseExpose, type Reporter, scopedKey } from '../callers.js'
 import type { Backlog } from '../events/backlog.js'
 import { isTopicExposed, type TopicRules } from '../events/topic-access.js'
 import type { Statistics } from '../statistics.js'
+import type { ServiceMember } from '../submissions.js'
 import { requestCost, smallBytes, type TurnBudget } from '../turn-budget.js'
 import { type AccessRules, admitOrigin, authenticate, unauthorized } from './access.js'
 import { decodePercent, keyOf, Parameters, readArgs } from './arguments.js'
@@ -33,7 +34,7 @@ export type HttpHandler = (
 /** What the handlers of one member share, with the defaults of their options. */
 export interface HttpTarget extends AccessRules, TopicRules {
   readonly client: Pick<ServiceClient, 'call' | 'query'>
-  readonly member: Reporter
+  readonly member: Reporter & Pick<ServiceMember, 'current'>
   readonly service: Exposable
   readonly lenientArguments: boolean
   readonly greeting: Greeting
@@ -71,6 +72,14 @@ const reasons: Readonly<Record<number, RefusalReason>> = {
   429: 'throttled',
   503: 'overloaded',
 }
+
+/** The same request may have been admitted at another time, or by the other member. */
+const passingStatuses: readonly number[] = [408, 500, 503]
+/** These too, but `hotpair/web` knows whether it has made an earlier attempt. */
+const accessStatuses: readonly number[] = [401, 403, 421, 429]
+
+/** No command has it, so the pair only looks the key up. */
+const hiddenName = '\0hidden'
 
 export function createHttpHandler(target: HttpTarget, options: HttpOptions = {}): HttpHandler {
   checkHttpOptions(options)
@@ -130,6 +139,8 @@ class Exchange {
   readonly #settings: Settings
   readonly #body: Body
   #caller: string | undefined
+  /** The command is not exposed, but a call with its key may have run. */
+  #mayHaveRun = false
 
   constructor(
     { request, response }: { request: IncomingMessage; response: ServerResponse },
@@ -219,9 +230,43 @@ class Exchange {
     return args
   }
 
+  get #isKeyed(): boolean {
+    return this.#route.kind === 'commands' && 'idempotency-key' in this.#request.headers
+  }
+
+  async #lookUpKey(): Promise<void> {
+    const { client, timeoutMs } = this.#settings
+    const options = { timeoutMs, caller: this.#caller, idempotencyKey: keyOf(this.#request) }
+    await client.call(hiddenName, undefined, options).catch(({ outcome }: CallError) => {
+      this.#mayHaveRun = outcome !== 'not-executed'
+    })
+  }
+
+  /** A closing member cannot ask the pair, but has the keys up to its last frame. */
+  #mayKnowKey(): boolean {
+    const caller = this.#caller
+    const keys = this.#settings.member.current?.state.tables.keys
+    try {
+      const key = keyOf(this.#request) ?? ''
+      return keys?.has(caller ? scopedKey({ caller, key }) : key) !== false
+    } catch {
+      // No call has a malformed key.
+      return false
+    }
+  }
+
+  /** Whether an earlier request with this one's key may have run, in spite of `error`. */
+  #isInconclusive(error: CallError): boolean {
+    if (!this.#isKeyed || !(error instanceof Refusal)) return false
+    if (error.code === 'ERR_HOTPAIR_CLOSED') return this.#mayKnowKey()
+    const isOfAccess = accessStatuses.includes(error.status) && !isTagged(this.#request)
+    return this.#mayHaveRun || isOfAccess || passingStatuses.includes(error.status)
+  }
+
   async #call(name: string): Promise<unknown> {
     const { client, timeoutMs, requireKey } = this.#settings
     const isQuery = this.#route.kind === 'queries'
+    if (this.#isKeyed && this.#settings.exposed?.has(name) === false) await this.#lookUpKey()
     this.#checkExposed(isQuery ? 'query' : 'command', name)
     const args = await this.#readArgs(this.#parametersFor(name))
     const options = { timeoutMs, caller: this.#caller, signal: this.#abandonment() }
@@ -276,9 +321,18 @@ class Exchange {
       throw refuse('must be declared in events, or allowed by canWatch')
   }
 
+  #stringify(result: unknown): string {
+    try {
+      return stringify(result, this.#request)
+    } catch (cause) {
+      const text = `the result cannot be sent as JSON: ${reasonOf(cause)}`
+      throw new CallError('ERR_HOTPAIR_RESULT', 'executed', text)
+    }
+  }
+
   #succeed(result: unknown): void {
     const { backlog } = this.#settings
-    const text = `{"result":${stringify(result, this.#request)}}`
+    const text = `{"result":${this.#stringify(result)}}`
     const isLarge = text.length > smallBytes
     if (isLarge && backlog.isFull && this.#route.kind === 'queries') {
       throw new Refusal(
@@ -295,7 +349,7 @@ class Exchange {
     if (error instanceof Refusal && error.code !== 'ERR_HOTPAIR_CLOSED') {
       this.#settings.statistics.refused[reasons[error.status] ?? 'invalid'] += 1
     }
-    const problem = problemOf(error, this.#request)
+    const problem = problemOf(this.#isInconclusive(error) ? asUnknown(error) : error, this.#request)
     if (this.#route.kind !== 'watch' || !failStream(this.#response, problem))
       respond(this.#response, problem)
   }

@@ -3,6 +3,7 @@
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http'
 import { CallError, type ErrorCode } from '../../api/errors.js'
 import { isJson } from '../../calls/codec.js'
+import { attemptErrorOf } from '../../client/options.js'
 import { systemClock } from '../../runtime/clock.js'
 import { millis } from '../../util/branded.js'
 import { valuesHeader } from '../../web/protocol.js'
@@ -52,8 +53,10 @@ export function problemOf(
   const { code, outcome, message, issues, declared, data } = error
   const cause =
     code === 'ERR_HOTPAIR_HANDLER' && error.cause instanceof Error ? { ...error.cause } : undefined
-  const wanted = error instanceof Refusal ? error.status : Reflect.get(cause ?? {}, 'status')
-  const byOutcome = { 'not-executed': 503, unknown: 504, executed: 500 }[outcome]
+  // The status describes this request, and the outcome all with its idempotency key.
+  const attempt = attemptErrorOf(error)
+  const wanted = attempt instanceof Refusal ? attempt.status : Reflect.get(cause ?? {}, 'status')
+  const byOutcome = { 'not-executed': 503, unknown: 504, executed: 500 }[attempt.outcome]
   const isValid = Number.isInteger(wanted) && wanted >= 400 && wanted <= 599
   const status: number = isValid ? wanted : (statuses[code] ?? byOutcome)
   const problem = {
