@@ -166,7 +166,8 @@ export interface MemberOptions<State> {
   readonly closeTimeoutMs?: number
   /**
    * For development: detects calls to clocks, randomness and timers in `process`, by replacing
-   * those global functions while the member is open. Default `'off'`. Must match.
+   * those global functions while the member is open. Default `'off'`, or `'report'` for a strict
+   * service.
    *
    * - `'report'`: emit `ERR_HOTPAIR_NONDETERMINISM` as a `fault`, once per call site.
    * - `'throw'`: throw it from every such call.

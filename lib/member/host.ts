@@ -11,6 +11,7 @@ import { agreementOf } from '../api/agreement.js'
 import { asPairError, PairError } from '../api/errors.js'
 import type { Status } from '../api/member.js'
 import type { App } from '../api/options.js'
+import { programOf } from '../api/program.js'
 import type { BeatStatistics } from '../api/status.js'
 import { Assembly, type CoreSettings } from '../assembly/assembly.js'
 import type { Config } from '../config/index.js'
@@ -327,7 +328,8 @@ export class Host<State> {
   #installGuard(): void {
     const mode = this.#config.trap
     if (mode === 'off') return
-    this.#guard = setTrap({ mode, report: (error, frame) => this.fault(error, frame) })
+    const isStrict = programOf(this.#config.app)?.isStrict
+    this.#guard = setTrap({ mode, isStrict, report: (error, frame) => this.fault(error, frame) })
     this.#assembly.guard = this.#guard
   }
 

@@ -2,7 +2,7 @@
 
 import { serialize } from 'node:v8'
 import t from 'tap'
-import { SlicedDigest } from '#lib/server/inspect/sliced-digest.js'
+import { areEqualByValue, SlicedDigest } from '#lib/server/inspect/sliced-digest.js'
 import { deserializeState } from '#lib/server/replica/snapshot.js'
 import { change, generator, grown, type State } from './any-state.js'
 
@@ -21,6 +21,39 @@ function pass(state: unknown, work: number, between: (slice: number) => void = (
 }
 
 const range = (length: number) => Array.from({ length }, (_, at) => at)
+
+t.test('by value, shared constants equal their copies, and no changed copy does', async (t) => {
+  const cyclic = { price: 1, parts: [] }
+  cyclic.parts.push({ owner: cyclic })
+  const constants = [
+    { price: 1 },
+    { price: 1, limits: {} },
+    { price: 1, all: range(1_500) },
+    cyclic,
+  ]
+  for (const constant of constants) {
+    const stateOf = (early) => range(300).map((id) => ({ id, plan: id < 150 ? early : constant }))
+    const [live, joined] = [stateOf(constant), stateOf(structuredClone(constant))]
+    t.ok(areEqualByValue(live, joined) && areEqualByValue(joined, live))
+    joined[299].plan = Object.assign(structuredClone(constant), { price: 2 })
+    t.notOk(areEqualByValue(live, joined) || areEqualByValue(joined, live))
+  }
+  t.notOk(areEqualByValue({ price: 1, parts: [{ owner: {} }] }, cyclic), 'a cycle on one side ends')
+})
+
+t.test('a guided pass follows its reference while both states change', async (t) => {
+  const differing = range(200).filter((seed) => {
+    const states = [grown(seed + 1, 80), grown(seed + 1, 80)]
+    const randoms = states.map(() => generator(seed + 7))
+    const [reference, guided] = states.map((state) => new SlicedDigest([state]))
+    while (!reference.isComplete) {
+      if (reference.advance(5) !== guided.advance(5, reference.repeats)) return true
+      for (const [at, state] of states.entries()) change(state, randoms[at])
+    }
+    return !guided.isComplete
+  })
+  t.same(differing, [])
+})
 
 t.test('a state and its restored copy agree while both are changed between slices', async (t) => {
   const differing = range(400).filter((seed) => {
