@@ -13,6 +13,7 @@ import { outbox } from './outbox/outbox.js'
 import { partitions } from './partitions/partitions.js'
 import { latency } from './pauses/latency.js'
 import { rejoin } from './pauses/rejoin.js'
+import { release } from './service/release.js'
 import { service } from './service/service.js'
 import { storage } from './storage/storage.js'
 import type { Benchmark } from './support/findings.js'
@@ -29,6 +30,7 @@ export const benchmarks: readonly Benchmark[] = [
   commit,
   throughput,
   service,
+  release,
   storage,
   partitions,
   outbox,

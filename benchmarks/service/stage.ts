@@ -11,8 +11,6 @@ import { withFolders } from '../support/storage.js'
 import { startWitness } from '../support/witness.js'
 import type { StoreSettings } from './store.js'
 
-const storeModule = new URL('store.js', import.meta.url).href
-
 export const deployed = 'hotpair, deployed'
 export const withoutDisk = 'hotpair, no arbiter or disk'
 
@@ -29,6 +27,8 @@ export interface ServicePair {
 }
 
 export class Stage {
+  /** What the paths of the programs are relative to. They import the hotpair that is installed there. */
+  base: string = import.meta.url
   readonly #running: { end(): Promise<void> }[] = []
   readonly #nextFolder: () => string
   readonly #namespace: Namespace | undefined
@@ -53,7 +53,7 @@ export class Stage {
   async child(path: string, [command, argument]: [string, unknown], options: ChildOptions = {}) {
     const nodeArgs = ['--expose-gc', '--max-old-space-size=8192']
     const common = { nodeArgs, wrapper: this.#namespace?.wrapper }
-    const child = await Child.start(new URL(path, import.meta.url), { ...common, ...options })
+    const child = await Child.start(new URL(path, this.base), { ...common, ...options })
     this.#running.push(child)
     await child.ask(command, argument)
     return child
@@ -81,7 +81,7 @@ export class Stage {
     const common = { secret, arbiter: { witness: { address } }, ...changes }
     const pair = await this.pair(common, store, (member) => ({
       folder: join(root, `record-${member}`),
-      storage: { folder: folderOf(member), module: storeModule },
+      storage: { folder: folderOf(member), module: new URL('store.js', this.base).href },
     }))
     return { ...pair, folderOf }
   }

@@ -210,6 +210,11 @@ export class StorageFolder {
     }
   }
 
+  /** The blocks of the last `count` logs, as far as they are intact. */
+  async *readLastLogs(count: number): AsyncGenerator<FileBlock> {
+    for (const segment of this.chain.slice(-count)) yield* readBlocks(this.place, segment)
+  }
+
   async *#readLog(segment: Segment, isLast: boolean): AsyncGenerator<FileBlock> {
     const { end, hasMark } = yield* readBlocks(this.place, segment)
     if (end === segment.bytes && hasMark) return

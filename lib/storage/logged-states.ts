@@ -14,6 +14,7 @@ import { maxPacketBytes } from '../wire/limits.js'
 import { PacketWriter } from '../wire/packet.js'
 import { decodeLoggedSlice, encodeLoggedSlice, type LoggedSlice } from '../wire/verification.js'
 import type { StorageFolder } from './folder.js'
+import type { FileBlock } from './read-blocks.js'
 
 /** The rest after a slice as a multiple of its cost, so that the log's digests take 0.5 % of the time. */
 const restFactor = 200
@@ -73,7 +74,7 @@ export class StateRecorder {
   #logSlice(pass: StatePass): void {
     const { clock, sliceWork = defaultSliceWork, isReplayable, append } = this.#options
     this.#timer = undefined
-    if (!isReplayable()) return
+    if (!isReplayable() || pass.isStale) return
     const startedAt = clock.now()
     try {
       const result = pass.advance(sliceWork)
@@ -108,7 +109,7 @@ export class StateRecorder {
     return new Promise((resolve, reject) => {
       const step = (): void => {
         if (signal.aborted) return reject(signal.reason)
-        if (!isReplayable()) return resolve(undefined)
+        if (!isReplayable() || pass.isStale) return resolve(undefined)
         const position = this.#replica.frames
         try {
           if (position >= frames)
@@ -129,6 +130,11 @@ export class StateRecorder {
  * passes could only find differences that have disappeared again.
  */
 export async function findLoggedSlices(folder: StorageFolder): Promise<readonly LoggedSlice[]> {
+  const recent = await slicesIn(folder.readLastLogs(2))
+  return recent.some(({ isLast }) => isLast) ? recent : await slicesIn(folder.read())
+}
+
+async function slicesIn(blocks: AsyncIterable<FileBlock>): Promise<readonly LoggedSlice[]> {
   let complete: readonly LoggedSlice[] = []
   let current: LoggedSlice[] = []
   const add = (logged: LoggedSlice): void => {
@@ -138,7 +144,7 @@ export async function findLoggedSlices(folder: StorageFolder): Promise<readonly 
     if (logged.isLast) complete = current.splice(0)
   }
   try {
-    for await (const { entries } of folder.read()) {
+    for await (const { entries } of blocks) {
       for (const entry of entries) {
         const logged = entry.type === 'part' && decodeLoggedSlice(entry.bytes)
         if (logged) add(logged)

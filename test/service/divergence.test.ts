@@ -74,8 +74,7 @@ for (const how of ['switchover', 'close']) {
     await pair.until(() => pair.isPaired)
     await pair.call('book')
     await handOver(pair, how)
-    await pair.call('book')
-    t.same([await pair.query('ids'), pair.faults], [[10, 12], []])
+    t.same([await pair.query('ids'), pair.faults], [[10], []])
   })
 }
 

@@ -19,6 +19,8 @@ interface DigestSource {
   /** The data comes from `app.snapshot`, which cannot be divided. */
   readonly isConverted: boolean
   frameNo(): number
+  /** Another value once the state has been replaced. */
+  current(): unknown
   whole(): bigint
   /** What a pass walks. */
   root(scope: DigestScope): unknown
@@ -101,11 +103,18 @@ export class StatePass {
   nextIndex = 0
   readonly #source: DigestSource
   readonly #scope: DigestScope
+  readonly #current: unknown
   #walk: SlicedDigest | undefined
 
   constructor(source: DigestSource, scope: DigestScope) {
     this.#source = source
     this.#scope = scope
+    this.#current = source.current()
+  }
+
+  /** The state has been replaced, so the pass would walk one that frames no longer change. */
+  get isStale(): boolean {
+    return this.#source.current() !== this.#current
   }
 
   advance(work: number, guide?: readonly number[]): SliceResult {

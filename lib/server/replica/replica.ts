@@ -132,6 +132,7 @@ export class Replica<State> {
       journal,
       isConverted: stateStore.isConverted,
       frameNo: () => this.#frameNo,
+      current: () => this.current?.state,
       whole: () => stateStore.digest(this.current?.state, timers.list()),
       root: (scope) => this.#rootOf(scope, programOf(app) !== undefined),
       runBlocking: (run) => this.runBlocking(run),

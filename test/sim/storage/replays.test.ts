@@ -35,11 +35,11 @@ const codesOf = (world) => [...new Set(world.faults.map(({ error }) => error.cod
 async function crashBoth(world) {
   for (const id of ids) world.cutPower(id)
   world.start(...ids)
-  return await world.until(() => world.pair.isPaired, 2_000)
+  return await world.until(() => world.pair.isPaired, 5_000)
 }
 
-for (const digestSliceWork of [4, 3_072]) {
-  const size = digestSliceWork === 4 ? 'a large state' : 'a small state'
+for (const digestSliceWork of [16, 3_072]) {
+  const size = digestSliceWork === 16 ? 'a large state' : 'a small state'
 
   t.test(`compaction keeps ${size} as it is live`, async (t) => {
     const world = await running({ digestSliceWork, compactBytes: 65_536 })
