@@ -1,7 +1,7 @@
 /** `release`: a deployed service on this build and on the last release, in alternating blocks. */
 
 import { execFileSync } from 'node:child_process'
-import { cpSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { pairedRatio } from '../data/subjects.js'
@@ -27,7 +27,10 @@ interface Subject {
 function installRelease(folder: string): string {
   const modules = join(folder, 'node_modules')
   mkdirSync(modules, { recursive: true })
-  execFileSync('tar', ['-xf', join(root, `test/kept/hotpair-${version}.tar.xz`), '-C', modules])
+  const kept = join(root, 'test/kept')
+  for (const archive of readdirSync(kept).filter((name) => name.startsWith(`hotpair-${version}`))) {
+    execFileSync('tar', ['-xf', join(kept, archive), '-C', modules])
+  }
   for (const name of ['node-gyp-build', '@msgpack', 'jsonc-parser', 'ioredis']) {
     symlinkSync(join(root, 'node_modules', name), join(modules, name))
   }
