@@ -22,8 +22,13 @@ import { program, type WithProgram } from '../api/program.js'
 import { checkString, invalidValue } from '../config/check.js'
 import { parseLimits } from '../config/index.js'
 import type { UntimedEvent } from '../ports/runtime.js'
-import { digestOf } from '../server/inspect/digest.js'
-import { type SkipAware, skipFrame } from '../server/replica/application.js'
+import { areEqualByValue } from '../server/inspect/sliced-digest.js'
+import {
+  type Announcing,
+  announcements,
+  type SkipAware,
+  skipFrame,
+} from '../server/replica/application.js'
 import { VirtualClock } from '../sim/clock.js'
 import type { SimMember, SimOptions } from '../sim/member.js'
 import { SimPair } from '../sim/pair.js'
@@ -78,6 +83,7 @@ export interface SimulatedPairOptions<State> {
   readonly onLoss?: 'wait' | 'go'
   readonly onSuspect?: 'retry' | 'skip' | 'halt'
   readonly onStuckDeliver?: 'retry' | 'switch'
+  readonly onResultsDiffer?: 'wait' | 'continue'
   readonly reunion?: 'more-work' | 'halt'
   readonly inDoubt?: Readonly<Record<string, InDoubtPolicy>>
   readonly limits?: Partial<Limits>
@@ -320,8 +326,8 @@ export class PairSimulation<State> {
     if (reported !== undefined)
       return [`${reported.member} reported: ${reported.error.message} ${help}`]
     if (this.#pair.members.some(({ server }) => server.mixed !== undefined)) return []
-    const [a, b] = ids.map((id) => digestOf(this.#pair.member(id)?.server.stateData()))
-    if (a === b) return []
+    const [a, b] = ids.map((id) => this.#pair.member(id)?.server.stateData())
+    if (areEqualByValue(a, b)) return []
     const where = `the states of a and b differ after frame ${this.frameNo('a')}`
     return [`${where}. Look for a clock, randomness or I/O in process(). ${help}`]
   }
@@ -462,6 +468,9 @@ export function settingsOf<State>(options: SimulatedPairOptions<State>): Setting
     onLoss: options.onLoss ?? 'wait',
     onSuspect: options.onSuspect ?? 'retry',
     onStuckDeliver: options.onStuckDeliver ?? 'retry',
+    onResultsDiffer: options.onResultsDiffer ?? 'wait',
+    // One slice covers any state, and slices compare by value.
+    digestSliceWork: 2 ** 30,
     reunion: options.reunion ?? 'more-work',
     inDoubt: options.inDoubt ?? {},
     linkDelay: delay,
@@ -478,7 +487,7 @@ export function settingsOf<State>(options: SimulatedPairOptions<State>): Setting
 
 /** Validates `app` and keeps only the functions that the simulation calls. */
 function programOf<State>(
-  app: SimulatedApp<State> & SkipAware<State> & WithProgram,
+  app: SimulatedApp<State> & SkipAware<State> & Announcing<State> & WithProgram,
 ): SimulatedApp<State> {
   // A JavaScript caller can easily pass a factory that returns nothing.
   const hasState = typeof app?.init === 'function' || app?.state !== undefined
@@ -486,7 +495,11 @@ function programOf<State>(
     throw invalidValue('app', 'must be, or return, an object with init (or state) and process', app)
   }
   const { state, init, replicateGlobals = false } = app
-  const internal = { [skipFrame]: app[skipFrame], [program]: app[program] }
+  const internal = {
+    [skipFrame]: app[skipFrame],
+    [announcements]: app[announcements],
+    [program]: app[program],
+  }
   const common = { process: app.process.bind(app), replicateGlobals, ...internal }
   if (state === undefined) {
     const { migrate, snapshot, restore } = app
