@@ -3,27 +3,25 @@
  * both members at once, and again at each recovery from the same log.
  */
 
-import { systemClock } from './clock.js'
-
+/** A rejection may pass through several promises before it counts as unhandled. */
+const listenMs = 1_000
 /** Limit on the stacks that are remembered in order to warn of each only once. */
 const maxWarnings = 1_000
 
 const tolerated = new WeakSet<Error>()
 const warned = new Set<string | undefined>()
-let isListening = false
+let listening: NodeJS.Timeout | undefined
 
-/** Returns `error`, to be thrown. If it goes uncaught in this turn, it becomes a process warning. */
+/** Returns `error`, to be thrown. If it goes uncaught soon, it becomes a process warning. */
 export function tolerate(error: Error): Error {
   tolerated.add(error)
-  if (isListening) return error
-  isListening = true
-  process.on('uncaughtException', onUncaught)
-  systemClock.nextTurn(stopListening)
+  if (listening === undefined) process.on('uncaughtException', onUncaught)
+  listening = listening?.refresh() ?? setTimeout(stopListening, listenMs).unref()
   return error
 }
 
 function stopListening(): void {
-  isListening = false
+  listening = undefined
   process.off('uncaughtException', onUncaught)
 }
 
