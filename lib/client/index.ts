@@ -11,6 +11,7 @@ export type {
   CallOptions,
   Client,
   DeclaredCallError,
+  FullCaller,
   QueryOptions,
   Watched,
   WatchOptions,

@@ -2,7 +2,7 @@
 
 import { fileURLToPath } from 'node:url'
 import { ClosedError } from '../api/errors.js'
-import type { Caller, ServiceShape, UntypedService } from '../api/service.js'
+import type { FullCaller, ServiceShape, UntypedService } from '../api/service.js'
 import { checkNumber, invalidType } from '../config/check.js'
 import {
   type Partition,
@@ -30,9 +30,9 @@ export interface PartitionsClient<Of extends ServiceShape = UntypedService> {
    * @throws ConfigError if `key` is invalid.
    * @throws ClosedError after `close`.
    */
-  for(key: string | number): Caller<Of>
+  for(key: string | number): FullCaller<Of>
   /** Like `for`, but by number, from 0 to `count - 1`. */
-  partition(index: number): Caller<Of>
+  partition(index: number): FullCaller<Of>
   /** Closes the connections as `Client.close` does. Idempotent. */
   close(): Promise<void>
   /** The same as `close()`, for `await using`. */
@@ -61,7 +61,7 @@ export async function connectPartitions<Of extends ServiceShape = UntypedService
   await probe(partitions.slice(0, probedCount).map(connect), signal)
   const clients = new Map<number, ServiceClient>()
   let closed: Promise<void> | undefined
-  const partition = (index: number): Caller<Of> => {
+  const partition = (index: number): FullCaller<Of> => {
     const found = partitions[checkNumber('index', index, 0, partitions.length - 1, true)]
     if (closed || found === undefined) throw new ClosedError('the client is closed')
     const client = clients.get(index) ?? connect(found)

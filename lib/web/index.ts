@@ -23,6 +23,7 @@ export type {
   CallOptions,
   Client,
   DeclaredCallError,
+  FullCaller,
   QueryOptions,
   Watched,
   WatchOptions,
