@@ -129,6 +129,9 @@ export class FrameRecorder implements Observer {
   }
 
   #valueText(encoded: string): string {
+    // The arguments of an effect may be followed by its key. No encoded value has a line feed.
+    const [args = '', key] = encoded.split('\n', 2)
+    if (key !== undefined) return `${this.#valueText(args)} with key ${JSON.stringify(key)}`
     if (isPending(encoded)) return '(waits for an effect)'
     try {
       if (isFailure(encoded)) {

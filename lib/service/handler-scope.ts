@@ -8,6 +8,7 @@ import type { Frame } from '../api/options.js'
 import type { CommandContext, QueryContext, StartedEffect } from '../api/service.js'
 import type { Codec } from '../calls/codec.js'
 import { maxNameLength } from '../calls/messages.js'
+import { tolerate } from '../runtime/late-errors.js'
 import type { FrameContext } from '../server/replica/application.js'
 import { cloneValue } from './atomic/clone.js'
 import { rawOf } from './atomic/draft.js'
@@ -123,7 +124,7 @@ export class HandlerScope<State> {
   commandContext(caller: string | undefined): CommandContext {
     if (this.#context !== undefined && this.#context.caller === caller) return this.#context
     const { frame } = this.#parts
-    const { hooks } = this.#parts.service
+    const { hooks, toleratesLateUse } = this.#parts.service
     this.#context = {
       now: frame.now,
       caller,
@@ -131,6 +132,7 @@ export class HandlerScope<State> {
       uuid: () => frame.uuid(),
       publish: (topic, value) => this.#publish(topic, value),
       send: (data, options) => {
+        if (toleratesLateUse) this.#running('send')
         // This must not depend on the connector, which a replay does not have.
         if (!hooks.deliver && !hooks.deliverBatch && !hooks.onMessage) {
           throw new PairError('ERR_HOTPAIR_OUTPUT', 'the service has no deliver')
@@ -139,11 +141,13 @@ export class HandlerScope<State> {
         frame.checkLastChannel()
       },
       setTimer: (name, delayMs, value) => {
+        if (toleratesLateUse) this.#running('setTimer')
         if (!hooks.onTimer) throw new PairError('ERR_HOTPAIR_TIMER', 'the service has no onTimer')
         frame.setTimer(name, delayMs, Buffer.from(this.#encode(value)))
         this.#causes?.onTimerSet(name, this.#origin ?? 'command')
       },
       clearTimer: (name) => {
+        if (toleratesLateUse) this.#running('clearTimer')
         frame.clearTimer(name)
         this.#causes?.onTimerCleared(name)
       },
@@ -176,7 +180,7 @@ export class HandlerScope<State> {
     { value, options }: { readonly value: unknown; readonly options: unknown },
     caller: string | undefined,
   ): StartedEffect<Name> {
-    const { service, root, input, frame, codec } = this.#parts
+    const { service, root, input, frame } = this.#parts
     const origin = this.#running('start')
     if (!service.effects.has(name)) {
       const shown = JSON.stringify(String(name).slice(0, maxNameLength))
@@ -194,7 +198,6 @@ export class HandlerScope<State> {
       limits: service.limits,
       input,
       frame,
-      codec,
       causes: this.#causes,
     })
     return this.#starts.add({ name, args, caller }, origin, parseStartOptions(options))
@@ -220,6 +223,7 @@ export class HandlerScope<State> {
   #running(method: string): Origin {
     if (this.#origin !== undefined) return this.#origin
     const text = `${method}() was called after its command had returned, and did nothing`
-    throw new PairError('ERR_HOTPAIR_SEND_OUTSIDE', text)
+    const error = new PairError('ERR_HOTPAIR_SEND_OUTSIDE', text)
+    throw this.#parts.service.toleratesLateUse ? tolerate(error) : error
   }
 }

@@ -8,7 +8,6 @@
 import { reasonOf } from '../../api/errors.js'
 import type { Frame } from '../../api/options.js'
 import type { ServiceLimits, StartedEffect as Started, StartOptions } from '../../api/service.js'
-import type { Codec } from '../../calls/codec.js'
 import { checkKey } from '../../client/client.js'
 import { checkObject } from '../../config/check.js'
 import type { FrameContext } from '../../server/replica/application.js'
@@ -25,7 +24,6 @@ interface StartsParts {
   readonly limits: ServiceLimits
   readonly input: Frame
   readonly frame: FrameContext
-  readonly codec: Codec
   /** Undefined under version 1. */
   readonly causes: Causes | undefined
 }
@@ -91,12 +89,12 @@ export class EffectStarts {
   }
 
   end(hasSucceeded: boolean): void {
-    const { tables, frame, codec } = this.#parts
+    const { tables, frame } = this.#parts
     for (const { key, effect } of hasSucceeded ? this.#new.values() : []) {
       addEffect(tables, key, effect)
-      frame.results?.add('effect', effect.name, effect.args)
+      const { id, name, args } = effect
       // Whoever finds another key, such as release 0.3.0 in a replay, must notice that.
-      if (effect.id !== undefined) frame.results?.add('effect', effect.name, codec.encode({ key }))
+      frame.results?.add('effect', name, id === undefined ? args : `${args}\n${key}`)
       this.keys.push(key)
     }
     this.#new.clear()
