@@ -84,6 +84,8 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
   readonly #select: (state: State) => Shown
   readonly #onClosing: (() => void) | undefined
   readonly #primaryWork = new PrimaryWork(systemClock, (error) => this.report(error))
+  /** For a service. Unlike a listener, it leaves the warnings of unhandled faults on. */
+  onFault: (() => void) | undefined
   readonly #emitter = new Emitter()
   readonly #host: Host<State>
   readonly #connector: OpenConnector | undefined
@@ -166,7 +168,7 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
   /** For a service: its peer, the link on which it relays calls, and what its effects wait for. */
   get server(): Pick<
     Host<State>['server'],
-    'versions' | 'peerHello' | 'peer' | 'relayListener' | 'maySend' | 'storage'
+    'versions' | 'peerHello' | 'peer' | 'relayListener' | 'maySend' | 'storage' | 'hasDiverged'
   > {
     return this.#host.server
   }
@@ -405,6 +407,7 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
       this.#switchovers.onStepDown()
     }
     if (event.type === 'switchover') this.#switchovers.settle(event)
+    if (event.type === 'fault') this.onFault?.()
     this.#emitter.emit({ ...event, at: systemClock.wall() })
   }
 
