@@ -9,7 +9,8 @@ const ahead = 6
 export const checkout = (state, id, ctx) => {
   state.orders ??= new Map()
   state.orders.set(id, { owner: ctx.caller, settled: 0 })
-  const started = ctx.start('charge', id)
+  // A given key shows a member or a replay that uses another version of the keys.
+  const started = ctx.start('charge', id, { key: id % 2 === 0 ? `order ${id}` : undefined })
   if (id % 5 === 0) throw new Error('refused')
   return started
 }
