@@ -272,6 +272,7 @@ class ServiceHost<State> {
         each?.setCertificate(certificate.current.options)
     })
     this.member.on('mode', () => this.#gateway.onRoleChange())
+    this.member.onFault = () => this.#reroute()
     this.member.on('link', () => this.#reroute())
     this.member.on('role', ({ role }) => {
       this.#gateway.onRoleChange()
@@ -321,12 +322,14 @@ class ServiceHost<State> {
     link.handler = this.#gateway.accept(link)
   }
 
-  /** A member with other code may be loading for as long as its results differ. */
+  /**
+   * A member with other code may be loading for as long as its results differ, and one that has
+   * diverged holds its answers until it is in sync.
+   */
   get #needsRelay(): boolean {
     const { role, server } = this.member
-    return (
-      role === 'loading' && server.peerHello !== undefined && server.versions.match === 'compared'
-    )
+    if ((role !== 'standby' && role !== 'loading') || server.peerHello === undefined) return false
+    return server.hasDiverged || (role === 'loading' && server.versions.match === 'compared')
   }
 
   /** Ends the own client's connection if it leads to the wrong member. The client dials again. */

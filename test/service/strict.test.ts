@@ -190,7 +190,8 @@ t.test('a late change of the state does not end the process, but another error d
   const program = `
     import { simulateService } from '${import.meta.resolve('hotpair/testing')}'
     const commands = {
-      late(state) {
+      late(state, _args, ctx) {
+        setImmediate(() => ctx.publish('late'))
         setImmediate(() => state.push(1))
         Promise.resolve().then(() => state.push(2))
       },
@@ -200,12 +201,30 @@ t.test('a late change of the state does not end the process, but another error d
       },
     }
     const pair = await simulateService({ strict: true, init: () => [], commands })
+    const warned = new Promise((resolve) => process.once('warning', resolve))
     for (const name of Object.keys(commands)) {
       await pair.call(name)
+      await warned
       await new Promise(setImmediate)
       console.log(name, pair.state('a').length)
     }`
   const { stdout, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', program])
   t.equal(String(stdout), 'late 0\n')
   t.match(String(stderr), /ERR_HOTPAIR_NONDETERMINISM.*unrelated/s)
+})
+
+t.test("a standby that has diverged answers its own calls with the primary's state", async (t) => {
+  const service = defineService({
+    strict: true,
+    init: () => ({ id: '' }),
+    commands: { draw: (state) => Object.assign(state, { id: randomBytes(8).toString('hex') }).id },
+    queries: { id: ({ id }) => id },
+  })
+  const { primary, standby } = await openServers(t, service)
+  const diverged = new Promise((resolve) => {
+    standby.member.on('fault', ({ error }) => error.code === 'ERR_HOTPAIR_DIVERGED' && resolve())
+  })
+  const id = await primary.call('draw')
+  await diverged
+  t.equal(await standby.query('id'), id)
 })
