@@ -208,7 +208,9 @@ t.test('a late change of the state does not end the process, but another error d
       await new Promise(setImmediate)
       console.log(name, pair.state('a').length)
     }`
-  const { stdout, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', program])
+  const { stdout, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', program], {
+    env: {},
+  })
   t.equal(String(stdout), 'late 0\n')
   t.match(String(stderr), /ERR_HOTPAIR_NONDETERMINISM.*unrelated/s)
 })
