@@ -74,7 +74,7 @@ export const errorCodes = {
   ERR_HOTPAIR_MIGRATE:
     'the state of another version or of changed code cannot be used; the previous state is kept',
   ERR_HOTPAIR_RESULTS_DIFFER:
-    'changed code gives other results than the primary or the stored log; nothing was lost',
+    'changed code differs from the primary, or a replay from the stored log; nothing was lost',
   ERR_HOTPAIR_DIVERGED:
     'outputs, replies or states differ under equal code; the standby resynchronizes',
   ERR_HOTPAIR_RESYNC: 'the standby lost sync at least three times in a row, and backs off',

@@ -277,7 +277,10 @@ export interface ServiceLimits {
 }
 
 /** Exported as `ServiceLimits`. A service without effects need not list their limits. */
-export interface ListedLimits extends WithOptional<ServiceLimits, 'effects' | 'effectBytes'> {}
+export interface ListedLimits extends Omit<ServiceLimits, 'effects' | 'effectBytes'> {
+  readonly effects?: Unchecked
+  readonly effectBytes?: Unchecked
+}
 
 type UntypedHandlers = Readonly<Record<string, (state: never, args: unknown) => unknown>>
 
@@ -452,8 +455,9 @@ export interface FullCaller<Of extends ServiceShape = UntypedService, MoreOption
 /** @ts-ignore The compiler cannot prove that this interface is a `Base`. */
 interface MembersOf<Base extends object> extends Base {}
 
-// biome-ignore lint/suspicious/noExplicitAny: no other type can be both left out and called.
-type Omissible = { watch?: any; isError?: any }
+// biome-ignore lint/suspicious/noExplicitAny: no other type can be both left out and used.
+type Unchecked = any
+type Omissible = { watch?: Unchecked; isError?: Unchecked }
 
 type DeclaredPart<Of> = {
   [Key in keyof Declarations]: string extends keyof Part<Of, Key> ? never : Key

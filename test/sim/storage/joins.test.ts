@@ -247,3 +247,20 @@ t.test('other code must match every output that is delivered during the transfer
   const gaps = [...numbers].filter((number) => !numbers.has(number + 1)).length - 1
   t.ok(numbers.size > 5 && gaps === 0, `${[...numbers]}`)
 })
+
+for (const broker of ['stream', undefined]) {
+  t.test(
+    `release 0.2.0 gets ${broker ? 'no log with' : 'a log without'} stream metadata`,
+    async (t) => {
+      const world = await running({ kind: 'plain', broker })
+      await world.close('b')
+      await world.run(300)
+      world.start('b')
+      for (const { server } of world.pair.members) {
+        Object.defineProperty(server.versions, 'peerProtocol', { value: 2 })
+      }
+      t.ok(await world.until(() => world.pair.isPaired))
+      t.equal(world.snapshotsSent, broker ? 1 : 0)
+    },
+  )
+}
