@@ -27,8 +27,6 @@ const closingDrainMs = 2_000
 const closingQueueMs = 100
 /** A transfer that has failed this often with the input held will not succeed. */
 const maxFailures = 2
-/** A state of up to this many slices, each a millisecond or two, is compared again with the input held. */
-const maxHeldSlices = 4
 /** The part of the deadline that the comparison of a large state may use. */
 const comparisonShare = 0.5
 const offerEveryMs = 20
@@ -237,10 +235,10 @@ export class Handover<State> {
     const { clock, server } = this.#parts
     const { switchover, versions } = server
     if (!versions.isVerifiable) return versions.match === 'equal' || this.#isReady
-    const { isRunning, stateSlices } = switchover.check
+    const { isRunning, isStateSmall } = switchover.check
     if (this.#isPaired) {
       if (switchover.isVerified) return attempt.stepsDown || this.#isReady
-      if (!isRunning) switchover.verify(stateSlices <= maxHeldSlices)
+      if (!isRunning) switchover.verify(isStateSmall)
     } else if (clock.now() - attempt.offeredAt >= offerEveryMs) {
       attempt.offeredAt = clock.now()
       switchover.offerState()

@@ -106,17 +106,19 @@ export class StateRecorder {
     if (!this.#replica.digests.allowsPass(digestEvery)) return Promise.resolve([])
     const pass = this.#replica.digests.createPass('data')
     const slices: LoggedSlice[] = []
+    let restingSince = clock.now()
     return new Promise((resolve, reject) => {
       const step = (): void => {
         if (signal.aborted) return reject(signal.reason)
         if (!isReplayable() || pass.isStale) return resolve(undefined)
         const position = this.#replica.frames
+        const work = fastSliceWork(sliceWork, clock.now() - restingSince)
         try {
-          if (position >= frames)
-            slices.push({ ...pass.advance(fastSliceWork(sliceWork)), position })
+          if (position >= frames) slices.push({ ...pass.advance(work), position })
         } catch (error) {
           return reject(error)
         }
+        restingSince = clock.now()
         if (slices.at(-1)?.isLast) resolve(slices)
         else clock.setTimer(sliceRestMs, step)
       }

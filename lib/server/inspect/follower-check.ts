@@ -14,6 +14,7 @@ import type { DigestScheduler } from './digest-scheduler.js'
 import { fastSliceWork, type SliceResult, type StatePass } from './state-digests.js'
 
 const restMs = millis(1)
+const maxSmallSlices = 4
 /** Unconfirmed slices. Calls wait behind those of a paired follower, but not of one that is joining. */
 const maxUnconfirmed = { paired: 8, joining: 64 }
 
@@ -31,14 +32,14 @@ interface Check {
 export class FollowerCheck {
   /** The frame of the stream's snapshot, or at which its last successful check began; otherwise -1. */
   verifiedAt = -1
-  /** The slices that the last pass over the state has sent. */
-  stateSlices = 0
+  /** The last pass over the state was so short that calls can wait for another. */
+  isStateSmall = true
   /** Called when a check has succeeded. */
   onVerified: (() => void) | undefined
   readonly #replica: Replica<unknown>
   readonly #periodic: DigestScheduler
   readonly #clock: ClockPort
-  readonly #work: number
+  readonly #sliceWork: number | undefined
   readonly #comparesState: boolean
   #check: Check | undefined
   #checkNo = 0
@@ -56,7 +57,7 @@ export class FollowerCheck {
     this.#periodic = periodic
     this.#clock = clock
     this.#comparesState = replica.digests.allowsPass(digestEvery)
-    this.#work = fastSliceWork(digestSliceWork)
+    this.#sliceWork = digestSliceWork
   }
 
   /** No periodic digest may be sent meanwhile, because it could replace a queued slice. */
@@ -99,7 +100,7 @@ export class FollowerCheck {
     this.onVerified?.()
   }
 
-  #step(check: Check): void {
+  #step(check: Check, restedMs = 0): void {
     if (check !== this.#check) return
     const { outbound, pass, scope, checkNo } = check
     const limit = maxUnconfirmed[outbound.awaitsVerification ? 'joining' : 'paired']
@@ -107,17 +108,19 @@ export class FollowerCheck {
       const { frameNo } = this.#replica
       let result: SliceResult
       try {
-        result = pass.advance(this.#work)
+        result = pass.advance(fastSliceWork(this.#sliceWork, restedMs))
       } catch {
         // Such a state could not be copied either. The periodic pass reports the cause.
         return this.start(outbound, 'none')
       }
       if (result.slice.index === 0) check.startFrameNo = frameNo
       check.isSent = result.isLast
-      if (scope !== 'none') this.stateSlices = pass.nextIndex
+      if (scope !== 'none') this.isStateSmall = pass.nextIndex <= maxSmallSlices
       outbound.compare({ ...result, frameNo, scope, checkNo })
       outbound.pump()
     }
-    if (!check.isSent) check.timer = this.#clock.setTimer(restMs, () => this.#step(check))
+    if (check.isSent) return
+    const since = this.#clock.now()
+    check.timer = this.#clock.setTimer(restMs, () => this.#step(check, this.#clock.now() - since))
   }
 }

@@ -8,9 +8,12 @@ import { SlicedDigest } from './sliced-digest.js'
 /** A slice takes about 0.2 ms. A state of a few hundred objects needs only one. */
 export const defaultSliceWork = 3_072
 
-/** For a pass that something waits for. With one slice a millisecond, it takes a third of the time. */
-export function fastSliceWork(sliceWork: number = defaultSliceWork): number {
-  return 2 * sliceWork
+/**
+ * For a pass that something waits for, which rests a millisecond between slices and so takes a third
+ * of the time. A busy event loop makes the rest longer, and the slice grows with it, up to 2 ms.
+ */
+export function fastSliceWork(sliceWork: number | undefined, restedMs: number): number {
+  return 2 * (sliceWork ?? defaultSliceWork) * Math.min(4, Math.max(1, Math.floor(restedMs)))
 }
 
 interface DigestSource {
