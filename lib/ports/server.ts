@@ -212,7 +212,10 @@ export interface TakeoverTimes {
 }
 
 /** The server's part of the `takeover` event. */
-export type TakeoverReport = Pick<TakeoverEvent, 'epoch' | 'verdict' | 'inDoubt' | 'tookMs' | 'uncomparedFrames'> & {
+export type TakeoverReport = Pick<
+  TakeoverEvent,
+  'epoch' | 'verdict' | 'inDoubt' | 'tookMs' | 'uncomparedFrames'
+> & {
   /** The server does not see the two phases before the decision. */
   readonly phases: Omit<TakeoverEvent['phases'], 'detectMs' | 'confirmMs'>
   readonly frameNo: number

@@ -28,7 +28,10 @@ import {
 import { maxRefusalBytes, maxSettings } from '#lib/wire/limits.js'
 import { packetHeaderBytes } from '#lib/wire/packet.js'
 import {
+  canMigrate,
   certificateSetting,
+  continueSetting,
+  continuesIfResultsDiffer,
   isObserver,
   migrateSetting,
   needsCertificates,
@@ -203,6 +206,19 @@ t.test('each incompatibility has its code, and the same one on both members', as
   }
   const settings = { ...b, settings: {} }
   t.strictSame(checkCompatibility(a, settings), checkCompatibility(settings, a))
+})
+
+t.test("onResultsDiffer: 'continue' is announced as a form of migrate", async (t) => {
+  const hellos = [{}, migrateSetting, continueSetting].map((settings) => helloOf({ settings }))
+  t.strictSame(hellos.map(continuesIfResultsDiffer), [false, false, true])
+  t.strictSame(hellos.map(canMigrate), [false, true, true])
+  t.equal(
+    checkCompatibility(
+      helloOf({ member: 'a', settings: migrateSetting }),
+      helloOf({ member: 'b', settings: continueSetting }),
+    ),
+    undefined,
+  )
 })
 
 t.test('certificates are shown where one member requires them or both have some', async (t) => {
