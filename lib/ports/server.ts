@@ -60,7 +60,6 @@ export interface ServerOptions<State> {
   readonly digestEvery: number
   /** Values per slice of a large state's digest. Without it, every digest is computed whole. */
   readonly digestSliceWork?: number | undefined
-  readonly onResultsDiffer?: 'wait' | 'continue' | undefined
   /** Computes a state digest. Default: the canonical walk (docs/PROTOCOL.md#16). */
   readonly digestOf?: ((value: unknown) => bigint) | undefined
   readonly clock: ClockPort

@@ -164,11 +164,7 @@ export class Server<State> implements ServerPort {
     const replicaEvents = { fault: events.fault, skipped }
     const replica = new Replica(app, outbox, limits, loop, replicaEvents, stateStore, journal)
     const soloLog = new SoloLog(limits.orphanBytes)
-    const versions = new VersionComparison(
-      options.settings ?? {},
-      !app.state && !!app.migrate,
-      options.onResultsDiffer,
-    )
+    const versions = new VersionComparison(options.settings ?? {}, !app.state && !!app.migrate)
     const agreed = { current: options.configured }
     this.#agreed = agreed
     this.#outbox = outbox

@@ -28,13 +28,11 @@ export class VersionComparison {
   peerNames: ReadonlySet<string> | undefined
   readonly #local: Settings
   readonly #canMigrate: boolean
-  readonly #continues: boolean
   #peer: PeerHello | undefined
   #incomingNames: string[] = []
 
   /** A version that is missing from `local` is not compared. */
-  constructor(local: Settings, hasMigrate = false, onResultsDiffer: 'wait' | 'continue' = 'wait') {
-    this.#continues = hasMigrate && onResultsDiffer === 'continue'
+  constructor(local: Settings, hasMigrate = false) {
     this.#local = local
     this.#canMigrate = hasMigrate
   }
@@ -67,7 +65,8 @@ export class VersionComparison {
   #matchOf(peer: PeerHello): ProgramMatch {
     if (peer.protocol < 3) return 'mixed'
     const isUpgrade = versionKeys.some((key) => this.#differs(key))
-    const mayDiffer = peer.protocol >= 4 && (this.#continues || continuesIfResultsDiffer(peer))
+    const mayDiffer =
+      peer.protocol >= 4 && [{ settings: this.#local }, peer].some(continuesIfResultsDiffer)
     if (codeKey in this.#local && codeKey in peer.settings && !mayDiffer) return 'compared'
     return isUpgrade && (this.#canMigrate || canMigrate(peer)) ? 'mixed' : 'compared'
   }

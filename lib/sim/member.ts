@@ -389,7 +389,6 @@ function serverOptionsOf<App>(
     windowMs,
     ackTimeoutMs,
     digestEvery: options.digestEvery ?? defaultDigestEvery,
-    onResultsDiffer: options.onResultsDiffer,
     digestSliceWork: options.digestSliceWork,
     digestOf: options.wraps?.digestOf,
     openOutbox: () =>
@@ -461,7 +460,8 @@ function programOf<App>(options: SimOptions<App>, member: SimMember<App>): Progr
     node,
     ...settingsOf(configured),
     ...(code !== undefined && { [codeKey]: code }),
-    ...(canMigrate && (options.onResultsDiffer === 'continue' ? continueSetting : migrateSetting)),
+    ...(canMigrate &&
+      (options.onResultsDiffer?.(id) === 'continue' ? continueSetting : migrateSetting)),
     ...(options.observer === id && observeSetting),
     ...(sync && { storage: sync }),
   }

@@ -74,7 +74,7 @@ export interface GenericSimOptions<State, Member> {
   readonly digestSliceWork?: number | undefined
   readonly onSuspect: 'retry' | 'skip' | 'halt'
   readonly onStuckDeliver: 'retry' | 'switch'
-  readonly onResultsDiffer?: 'wait' | 'continue' | undefined
+  readonly onResultsDiffer?: (id: MemberId) => 'wait' | 'continue' | undefined
   readonly reunion: 'more-work' | 'halt'
   readonly inDoubt: ServerOptions<State>['inDoubt']
   /** One-way delays of the data link and of heartbeats, drawn for each packet. */

@@ -93,6 +93,8 @@ export interface SimulatedPairOptions<State> {
 export interface Program<State> {
   readonly app: SimulatedPairOptions<State>['app']
   readonly appVersion: string
+  /** Default: the pair's option. It has an effect only on a service. */
+  readonly onResultsDiffer?: 'wait' | 'continue' | undefined
 }
 
 /** The simulator options that do not depend on the `SimulatedPair` instance. */
@@ -152,6 +154,7 @@ export class PairSimulation<State> {
       clock: this.clock,
       app: (member) => this.#appOf(member, millis(latencyMs)),
       appVersion: (id) => this.programs[id].appVersion,
+      onResultsDiffer: (id) => this.programs[id].onResultsDiffer ?? options.onResultsDiffer,
       onFault: ({ id }, error) => this.faults.push({ member: id, error }),
       onEvent: (member, event) => {
         this.events.push({ member: member.id, atMs: this.nowMs, event })
@@ -468,7 +471,6 @@ export function settingsOf<State>(options: SimulatedPairOptions<State>): Setting
     onLoss: options.onLoss ?? 'wait',
     onSuspect: options.onSuspect ?? 'retry',
     onStuckDeliver: options.onStuckDeliver ?? 'retry',
-    onResultsDiffer: options.onResultsDiffer ?? 'wait',
     // One slice covers any state, and slices compare by value.
     digestSliceWork: 2 ** 30,
     reunion: options.reunion ?? 'more-work',

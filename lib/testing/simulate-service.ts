@@ -152,14 +152,16 @@ export class SimulatedService<
         AnyDeclarations
       >
       readonly appVersion?: string
+      /** Default: the pair's option. */
+      readonly onResultsDiffer?: 'wait' | 'continue'
     },
   ): void {
     // `migrate` converts between the states of the two versions.
     const service = parseService(version.service) as unknown as ParsedService<State>
     checkStubs(service.effects, this.#stubs)
     this.#network.services[id] = service
-    const { appVersion = service.hooks.version ?? '' } = version
-    this.programs[id] = { app: appOf(service), appVersion }
+    const { appVersion = service.hooks.version ?? '', onResultsDiffer } = version
+    this.programs[id] = { app: appOf(service), appVersion, onResultsDiffer }
   }
 
   /** Also waits until no effect is pending. */

@@ -121,11 +121,20 @@ t.test('stored constants, unstable queries and broken links are no divergence', 
   t.same([pair.faults, resyncsOf(pair)], [[], []])
 })
 
-for (const onResultsDiffer of ['wait', 'continue']) {
-  t.test(`a version that answers differently, with '${onResultsDiffer}'`, async (t) => {
-    const pair = await simulateService(shop, { appVersion: '1', onResultsDiffer })
+for (const [ofPair, ofVersion] of [
+  [undefined, undefined],
+  ['continue', undefined],
+  ['wait', 'continue'],
+]) {
+  const onResultsDiffer = ofVersion ?? ofPair
+  t.test(`a version that answers differently, with ${ofPair} and then ${ofVersion}`, async (t) => {
+    const pair = await simulateService(shop, { appVersion: '1', onResultsDiffer: ofPair })
     const standby = peerOf(pair.primary)
-    pair.install(standby, { service: { ...shop, migrate: (state) => state }, appVersion: '2' })
+    pair.install(standby, {
+      service: { ...shop, migrate: (state) => state },
+      appVersion: '2',
+      onResultsDiffer: ofVersion,
+    })
     pair.restart(standby)
     await pair.until(() => pair.isPaired)
     await pair.call('order')
