@@ -52,6 +52,7 @@ import {
   laterKeys,
   migrateSetting,
   observeSetting,
+  type Settings,
   versionKeys,
 } from '../wire/settings.js'
 import { Arbitration } from './arbitration.js'
@@ -285,6 +286,7 @@ export class Host<State> {
         server: {
           ...config,
           deliver,
+          settings: { ...config.settings, ...migrationSettingOf(config) },
           configured: agreementOf(config),
           region,
           journal: this.journal,
@@ -472,6 +474,11 @@ function coreSettingsOf<State>(config: Config<State>, incarnation: Incarnation):
   }
 }
 
+function migrationSettingOf<State>({ app, onResultsDiffer }: Config<State>): Settings {
+  if (app.state !== undefined || !app.migrate) return {}
+  return onResultsDiffer === 'continue' ? continueSetting : migrateSetting
+}
+
 /** The memory of a shared state; undefined for a plain state. */
 function createRegion<State>({ app, pair, secrets }: Config<State>): KeyedRegion | undefined {
   return app.state && openRegion({ bytes: app.state.bytes, key: regionKey(pair, secrets[0]) })
@@ -506,16 +513,14 @@ function createPeer<State>(
   receivedPerLink: () => readonly number[],
   fault: (error: PairError) => void,
 ): Peer {
-  const { pair, member, app, settings, secrets, certificate, addresses, limits, windowMs } = config
+  const { pair, member, settings, secrets, certificate, addresses, limits, windowMs } = config
   return new Peer({
     pair,
     self: member,
     incarnation,
     settings: {
       ...settings,
-      ...(app.state === undefined &&
-        app.migrate &&
-        (config.onResultsDiffer === 'continue' ? continueSetting : migrateSetting)),
+      ...migrationSettingOf(config),
       ...(config.observe && observeSetting),
       ...(config.connector && { [connectorKey]: config.connector.broker }),
       ...(config.storage && { storage: config.storage.sync }),
