@@ -88,7 +88,7 @@ export class Standby<State> implements StandbyPort {
     this.#durability = context.durability
     this.#peer = peer
     this.resultCheck = new ResultCheck(replica.results)
-    this.divergence = new DivergenceCheck(context, (reason) => this.#loseSync(reason))
+    this.divergence = new DivergenceCheck(context)
     this.#turnBudget = new TurnBudget(options.clock)
     this.#inputs = new StandbyBuffer(options.limits.queueBytes)
     this.#deferred = new DeferredAnswers(this.#inputs)

@@ -3,8 +3,8 @@
 import { simulateService } from 'hotpair/testing'
 import t from 'tap'
 import { peerOf } from '#lib/util/branded.js'
-import { eventually } from '../member/support.js'
-import { openServers } from './support.js'
+import { eventually, portsOfPair } from '../member/support.js'
+import { openServer, openServers } from './support.js'
 
 let hidden = 0
 const plan = Object.freeze({ name: 'free', limits: { seats: 3 } })
@@ -91,6 +91,18 @@ t.test('a service that differs in every call still fails over, and says so', asy
   t.match(errorsOf(pair).slice(before), [{ code: 'ERR_HOTPAIR_DIVERGED', message: '"order"' }])
 })
 
+t.test('no repair begins once the primary has failed', async (t) => {
+  for (let afterMs = 110; afterMs < 200; afterMs += 20) {
+    const pair = await simulateService(shop)
+    const { primary } = pair
+    await pair.call('order')
+    await pair.advance(afterMs)
+    pair.stop(primary, 60_000)
+    await pair.advance(1_000)
+    t.equal(pair.role(peerOf(primary)), 'primary', `${afterMs} ms after the difference`)
+  }
+})
+
 t.test('a crash right after the first differing answer is reported', async (t) => {
   const pair = await simulateService(shop)
   await pair.run(
@@ -159,4 +171,18 @@ t.test('a real standby answers with the results of the primary, and is not ready
   t.match(primary.member.status().problems, [{ kind: 'diverged', message: '"order"' }])
   await primary.close()
   t.same([await standby.query('ids'), standby.member.status().problems], [ids, []])
+})
+
+t.test("a real member with onResultsDiffer: 'continue' keeps its own results", async (t) => {
+  const ports = await portsOfPair()
+  const old = await openServer(t, { ...shop, version: '1' }, ['a', ports])
+  await old.member.until('primary')
+  const next = { ...shop, version: '2', migrate: (state) => state }
+  const { member, faults } = await openServer(t, next, ['b', ports], {
+    onResultsDiffer: 'continue',
+  })
+  await member.until('paired')
+  const id = await old.call('order')
+  await old.member.switchover()
+  t.same([await old.query('ids'), faults], [[id + 1], []])
 })

@@ -56,19 +56,18 @@ export class DivergenceCheck<State> {
   /** Whether the primary's digests include the results since the stream began. */
   #hasResults = false
   readonly #context: ServerContext<State>
-  readonly #repair: (reason: SyncLossReason) => void
   #monitor: ResultMonitor | undefined
   /** The primary's check that is in progress. */
   #check: StatePass | undefined
   #repairTimer: Timer | undefined
+  #hasAskedForRepair = false
+  #reason: SyncLossReason = 'divergence'
   #repairStartedAt: number | undefined
   #nextRepairAt = 0
 
-  /** `repair` makes the member resynchronize. */
-  constructor(context: ServerContext<State>, repair: (reason: SyncLossReason) => void) {
+  constructor(context: ServerContext<State>) {
     const { replica, options, versions, events } = context
     this.#context = context
-    this.#repair = repair
     this.#replica = replica
     this.#clock = options.clock
     this.#versions = versions
@@ -109,6 +108,7 @@ export class DivergenceCheck<State> {
   stop(): void {
     this.#repairTimer?.clear()
     this.#repairTimer = undefined
+    this.#hasAskedForRepair = false
     this.#check = undefined
   }
 
@@ -137,25 +137,32 @@ export class DivergenceCheck<State> {
 
   #onServiceDiverged(cause: string, reason: SyncLossReason): void {
     this.cause = cause
-    this.#scheduleRepair(reason)
+    this.#reason = reason
+    this.#scheduleRepair()
     const text = `${cause}; the standby will resynchronize, and a failover until then keeps its own results. ${serviceAdvice}`
     this.#events.fault(new PairError('ERR_HOTPAIR_DIVERGED', text), this.#replica.frameNo)
   }
 
-  #scheduleRepair(reason: SyncLossReason): void {
+  /**
+   * Asks for a check, whose arrival makes this member step down. The primary may have failed since its
+   * last message, and this member must then still be in sync.
+   */
+  #scheduleRepair(): void {
     const minMs = repairAfterWindows * this.#context.agreed.current.windowMs
     const delayMs = Math.max(minMs, this.#nextRepairAt - this.#clock.now())
     this.#repairTimer = this.#clock.setTimer(millis(delayMs), () => {
-      if (!this.#context.canRejoin()) return this.#scheduleRepair(reason)
-      this.#repairStartedAt = this.#clock.now()
-      this.#repair(reason)
+      this.#scheduleRepair()
+      if (!this.#context.canRejoin()) return
+      this.#hasAskedForRepair = true
+      this.#context.peer.send({ type: 'diverged' })
     })
   }
 
   /** Confirms a slice of the primary's check, unless that or anything before it has differed. */
   #answerCheck(comparison: Comparison): SyncLossReason | undefined {
     const { slice, scope, checkNo } = comparison
-    if (this.cause !== undefined) return 'divergence'
+    if (this.#hasAskedForRepair) this.#repairStartedAt = this.#clock.now()
+    if (this.cause !== undefined) return this.#reason
     if (slice.index === 0) this.#check = this.#replica.digests.createPass(scope)
     let isEqual = false
     try {

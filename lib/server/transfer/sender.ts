@@ -32,7 +32,7 @@ export class TransferSender<State> implements SenderPort {
   /** Why the last transfer over this link failed, and how many have, until one succeeds. */
   failure: string | undefined
   failureCount = 0
-  /** The follower has lost sync over this link because it differed. It may do so again at any frame. */
+  /** The follower has reported over this link that it differs. It may do so again at any frame. */
   hasFollowerDiverged = false
   readonly #context: ServerContext<State>
   readonly #storage: TransferStorage<State> | undefined
@@ -76,6 +76,13 @@ export class TransferSender<State> implements SenderPort {
     return this.#current?.type === 'running' ? this.#current.method.progress : undefined
   }
 
+  /** A follower that is still in sync steps down when the check reaches it. */
+  #onDiverged(): void {
+    const { check, outbound } = this.#primary
+    this.hasFollowerDiverged = true
+    if (outbound?.isMonitored && !check.isRunning) check.start(outbound, 'none')
+  }
+
   onLinkDown(): void {
     this.hasFollowerDiverged = false
     this.#requestNo = undefined
@@ -89,7 +96,7 @@ export class TransferSender<State> implements SenderPort {
   onMessage(message: Message, from: Incarnation): true | undefined {
     const current = this.#current
     if (message.type === 'position' || message.type === 'differs') this.#preface = message
-    else if (message.type === 'diverged') this.hasFollowerDiverged = true
+    else if (message.type === 'diverged') this.#onDiverged()
     else if (message.type === 'files' && message.step === 'offer')
       this.#filesRequestNo = message.ask
     else if (message.type === 'log-read' || message.type === 'files') {
