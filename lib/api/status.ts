@@ -204,6 +204,11 @@ export interface StorageStatus {
   readonly compactions: number
   /** What the recovery cut off the log, because a crash had interrupted that write. */
   readonly tornBytes: number
+  /**
+   * Set while a member waits at its start: the end of the log, if `force()` would continue from there.
+   * `frames` exceeds `counts.whole` if the replay has stopped earlier.
+   */
+  readonly logEnd?: { readonly epoch: number; readonly frames: number }
   /** Set while `recovering`. */
   readonly recovery: RecoveryProgress | undefined
   /** Set if this member began a new history because frames after `frameNo` may have been lost. */

@@ -323,3 +323,8 @@ function queuesOf({ counts, bounds }: Status): readonly QueueStatus[] {
 function percentilesOf({ p50Ms, p99Ms, maxMs }: Histogram) {
   return { p50: p50Ms, p99: p99Ms, max: maxMs }
 }
+
+/** The frames that a member would have after `force()`, which finishes a stopped replay. */
+export function heldFrames({ counts, storage }: Pick<MemberStatus, 'counts' | 'storage'>): number {
+  return storage?.logEnd?.frames ?? counts.whole
+}

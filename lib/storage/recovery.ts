@@ -37,7 +37,10 @@ interface RecoveryOptions {
 }
 
 /** After these, a forced recovery replays the rest of the log. */
-const continuedCodes: readonly string[] = ['ERR_HOTPAIR_SUSPECT', 'ERR_HOTPAIR_RESULTS_DIFFER']
+export const continuedCodes: readonly string[] = [
+  'ERR_HOTPAIR_SUSPECT',
+  'ERR_HOTPAIR_RESULTS_DIFFER',
+]
 
 export class Recovery<State> {
   /** The flags of the last mark that was read, as far as they still hold. */

@@ -4,7 +4,7 @@
  */
 
 import { PairError } from '../api/errors.js'
-import type { RecoveryProgress } from '../api/status.js'
+import type { RecoveryProgress, StorageStatus } from '../api/status.js'
 import type { StoredState } from '../core/state.js'
 import type { StorageOptions } from '../ports/storage.js'
 import type { ServerContext } from '../server/context.js'
@@ -16,7 +16,7 @@ import type { Flags } from './flags.js'
 import { StorageFolder } from './folder.js'
 import type { StorageLog } from './log.js'
 import { LogPlayer } from './player.js'
-import { Recovery } from './recovery.js'
+import { continuedCodes, Recovery } from './recovery.js'
 
 /** The former code can still recover after these. */
 const otherCodeErrors = ['ERR_HOTPAIR_RESULTS_DIFFER', 'ERR_HOTPAIR_STORAGE_VERSION']
@@ -70,6 +70,14 @@ export class Startup<State> {
   /** Nothing is being recovered, and nothing has been logged since the member started. */
   get isIdle(): boolean {
     return !this.#parts.isLogging() && !this.isRecovering && !this.#isReopening
+  }
+
+  get logEnd(): StorageStatus['logEnd'] {
+    const { blocked } = this
+    const { replica } = this.#parts.context
+    const recovered = this.isIdle && replica.current !== undefined ? replica : undefined
+    const end = blocked && continuedCodes.includes(blocked.error.code) ? blocked.mark : recovered
+    return end && { epoch: end.epoch, frames: end.frames }
   }
 
   recover(isSalvaging: boolean): void {

@@ -575,6 +575,7 @@ export class Storage<State> implements StoragePort<State> {
     const { folder, sync } = this.#options
     const { durable, frames, queuedBytes } = this.log
     const { formerFrames } = this.#replica
+    const { logEnd } = this.#startup
     return {
       folder,
       sync,
@@ -585,6 +586,7 @@ export class Storage<State> implements StoragePort<State> {
       diskBytes: this.folder.bytes,
       compactions: this.#compaction.count,
       tornBytes: this.folder.tornBytes,
+      ...(logEnd && { logEnd }),
       recovery: this.#startup.progress,
       loss: this.#loss,
     }

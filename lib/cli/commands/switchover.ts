@@ -6,7 +6,7 @@ import type { Role } from '../../api/events.js'
 import { checkOneOf, checkString } from '../../config/check.js'
 import type { OperatorClient } from '../../operator/client.js'
 import { checkForceAllowed, isAlreadyPrimary, keepsHistory } from '../../operator/http/force.js'
-import { isSeen, type MemberStatus, type PairStatus } from '../../operator/status.js'
+import { heldFrames, isSeen, type MemberStatus, type PairStatus } from '../../operator/status.js'
 import { count, counted } from '../../operator/text/format.js'
 import { type MemberId, peerOf } from '../../util/branded.js'
 import { printableData } from '../../util/printable.js'
@@ -208,7 +208,7 @@ export function forceText(pair: PairStatus, to: MemberId): string {
     ...alignColumns([
       ['', 'a', 'b'],
       row('role', ({ role }) => role),
-      row('state', ({ counts }) => counted(counts.whole, 'frame')),
+      row('state', (status) => counted(heldFrames(status), 'frame')),
     ]),
     '',
     ...lossWarning(pair, to),
@@ -226,14 +226,21 @@ function lossWarning({ members }: PairStatus, to: MemberId): readonly string[] {
       loss,
     ]
   }
-  const frames = peer.counts.whole
+  const frames = heldFrames(peer)
+  const [own, other] = [isSeen(target) ? target.storage : undefined, peer.storage]
+  if (own?.logEnd && other?.logEnd && [own.state, other.state].includes('unusable')) {
+    const lead = other.logEnd.epoch - own.logEnd.epoch || other.logEnd.frames - own.logEnd.frames
+    return lead > 0
+      ? [`WARNING: the log of ${id} is newer.`, `${loss} Did you mean --to ${id}?`]
+      : [loss]
+  }
   if (peer.storage?.state === 'unusable') return [`${id} cannot use its stored state. ${loss}`]
   if (peer.storage?.state === 'empty') {
     return [`${id} has an empty disk. If its volume is not mounted, mount it instead. ${loss}`]
   }
   if (frames === 0) return [`${id} has no data to lose.`]
-  if (isSeen(target) && frames <= target.counts.whole) return [loss]
-  const versus = isSeen(target) ? ` against ${count(target.counts.whole)} on ${to}` : ''
+  if (isSeen(target) && frames <= heldFrames(target)) return [loss]
+  const versus = isSeen(target) ? ` against ${count(heldFrames(target))} on ${to}` : ''
   return [
     `WARNING: ${id} has more data: ${counted(frames, 'frame')}${versus}.`,
     `${loss} Did you mean --to ${id}?`,

@@ -19,6 +19,7 @@ import {
 } from '../client.js'
 import type { EventLog } from '../event-log.js'
 import type { MemberStatus, ServedMember } from '../status.js'
+import { heldFrames } from '../status.js'
 import { noPeerAddress } from './peer-proxy.js'
 
 export interface SwitchoverParts {
@@ -79,13 +80,13 @@ export async function forceSelf(
   const { role, counts, storage } = member.status()
   if (typeof peer !== 'string') checkForceAllowed(peer, role)
   const isEmpty = role === 'starting' && (storage === undefined || storage.state === 'empty')
-  const state = isEmpty ? 'empty state' : `a state of ${counts.whole} frames`
+  const state = isEmpty ? 'empty state' : `a state of ${heldFrames({ counts, storage })} frames`
   const [planned, done] = keepsHistory(role)
     ? ['rewrite the record and keep its history', 'rewritten the record']
     : [`start a new history from ${state}`, `started a new history from ${state}`]
   const answer = { from: undefined, to }
   if (isDryRun === true) {
-    const held = typeof peer === 'string' ? `unknown: ${peer}` : `${peer.counts.whole} frames`
+    const held = typeof peer === 'string' ? `unknown: ${peer}` : `${heldFrames(peer)} frames`
     const loss = `anything that only member ${peerOf(to)} holds would be lost (${held})`
     const says = `member ${to} would ${planned}; ${loss}`
     return { ...answer, isDone: false, epoch: undefined, tookMs: undefined, says }

@@ -46,3 +46,15 @@ t.test('it warns if the peer has more data or is unreachable', async (t) => {
   const blank = { ...fenced(0), role: 'starting' as const }
   t.equal(below(forceText(pairOf(fenced(5), blank), 'a')), 'b has no data to lose.')
 })
+
+t.test('after a stopped replay, the end of the log counts', async (t) => {
+  const stopped = (at, epoch, frames) => ({
+    ...fenced(at),
+    storage: { state: 'unusable', logEnd: { epoch, frames } },
+  })
+  for (const newer of [stopped(6, 3, 220), stopped(6, 4, 200)]) {
+    const pair = pairOf(newer, stopped(24, 3, 213))
+    t.match(forceText(pair, 'b'), /213 frames.*Did you mean --to a/s)
+    t.notMatch(forceText(pair, 'a'), 'WARNING')
+  }
+})

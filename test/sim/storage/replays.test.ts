@@ -76,6 +76,8 @@ for (const digestSliceWork of [16, 3_072]) {
       await changeFile(world)
       t.same([await crashBoth(world), codesOf(world)], [false, ['ERR_HOTPAIR_RESULTS_DIFFER']])
       t.match(world.faults[0].error.message, /code is unchanged.*force/)
+      const { storage, counts } = world.pair.member(world.lastPrimary).server
+      t.ok(storage.status.logEnd.frames >= counts.whole && counts.whole > 0)
       if (remedy === 'force') world.force(world.lastPrimary)
       else {
         world.quotes.file = 0
