@@ -158,13 +158,19 @@ export class StorageTrial {
   async #forceIfBlocked(): Promise<void> {
     const { world } = this
     if (await world.until(() => world.pair.isPaired, 3_000)) return
-    const isBlocked = world.pair.members.some(({ server }) =>
+    const { members } = world.pair
+    const statusOf = ({ server }) => server.storage.status
+    const endOf = (member) => statusOf(member).logEnd ?? { epoch: 0, frames: 0 }
+    await world.until(() => members.every((each) => statusOf(each).state !== 'recovering'), 60_000)
+    await world.run(300)
+    const isBlocked = members.some(({ server }) =>
       /force this member to accept/.test(server.storage.problems['storage-unusable'] ?? ''),
     )
     if (!isBlocked || world.pair.primary) return
     if (world.quotes.isPlanned) world.judge.report('S6', 'a planned stop needs an operator')
     world.judge.excuses.isInDoubt = true
-    world.force(world.lastPrimary)
+    const lead = (one, other) => one.epoch - other.epoch || one.frames - other.frames
+    world.force(members.toSorted((one, other) => lead(endOf(other), endOf(one)))[0].id)
   }
 
   /** Waits until both disks have what the members have, except for the current interval. */

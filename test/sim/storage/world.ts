@@ -265,6 +265,9 @@ export class World {
     if (!isSettled) return judge.report('S6', `the pair has not settled: ${this.describe()}`)
     // The subscriber's last poll is answered.
     if (settings.kind === 'service') await this.run(2_500)
+    // A repair may be due later.
+    const isRepaired = ({ server }) => server.standby.divergence.cause === undefined
+    await this.until(() => this.pair.isPaired && this.pair.members.every(isRepaired), 60_000)
     const states = this.pair.members.flatMap((member) => this.stateOf(member) ?? [])
     judge.atEnd(states, settings.kind === 'service')
     const inputs = judge.inputsOf(states[0])
