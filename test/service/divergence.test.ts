@@ -178,11 +178,11 @@ t.test("a real member with onResultsDiffer: 'continue' keeps its own results", a
   const old = await openServer(t, { ...shop, version: '1' }, ['a', ports])
   await old.member.until('primary')
   const next = { ...shop, version: '2', migrate: (state) => state }
-  const { member, faults } = await openServer(t, next, ['b', ports], {
+  const server = await openServer(t, next, ['b', ports], {
     onResultsDiffer: 'continue',
   })
-  await member.until('paired')
+  await server.member.until('paired')
   const id = await old.call('order')
   await old.member.switchover()
-  t.same([await old.query('ids'), faults], [[id + 1], []])
+  t.same([await server.query('ids'), server.faults], [[id + 1], []])
 })
