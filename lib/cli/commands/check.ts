@@ -44,7 +44,6 @@ export function checkCommand(args: readonly string[]): void {
     else dubious.add(message)
   }
   const results = options.paths.map((path) => settingsOrError(path, options, warn))
-  for (const warning of warnings) printWarning(warning)
   const fileErrors = results.filter((each) => typeof each === 'string')
   const [one, other] = results.filter((each) => typeof each === 'object').flat()
   const errors = [...dubious, ...(one && other ? pairErrors([one, other]) : fileErrors)]
@@ -52,6 +51,10 @@ export function checkCommand(args: readonly string[]): void {
   if (options.isJson) printJson({ isFit: errors.length === 0, misfits: errors })
   else if (errors.length === 0) print(`OK  ${names}`)
   else print(`FAIL  ${names}:`, ...errors.map((error) => `  ${error}`))
+  for (const warning of warnings) {
+    if (options.isJson) printWarning(warning)
+    else print(`  warning: ${warning}`)
+  }
   if (dubious.size > 0 && !options.isJson)
     print('A member starts with a dubious value; --lenient only warns of it.')
   process.exitCode = errors.length === 0 ? 0 : 1

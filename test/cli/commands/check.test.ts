@@ -151,11 +151,11 @@ t.test('a harmless value only warns, and a dubious one fails unless --lenient', 
   const path = join(folder, 'a.json')
   const operator = { token: 'fake-token-for-tests-only', tokenFile: join(folder, 'token') }
   settings('a', { operator, batchOutputs: true })
-  t.match(await hotpair(t, ['check', path]), { code: 0, err: /operator\.token/ })
+  t.match(await hotpair(t, ['check', path]), { code: 0, out: /operator\.token/ })
   settings('a', { folder: '~/data' })
   t.match(await hotpair(t, ['check', path]), { code: 1, out: /--lenient/ })
-  t.match(await hotpair(t, ['check', path, '--lenient']), { code: 0, err: /folder/ })
+  t.match(await hotpair(t, ['check', path, '--lenient']), { code: 0, out: /folder/ })
   const hosts = { west: '127.0.0.1', east: '127.0.0.2' }
   writeFileSync(path, JSON.stringify({ name: 'x', partitions: 1, hosts, arbiter: 'none' }))
-  t.match(await hotpair(t, ['check', path]), { code: 0, err: /hostOrder/ })
+  t.match(await hotpair(t, ['check', path]), { code: 0, out: /hostOrder/ })
 })
