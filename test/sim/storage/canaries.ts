@@ -157,6 +157,7 @@ export const storageCanaries: Readonly<Record<string, Canary>> = {
   },
   'takeover-hides-difference': {
     breaks: 'S2',
+    firstSeed: 16,
     hasHiddenInput: true,
     wraps: { server: differenceUnreported },
   },
