@@ -89,6 +89,11 @@ function randomFunctions(): Replaced[] {
   ]
 }
 
+/** Deno throws here. It runs no member, but must get as far as the error that says so. */
+function updateNamedImports(): void {
+  if (!('deno' in process.versions)) nodeModule.syncBuiltinESMExports()
+}
+
 /** Returns a function that restores those which nobody has replaced again. */
 function replaceFunctions(
   functions: readonly Replaced[],
@@ -103,10 +108,10 @@ function replaceFunctions(
     Reflect.defineProperty(holder, name, { value, writable: true, configurable: true })
     return () => Reflect.get(holder, name) === value && Reflect.set(holder, name, original)
   })
-  nodeModule.syncBuiltinESMExports?.()
+  updateNamedImports()
   return () => {
     for (const undo of undos) undo()
-    nodeModule.syncBuiltinESMExports?.()
+    updateNamedImports()
   }
 }
 
