@@ -9,6 +9,8 @@
 type Settings = Readonly<Record<string, string | undefined>>
 
 export const modulesKey = 'modules'
+/** `CODE` begins with this many characters of the digest of `init`. */
+export const initLength = 8
 
 export function joinFingerprint(code: string, modules: string | undefined): string {
   return modules === undefined ? code : `${code}+${modules}`
@@ -34,4 +36,8 @@ export function otherFingerprint(own: Settings, other: Settings): string | undef
 
 function versionOf(modules: string | undefined): string | undefined {
   return modules?.split('.', 1)[0]
+}
+
+export function hasSameInit(one: string, other: string): boolean {
+  return one.slice(0, initLength) === other.slice(0, initLength)
 }

@@ -5,6 +5,7 @@
  */
 
 import { CallError, type CallOutcome, type ErrorCode, errorCodes } from '../api/errors.js'
+import { checkString, invalidValue } from '../config/check.js'
 import type { Codec } from './codec.js'
 import { malformed } from './structure.js'
 
@@ -421,4 +422,12 @@ export function readFailure(codec: Codec, reply: string): CallError {
 function knownCode(code: string): ErrorCode {
   // `errorCodes` has exactly the keys of `ErrorCode`.
   return Object.hasOwn(errorCodes, code) ? (code as ErrorCode) : 'ERR_HOTPAIR_CLIENT_PROTOCOL'
+}
+
+/** Validates the idempotency key of a call or an effect. Throws ConfigError. */
+export function checkKey(option: string, value: unknown): string {
+  const key = checkString(option, value, 1, maxNameLength)
+  // UTF-8 would turn different keys with lone surrogates into the same one.
+  if (!/\p{Surrogate}/u.test(key)) return key
+  throw invalidValue(option, 'must be well-formed text', key)
 }

@@ -16,7 +16,13 @@ import type {
 } from '../api/service.js'
 import { Codec } from '../calls/codec.js'
 import type { Link } from '../calls/link.js'
-import { callKinds, maxNameLength, type Response, requestTypes } from '../calls/messages.js'
+import {
+  callKinds,
+  checkKey,
+  maxNameLength,
+  type Response,
+  requestTypes,
+} from '../calls/messages.js'
 import { checkString, invalidValue } from '../config/check.js'
 import { millis } from '../util/branded.js'
 import { type EndpointOptions, Endpoints } from './endpoints.js'
@@ -322,12 +328,4 @@ function checkCallOptions(
     throw invalidValue('caller', 'must be a string', caller)
   if (timeoutMs !== undefined) checkTimeout(timeoutMs)
   if (key !== undefined) checkKey('idempotencyKey', key)
-}
-
-/** Validates the idempotency key of a call or an effect. Throws ConfigError. */
-export function checkKey(option: string, value: unknown): string {
-  const key = checkString(option, value, 1, maxNameLength)
-  // UTF-8 would turn different keys with lone surrogates into the same one.
-  if (!/\p{Surrogate}/u.test(key)) return key
-  throw invalidValue(option, 'must be well-formed text', key)
 }

@@ -15,7 +15,7 @@ import {
 } from '../calls/messages.js'
 import type { LoggedFrame } from '../server/replica/frame-log.js'
 import { isLogged, type Result } from '../server/replica/results.js'
-import type { Awaited, Observer } from '../service/app.js'
+import type { Awaited, Observer } from '../service/replicated/machine.js'
 import { sourceKindOf, unpackMessage } from '../wire/broker-input.js'
 import { crc32c } from '../wire/crc32c.js'
 

@@ -11,7 +11,7 @@ import type { RenumberEntry } from '../wire/storage-entries.js'
 import type { Durability } from './durability.js'
 import type { Replica } from './replica/replica.js'
 import type { SoloLog } from './replica/solo-log.js'
-import type { VersionComparison } from './version-comparison.js'
+import type { VersionComparison } from './versions/version-comparison.js'
 
 /** These parts last as long as the server, through all changes of role. */
 export interface ServerContext<State> {

@@ -5,7 +5,7 @@
 
 import type { RenumberEntry, SentMark } from '../wire/storage-entries.js'
 import type { LoggedFrame } from './replica/frame-log.js'
-import type { ProgramMatch } from './version-comparison.js'
+import type { ProgramMatch } from './versions/version-comparison.js'
 
 export interface Durability {
   /** Whether frames outlast the process. */

@@ -10,12 +10,12 @@ import type { Epoch, Incarnation } from '../util/branded.js'
 import { maxPacketBytes } from '../wire/limits.js'
 import type { Message } from '../wire/message.js'
 import type { ServerContext } from './context.js'
-import { saidMessages } from './mixed-version.js'
 import { FrameDigests } from './output/frame-digests.js'
 import type { Primary } from './primary.js'
 import { OutboundStream, type StreamStart } from './replication/outbound.js'
 import type { TransferStorage } from './transfer/method.js'
 import { TransferSender } from './transfer/sender.js'
+import { saidMessages } from './versions/mixed-version.js'
 
 export class Replicator<State> implements ReplicatorPort {
   readonly sender: TransferSender<State>

@@ -57,7 +57,7 @@ import { Switchover } from './switchover.js'
 import { Takeover } from './takeover.js'
 import type { TransferStorage } from './transfer/method.js'
 import type { TransferSender } from './transfer/sender.js'
-import { VersionComparison } from './version-comparison.js'
+import { VersionComparison } from './versions/version-comparison.js'
 
 /** Pair time is reported as off beyond this. Hosts with any time synchronization are far closer. */
 const maxClockOffsetMs = 5_000

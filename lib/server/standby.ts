@@ -27,14 +27,14 @@ import { maxFramesPerTurn, TurnBudget } from './input/flow-control.js'
 import type { Input } from './input/queue.js'
 import { forwardRefusedError, StandbyBuffer } from './input/standby-buffer.js'
 import { DivergenceCheck } from './inspect/divergence-check.js'
-import { ResultCheck } from './inspect/result-check.js'
 import type { LoggedFrame } from './replica/frame-log.js'
 import type { Replica } from './replica/replica.js'
 import type { SoloLog } from './replica/solo-log.js'
 import { InboundStream, type OutputReport } from './replication/inbound.js'
 import type { TransferStorage } from './transfer/method.js'
 import { type Installed, TransferReceiver } from './transfer/receiver.js'
-import type { VersionComparison } from './version-comparison.js'
+import { ResultCheck } from './versions/result-check.js'
+import type { VersionComparison } from './versions/version-comparison.js'
 
 /** Bytes of inputs forwarded at once: what a link carries in a few milliseconds. */
 const maxForwardBytes = 1_048_576

@@ -14,11 +14,11 @@ import type { NumbersMessage } from '../wire/mixed-version.js'
 import { renumber, type ServerContext } from './context.js'
 import { bufferedSourceOf, type Input } from './input/queue.js'
 import type { FollowerCheck } from './inspect/follower-check.js'
-import { numbersMessages } from './mixed-version.js'
 import type { Primary } from './primary.js'
 import type { Replica } from './replica/replica.js'
 import type { Replicator } from './replicator.js'
 import type { Standby } from './standby.js'
+import { numbersMessages } from './versions/mixed-version.js'
 
 export class Switchover<State> implements SwitchoverPort {
   readonly #context: ServerContext<State>

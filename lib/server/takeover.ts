@@ -13,12 +13,12 @@ import type { PeerMarks } from '../ports/heartbeat.js'
 import type { TakeoverTimes } from '../ports/server.js'
 import { type Epoch, elapsed, type HistoryId } from '../util/branded.js'
 import { renumber, type ServerContext } from './context.js'
-import { deriveSeries, type MixedOutputTracker } from './mixed-version.js'
 import type { Delivery } from './output/delivery.js'
 import type { Ledger } from './output/ledger.js'
 import type { Primary } from './primary.js'
 import type { EpochCause } from './replica/epoch-history.js'
 import type { Standby } from './standby.js'
+import { deriveSeries, type MixedOutputTracker } from './versions/mixed-version.js'
 
 /** Channels for which a unit keeps delivery marks (native/heartbeat/sent_marks.hpp). */
 export const maxMarkedChannels = 256

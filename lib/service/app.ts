@@ -1,22 +1,9 @@
-/**
- * A service as an ordinary application. Each frame is a request, which is checked against its
- * session so that no call runs twice (docs/SERVICES.md#protocol).
- *
- * Replies are not outputs. They stay in the replicated state for a client that asks again, and go to
- * the `Observer` on the member that the client is waiting at.
- */
+/** Presents a service as an ordinary application, which a member can run. */
 
-import { PairError, reasonOf } from '../api/errors.js'
-import type { Frame, PlainApp, ProcessContext } from '../api/options.js'
+import { PairError } from '../api/errors.js'
+import type { PlainApp, ProcessContext } from '../api/options.js'
 import { nameOfCall, type Program, program, type WithProgram } from '../api/program.js'
-import {
-  type CallsRequest,
-  callKinds,
-  type EncodedCall,
-  type Request,
-  readRequest,
-  retryReply,
-} from '../calls/messages.js'
+import { outsideRequests } from '../runtime/async-context.js'
 import {
   type Announcing,
   announcements,
@@ -25,66 +12,12 @@ import {
   skipFrame,
 } from '../server/replica/application.js'
 import type { ParsedService } from './definition.js'
-import { adoptScheme, announcementFor } from './effects/key-scheme.js'
-import { releaseAnswer } from './effects/tables.js'
 import { fingerprintOf } from './fingerprint.js'
-import { FrameRun, Handlers, type ServiceState } from './handlers.js'
-import { ServiceShapes } from './state-shape.js'
-import {
-  addReply,
-  confirmReplies,
-  createTables,
-  endOf,
-  endSession,
-  enterHistory,
-  limitReplies,
-  nextSeq,
-  openSession,
-  type Tables,
-  useSession,
-} from './tables.js'
-import { outsideRequests } from './tracing.js'
-
-/**
- * Calls that share a frame were cheap until now, but each may return `limits.resultBytes`. These
- * bound what the answer holds. They change nothing that is replicated.
- */
-const maxBytesBeforeQuery = 1_048_576
-const maxBytesBeforeCommand = 16 * 1_048_576
-
-/** The result of a request. It may leave this member only once the pair has accepted the frame. */
-export type Answer =
-  | {
-      readonly type: 'replies'
-      readonly replies: readonly string[]
-      readonly faults: readonly PairError[]
-    }
-  | { readonly type: 'opened'; readonly session: number }
-  /** The session is unknown, and nothing has run. */
-  | { readonly type: 'evicted' }
-  /** Earlier calls are missing, and nothing has run. */
-  | { readonly type: 'gap' }
-  | { readonly type: 'done'; readonly eventsEnd: number }
-
-/** A request that this member submitted. */
-export interface Awaited {
-  readonly request: Request
-  /** False while the member holds too many answers. Queries are then made again later. */
-  readonly hasRoom?: boolean
-  answer(answer: Answer, tables: Tables): void
-}
-
-/** The local, unreplicated side of a service. It is called inside frames, and must not throw. */
-export interface Observer {
-  /** Returns undefined unless this member submitted `frame`. */
-  claim(frame: Frame): Awaited | undefined
-  /** The event log has changed. */
-  onEvents(): void
-  /** The effects with these keys have become pending. */
-  onStarted?(keys: readonly string[], hasIgnoredKey: boolean): void
-  /** An effect's `done` has run, and has produced the answer for `ticket`, if any. */
-  onDone?(ticket: string | undefined, faults: readonly PairError[]): void
-}
+import { announcementFor } from './replicated/effects/key-scheme.js'
+import type { ServiceState } from './replicated/handlers.js'
+import { Machine, type Observer } from './replicated/machine.js'
+import { ServiceShapes } from './replicated/state-shape.js'
+import { createTables } from './replicated/tables.js'
 
 /** Without an observer the service answers nobody, which is enough for a replay. */
 export function appOf<State>(
@@ -178,140 +111,4 @@ function checkResult<Result>(result: Result): Result {
 function contextOf(ctx: ProcessContext): FrameContext {
   if (ctx instanceof FrameContext) return ctx
   throw new PairError('ERR_HOTPAIR_INVARIANT', 'a service needs the context of a member')
-}
-
-class Machine<State> {
-  readonly #handlers: Handlers<State>
-  readonly #observer: Observer | undefined
-
-  constructor(service: ParsedService<State>, observer: Observer | undefined) {
-    this.#handlers = new Handlers(service)
-    this.#observer = observer
-  }
-
-  process(root: ServiceState<State>, frame: Frame, ctx: FrameContext): unknown {
-    const { tables } = root
-    const eventsEnd = endOf(tables.events)
-    const run = new FrameRun(this.#handlers, root, frame, ctx)
-    if (tables.history !== ctx.history) enterHistory(tables, ctx.history)
-    let returned: unknown
-    const { timer, topic, data, isRetained = false, headers } = frame
-    if (timer !== undefined) returned = run.timer(timer, data)
-    else if (topic !== undefined) {
-      returned = run.message(
-        headers ? { topic, data, isRetained, headers } : { topic, data, isRetained },
-      )
-    } else this.#request({ tables, ctx, run, isSkipped: false }, frame)
-    const { started } = run
-    if (started.length > 0) this.#observer?.onStarted?.(started, run.hasIgnoredKey)
-    if (endOf(tables.events) !== eventsEnd) this.#observer?.onEvents()
-    return returned
-  }
-
-  /** Fails the calls of a skipped frame. Their clients would otherwise send them again. */
-  skip(root: ServiceState<State>, frame: Frame, ctx: FrameContext): void {
-    const { tables } = root
-    const run = new FrameRun(this.#handlers, root, frame, ctx)
-    if (tables.history !== ctx.history) enterHistory(tables, ctx.history)
-    if (frame.topic !== undefined) return
-    try {
-      this.#request({ tables, ctx, run, isSkipped: true }, frame)
-    } catch {
-      // The frame was no request, so nobody waits for it.
-    }
-  }
-
-  #request(scope: Scope<State>, frame: Frame): void {
-    const awaited = this.#observer?.claim(frame)
-    const request = awaited?.request ?? this.#read(frame.data)
-    const { tables, ctx, run } = scope
-    let answer: Answer = { type: 'done', eventsEnd: endOf(tables.events) }
-    if (request.type === 'calls') {
-      answer = this.#calls(scope, request, awaited)
-    } else if (request.type === 'result') {
-      if (scope.isSkipped) run.skipResult(request)
-      else run.result(request)
-      this.#observer?.onDone?.(run.answered, run.faults)
-    } else if (request.type === 'barrier') {
-      // A client's request has a source.
-      if (request.scheme && frame.source === undefined)
-        adoptScheme(tables, request.scheme, ctx.history)
-    } else if (request.type === 'open') {
-      const { sessions } = this.#handlers.service.limits
-      const id = Math.floor(ctx.random() * 2 ** 48)
-      answer = { type: 'opened', session: openSession(tables, request.client, id, sessions).id }
-    } else if (request.type === 'end' && useSession(tables, request.client, request.session)) {
-      endSession(tables, request.client)
-    }
-    awaited?.answer(answer, tables)
-  }
-
-  #read(data: Uint8Array): Request {
-    try {
-      return readRequest(this.#handlers.codec, data)
-    } catch (error) {
-      throw new Error(`the input is no request (${reasonOf(error)}); use server.call()`)
-    }
-  }
-
-  #calls(scope: Scope<State>, request: CallsRequest, awaited: Awaited | undefined): Answer {
-    const isAwaited = awaited !== undefined
-    const queryBytes = awaited?.hasRoom === false ? -1 : maxBytesBeforeQuery
-    const { tables } = scope
-    const session = useSession(tables, request.client, request.session)
-    if (session === undefined) return { type: 'evicted' }
-    if (request.unanswered > nextSeq(session)) {
-      // The client has replies that this state never gave: it was on the losing side of a split brain.
-      endSession(tables, request.client)
-      return { type: 'evicted' }
-    }
-    if (request.first > nextSeq(session)) return { type: 'gap' }
-    confirmReplies(tables, session, request.unanswered)
-    const replies: string[] = []
-    let seq = request.first
-    let bytes = 0
-    for (const call of request.calls) {
-      const isNew = seq === nextSeq(session)
-      const kept = isNew ? undefined : session.replies[seq - session.first]
-      const isQuery = call.kind === callKinds.query
-      const hasRoom = bytes <= (isQuery ? queryBytes : maxBytesBeforeCommand)
-      const mayRun = isNew || isQuery
-      const reply = kept ?? (mayRun ? this.#run(scope, call, isAwaited && hasRoom) : undefined)
-      // A query can be run again, unless it was skipped.
-      if (isNew) addReply(tables, session, isQuery && !scope.isSkipped ? null : (reply ?? null))
-      limitReplies(tables, this.#handlers.service.limits.replyBytes)
-      seq += 1
-      if (!isAwaited) continue
-      replies.push((hasRoom ? reply : undefined) ?? (isQuery ? retryReply : this.#evicted()))
-      if (hasRoom) bytes += reply?.length ?? 0
-    }
-    return { type: 'replies', replies, faults: scope.run.faults }
-  }
-
-  #run({ tables, run, isSkipped }: Scope<State>, call: EncodedCall, isAwaited: boolean): string {
-    if (call.kind === callKinds.cancel) {
-      releaseAnswer(tables, call.args)
-      return ''
-    }
-    if (call.kind === callKinds.position) {
-      return this.#handlers.codec.encode([tables.history, endOf(tables.events)])
-    }
-    if (!isSkipped)
-      return call.kind === callKinds.command ? run.command(call) : run.query(call, isAwaited)
-    const text = "the former primary hung or crashed in this call's frame, so it was skipped"
-    return this.#handlers.failure('ERR_HOTPAIR_SUSPECT', 'not-executed', text)
-  }
-
-  #evicted(): string {
-    const text = 'the reply was evicted because too many bytes of results were pending at once'
-    return this.#handlers.failure('ERR_HOTPAIR_EVICTED', 'unknown', text)
-  }
-}
-
-interface Scope<State> {
-  readonly tables: Tables
-  readonly ctx: FrameContext
-  readonly run: FrameRun<State>
-  /** No handler may run. */
-  readonly isSkipped: boolean
 }

@@ -58,3 +58,13 @@ export function checkHandler(key: string, handler: unknown): void {
   const text = "must not be async: it runs on both members, so do I/O in an effect's run"
   throw new ConfigError(key, `${key} ${text}`)
 }
+
+/** The other names of the command that is called `name`, now or formerly. */
+export function otherNamesOf(
+  { renamed }: { readonly renamed: ReadonlyMap<string, string> },
+  name: string,
+): readonly string[] {
+  const present = renamed.get(name) ?? name
+  const former = [...renamed].filter(([, each]) => each === present).map(([old]) => old)
+  return [present, ...former].filter((each) => each !== name)
+}

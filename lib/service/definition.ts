@@ -26,8 +26,9 @@ import {
 } from '../config/check.js'
 import { isThenable } from '../util/thenable.js'
 import { checkHandler, entriesOf, parseErrors, parseEvents } from './declarations.js'
-import { type Effects, type ParsedEffect, parseEffects } from './effects/definition.js'
+import { type Effects, type ParsedEffect, parseEffects } from './effect-definition.js'
 import { callerOf, setSourceFile, wrappedHandler } from './fingerprint.js'
+import { invalidArguments, isRefusalOf } from './replicated/thrown.js'
 import { parseSafeguards, type Safeguards } from './strict.js'
 
 /** Without a `Context`, these admit the handlers of any service. */
@@ -107,9 +108,6 @@ const definitionKeys: ReadonlySet<string> = new Set([
 
 const maxIssues = 20
 const maxIssueLength = 200
-
-/** Marks the error of `validated`. Registered, because the CLI may be another copy of the package. */
-const invalidArguments = Symbol.for('hotpair.invalidArguments')
 
 /**
  * Validates a service and infers its types. Pass the result to `openService`, and its type to
@@ -203,14 +201,6 @@ function argumentsError(found: readonly SchemaIssue[], handler: unknown): CallEr
   return Object.assign(error, { message, [invalidArguments]: handler })
 }
 
-/**
- * Whether `thrown` comes from the schema of `handler` itself. If that only called a `validated`
- * function, it may have changed the state before.
- */
-export function isRefusalOf(handler: unknown, thrown: unknown): thrown is CallError {
-  return Reflect.get(Object(thrown), invalidArguments) === handler
-}
-
 /** Whether `value` is meant as a service. `parseService` says whether it is a valid one. */
 export function looksLikeService(value: unknown): value is AnyService<unknown> {
   return typeof value === 'object' && value !== null && 'commands' in value && 'init' in value
@@ -243,16 +233,6 @@ export function parseService<State>(hooks: AnyService<State>): ParsedService<Sta
     renamed,
     limits: parseServiceLimits(hooks.limits ?? {}),
   }
-}
-
-/** The other names of the command that is called `name`, now or formerly. */
-export function otherNamesOf(
-  { renamed }: Pick<ParsedService<unknown>, 'renamed'>,
-  name: string,
-): readonly string[] {
-  const present = renamed.get(name) ?? name
-  const former = [...renamed].filter(([, each]) => each === present).map(([old]) => old)
-  return [present, ...former].filter((each) => each !== name)
 }
 
 function parseRenamed(

@@ -9,7 +9,7 @@
 
 import { createHash } from 'node:crypto'
 import { dirname, resolve } from 'node:path'
-import { joinFingerprint } from '../api/fingerprint.js'
+import { initLength, joinFingerprint } from '../api/fingerprint.js'
 import { filesOf, pathOfScript } from '../files/loaded-scripts.js'
 import {
   codeFile,
@@ -24,7 +24,6 @@ import { packageOf, resolveImport, sizeOf } from '../files/module-resolution.js'
 export const wrappedHandler: unique symbol = Symbol.for('hotpair.wrappedHandler')
 
 const maxFiles = 2_000
-const initLength = 8
 /** Raise it whenever the same files would get another digest. */
 const modulesVersion = 1
 
@@ -115,10 +114,6 @@ function functionsOf(value: unknown): readonly unknown[] {
 
 function realPathOf(path: string): string | undefined {
   return resolveImport(path, { from: path, kind: 'require' })
-}
-
-export function hasSameInit(one: string, other: string): boolean {
-  return one.slice(0, initLength) === other.slice(0, initLength)
 }
 
 function textOf(value: unknown): string {

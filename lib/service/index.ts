@@ -36,12 +36,12 @@ export type {
   ServiceTable,
   Usage,
 } from '../api/service-status.js'
-export type { Authenticate, CanWatch } from './callers.js'
 export { error, event } from './declarations.js'
 export { defineService, validated } from './definition.js'
-export { effect } from './effects/definition.js'
+export { effect } from './effect-definition.js'
+export type { Authenticate, CanWatch } from './gateway/callers.js'
+export type { CallTrace } from './gateway/tracing.js'
 export type { HttpHandler } from './http/handler.js'
 export type { HttpOptions } from './http/options.js'
 export type { AccessOptions, ServiceOptions } from './options.js'
 export { openService, type ServiceServer } from './server.js'
-export type { CallTrace } from './tracing.js'

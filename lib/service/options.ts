@@ -7,8 +7,8 @@ import { checkBoolean, checkFunction, checkNumber, checkToken } from '../config/
 import type { Config } from '../config/index.js'
 import type { CertificateSource } from '../peer/certificate-watcher.js'
 import type { Address } from '../util/net.js'
-import { type Authenticate, type CanWatch, checkExpose } from './callers.js'
 import { parseTls, type ServiceCertificate } from './certificate.js'
+import { type Authenticate, type CanWatch, checkExpose } from './gateway/callers.js'
 import { checkOrigins } from './http/options.js'
 
 /** How clients reach a member. */

@@ -19,7 +19,7 @@ import {
   ResultsDiffer,
   type TransferMethod,
 } from '../server/transfer/method.js'
-import type { ProgramMatch } from '../server/version-comparison.js'
+import type { ProgramMatch } from '../server/versions/version-comparison.js'
 import type { BlockReader } from '../wire/read-journal.js'
 import { type LogPosition, type StorageEntry, storageBlocks } from '../wire/storage-entries.js'
 import type { BeginFilesMessage, EndLogMessage } from '../wire/storage-messages.js'

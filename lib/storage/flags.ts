@@ -6,7 +6,7 @@
  * false only once `stored` agrees.
  */
 
-import type { ProgramMatch } from '../server/version-comparison.js'
+import type { ProgramMatch } from '../server/versions/version-comparison.js'
 import type { LogFlags } from '../wire/storage-entries.js'
 
 export const noFlags: LogFlags = { isSolo: false, isComplete: false, isClosed: false }

@@ -23,7 +23,7 @@ import type {
   IncomingLog,
   TransferMethod,
 } from '../server/transfer/method.js'
-import type { ProgramMatch } from '../server/version-comparison.js'
+import type { ProgramMatch } from '../server/versions/version-comparison.js'
 import { epochOf, millis } from '../util/branded.js'
 import { codeKey } from '../wire/settings.js'
 import type { LogPosition, RenumberEntry, SentMark } from '../wire/storage-entries.js'

@@ -3,7 +3,7 @@
 import { ConfigError } from '../api/errors.js'
 import type { EffectContext } from '../api/service.js'
 import type { ClockPort } from '../ports/clock.js'
-import type { Loose, ParsedEffect } from '../service/effects/definition.js'
+import type { Loose, ParsedEffect } from '../service/effect-definition.js'
 import { type MemberId, millis } from '../util/branded.js'
 
 /** Replaces an effect's `run`. */

@@ -23,7 +23,7 @@ import {
   parseService,
   type Queries,
 } from '../service/definition.js'
-import type { ServiceState } from '../service/handlers.js'
+import type { ServiceState } from '../service/replicated/handlers.js'
 import type { MemberId } from '../util/branded.js'
 import { ClientNetwork } from './client-network.js'
 import { checkStubs, type EffectStubs } from './effect-stubs.js'

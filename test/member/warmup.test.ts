@@ -10,7 +10,7 @@ import { Warmup, type WarmupParts } from '#lib/member/warmup.js'
 import type { ClockPort } from '#lib/ports/clock.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { parseService } from '#lib/service/definition.js'
-import { warmUpGateway } from '#lib/service/warmup.js'
+import { warmUpGateway } from '#lib/service/gateway/warmup.js'
 import { instant } from '#lib/util/branded.js'
 
 async function collectGarbage(): Promise<void> {

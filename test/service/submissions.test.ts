@@ -3,7 +3,7 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import t from 'tap'
 import { systemClock } from '#lib/runtime/clock.js'
-import { Submissions } from '#lib/service/submissions.js'
+import { Submissions } from '#lib/service/gateway/submissions.js'
 
 /** Submits one request to a member at frame 4, and runs `steps`. Returns what the submitter saw. */
 async function outcomeOf(steps) {

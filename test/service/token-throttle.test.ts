@@ -1,8 +1,8 @@
 /** Guessing tokens is slow, and does not lock out the clients that share an address. */
 
 import t from 'tap'
-import { identify } from '#lib/service/callers.js'
-import { TokenThrottle } from '#lib/service/token-throttle.js'
+import { identify } from '#lib/service/gateway/callers.js'
+import { TokenThrottle } from '#lib/service/gateway/token-throttle.js'
 import { HandClock } from '../peer/hand-clock.js'
 
 function setUp() {

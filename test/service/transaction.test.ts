@@ -5,8 +5,8 @@ import { inspect, types } from 'node:util'
 import { deserialize, serialize } from 'node:v8'
 import fc from 'fast-check'
 import t from 'tap'
-import { draftOf } from '#lib/service/atomic/draft.js'
-import { Transaction } from '#lib/service/atomic/transaction.js'
+import { draftOf } from '#lib/service/replicated/atomic/draft.js'
+import { Transaction } from '#lib/service/replicated/atomic/transaction.js'
 import { crc32c } from '#lib/wire/crc32c.js'
 
 const isObject = (value) => typeof value === 'object' && value !== null

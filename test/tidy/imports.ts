@@ -15,6 +15,8 @@ interface Allowed {
   readonly packages?: RegExp
   /** Single functions of other packages, which do nothing outside. */
   readonly functions?: readonly string[]
+  /** Files of `util` that may not be imported. */
+  readonly excluded?: readonly string[]
 }
 
 const anyOfNode = /^node:/
@@ -46,7 +48,7 @@ const table: Readonly<Record<string, Allowed>> = {
   runtime: {
     values: ['core'],
     types: ['ports'],
-    packages: /^node:(diagnostics_channel|crypto|module|timers)$/,
+    packages: /^node:(async_hooks|diagnostics_channel|crypto|module|timers)$/,
   },
   server: inServer(),
   'server/input': inServer('server/replication', 'server/replica', 'server/output'),
@@ -56,9 +58,10 @@ const table: Readonly<Record<string, Allowed>> = {
   },
   // The comparisons take their replica as an argument.
   'server/inspect': {
-    ...inServer('server/mixed-version', 'server/replica/results', 'server/replica/snapshot'),
+    ...inServer('server/versions', 'server/replica/results', 'server/replica/snapshot'),
     types: ['core', 'ports', 'server'],
   },
+  'server/versions': { ...inServer('server/output', 'server/replica'), types: ['ports'] },
   'server/transfer': {
     ...inServer('server/input/flow-control', 'server/replica'),
     types: ['core', 'ports', 'server'],
@@ -102,7 +105,7 @@ const table: Readonly<Record<string, Allowed>> = {
     packages: harmlessOfNode,
   },
   calls: {
-    values: ['runtime/clock', 'wire/packet'],
+    values: ['config/check', 'runtime/clock', 'wire/packet'],
     packages: /^(@msgpack\/msgpack|node:(net|util))$/,
   },
   partitions: {
@@ -154,17 +157,33 @@ const table: Readonly<Record<string, Allowed>> = {
       'member/client-access',
       'member/member',
       'member/own-address',
+      'runtime/async-context',
       'runtime/clock',
-      'runtime/late-errors',
       'runtime/replicated-globals',
-      'server/inspect/clone-check',
-      'server/inspect/state-scan',
       'server/replica/application',
-      'wire/broker-input',
       'wire/limits',
     ],
     types: ['ports', 'server/server', 'wire/upgrade-messages'],
-    packages: /^node:(async_hooks|crypto|diagnostics_channel|fs|https?|net|path|tls|url|util)$/,
+    packages: /^node:(crypto|diagnostics_channel|fs|https?|net|path|tls|url|util)$/,
+  },
+  // Both members must compute the same here, so there is no clock, randomness, file or socket.
+  'service/replicated': {
+    values: [
+      'calls/codec',
+      'calls/messages',
+      'calls/msgpack',
+      'config/check',
+      'runtime/late-errors',
+      'server/inspect/clone-check',
+      'server/inspect/state-scan',
+      'server/replica/application',
+      'service/declarations',
+      'wire/broker-input',
+    ],
+    types: ['service/definition', 'service/strict'],
+    packages: /^node:util$/,
+    functions: ['createHash'],
+    excluded: ['util/net', 'util/tokens'],
   },
   testing: {
     values: [
@@ -195,7 +214,7 @@ const table: Readonly<Record<string, Allowed>> = {
       'storage',
       'wire',
     ],
-    types: ['ports'],
+    types: ['ports', 'service/replicated/machine'],
     packages:
       /^node:(buffer|child_process|fs|fs\/promises|inspector|net|os|path|stream|url|util|v8|worker_threads)$/,
   },
@@ -326,7 +345,7 @@ function judge(source: Source, part: string, found: Import): string | undefined 
     return `lib/${part} may not import '${found.name}'; take what it gives through a port instead`
   }
   const isFree = covers([part, ...forEverybody], target) || covers(allowed.values, target)
-  if (isFree) return undefined
+  if (isFree && !covers(allowed.excluded, target)) return undefined
   const isTypeFree = covers(allowed.types, target)
   if (isTypeFree && found.isTypeOnly) return undefined
   if (isTypeFree) return `lib/${part} may import only types of '${target}'; write 'import type'`
@@ -349,6 +368,9 @@ export const importTable: Rule = {
     { 'lib/server/primary.ts': "import type { Storage } from '../storage/storage.js'" },
     { 'lib/partitions/runner.ts': "import { print } from '../cli/output.js'" },
     { 'lib/peer/link.ts': "import { step } from '../core/step.js'" },
+    ...['../gateway/relay.js', '../../runtime/clock.js', '../../util/net.js', 'node:crypto'].map(
+      (name) => ({ 'lib/service/replicated/tables.ts': `import { a } from '${name}'` }),
+    ),
     { 'lib/somewhere/new.ts': "import { epochOf } from '../util/branded.js'" },
     { 'lib/runtime/runtime.ts': "const link = await import('../peer/link.js')" },
     { 'lib/receiver/index.ts': "import type { Host } from '../member/host.js'" },

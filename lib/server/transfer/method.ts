@@ -16,7 +16,7 @@ import type {
 import type { HeldFrames } from '../replica/lost-frames.js'
 import type { Replica } from '../replica/replica.js'
 import type { OutboundStream } from '../replication/outbound.js'
-import type { ProgramMatch } from '../version-comparison.js'
+import type { ProgramMatch } from '../versions/version-comparison.js'
 
 /** One answer to a follower's request. A method reports `captured` and then `done`, or `failed`. */
 export interface Transfer {

@@ -6,7 +6,7 @@ import { isLoopback } from '../../config/addresses.js'
 import { describeValue } from '../../config/check.js'
 import { hostOf } from '../../util/net.js'
 import { bearerToken } from '../../util/tokens.js'
-import { type Credentials, identify, throttledText } from '../callers.js'
+import { type Credentials, identify, throttledText } from '../gateway/callers.js'
 import type { HttpOptions } from './options.js'
 import { Refusal } from './responses.js'
 

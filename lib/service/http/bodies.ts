@@ -7,7 +7,7 @@ import type { IncomingMessage } from 'node:http'
 import type { Usage } from '../../api/service-status.js'
 import { systemClock } from '../../runtime/clock.js'
 import { millis } from '../../util/branded.js'
-import { smallBytes, TurnBudget } from '../turn-budget.js'
+import { smallBytes, TurnBudget } from '../gateway/turn-budget.js'
 import { Refusal } from './responses.js'
 import { Semaphore } from './semaphore.js'
 

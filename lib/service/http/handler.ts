@@ -8,12 +8,18 @@ import type { ServiceClient } from '../../client/client.js'
 import { asUnknown, defaultTimeoutMs } from '../../client/options.js'
 import { describeValue } from '../../config/check.js'
 import { type Greeting, greetingPath, pairHeader } from '../../web/protocol.js'
-import { type Exposable, guardCanWatch, parseExpose, type Reporter, scopedKey } from '../callers.js'
-import type { Backlog } from '../events/backlog.js'
-import { isTopicExposed, type TopicRules } from '../events/topic-access.js'
-import type { Statistics } from '../statistics.js'
-import type { ServiceMember } from '../submissions.js'
-import { requestCost, smallBytes, type TurnBudget } from '../turn-budget.js'
+import {
+  type Exposable,
+  guardCanWatch,
+  parseExpose,
+  type Reporter,
+  scopedKey,
+} from '../gateway/callers.js'
+import type { Backlog } from '../gateway/events/backlog.js'
+import { isTopicExposed, type TopicRules } from '../gateway/events/topic-access.js'
+import type { Statistics } from '../gateway/statistics.js'
+import type { ServiceMember } from '../gateway/submissions.js'
+import { requestCost, smallBytes, type TurnBudget } from '../gateway/turn-budget.js'
 import { type AccessRules, admitOrigin, authenticate, unauthorized } from './access.js'
 import { decodePercent, keyOf, Parameters, readArgs } from './arguments.js'
 import { type Bodies, Body, parseCost } from './bodies.js'

@@ -8,8 +8,8 @@ import { systemClock } from '../../runtime/clock.js'
 import { millis } from '../../util/branded.js'
 import { valuesHeader } from '../../web/protocol.js'
 import { tagKey, toTagged } from '../../web/values.js'
-import type { Reader } from '../events/backlog.js'
-import { throttleWindowMs } from '../token-throttle.js'
+import type { Reader } from '../gateway/events/backlog.js'
+import { throttleWindowMs } from '../gateway/token-throttle.js'
 import { toJson } from './json.js'
 
 /** How long the rest of a refused body is read and discarded. */

@@ -16,8 +16,8 @@ import type { Timer } from '../../ports/clock.js'
 import { systemClock } from '../../runtime/clock.js'
 import { millis } from '../../util/branded.js'
 import { heartbeatMs } from '../../web/protocol.js'
-import type { Backlog, Reader } from '../events/backlog.js'
-import { broadcast, requestCost, type TurnBudget } from '../turn-budget.js'
+import type { Backlog, Reader } from '../gateway/events/backlog.js'
+import { broadcast, requestCost, type TurnBudget } from '../gateway/turn-budget.js'
 import {
   EventConverter,
   type EventId,

@@ -11,8 +11,8 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { areSameRecords, encodeRecord } from '#lib/wire/record.js'
 import { arbiterContract, collect } from '../contract.js'
-import { Passage } from '../passage.js'
 import { recordOf } from '../records.js'
+import { Passage } from '../tcp-proxy.js'
 import { clientOf, noEtcd, TestEtcd } from './world.js'
 
 const opened = noEtcd === false ? TestEtcd.open(t) : undefined

@@ -6,8 +6,8 @@
 import t from 'tap'
 import { areSameRecords } from '#lib/wire/record.js'
 import { collect } from '../contract.js'
-import { Passage } from '../passage.js'
 import { recordOf } from '../records.js'
+import { Passage } from '../tcp-proxy.js'
 import { clientOf, folderOf, openWitness, secret } from './world.js'
 
 const pairs = [{ name: 'line-4', secrets: [secret] }]

@@ -1,0 +1,92 @@
+/**
+ * Paces calls that are slow or large. A member processes a batch of frames without yielding, so a
+ * burst of them, as when many viewers join, would look like a hang. A call is expected to cost what
+ * the last one of its name did, in the bytes of `TurnBudget`.
+ */
+
+import {
+  callKinds,
+  isFailure,
+  maxSharedMessageBytes,
+  type Request,
+  retryReply,
+} from '../../calls/messages.js'
+import type { Answer } from '../replicated/machine.js'
+import type { ServiceNames } from './command-names.js'
+import type { Submitter } from './submissions.js'
+import { smallBytes, type TurnBudget } from './turn-budget.js'
+
+const costPerMs = 100_000
+/** The bound on calls per turn is enough for faster ones. */
+const minSlowMs = 0.5
+/** Of the submitted requests. The primary may get all that a standby has submitted in one batch. */
+const maxPendingCost = 50 * costPerMs
+const untriedCost = 8 * costPerMs
+
+export class CallCosts {
+  readonly #budget: TurnBudget
+  /** By name. A cheap call has the cost 0. */
+  readonly #costs: Map<string, number>
+  readonly #waiting = new Set<() => void>()
+  #pendingCost = 0
+
+  constructor({ commands, queries }: ServiceNames, budget: TurnBudget) {
+    this.#budget = budget
+    this.#costs = new Map(
+      [...commands.keys(), ...queries.keys()].map((name) => [name, untriedCost]),
+    )
+  }
+
+  /**
+   * Returns the submitter for a request that may be submitted now. Otherwise it returns undefined,
+   * and calls `retry` later.
+   */
+  admit(
+    { request, data }: { readonly request: Request; readonly data: Uint8Array },
+    submitter: Submitter,
+    retry: () => void,
+  ): Submitter | undefined {
+    let cost = data.length > maxSharedMessageBytes ? data.length : 0
+    if (request.type === 'calls')
+      for (const { name } of request.calls) cost += this.#costs.get(name) ?? 0
+    if (cost === 0) return submitter
+    if (this.#pendingCost >= maxPendingCost) return void this.#waiting.add(retry)
+    if (this.#budget.isSpent) return void this.#budget.run(retry)
+    this.#budget.spend(cost)
+    this.#pendingCost += cost
+    return {
+      onAnswer: (...answered) => {
+        submitter.onAnswer(...answered)
+        this.#release(cost)
+      },
+      onLost: () => {
+        submitter.onLost()
+        this.#release(cost)
+      },
+    }
+  }
+
+  learn(request: Request, answer: Answer, tookMs: number): void {
+    if (request.type !== 'calls' || answer.type !== 'replies') return
+    const eachMs = tookMs / request.calls.length
+    const ofTime = eachMs < minSlowMs ? 0 : Math.ceil(eachMs * costPerMs)
+    let at = 0
+    for (const { kind, name } of request.calls) {
+      const reply = answer.replies[at++] ?? retryReply
+      const cost = Math.max(ofTime, reply.length > smallBytes ? reply.length : 0)
+      const known = this.#costs.get(name) ?? cost
+      if (known === cost || kind > callKinds.query || reply === retryReply) continue
+      // A quick refusal says little about the next call.
+      this.#costs.set(name, isFailure(reply) ? Math.max(cost, Math.floor(known / 2)) : cost)
+    }
+  }
+
+  #release(cost: number): void {
+    this.#pendingCost -= cost
+    for (const retry of this.#waiting) {
+      if (this.#pendingCost >= maxPendingCost) break
+      this.#waiting.delete(retry)
+      retry()
+    }
+  }
+}

@@ -1,0 +1,445 @@
+/**
+ * One client's connection to a gateway: it admits the client, passes its requests to the pair and
+ * sends the answers back. Whenever it is unsure about a request it closes, and the client sends the
+ * request again.
+ */
+
+import type { ErrorCode } from '../../api/errors.js'
+import type { RefusalReason } from '../../api/service-status.js'
+import type { Codec } from '../../calls/codec.js'
+import type { Link, LinkHandler } from '../../calls/link.js'
+import {
+  type CallsRequest,
+  callerBytes,
+  callKinds,
+  clientProtocol,
+  fieldsOfCalls,
+  isPending,
+  packTexts,
+  type Request,
+  ranks,
+  readRequest,
+  responseTypes,
+  ticketOf,
+  waitsFeature,
+} from '../../calls/messages.js'
+import type { ClockPort } from '../../ports/clock.js'
+import { Deque } from '../../util/deque.js'
+import type { WaitingCall } from '../replicated/effects/tables.js'
+import type { Answer } from '../replicated/machine.js'
+import type { CallCosts } from './call-costs.js'
+import {
+  type Admission,
+  type Credentials,
+  type Exposed,
+  hasCaller,
+  identify,
+  throttledText,
+  withCallers,
+} from './callers.js'
+import type { CommandNames } from './command-names.js'
+import type { AnswerWaits, Waiter } from './effects/answer-waits.js'
+import type { EventPolls, Subscriber } from './events/polls.js'
+import { PollFilter, type TopicRules } from './events/topic-access.js'
+import { correctRefusals } from './known-keys.js'
+import { PacedQueue } from './paced-queue.js'
+import type { Statistics } from './statistics.js'
+import type { Measured, ServiceMember, Submissions, Submitter } from './submissions.js'
+import type { CallTracer } from './tracing.js'
+import { smallBytes, type TurnBudget } from './turn-budget.js'
+
+/** Bounds the replies that one client can make this member buffer, and its share of a turn. */
+const maxSubmittedPerClient = 32
+/**
+ * A member processes what it is given without yielding, so this bounds the stall if cheap calls
+ * suddenly become slow. It equals the member's own bound on the frames of a batch.
+ */
+const maxCallsPerTurn = 128
+/** Status intervals within which a client must send `hello`. */
+const maxHelloIntervals = 10
+/** A connection with this many messages per interval gets its status only once in `busyIntervals`. */
+const busyMessages = 4
+const busyIntervals = 8
+/** Replies beyond this go into a further message. */
+const maxRepliesBytes = 1_048_576
+/** Calls are cheap below these averages. A window of them then takes about 20 ms. */
+const cheapMs = 0.02
+const cheapBytes = 4_096
+
+/** What decoding a message costs of a turn's budget. */
+const readCost = 512
+
+/** More than the calls that a client can have pending. */
+const maxWaitsPerClient = 500_000
+
+export interface ConnectionOptions extends TopicRules {
+  readonly clock: ClockPort
+  /** The member's `limits.inputBytes` and `limits.queueBytes`. */
+  readonly inputBytes: number
+  readonly queueBytes: number
+  /** Lets a client check that it has reached the right pair. */
+  readonly pair?: string
+  readonly credentials: Credentials
+  readonly tracer?: CallTracer
+  readonly maxClients: number
+}
+
+/** What the connections of a gateway share. */
+export interface Shared extends ConnectionOptions {
+  readonly member: ServiceMember
+  readonly codec: Codec
+  readonly submissions: Submissions
+  readonly names: CommandNames
+  readonly polls: EventPolls
+  readonly waits: AnswerWaits
+  readonly costs: CallCosts
+  readonly readBudget: TurnBudget
+  readonly sendBudget: TurnBudget
+  readonly statistics: Statistics
+  readonly connections: Set<Connection>
+  /** The authenticated connections that count against `maxClients`. */
+  readonly clients: Set<Connection>
+  /** The connections that wait for the next turn or for room in the member's queue, in order. */
+  readonly waiting: Set<Connection>
+  /** The calls submitted since the gateway last yielded to the event loop. */
+  callCount: number
+  isClosing: boolean
+}
+
+export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
+  readonly #shared: Shared
+  readonly #link: Link
+  readonly #isLocal: boolean
+  /** Requests that are read and not yet submitted. Reading pauses while there are any. */
+  readonly #inbox = new Deque<{ readonly request: Request; readonly data: Uint8Array }>()
+  /** The awaited tickets. For a client that cannot wait by itself, each with the calls to answer. */
+  readonly #tickets = new Map<string, Pick<CallsRequest, 'session' | 'first'>[]>()
+  readonly #exposed: Exposed
+  readonly #replies: PacedQueue
+  /** Messages that are not decoded yet. After a failover, all subscriptions poll at once. */
+  readonly #unread: PacedQueue
+  /** Undefined for a local connection. */
+  #pollFilter: PollFilter | undefined
+  #caller: string | undefined
+  /** False for a client of release 0.2.0. */
+  #canWait = false
+  #hasHello = false
+  #submittedCount = 0
+  #intervals = 0
+  /** In this status interval. */
+  #sentCount = 0
+  #isAccepted = false
+  #isPaused = false
+  #isClosed = false
+
+  constructor(shared: Shared, link: Link, isLocal: boolean) {
+    this.#shared = shared
+    this.#link = link
+    this.#isLocal = isLocal
+    this.#exposed = isLocal ? undefined : shared.exposed
+    this.#replies = new PacedQueue(shared.sendBudget)
+    this.#unread = new PacedQueue(shared.readBudget)
+  }
+
+  get unsentBytes(): number {
+    return this.#isClosed ? 0 : (this.#link.unsentBytes ?? 0)
+  }
+
+  get isCongested(): boolean {
+    return this.#link.isCongested
+  }
+
+  onMessage(message: Uint8Array): void {
+    const data = Buffer.from(message)
+    this.#unread.add(readCost + data.length / 8, () => this.#read(data))
+    if (!this.#unread.isEmpty) this.#updatePause()
+  }
+
+  #read(data: Uint8Array): void {
+    const { codec, polls } = this.#shared
+    if (this.#isClosed) return
+    let request: Request
+    try {
+      request = readRequest(codec, data)
+    } catch {
+      return this.#refuse('ERR_HOTPAIR_CLIENT_PROTOCOL', 'a message is malformed')
+    }
+    if (request.type === 'hello' ? this.#hasHello : !this.#isAccepted) {
+      this.#refuse('ERR_HOTPAIR_CLIENT_PROTOCOL', 'the first message, and only that, must be hello')
+    } else if (request.type === 'result' || (!this.#isLocal && hasCaller(request))) {
+      this.#refuse(
+        'ERR_HOTPAIR_CLIENT_PROTOCOL',
+        'only a member may send a result or name a caller',
+      )
+    } else if (request.type === 'hello') this.#onHello(request)
+    else if (request.type === 'unsubscribe') {
+      this.#pollFilter?.remove(request.id)
+      polls.remove(this, request.id)
+    } else if (request.type === 'poll' && this.#pollFilter) this.#pollFilter.add(request)
+    else if (request.type === 'poll') polls.add(this, request)
+    else if (request.type === 'wait') this.#wait(request.ticket)
+    else this.#inbox.push({ request, data })
+    this.#submit()
+  }
+
+  onInvalid(): void {
+    this.#refuse('ERR_HOTPAIR_CLIENT_PROTOCOL', 'a message is empty or too long, or uses TLS')
+  }
+
+  onDrain(): void {
+    this.#shared.polls.onDrain(this)
+    this.#shared.waits.check(this.#tickets.keys())
+    this.#submit()
+  }
+
+  onClose(): void {
+    this.drop()
+  }
+
+  onInterval(): void {
+    this.#intervals += 1
+    // Any message shows the client that the connection works.
+    const isBusy = this.#sentCount >= busyMessages && this.#intervals % busyIntervals !== 0
+    this.#sentCount = 0
+    this.#shared.polls.forgetIdle(this)
+    if (!this.#isAccepted && this.#intervals > maxHelloIntervals) this.drop()
+    else if (!this.isCongested && !isBusy) this.sendStatus()
+  }
+
+  onAnswer(answer: Answer, request: Request, measured: Measured): void {
+    this.#shared.costs.learn(request, answer, measured.tookMs)
+    this.#queueReply(measured.answerBytes, () => this.#sendAnswer(answer, request, measured))
+  }
+
+  #queueReply(bytes: number, send: () => void): void {
+    const { submissions } = this.#shared
+    submissions.answerBytes += bytes
+    this.#replies.add(bytes > smallBytes ? bytes : 0, () => {
+      submissions.answerBytes -= bytes
+      send()
+    })
+  }
+
+  #sendAnswer(answer: Answer, request: Request, measured: Measured): void {
+    if (answer.type === 'gap') this.drop()
+    else if (request.type === 'open' && answer.type === 'opened') {
+      this.send([responseTypes.opened, request.client, answer.session])
+    } else if (request.type === 'calls' && answer.type === 'evicted') {
+      this.send([responseTypes.evicted, request.session, request.first])
+    } else if (request.type === 'calls' && answer.type === 'replies') {
+      const explained = this.#shared.names.explain(request, answer.replies, this.#exposed)
+      const replies = correctRefusals(request, explained, this.#shared)
+      if (!this.#isClosed) this.#sendReplies(request, replies, measured)
+      const { statistics, clock } = this.#shared
+      statistics.add(request.calls, replies, clock.now() - measured.submittedAt)
+      this.#tracer?.onReplies(request, replies)
+      for (const fault of answer.faults) this.#shared.member.report(fault)
+    }
+    this.#onSettled()
+  }
+
+  onEffectAnswer(ticket: string, reply: string, call: WaitingCall | undefined): void {
+    const { statistics, clock } = this.#shared
+    const calls = this.#tickets.get(ticket) ?? []
+    this.#tickets.delete(ticket)
+    this.#queueReply(reply.length, () => {
+      if (this.#canWait) this.send([responseTypes.answer, ticket, ...packTexts([reply])])
+      for (const { session, first } of calls) {
+        this.send([responseTypes.replies, session, first, 0, ...packTexts([reply])])
+      }
+    })
+    if (call === undefined) return
+    statistics.add(
+      [{ kind: callKinds.command, name: call.name }],
+      [reply],
+      Math.max(0, clock.wall() - call.at),
+    )
+    this.#tracer?.onAnswer({ ...call, caller: this.#caller }, reply)
+  }
+
+  onLost(): void {
+    this.drop()
+    this.#onSettled()
+  }
+
+  send(response: readonly unknown[]): void {
+    this.#sentCount += 1
+    if (!this.#isClosed) this.#link.send(this.#shared.codec.messages.encode(response))
+  }
+
+  sendStatus(): void {
+    const { member, isClosing, inputBytes, pair = '' } = this.#shared
+    const { role, epoch } = member
+    const rank = !isClosing && (role === 'primary' || role === 'standby') ? role : 'unavailable'
+    const maxBytes = inputBytes - callerBytes(this.#caller)
+    if (this.#isAccepted) this.send([responseTypes.status, ranks[rank], epoch, maxBytes, pair])
+  }
+
+  drop(): void {
+    const { connections, clients, waiting, polls } = this.#shared
+    this.#isClosed = true
+    for (const set of [connections, clients, waiting]) set.delete(this)
+    for (const ticket of this.#tickets.keys()) this.#shared.waits.remove(this, ticket)
+    this.#tickets.clear()
+    polls.removeAll(this)
+    this.#pollFilter?.close()
+    this.#inbox.clear()
+    this.#link.close()
+  }
+
+  /** A member's own calls are traced where they are made. */
+  get #tracer(): CallTracer | undefined {
+    return this.#isLocal ? undefined : this.#shared.tracer
+  }
+
+  #wait(ticket: string, call?: Pick<CallsRequest, 'session' | 'first'>): void {
+    if (this.#isClosed || this.#tickets.size >= maxWaitsPerClient) return this.drop()
+    const calls = this.#tickets.get(ticket) ?? []
+    if (
+      call &&
+      !calls.some(({ session, first }) => session === call.session && first === call.first)
+    )
+      calls.push(call)
+    this.#tickets.set(ticket, calls)
+    this.#shared.waits.add(this, ticket)
+  }
+
+  #onHello({ protocol, token, pair, features }: Extract<Request, { type: 'hello' }>): void {
+    this.#hasHello = true
+    this.#canWait = (features & waitsFeature) !== 0
+    if (protocol !== clientProtocol) {
+      const text = `this member speaks protocol ${clientProtocol}, not ${protocol}`
+      return this.#refuse('ERR_HOTPAIR_CLIENT_PROTOCOL', text)
+    }
+    const given = { token, address: this.#link.remoteAddress ?? '' }
+    const found = this.#isLocal ? { caller: undefined } : identify(given, this.#shared.credentials)
+    if (found instanceof Promise) void found.then((identity) => this.#admit(identity, pair))
+    else this.#admit(found, pair)
+  }
+
+  #admit(identity: Admission, pair: string): void {
+    const { clients, maxClients, inputBytes } = this.#shared
+    if (this.#isClosed) return
+    if (typeof identity === 'string') {
+      const text = identity === 'throttled' ? throttledText : 'the token is missing or wrong'
+      return this.#refuse('ERR_HOTPAIR_UNAUTHORIZED', text, identity)
+    }
+    if (pair !== '' && pair !== this.#shared.pair) {
+      const text = `it is ${this.#shared.pair}, not ${pair}; give the client the hosts' partitions file`
+      return this.#refuse('ERR_HOTPAIR_PARTITIONS', text)
+    }
+    if (!this.#isLocal && clients.size >= maxClients) {
+      return this.#refuse(
+        'ERR_HOTPAIR_TOO_MANY_CLIENTS',
+        `it has ${maxClients} clients (maxClients)`,
+        'overloaded',
+      )
+    }
+    if (!this.#isLocal) {
+      clients.add(this)
+      this.#pollFilter = new PollFilter(this.#shared, this, identity.caller)
+    }
+    this.#caller = identity.caller
+    this.#isAccepted = true
+    this.#link.setLimit(inputBytes)
+    this.sendStatus()
+  }
+
+  #refuse(code: ErrorCode, message: string, reason: RefusalReason = 'invalid'): void {
+    this.#shared.statistics.refused[reason] += 1
+    this.send([responseTypes.refused, code, message])
+    this.drop()
+  }
+
+  /** The rest of the member's queue is left to the peer's clients. */
+  get #mustWait(): boolean {
+    const { submissions, queueBytes, callCount } = this.#shared
+    return callCount >= maxCallsPerTurn || submissions.bytes > queueBytes / 4
+  }
+
+  readonly #submit = (): void => {
+    const { waiting, isClosing, costs } = this.#shared
+    while (!isClosing && this.#submittedCount < maxSubmittedPerClient && !this.isCongested) {
+      if (this.#inbox.length > 0 && this.#mustWait) waiting.add(this)
+      const next = this.#mustWait ? undefined : this.#inbox.first
+      const submitter = next && costs.admit(next, this, this.#submit)
+      if (next === undefined || submitter === undefined) break
+      this.#inbox.shift()
+      this.#submittedCount += 1
+      this.#submitSettled(next.request, next.data, submitter)
+      if (next.request.type === 'calls') this.#countCalls(next.request.calls.length)
+    }
+    this.#updatePause()
+  }
+
+  #updatePause(): void {
+    const shouldPause = !this.#unread.isEmpty || this.#inbox.length > 0 || this.isCongested
+    if (shouldPause === this.#isPaused || this.#isClosed) return
+    this.#isPaused = shouldPause
+    this.#link.setPaused(shouldPause)
+  }
+
+  #submitSettled(request: Request, data: Uint8Array, submitter: Submitter): void {
+    const { submissions, names, codec } = this.#shared
+    if (request.type !== 'calls') return submissions.submit(request, data, submitter)
+    const settled = names.settle(withCallers(request, this.#caller), this.#exposed)
+    this.#tracer?.onRequest(settled)
+    if (settled === request) return submissions.submit(request, data, submitter)
+    submissions.submit(
+      settled,
+      Buffer.from(codec.messages.encode(fieldsOfCalls(settled))),
+      submitter,
+    )
+  }
+
+  #countCalls(count: number): void {
+    const shared = this.#shared
+    shared.callCount += count
+    if (shared.callCount < maxCallsPerTurn) return
+    shared.clock.nextTurn(() => {
+      shared.callCount = 0
+      this.#resumeWaiting()
+    })
+  }
+
+  #resumeWaiting(): void {
+    const { waiting } = this.#shared
+    for (const connection of waiting) {
+      if (this.#mustWait) break
+      waiting.delete(connection)
+      connection.#submit()
+    }
+  }
+
+  #onSettled(): void {
+    this.#submittedCount -= 1
+    this.#resumeWaiting()
+    this.#submit()
+  }
+
+  #sendReplies(
+    { session, first }: CallsRequest,
+    replies: readonly string[],
+    { tookMs, answerBytes: total }: Measured,
+  ): void {
+    // A frame has a fixed cost of about one cheap call.
+    const isCheap = tookMs <= cheapMs * (replies.length + 1) && total <= cheapBytes * replies.length
+    const withholds = !this.#canWait && replies.some(isPending)
+    const isWhole = total <= maxRepliesBytes && !withholds
+    const parts = isWhole ? [replies] : replies.map((reply) => [reply])
+    for (const [index, part] of parts.entries()) {
+      const [reply = ''] = part
+      if (withholds && isPending(reply)) {
+        this.#wait(ticketOf(reply), { session, first: first + index })
+        continue
+      }
+      this.send([
+        responseTypes.replies,
+        session,
+        first + index,
+        Number(isCheap),
+        ...packTexts(part),
+      ])
+    }
+  }
+}

@@ -1,0 +1,156 @@
+/**
+ * The local side of a service on one member: its clients' connections and its running effects. It
+ * holds nothing that a failover needs.
+ */
+
+import type { PairError } from '../../api/errors.js'
+import type { Frame } from '../../api/options.js'
+import type { ProblemMessages } from '../../api/problems.js'
+import type { ServiceLimits } from '../../api/service.js'
+import type { ServiceStatus } from '../../api/service-status.js'
+import { Codec } from '../../calls/codec.js'
+import type { Link, LinkHandler } from '../../calls/link.js'
+import { statusIntervalMs } from '../../calls/messages.js'
+import type { Timer } from '../../ports/clock.js'
+import { millis } from '../../util/branded.js'
+import type { ParsedService } from '../definition.js'
+import type { Awaited, Observer } from '../replicated/machine.js'
+import { CallCosts } from './call-costs.js'
+import { CommandNames, type ServiceNames } from './command-names.js'
+import { Connection, type ConnectionOptions, type Shared } from './connection.js'
+import { AnswerWaits } from './effects/answer-waits.js'
+import { EffectSupervisor } from './effects/supervisor.js'
+import { Backlog } from './events/backlog.js'
+import { EventPolls } from './events/polls.js'
+import { Statistics, usageOfTables } from './statistics.js'
+import { type ServiceMember, Submissions } from './submissions.js'
+import { broadcast, TurnBudget } from './turn-budget.js'
+
+export interface GatewayOptions extends ConnectionOptions {
+  /** Returns an ID that no other start of a member has. */
+  readonly createId: () => string
+  readonly random: () => number
+  readonly service: ServiceNames & Pick<ParsedService<never>, 'limits' | 'effects' | 'events'>
+}
+
+export class Gateway implements Observer {
+  /** The HTTP handlers share these. */
+  readonly backlog: Backlog
+  readonly statistics: Statistics
+  readonly #limits: ServiceLimits
+  readonly #shared: Shared
+  readonly #effects: EffectSupervisor
+  #statusTimer: Timer | undefined
+
+  constructor(member: ServiceMember, options: GatewayOptions) {
+    const { clock, createId, service } = options
+    const { limits } = service
+    const codec = new Codec()
+    const submissions = new Submissions(member, clock, createId)
+    this.backlog = new Backlog(clock)
+    this.statistics = new Statistics(service)
+    this.#limits = limits
+    const budget = new TurnBudget(clock)
+    const { backlog, statistics } = this
+    const polls = new EventPolls({ member, submissions, clock, budget, backlog, limits })
+    const sets = {
+      connections: new Set<never>(),
+      clients: new Set<never>(),
+      waiting: new Set<never>(),
+    }
+    this.#shared = {
+      ...options,
+      member,
+      codec,
+      submissions,
+      names: new CommandNames(service, member, codec),
+      polls,
+      // With the same budget, requests would delay the replies that free their memory.
+      costs: new CallCosts(service, new TurnBudget(clock)),
+      readBudget: new TurnBudget(clock),
+      sendBudget: budget,
+      statistics,
+      waits: new AnswerWaits({ member, submissions, clock, codec }),
+      ...sets,
+      callCount: 0,
+      isClosing: false,
+    }
+    this.#effects = new EffectSupervisor({ ...options, ...service, member, submissions, codec })
+    this.#scheduleStatus()
+  }
+
+  get problems(): ProblemMessages {
+    return this.#effects.problems
+  }
+
+  get status(): Omit<ServiceStatus, 'acceptsClients' | 'viewers' | 'bodyBytes' | 'certificate'> {
+    const { clients, maxClients, polls, member } = this.#shared
+    return {
+      ...this.statistics.status,
+      clients: { used: clients.size, limit: maxClients },
+      subscriptions: polls.subscriptionCount,
+      eventsDelivered: polls.deliveredCount,
+      tables: usageOfTables(member.current?.state.tables, this.#limits),
+    }
+  }
+
+  /** Takes a new connection. A local one needs no token and does not count as a client. */
+  accept(link: Link, { isLocal = false }: { readonly isLocal?: boolean } = {}): LinkHandler {
+    const connection = new Connection(this.#shared, link, isLocal)
+    this.#shared.connections.add(connection)
+    return connection
+  }
+
+  claim(frame: Frame): Awaited | undefined {
+    return this.#shared.submissions.claim(frame)
+  }
+
+  onEvents(): void {
+    this.#shared.polls.onChange()
+  }
+
+  onStarted(keys: readonly string[], hasIgnoredKey = false): void {
+    this.#effects.onStarted(keys, hasIgnoredKey)
+  }
+
+  onDone(ticket: string | undefined, faults: readonly PairError[]): void {
+    const { waits, member, clock } = this.#shared
+    if (ticket !== undefined) waits.check([ticket])
+    if (member.role !== 'primary') return
+    for (const fault of faults) clock.defer(() => member.report(fault))
+  }
+
+  /** Call after each `role` and `mode` event of the member. */
+  onRoleChange(): void {
+    const { connections, submissions, polls, clock } = this.#shared
+    broadcast(clock, connections, (each) => each.sendStatus())
+    this.#shared.waits.checkAll()
+    this.#effects.update()
+    polls.onChange()
+    clock.defer(() => submissions.checkAll())
+  }
+
+  /** Sends clients to the peer. Requests that are already submitted are still answered. */
+  beginClose(): void {
+    this.#effects.close()
+    this.#shared.isClosing = true
+    broadcast(this.#shared.clock, this.#shared.connections, (each) => each.sendStatus())
+  }
+
+  close(): void {
+    this.#effects.close()
+    this.#shared.isClosing = true
+    this.#statusTimer?.clear()
+    this.backlog.close()
+    for (const connection of this.#shared.connections) connection.drop()
+  }
+
+  #scheduleStatus(): void {
+    this.#statusTimer = this.#shared.clock.setTimer(millis(statusIntervalMs), () => {
+      this.#scheduleStatus()
+      this.#shared.submissions.checkAll()
+      this.#effects.update()
+      broadcast(this.#shared.clock, this.#shared.connections, (each) => each.onInterval())
+    })
+  }
+}

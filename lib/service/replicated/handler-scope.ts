@@ -1,0 +1,229 @@
+/**
+ * The `ctx` of the handlers in one frame, and what the running one has done. Its events, outputs and
+ * effects count only if it succeeds. With `atomic`, so do its changes to the state and the timers.
+ */
+
+import { PairError, reasonOf } from '../../api/errors.js'
+import type { Frame } from '../../api/options.js'
+import type { CommandContext, QueryContext, StartedEffect } from '../../api/service.js'
+import type { Codec } from '../../calls/codec.js'
+import { maxNameLength } from '../../calls/messages.js'
+import { tolerate } from '../../runtime/late-errors.js'
+import type { FrameContext } from '../../server/replica/application.js'
+import type { ParsedService } from '../definition.js'
+import { cloneValue } from './atomic/clone.js'
+import { rawOf } from './atomic/draft.js'
+import { Transaction } from './atomic/transaction.js'
+import { Causes, type Origin } from './effects/causes.js'
+import { keyTableAt } from './effects/key-scheme.js'
+import { EffectStarts, parseStartOptions } from './effects/starts.js'
+import { addEvent, type Tables } from './tables.js'
+import { DeclaredError, StartError } from './thrown.js'
+
+interface ScopeParts<State> {
+  readonly service: ParsedService<State>
+  readonly codec: Codec
+  readonly root: { readonly state: State; readonly tables: Tables }
+  readonly input: Frame
+  readonly frame: FrameContext
+}
+
+const noKeys: readonly string[] = []
+
+export class HandlerScope<State> {
+  readonly #parts: ScopeParts<State>
+  readonly #causes: Causes | undefined
+  #context: CommandContext | undefined
+  #starts: EffectStarts | undefined
+  /** Undefined while no handler runs, or only a query. */
+  #origin: Origin | undefined
+  #transaction: Transaction | undefined
+  #events: (readonly [topic: string, value: string])[] | undefined
+  /** The outputs of the frame's earlier handlers. */
+  #outputCount = 0
+  #hasSucceeded = false
+
+  constructor(parts: ScopeParts<State>) {
+    const table = keyTableAt(parts.root.tables, parts.frame)
+    this.#parts = parts
+    this.#causes = table && new Causes(table, parts.input, parts.frame)
+  }
+
+  get isAtomic(): boolean {
+    return this.#transaction !== undefined
+  }
+
+  get isCommand(): boolean {
+    return this.#origin === 'command'
+  }
+
+  /** The keys of the effects that this frame has started. */
+  get started(): readonly string[] {
+    return this.#starts?.keys ?? noKeys
+  }
+
+  get hasIgnoredKey(): boolean {
+    return this.#starts?.hasIgnoredKey === true
+  }
+
+  /** Returns the state as the handler must get it. */
+  begin(origin: Origin): State {
+    const { service, root, frame } = this.#parts
+    this.#origin = origin
+    this.#outputCount = frame.outputs.length
+    this.#hasSucceeded = false
+    if (!service.isAtomic) return root.state
+    frame.beginAtomic()
+    this.#transaction = new Transaction(service)
+    return this.#transaction.read(root.state)
+  }
+
+  /** If this throws, the handler has failed. */
+  succeed(): void {
+    this.#transaction?.commit()
+    this.#hasSucceeded = true
+  }
+
+  /** Does nothing without a `begin`. */
+  end(): void {
+    if (this.#origin === undefined) return
+    const { service, root, frame } = this.#parts
+    if (!this.#hasSucceeded) {
+      this.#transaction?.rollBack()
+      frame.truncateOutputs(this.#outputCount)
+    } else if (this.#events) {
+      for (const [topic, value] of this.#events) {
+        addEvent(root.tables.events, topic, value, service.limits)
+        frame.results?.add('event', topic, value)
+      }
+    }
+    if (this.#transaction) frame.endAtomic(this.#hasSucceeded)
+    this.#causes?.end(this.#hasSucceeded || !this.#transaction)
+    this.#starts?.end(this.#hasSucceeded)
+    this.#origin = undefined
+    this.#transaction = undefined
+    this.#events = undefined
+  }
+
+  /** If `result` is an effect that the handler has started, the ticket of its answer. */
+  ticketFor(result: unknown): string | undefined {
+    return this.#starts?.ticketFor(result)
+  }
+
+  /** Throws if `value` cannot be encoded, or is too large. */
+  encode(value: unknown): string {
+    const text = this.#encode(value)
+    if (text.length <= this.#parts.service.limits.resultBytes) return text
+    throw new RangeError(`${text.length} bytes exceed limits.resultBytes of the service`)
+  }
+
+  queryContext(caller: string | undefined): QueryContext {
+    return { now: this.#parts.frame.now, caller, error: this.#error }
+  }
+
+  commandContext(caller: string | undefined): CommandContext {
+    if (this.#context !== undefined && this.#context.caller === caller) return this.#context
+    const { frame } = this.#parts
+    const { hooks, toleratesLateUse } = this.#parts.service
+    this.#context = {
+      now: frame.now,
+      caller,
+      random: () => frame.random(),
+      uuid: () => frame.uuid(),
+      publish: (topic, value) => this.#publish(topic, value),
+      send: (data, options) => {
+        if (toleratesLateUse) this.#running('send')
+        // This must not depend on the connector, which a replay does not have.
+        if (!hooks.deliver && !hooks.deliverBatch && !hooks.onMessage) {
+          throw new PairError('ERR_HOTPAIR_OUTPUT', 'the service has no deliver')
+        }
+        frame.send(rawOf(data), options)
+        frame.checkLastChannel()
+      },
+      setTimer: (name, delayMs, value) => {
+        if (toleratesLateUse) this.#running('setTimer')
+        if (!hooks.onTimer) throw new PairError('ERR_HOTPAIR_TIMER', 'the service has no onTimer')
+        frame.setTimer(name, delayMs, Buffer.from(this.#encode(value)))
+        this.#causes?.onTimerSet(name, this.#origin ?? 'command')
+      },
+      clearTimer: (name) => {
+        if (toleratesLateUse) this.#running('clearTimer')
+        frame.clearTimer(name)
+        this.#causes?.onTimerCleared(name)
+      },
+      start: (name, value, options) => this.#start(name, { value, options }, caller),
+      clone: (value) => (this.#transaction ? this.#transaction.clone(value) : cloneValue(value)),
+      error: this.#error,
+    }
+    return this.#context
+  }
+
+  #encode(value: unknown): string {
+    const transaction = this.#transaction
+    return this.#parts.codec.encode(transaction ? transaction.peek(value) : value, transaction)
+  }
+
+  readonly #error = (code: string, data?: unknown, message: string = code): Error => {
+    const status = this.#parts.service.errors.get(code)
+    if (status === undefined) {
+      throw new TypeError(`the error ${JSON.stringify(code)} is not in the service's errors`)
+    }
+    try {
+      return new DeclaredError(message, { code, status, encodedData: this.encode(data) })
+    } catch (cause) {
+      throw new TypeError(`the data of the error ${code} cannot be sent: ${reasonOf(cause)}`)
+    }
+  }
+
+  #start<Name extends string>(
+    name: Name,
+    { value, options }: { readonly value: unknown; readonly options: unknown },
+    caller: string | undefined,
+  ): StartedEffect<Name> {
+    const { service, root, input, frame } = this.#parts
+    const origin = this.#running('start')
+    if (!service.effects.has(name)) {
+      const shown = JSON.stringify(String(name).slice(0, maxNameLength))
+      throw new StartError('ERR_HOTPAIR_UNKNOWN_EFFECT', `the service has no effect ${shown}`)
+    }
+    let args: string
+    try {
+      args = this.encode(value)
+    } catch (cause) {
+      const text = `the arguments of effect ${JSON.stringify(name)} cannot be stored: ${reasonOf(cause)}`
+      throw new StartError('ERR_HOTPAIR_ARGUMENTS', text)
+    }
+    this.#starts ??= new EffectStarts({
+      tables: root.tables,
+      limits: service.limits,
+      input,
+      frame,
+      causes: this.#causes,
+    })
+    return this.#starts.add({ name, args, caller }, origin, parseStartOptions(options))
+  }
+
+  #publish(topic: string, value: unknown): void {
+    this.#running('publish')
+    if (typeof topic !== 'string' || topic.length < 1 || topic.length > maxNameLength) {
+      throw new PairError(
+        'ERR_HOTPAIR_OUTPUT',
+        `a topic must have 1 to ${maxNameLength} characters`,
+      )
+    }
+    try {
+      this.#events ??= []
+      this.#events.push([topic, this.encode(value)])
+    } catch (cause) {
+      const text = `the event cannot be published: ${reasonOf(cause)}`
+      throw new PairError('ERR_HOTPAIR_OUTPUT', text, { cause })
+    }
+  }
+
+  #running(method: string): Origin {
+    if (this.#origin !== undefined) return this.#origin
+    const text = `${method}() was called after its command had returned, and did nothing`
+    const error = new PairError('ERR_HOTPAIR_SEND_OUTSIDE', text)
+    throw this.#parts.service.toleratesLateUse ? tolerate(error) : error
+  }
+}

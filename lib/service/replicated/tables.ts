@@ -1,0 +1,203 @@
+/**
+ * The replicated tables of a service: sessions with their replies, idempotency keys, and the event
+ * log. They are plain data inside the member's state, so snapshots and journals hold them: keep the
+ * field names. Both members change them identically, evictions included.
+ *
+ * Replies and events are encoded text, whose characters count as bytes. A full table is cut by a
+ * fraction at once, because removing the first entry of a large Map or array is slow.
+ */
+
+import type { ServiceLimits } from '../../api/service.js'
+import { isPending, maxPendingCalls } from '../../calls/messages.js'
+import type { KeyTable } from './effects/key-scheme.js'
+import type { EffectTables } from './effects/tables.js'
+
+export interface Tables {
+  /** The history in which the sessions and event positions are valid. */
+  history: string
+  /** By client ID, from the longest idle to the most recently used. */
+  readonly sessions: Map<string, Session>
+  replyBytes: number
+  /** By idempotency key, oldest first. */
+  readonly keys: Map<string, KeyEntry>
+  keyBytes: number
+  readonly events: EventLog
+  /** Absent until the first effect, so that other services have the tables of release 0.2.0. */
+  effects?: EffectTables
+  /** Absent until a primary announces a version of the effect keys. */
+  effectKeys?: KeyTable
+}
+
+export interface Session {
+  /** Random, so that a client's later session never accepts the calls of an earlier one. */
+  readonly id: number
+  /** The sequence number of `replies[0]`. All earlier calls have run. */
+  first: number
+  /** One for each call since `first`; null for a query, or if the reply was evicted. */
+  readonly replies: (string | null)[]
+  bytes: number
+}
+
+export interface KeyEntry {
+  /** Of the command's name and arguments. */
+  readonly digest: string
+  /** In pair time. */
+  readonly at: number
+  readonly reply: string
+}
+
+export interface EventLog {
+  /** The position of the first event that is kept. */
+  first: number
+  readonly topics: string[]
+  readonly values: string[]
+  bytes: number
+}
+
+/** What a cut leaves of a limit. */
+const keptShare = 15 / 16
+
+export function createTables(): Tables {
+  const events = { first: 0, topics: [], values: [], bytes: 0 }
+  return { history: '', sessions: new Map(), replyBytes: 0, keys: new Map(), keyBytes: 0, events }
+}
+
+/**
+ * A new history may continue from an older state than clients have seen, so its sessions and event
+ * positions would mislead them. The keys still describe the state.
+ */
+export function enterHistory(tables: Tables, history: string): void {
+  tables.history = history
+  tables.sessions.clear()
+  tables.replyBytes = 0
+  dropEvents(tables.events, tables.events.values.length)
+}
+
+// Sessions
+
+export function openSession(tables: Tables, client: string, id: number, max: number): Session {
+  const known = tables.sessions.get(client)
+  if (known !== undefined) return known
+  if (tables.sessions.size >= max) {
+    for (const idle of tables.sessions.keys()) {
+      if (tables.sessions.size < max * keptShare) break
+      endSession(tables, idle)
+    }
+  }
+  const session = { id, first: 0, replies: [], bytes: 0 }
+  tables.sessions.set(client, session)
+  return session
+}
+
+export function endSession(tables: Tables, client: string): void {
+  tables.replyBytes -= tables.sessions.get(client)?.bytes ?? 0
+  tables.sessions.delete(client)
+}
+
+/** Returns the session if it exists, and makes it the most recently used. */
+export function useSession({ sessions }: Tables, client: string, id: number): Session | undefined {
+  const session = sessions.get(client)
+  if (session?.id !== id) return undefined
+  sessions.delete(client)
+  sessions.set(client, session)
+  return session
+}
+
+/** The sequence number of the next call that will run. */
+export function nextSeq({ first, replies }: Session): number {
+  return first + replies.length
+}
+
+export function addReply(tables: Tables, session: Session, reply: string | null): void {
+  session.replies.push(reply)
+  session.bytes += reply?.length ?? 0
+  tables.replyBytes += reply?.length ?? 0
+}
+
+/** Drops the replies before `unanswered`, and those that a client keeping to its window has seen. */
+export function confirmReplies(tables: Tables, session: Session, unanswered: number): void {
+  const count = Math.max(unanswered - session.first, session.replies.length - maxPendingCalls)
+  if (count <= 0) return
+  let bytes = 0
+  for (const reply of session.replies.splice(0, count)) bytes += reply?.length ?? 0
+  session.first += count
+  session.bytes -= bytes
+  tables.replyBytes -= bytes
+}
+
+/** Evicts the oldest replies of the largest sessions, so that one client cannot cost all theirs. */
+export function limitReplies(tables: Tables, maxBytes: number): void {
+  if (tables.replyBytes <= maxBytes) return
+  const largestFirst = [...tables.sessions.values()].sort((one, other) => other.bytes - one.bytes)
+  for (const session of largestFirst) {
+    for (const [index, reply] of session.replies.entries()) {
+      if (tables.replyBytes <= maxBytes * keptShare) return
+      session.replies[index] = null
+      session.bytes -= reply?.length ?? 0
+      tables.replyBytes -= reply?.length ?? 0
+    }
+  }
+}
+
+// Idempotency keys
+
+/** Forgets old keys if the table is full. Returns false if they are all too young. */
+export function makeRoomForKey(tables: Tables, now: number, limits: ServiceLimits): boolean {
+  const isBelow = (share: number) =>
+    tables.keys.size < limits.keys * share && tables.keyBytes < limits.keyBytes * share
+  if (isBelow(1)) return true
+  for (const [key, { at, reply }] of tables.keys) {
+    if (isBelow(keptShare) || now - at < limits.keyRetentionMs) break
+    // A retry would start the effect again.
+    if (isPending(reply)) continue
+    tables.keys.delete(key)
+    tables.keyBytes -= key.length + reply.length
+  }
+  return isBelow(1)
+}
+
+export function addKey(tables: Tables, key: string, entry: KeyEntry): void {
+  tables.keys.set(key, entry)
+  tables.keyBytes += key.length + entry.reply.length
+}
+
+/** Replaces a pending reply. The key's retention begins anew. */
+export function settleKey(tables: Tables, key: string, final: Omit<KeyEntry, 'digest'>): void {
+  const entry = tables.keys.get(key)
+  if (entry === undefined) return
+  tables.keys.delete(key)
+  tables.keyBytes -= key.length + entry.reply.length
+  addKey(tables, key, { digest: entry.digest, at: final.at, reply: final.reply })
+}
+
+// Events
+
+/** The position after the last event. */
+export function endOf({ first, values }: EventLog): number {
+  return first + values.length
+}
+
+export function addEvent(log: EventLog, topic: string, value: string, limits: ServiceLimits): void {
+  log.topics.push(topic)
+  log.values.push(value)
+  log.bytes += topic.length + value.length
+  const { length } = log.values
+  if (length <= limits.events && log.bytes <= limits.eventBytes) return
+  let count = 0
+  for (let { bytes } = log; count < length - 1; count += 1) {
+    if (length - count <= limits.events * keptShare && bytes <= limits.eventBytes * keptShare) break
+    bytes -= eventBytes(log, count)
+  }
+  dropEvents(log, count)
+}
+
+function dropEvents(log: EventLog, count: number): void {
+  for (let index = 0; index < count; index += 1) log.bytes -= eventBytes(log, index)
+  log.topics.splice(0, count)
+  log.values.splice(0, count)
+  log.first += count
+}
+
+function eventBytes({ topics, values }: EventLog, index: number): number {
+  return (topics[index]?.length ?? 0) + (values[index]?.length ?? 0)
+}
