@@ -139,7 +139,7 @@ export class Negotiation<State> {
 
   #announceArbiter(): void {
     const { server } = this.#parts
-    if (server.versions.peerProtocol < 3) return
+    if (!server.versions.peerSupports('settingChanges')) return
     server.peer.send({ type: 'arbiter', identity: this.arbiter })
   }
 }

@@ -4,6 +4,7 @@ import type { Agreement } from '../api/status.js'
 import type { PeerLink } from '../ports/peer.js'
 import type { ServerEvents, ServerOptions } from '../ports/server.js'
 import { withoutMetadata } from '../wire/broker-input.js'
+import { supports } from '../wire/capabilities.js'
 import { maxPacketBytes } from '../wire/limits.js'
 import { type Message, writeMessage } from '../wire/message.js'
 import { PacketWriter } from '../wire/packet.js'
@@ -44,7 +45,9 @@ export class PeerConnection {
 
   /** Passes an input on to the primary. */
   forward(source: string, seq: number, input: Uint8Array): void {
-    const data = (this.link?.hello.protocol ?? 0) < 3 ? withoutMetadata(source, input) : input
+    const data = supports(this.link?.hello, 'brokerMetadata')
+      ? input
+      : withoutMetadata(source, input)
     this.send({ type: 'forward', source, seq, data })
   }
 }

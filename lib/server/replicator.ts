@@ -84,7 +84,8 @@ export class Replicator<State> implements ReplicatorPort {
   #openStream(to: Incarnation, start: StreamStart): OutboundStream {
     const { replica, versions, options, events, durability } = this.#context
     const { ledger, results, limits } = replica
-    const { match, peerNames, peerProtocol } = versions
+    const { match, peerNames } = versions
+    const hasResults = versions.peerSupports('results')
     const settings = { epoch: start.epoch, inFlight: limits.inFlight ?? options.inFlight }
     const isCompared = match === 'compared'
     results.restart(isCompared, peerNames)
@@ -92,11 +93,11 @@ export class Replicator<State> implements ReplicatorPort {
       ...start,
       isCompared,
       isMonitored: versions.isMonitored,
-      comparesByValue: peerProtocol >= 4 && options.region === undefined,
-      omitsMetadata: peerProtocol < 3,
+      comparesByValue: versions.peerSupports('verification') && options.region === undefined,
+      omitsMetadata: !versions.peerSupports('brokerMetadata'),
     }
     const outbound = new OutboundStream(to, stream, maxPacketBytes, {
-      resultsDigest: () => (peerProtocol < 3 ? 0 : results.total),
+      resultsDigest: () => (hasResults ? results.total : 0),
       saidMessages: (processed) => saidMessages(ledger, settings, processed),
       nearlyCaughtUp: () => {
         this.sender.forgetFailures()
@@ -112,7 +113,7 @@ export class Replicator<State> implements ReplicatorPort {
     this.#awaited = { catchUp: true, followerDisk, isDone: false }
     ledger.frameDigests = match === 'mixed' ? new FrameDigests(start.frameNo) : undefined
     this.#primary.delivery.acknowledgeAllNotices()
-    this.#primary.replicateTo(outbound, peerProtocol >= 2)
+    this.#primary.replicateTo(outbound, versions.peerSupports('slices'))
     return outbound
   }
 

@@ -37,6 +37,7 @@ import type { PeerHello, PeerLink } from '../ports/peer.js'
 import type { ServerEvents, ServerOptions, ServerPort } from '../ports/server.js'
 import type { StoragePlace } from '../ports/storage.js'
 import { type Epoch, type Incarnation, millis } from '../util/branded.js'
+import { supports } from '../wire/capabilities.js'
 import type { Message } from '../wire/message.js'
 import { readMessage } from '../wire/read-message.js'
 import { maxNames, type RelayMessage } from '../wire/upgrade-messages.js'
@@ -267,7 +268,7 @@ export class Server<State> implements ServerPort {
     // First, or this member could be in sync before its peer knows that it is unfit to take over.
     this.shareProblems({ ...this.#sharedCauses, 'peer-refused': undefined })
     this.standby.onLinkUp(link)
-    if (this.versions.match !== 'equal' && link.hello.protocol >= 3) this.#sendNames()
+    if (this.versions.match !== 'equal' && supports(link.hello, 'results')) this.#sendNames()
   }
 
   #sendNames(): void {
@@ -667,7 +668,7 @@ export class Server<State> implements ServerPort {
   shareProblems(causes: ProblemMessages): void {
     this.#sharedCauses = causes
     const json = JSON.stringify(causes)
-    if (json === this.#sentCauses || (this.peer.link?.hello.protocol ?? 0) < 2) return
+    if (json === this.#sentCauses || !supports(this.peer.link?.hello, 'problems')) return
     this.#sentCauses = json
     this.peer.send({ type: 'problems', causes })
   }

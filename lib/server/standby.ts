@@ -19,6 +19,7 @@ import {
   type Instant,
   instant,
 } from '../util/branded.js'
+import { supports } from '../wire/capabilities.js'
 import type { Message } from '../wire/message.js'
 import type { PeerConnection, ServerContext } from './context.js'
 import type { Durability } from './durability.js'
@@ -234,7 +235,8 @@ export class Standby<State> implements StandbyPort {
     const { link } = this.#peer
     if (!this.#isStored && this.#durability.mayCommit && !this.#durability.isSoloOnDisk && link) {
       this.#isStored = true
-      if (link.hello.protocol > 1) this.#peer.send({ type: 'durable', epoch, frameNo: 0 })
+      if (supports(link.hello, 'durableMessages'))
+        this.#peer.send({ type: 'durable', epoch, frameNo: 0 })
     }
     this.#acknowledge()
     this.#deferred.release(this.#durableFrameNo)

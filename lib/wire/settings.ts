@@ -5,6 +5,7 @@
 
 import { modulesKey } from '../api/fingerprint.js'
 import type { MemberId } from '../util/branded.js'
+import { supports } from './capabilities.js'
 
 export type Settings = Readonly<Record<string, string>>
 
@@ -92,7 +93,7 @@ export function describeDifferences(local: Sender, peer: Sender): string[] {
 
 // Versions may differ during an upgrade, and certificates or storage while they are introduced.
 function mayDiffer(key: string, a: Sender, b: Sender): boolean {
-  const isFlexible = Math.min(a.protocol, b.protocol) >= 3
+  const isFlexible = supports(a, 'settingChanges') && supports(b, 'settingChanges')
   if (isFlexible && isNegotiable(key, a, b)) return true
   if (versionKeys.some((each) => each === key)) return canMigrate(a) || canMigrate(b)
   if (

@@ -88,9 +88,9 @@ export class DivergenceCheck<State> {
   begin(): void {
     const { ledger, frameNo } = this.#replica
     ledger.frameDigests = undefined
-    const { match, peerProtocol } = this.#versions
+    const { match } = this.#versions
     this.#isSameProgram = match === 'equal'
-    this.#hasResults = peerProtocol >= 3
+    this.#hasResults = this.#versions.peerSupports('results')
     this.#mixedOutputs = match === 'mixed' ? new MixedOutputTracker(ledger, frameNo) : undefined
     this.#monitor = this.#versions.isMonitored
       ? new ResultMonitor(this.#replica.results)

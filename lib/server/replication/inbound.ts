@@ -12,6 +12,7 @@ import type { SyncLossReason } from '../../core/event.js'
 import { Arena } from '../../util/arena.js'
 import type { Epoch, HistoryId } from '../../util/branded.js'
 import { Deque } from '../../util/deque.js'
+import { supports } from '../../wire/capabilities.js'
 import type {
   FrameMessage,
   Message,
@@ -149,8 +150,8 @@ export class InboundStream {
     if (message.epoch > this.#epoch || message.progressNo !== this.#progressNo + 1) return false
     if (message.done > this.#lastReceived) return false
     this.#progressNo = message.progressNo
-    // Before version 3, pairing waits for every one.
-    const isAwaited = message.sent.length > 0 || (this.#peer.link?.hello.protocol ?? 0) < 3
+    const isAwaited =
+      message.sent.length > 0 || !supports(this.#peer.link?.hello, 'unawaitedProgress')
     if (isAwaited) this.#awaitedProgressNo = message.progressNo
     this.#primaryProcessed = Math.max(this.#primaryProcessed, message.done)
     this.#reports.push(message)

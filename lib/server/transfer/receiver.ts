@@ -11,6 +11,7 @@ import { asPairError, PairError } from '../../api/errors.js'
 import type { RegionProgress } from '../../api/status.js'
 import type { ChunkReader } from '../../ports/outbox.js'
 import { type Epoch, elapsed, type HistoryId } from '../../util/branded.js'
+import { supports } from '../../wire/capabilities.js'
 import type { BeginLoadMessage, Message } from '../../wire/message.js'
 import type { ServerContext } from '../context.js'
 import { replaceState } from '../replica/solo-log.js'
@@ -111,7 +112,8 @@ export class TransferReceiver<State> {
       const { series } = ledger.channels
       peer.send({ type: 'position', ask, history, series, epoch, processed, logged })
     }
-    const takesFiles = after === undefined && this.#storage && versions.peerProtocol >= 3
+    const takesFiles =
+      after === undefined && this.#storage && versions.peerSupports('fileTransfers')
     if (takesFiles) peer.send({ type: 'files', ask, step: 'offer' })
     peer.send({ type: 'ask-load', ask, highest })
   }
@@ -139,8 +141,7 @@ export class TransferReceiver<State> {
       if (cause instanceof ResultsDiffer) return this.#onDifference(cause)
       const error = asPairError(cause, 'ERR_HOTPAIR_LOAD')
       this.#pages?.countFailure()
-      // Protocol version 1 has no way to stop the primary's transfer.
-      if ((peer.link?.hello.protocol ?? 0) > 1) {
+      if (supports(peer.link?.hello, 'transferRefusals')) {
         peer.send({ type: 'refuse-load', ask: this.#requestNo, reason: error.message })
       }
       return this.#fail(error)

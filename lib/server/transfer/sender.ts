@@ -154,7 +154,8 @@ export class TransferSender<State> implements SenderPort {
     const snapshots = this.#snapshots
     if (this.#storage?.isResuming) return undefined
     // Release 0.2.0 cannot read the metadata that the log has with a stream's messages.
-    const isReadable = versions.peerProtocol >= 3 || replica.sources.streams().length === 0
+    const isReadable =
+      versions.peerSupports('brokerMetadata') || replica.sources.streams().length === 0
     const canReplay = isReadable && !(versions.hasOlderPeer && replica.hasAnnounced)
     const mayUseLog = canReplay && position && this.failureCount === 0 && !versions.differences
     const log = mayUseLog ? this.#storage?.sendLog(position) : undefined

@@ -3,6 +3,7 @@
 import { asPairError } from '../../api/errors.js'
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import { millis } from '../../util/branded.js'
+import { supports } from '../../wire/capabilities.js'
 import { turnMs } from '../input/flow-control.js'
 import type { Replica } from '../replica/replica.js'
 import type { Transfer, TransferMethod } from './method.js'
@@ -66,7 +67,7 @@ export class Snapshots {
   /** If the state cannot be serialized, fails `transfer` and returns undefined. */
   take(transfer: Transfer): Uint8Array | undefined {
     try {
-      const snapshot = this.#serialize(transfer.link.hello.protocol === 1 ? 5 : 6)
+      const snapshot = this.#serialize(supports(transfer.link.hello, 'snapshotV6') ? 6 : 5)
       // For a version 1 peer, the digest accounts for about half of that time.
       this.#replica.digests.estimate(this.lastMs / 2)
       this.#replica.expectCollections(this.lastMs)

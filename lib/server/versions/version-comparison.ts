@@ -3,6 +3,7 @@
 import { PairError } from '../../api/errors.js'
 import { otherFingerprint } from '../../api/fingerprint.js'
 import type { PeerHello } from '../../ports/peer.js'
+import { type Capability, supports } from '../../wire/capabilities.js'
 import {
   canMigrate,
   codeKey,
@@ -63,22 +64,23 @@ export class VersionComparison {
   }
 
   #matchOf(peer: PeerHello): ProgramMatch {
-    if (peer.protocol < 3) return 'mixed'
+    if (!supports(peer, 'results')) return 'mixed'
     const isUpgrade = versionKeys.some((key) => this.#differs(key))
     const mayDiffer =
-      peer.protocol >= 4 && [{ settings: this.#local }, peer].some(continuesIfResultsDiffer)
+      supports(peer, 'verification') &&
+      [{ settings: this.#local }, peer].some(continuesIfResultsDiffer)
     if (codeKey in this.#local && codeKey in peer.settings && !mayDiffer) return 'compared'
     return isUpgrade && (this.#canMigrate || canMigrate(peer)) ? 'mixed' : 'compared'
   }
 
-  /** The protocol version of the most recent link. */
-  get peerProtocol(): number {
-    return this.#peer?.protocol ?? 1
+  /** On the most recent link. */
+  peerSupports(capability: Capability): boolean {
+    return supports(this.#peer, capability)
   }
 
-  /** The most recent link had a protocol version below 4. False before the first link. */
+  /** The most recent peer cannot process announcements. False before the first link. */
   get hasOlderPeer(): boolean {
-    return this.#peer !== undefined && this.#peer.protocol < 4
+    return this.#peer !== undefined && !this.peerSupports('announcements')
   }
 
   /** Whether a switchover may pass on outputs that have not started: both members run a service. */
@@ -92,7 +94,7 @@ export class VersionComparison {
 
   /** Whether the primary can have its follower confirm results and state (docs/PROTOCOL.md#29). */
   get isVerifiable(): boolean {
-    return this.peerProtocol >= 4 && this.passesOutputs
+    return this.peerSupports('verification') && this.passesOutputs
   }
 
   /** Whether results are compared although the programs are equal. No commit waits for that. */

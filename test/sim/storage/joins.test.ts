@@ -1,6 +1,7 @@
 /** A standby that joins from the primary's files, so that the primary takes no snapshot. */
 
 import t from 'tap'
+import { supports } from '#lib/wire/capabilities.js'
 import { ids, World } from './world.js'
 
 t.setTimeout(300_000)
@@ -257,7 +258,7 @@ for (const broker of ['stream', undefined]) {
       await world.run(300)
       world.start('b')
       for (const { server } of world.pair.members) {
-        Object.defineProperty(server.versions, 'peerProtocol', { value: 2 })
+        server.versions.peerSupports = (capability) => supports({ protocol: 2 }, capability)
       }
       t.ok(await world.until(() => world.pair.isPaired))
       t.equal(world.snapshotsSent, broker ? 1 : 0)

@@ -1,0 +1,30 @@
+/** What each version of the peer protocol has added. A link uses the lower of both versions. */
+
+const firstVersions = {
+  problems: 2,
+  slices: 2,
+  durableMessages: 2,
+  transferRefusals: 2,
+  snapshotV6: 2,
+  /** Digests of results, and the names of a service's calls. */
+  results: 3,
+  brokerMetadata: 3,
+  fileTransfers: 3,
+  /** Members may differ in their settings, and in their arbiter while it is changed. */
+  settingChanges: 3,
+  /** Pairing waits only for the progress messages that carry notices. */
+  unawaitedProgress: 3,
+  /** Results and states are compared by value, and verified before a handover. */
+  verification: 4,
+  announcements: 4,
+} as const
+
+export type Capability = keyof typeof firstVersions
+
+/** False without a hello. */
+export function supports(
+  hello: { readonly protocol: number } | undefined,
+  capability: Capability,
+): boolean {
+  return hello !== undefined && hello.protocol >= firstVersions[capability]
+}
