@@ -30,15 +30,11 @@ const maxReservations = 100
 const reservations: Socket[] = []
 
 /** Returns the first of `count` consecutive ports that are free for TCP and UDP. */
-export async function freePorts(
-  count: number,
-  processedRecords: readonly number[],
-): Promise<number> {
+export async function freePorts(count: number, portsInUse: readonly number[]): Promise<number> {
   for (let attempt = 0; attempt < 200; attempt++) {
     const first = minPort + Math.floor(Math.random() * (maxPort - minPort))
     const ports = Array.from({ length: count }, (_, index) => first + index)
-    if (ports.some((port) => processedRecords.some((other) => Math.abs(other - port) < count)))
-      continue
+    if (ports.some((port) => portsInUse.some((other) => Math.abs(other - port) < count))) continue
     // Reserve before probing: a probe binds the port briefly, which could disturb its owner.
     if (!(await reserve(ports))) continue
     const free = await Promise.all(ports.flatMap((port) => [isFreeTcp(port), isFreeUdp(port)]))

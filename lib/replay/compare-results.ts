@@ -82,16 +82,16 @@ export class ResultComparison {
 
   #compareDigests(frame: ReplayedFrame, logged: readonly number[]): void {
     this.comparedFrames += 1
-    const effects = frame.results.filter(({ kind }) => isLogged(kind))
-    for (const effect of effects.slice(0, maxFrameResults)) this.#countOf(effect).compared += 1
-    for (const { type, at } of alignDigests(effects, logged)) {
-      const effect = effects[at]
-      if (effect && type !== 'missing') {
+    const results = frame.results.filter(({ kind }) => isLogged(kind))
+    for (const result of results.slice(0, maxFrameResults)) this.#countOf(result).compared += 1
+    for (const { type, at } of alignDigests(results, logged)) {
+      const result = results[at]
+      if (result && type !== 'missing') {
         const former = type === 'added' ? null : undefined
-        this.#addDifference(frame, effect, { former, new: effect.value })
+        this.#addDifference(frame, result, { former, new: result.value })
         continue
       }
-      const missing = { kind: 'event', name: '', cause: effect?.cause ?? frame.input } as const
+      const missing = { kind: 'event', name: '', cause: result?.cause ?? frame.input } as const
       this.#countOf(missing).compared += 1
       this.#addDifference(frame, missing, { former: undefined, new: null })
     }

@@ -42,7 +42,7 @@ export interface ReplayedFrame {
   /** Pair time, in Unix milliseconds. */
   readonly stamp: number
   readonly input: Cause
-  /** The effects in the order of their digests in the log, then everything else. */
+  /** The logged results in the order of their digests in the log, then everything else. */
   readonly results: readonly ReplayedResult[]
 }
 

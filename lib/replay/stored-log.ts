@@ -22,7 +22,7 @@ export interface StoredLog {
 export interface OpenLog extends StoredLog {
   /** That of the snapshot. */
   readonly head: JournalHead
-  /** Whether a service has logged digests of its effects in any of the files. */
+  /** Whether a service has logged digests of its results in any of the files. */
   readonly hasDigests: boolean
   blocks(): AsyncIterable<FileBlock>
 }

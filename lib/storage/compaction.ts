@@ -10,8 +10,8 @@ import type { Replica } from '../server/replica/replica.js'
 import { StorageFolder, sizeOf } from './folder.js'
 import type { StorageLog } from './log.js'
 import { type StateRecorder, StateVerifier } from './logged-states.js'
-import { captureImage, LogPlayer } from './player.js'
-import { blocksOf, type StateImage, writeSnapshotFile } from './snapshot-file.js'
+import { captureSnapshot, LogPlayer } from './player.js'
+import { blocksOf, type StateSnapshot, writeSnapshotFile } from './snapshot-file.js'
 
 /**
  * The log may grow to this many times the size of the snapshot. A replay in another process costs
@@ -48,7 +48,7 @@ export class Compaction {
   readonly #log: StorageLog
   readonly #options: CompactionOptions
   /** Returns undefined while the replica and the log do not match. May throw. */
-  readonly #capture: () => StateImage | undefined
+  readonly #capture: () => StateSnapshot | undefined
   #running: { readonly done: Promise<void>; readonly abort: AbortController } | undefined
   /** After a failure, the size of the log at which to try again. */
   #retryAtBytes = 0
@@ -61,7 +61,7 @@ export class Compaction {
     folder: StorageFolder,
     log: StorageLog,
     options: CompactionOptions,
-    capture: () => StateImage | undefined,
+    capture: () => StateSnapshot | undefined,
   ) {
     this.#folder = folder
     this.#log = log
@@ -138,9 +138,9 @@ export class Compaction {
     const { place } = this.#folder
     const { clock } = this.#options
     const startedAt = clock.now()
-    const image = byReplay ? undefined : this.#capture()
+    const snapshot = byReplay ? undefined : this.#capture()
     this.#restUntil = startedAt + restFactor * (clock.now() - startedAt)
-    if (!byReplay && image === undefined) return
+    if (!byReplay && snapshot === undefined) return
     const { frames } = this.#log
     const start = await this.#log.checkpoint(true)
     if (start === undefined) return
@@ -155,7 +155,7 @@ export class Compaction {
     }
     await this.#folder.addSnapshot(start.no, async (path) => {
       signal.throwIfAborted()
-      if (image) await writeSnapshotFile(place, path, blocksOf(place, image), { onProgress })
+      if (snapshot) await writeSnapshotFile(place, path, blocksOf(place, snapshot), { onProgress })
       else
         await this.#options.buildSnapshot?.({ no: start.no, path, slices, endNo: end.no }, signal)
     })
@@ -189,9 +189,9 @@ export async function buildSnapshot<State>(
   const folder = new StorageFolder(place)
   await folder.open()
   const firstLater = folder.pathOf(no, 'log')
-  let image: StateImage | undefined
+  let snapshot: StateSnapshot | undefined
   for await (const block of folder.read(endNo)) {
-    if (block.path === firstLater) image ??= captureImage(replica, region)
+    if (block.path === firstLater) snapshot ??= captureSnapshot(replica, region)
     for (const entry of block.entries) {
       if (player.isNew(entry)) states.verify()
       player.apply(entry)
@@ -207,5 +207,9 @@ export async function buildSnapshot<State>(
     throw replayDiffers(`${difference}; ${advice}`)
   }
   if (!states.isDone) throw new Error('the log ends before the state is verified')
-  await writeSnapshotFile(place, path, blocksOf(place, image ?? captureImage(replica, region)))
+  await writeSnapshotFile(
+    place,
+    path,
+    blocksOf(place, snapshot ?? captureSnapshot(replica, region)),
+  )
 }

@@ -27,8 +27,8 @@ import { decodeLoggedSlice } from '../wire/verification.js'
 import { StorageFolder } from './folder.js'
 import { LogFeed, type LogSource } from './log-feed.js'
 import { type LogStart, rejected } from './log-transfer.js'
-import { captureImage, LogPlayer } from './player.js'
-import type { StateImage } from './snapshot-file.js'
+import { captureSnapshot, LogPlayer } from './player.js'
+import type { StateSnapshot } from './snapshot-file.js'
 
 interface FileSenderOptions {
   readonly epochs: () => readonly EpochStart[]
@@ -60,9 +60,9 @@ export function fileSender(
 
 /** What the follower's disk gets in place of its files. */
 export interface ReceivedFiles {
-  readonly image: StateImage
+  readonly snapshot: StateSnapshot
   readonly end: LogPosition
-  /** The entries that follow the image. */
+  /** The entries that follow the snapshot. */
   readonly rest: readonly StorageEntry[]
 }
 
@@ -170,7 +170,7 @@ export class FileReceiver<State> implements IncomingFiles<State> {
     const { epoch, frameEpoch, frames } = replica
     this.#inOneBlock(() => {
       this.#saved = {
-        image: captureImage(replica, undefined),
+        snapshot: captureSnapshot(replica, undefined),
         end: { epoch, frameEpoch, frames },
         rest: [],
       }

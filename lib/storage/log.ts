@@ -21,7 +21,7 @@ import {
 } from '../wire/storage-entries.js'
 import type { Flags, RevocableFlag } from './flags.js'
 import type { StorageFolder } from './folder.js'
-import { blocksOf, type StateImage, writeSnapshotFile } from './snapshot-file.js'
+import { blocksOf, type StateSnapshot, writeSnapshotFile } from './snapshot-file.js'
 
 /** Ticks that an entry may wait before the disk counts as stalled, and between two retries. */
 const stalledTicks = 10
@@ -50,7 +50,7 @@ interface Batch {
 }
 
 interface Rebase {
-  readonly image: StateImage
+  readonly snapshot: StateSnapshot
   readonly end: LogPosition
   readonly flags: LogFlags
   readonly completed: number
@@ -214,13 +214,13 @@ export class StorageLog {
     })
   }
 
-  /** Replaces everything with `image`, which is the state as of `end`. */
-  rebase(image: StateImage, end: LogPosition): void {
+  /** Replaces everything with `snapshot`, which is the state as of `end`. */
+  rebase(snapshot: StateSnapshot, end: LogPosition): void {
     this.#dropQueue()
     this.#moveTo(end)
     this.hasGap = false
-    this.#completed = end.frames - image.after.length
-    this.#rebase = { image, end, flags: this.#owner.flags.current, completed: this.#completed }
+    this.#completed = end.frames - snapshot.after.length
+    this.#rebase = { snapshot, end, flags: this.#owner.flags.current, completed: this.#completed }
     this.flush()
   }
 
@@ -408,7 +408,7 @@ export class StorageLog {
     const isProcessed = rebase.completed === rebase.end.frames
     const options = { mark: () => ({ ...rebase.end, ...flags, isProcessed }), onProgress }
     await this.#folder.addSnapshot(this.#folder.reserveNo(), (path) =>
-      writeSnapshotFile(place, path, blocksOf(place, rebase.image), options),
+      writeSnapshotFile(place, path, blocksOf(place, rebase.snapshot), options),
     )
     this.#owner.flags.onStored(flags)
     await this.#folder.trustMarks()

@@ -1,6 +1,6 @@
 /**
- * The digests of a service's effects in its log (docs/PROTOCOL.md#storage-format). A frame is logged before it
- * runs, so they follow it in an entry of their own. A replay compares its own effects with them.
+ * The digests of a service's results in its log (docs/PROTOCOL.md#storage-format). A frame is logged before it
+ * runs, so they follow it in an entry of their own. A replay compares its own results with them.
  */
 
 import { digestsOf, findDifference, type Result } from '../server/replica/results.js'
@@ -10,10 +10,10 @@ import { decodeResults, encodeResults } from '../wire/storage-entries.js'
 /** Digests per entry: 32 KiB. */
 const maxEntryDigests = 8_192
 
-/** The effects of the frame with this position since `init()`. */
-export interface FrameEffects {
+/** The results of the frame with this position since `init()`. */
+export interface LoggedResults {
   readonly position: number
-  readonly effects: readonly Result[]
+  readonly results: readonly Result[]
 }
 
 /** Collects the digests of consecutive frames until they are written. */
@@ -27,13 +27,13 @@ export class ResultRecorder {
     this.#append = append
   }
 
-  add(position: number, effects: readonly Result[]): void {
+  add(position: number, results: readonly Result[]): void {
     if (position !== this.#first + this.#frames.length || this.#size >= maxEntryDigests) {
       this.flush()
       this.#first = position
     }
-    this.#frames.push(digestsOf(effects))
-    this.#size += 1 + effects.length
+    this.#frames.push(digestsOf(results))
+    this.#size += 1 + results.length
   }
 
   /** Records that the first `frames` frames have matched the primary's, as an entry without digests. */
@@ -54,26 +54,26 @@ export class ResultRecorder {
   }
 }
 
-/** A frame whose effects in a replay are not those in the log. */
-export interface ResultDifference extends FrameEffects {
-  /** Names the first effect that differs. */
+/** A frame whose results in a replay are not those in the log. */
+export interface ResultDifference extends LoggedResults {
+  /** Names the first result that differs. */
   readonly text: string
   /** The digests in the log. */
   readonly logged: readonly number[]
 }
 
-/** Keeps the effects of replayed frames until the log has shown what they should be. */
+/** Keeps the results of replayed frames until the log has shown what they should be. */
 export class ResultVerifier {
   /** What `ResultRecorder.endMatches` has recorded since the last snapshot. */
   matchedFrames = 0
-  readonly #pending = new Deque<FrameEffects>()
+  readonly #pending = new Deque<LoggedResults>()
 
   /** The replayed frames whose digests have not been read. */
-  get unverified(): readonly FrameEffects[] {
+  get unverified(): readonly LoggedResults[] {
     return [...this.#pending]
   }
 
-  add(frame: FrameEffects): void {
+  add(frame: LoggedResults): void {
     this.#pending.push(frame)
   }
 
@@ -91,7 +91,7 @@ export class ResultVerifier {
       if (own.position >= first + frames.length) break
       this.#pending.shift()
       const logged = frames[own.position - first]
-      const text = logged && findDifference(own.effects, logged)
+      const text = logged && findDifference(own.results, logged)
       if (logged && text) differences.push({ ...own, text, logged })
     }
     return differences

@@ -1,5 +1,5 @@
 /**
- * Converts between a replica and the entries of a storage log: `captureImage` for a snapshot, and
+ * Converts between a replica and the entries of a storage log: `captureSnapshot` for a snapshot, and
  * `LogPlayer` for the way back. Recovery, compaction by replay and a follower that fetches the
  * missing log all use the player.
  */
@@ -16,7 +16,7 @@ import type { JournalBegin } from '../wire/journal.js'
 import { codeKey, quote, type Settings, versionKeys } from '../wire/settings.js'
 import type { InputEntry, SentMark, StorageEntry } from '../wire/storage-entries.js'
 import { type ResultDifference, ResultVerifier } from './logged-results.js'
-import type { StateImage } from './snapshot-file.js'
+import type { StateSnapshot } from './snapshot-file.js'
 
 const zeros = new Uint8Array(partBytes)
 
@@ -27,11 +27,11 @@ const storedPages = { arrived: 0n, install: () => {} }
  * Copies the replica, which blocks the event loop. `region` is the memory of a shared state, and
  * `snapshot` may be given if one exists already. Throws `ERR_HOTPAIR_STATE`.
  */
-export function captureImage<State>(
+export function captureSnapshot<State>(
   replica: Replica<State>,
   region: ArrayBuffer | undefined,
   snapshot?: Uint8Array,
-): StateImage {
+): StateSnapshot {
   return replica.runBlocking(() => ({
     history: replica.history,
     frameNo: replica.frameNo,
@@ -56,7 +56,7 @@ interface PlayerOptions {
   /** Called before each frame is processed. */
   readonly onFrame?: (frame: LoggedFrame) => void
   /**
-   * Called for each frame whose effects are not those in the log. With it, frames that another
+   * Called for each frame whose results are not those in the log. With it, frames that another
    * `appVersion` has processed are replayed too.
    */
   readonly onDifference?: (difference: ResultDifference) => void
@@ -94,7 +94,7 @@ export class LogPlayer<State> {
   /** How many of the last frames other code may have answered, although the log lacks their digests. */
   get unverifiableFrames(): number {
     return this.results.unverified.filter(
-      ({ position, effects }) => position <= this.#lastForeignFrame && effects.length > 0,
+      ({ position, results }) => position <= this.#lastForeignFrame && results.length > 0,
     ).length
   }
 
@@ -207,7 +207,7 @@ export class LogPlayer<State> {
     else replica.apply(frame)
     if (replica.ledger.isBatchLarge) replica.ledger.store()
     if (this.#writtenCode === undefined) return
-    this.results.add({ position: entry.position, effects: replica.results.effects })
+    this.results.add({ position: entry.position, results: replica.results.logged })
     if (this.#otherCode !== undefined) this.#lastForeignFrame = entry.position
   }
 

@@ -10,7 +10,7 @@ import { createStorageFile, headOf } from './folder.js'
 const writeBytes = 1_048_576
 
 /** A replica's contents, in memory that nothing else changes. */
-export interface StateImage {
+export interface StateSnapshot {
   readonly history: HistoryId
   readonly frameNo: number
   readonly snapshot: Uint8Array
@@ -20,13 +20,13 @@ export interface StateImage {
   readonly after: readonly StorageEntry[]
 }
 
-export function* blocksOf(place: StoragePlace, image: StateImage): Generator<Uint8Array> {
-  const { history, frameNo, snapshot } = image
+export function* blocksOf(place: StoragePlace, state: StateSnapshot): Generator<Uint8Array> {
+  const { history, frameNo, snapshot } = state
   yield headOf(place)
-  for (const entry of image.before) yield bodyOf(entry)
+  for (const entry of state.before) yield bodyOf(entry)
   yield bodyOf({ type: 'begin', state: 'image', history, frameNo, snapshotBytes: snapshot.length })
   yield* partsOf(snapshot)
-  for (const entry of image.after) yield bodyOf(entry)
+  for (const entry of state.after) yield bodyOf(entry)
 }
 
 interface SnapshotFileOptions {

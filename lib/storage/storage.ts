@@ -36,11 +36,11 @@ import type { CheckScope } from './folder-watch.js'
 import { StorageLog } from './log.js'
 import type { LogSource } from './log-feed.js'
 import { LogReceiver, logSender, logStartFor } from './log-transfer.js'
-import { type FrameEffects, ResultRecorder } from './logged-results.js'
+import { type LoggedResults, ResultRecorder } from './logged-results.js'
 import { StateRecorder } from './logged-states.js'
-import { captureImage, type LogPlayer } from './player.js'
+import { captureSnapshot, type LogPlayer } from './player.js'
 import type { Recovery } from './recovery.js'
-import type { StateImage } from './snapshot-file.js'
+import type { StateSnapshot } from './snapshot-file.js'
 import { Startup } from './startup.js'
 
 /** With `sync: 'interval'`, the longest that an entry waits for its write to begin. */
@@ -85,8 +85,8 @@ export class Storage<State> implements StoragePort<State> {
   #storedEpoch = 0
   /** Per channel, the last delivery that the log has. */
   #loggedSent: number[] = []
-  /** The effects of the last recovered frames, which the log lacks. */
-  #unloggedResults: readonly FrameEffects[] = []
+  /** The results of the last recovered frames, which the log lacks. */
+  #unloggedResults: readonly LoggedResults[] = []
   /** Transfers to other code, which must match every output. Otherwise a write has only the last. */
   #comparedTransfers = 0
   /** Set while the log is being written. */
@@ -109,7 +109,7 @@ export class Storage<State> implements StoragePort<State> {
     const folder = new StorageFolder(options, (change) => this.#onFilesLost(change))
     const log = new StorageLog(folder, options, clock, {
       flags,
-      isProcessed: () => this.#isInStep,
+      isProcessed: () => this.#isLogCurrent,
       beforeWrite: () => this.#logDeliveries(),
       beforeSeal: () => this.#results.flush(),
       changed: () => this.#onChange(),
@@ -138,8 +138,8 @@ export class Storage<State> implements StoragePort<State> {
     replica.isOriginProtected = true
     replica.checkSuccessor = (next) => this.#refuseOlderState(next)
     if (!this.#isService) return
-    replica.onEffects = (position, effects) => {
-      if (!this.#startup.isRecovering && !this.#isAltered) this.#results.add(position, effects)
+    replica.onLoggedResults = (position, results) => {
+      if (!this.#startup.isRecovering && !this.#isAltered) this.#results.add(position, results)
     }
   }
 
@@ -243,7 +243,7 @@ export class Storage<State> implements StoragePort<State> {
     const { folder, log } = this
     const { inlineStateBytes = Number.POSITIVE_INFINITY } = this.#options
     const isLarge = (Number.isFinite(stateBytes) ? stateBytes : folder.bytes) > inlineStateBytes
-    const isWhole = log.hasWritten && log.failure === undefined && this.#isInStep
+    const isWhole = log.hasWritten && log.failure === undefined && this.#isLogCurrent
     // Only a service logs the results that other code must match.
     const isComparable = match === 'compared' && this.#isService && this.#compaction.canReplay
     if (!isLarge || !isWhole || (match !== 'equal' && !isComparable)) return undefined
@@ -397,7 +397,7 @@ export class Storage<State> implements StoragePort<State> {
     this.#flags.beginEpoch(as === 'solo', match)
     this.#isMixed = match !== 'equal'
     this.#logRecoveredResults()
-    if (this.#isInStep) this.log.beginEpoch(this.#replica.epoch)
+    if (this.#isLogCurrent) this.log.beginEpoch(this.#replica.epoch)
     else this.#rebase()
     this.#activate()
     this.log.flush()
@@ -417,8 +417,8 @@ export class Storage<State> implements StoragePort<State> {
   }
 
   logRenumbering(entry: RenumberEntry): void {
-    if (this.#isInStep) this.#logDeliveries()
-    if (this.#isInStep) this.log.append(entry)
+    if (this.#isLogCurrent) this.#logDeliveries()
+    if (this.#isLogCurrent) this.log.append(entry)
     this.#loggedSent = []
   }
 
@@ -433,11 +433,11 @@ export class Storage<State> implements StoragePort<State> {
   }
 
   #logRecoveredResults(): void {
-    for (const { position, effects } of this.#unloggedResults) this.#results.add(position, effects)
+    for (const { position, results } of this.#unloggedResults) this.#results.add(position, results)
     this.#unloggedResults = []
   }
 
-  get #isInStep(): boolean {
+  get #isLogCurrent(): boolean {
     return !this.#isAltered && this.log.frames === this.#replica.frames
   }
 
@@ -452,32 +452,32 @@ export class Storage<State> implements StoragePort<State> {
     this.#forgetDeliveries()
     if (received && 'rest' in received) {
       this.#snapshotFrames = received.end.frames
-      this.log.rebase(received.image, received.end)
+      this.log.rebase(received.snapshot, received.end)
       for (const entry of received.rest) this.log.appendAny(entry)
       return
     }
-    const image = () => captureImage(this.#replica, this.#server.region?.buffer, received)
-    this.#tryRebase(image, { epoch, frameEpoch, frames })
+    const snapshot = () => captureSnapshot(this.#replica, this.#server.region?.buffer, received)
+    this.#tryRebase(snapshot, { epoch, frameEpoch, frames })
   }
 
-  #tryRebase(capture: () => StateImage | undefined, end: LogPosition): void {
+  #tryRebase(capture: () => StateSnapshot | undefined, end: LogPosition): void {
     try {
-      const image = capture()
-      if (image) this.log.rebase(image, end)
+      const snapshot = capture()
+      if (snapshot) this.log.rebase(snapshot, end)
     } catch (error) {
       this.log.openGap(reasonOf(error), end)
     }
   }
 
   /** The state as of the end of the log, or undefined if the replica cannot tell it now. */
-  #capture(): StateImage | undefined {
+  #capture(): StateSnapshot | undefined {
     const replica = this.#replica
     const after = Array.from(this.#owner.backlog(), (frame) => {
       const position = replica.formerFrames + frame.frameNo
       return { ...frame, type: 'input', position, isMixed: this.#isMixed } as const
     })
     if (this.#isAltered || replica.frames + after.length !== this.log.frames) return undefined
-    return { ...captureImage(replica, this.#server.region?.buffer), after }
+    return { ...captureSnapshot(replica, this.#server.region?.buffer), after }
   }
 
   #logDeliveries(): void {

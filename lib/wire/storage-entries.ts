@@ -161,7 +161,7 @@ export function writeInput(
 }
 
 /**
- * The digests of the effects of consecutive frames, from the position `first` on. They are stored in
+ * The digests of the results of consecutive frames, from the position `first` on. They are stored in
  * a `part` entry outside a snapshot, which release 0.2.0 ignores.
  *
  *     u48 first │ u16 count │ count × (u8 length │ length × u32 digest)

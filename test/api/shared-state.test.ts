@@ -75,7 +75,7 @@ t.test('every field is a view of the memory, without a copy', (t) => {
   t.end()
 })
 
-t.test('what was saved by its names is put back into another layout', (t) => {
+t.test('a state saved by field names is restored into another layout', (t) => {
   const open = <State>(plan: SharedState<State>) => plan.open(new ArrayBuffer(plan.bytes)).state
   const former = open(sharedState({ count: 'u32', total: 'i64', list: { f64: 3 } }))
   Object.assign(former, { count: 7, total: -5n })
@@ -90,7 +90,7 @@ t.test('what was saved by its names is put back into another layout', (t) => {
   t.end()
 })
 
-t.test('what the schema does not have cannot be added, nor a list be replaced', (t) => {
+t.test('unknown fields cannot be added, and lists cannot be replaced', (t) => {
   const { state } = sharedState({ list: { u8: 2 }, big: 'u64' }).open(new ArrayBuffer(4_096))
   t.throws(() => Object.assign(state, { other: 1 }), TypeError)
   t.throws(() => Object.assign(state, { list: new Uint8Array(2) }), TypeError)
@@ -146,7 +146,7 @@ t.test('the digest tells layouts apart, by name, kind, length and order', (t) =>
   t.end()
 })
 
-t.test('what is wrong with a schema is named', (t) => {
+t.test('an invalid schema is rejected with the reason', (t) => {
   const wrong: [unknown, RegExp][] = [
     [undefined, /must be an object of fields, not undefined/],
     ['u8', /must be an object of fields, not u8/],

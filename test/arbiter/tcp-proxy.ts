@@ -5,14 +5,14 @@
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import type { Test } from 'tap'
 
-/** What a passage does with the bytes in one direction. */
-export type Passing = 'pass' | 'drop' | 'cut'
+/** What a proxy does with the bytes in one direction. */
+export type Forwarding = 'pass' | 'drop' | 'cut'
 
 /** Its behaviour may be changed at any time. */
-export class Passage {
+export class TcpProxy {
   /** From the client to the arbiter, and back. `cut` ends the connection at the next bytes. */
-  forth: Passing = 'pass'
-  back: Passing = 'pass'
+  forth: Forwarding = 'pass'
+  back: Forwarding = 'pass'
   /** Milliseconds that bytes are held up in each direction. */
   delayMs = 0
   /** Called when bytes were dropped or a connection was cut. */
@@ -24,13 +24,13 @@ export class Passage {
     this.#server = server
   }
 
-  static async open(t: Test, target: number): Promise<Passage> {
+  static async open(t: Test, target: number): Promise<TcpProxy> {
     const server = createServer()
-    const passage = new Passage(server)
-    server.on('connection', (client) => passage.#join(client, connect(target, '127.0.0.1')))
+    const proxy = new TcpProxy(server)
+    server.on('connection', (client) => proxy.#join(client, connect(target, '127.0.0.1')))
     await new Promise<void>((done) => server.listen(0, '127.0.0.1', done))
-    t.teardown(() => passage.close())
-    return passage
+    t.teardown(() => proxy.close())
+    return proxy
   }
 
   get port(): number {
@@ -62,7 +62,7 @@ export class Passage {
         end()
       })
     }
-    const pass = (to: Socket, bytes: Buffer, how: () => Passing) => {
+    const pass = (to: Socket, bytes: Buffer, how: () => Forwarding) => {
       const go = () => {
         if (how() === 'pass') {
           if (!to.destroyed) to.write(bytes)

@@ -79,7 +79,7 @@ t.test('depth is limited alike when encoding and decoding', async (t) => {
   t.throws(() => checkStructure(Buffer.from(`${'d403'.repeat(50_000)}00`, 'hex')), /malformed/)
 })
 
-t.test('what the structure check passes, the decoder reads to its end', async (t) => {
+t.test('the decoder reads every input that passes the structure check', async (t) => {
   const inputs = fc.oneof(fc.uint8Array(), damaged(value.map(packed)))
   const property = fc.property(inputs, (bytes) => {
     try {

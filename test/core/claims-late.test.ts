@@ -295,7 +295,7 @@ t.test(
   },
 )
 
-t.test('what cannot be known or claimed is left alone', async (t) => {
+t.test('an unknown or unclaimable record is left alone', async (t) => {
   const timer: CoreInput = { type: 'timer', name: 'start' }
   const going: CoreConfig = { ...asA, onLoss: 'go' }
   t.strictSame(decide(fenced({ kept: 'lost' }), timer, going).effects, [])

@@ -131,7 +131,7 @@ t.test('a stalled standby may claim: the record shows whether it was superseded'
   t.end()
 })
 
-t.test('what is not read yet is read first', (t) => {
+t.test('an unread record is read before the claim', (t) => {
   const { state, effects } = decide(standby(), gone, asB)
   t.strictSame(effects, [{ type: 'read-arbiter' }])
   const then = decide(state, { type: 'kept', kept: keptByB }, asB)
@@ -163,7 +163,7 @@ t.test('a granted claim leads to a takeover in the claimed epoch', (t) => {
   t.end()
 })
 
-t.test('it is one too where the primary is heard again meanwhile', (t) => {
+t.test('the same holds if heartbeats of the primary resume meanwhile', (t) => {
   const back = decide(claiming, heard(primaryPresence()), asB)
   t.equal(back.state.role, 'standby')
   t.ok(back.state.claim, 'the claim may come true')
@@ -263,7 +263,7 @@ t.test(
   },
 )
 
-t.test('what was claimed of a silence that is over is withdrawn, if it never left', (t) => {
+t.test('an unsent claim is withdrawn when heartbeats resume', (t) => {
   const back = decide(claiming, heard(primaryPresence()), asB)
   t.ok(names(back.effects).includes('withdraw-claim'))
   const withdrawn: CoreInput = { type: 'withdrawn', claim: takeOver.record.claim }
@@ -349,7 +349,7 @@ t.test('a solo primary stays, and claims above a grant that came too late', (t) 
   t.end()
 })
 
-t.test('what was known never goes back', (t) => {
+t.test('the known record never goes back to an older version', (t) => {
   const solo = { ...keptByB, inSync: keptByB.inSync.slice(0, 1) }
   const reordered = decide(standby({ kept: keptByB }), { type: 'kept', kept: solo }, asB)
   t.same(reordered.state.kept, keptByB, 'within an epoch nobody is removed from the record')

@@ -154,7 +154,7 @@ transition('the primary resumes when its standby has stepped down too', {
   ],
 })
 
-t.test('it also resumes if the peer had reserved higher epochs before they paired', (t) => {
+t.test('a fenced primary resumes if the peer had reserved higher epochs before pairing', (t) => {
   const reserved = epochOf(1_100)
   const from = fenced({ ...own, highest: reserved, highestAtAsk: reserved })
   t.match(decide(from, heard(fencedToo), a).state, { role: 'primary', epoch: epochOf(1_103) })
@@ -188,7 +188,7 @@ for (const [why, [over, announced]] of Object.entries(holdsBack)) {
 
 // This member handed over. The peer missed that, claimed a higher epoch, and had stepped down by
 // the time it was granted.
-t.test('it resumes after a hand-over that the peer never accepted', (t) => {
+t.test('a fenced primary resumes after a handover that the peer never accepted', (t) => {
   const arbitrated = { ...a, hasArbiter: true }
   const [given, granted] = [epochOf(102), epochOf(104)]
   const theirs = { member: 'b', incarnation: other } as const

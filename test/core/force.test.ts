@@ -84,7 +84,7 @@ t.test('force is refused beside a live peer that is or may become primary', asyn
   }
 })
 
-t.test('it is allowed beside a peer that is lost, empty or also waiting', async (t) => {
+t.test('force is allowed beside a peer that is lost, empty or also waiting', async (t) => {
   const lost = peer(primaryPresence(), { condition: 'unreachable' })
   const blank = peer(presence({ role: 'starting', isBlank: true }))
   const waits = peer(presence({ role: 'fenced', isBlank: false, epoch: baseEpoch, history }))
@@ -140,7 +140,7 @@ t.test('one that needs a right which a lost record cannot give is forced too', a
   t.notOk(mayBeForced(primary({ mode: 'paired', peer: there, kept: 'lost' })), 'a whole pair')
 })
 
-t.test('who takes it back before the arbiter has answered is not surprised later', async (t) => {
+t.test('a force cancelled before the arbiter answers has no later effect', async (t) => {
   for (const from of [waiting, fenced()]) {
     const asked = decide({ ...from, kept }, forced, asB)
     const back = decide(asked.state, { type: 'force-cancelled' }, asB)

@@ -55,7 +55,7 @@ transition('a standby asks a hung primary to step down at once', {
   effects: [announce(hung(), b)],
 })
 
-t.test('it announces the request for its own epoch', (t) => {
+t.test('the request is announced for the own epoch', (t) => {
   t.equal(presenceOf(hung(), b).askRenounce, baseEpoch)
   t.equal(presenceOf(standby(), b).askRenounce, noEpoch, 'not without a finding')
   t.end()
@@ -184,7 +184,7 @@ t.test('only a frame that is known to have hung it is suspect', (t) => {
   t.end()
 })
 
-t.test('who comes back from silence, or is another, is not found hung any more', (t) => {
+t.test('a resumed or restarted peer no longer counts as hung', (t) => {
   const silent = standby({ peer: peer(primaryPresence(), { hungIn: 7, condition: 'unreachable' }) })
   const views = [
     decide({ ...silent, distrustsBefore: 9n }, heard(primaryPresence()), b).state.peer,

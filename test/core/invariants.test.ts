@@ -92,7 +92,7 @@ for (const [sentence, from, to] of offences) {
   })
 }
 
-t.test('what is allowed breaks none', (t) => {
+t.test('valid states and transitions break no invariant', (t) => {
   const ways: readonly [State, State, typeof a][] = [
     [starting(), loading(), b],
     [loading(), standby(), b],

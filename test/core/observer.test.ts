@@ -33,7 +33,7 @@ function decide(state: State, input: CoreInput) {
   return step(state, eventOf(input), observer)
 }
 
-t.test('it reports the loss of its primary, and is empty again', (t) => {
+t.test('an observer reports the loss of its primary, and is empty again', (t) => {
   const { state, effects } = decide(following, gone)
   t.match(state, { role: 'starting', draw: 1n })
   t.strictSame(effects[0], { type: 'emit-observed', verdict: 'process-gone', epoch: baseEpoch })
@@ -66,7 +66,7 @@ t.test('a primary that has ended in order would have been taken over', (t) => {
   t.end()
 })
 
-t.test('it stands in for a standby as soon as it holds a state', (t) => {
+t.test('an observer stands in for a standby once it holds a state', (t) => {
   const installed: CoreInput = { type: 'load-installed', epoch: baseEpoch, history }
   t.match(decide(loading(), installed).state, { standsIn: 'ready' })
   const reported = { ...following, standsIn: 'told' as const }
@@ -74,7 +74,7 @@ t.test('it stands in for a standby as soon as it holds a state', (t) => {
   t.end()
 })
 
-t.test('it says nothing where a standby would halt before a suspect frame', (t) => {
+t.test('an observer reports nothing where a standby would halt at a suspect frame', (t) => {
   const halting: CoreConfig = { ...observer, onSuspect: 'halt' }
   t.strictSame(step(following, eventOf(hung), halting).effects, [])
   const amidNone: CoreInput = { type: 'hung', incarnation: other, frameNo: 0 }
@@ -125,7 +125,7 @@ t.test('nobody waits for it: the peer begins when its start window is over', (t)
   t.end()
 })
 
-t.test('it begins no history, and loses each draw', (t) => {
+t.test('an observer begins no history, and loses each tie-break', (t) => {
   t.match(decide(starting({ draw: 1n }), { type: 'timer', name: 'start' }).state, {
     role: 'starting',
     phase: 'waiting',

@@ -92,7 +92,7 @@ for (const from of [standby(), loading(), fenced()]) {
   ignored(`in role ${from.role} nothing is delivered`, from, stuck, { ...switches, self: 'b' })
 }
 
-t.test('what was given stays so when it goes on alone, and pairs again', (t) => {
+t.test('a received handover is remembered through going solo and pairing again', (t) => {
   const renounced = followingPresence({ role: 'loading', renounced: baseEpoch })
   const { state } = decide(given, heard(renounced), switches)
   t.match(state, { role: 'primary', mode: 'solo', isGiven: true })

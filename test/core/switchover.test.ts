@@ -182,7 +182,7 @@ for (const [what, announced] of [
   ['its place in the former one', fencedPresence(baseEpoch)],
   ['its place in the former one, and ends', presence({ role: 'stopped', renounced: baseEpoch })],
 ] as const) {
-  t.test(`it is primary again when the peer steps down from ${what}`, (t) => {
+  t.test(`the former primary resumes when the peer steps down from ${what}`, (t) => {
     const { state, effects } = decide(former, heard(announced), a)
     t.match(state, { role: 'primary', mode: 'solo', epoch: 105 }, 'in yet another epoch')
     t.match(effects.at(-1), { type: 'emit-switchover', outcome: 'refused', epoch: 105 })
@@ -190,7 +190,7 @@ for (const [what, announced] of [
   })
 }
 
-t.test('it takes over when the peer is lost, as any standby', (t) => {
+t.test('the former primary takes over when the peer is lost', (t) => {
   const { state, effects } = decide(former, gone, a)
   t.match(state, { role: 'primary', epoch: 105 })
   t.match(effects.at(-1), { type: 'emit-switchover', outcome: 'refused' })
@@ -211,7 +211,7 @@ transition('silence takes nothing back: after a window it asks', {
   to: asking,
   effects: [announce(asking, a)],
 })
-t.test('it asks for a step-down from the former epoch', (t) => {
+t.test('the former primary asks for a step-down from the former epoch', (t) => {
   const [announced] = decide(former, { type: 'timer', name: 'handover' }, a).effects
   t.match(announced, { type: 'announce', presence: { epoch: given, askRenounce: baseEpoch } })
   t.end()
@@ -287,7 +287,7 @@ const refused: readonly [string, StandbyState, CoreInput][] = [
   ],
 ]
 for (const [why, from, event] of refused) {
-  t.test(`it steps down from an offered epoch when ${why}`, (t) => {
+  t.test(`the standby steps down from an offered epoch when ${why}`, (t) => {
     const { state, effects } = decide(from, event, b)
     t.match(state, { role: 'fenced', renounced: given, epoch: baseEpoch })
     t.equal(effects[0]?.type, 'stop-acknowledging')
@@ -353,7 +353,7 @@ t.test('a link that ends is none either: its sender may have died', (t) => {
   t.end()
 })
 
-t.test('it takes over when the former primary steps down from the offered epoch', (t) => {
+t.test('the standby takes over when the former primary steps down from the offered epoch', (t) => {
   const announced = presence({ role: 'stopped', epoch: given, renounced: given })
   t.match(decide(standby(), heard(announced), b).state, { role: 'primary', epoch: 106 })
   const asleep = decide(standby({ distrustsBefore: 4n }), heard(announced, 3n), b)
@@ -371,7 +371,7 @@ t.test('a member that has already stepped down also steps down from an offer', (
   t.end()
 })
 
-t.test('who takes over leaves out the number that may have been given to it', (t) => {
+t.test('a takeover skips the epoch that may have been offered', (t) => {
   const { state } = decide(standby(), gone, b)
   t.match(state, { role: 'primary', epoch: 104 })
   t.end()

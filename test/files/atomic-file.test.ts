@@ -23,7 +23,7 @@ function* choices(count: number): Generator<() => boolean> {
 
 const steps = ['create', 'write', 'sync', 'rename', 'sync the folder']
 
-t.test('what was saved is there, however the power is cut behind it', async (t) => {
+t.test('a saved file survives a power cut at any later step', async (t) => {
   let worlds = 0
   for (const choose of choices(5)) {
     const disk = new ModelDisk()

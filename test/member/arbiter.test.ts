@@ -49,7 +49,7 @@ t.test('members find each other, pair, and change places by it', async (t) => {
   t.strictSame(outputs.map(textOf), ['one', 'two'])
 })
 
-t.test('whoever starts alone asks first, and waits until it is answered', async (t) => {
+t.test('a member that starts alone waits for the arbiter', async (t) => {
   const ports = await portsOfPair()
   const { a: port } = await portsOfPair()
   const first = await open(t, optionsOf('a', ports, echo([]), by({ port })))

@@ -90,7 +90,7 @@ t.test('one that ends takes nothing away but the next link, until it is renewed'
   t.equal(first.mode, 'paired', 'it has outlived its certificate')
 
   const refused = [first, second].map((member) => nextEvent(member, 'refused'))
-  const ofData = middle.passages.filter(({ port }) => port === ports.a + 1)
+  const ofData = middle.proxies.filter(({ port }) => port === ports.a + 1)
   for (const { ends } of ofData) ends[0].destroy()
   for (const { code, message } of await Promise.all(refused)) {
     t.equal(code, 'ERR_HOTPAIR_PEER_CERTIFICATE')
@@ -131,7 +131,7 @@ t.test('the lines of docs/SECURITY.md make certificates for a pair, and renew th
   await eventually(() => validUntil() > before, 'the new one is in use')
 })
 
-t.test('what is wrong with the files is said before anything is opened', async (t) => {
+t.test('invalid certificate files are rejected before anything is opened', async (t) => {
   const ports = await portsOfPair()
   const { cert, ca } = new Authority(t).issue()
   const certificate = { cert, ca, key: '/nowhere/b.key' }

@@ -142,7 +142,7 @@ t.test('after a switchover the restarted member is primary', async (t) => {
   await soon(again.until('paired'), 'it is primary')
 })
 
-t.test('what cannot be used is refused before anything is opened', async (t) => {
+t.test('an unusable folder is rejected before anything is opened', async (t) => {
   const home = homeOf(t)
   const ports = await portsOfPair()
   const refused = (folder: string, message: RegExp) =>

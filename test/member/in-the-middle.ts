@@ -15,7 +15,7 @@ import type { Ports } from './support.js'
 const host = '127.0.0.1'
 
 /** One connection that b has dialled, and what b has said on it. */
-interface Passage {
+interface TcpProxy {
   readonly port: number
   readonly ends: readonly [Socket, Socket]
   readonly said: Buffer[]
@@ -26,7 +26,7 @@ export class InTheMiddle {
   readonly membersOfB: { readonly a: string; readonly b: string }
   /** Packets of b to a, by UDP, in order. */
   readonly packets: Buffer[] = []
-  readonly passages: Passage[] = []
+  readonly proxies: TcpProxy[] = []
   readonly #ports: Ports
   readonly #servers: Server[] = []
   #inside: UdpSocket | undefined
@@ -50,7 +50,7 @@ export class InTheMiddle {
 
   /** What b has said on connections to the data port, each. */
   get sessions(): Buffer[] {
-    return this.passages
+    return this.proxies
       .filter(({ port }) => port === this.#ports.a + 1)
       .map(({ said }) => Buffer.concat(said))
   }
@@ -65,7 +65,7 @@ export class InTheMiddle {
 
   /** Breaks every connection off, as a forged reset would. */
   reset(): number {
-    const open = this.passages.filter(({ ends }) => !ends[0].destroyed)
+    const open = this.proxies.filter(({ ends }) => !ends[0].destroyed)
     for (const { ends } of open) for (const end of ends) end.resetAndDestroy()
     return open.length
   }
@@ -93,9 +93,9 @@ export class InTheMiddle {
   async #listen(from: number, port: number): Promise<void> {
     const server = createServer((near) => {
       const far = connect(port, host)
-      const passage: Passage = { port, ends: [near, far], said: [] }
-      this.passages.push(passage)
-      near.on('data', (chunk: Buffer) => passage.said.push(Buffer.from(chunk)))
+      const proxy: TcpProxy = { port, ends: [near, far], said: [] }
+      this.proxies.push(proxy)
+      near.on('data', (chunk: Buffer) => proxy.said.push(Buffer.from(chunk)))
       for (const [one, other] of [
         [near, far],
         [far, near],

@@ -36,7 +36,7 @@ t.test('a member writes down what it processes, for its user alone', async (t) =
   )
 })
 
-t.test('what cannot be used is refused before anything is opened', async (t) => {
+t.test('invalid journal options are rejected before anything is opened', async (t) => {
   const ports = await portsOfPair()
   const refused = (journal: unknown, error: { code: string; message: RegExp }) =>
     // Wrong on purpose: whoever writes JavaScript has no types.

@@ -24,7 +24,7 @@ import {
 
 const bytes = (text: string) => Buffer.from(text)
 
-t.test('who awaits openMember hears everything from the first event on', async (t) => {
+t.test('listeners added after openMember receive the first event', async (t) => {
   const { a, b } = await portsOfPair()
   const first = await open(t, optionsOf('a', { a, b }, echo([])))
   const events = collect(first, 'role')

@@ -5,7 +5,7 @@
 import t from 'tap'
 import { collect, echo, eventually, open, optionsOf, portsOfPair, soon } from './support.js'
 
-t.test('it says when it would have taken over, and never does', async (t) => {
+t.test('an observer reports when it would have taken over, and never does', async (t) => {
   const ports = await portsOfPair()
   const first = await open(t, optionsOf('a', ports, echo([])))
   await soon(first.until('primary'), 'a is primary')

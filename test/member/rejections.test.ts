@@ -149,9 +149,9 @@ t.test('a recorded session opens nothing, at either port', async (t) => {
 t.test('resets end connections and nothing else', async (t) => {
   const { second, middle, end } = await scene(t)
   for (let times = 0; times < 5; times += 1) {
-    const before = middle.passages.length
+    const before = middle.proxies.length
     await eventually(() => middle.reset() > 0, 'there is something to break off')
-    await eventually(() => middle.passages.length >= before + 2, 'both dial anew')
+    await eventually(() => middle.proxies.length >= before + 2, 'both dial anew')
     await soon(second.until('paired'), 'they are one again')
   }
   await end()

@@ -15,7 +15,7 @@ import {
   windowMs,
 } from './support.js'
 
-t.test('it says whether the standby could take over, and why not', async (t) => {
+t.test('the status says whether the standby could take over, and why not', async (t) => {
   const ports = await portsOfPair()
   const first = await open(t, optionsOf('a', ports, echo([])))
   t.match(first.status().readiness, { isReady: false, because: /^member a has no state/ })
@@ -43,7 +43,7 @@ t.test('it says whether the standby could take over, and why not', async (t) => 
   t.match(second.status().readiness, { isReady: false, because: 'member b is closed' })
 })
 
-t.test('it counts outputs and bytes by what became of them', async (t) => {
+t.test('the status counts outputs and bytes by outcome', async (t) => {
   const { first, second } = await openPair(t, echo)
   for (let seq = 1; seq <= 20; seq += 1) {
     const data = Buffer.from(`input ${seq}`)

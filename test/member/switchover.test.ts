@@ -55,7 +55,7 @@ t.test('the roles swap back and forth twenty times under load, and nothing is lo
   t.equal(outputs.filter(({ isRepeat }) => isRepeat).length, 0)
 })
 
-t.test('it may be asked for as soon as the primary says that the pair is whole', async (t) => {
+t.test('a switchover is possible as soon as the primary reports the pairing', async (t) => {
   const ports = await portsOfPair()
   const outputs: Output[] = []
   const first = await open(t, optionsOf('a', ports, echo(outputs)))
@@ -79,7 +79,7 @@ t.test('an input without a source that was held is refused: certainly not taken'
   t.equal(second.role, 'primary')
 })
 
-t.test('who asks while one is under way is answered with it', async (t) => {
+t.test('concurrent requests share one switchover', async (t) => {
   const { first } = await openPair(t, echo)
   const ended = collect(first, 'switchover')
   const [one, other] = await soon(

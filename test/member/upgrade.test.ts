@@ -94,7 +94,7 @@ t.test(
   },
 )
 
-t.test('what migrate throws is reported, and no state is installed', async (t) => {
+t.test('an error from migrate is reported, and no state is installed', async (t) => {
   const ports = await portsOfPair()
   const first = await open(t, optionsOf('a', ports, echo([]), { appVersion: '0' }))
   await soon(first.until('primary'), 'version 0 is primary')

@@ -51,7 +51,7 @@ async function startOwner(t: Test) {
   return { child, order, nextPid, keeperPid: await nextPid() }
 }
 
-t.test('it has no descriptors, signals or usable privileges', async (t) => {
+t.test('the keeper has no descriptors, signals or usable privileges', async (t) => {
   const keeper = Keeper.acquire()
   t.teardown(() => keeper.release())
   const pid = pidOf(keeper)
@@ -84,7 +84,7 @@ t.test('a killed keeper is reaped and replaced, but not forever', async (t) => {
   t.strictSame(keeper.status, { state: 'unavailable', pid: undefined, reason: 'it was killed' })
 })
 
-t.test('it ends with the worker thread that started it', async (t) => {
+t.test('the keeper ends with the worker thread that started it', async (t) => {
   const worker = new Worker(program, { stdin: true, stdout: true })
   const pid = Number(String(await once(worker.stdout, 'data')))
   t.equal(field(pid, 'Name'), 'hotpair-keeper')
@@ -93,7 +93,7 @@ t.test('it ends with the worker thread that started it', async (t) => {
 })
 
 for (const end of ['SIGKILL', 'SIGABRT', 'throw', 'exit', 'exhaustHeap']) {
-  t.test(`it exits after its owner has ended by ${end}`, async (t) => {
+  t.test(`the keeper exits after its owner has ended by ${end}`, async (t) => {
     const { child, order, keeperPid } = await startOwner(t)
     t.equal(field(keeperPid, 'Name'), 'hotpair-keeper')
     if (end === 'SIGKILL' || end === 'SIGABRT') child.kill(end)
@@ -121,7 +121,7 @@ t.test('a kill of the process group closes the sockets while the memory is kept'
 })
 
 const skip = process.getuid?.() !== 0 && 'only root can change its user'
-t.test('it is replaced when its owner gives up root', { skip }, async (t) => {
+t.test('the keeper is replaced when its owner gives up root', { skip }, async (t) => {
   const { order, nextPid, keeperPid } = await startOwner(t)
   order('setuid 65534')
   await eventually(() => isReaped(keeperPid), 'the former keeper is reaped')

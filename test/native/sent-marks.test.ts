@@ -55,7 +55,7 @@ t.test('begun never decreases, and survives a change of epoch', async (t) => {
   t.same(lane(0), { begun: 6, sent: 5 })
 })
 
-t.test('what a receiver says it has counts as begun', async (t) => {
+t.test('outputs that a receiver confirms count as started', async (t) => {
   const { marks, lane } = open()
   marks.beginEpoch(1001, settled(4))
   marks.sent(0, 6)

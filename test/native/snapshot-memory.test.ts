@@ -44,7 +44,7 @@ t.test('the writer keeps its snapshot alive', async (t) => {
   t.equal(printed, 'true 50')
 })
 
-t.test('what was taken outlives its reader', async (t) => {
+t.test('a taken snapshot outlives its reader', async (t) => {
   const printed = await child(`
     function take() {
       const reader = binding.openChunkReader(1 << 16)

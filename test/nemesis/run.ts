@@ -21,7 +21,7 @@ import {
   networkFaultNames,
   networkFaults,
 } from './faults.js'
-import { type NetworkFaultResult, runNetworkFault } from './passage.js'
+import { type NetworkFaultResult, runNetworkFault } from './proxy.js'
 import type { ServiceFault } from './service/faults.js'
 import type { SyncMode } from './service/pair.js'
 import { Stage } from './stage.js'
@@ -234,24 +234,24 @@ class Nemesis {
   async #injectNetworkFault(name: NetworkFaultName, signal: AbortSignal): Promise<void> {
     const { windowMs = defaultWindowMs } = this.#settings
     const lastsMs = Math.round(windowMs * this.#random.between(...networkFaultWindows))
-    const passage = await runNetworkFault(this.#stage, name, { lastsMs, signal })
-    this.#check(passage)
-    this.#record(name, passage)
+    const proxy = await runNetworkFault(this.#stage, name, { lastsMs, signal })
+    this.#check(proxy)
+    this.#record(name, proxy)
   }
 
   /** Records a violation for each effect that this network fault must not have. */
-  #check(passage: NetworkFaultResult): void {
-    const { fault, before, lastsMs, promoted, bothRuled, orphans, changes, verdicts } = passage
+  #check(proxy: NetworkFaultResult): void {
+    const { fault, before, lastsMs, promoted, bothRuled, orphans, changes, verdicts } = proxy
     const { allows } = networkFaults[fault]
     const when = `during ${fault} (${lastsMs} ms)`
     const lacksArbiter = this.#stage.arbiter === undefined
     if (allows === 'split' && lacksArbiter) {
-      const atS = Math.round((passage.at - this.#beganAt) / 100) / 10
+      const atS = Math.round((proxy.at - this.#beganAt) / 100) / 10
       this.#splits.push({ fault, atS, ms: lastsMs, bothRuled, orphans })
       return
     }
     // A member starved of CPU looks hung, and its peer may rightly take over.
-    if (passage.isOverloaded) this.#unjudged++
+    if (proxy.isOverloaded) this.#unjudged++
     else {
       // Verdicts are expected for an isolated standby. Only the roles matter then.
       const mayMove = allows === 'split' || allows === 'move'

@@ -32,7 +32,7 @@ t.test('a path on which nothing comes is left when another one lives', async (t)
   t.same(windows([0, 3]), [0], 'three heartbeats prove the other path alive')
 })
 
-t.test('it is left once, and not watched any more', async (t) => {
+t.test('a path is abandoned once, and no longer watched', async (t) => {
   t.same(windows([0, 10], [0, 10], [0, 10]), [0])
 })
 

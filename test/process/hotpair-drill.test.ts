@@ -46,7 +46,7 @@ t.test('an interrupted drill restores the primary', async (t) => {
   t.equal(first.role, 'primary')
 })
 
-t.test('it does not start without a standby', async (t) => {
+t.test('a drill does not start without a standby', async (t) => {
   const { first, second, urls } = await openOperated(t)
   await second.close()
   await eventually(() => !first.status().readiness.isReady, 'a knows that it is alone')

@@ -239,7 +239,7 @@ t.test('a program that is not there is refused beforehand', async (t) => {
   t.match(await hotpair(t, ['run', module, '--config', files[0]]), { code: 2, out: '', err })
 })
 
-t.test('what cannot be run is refused with its reason', async (t) => {
+t.test('a module that cannot run is rejected with the reason', async (t) => {
   const { folder, files, module } = await begin(t)
   const refused = (err: RegExp) => ({ code: 2, out: '', err })
   t.match(await hotpair(t, ['run', module]), refused(/missing --config FILE/))

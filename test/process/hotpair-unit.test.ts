@@ -68,7 +68,7 @@ function folder(t: Test): string {
   return path
 }
 
-t.test('it prints help and the version', async (t) => {
+t.test('the command prints help and the version', async (t) => {
   t.match(hotpair('--help'), { code: 0, out: /^ {2}unit /m, err: '' })
   t.match(hotpair('unit', '--help'), { code: 0, out: /--config FILE.*exit codes/s, err: '' })
   const manifest = readFileSync(new URL('../../../package.json', import.meta.url), 'utf8')
@@ -85,7 +85,7 @@ t.test('invalid arguments are named, with exit code 2', async (t) => {
   t.match(hotpair('unit', '--config', path), { code: 2, out: '', err })
 })
 
-t.test('what the system refuses has exit code 1', async (t) => {
+t.test('a system error gives exit code 1', async (t) => {
   const path = join(folder(t), 'missing', 'folder', 'unit.sock')
   t.match(hotpair('unit', '--socket', path), { code: 1, out: '', err: /folder of the socket/ })
 })

@@ -57,7 +57,7 @@ t.test('an envelope has the bytes of the picture', async (t) => {
   t.equal(form.subarray(60).toString(), 'line-4alarm12345678')
 })
 
-t.test('what is encoded is decoded as it was', async (t) => {
+t.test('an envelope survives a round trip', async (t) => {
   const name = fc.string({ unit: 'grapheme', minLength: 1, maxLength: 20 })
   const number = fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER })
   const fields = fc.record({
@@ -135,7 +135,7 @@ t.test('a field out of its bounds is refused though the checksums are right', as
   }
 })
 
-t.test('what cannot be right is not encoded', async (t) => {
+t.test('an invalid envelope is not encoded', async (t) => {
   const cases: [string, Partial<Envelope>][] = [
     ['empty pair', { pair: '' }],
     ['pair of 256 bytes', { pair: 'ä'.repeat(128) }],

@@ -113,7 +113,7 @@ t.test('an unknown channel begins with 1, or where it is asked to, anywhere', as
   t.strictSame(receiver.take(output(9)), { type: 'gap', expected: 8 })
 })
 
-t.test('what the first one of any beginning has overtaken is handed on once', async (t) => {
+t.test('outputs overtaken by the first of any start are delivered once', async (t) => {
   const known: Verdict = { type: 'known', isCompared: false }
   const first = createReceiver({ begin: 'any', keep: 3 })
   for (const n of [102, 101]) t.strictSame(first.take(output(n)), isNew, `${n} was never seen`)

@@ -70,7 +70,7 @@ t.test('the first place that differs is named, with both values', async (t) => {
   t.match(long, /^state: 'x{199}… \| 'y'$/, 'a value has a bound')
 })
 
-t.test('it sees what a digest sees, and nothing else', async (t) => {
+t.test('the diff finds exactly the differences that a digest does', async (t) => {
   let equal = 0
   for (let seed = 1; seed <= 2_000; seed += 1) {
     const random = generator(seed)

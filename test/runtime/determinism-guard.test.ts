@@ -60,7 +60,7 @@ for (const [name, call, instead] of calls) {
   })
 }
 
-t.test('what is given arguments, or compared, works as ever', (t) => {
+t.test('calls with arguments and comparisons work unchanged', (t) => {
   const { errors, trap } = caughtBy()
   t.teardown(() => trap.close())
   trap.markFrame(1)
@@ -106,7 +106,7 @@ t.test('in mode throw the call does not come back, each time', (t) => {
   t.end()
 })
 
-t.test('who is told may look at the clock', (t) => {
+t.test('the listener may read the clock', (t) => {
   const times: number[] = []
   const trap = setTrap({ mode: 'report', report: () => times.push(Date.now()) })
   t.teardown(() => trap.close())
@@ -117,7 +117,7 @@ t.test('who is told may look at the clock', (t) => {
   t.end()
 })
 
-t.test('what Node does by itself on behalf of the program is passed through', async (t) => {
+t.test('calls from inside Node.js are passed through', async (t) => {
   const { errors, trap } = caughtBy('throw')
   t.teardown(() => trap.close())
   trap.markFrame(1)
@@ -152,7 +152,7 @@ t.test('several members share it, each is told of its own, and the last takes it
   t.end()
 })
 
-t.test('what somebody else has put over it stays', (t) => {
+t.test('a later replacement by other code stays in place', (t) => {
   const { trap } = caughtBy()
   const theirs = () => 0.5
   const ours = Math.random
@@ -164,7 +164,7 @@ t.test('what somebody else has put over it stays', (t) => {
   t.end()
 })
 
-t.test('what is not there in this version of Node is left out', (t) => {
+t.test('functions that this version of Node.js lacks are skipped', (t) => {
   const { errors, trap } = caughtBy()
   trap.close()
   Object.assign(globalThis, { Temporal: { Now: { instant: () => 5 } } })

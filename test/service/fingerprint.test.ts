@@ -60,7 +60,7 @@ function install(changed = '', more: Record<string, string> = {}): string {
 const settingsAt = async (path: string) =>
   settingsOfFingerprint(programOf((await loadAppModule(path)).app).code)
 
-t.test('it covers packages, aliases and workspaces, wherever they are', async (t) => {
+t.test('the fingerprint covers packages, aliases and workspaces at any path', async (t) => {
   const original = await settingsAt(install())
   for (const name of Object.keys({ ...covered, ...ignored })) {
     const changed = await settingsAt(install(name))
@@ -70,7 +70,7 @@ t.test('it covers packages, aliases and workspaces, wherever they are', async (t
   t.equal(settingsOfFingerprint(fingerprintOf(plain, true)).modules, original.modules)
 })
 
-t.test('it covers computed imports and those of a loader, but not the launcher', async (t) => {
+t.test('the fingerprint covers computed and loader imports, but not the launcher', async (t) => {
   const files = {
     'app.mjs': `import '@/aliased'; await import('./' + 'plugin.mjs')\n${service}`,
     'aliased.mjs': '//',

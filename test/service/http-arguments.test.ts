@@ -16,7 +16,7 @@ const options = { lenientArguments: true, http: '127.0.0.1:0', startWindowMs: 30
 const server = await openServer(t, service, ['a', await portsOfPair()], options)
 const exact = await serve(t, server.httpHandler({ lenientArguments: false }))
 
-t.test('what loses nothing is accepted', async (t) => {
+t.test('lossless arguments are accepted', async (t) => {
   for (const [result, line, body] of [
     ['pong', 'POST /commands/ping?source=cron'],
     ['pong', 'POST /commands/ping', '{"sentAt":1798531200123456789}'],

@@ -182,7 +182,7 @@ t.test('large results get 503 while too many have not left, and small ones pass'
   t.equal(answer.result.length, 1_000_000)
 })
 
-t.test('it mounts in Fastify and Hono', async (t) => {
+t.test('the handler mounts in Fastify and Hono', async (t) => {
   const handler = standby.httpHandler({ prefix: '/seats', canWatch: () => true })
   const fastify = Fastify().get('/else', () => 'other')
   fastify.addHook('onRequest', (request, reply, next) => handler(request.raw, reply.raw, next))
@@ -217,7 +217,7 @@ t.test('a body that the server has read and dropped is its own error', async (t)
   })
 })
 
-t.test('it mounts in Express, with or without a body parser', async (t) => {
+t.test('the handler mounts in Express, with or without a body parser', async (t) => {
   const app = express()
     .use('/raw', standby.httpHandler())
     .use('/parsed', express.json(), express.urlencoded(), standby.httpHandler())

@@ -16,7 +16,7 @@ const counter = defineService({
   commands: { add: (state) => ++state.count },
 })
 
-interface Passage {
+interface TcpProxy {
   /** The member's address; undefined for a vanished host, which never answers. */
   readonly target: string | undefined
   /** From now on, nothing passes in either direction. */
@@ -25,7 +25,7 @@ interface Passage {
 
 /** Forwards each connection to the member that `pick` names. `open` are those the client keeps. */
 async function openProxy(t: Test, pick: () => string | undefined, host = '127.0.0.1', port = 0) {
-  const open = new Set<Passage>()
+  const open = new Set<TcpProxy>()
   const sockets: Socket[] = []
   const server = createServer((near) => {
     const target = pick()
@@ -34,10 +34,10 @@ async function openProxy(t: Test, pick: () => string | undefined, host = '127.0.
       far?.unpipe(near)
       near.unpipe().resume()
     }
-    const passage = { target, silence }
-    open.add(passage)
+    const route = { target, silence }
+    open.add(route)
     for (const socket of far ? [near, far] : [near]) sockets.push(socket.on('error', () => {}))
-    near.on('close', () => open.delete(passage))
+    near.on('close', () => open.delete(route))
     if (far) near.pipe(far).pipe(near)
     else silence()
   })
@@ -49,7 +49,7 @@ async function openProxy(t: Test, pick: () => string | undefined, host = '127.0.
   return { open, port: boundAddress(server)?.port ?? 0 }
 }
 
-function untilOnlyAt(open: () => readonly Passage[], target: string): Promise<void> {
+function untilOnlyAt(open: () => readonly TcpProxy[], target: string): Promise<void> {
   const holds = () => open().length === 1 && open()[0]?.target === target
   return eventually(holds, `the client's only connection is to ${target}`)
 }
@@ -73,7 +73,7 @@ t.test('behind a load balancer, the client finds each new primary', async (t) =>
   t.same(await calls, [2, 3], 'after a switchover')
 
   picks = [undefined, first]
-  for (const passage of open()) passage.silence()
+  for (const route of open()) route.silence()
   const unanswered = client.call('add')
   await standby.close()
   t.equal(await unanswered, 4, 'after the primary has vanished')

@@ -50,12 +50,15 @@ t.test('commands may delete or replace what init() has created', async (t) => {
   t.ok(run(copying(stock), run(copying(stock), sold, { version: '1' })), 'and after a migration')
 })
 
-t.test('what only the new init() creates is required, unless checkShape is false', async (t) => {
-  t.throws(() => run(copying({ ...stock, fees: 0 }), sold), misfit(/state\.fees.*checkShape/))
-  t.throws(() => run(() => ({ limits: { weekly: 1 } }), sold), misfit(/state\.limits\.weekly/))
-  t.throws(() => run(() => ({ limits: [] }), sold), misfit(/state\.limits is of type/))
-  t.ok(run(copying({ fees: 0 }), sold, { checkShape: false }))
-})
+t.test(
+  'fields that only the new init() creates are required, unless checkShape is false',
+  async (t) => {
+    t.throws(() => run(copying({ ...stock, fees: 0 }), sold), misfit(/state\.fees.*checkShape/))
+    t.throws(() => run(() => ({ limits: { weekly: 1 } }), sold), misfit(/state\.limits\.weekly/))
+    t.throws(() => run(() => ({ limits: [] }), sold), misfit(/state\.limits is of type/))
+    t.ok(run(copying({ fees: 0 }), sold, { checkShape: false }))
+  },
+)
 
 t.test('a snapshot without a shape opens under the same init(), and gets one', async (t) => {
   const [{ checks, ...former }, state] = deserialize(sold.snapshot)

@@ -156,37 +156,40 @@ t.test('an observer does not delay the restart of the primary', async (t) => {
   }
 })
 
-t.test('whatever happens to the observer, a stays solo and answers at once', async (t) => {
-  const faults: readonly Fault[] = [
-    ({ pair }) => pair.kill('b'),
-    ({ pair }) => pair.block('b', 900),
-    ({ pair }) => pair.stall('b', 3 * windowMs),
-    ({ pair }) => pair.breakLink(),
-    ({ pair }) => pair.cutFrom('a'),
-    ({ pair }) => pair.member('b')?.close(),
-    ({ pair }) => pair.primary?.switchover(windowMs),
-  ]
-  for (const [way, optionsOf] of Object.entries(ways)) {
-    for (let seed = 1; seed <= 4; seed += 1) {
-      const modes = new Set<string>()
-      const onEvent: Options['onEvent'] = ({ id }, event) => {
-        if (id === 'a' && event.type === 'mode') modes.add(event.mode)
-      }
-      const play = new Play({ ...optionsOf(), app: () => app, seed, observer: 'b', onEvent })
-      play.pair.start('a')
-      await play.run(3 * windowMs)
-      for (let round = 0; round < 12; round += 1) {
-        if (play.pair.member('b') === undefined) play.pair.start('b')
-        await play.run(play.random() * 2 * windowMs)
-        await faults[Math.floor(play.random() * faults.length)]?.(play)
-        for (let count = 0; count < 20; count += 1) {
-          const seq = play.feed()
-          await play.run(2)
-          if (!play.accepted.has(seq)) t.fail(`${way}, seed ${seed}: ${seq} waits`)
+t.test(
+  'the primary stays solo and answers at once through any fault of the observer',
+  async (t) => {
+    const faults: readonly Fault[] = [
+      ({ pair }) => pair.kill('b'),
+      ({ pair }) => pair.block('b', 900),
+      ({ pair }) => pair.stall('b', 3 * windowMs),
+      ({ pair }) => pair.breakLink(),
+      ({ pair }) => pair.cutFrom('a'),
+      ({ pair }) => pair.member('b')?.close(),
+      ({ pair }) => pair.primary?.switchover(windowMs),
+    ]
+    for (const [way, optionsOf] of Object.entries(ways)) {
+      for (let seed = 1; seed <= 4; seed += 1) {
+        const modes = new Set<string>()
+        const onEvent: Options['onEvent'] = ({ id }, event) => {
+          if (id === 'a' && event.type === 'mode') modes.add(event.mode)
         }
-        for (const id of ['a', 'b'] as const) play.pair.heal(id)
+        const play = new Play({ ...optionsOf(), app: () => app, seed, observer: 'b', onEvent })
+        play.pair.start('a')
+        await play.run(3 * windowMs)
+        for (let round = 0; round < 12; round += 1) {
+          if (play.pair.member('b') === undefined) play.pair.start('b')
+          await play.run(play.random() * 2 * windowMs)
+          await faults[Math.floor(play.random() * faults.length)]?.(play)
+          for (let count = 0; count < 20; count += 1) {
+            const seq = play.feed()
+            await play.run(2)
+            if (!play.accepted.has(seq)) t.fail(`${way}, seed ${seed}: ${seq} waits`)
+          }
+          for (const id of ['a', 'b'] as const) play.pair.heal(id)
+        }
+        t.same([...modes], ['solo'], `${way}, seed ${seed}`)
       }
-      t.same([...modes], ['solo'], `${way}, seed ${seed}`)
     }
-  }
-})
+  },
+)

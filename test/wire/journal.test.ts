@@ -128,7 +128,7 @@ function plain(entries: readonly JournalEntry[]): unknown {
   })
 }
 
-t.test('what was written is read, block by block', async () => {
+t.test('a journal survives a round trip, block by block', async () => {
   const blocks = fc.array(fc.array(entry, { minLength: 1, maxLength: 5 }), { maxLength: 4 })
   fc.assert(
     fc.property(blocks, (written) => {
@@ -260,7 +260,7 @@ t.test('a block with something that is not understood is none', async (t) => {
   t.equal(read(fileOf(blockOf(more))).entries.length, 0, 'more than the entry')
 })
 
-t.test('whatever the bytes, reading does not throw', async () => {
+t.test('arbitrary bytes never make the reader throw', async () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       read(fileOf(blockOf(bytes)))
@@ -271,7 +271,7 @@ t.test('whatever the bytes, reading does not throw', async () => {
   )
 })
 
-t.test('what is no journal, or one of another version, is refused in words', async (t) => {
+t.test('another file type or journal version is rejected with the reason', async (t) => {
   t.equal(checkJournalStart(journalStart), undefined)
   t.match(checkJournalStart(Buffer.from('hotpair\n    ')), /not a hotpair journal/)
   t.match(checkJournalStart(new Uint8Array(0)), /not a hotpair journal/)

@@ -152,7 +152,7 @@ function bodyOf(written: Message): Uint8Array {
 
 const settings = { seed: 20_261_122, numRuns: 1_000 }
 
-t.test('what was written is read', (t) => {
+t.test('every message survives a round trip', (t) => {
   const seen = new Set<unknown>()
   fc.assert(
     fc.property(message, (written) => {
@@ -211,7 +211,7 @@ t.test('a message with bytes behind its end is refused', (t) => {
   t.end()
 })
 
-t.test('whatever the bytes, reading does not throw', (t) => {
+t.test('arbitrary bytes never make the reader throw', (t) => {
   const types = fc.constantFrom(...Object.values(messageType), 0, 1, 15, 29, 255)
   fc.assert(
     fc.property(types, fc.uint8Array({ maxLength: 80 }), (type, rest) => {
@@ -242,7 +242,7 @@ t.test('a made-up count of notices costs nothing', (t) => {
   t.end()
 })
 
-t.test('what no member can mean is refused', (t) => {
+t.test('impossible field values are rejected', (t) => {
   const load = { type: 'begin-load', frameNo: 1, snapshotBytes: 1, ask: 1 } as const
   const one = historyId('1'.padStart(32, '0'))
   const begun = bodyOf({ ...load, epoch: epochOf(1), history: one })

@@ -69,7 +69,7 @@ function stream(...bodies: readonly (readonly number[])[]): Uint8Array {
   return writer.take()
 }
 
-t.test('what was written comes back, wherever the stream is cut', async (t) => {
+t.test('packets survive a round trip, wherever the stream is split', async (t) => {
   const cuts = fc.array(fc.nat(), { maxLength: 12 })
   fc.assert(
     fc.property(fc.array(packet, { maxLength: 10 }), cuts, (packets, cuts) => {

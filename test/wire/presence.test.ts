@@ -134,14 +134,14 @@ t.test('a presence round-trips', (t) => {
   t.end()
 })
 
-t.test('it is read wherever it stands in a larger buffer', (t) => {
+t.test('a presence is read at any offset of a larger buffer', (t) => {
   const larger = new Uint8Array(presenceBytes + 20)
   larger.set(encodePresence(some), 13)
   t.strictSame(decodePresence(larger.subarray(13, 13 + presenceBytes)), some)
   t.end()
 })
 
-t.test('its bytes stay where they are: another version of this library reads them', (t) => {
+t.test('the byte layout is stable across versions', (t) => {
   const bytes = Buffer.from(encodePresence(some))
   const hex = bytes.toString('hex')
   t.equal(hex.slice(0, 32), '01030200000000006500000000000000')
@@ -215,7 +215,7 @@ t.test('another length is refused', (t) => {
   t.end()
 })
 
-t.test('what this version does not know is refused', (t) => {
+t.test('unknown values are rejected', (t) => {
   for (let value = 0; value < 256; value += 1) {
     if (value !== 1)
       t.ok(
@@ -294,7 +294,7 @@ t.test('no history is sixteen zeros', (t) => {
   t.end()
 })
 
-t.test('whatever the bytes, reading does not throw', (t) => {
+t.test('arbitrary bytes never make the reader throw', (t) => {
   const blob = fc.uint8Array({ minLength: presenceBytes, maxLength: presenceBytes })
   fc.assert(
     fc.property(blob, fc.integer({ min: 0, max: 7 }), (bytes, role) => {

@@ -18,7 +18,7 @@ function sealed(bytes: Buffer): Buffer {
   return bytes
 }
 
-t.test('what was kept is read again', async () => {
+t.test('a record file survives a round trip', async () => {
   fc.assert(
     fc.property(by, pair, fc.uint8Array({ maxLength: 300 }), (who, name, content) => {
       deepStrictEqual(
@@ -30,7 +30,7 @@ t.test('what was kept is read again', async () => {
   )
 })
 
-t.test('whatever the bytes, reading does not throw', async () => {
+t.test('arbitrary bytes never make the reader throw', async () => {
   fc.assert(
     fc.property(by, fc.uint8Array({ maxLength: 300 }), (who, bytes) => {
       decodeRecordFile(who, 'line-4', bytes)

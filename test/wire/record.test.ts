@@ -33,7 +33,7 @@ function changed(change: (bytes: Uint8Array, view: DataView) => void): ArbiterRe
   return decodeRecord(sealed(bytes))
 }
 
-t.test('what was written is read', async () => {
+t.test('a record survives a round trip', async () => {
   const asSet = (record: ArbiterRecord) => ({
     ...record,
     inSync: new Set(record.inSync.map(({ member, incarnation }) => `${member} ${incarnation}`)),
@@ -77,7 +77,7 @@ t.test('the order of those in sync does not count, nor one that is named twice',
   t.notOk(areSameRecords(undefined, one))
 })
 
-t.test('its bytes stay where they are: what is kept outlives the program', async (t) => {
+t.test('the byte layout is stable across versions', async (t) => {
   const record: ArbiterRecord = {
     history: historyId('0123456789abcdef0123456789abcdef'),
     epoch: epochOf(102),
@@ -109,7 +109,7 @@ t.test('one wrong bit anywhere, or one byte less, is no record', async (t) => {
   t.pass('none was taken')
 })
 
-t.test('what this version does not know is refused, though the checksum is right', async (t) => {
+t.test('unknown values are rejected despite a valid checksum', async (t) => {
   t.ok(changed(() => {}))
   t.notOk(
     changed((bytes) => bytes.fill(2, 0, 1)),
@@ -179,7 +179,7 @@ t.test(
   },
 )
 
-t.test('what cannot be written is our own mistake', async (t) => {
+t.test('writing an invalid record is an internal error', async (t) => {
   const inSync = Array.from({ length: maxHolders + 1 }, (_, index) => {
     return { member: 'a', incarnation: incarnationOf(BigInt(index + 1)) } as const
   })

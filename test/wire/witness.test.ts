@@ -92,7 +92,7 @@ t.test('cut short, or with a byte too many, it is nothing', async () => {
   )
 })
 
-t.test('whatever the bytes, reading does not throw', async () => {
+t.test('arbitrary bytes never make the reader throw', async () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), fc.integer({ min: 0, max: 9 }), (body, type) => {
       body[0] = type

@@ -35,16 +35,16 @@ export class ResultMonitor {
 
   /** Call after each frame. Describes its first result that differs. */
   findDifference(frameNo: number): string | undefined {
-    const { effects } = this.#results
+    const { logged } = this.#results
     let previous = ''
-    for (const { kind, name } of effects) {
+    for (const { kind, name } of logged) {
       if (kind !== 'command' || name === previous) continue
       this.#commands.set(name, frameNo)
       previous = name
     }
     const expected = this.#expected.first?.frameNo === frameNo ? this.#expected.shift() : undefined
-    if (expected) return findDifference(effects, expected.digests)
-    if (effects.length > 0) this.uncomparedFrames += 1
+    if (expected) return findDifference(logged, expected.digests)
+    if (logged.length > 0) this.uncomparedFrames += 1
     return undefined
   }
 

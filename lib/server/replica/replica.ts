@@ -71,7 +71,7 @@ export class Replica<State> {
   /** Those of the last frame. */
   readonly results: Results = new Results()
   /** Called after each frame, with its position since `init()`. */
-  onEffects: ((position: number, effects: readonly Result[]) => void) | undefined
+  onLoggedResults: ((position: number, results: readonly Result[]) => void) | undefined
   /** Faults are not reported, because they were when the frames were first processed. */
   isMuted = false
   /** Refuses a snapshot that does not descend from the same `init()` as the current state. */
@@ -335,7 +335,7 @@ export class Replica<State> {
     const error = fault ?? this.#addOutputs(frameNo, outputs)
     if (error && !this.isMuted) this.#events.fault(error, frameNo)
     if (this.results.isCompared) this.#addResults(outputs, error)
-    this.onEffects?.(this.frames, this.results.effects)
+    this.onLoggedResults?.(this.frames, this.results.logged)
     const outputCount = error ? 0 : outputs.length
     this.#journal?.frame(frame, { isSkipped: false, outputCount, fault: error?.code ?? '' })
   }
@@ -347,7 +347,7 @@ export class Replica<State> {
     this.results.beginFrame()
     if (kind === 'timer') this.timers.fire(source, seq)
     else this.#application.skip(frame)
-    this.onEffects?.(this.frames, this.results.effects)
+    this.onLoggedResults?.(this.frames, this.results.logged)
     const skipped: SkippedFrame = {
       frameNo: frameNo(frame.frameNo),
       kind: kind === 'timer' ? 'timer' : 'input',

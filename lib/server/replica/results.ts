@@ -2,11 +2,11 @@
  * Digests of what the current frame tells the outside (docs/PROTOCOL.md#27). They show whether other
  * code, on the peer or in a replay, gives the answers that clients were given.
  *
- * A frame's *effects* are always recorded: a service's replies to commands, its events, the external
+ * A frame's *logged results* are always recorded: a service's replies to commands, its events, the external
  * calls that it starts (`effect`), and what their `done` returns. The results of queries, outputs and
  * faults are recorded only while they are compared with the peer's.
  *
- * Logs hold the digests of effects, so the hash function must not change.
+ * Logs hold their digests, so the hash function must not change.
  */
 
 import { nameOfCall } from '../../api/program.js'
@@ -32,24 +32,24 @@ export interface Result {
 const noResults: readonly Result[] = []
 
 export class Results {
-  /** Whether more than effects is recorded. */
+  /** Whether more than the logged results is recorded. */
   isCompared = false
-  /** Covers the effects of all frames since `restart`. */
+  /** Covers the logged results of all frames since `restart`. */
   total = 0
   /** Gives `hotpair replay` the value behind each digest. It is called inside frames. */
   onAdd: ((result: Result, value: string | Uint8Array) => void) | undefined
   #peerNames: ReadonlySet<string> | undefined
-  #effects: Result[] = []
+  #logged: Result[] = []
   #others: Result[] = []
 
   /** Later frames do not change the array. */
-  get effects(): readonly Result[] {
-    return this.#effects.length === 0 ? noResults : this.#effects
+  get logged(): readonly Result[] {
+    return this.#logged.length === 0 ? noResults : this.#logged
   }
 
-  /** The effects, then everything else. */
+  /** The logged results, then everything else. */
   get all(): readonly Result[] {
-    return this.#others.length === 0 ? this.#effects : [...this.#effects, ...this.#others]
+    return this.#others.length === 0 ? this.#logged : [...this.#logged, ...this.#others]
   }
 
   /** Call on both members after the same frame, where a replication stream begins. */
@@ -65,20 +65,20 @@ export class Results {
   }
 
   beginFrame(): void {
-    if (this.#effects.length > 0) this.#effects = []
+    if (this.#logged.length > 0) this.#logged = []
     if (this.#others.length > 0) this.#others = []
   }
 
   /** The name of a command or query is not part of the digest, because it may be renamed. */
   add(kind: ResultKind, name: string, value: string | Uint8Array): void {
-    const isEffect = isLogged(kind)
-    if (!isEffect && !this.isCompared) return
+    const isInLog = isLogged(kind)
+    if (!isInLog && !this.isCompared) return
     const isCall = kind === 'command' || kind === 'query'
     const seed = isCall ? 0 : hashText(1, name)
     const digest = typeof value === 'string' ? hashText(seed, value) : hashBytes(seed, value)
-    if (isEffect) this.total = mix(this.total, digest)
+    if (isInLog) this.total = mix(this.total, digest)
     const result = { kind, name, digest }
-    ;(isEffect ? this.#effects : this.#others).push(result)
+    ;(isInLog ? this.#logged : this.#others).push(result)
     this.onAdd?.(result, value)
   }
 }

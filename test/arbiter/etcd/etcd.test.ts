@@ -12,7 +12,7 @@ import t, { type Test } from 'tap'
 import { areSameRecords, encodeRecord } from '#lib/wire/record.js'
 import { arbiterContract, collect } from '../contract.js'
 import { recordOf } from '../records.js'
-import { Passage } from '../tcp-proxy.js'
+import { TcpProxy } from '../tcp-proxy.js'
 import { clientOf, noEtcd, TestEtcd } from './world.js'
 
 const opened = noEtcd === false ? TestEtcd.open(t) : undefined
@@ -42,12 +42,12 @@ t.test('a refused connection is reported as unreachable', { skip }, async (t) =>
 t.test('a lost swap response is an unknown outcome, resolved by the claim', { skip }, async (t) => {
   const { port } = await etcd()
   for (const how of ['cut', 'drop'] as const) {
-    const passage = await Passage.open(t, port)
-    const client = clientOf(t, [urlOf(passage.port), (await etcd()).url], `lost-${how}`, {
+    const proxy = await TcpProxy.open(t, port)
+    const client = clientOf(t, [urlOf(proxy.port), (await etcd()).url], `lost-${how}`, {
       timeoutMs,
     })
     await client.read()
-    passage.back = how
+    proxy.back = how
     const record = recordOf({ epoch: 3 })
     const lost = { code: 'ERR_HOTPAIR_ARBITER_UNKNOWN', message: /may or may not have updated/ }
     await t.rejects(client.swap(undefined, record), lost, how)
@@ -59,23 +59,23 @@ t.test(
   'a lost swap request is an unknown outcome too, and can be repeated',
   { skip },
   async (t) => {
-    const passage = await Passage.open(t, (await etcd()).port)
-    const client = clientOf(t, [urlOf(passage.port)], 'unasked', { timeoutMs })
+    const proxy = await TcpProxy.open(t, (await etcd()).port)
+    const client = clientOf(t, [urlOf(proxy.port)], 'unasked', { timeoutMs })
     await client.read()
-    passage.forth = 'drop'
+    proxy.forth = 'drop'
     const record = recordOf({})
     await t.rejects(client.swap(undefined, record), { code: 'ERR_HOTPAIR_ARBITER_UNKNOWN' })
-    passage.cut()
-    passage.forth = 'pass'
+    proxy.cut()
+    proxy.forth = 'pass'
     t.equal(await client.read(), undefined)
     t.same(await client.swap(undefined, record), { isSwapped: true }, 'it may be asked again')
   },
 )
 
 t.test('an etcd with a one-second round trip is usable', { skip }, async (t) => {
-  const passage = await Passage.open(t, (await etcd()).port)
-  passage.delayMs = 500
-  const client = clientOf(t, [urlOf(passage.port)], 'slow', { timeoutMs: 5_000 })
+  const proxy = await TcpProxy.open(t, (await etcd()).port)
+  proxy.delayMs = 500
+  const client = clientOf(t, [urlOf(proxy.port)], 'slow', { timeoutMs: 5_000 })
   const record = recordOf({})
   t.same(await client.swap(undefined, record), { isSwapped: true })
   t.same(await client.read(), record)
@@ -83,7 +83,7 @@ t.test('an etcd with a one-second round trip is usable', { skip }, async (t) => 
 
 t.test('a failing endpoint is skipped', { skip }, async (t) => {
   const { url, port } = await etcd()
-  const silent = await Passage.open(t, port)
+  const silent = await TcpProxy.open(t, port)
   silent.forth = 'drop'
   const endpoints = ['http://127.0.0.1:1', urlOf(silent.port), url]
   const client = clientOf(t, endpoints, 'several', { timeoutMs })

@@ -7,7 +7,7 @@ import t from 'tap'
 import { areSameRecords } from '#lib/wire/record.js'
 import { collect } from '../contract.js'
 import { recordOf } from '../records.js'
-import { Passage } from '../tcp-proxy.js'
+import { TcpProxy } from '../tcp-proxy.js'
 import { clientOf, folderOf, openWitness, secret } from './world.js'
 
 const pairs = [{ name: 'line-4', secrets: [secret] }]
@@ -47,10 +47,10 @@ t.test('the record survives a restart, and the client reconnects', async (t) => 
 t.test('a lost swap response is an unknown outcome, resolved by the claim', async (t) => {
   for (const how of ['cut', 'drop'] as const) {
     const { port, events } = await openWitness(t, pairs)
-    const passage = await Passage.open(t, port)
-    const client = clientOf(t, passage.port, 'line-4', { secret, timeoutMs: 1_500 })
+    const proxy = await TcpProxy.open(t, port)
+    const client = clientOf(t, proxy.port, 'line-4', { secret, timeoutMs: 1_500 })
     await client.read()
-    passage.back = how
+    proxy.back = how
     const record = recordOf({ epoch: 3 })
     const lost = { code: 'ERR_HOTPAIR_ARBITER_UNKNOWN', message: /may or may not have updated/ }
     await t.rejects(client.swap(undefined, record), lost, how)
@@ -58,57 +58,57 @@ t.test('a lost swap response is an unknown outcome, resolved by the claim', asyn
       events.some(({ type }) => type === 'record'),
       'it was done',
     )
-    passage.back = 'pass'
+    proxy.back = 'pass'
     t.equal((await client.read())?.claim, record.claim, 'and the record bears the claim')
   }
 })
 
 t.test('a lost swap request is an unknown outcome too, and can be repeated', async (t) => {
   const { port } = await openWitness(t, pairs)
-  const passage = await Passage.open(t, port)
-  const client = clientOf(t, passage.port, 'line-4', { secret, timeoutMs: 1_500 })
+  const proxy = await TcpProxy.open(t, port)
+  const client = clientOf(t, proxy.port, 'line-4', { secret, timeoutMs: 1_500 })
   await client.read()
-  passage.forth = 'drop'
+  proxy.forth = 'drop'
   const record = recordOf({})
   await t.rejects(client.swap(undefined, record), { code: 'ERR_HOTPAIR_ARBITER_UNKNOWN' })
-  passage.forth = 'pass'
+  proxy.forth = 'pass'
   t.equal(await client.read(), undefined)
   t.same(await client.swap(undefined, record), { isSwapped: true }, 'it may be asked again')
 })
 
 t.test('a slow witness is waited for', async (t) => {
   const { port } = await openWitness(t, pairs)
-  const passage = await Passage.open(t, port)
-  passage.delayMs = 100
-  const client = clientOf(t, passage.port, 'line-4', { secret, timeoutMs: 5_000 })
+  const proxy = await TcpProxy.open(t, port)
+  proxy.delayMs = 100
+  const client = clientOf(t, proxy.port, 'line-4', { secret, timeoutMs: 5_000 })
   t.same(await client.swap(undefined, recordOf({})), { isSwapped: true })
 })
 
 t.test('a watcher notices a silent partition', async (t) => {
   const { port } = await openWitness(t, pairs)
-  const passage = await Passage.open(t, port)
-  const client = clientOf(t, passage.port, 'line-4', { secret, timeoutMs: 1_000 })
+  const proxy = await TcpProxy.open(t, port)
+  const client = clientOf(t, proxy.port, 'line-4', { secret, timeoutMs: 1_000 })
   const seen = collect(client)
   await seen.until((notice) => notice.kind === 'reach' && notice.isReachable)
-  passage.forth = 'drop'
-  passage.back = 'drop'
+  proxy.forth = 'drop'
+  proxy.back = 'drop'
   await seen.until((notice) => notice.kind === 'reach' && !notice.isReachable)
   const other = clientOf(t, port, 'line-4', { secret })
   const record = recordOf({})
   await other.swap(undefined, record)
-  passage.forth = 'pass'
-  passage.back = 'pass'
+  proxy.forth = 'pass'
+  proxy.back = 'pass'
   await seen.until((notice) => notice.kind === 'record' && areSameRecords(notice.record, record))
   t.match(seen.notices.at(-1), { kind: 'record' })
 })
 
 t.test('aborting one request does not affect the others', async (t) => {
   const { port } = await openWitness(t, pairs)
-  const passage = await Passage.open(t, port)
-  const client = clientOf(t, passage.port, 'line-4', { secret })
+  const proxy = await TcpProxy.open(t, port)
+  const client = clientOf(t, proxy.port, 'line-4', { secret })
   const seen = collect(client)
   await seen.until((notice) => notice.kind === 'record')
-  passage.delayMs = 50
+  proxy.delayMs = 50
   const controller = new AbortController()
   const record = recordOf({ epoch: 5 })
   const reason = new Error('no longer wanted')
@@ -122,10 +122,10 @@ t.test('aborting one request does not affect the others', async (t) => {
 
 t.test('closing during a swap makes its outcome unknown', async (t) => {
   const { port } = await openWitness(t, pairs)
-  const passage = await Passage.open(t, port)
-  const client = clientOf(t, passage.port, 'line-4', { secret })
+  const proxy = await TcpProxy.open(t, port)
+  const client = clientOf(t, proxy.port, 'line-4', { secret })
   await client.read()
-  passage.back = 'drop'
+  proxy.back = 'drop'
   const swapping = client.swap(undefined, recordOf({}))
   await client.close()
   await t.rejects(swapping, { code: 'ERR_HOTPAIR_ARBITER_UNKNOWN' })

@@ -28,7 +28,7 @@ function chance(seed: number): () => boolean {
   }
 }
 
-t.test('what was acknowledged or read outlives every crash', async (t) => {
+t.test('an acknowledged or read record survives every crash', async (t) => {
   const seeds = 400
   let crashes = 0
   let unsure = 0
@@ -151,7 +151,7 @@ t.test('after a write with an unknown outcome the file is read again', async (t)
   }
 })
 
-t.test('what another witness has written is not overwritten', async (t) => {
+t.test('a record written by another witness is not overwritten', async (t) => {
   const disk = new ModelDisk()
   const [here, there] = [keeperOn(disk), keeperOn(disk)]
   const refused = { code: 'ERR_HOTPAIR_ARBITER_UNREACHABLE', message: /somebody else has written/ }

@@ -39,7 +39,7 @@ function clientOf(moments: Moment[], requested: number[]): EventClient {
   }
 }
 
-t.test('it resumes after the last event and reports gaps', async (t) => {
+t.test('the command resumes after the last event and reports gaps', async (t) => {
   const requested: number[] = []
   const shown: number[] = []
   const notices: string[] = []

@@ -31,7 +31,7 @@ t.test('both members are shown side by side', async (t) => {
   )
 })
 
-t.test('it warns if the peer has more data or is unreachable', async (t) => {
+t.test('the command warns if the peer has more data or is unreachable', async (t) => {
   t.equal(
     below(forceText(pairOf(fenced(8_214), fenced(8_211)), 'b')),
     'WARNING: a has more data: 8,214 frames against 8,211 on b.\n' +

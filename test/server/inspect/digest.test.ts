@@ -189,7 +189,7 @@ const differing: readonly unknown[] = [
   Float64Array.of(Number.POSITIVE_INFINITY),
 ]
 
-t.test('what a program can tell apart has another digest', (t) => {
+t.test('distinguishable values have different digests', (t) => {
   const digests = new Map<bigint, number>()
   for (const [index, value] of differing.entries()) {
     const before = digests.get(digestOf(value))

@@ -42,7 +42,7 @@ t.test('nothing is begun before its frame is released, or with the gate shut', (
   t.end()
 })
 
-t.test('what was begun is counted apart from what waits', (t) => {
+t.test('started and waiting outputs are counted separately', (t) => {
   const bench = new Bench()
   bench.produce('x', 1, 3)
   bench.delivery.open()

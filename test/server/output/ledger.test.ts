@@ -52,7 +52,7 @@ t.test('outputs are numbered by channel, over batches', (t) => {
   t.end()
 })
 
-t.test('what this member has sent is pending no more', (t) => {
+t.test('a sent output is no longer pending', (t) => {
   const ledger = open()
   ledger.add(1, [output('a'), output('b')])
   const first = ledger.flush()[0]
@@ -139,7 +139,7 @@ t.test('a notice that leaves a number out is divergence, and nothing is taken fo
   t.end()
 })
 
-t.test('what a full outbox does not take waits, and is taken when there is room', (t) => {
+t.test('outputs wait until a full outbox has room', (t) => {
   const ledger = open(8_192)
   const half = new Uint8Array(4_000)
   ledger.add(1, [{ channel: 'x', data: half }])

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { PendingIndex } from '#lib/server/output/pending-index.js'
 
-t.test('it matches an array while it wraps, grows and shrinks', async (t) => {
+t.test('the index matches an array while it wraps, grows and shrinks', async (t) => {
   const index = new PendingIndex()
   const model: number[] = []
   let pushed = 0

@@ -13,7 +13,7 @@ function inDoubt(): Bench {
   return bench
 }
 
-t.test('what the receiver has is not sent again, what it has not is, in order', async (t) => {
+t.test('only outputs that the receiver lacks are sent again, in order', async (t) => {
   const bench = inDoubt()
   const queried: number[] = []
   bench.wasReceived = ({ number, isRepeat }) => {

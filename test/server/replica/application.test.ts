@@ -109,7 +109,7 @@ t.test('randomness is alike in every run of a frame, and differs from frame to f
   t.end()
 })
 
-t.test('what it throws drops the outputs and keeps what was changed', (t) => {
+t.test('an exception drops the outputs and keeps the state changes', (t) => {
   const application = running((state, _frame, ctx) => {
     state.total = 5
     ctx.send(Uint8Array.of(1))

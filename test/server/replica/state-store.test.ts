@@ -58,7 +58,7 @@ t.test('a state that cannot be cloned is reported with a remedy', (t) => {
   t.end()
 })
 
-t.test('what migrate returns must be a transferable state', (t) => {
+t.test('migrate must return a transferable state', (t) => {
   class Book {}
   const snapshot = plain(0).snapshot(meta, { total: 1 })
   const after = (migrate: (state: unknown) => unknown) => {

@@ -85,7 +85,7 @@ t.test('the table survives a snapshot and continues its numbering', (t) => {
   t.end()
 })
 
-t.test('whatever is set, cleared and fired: as a plain list would have it', (t) => {
+t.test('random sets, clears and firings match a plain list', (t) => {
   let seed = 20_261_123
   const random = (below: number) => {
     seed = (Math.imul(seed, 1_103_515_245) + 12_345) & 0x7fff_ffff

@@ -130,7 +130,7 @@ t.test('nor does it once the crashed primary has the new code too', async (t) =>
 })
 
 for (const stop of ['kill', 'close']) {
-  t.test(`what a standby had matched before it differed counts after a ${stop}`, async (t) => {
+  t.test(`frames that a standby matched before it differed count after a ${stop}`, async (t) => {
     const world = await running({ sync: 'interval', hasArbiter: false })
     await world.close('b')
     world.install('b', 'fee-rarely')

@@ -223,7 +223,7 @@ t.test('a frame that an earlier recovery has completed is not skipped', async (t
   t.equal(await skipsAtStart(world, standby), false)
 })
 
-t.test('what a log of release 0.2.0 proves', async (t) => {
+t.test('a log of release 0.2.0 is checked as far as its contents allow', async (t) => {
   const head = (incarnation) => ({ type: 'head', incarnation })
   const input = (position, stamp) => ({ type: 'input', position, stamp })
   const mark = (flags = {}) => ({ type: 'mark', frames: 2, ...flags })
