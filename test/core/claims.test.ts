@@ -163,13 +163,16 @@ t.test('a granted claim leads to a takeover in the claimed epoch', (t) => {
   t.end()
 })
 
-t.test('the same holds if heartbeats of the primary resume meanwhile', (t) => {
-  const back = decide(claiming, heard(primaryPresence()), asB)
-  t.equal(back.state.role, 'standby')
-  t.ok(back.state.claim, 'the claim may come true')
-  t.equal(decide(back.state, granted(takeOver), asB).state.role, 'primary')
-  t.end()
-})
+t.test(
+  'a granted claim leads to a takeover even if heartbeats of the primary resume meanwhile',
+  (t) => {
+    const back = decide(claiming, heard(primaryPresence()), asB)
+    t.equal(back.state.role, 'standby')
+    t.ok(back.state.claim, 'the claim may come true')
+    t.equal(decide(back.state, granted(takeOver), asB).state.role, 'primary')
+    t.end()
+  },
+)
 
 ignored('an answer to another claim says nothing', claiming, { type: 'granted', claim: 1n }, asB)
 

@@ -1,5 +1,6 @@
 /** What handlers and effects throw, and the part of it that is the same on both members. */
 
+import type { CallError } from '../../api/errors.js'
 import { PairError, reasonOf } from '../../api/errors.js'
 import type { EffectResult } from '../../api/service.js'
 import type { Codec } from '../../calls/codec.js'
