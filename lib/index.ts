@@ -34,12 +34,13 @@ export type {
   RoleEvent,
   SkippedEvent,
   SkippedFrame,
+  SoloWork,
+  SoloWork as Weighed,
   SwitchoverEvent,
   SwitchoverOutcome,
   TakeoverEvent,
   Verdict,
   VerdictEvent,
-  Weighed,
 } from './api/events.js'
 export type {
   ForceOptions,

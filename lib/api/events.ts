@@ -266,7 +266,7 @@ export interface ResyncEvent {
 }
 
 /** The work that a member did during a split brain (docs/PROTOCOL.md, section 9). */
-export interface Weighed {
+export interface SoloWork {
   /** Inputs that it accepted while solo. */
   readonly alone: number
   /** All frames in its state since `init()`. */
@@ -274,7 +274,7 @@ export interface Weighed {
 }
 
 /** Everything that a member reports for split-brain resolution. Internal. */
-export interface SplitBrainWork extends Weighed {
+export interface SplitBrainWork extends SoloWork {
   /** The epoch of the competing primary. */
   readonly against: Epoch
   /** Frames in this member's state when it went solo. */
@@ -298,9 +298,9 @@ export interface ReunionEvent {
   /** This member's epoch during the split brain. */
   readonly epoch: Epoch
   /** This member's work. */
-  readonly own: Weighed | undefined
+  readonly own: SoloWork | undefined
   /** The peer's work; undefined if the peer was lost, or continued, before reporting it. */
-  readonly other: Weighed | undefined
+  readonly other: SoloWork | undefined
 }
 
 /** An output of a discarded frame. */

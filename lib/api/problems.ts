@@ -33,13 +33,6 @@ export const problemKinds = [
 /** The kind of a problem. docs/MONITORING.md#problems gives the cause and the remedy of each. */
 export type ProblemKind = (typeof problemKinds)[number]
 
-/** While either member has one of these, a standby that loses sync cannot return. */
-export const rejoinObstacles: readonly ProblemKind[] = [
-  'arbiter-unreachable',
-  'arbiter-unwritable',
-  'state-not-transferable',
-]
-
 /** A condition that weakens the pair. It stays in `status().problems` for as long as it lasts. */
 export interface Problem {
   /** Stable; later releases may add kinds. */
@@ -58,20 +51,4 @@ export function listProblems(member: MemberId, causes: ProblemMessages): Problem
     const message = causes[kind]
     return message === undefined ? [] : [{ kind, member, message }]
   })
-}
-
-/** Whether a failover and the rejoin after it would succeed in spite of this problem. */
-export function isWarning({ kind }: Problem): boolean {
-  return [
-    'state-altered-by-transfer',
-    'comparison-stopped',
-    'clock-offset',
-    'storage-failing',
-    'compaction-failing',
-    'settings-differ',
-    'deliveries-overdue',
-    'effects-overdue',
-    'service-certificate-expiring',
-    'many-viewers',
-  ].includes(kind)
 }

@@ -5,6 +5,10 @@ export interface Readiness {
   readonly isReady: boolean
   /** The reason, for people: which member is in sync, or what is missing. The text may change. */
   readonly because: string
+  /** Whether it could if there were no `problems`. Absent for a member before 0.4.0. */
+  readonly isInSync?: boolean
+  /** Calls wait for the peer or the arbiter, for longer than a failover takes. Absent likewise. */
+  readonly isBlocked?: boolean
 }
 
 /** A member's frame, input and output counters. */

@@ -116,7 +116,7 @@ export function partitionsText(
 ): string {
   const ready = results.filter(({ state }) => state === 'ok').length
   const primaries = results.map(({ partition, pair }) => {
-    const primary = pair?.outlook.ruler
+    const primary = pair?.outlook.primary
     return primary && partition[primary].hostName
   })
   const spread = hostNames.map((host) => `${host} ${primaries.filter((at) => at === host).length}`)
@@ -139,7 +139,7 @@ export function partitionsText(
 }
 
 function cellsOf({ partition, pair }: PartitionResult): readonly string[] {
-  const primary = pair?.outlook.ruler
+  const primary = pair?.outlook.primary
   if (pair === undefined || primary === undefined) return ['none', '?', '?', '?']
   const place = (id: MemberId) => `${id} on ${partition[id].hostName}`
   const [own, peer] = [pair.members[primary], pair.members[peerOf(primary)]]

@@ -11,15 +11,10 @@ import { reachableAddress } from '../config/addresses.js'
 import type { SettingsObject } from '../config/check.js'
 import { withoutCredentials } from '../config/check.js'
 import { findMember, resolveValues, settingsFor } from '../config/settings-values.js'
+import type { PairHealth } from '../health/verdict.js'
 import { OperatorClient, OperatorError } from '../operator/client.js'
 import { defaultListen, operatorUrl } from '../operator/options.js'
-import {
-  isSeen,
-  type MemberStatus,
-  type PairHealth,
-  type PairStatus,
-  pairHealthOf,
-} from '../operator/status.js'
+import { isSeen, type MemberStatus, type PairStatus, pairHealthOf } from '../operator/status.js'
 import { describeCause } from '../operator/text/events.js'
 import { dayAndTime, duration } from '../operator/text/format.js'
 import { type Layout, parseLayout } from '../partitions/layout.js'
@@ -213,7 +208,8 @@ async function queryOnce(endpoints: readonly OperatorClient[]): Promise<QueryRes
   const outcomes = await Promise.all(
     endpoints.map(async (client) => {
       try {
-        return [{ client, pair: await client.status() }]
+        const pair = await client.status()
+        return [{ client, pair: { ...pair, outlook: pairHealthOf(pair.members) } }]
       } catch (error) {
         failures.push(describeFailure(error))
         isUnauthorized ||= isAuthError(error)
@@ -274,7 +270,7 @@ export function reportUnreachable(failures: readonly string[]): void {
 }
 
 export function summarize(pair: PairStatus): Summary {
-  const { state, ruler: primary, because } = pair.outlook
+  const { state, primary, because } = pair.outlook
   const [first] = primariesOf(pair)
   return {
     state,
@@ -284,39 +280,19 @@ export function summarize(pair: PairStatus): Summary {
   }
 }
 
-function describeRoles(pair: PairStatus): string {
-  const { state, ruler: primary } = pair.outlook
+function describeRoles({ outlook }: PairStatus): string {
+  const { state, primary, failover = 'no', remedy, blockedBy } = outlook
   if (primary === undefined)
     return state === 'split' ? 'both members are primary' : 'nobody is primary'
-  const start = `${primary} is primary, ${peerOf(primary)}`
-  if (state === 'ok') return `${start} can take over`
-  if (pair.outlook.remedy === 'switchover') return `${start} can take over and should`
-  if (pair.outlook.blockedBy === 'broker')
-    return `${start} is standby, but ${primary} cannot use the broker`
-  return isOnlyRejoinAtRisk(pair, primary)
-    ? `${start} is standby, but no new standby could sync after a failover`
-    : `${start} CANNOT take over`
-}
-
-/**
- * A state that cannot be transferred makes the pair not ready, although a standby that is already
- * in sync can still take over. True if the status shows no other obstacle to that failover.
- */
-function isOnlyRejoinAtRisk({ members }: PairStatus, primary: MemberId): boolean {
-  const seen = [members.a, members.b].filter(isSeen)
-  const problems = seen.flatMap(({ problems = [] }) => problems)
-  const isBlocked = problems.some(
-    ({ kind, member }) =>
-      kind === 'arbiter-unwritable' ||
-      (['arbiter-unreachable', 'service-certificate-invalid'].includes(kind) && member !== primary),
-  )
-  const isInSync = seen.every(
-    ({ member, role, mode, peer, arbiter }) =>
-      (member === primary ? mode === 'paired' : role === 'standby') &&
-      peer?.condition === 'alive' &&
-      !arbiter?.isRecordLost,
-  )
-  return isInSync && !isBlocked && problems.some(({ kind }) => kind === 'state-not-transferable')
+  const start = `${primary} is primary${state === 'down' ? ' but answers no calls' : ''}`
+  const texts = {
+    yes: remedy ? 'can take over and should' : 'can take over',
+    once: 'is standby, but no new standby could sync after a failover',
+    diverged: 'would take over with different results',
+    no: 'CANNOT take over',
+  }
+  const text = blockedBy ? `is standby, but ${primary} cannot use the broker` : texts[failover]
+  return `${start}, ${peerOf(primary)} ${text}`
 }
 
 function describePromotion(primary: MemberStatus | undefined): string | undefined {

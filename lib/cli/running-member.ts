@@ -7,6 +7,7 @@ import { ConfigError, type PairError, reasonOf } from '../api/errors.js'
 import type { Member } from '../api/member.js'
 import type { AnyDeclarations } from '../api/service.js'
 import { type MqttOptions, mqtt } from '../connectors/mqtt/index.js'
+import { judge } from '../health/verdict.js'
 import { openPairMember } from '../member/member.js'
 import { commandAddressWaitMs, waitForOwnAddress } from '../member/own-address.js'
 import { EventLog } from '../operator/event-log.js'
@@ -174,7 +175,7 @@ export class RunningMember {
     const { member } = this
     const events = new EventLog(member, settings.config.member)
     for (const limit of member.status().limits) {
-      this.#log({ type: 'limit', says: limit }, `limit: ${limit}`)
+      this.#log({ type: 'limit', message: limit, says: limit }, `limit: ${limit}`)
     }
     if (!isQuiet) events.follow((entry) => this.#log(entry, eventText(entry)))
     if (settings.notify) this.#notifier = notifyRoles(member, settings.notify)
@@ -245,7 +246,7 @@ export class RunningMember {
     printWarning(this.#named(text))
     while (!isSafe() && !this.#shutdown.signal.aborted) {
       // A failed switchover is logged as an event, and the loop retries it.
-      if (member.status().readiness.isReady) await member.switchover().catch(() => {})
+      if (judge([member.status()]).failover === 'yes') await member.switchover().catch(() => {})
       // Exit without a pause, or a peer whose feed has failed too would hand the state back.
       if (!isSafe()) await sleep(handOverPollMs)
     }

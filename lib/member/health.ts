@@ -9,6 +9,7 @@ import {
 } from '../api/problems.js'
 import type { Config } from '../config/index.js'
 import type { State as CoreState } from '../core/state.js'
+import { isInterrupted } from '../health/readiness.js'
 import type { Timer } from '../ports/clock.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import { systemClock } from '../runtime/clock.js'
@@ -16,7 +17,6 @@ import type { Server } from '../server/server.js'
 import { millis, peerOf } from '../util/branded.js'
 import { clientsKey, connectorKey } from '../wire/settings.js'
 import { findAccessDifference, findAccessProblem } from './client-access.js'
-import { isInterrupted } from './readiness.js'
 import { StateCheck } from './state-check.js'
 
 interface HealthOwner<State> {
@@ -123,7 +123,11 @@ export class Health<State> {
   }
 
   get #isInterrupted(): boolean {
-    return isInterrupted(this.#owner.state, this.#owner.server.isPrimary)
+    const { state, server } = this.#owner
+    return isInterrupted(state, {
+      isAccepting: server.isPrimary,
+      isAckOverdue: server.isAckOverdue,
+    })
   }
 
   has(kind: ProblemKind): boolean {

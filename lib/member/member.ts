@@ -25,6 +25,7 @@ import type { BeatStatistics } from '../api/status.js'
 import { checkNumber, invalidValue } from '../config/check.js'
 import { type Config, parseMemberOptions } from '../config/index.js'
 import type { State as CoreState } from '../core/state.js'
+import { preventedBy } from '../health/table.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import { systemClock } from '../runtime/clock.js'
 import { isThenable } from '../util/thenable.js'
@@ -129,7 +130,8 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
       untilPeerIsPrimary: (signal) =>
         this.#waitFor(() => this.role === 'loading', signal).then(() => this.epoch),
       isArbiterUnavailable: () =>
-        this.#host.arbitration.isArbiterUnreachable || this.#host.health.has('arbiter-unwritable'),
+        this.#host.arbitration.isArbiterUnreachable ||
+        preventedBy(this.#host.health.problems, config.member)('claims'),
     })
   }
 

@@ -1,14 +1,15 @@
 /** Builds the result of `Member.status()` from the parts of a host. */
 
 import type { Member, Status } from '../api/member.js'
-import { isWarning, type Problem } from '../api/problems.js'
+import type { Problem } from '../api/problems.js'
 import type { Config } from '../config/index.js'
+import { canServe, readinessOf } from '../health/readiness.js'
+import { isWarning } from '../health/table.js'
 import { monotonicMs } from '../runtime/clock.js'
 import { crashAgeMs } from '../unit/unit.js'
 import { type MemberId, peerOf } from '../util/branded.js'
 import { formatAddress } from '../util/net.js'
 import type { Host } from './host.js'
-import { canServe, readinessOf } from './readiness.js'
 
 export function statusOf<State>(
   config: Config<State>,
@@ -23,6 +24,14 @@ export function statusOf<State>(
   const isLinked = state.link !== undefined
   const stallMs = heartbeat?.peerLoopStallMs ?? 0
   const isHung = peer?.hungIn !== undefined && peer.condition === 'alive'
+  const conditions = {
+    ...{ role, problems, mixed, observer: observerOf(config, host) },
+    isArbiterUnreachable: arbitration.isArbiterUnreachable,
+    isRecordLost: arbitration.isRecordLost,
+    lacksRecordedState: host.lacksRecordedState,
+    isClosing: host.isClosing,
+    isOverdue: host.health.isOverdue,
+  }
   return {
     pair,
     member,
@@ -36,19 +45,8 @@ export function statusOf<State>(
       a: (member === 'a' ? config.addresses.self : host.peerAddresses).map(formatAddress),
       b: (member === 'b' ? config.addresses.self : host.peerAddresses).map(formatAddress),
     },
-    readiness: readinessOf(state, member, {
-      observer: observerOf(config, host),
-      isArbiterUnreachable: arbitration.isArbiterUnreachable,
-      isRecordLost: arbitration.isRecordLost,
-      lacksRecordedState: host.lacksRecordedState,
-      problems,
-    }),
-    canServe: canServe(state, member, {
-      ...{ role, problems, mixed },
-      isClosing: host.isClosing,
-      isRecordLost: arbitration.isRecordLost,
-      isOverdue: host.health.isOverdue,
-    }),
+    readiness: readinessOf(state, member, conditions),
+    canServe: canServe(state, member, conditions),
     problems,
     stateLost: host.stateLoss.status,
     peer: peer && {

@@ -47,7 +47,9 @@ export interface SwitchoverAnswer {
   readonly tookMs: number | undefined
   /** The part of `tookMs` from the step-down until the new primary's first heartbeat arrived. */
   readonly silentMs?: number | undefined
-  /** A summary in English. */
+  /** A summary in English. A member before 0.4.0 reports only `says`. */
+  readonly message?: string
+  /** The former name of `message`. */
   readonly says: string
 }
 

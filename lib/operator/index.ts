@@ -1,11 +1,11 @@
 /** `hotpair/operator`: the HTTP server and its client, probes, logging, and the notify hook. */
 
+import type { PairHealth } from '../health/verdict.js'
 import type { SwitchoverRequest } from './client.js'
 import type { HostStatus, PathStatus } from './host-stats.js'
 import type {
   LinkStatus,
   MemberStatus,
-  PairHealth,
   PairStatus,
   QueueStatus,
   UnreachableStatus,
@@ -29,7 +29,6 @@ export {
   isSeen,
   type LinkStatus,
   type MemberStatus,
-  type PairHealth,
   type PairStatus,
   type QueueStatus,
   type UnreachableStatus,
@@ -41,6 +40,7 @@ export type HostSight = HostStatus
 export type LinkSight = LinkStatus
 /** @deprecated Use `MemberStatus`. */
 export type MemberSight = MemberStatus
+export type { PairHealth }
 /** @deprecated Use `PairHealth`. */
 export type Outlook = PairHealth
 /** @deprecated Use `PairStatus`. */

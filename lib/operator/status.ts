@@ -5,10 +5,10 @@
 
 import type { Mode, PairEvents, Role, RoleCause, TakeoverEvent, Verdict } from '../api/events.js'
 import type { Member, Status } from '../api/member.js'
-import { isWarning, type Problem } from '../api/problems.js'
 import type { BeatStatistics, Histogram } from '../api/status.js'
+import { judge, type PairHealth } from '../health/verdict.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
-import { type MemberId, type Millis, millis, peerOf } from '../util/branded.js'
+import { type MemberId, type Millis, millis } from '../util/branded.js'
 import type { EventLog } from './event-log.js'
 import { packageVersion } from './version.js'
 
@@ -129,23 +129,6 @@ export interface PairStatus {
   readonly outlook: PairHealth
 }
 
-/** Whether the pair would survive the loss of its primary. */
-export interface PairHealth {
-  /**
-   * `ok`: a takeover would succeed now. `at-risk`: there is a primary, but the pair is not ready
-   * for a takeover. `down`: there is no primary. `split`: both members are primary.
-   */
-  readonly state: 'ok' | 'at-risk' | 'down' | 'split'
-  /** The primary; undefined for `down` and `split`. */
-  readonly ruler: MemberId | undefined
-  /** The reason, in English. */
-  readonly because: string
-  /** Present if only the primary's service certificate makes the pair `at-risk`. */
-  readonly remedy?: 'switchover'
-  /** Present if only the primary's use of its broker makes the pair `at-risk`. */
-  readonly blockedBy?: 'broker'
-}
-
 /** Whether the member's operator server responded. */
 export function isSeen(status: MemberStatus | UnreachableStatus): status is MemberStatus {
   return 'role' in status
@@ -210,49 +193,8 @@ export function memberStatusOf(
   }
 }
 
-/**
- * Judges the pair from the members that responded. If both did, both must be ready: only the
- * standby knows what it holds, and only the primary knows what it has released.
- */
 export function pairHealthOf({ a, b }: PairStatus['members']): PairHealth {
-  const members = [a, b].filter(isSeen)
-  const [primary, secondPrimary] = members.filter(({ role }) => role === 'primary')
-  if (secondPrimary !== undefined) {
-    const because = 'the members are partitioned or have just reconnected; one will then step down'
-    return { state: 'split', ruler: undefined, because }
-  }
-  if (primary !== undefined) {
-    const notReady = [primary, ...members].find(({ readiness }) => !readiness.isReady)
-    return healthFrom(notReady ?? primary, primary.member, members)
-  }
-  // The primary's operator server may be down while its heartbeats still arrive.
-  const follower = members.find(
-    ({ peer }) => peer?.role === 'primary' && peer.condition === 'alive',
-  )
-  if (follower !== undefined) return healthFrom(follower, peerOf(follower.member), members)
-  const because = members.map(({ readiness }) => readiness.because).join('; ')
-  return { state: 'down', ruler: undefined, because }
-}
-
-/** Whether `problem` is that clients cannot verify the certificate of `member`. */
-export function isInvalidCertificateOf(member: MemberId, problem: Problem): boolean {
-  return problem.kind === 'service-certificate-invalid' && problem.member === member
-}
-
-/** In one member's view, the primary's certificate or broker has failed, but its standby could take over. */
-export function hasOnlyPrimaryFailed(
-  status: Pick<MemberStatus, 'role' | 'mode' | 'peer' | 'arbiter' | 'problems'>,
-  primary: MemberId,
-): boolean {
-  const { role, mode, peer, arbiter, problems = [] } = status
-  const isInSync = (mode === 'paired' || role === 'standby') && peer?.condition === 'alive'
-  if (!isInSync || arbiter?.isRecordLost) return false
-  const blocking = problems.filter((each) => !isWarning(each))
-  const kinds = ['service-certificate-invalid', 'broker-unreachable', 'broker-refused']
-  return (
-    blocking.length > 0 &&
-    blocking.every(({ kind, member }) => member === primary && kinds.includes(kind))
-  )
+  return judge([a, b].filter(isSeen))
 }
 
 /** Turns the member's cumulative heartbeat statistics into those of about the last minute. */
@@ -285,24 +227,6 @@ export class RecentHeartbeats {
     this.#samples = [...this.#samples, this.#member.beatStatistics()].slice(-maxSamples)
     this.#timer = this.#clock.setTimer(sampleIntervalMs, () => this.#sample())
   }
-}
-
-function healthFrom(
-  { readiness }: MemberStatus,
-  primary: MemberId,
-  members: readonly MemberStatus[],
-): PairHealth {
-  const { isReady, because } = readiness
-  if (isReady) return { state: 'ok', ruler: primary, because }
-  const canTakeOver = members.every(
-    (each) => each.readiness.isReady || hasOnlyPrimaryFailed(each, primary),
-  )
-  const health = { state: 'at-risk', ruler: primary, because } as const
-  if (!canTakeOver) return health
-  const problems = members.flatMap((each) => each.problems ?? [])
-  return problems.some((each) => isInvalidCertificateOf(primary, each))
-    ? { ...health, remedy: 'switchover' }
-    : { ...health, blockedBy: 'broker' }
 }
 
 function summarizeTakeover({ type: _, inDoubt, ...rest }: TakeoverEvent) {

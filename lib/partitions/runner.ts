@@ -6,6 +6,7 @@
 
 import { reasonOf } from '../api/errors.js'
 import type { Member } from '../api/member.js'
+import { judge } from '../health/verdict.js'
 import { OperatorClient } from '../operator/client.js'
 import { systemClock } from '../runtime/clock.js'
 import { type MemberId, millis, peerOf } from '../util/branded.js'
@@ -180,7 +181,7 @@ export class PartitionRunner<Settings extends CheckedMember> {
   /** A member leaves only while its peer is primary, so that the state is never lost with it. */
   async #leave(placed: Placed): Promise<number> {
     const { member } = placed.running
-    if (member.role === 'primary' && member.status().readiness.isReady) {
+    if (member.role === 'primary' && judge([member.status()]).failover === 'yes') {
       // A failed switchover is logged as an event.
       await member.switchover().catch(() => {})
     }

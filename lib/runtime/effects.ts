@@ -1,7 +1,7 @@
 /** Translates effects into calls on the server, and into events and faults for the user. */
 
 import { PairError } from '../api/errors.js'
-import type { ResyncReason, SplitBrainWork, Weighed } from '../api/events.js'
+import type { ResyncReason, SoloWork, SplitBrainWork } from '../api/events.js'
 import type { Effect, InstantEffect } from '../core/effect.js'
 import { resyncFaultThreshold } from '../core/resync.js'
 import type { State } from '../core/state.js'
@@ -133,6 +133,6 @@ export function emitSplitBrain(
   emit({ type: 'fault', error, frameNo: undefined, channel: undefined })
 }
 
-function publicWeight(weight: SplitBrainWork | undefined): Weighed | undefined {
+function publicWeight(weight: SplitBrainWork | undefined): SoloWork | undefined {
   return weight && { alone: weight.alone, whole: weight.whole }
 }

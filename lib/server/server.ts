@@ -21,7 +21,7 @@
 import { agree } from '../api/agreement.js'
 import { ClosedError, InputError, PairError } from '../api/errors.js'
 import type { SkippedFrame } from '../api/events.js'
-import { type ProblemMessages, rejoinObstacles } from '../api/problems.js'
+import type { ProblemMessages } from '../api/problems.js'
 import { nameOfCall, programOf } from '../api/program.js'
 import type {
   Agreement,
@@ -31,6 +31,7 @@ import type {
   StorageStatus,
 } from '../api/status.js'
 import type { HistoryStart } from '../core/effect.js'
+import { preventedAsPrimary } from '../health/table.js'
 import type { Timer } from '../ports/clock.js'
 import type { OutboxPort } from '../ports/outbox.js'
 import type { PeerHello, PeerLink } from '../ports/peer.js'
@@ -363,10 +364,8 @@ export class Server<State> implements ServerPort {
   }
 
   get #canRejoin(): boolean {
-    const isBlocked = rejoinObstacles.some(
-      (kind) => this.#sharedCauses[kind] ?? this.peerCauses[kind],
-    )
-    return this.peer.link !== undefined && !isBlocked
+    const prevented = [this.#sharedCauses, this.peerCauses].map(preventedAsPrimary)
+    return this.peer.link !== undefined && !prevented.some((prevents) => prevents('resync'))
   }
 
   #onStorageChange(): void {
@@ -380,6 +379,11 @@ export class Server<State> implements ServerPort {
     return this.#watches.some((watch) => watch.replaceSwitchover())
   }
 
+  get isAckOverdue(): boolean {
+    const since = this.#primary.outbound?.waitingSince
+    return since !== undefined && this.#options.clock.now() - since > this.#options.ackTimeoutMs
+  }
+
   /** Periodically forwards overdue inputs, and reports a follower, disk or broker that has failed. */
   #scheduleTimeoutCheck(): void {
     const { clock, windowMs, ackTimeoutMs } = this.#options
@@ -387,12 +391,9 @@ export class Server<State> implements ServerPort {
     const dueAt = clock.now() + periodMs
     this.#timeoutCheck = clock.setTimer(millis(periodMs), () => {
       this.standby.forwardOverdue()
-      const now = clock.now()
-      const waitingSince = this.#primary.outbound?.waitingSince
-      const isOverdue = waitingSince !== undefined && now - waitingSince > ackTimeoutMs
       // If this timer fired late, acknowledgements may be unread in the socket buffer. Skip the
       // timeout check this round.
-      if (isOverdue && now - dueAt < periodMs) this.#events.ackTimeout()
+      if (this.isAckOverdue && clock.now() - dueAt < periodMs) this.#events.ackTimeout()
       for (const watch of this.#watches) watch.check()
       this.#scheduleTimeoutCheck()
     })

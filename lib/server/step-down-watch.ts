@@ -3,7 +3,8 @@
  * (docs/PROTOCOL.md#7 and #26).
  */
 
-import type { ProblemKind, ProblemMessages } from '../api/problems.js'
+import type { ProblemMessages } from '../api/problems.js'
+import { preventedAsPrimary } from '../health/table.js'
 import type { Instant } from '../util/branded.js'
 import type { ServerContext } from './context.js'
 import type { Primary } from './primary.js'
@@ -12,16 +13,6 @@ import type { Primary } from './primary.js'
 const maxPatienceFactor = 32
 /** After so long without a step-down, the wait is short again. */
 const forgetMs = 600_000
-
-/** A standby with one of these would serve no better than a primary without a broker. */
-const brokerObstacles: readonly ProblemKind[] = [
-  'broker-unreachable',
-  'broker-refused',
-  'stream-unusable',
-  'storage-blocking',
-  'standby-unusable',
-  'service-certificate-invalid',
-]
 
 interface Failure {
   /** How long it must last before the first step-down. */
@@ -47,12 +38,12 @@ export function createStepDownWatches<State>(
   primary: Primary<State>,
   conditions: Conditions,
 ): readonly StepDownWatch<State>[] {
-  const peerHas = (kind: ProblemKind) => conditions.peerProblems()[kind] !== undefined
+  const onPeer = () => preventedAsPrimary(conditions.peerProblems())
   const disk: Failure = {
     // A write that fails is retried twice within this time. A stall has already lasted a second.
     patienceMs: 1_000,
     isPresent: conditions.isDiskBlocked,
-    isShared: () => peerHas('storage-blocking') || peerHas('storage-failing'),
+    isShared: () => onPeer()('disk'),
     blocksDraining: () => true,
     report: () => context.events.diskFailed(),
   }
@@ -63,7 +54,7 @@ export function createStepDownWatches<State>(
       conditions.isBrokerLost() &&
       primary.isActive &&
       !primary.isSolo &&
-      !brokerObstacles.some(peerHas),
+      !onPeer()('broker', 'calls', 'connections', 'cleanStop'),
     blocksDraining: conditions.hasPendingOutputs,
     report: () => context.events.brokerLost(),
   }

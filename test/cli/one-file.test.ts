@@ -29,13 +29,13 @@ const base = { pair: 'p', members: { a: '127.0.0.1:7400', b: '127.0.0.1:7402' },
 const file = (changes: object): string => save(JSON.stringify({ ...base, ...changes }))
 const read = (changes: object, member?: string) => localMemberSettings(file(changes), { member })
 
-function misfits(t: Test, ...args: string[]): readonly string[] {
+function errorsOf(t: Test, ...args: string[]): readonly string[] {
   const printed = t.capture(console, 'log')
   checkCommand([...args, '--json'])
   process.exitCode = 0
   const [line] = printed.args()
   printed.restore()
-  return JSON.parse(String(line)).misfits
+  return JSON.parse(String(line)).errors
 }
 
 t.test('the identity', async (t) => {
@@ -126,10 +126,10 @@ t.test('the files of a witness, a unit and partitions', async (t) => {
 
 t.test('check compares both members of a file that names neither', async (t) => {
   const storage = { folder: '/data' }
-  t.match(misfits(t, file({ storage, member: unset })), [/^storage.folder/])
-  t.same(misfits(t, file({ storage }), '--member', 'a'), [])
-  t.same(misfits(t, file({ storage: { folder: { a: '/a', b: '/b' } } })), [])
-  t.match(misfits(t, file({ storage: { folder: { a: '/a', b: unset } } })), [unset.env])
+  t.match(errorsOf(t, file({ storage, member: unset })), [/^storage.folder/])
+  t.same(errorsOf(t, file({ storage }), '--member', 'a'), [])
+  t.same(errorsOf(t, file({ storage: { folder: { a: '/a', b: '/b' } } })), [])
+  t.match(errorsOf(t, file({ storage: { folder: { a: '/a', b: unset } } })), [unset.env])
 })
 
 t.test('clients reach wildcard addresses, and need no variable of the secret', async (t) => {

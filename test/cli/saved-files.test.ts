@@ -91,7 +91,12 @@ t.test('a dubious value is used with a warning, and fails the check', async (t) 
     memberSettings(path, (message) => warnings.push(message))
     checkCommand([path, '--json'])
     process.exitCode = 0
-    t.same(JSON.parse(printed()[0]?.args[0]), { isFit: false, misfits: warnings })
+    t.same(JSON.parse(printed()[0]?.args[0]), {
+      isValid: false,
+      errors: warnings,
+      isFit: false,
+      misfits: warnings,
+    })
     t.notMatch(warnings.join(), secret)
   }
   for (const content of inFile) {

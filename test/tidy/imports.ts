@@ -37,6 +37,7 @@ const table: Readonly<Record<string, Allowed>> = {
   api: { packages: /^node:(crypto|stream)$/ },
   util: { packages: /^node:(crypto|net)$/ },
   core: {},
+  health: { values: ['core'] },
   receiver: {},
   wire: { types: ['core'] },
   ports: { types: ['core', 'wire'] },
@@ -50,7 +51,7 @@ const table: Readonly<Record<string, Allowed>> = {
     types: ['ports'],
     packages: /^node:(async_hooks|diagnostics_channel|crypto|module|timers)$/,
   },
-  server: inServer(),
+  server: inServer('health/table'),
   'server/input': inServer('server/replication', 'server/replica', 'server/output'),
   'server/replication': {
     ...inServer('server/replica', 'server/output'),
@@ -109,7 +110,7 @@ const table: Readonly<Record<string, Allowed>> = {
     packages: /^(@msgpack\/msgpack|node:(net|util))$/,
   },
   partitions: {
-    values: ['config', 'connectors/nats', 'operator', 'runtime/clock'],
+    values: ['config', 'connectors/nats', 'health', 'operator', 'runtime/clock'],
     packages: anyOfNode,
   },
   // Clients import it, so it may not load the addon.
@@ -226,6 +227,7 @@ const table: Readonly<Record<string, Allowed>> = {
       'cli/main',
       'config',
       'core',
+      'health',
       'native',
       'peer',
       'storage',
@@ -240,7 +242,7 @@ const table: Readonly<Record<string, Allowed>> = {
     packages: anyOfNode,
   },
   operator: {
-    values: ['config', 'runtime/clock', 'files/own-folder'],
+    values: ['config', 'health', 'runtime/clock', 'files/own-folder'],
     types: ['ports'],
     packages: /./,
   },
@@ -250,6 +252,7 @@ const table: Readonly<Record<string, Allowed>> = {
       'calls/messages',
       'client',
       'config',
+      'health',
       'member',
       'connectors',
       'native',

@@ -25,7 +25,7 @@ members, or one file that names no member, also check that they form a pair.
 options:
   --member ID  Check the file for this member only, as 'hotpair run' would read it
   --lenient    Only warn of dubious values, with which a member still starts
-  --json       Print one line of JSON: { "isFit", "misfits" }
+  --json       Print one line of JSON: { "isValid", "errors" }
 
 example:
   hotpair check a.jsonc b.jsonc
@@ -48,7 +48,8 @@ export function checkCommand(args: readonly string[]): void {
   const [one, other] = results.filter((each) => typeof each === 'object').flat()
   const errors = [...dubious, ...(one && other ? pairErrors([one, other]) : fileErrors)]
   const names = options.paths.join(' and ')
-  if (options.isJson) printJson({ isFit: errors.length === 0, misfits: errors })
+  const isValid = errors.length === 0
+  if (options.isJson) printJson({ isValid, errors, isFit: isValid, misfits: errors })
   else if (errors.length === 0) print(`OK  ${names}`)
   else print(`FAIL  ${names}:`, ...errors.map((error) => `  ${error}`))
   for (const warning of warnings) {

@@ -26,7 +26,7 @@ export interface HeartbeatSettings {
 export interface Diagnosis {
   readonly pair: string
   /** Whether `wrong` is empty. */
-  readonly isWell: boolean
+  readonly isHealthy: boolean
   /** The current settings. */
   readonly present: HeartbeatSettings
   /** The shortest safe settings; undefined if there are none, or if a host was not measured. */
@@ -125,7 +125,7 @@ export function diagnose(pair: string, current: HeartbeatSettings, hosts: Hosts)
   const keys = ['heartbeatMs', 'windowMs', 'hangAfterMs'] as const
   return {
     pair,
-    isWell: faults.length === 0,
+    isHealthy: faults.length === 0,
     present: current,
     advice,
     limitedBy: advice && limitedBy,

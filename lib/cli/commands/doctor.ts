@@ -57,9 +57,9 @@ export async function doctorCommand(args: readonly string[]): Promise<void> {
     measure('b', clients, 1_000 * seconds),
   ])
   const diagnosis = diagnose(pair.pair, currentSettings(pair), { a, b })
-  if (isJson) printJson(diagnosis)
+  if (isJson) printJson({ ...diagnosis, isWell: diagnosis.isHealthy })
   else console.log(doctorText(printableData(diagnosis)))
-  process.exitCode = diagnosis.isWell ? 0 : 1
+  process.exitCode = diagnosis.isHealthy ? 0 : 1
 }
 
 function parseOptions(args: readonly string[]) {
@@ -101,12 +101,12 @@ function currentSettings({ members: { a, b } }: PairStatus): HeartbeatSettings {
 
 /** The result and recommendation, followed by the measurements. */
 export function doctorText(diagnosis: Diagnosis): string {
-  const { pair, isWell, present, advice, limitedBy, wrong, slow, unusual, hosts } = diagnosis
+  const { pair, isHealthy, present, advice, limitedBy, wrong, slow, unusual, hosts } = diagnosis
   const measured = [hosts.a, hosts.b].filter(isMeasured)
   const [firstFault, ...otherFaults] = wrong
   const isChange = advice !== undefined && settingsText(advice) !== settingsText(present)
   return [
-    isWell ? `OK  ${pair}: safe with ${settingsText(present)}` : `FAIL  ${pair}: ${firstFault}`,
+    isHealthy ? `OK  ${pair}: safe with ${settingsText(present)}` : `FAIL  ${pair}: ${firstFault}`,
     ...otherFaults.map((fault) => `      ${fault}`),
     ...(slow.length === 0 ? [] : [`longer than needed: ${slow.join(', ')}`]),
     ...(advice === undefined ? [] : [`recommended: ${settingsText(advice)}`]),

@@ -82,7 +82,7 @@ export interface DrillReport extends Timings {
   /** Completed rounds. */
   readonly rounds: number
   /** The primary after the drill. */
-  readonly ruler: MemberId | undefined
+  readonly primary: MemberId | undefined
   /** Outputs that the drill may have caused to be sent twice; undefined if unknown. */
   readonly repeated: number | undefined
 }
@@ -104,7 +104,7 @@ export async function drillCommand(args: readonly string[]): Promise<void> {
   if (pair === undefined) return reportUnreachable(failures)
   const outcome = await runRounds(pair, { clients, rounds, deadlineMs })
   const report = reportOf(pair, outcome, (await queryPair(options.clients)).pair)
-  if (isJson) printJson(report)
+  if (isJson) printJson({ ...report, ruler: report.primary })
   else console.log(drillText(printableData(report)))
   process.exitCode = report.isDone ? 0 : 1
 }
@@ -189,7 +189,7 @@ function reportOf(before: PairStatus, outcome: Outcome, after?: PairStatus): Dri
     isDone: because === undefined,
     because,
     rounds: Math.floor(steps.length / 2),
-    ruler: after && primariesOf(after)[0]?.member,
+    primary: after && primariesOf(after)[0]?.member,
     ...timingsOf(steps),
     repeated: start === undefined || end === undefined ? undefined : end - start,
   }
@@ -217,7 +217,7 @@ export function percentilesOf(values: readonly number[]): Percentiles {
 }
 
 export function drillText(report: DrillReport): string {
-  const { pair, because, rounds, ruler: primary, repeated } = report
+  const { pair, because, rounds, primary, repeated } = report
   const roles = primary === undefined ? 'no known primary' : `${primary} is primary`
   if (rounds === 0) return `REFUSED  ${pair}: no round completed; ${roles}: ${because}`
   const result = `${pair}: ${counted(rounds, 'round')} completed; ${roles}`

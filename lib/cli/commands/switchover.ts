@@ -94,12 +94,12 @@ export async function switchoverCommand(args: readonly string[]): Promise<void> 
     // An older member rejects unknown keys, so `force` is sent only when it is set.
     const request = { to, reason, deadlineMs, isDryRun, ...(forced && { force: true }) }
     const reply = await client.switchover(request, timeoutMs)
-    if (isJson) printJson(reply)
+    if (isJson) printJson({ ...reply, message: reply.says })
     else print(reply.says)
   } catch (error) {
     const failure = await explainFailure(error, options.clients)
     if (isJson) printJson(failure)
-    else printError(failure.says)
+    else printError(failure.message)
     process.exitCode = 1
   }
 }
@@ -138,15 +138,16 @@ function standbyOf(pair: PairStatus): MemberId | undefined {
   return primary === undefined || second !== undefined ? undefined : peerOf(primary.member)
 }
 
-/** The `--json` result of a failure. `says` has the cause, the current roles and a remedy. */
+/** The `--json` result of a failure. `message` has the cause, the current roles and a remedy. */
 async function explainFailure(error: unknown, clients: readonly OperatorClient[]) {
   const code = isPairError(error) ? error.code : undefined
   const { pair } = await queryPair(clients)
   const roles = pair === undefined ? 'no member is reachable' : summarize(pair).answer
-  const isDown = code === 'ERR_HOTPAIR_SWITCHOVER_STATE' && pair?.outlook.state === 'down'
+  const lacksPrimary = pair?.outlook.state === 'down' && pair.outlook.primary === undefined
+  const isDown = code === 'ERR_HOTPAIR_SWITCHOVER_STATE' && lacksPrimary
   const hint = isDown ? noPrimaryHint : hints[code ?? '']
   const message = `${describeFailure(error)}; now ${roles}${hint === undefined ? '' : `; ${hint}`}`
-  return { isDone: false, code, says: message }
+  return { isDone: false, code, message, says: message }
 }
 
 /** Whether forcing `to` would change nothing, so that no confirmation is needed. */

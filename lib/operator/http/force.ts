@@ -18,8 +18,7 @@ import {
   type SwitchoverRequest,
 } from '../client.js'
 import type { EventLog } from '../event-log.js'
-import type { MemberStatus, ServedMember } from '../status.js'
-import { heldFrames } from '../status.js'
+import { heldFrames, type MemberStatus, type ServedMember } from '../status.js'
 import { noPeerAddress } from './peer-proxy.js'
 
 export interface SwitchoverParts {

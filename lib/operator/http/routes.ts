@@ -189,7 +189,8 @@ export class Router {
     }
     const body = await readSwitchoverRequest(request)
     if (typeof body === 'string') return sendJson(response, 400, { message: body })
-    sendJson(response, 200, await this.#parts.switchovers.run(body, request.socket.remoteAddress))
+    const answer = await this.#parts.switchovers.run(body, request.socket.remoteAddress)
+    sendJson(response, 200, { ...answer, message: answer.says })
   }
 
   #refuse(request: IncomingMessage, response: ServerResponse, refusal: Refusal): void {

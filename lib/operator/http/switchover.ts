@@ -4,11 +4,9 @@
  */
 
 import { PairError, reasonOf } from '../../api/errors.js'
-import type { Status } from '../../api/member.js'
-import { isWarning, type Problem } from '../../api/problems.js'
+import { judge } from '../../health/verdict.js'
 import { type Instant, peerOf } from '../../util/branded.js'
 import type { SwitchoverAnswer, SwitchoverRequest } from '../client.js'
-import { hasOnlyPrimaryFailed, isInvalidCertificateOf } from '../status.js'
 import { counted } from '../text/format.js'
 import { forcePeer, forceSelf, isAlreadyPrimary, type SwitchoverParts } from './force.js'
 import { noPeerAddress } from './peer-proxy.js'
@@ -46,20 +44,19 @@ export class SwitchoverHandler {
     }
     if (request.force === true) return this.#force({ ...request, deadlineMs }, by)
     if (!isPrimary) return this.#forward(request, deadlineMs)
-    const isRemedy = hasOnlyOwnDiskFailed(status)
-    const isPeerReady = readiness.isReady || hasOnlyPrimaryFailed(status, self)
-    if (!isPeerReady && !isRemedy && !canCopyState(status))
-      throw refused(`the peer cannot take over: ${readiness.because}`)
-    if (arbiter?.isReachable === false && !isRemedy) {
+    const { canSwitchOver, failover } = judge([status])
+    if (!canSwitchOver && failover === 'yes' && arbiter?.isReachable === false) {
       throw refused('the arbiter, which must record the new primary, is unreachable')
     }
+    if (!canSwitchOver) throw refused(`the peer cannot take over: ${readiness.because}`)
     if (request.isDryRun !== true) return this.#handOver({ ...request, deadlineMs }, by)
     const outputs = counted(counts.pending, 'output')
     const backlog = `${outputs} and ${counted(counts.unacknowledged, 'frame')}`
     const to = peerOf(self)
-    const work = canCopyState(status)
-      ? `the results of member ${to} differ, so calls would wait while it receives the state`
-      : readiness.because
+    const work =
+      failover === 'diverged' || status.mode !== 'paired'
+        ? `the results of member ${to} differ, so calls would wait while it receives the state`
+        : readiness.because
     const says = `${work}; ${backlog} would have to drain within ${deadlineMs} ms`
     return { from: self, to, isDone: false, epoch: undefined, tookMs: undefined, says }
   }
@@ -144,26 +141,6 @@ export function parseSwitchoverRequest(body: unknown): SwitchoverRequest | strin
   if (force !== undefined && typeof force !== 'boolean') return 'force must be true or false'
   if (force === true && to === undefined) return "force needs to: 'a' or 'b', the member to promote"
   return { to, reason, deadlineMs: isInRange ? deadlineMs : undefined, isDryRun, force }
-}
-
-/** The peer's results have differed, and nothing else keeps it from taking the state. */
-function canCopyState({ member, mixed, problems }: Status): boolean {
-  const isBlocking = (problem: Problem) =>
-    problem.kind !== 'results-differ' &&
-    problem.kind !== 'diverged' &&
-    !isWarning(problem) &&
-    !isInvalidCertificateOf(member, problem)
-  const hasDiverged = problems.some(({ kind }) => kind === 'diverged')
-  return (hasDiverged || mixed?.awaitsHandover === true) && !problems.some(isBlocking)
-}
-
-/** The pair is not ready then, but a switchover is the remedy. */
-function hasOnlyOwnDiskFailed({ member, mode, problems }: Status): boolean {
-  const onDisk = problems.filter(
-    ({ kind }) => kind === 'storage-blocking' || kind === 'storage-failing',
-  )
-  const isOwn = onDisk.every((each) => each.member === member && each.kind === 'storage-blocking')
-  return mode === 'paired' && onDisk.length > 0 && isOwn
 }
 
 function describeRequest({ reason }: SwitchoverRequest, by: string | undefined): string {

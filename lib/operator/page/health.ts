@@ -15,52 +15,26 @@ export function seenMembers({ a, b }: PairStatus['members']): MemberStatus[] {
   return [a, b].filter((status) => 'role' in status)
 }
 
-export function headlineOf({
-  outlook,
-  members,
-}: Pick<PairStatus, 'outlook' | 'members'>): Headline {
-  const { state, ruler: primary, because: reason } = outlook
+export function headlineOf({ outlook }: Pick<PairStatus, 'outlook'>): Headline {
+  const { state, ruler: primary, because: reason, failover = 'no', remedy, blockedBy } = outlook
   if (primary === undefined) {
     const answer = state === 'split' ? 'Both members: split brain' : 'Neither member'
     return { level: 'no', question: 'Which member is primary?', answer, reason }
   }
+  if (state === 'down') {
+    const answer = `Member ${primary} answers no calls${remedy ? ': switch over' : ''}`
+    return { level: 'no', question: 'Is the service running?', answer, reason }
+  }
   const question = `If member ${primary} failed now, would the service continue?`
   const takeover = `member ${primary === 'a' ? 'b' : 'a'} would take over`
   if (state === 'ok') return { level: 'yes', question, answer: `Yes, ${takeover}`, reason }
-  if (outlook.remedy === 'switchover') {
-    const answer = `Yes, but clients cannot connect to member ${primary}: switch over`
-    return { level: 'no', question, answer, reason }
+  const fault = blockedBy ? 'cannot use the broker now' : 'cannot do all of its work'
+  const answers = {
+    yes: `Yes, but member ${primary} ${fault}${remedy ? ': switch over' : ''}`,
+    once: `Only once: ${takeover}, but no new standby could sync`,
+    diverged: `With different results: ${takeover}, but has diverged`,
+    no: 'No, the service would stop',
   }
-  if (outlook.blockedBy === 'broker') {
-    const answer = `Yes, but member ${primary} cannot use the broker now`
-    return { level: 'no', question, answer, reason }
-  }
-  const answer = canFailOverOnce(seenMembers(members))
-    ? `Only once: ${takeover}, but no new standby could sync`
-    : 'No, the service would stop'
-  return { level: 'no', question, answer, reason }
-}
-
-/** Whether the standby is in sync, and only an untransferable state makes the pair not ready. */
-function canFailOverOnce(members: readonly MemberStatus[]): boolean {
-  const problems = members.flatMap((status) => status.problems ?? [])
-  const standby = members.map(standbyOf)[0]
-  const isBlocked = problems.some(
-    ({ kind, member }) =>
-      kind === 'arbiter-unwritable' ||
-      (['arbiter-unreachable', 'service-certificate-invalid'].includes(kind) && member === standby),
-  )
-  const isUntransferable = problems.some(({ kind }) => kind === 'state-not-transferable')
-  return isUntransferable && !isBlocked && members.every(isInSync)
-}
-
-function standbyOf({ role, member }: MemberStatus): PairStatus['asked'] {
-  if (role !== 'primary') return member
-  return member === 'a' ? 'b' : 'a'
-}
-
-function isInSync({ role, mode, peer, arbiter }: MemberStatus): boolean {
-  if (arbiter?.isRecordLost) return false
-  if (role === 'standby') return arbiter?.isReachable !== false
-  return mode === 'paired' && peer?.condition === 'alive'
+  // A member before 0.4.0 reports no `failover`.
+  return { level: 'no', question, answer: answers[remedy || blockedBy ? 'yes' : failover], reason }
 }

@@ -46,8 +46,8 @@ export class Page {
     })
     this.#charts.update(pair, rates)
     this.#announce(pair, headline)
-    const { remedy, blockedBy } = pair.outlook
-    this.#switchButton.disabled = headline.level !== 'yes' && !remedy && !blockedBy
+    const { state, remedy, canSwitchOver = state === 'ok' || remedy !== undefined } = pair.outlook
+    this.#switchButton.disabled = !canSwitchOver
     showService(pair)
     showLimits(pair)
     this.#showFallback(pair)
@@ -99,7 +99,7 @@ export class Page {
 
 /** The tab's title lacks the question, so it must make sense alone. */
 function titleOf({ outlook }: PairStatus, { answer }: Headline): string {
-  return outlook.state === 'down' ? 'No primary' : answer
+  return outlook.state === 'down' && outlook.ruler === undefined ? 'No primary' : answer
 }
 
 function showHeadline({ level, question, answer, reason }: Headline): void {

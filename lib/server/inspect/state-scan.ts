@@ -34,6 +34,8 @@ export class StateScan {
   refused: string | undefined
   /** The first value that a transfer would alter without failing. */
   altered: string | undefined
+  /** A service keeps the user's state beside its own tables. Paths leave that level out. */
+  readonly #wrapperLevels: number
   readonly #recordsLocks: boolean
   readonly #path: Level[] = []
   readonly #seen = new Set<object>()
@@ -46,6 +48,8 @@ export class StateScan {
   /** With `recordsLocks`, `advance` may throw `ERR_HOTPAIR_NO_MEMORY`. */
   constructor(state: unknown, { recordsLocks = false }: { readonly recordsLocks?: boolean } = {}) {
     this.#recordsLocks = recordsLocks
+    const tables = Object.getOwnPropertyDescriptor(Object(state), 'tables')?.value
+    this.#wrapperLevels = tables?.sessions instanceof Map ? 1 : 0
     this.#visit(state)
   }
 
@@ -171,12 +175,13 @@ export class StateScan {
   }
 
   #refuse(what: string | undefined): void {
-    if (what !== undefined) this.refused ??= `${what} (at ${pathOf(this.#path)})`
+    if (what !== undefined)
+      this.refused ??= `${what} (at ${pathOf(this.#path.slice(this.#wrapperLevels))})`
   }
 
   /** `owner` is the path of the object that has `key`. Default: the object being iterated. */
   #alter(what: string, key: PropertyKey, owner?: readonly Level[]): void {
-    this.altered ??= `${what} (at ${pathOf([...(owner ?? this.#path.slice(0, -1)), { key }])})`
+    this.altered ??= `${what} (at ${pathOf([...(owner ?? this.#path.slice(0, -1)), { key }].slice(this.#wrapperLevels))})`
   }
 }
 

@@ -49,8 +49,8 @@ Node.js              20.20.2                        20.20.2`
 
 t.test('the limiting factor is named', async (t) => {
   const limits = (a: Partial<MeasuredHost>, b: Partial<MeasuredHost> = {}) => {
-    const { isWell, advice, limitedBy } = diagnosisFor(hostsOf(a, b))
-    return [isWell, advice?.windowMs, advice?.hangAfterMs, limitedBy]
+    const { isHealthy, advice, limitedBy } = diagnosisFor(hostsOf(a, b))
+    return [isHealthy, advice?.windowMs, advice?.hangAfterMs, limitedBy]
   }
   t.same(limits({}), [true, 50, 500, undefined])
   const late = { latenessMs: spans(60) }
@@ -84,14 +84,14 @@ t.test('current settings that are too tight, or longer than needed', async (t) =
     'windowMs is 30, but heartbeatMs 10 needs at least 79',
     'hangAfterMs is 30, but must be at least 36',
   ]
-  t.match(tight, { isWell: false, wrong, slow: { length: 0 } })
+  t.match(tight, { isHealthy: false, wrong, slow: { length: 0 } })
   const lines = doctorText(tight).split('\n').slice(0, 3)
   const third = 'recommended: heartbeatMs 25, windowMs 125, hangAfterMs 500'
   t.same(lines, [`FAIL  line-4: ${wrong[0]}`, `      ${wrong[1]}`, third])
 
   const slow = { heartbeatMs: 50, windowMs: 500, hangAfterMs: 5_000 }
   t.match(diagnosisFor(far, slow), {
-    isWell: true,
+    isHealthy: true,
     wrong: { length: 0 },
     slow: ['windowMs', 'hangAfterMs'],
   })
@@ -130,11 +130,11 @@ t.test('faults and warnings of the hosts', async (t) => {
 t.test('one host cannot be measured, or no heartbeats arrive', async (t) => {
   const { a } = hostsOf()
   const half = diagnosisFor({ a, b: { unseen: 'connection refused' } })
-  t.match(half, { isWell: false, advice: undefined, slow: { length: 0 } })
+  t.match(half, { isHealthy: false, advice: undefined, slow: { length: 0 } })
   t.same(half.wrong, ['cannot measure member b: connection refused'])
   t.match(doctorText(half), /^FAIL {2}line-4: cannot measure member b: .*\n\nmember a \(10 min\)/s)
   const dead = diagnosisFor(hostsOf({ links: [deadLink] }, { links: [deadLink] }))
-  t.match(dead, { isWell: false, advice: undefined, slow: { length: 0 } })
+  t.match(dead, { isHealthy: false, advice: undefined, slow: { length: 0 } })
   t.same(dead.wrong, ['a receives no heartbeats on link 1', 'b receives no heartbeats on link 1'])
 })
 
@@ -179,7 +179,7 @@ t.test('a host that does worse never leads to tighter settings', async () => {
       (one, key, more) => {
         const better = of(one)
         const worse = of({ ...one, [key]: Math.min(5_999, one[key] + Math.round(more)) })
-        if (worse.advice === undefined) return !worse.isWell
+        if (worse.advice === undefined) return !worse.isHealthy
         const {
           heartbeatMs = Infinity,
           windowMs = Infinity,
@@ -189,7 +189,7 @@ t.test('a host that does worse never leads to tighter settings', async () => {
           worse.advice.heartbeatMs >= heartbeatMs &&
           worse.advice.windowMs >= windowMs &&
           worse.advice.hangAfterMs >= hangAfterMs
-        return isNoTighter && (better.isWell || !worse.isWell)
+        return isNoTighter && (better.isHealthy || !worse.isHealthy)
       },
     ),
     { numRuns: 2_000 },

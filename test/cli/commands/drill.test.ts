@@ -22,7 +22,7 @@ const done: DrillReport = {
   isDone: true,
   because: undefined,
   rounds: 100,
-  ruler: 'a',
+  primary: 'a',
   ...timingsOf(steps),
   repeated: 0,
 }
@@ -61,7 +61,7 @@ t.test('a refused drill, and one that stopped early', async (t) => {
   const because = 'member b is receiving the state'
   const refused = drillText({ ...done, isDone: false, rounds: 0, because })
   t.equal(refused, `REFUSED  line-4: no round completed; a is primary: ${because}`)
-  const stopped = { ...done, isDone: false, rounds: 1, because, ruler: undefined }
+  const stopped = { ...done, isDone: false, rounds: 1, because, primary: undefined }
   const [first] = drillText(stopped).split('\n')
   const line = 'STOPPED  line-4: 1 round completed; no known primary'
   t.equal(first, `${line}: ${because}`)

@@ -44,25 +44,6 @@ t.test('the first line says why the standby cannot take over', async (t) => {
   t.equal(firstOf({ readiness: gone }, { unseen: 'connection refused' }), `${line}${gone.because}`)
 })
 
-t.test('a state that cannot be transferred still allows one failover', async (t) => {
-  const problem = { kind: 'state-not-transferable', member: 'a', message: 'a Decimal' } as const
-  const changes = { problems: [problem], readiness: { isReady: false, because: 'why' } }
-  const line = 'a is primary, b is standby, but no new standby could sync after a failover'
-  t.equal(firstOf(changes, changes), `AT RISK  line-4: ${line}: why`)
-  t.equal(firstOf({ unseen: 'no reply' }, changes), `AT RISK  line-4: ${line}: why`)
-
-  const cannot = 'AT RISK  line-4: a is primary, b CANNOT take over: why'
-  t.equal(firstOf({ ...changes, mode: 'solo' }, { ...changes, role: 'loading' }), cannot)
-  const gone = { ...primary.peer, condition: 'unreachable' } as const
-  t.equal(firstOf({ ...changes, peer: gone }, { unseen: 'no reply' }), cannot)
-  const arbiter = { ...primary.arbiter, isRecordLost: true }
-  t.equal(firstOf(changes, { ...changes, arbiter }), cannot)
-  for (const kind of ['arbiter-unreachable', 'arbiter-unwritable'] as const) {
-    const problems = [problem, { kind, member: 'b', message: 'down' } as const]
-    t.equal(firstOf(changes, { ...changes, problems }), cannot, kind)
-  }
-})
-
 t.test('an unreachable primary counts while its standby receives heartbeats', async (t) => {
   t.equal(firstOf({ unseen: 'it hangs' }), 'OK  line-4: a is primary, b can take over')
   t.match(

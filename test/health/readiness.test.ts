@@ -4,7 +4,7 @@
 
 import t from 'tap'
 import type { State } from '#lib/core/state.js'
-import { readinessOf } from '#lib/member/readiness.js'
+import { readinessOf } from '#lib/health/readiness.js'
 import { empty, recovered, reporting } from '../core/disks.js'
 import {
   baseEpoch,

@@ -3,8 +3,8 @@
 import t from 'tap'
 import type { Problem, ProblemKind } from '#lib/api/problems.js'
 import type { State } from '#lib/core/state.js'
+import { canServe, isInterrupted } from '#lib/health/readiness.js'
 import { Health } from '#lib/member/health.js'
-import { canServe, isInterrupted } from '#lib/member/readiness.js'
 import { instant, type MemberId } from '#lib/util/branded.js'
 import {
   baseEpoch,
@@ -20,7 +20,7 @@ import {
   starting,
   stopped,
 } from '../core/states.js'
-import { eventually } from './support.js'
+import { eventually } from '../member/support.js'
 
 type Conditions = Partial<Parameters<typeof canServe>[2]>
 
@@ -114,9 +114,15 @@ t.test('calls are interrupted while a member waits for its peer or the arbiter',
   ]
   const working = [solo, paired, standby(), { ...paired, switchingSince: instant(1) }]
   for (const state of [...waiting, ...working]) {
-    t.equal(isInterrupted(state, true), waiting.includes(state))
+    t.equal(isInterrupted(state, {}), waiting.includes(state))
   }
-  t.equal(isInterrupted(solo, false), true, 'a new primary does not accept inputs yet')
+  t.equal(
+    isInterrupted(solo, { isAccepting: false }),
+    true,
+    'a new primary does not accept inputs yet',
+  )
+  const isWaiting = (state) => isInterrupted(state, { isAckOverdue: true })
+  t.same([solo, primary({ mode: 'pairing' })].map(isWaiting), [false, true], 'a hung joiner')
 })
 
 t.test('an interruption is overdue only if it lasts, and only while it does', async (t) => {

@@ -5,12 +5,13 @@
  */
 
 import type { Role } from '../api/events.js'
-import { type Problem, type ProblemKind, rejoinObstacles } from '../api/problems.js'
+import type { Problem } from '../api/problems.js'
 import type { Readiness } from '../api/status.js'
 import { mayBeForced } from '../core/roles/force.js'
 import type { StartingState, State } from '../core/state.js'
 import { isAlive } from '../core/transition.js'
 import { type MemberId, peerOf } from '../util/branded.js'
+import { essentials, preventedBy } from './table.js'
 
 type Primary = Extract<State, { role: 'primary' }>
 
@@ -24,60 +25,61 @@ interface Conditions {
   /** The records show a newer state than any disk has. */
   readonly lacksRecordedState?: boolean
   readonly problems?: readonly Problem[]
+  /** `isInterrupted` has held for longer than a failover takes. */
+  readonly isOverdue?: boolean
 }
 
 /** What `canServe` depends on besides the core's state. */
-interface ServingConditions {
+interface ServingConditions extends Conditions {
   /** As the user sees it: a new primary shows its old role until it accepts inputs. */
   readonly role: Role
-  readonly problems: readonly Problem[]
   readonly isClosing: boolean
-  readonly isRecordLost: boolean
-  /** `isInterrupted` has held for longer than a failover takes. */
-  readonly isOverdue: boolean
   /** Set while the peer runs other code. */
   readonly mixed: { readonly awaitsHandover: boolean } | undefined
 }
 
-const brokerKinds: readonly ProblemKind[] = [
-  'broker-unreachable',
-  'broker-refused',
-  'stream-unusable',
-]
-const arbiterKinds: readonly ProblemKind[] = ['arbiter-unreachable', 'arbiter-unwritable']
-
 /** Whether this member answers calls as primary, or would after a clean stop of the primary. */
 export function canServe(state: State, self: MemberId, conditions: ServingConditions): boolean {
-  const { role, problems, isClosing, isRecordLost, isOverdue, mixed } = conditions
-  const reporters = (...kinds: readonly ProblemKind[]) =>
-    problems.filter(({ kind }) => kinds.includes(kind)).map(({ member }) => member)
-  if (isClosing || isOverdue) return false
-  if (reporters('storage-blocking', 'service-certificate-invalid').includes(self)) return false
-  const isArbiterDown = isRecordLost || reporters(...arbiterKinds).includes(self)
-  if (isArbiterDown && hasLostPartner(state)) return false
-  if (role === 'primary') return true
+  const { role, problems = [], isClosing, isRecordLost, mixed } = conditions
+  const asPrimary = preventedBy(problems, self)
+  if (isClosing || isBlocked(state, self, conditions)) return false
+  if (role === 'primary') return !asPrimary('calls', 'connections')
 
-  if (reporters('standby-unusable').length > 0) return false
-  const lackBroker = reporters(...brokerKinds)
-  if (lackBroker.includes(self) && !lackBroker.includes(peerOf(self))) return false
+  const prevents = preventedBy(problems, peerOf(self))
+  // While neither member has the broker, a rollout makes nothing worse.
+  if (prevents('cleanStop') || (asPrimary('broker') && !prevents('broker'))) return false
   // Other code can fall out of sync at any frame. Returning takes a transfer and the arbiter's grant.
-  const mayRejoin = !isRecordLost && reporters(...rejoinObstacles).length === 0
-  if ((mixed !== undefined || reporters('diverged').length > 0) && !mayRejoin) return false
+  const mayLoseSync = mixed !== undefined || prevents('sameResults')
+  if (mayLoseSync && (isRecordLost || prevents('resync'))) return false
   if (role === 'loading') return !hasLostPartner(state) && mixed?.awaitsHandover === true
   // After a stall, the primary may have continued without this member.
   return role === 'standby' && (state.role !== 'standby' || state.distrustsBefore === undefined)
+}
+
+function isBlocked(state: State, self: MemberId, conditions: Conditions): boolean {
+  const { problems = [], isRecordLost, isOverdue } = conditions
+  const cannotClaim = isRecordLost || preventedBy(problems, self)('claims')
+  return isOverdue || (cannotClaim && hasLostPartner(state))
 }
 
 /**
  * Whether calls wait for the peer, the arbiter or the end of a takeover. That is brief in any
  * failover. A switchover does not count, because it has its own deadline.
  */
-export function isInterrupted(state: State, isAccepting: boolean): boolean {
+export function isInterrupted(
+  state: State,
+  {
+    isAccepting = true,
+    isAckOverdue = false,
+  }: Partial<Record<'isAccepting' | 'isAckOverdue', boolean>>,
+): boolean {
   if (hasLostPartner(state)) return true
   const { link } = state
   if (state.role === 'standby') return link !== state.primary || state.handover !== undefined
   if (state.role !== 'primary') return false
   if (!isAccepting || state.distrustsBefore !== undefined) return true
+  // Calls already wait for a follower that is about to become the standby.
+  if (state.mode === 'pairing') return isAckOverdue
   return state.mode === 'paired' && (link !== state.mirror || state.hasAsked)
 }
 
@@ -95,28 +97,20 @@ export function readinessOf(state: State, self: MemberId, conditions: Conditions
     differing !== undefined && isServed
       ? notReady(`member ${differing} runs other code and is out of sync`)
       : roleReadiness(state, self, conditions)
-  const standby = state.role === 'primary' ? peerOf(self) : self
-  // A refused peer or a failing transfer is not listed: the role already makes the pair not ready.
-  const isBlocked = problems.some(
-    ({ kind, member }) =>
-      kind === 'arbiter-unwritable' ||
-      kind === 'state-not-transferable' ||
-      kind === 'storage-blocking' ||
-      kind === 'stream-unusable' ||
-      kind === 'standby-unusable' ||
-      kind === 'effect-unknown' ||
-      kind === 'diverged' ||
-      kind === 'service-certificate-invalid' ||
-      kind === 'broker-refused' ||
-      kind === 'broker-unreachable' ||
-      // A primary serves without its arbiter, and a takeover needs only the standby's access.
-      (member === standby && kind === 'arbiter-unreachable'),
-  )
+  const prevents = preventedBy(problems, state.role === 'primary' ? self : peerOf(self))
+  const waits = isBlocked(state, self, conditions)
+  const isInSync = isReady && !waits
+  const prefix = waits ? 'calls wait for the peer or the arbiter: ' : ''
   // Both members usually report the same cause, so each kind is shown once.
   const causes = problems
     .filter(({ kind }, at) => problems.findIndex((first) => first.kind === kind) === at)
     .map(({ member, message }) => `; member ${member} reports: ${message}`)
-  return { isReady: isReady && !isBlocked, because: because + causes.join('') }
+  return {
+    isReady: isInSync && !prevents(...essentials),
+    because: prefix + because + causes.join(''),
+    isInSync,
+    isBlocked: waits,
+  }
 }
 
 function roleReadiness(
@@ -168,6 +162,7 @@ function primaryReadiness(
     if (peer?.condition !== 'alive') {
       return notReady(`${subject} was in sync, but is ${peer?.condition}`)
     }
+    if (hasLostPartner(state)) return notReady(`${subject} was in sync, but has restarted`)
     if (peer.hungIn !== undefined) {
       return notReady(`${subject} was in sync, but its event loop hangs`)
     }
