@@ -188,14 +188,6 @@ export class Assembly<State> implements LoopPort {
     this.post({ type: 'link-down', incarnation: link.hello.incarnation })
   }
 
-  /** Asks the core to stop, once the peer can continue or `timeoutMs` has passed. */
-  close(timeoutMs: number, hooks: { isHopeless?: () => boolean; closing?: () => void } = {}): void {
-    this.handover.beforeClose(timeoutMs, hooks.isHopeless ?? (() => false), () => {
-      hooks.closing?.()
-      this.post({ type: 'close-asked' })
-    })
-  }
-
   markFrame(frameNo: number): void {
     this.#heartbeat?.markFrame(frameNo)
     this.guard?.markFrame(frameNo)

@@ -18,13 +18,10 @@ import type { UntimedEvent } from '../ports/runtime.js'
 import type { Runtime } from '../runtime/runtime.js'
 import type { Server } from '../server/server.js'
 import { millis } from '../util/branded.js'
+import { closingDrainMs, nextStopStep, type StopFacts, type StopPhase } from './stop-plan.js'
 
 const preparePollMs = millis(1)
 const closePollMs = millis(10)
-/** How long a closing primary lets its outputs drain for a switchover. It then steps down instead. */
-const closingDrainMs = 2_000
-/** How long it lets queued inputs be numbered, which would otherwise be rejected. */
-const closingQueueMs = 100
 /** A transfer that has failed this often with the input held will not succeed. */
 const maxFailures = 2
 /** The part of the deadline that the comparison of a large state may use. */
@@ -40,6 +37,17 @@ interface HandoverParts<State> {
   readonly runtime: Pick<Runtime, 'state' | 'config' | 'post'>
   readonly server: Server<State>
   readonly emit: (event: UntimedEvent) => void
+}
+
+export interface StopRequest {
+  readonly timeoutMs: number
+  /** A connector sends the outputs, and needs no calls for that. */
+  readonly hasBrokerOutput?: boolean | undefined
+  isArbiterUnavailable(): boolean
+  isPeerRefused?(): boolean
+  refuseCalls(): void
+  /** Called just before the core stops. */
+  onStop?(): void
 }
 
 /** A switchover for which input or outputs are held. */
@@ -62,8 +70,9 @@ interface Attempt {
 export class Handover<State> {
   readonly #parts: HandoverParts<State>
   #attempt: Attempt | undefined
-  #lastOutcome: SwitchoverOutcome | undefined
-  #isClosing = false
+  #stopPhase: StopPhase | undefined
+  #stopPhaseSince = 0
+  #hasTried = false
   #hasChecked = false
   /** Lets a closing member continue as soon as an attempt has ended. */
   #onEnd: (() => void) | undefined
@@ -95,52 +104,86 @@ export class Handover<State> {
   onOutcome(event: SwitchoverEvent): SwitchoverEvent {
     const attempt = this.#attempt
     if (attempt === undefined || attempt.timer !== undefined) return event
-    this.#end(event.outcome)
+    this.#end()
     return { ...event, tookMs: event.tookMs + attempt.preparedMs }
   }
 
-  /**
-   * Calls `close` once a joining peer has the state, that of a service is verified, and one with other
-   * code has the primary role, or after `timeoutMs`. That is within this call if there is nothing to
-   * wait for.
-   */
-  beforeClose(timeoutMs: number, isHopeless: () => boolean, close: () => void): void {
+  /** A clean stop has reached the point at which calls are refused. */
+  get isClosing(): boolean {
+    return this.#stopPhase === 'closing'
+  }
+
+  /** Stops the core, within this call if there is nothing to wait for. Idempotent. */
+  stop(request: StopRequest): void {
+    if (this.#stopPhase !== undefined) return
+    this.#enter('serving')
+    this.#continueStop(request)
+  }
+
+  #enter(phase: StopPhase): void {
+    this.#stopPhase = phase
+    this.#stopPhaseSince = this.#parts.clock.now()
+    this.#hasTried = false
+  }
+
+  #continueStop(request: StopRequest): void {
     const { clock, runtime, server } = this.#parts
-    const startedAt = clock.now()
-    const poll = (): void => {
-      this.#onEnd = undefined
-      const waitedMs = clock.now() - startedAt
-      const remainingMs = timeoutMs - waitedMs
-      const isDue = this.#isSwitchoverDue(remainingMs) || this.#isCheckDue(remainingMs)
-      const isQueued = server.counts.waiting > 0 && waitedMs < closingQueueMs
-      if (isDue && !isQueued) this.#begin(remainingMs, server.versions.isMonitored)
-      const isJoining = remainingMs > 0 && isPeerJoining(runtime.state, runtime.config)
-      const isWaiting = isDue || this.#attempt !== undefined || (isJoining && !isHopeless())
-      if (!isWaiting) return close()
-      const timer = clock.setTimer(isDue && isQueued ? preparePollMs : closePollMs, poll)
-      this.#onEnd = () => {
-        timer.clear()
-        clock.defer(poll)
-      }
+    const next = () => this.#continueStop(request)
+    const facts = this.#stopFacts(request)
+    const step = nextStopStep(this.#stopPhase ?? 'serving', facts)
+    this.#onEnd = undefined
+    if (step === 'stop') {
+      request.onStop?.()
+      return runtime.post({ type: 'close-asked' })
     }
-    this.#isClosing = true
-    this.#lastOutcome = undefined
-    poll()
+    if (step === 'refuse-calls') {
+      this.#enter('closing')
+      request.refuseCalls()
+      return next()
+    }
+    if (step === 'pass-outputs') {
+      this.#enter('passing')
+      if (!server.stepDownIfBlocked() && !request.isArbiterUnavailable())
+        this.switchover(Math.min(closingDrainMs, request.timeoutMs))
+      return next()
+    }
+    if (step === 'hand-over')
+      this.#begin(facts.timeoutMs - facts.waitedMs, server.versions.isMonitored)
+    const timer = clock.setTimer(step === 'drain' ? preparePollMs : closePollMs, next)
+    this.#onEnd = () => {
+      timer.clear()
+      clock.defer(next)
+    }
   }
 
-  #isSwitchoverDue(remainingMs: number): boolean {
-    const isNeeded = this.#parts.server.versions.match !== 'equal' && this.#canPeerTakeState
-    if (!isNeeded || this.#attempt !== undefined) return false
-    if (this.#lastOutcome === undefined) return remainingMs > 0 || this.#isReady
-    return remainingMs > 0 && !this.#parts.server.switchover.isAcknowledged
+  #stopFacts(request: StopRequest): StopFacts {
+    const { clock, runtime, server } = this.#parts
+    const { state, config } = runtime
+    const { versions, sender, counts } = server
+    const hasSuccessor = this.#canPeerTakeState && (this.#isPaired || server.awaitsHandover)
+    const mayNeedCalls = server.isPrimary && versions.passesOutputs && !request.hasBrokerOutput
+    return {
+      waitedMs: this.#stopPhase === 'serving' ? 0 : clock.now() - this.#stopPhaseSince,
+      timeoutMs: request.timeoutMs,
+      hasOutputsToPass: hasSuccessor && mayNeedCalls && counts.pending > 0,
+      isHandingOver: this.#attempt !== undefined,
+      isFenced: state.role === 'fenced',
+      peerNeeds: this.#peerNeeds,
+      hasTried: this.#hasTried,
+      isAcknowledged: server.switchover.isAcknowledged,
+      isReady: this.#isReady,
+      hasQueuedInput: counts.waiting > 0,
+      isPeerJoining: isPeerJoining(state, config) && !sender.isStuck && !request.isPeerRefused?.(),
+    }
   }
 
-  #isCheckDue(remainingMs: number): boolean {
+  get #peerNeeds(): StopFacts['peerNeeds'] {
     const { runtime, server } = this.#parts
-    if (!server.versions.isMonitored || this.#attempt !== undefined || remainingMs <= 0)
-      return false
-    if (this.#hasChecked || runtime.state.peer?.condition !== 'alive') return false
-    return this.#isPaired || (server.sender.hasFollowerDiverged && this.#canPeerTakeState)
+    if (server.versions.match !== 'equal') return this.#canPeerTakeState ? 'role' : undefined
+    const isAlive = runtime.state.peer?.condition === 'alive'
+    const follows = this.#isPaired || (server.sender.hasFollowerDiverged && this.#canPeerTakeState)
+    const isDue = server.versions.isMonitored && isAlive && follows && !this.#hasChecked
+    return isDue ? 'verification' : undefined
   }
 
   /** Whether this member is the primary, and its peer is in sync or could be brought in sync. */
@@ -195,8 +238,8 @@ export class Handover<State> {
     if (attempt.phase === 'comparing') this.#compare(attempt)
     if (attempt.phase === 'delivering') this.#awaitDeliveries(attempt)
     if (attempt.phase === 'holding' && this.#catchUp(attempt)) {
-      if (attempt.stepsDown) return this.#end('done')
-      const deadline = millis(this.#isClosing ? closingDrainMs : Math.max(1, remainingMs))
+      if (attempt.stepsDown) return this.#end()
+      const deadline = millis(this.isClosing ? closingDrainMs : Math.max(1, remainingMs))
       return runtime.post({ type: 'switchover-asked', deadline })
     }
     const hasFailed = server.sender.failureCount - attempt.failuresBefore >= maxFailures
@@ -220,12 +263,12 @@ export class Handover<State> {
     if (isOpen) check.cancel()
     attempt.phase = 'delivering'
     // A closing member takes no calls, so waiting would not help a delivery.
-    if (versions.passesOutputs && !this.#isClosing) switchover.holdOutputs()
+    if (versions.passesOutputs && !this.isClosing) switchover.holdOutputs()
   }
 
   #awaitDeliveries(attempt: Attempt): void {
     const { switchover, versions } = this.#parts.server
-    if (versions.passesOutputs && !this.#isClosing && switchover.isDelivering) return
+    if (versions.passesOutputs && !this.isClosing && switchover.isDelivering) return
     attempt.phase = 'holding'
     if (versions.match !== 'equal' || versions.isVerifiable) switchover.holdInput()
   }
@@ -251,17 +294,17 @@ export class Handover<State> {
     const { state } = runtime
     const tookMs = clock.now() - (this.#attempt?.startedAt ?? 0)
     const isSwitchover = this.#attempt?.stepsDown !== true
-    this.#end(outcome)
+    this.#end()
     if (isSwitchover)
       emit({ type: 'switchover', outcome, epoch: 'epoch' in state ? state.epoch : noEpoch, tookMs })
   }
 
   /** A closing primary keeps the input held, so that its peer stays in sync until it steps down. */
-  #end(outcome: SwitchoverOutcome): void {
+  #end(): void {
     this.#attempt?.timer?.clear()
     this.#attempt = undefined
-    this.#lastOutcome = outcome
-    this.#parts.server.switchover.release({ keepsInput: this.#isClosing })
+    this.#hasTried = true
+    this.#parts.server.switchover.release({ keepsInput: this.isClosing })
     const onEnd = this.#onEnd
     this.#onEnd = undefined
     onEnd?.()

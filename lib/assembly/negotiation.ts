@@ -3,6 +3,7 @@
  * timing and policies, and lets a solo primary change to the witness of a joining peer.
  */
 
+import { noArbiter, shouldChangeArbiter } from '../core/roles/new-arbiter.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { PeerHello } from '../ports/peer.js'
 import type { ServerOptions } from '../ports/server.js'
@@ -14,8 +15,6 @@ import { millis, peerOf } from '../util/branded.js'
 
 /** Heartbeat intervals for which a standby lets a primary that may be alive claim first. */
 export const headStartHeartbeats = 1
-
-const noArbiter = 'none'
 
 interface NegotiationParts<State> extends Pick<ServerOptions<State>, 'settings' | 'configured'> {
   readonly clock: ClockPort
@@ -110,19 +109,14 @@ export class Negotiation<State> {
     this.check()
   }
 
-  /**
-   * Nobody else is in sync with a solo primary, so no claim at the former arbiter can matter. A peer
-   * with a state in memory may have the better one. An arbiter is given up only if both agree.
-   */
   get #shouldChangeArbiter(): boolean {
     const { runtime, server } = this.#parts
-    const { state } = runtime
-    if (this.sharesArbiter || state.role !== 'primary' || state.mode !== 'solo') return false
-    const { peer, link } = state
-    const isLinked = link !== undefined && link === server.peerHello?.incarnation
-    if (!isLinked || peer?.incarnation !== link || server.isPeerObserver) return false
-    const isJoining = peer.presence.role === 'starting' || peer.presence.role === 'loading'
-    return isJoining && (this.#peerArbiter !== noArbiter || this.#configuredArbiter === noArbiter)
+    const arbiters = {
+      used: this.arbiter,
+      configured: this.#configuredArbiter,
+      peer: this.#peerArbiter,
+    }
+    return shouldChangeArbiter(runtime.state, arbiters, server.peerHello?.incarnation)
   }
 
   #changeArbiter(): void {

@@ -22,6 +22,7 @@ import type { State as CoreState, StartingState } from '../core/state.js'
 import { systemDisk } from '../files/disk.js'
 import { Journal } from '../files/journal.js'
 import { coldStartReason } from '../health/readiness.js'
+import { preventedBy } from '../health/table.js'
 import type { Heartbeat } from '../native/heartbeat.js'
 import { noStatistics } from '../native/heartbeat-statistics.js'
 import { loadBinding } from '../native/load.js'
@@ -105,7 +106,6 @@ export class Host<State> {
   readonly #detection = new DetectionTimes(systemClock)
   readonly #warmup: Warmup
 
-  #isClosing = false
   /** This member closed as primary and relies on its standby to keep the state. */
   #expectsTakeover = false
   /** This member closed with the last copy of the state, which only its storage can keep. */
@@ -160,7 +160,12 @@ export class Host<State> {
   }
 
   get isClosing(): boolean {
-    return this.#isClosing
+    return this.handover.isClosing
+  }
+
+  get isArbiterUnavailable(): boolean {
+    const prevents = preventedBy(this.health.problems, this.#config.member)
+    return this.arbitration.isArbiterUnreachable || prevents('claims')
   }
 
   get handover(): Assembly<State>['handover'] {
@@ -220,12 +225,14 @@ export class Host<State> {
   }
 
   /** Stops the core, then releases everything. Idempotent. */
-  close(): Promise<void> {
-    if (this.#isClosing) return this.#closed
-    this.#isClosing = true
-    this.#assembly.close(this.#config.closeTimeoutMs, {
-      isHopeless: () => this.server.sender.isStuck || this.health.has('peer-refused'),
-      closing: () => {
+  close(refuseCalls: () => void): Promise<void> {
+    this.handover.stop({
+      timeoutMs: this.#config.closeTimeoutMs,
+      hasBrokerOutput: this.#config.connector?.hasOutput,
+      isArbiterUnavailable: () => this.isArbiterUnavailable,
+      isPeerRefused: () => this.health.has('peer-refused'),
+      refuseCalls,
+      onStop: () => {
         if (this.server.storage && this.#isStartingAlone) this.#needsStorage = true
         else if (!holdsLastCopy(this.state)) this.#expectsTakeover = this.state.role === 'primary'
         else if (this.server.storage) this.#needsStorage = true

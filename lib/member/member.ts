@@ -25,7 +25,6 @@ import type { BeatStatistics } from '../api/status.js'
 import { checkNumber, invalidValue } from '../config/check.js'
 import { type Config, parseMemberOptions } from '../config/index.js'
 import type { State as CoreState } from '../core/state.js'
-import { preventedBy } from '../health/table.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import { systemClock } from '../runtime/clock.js'
 import { isThenable } from '../util/thenable.js'
@@ -42,9 +41,6 @@ import { Switchovers } from './switchover.js'
 
 /** The longest block that the heartbeat thread accepts. */
 const maxBlockMs = 600_000
-
-/** How long a closing service waits for running deliveries, while it still answers calls. */
-const closingSwitchoverMs = 2_000
 
 /** The default number of pending inputs in an intake stream. */
 const defaultHighWaterMark = 256
@@ -98,9 +94,7 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
   #emittedRole: Role = 'starting'
   #onOpened: () => void = () => {}
   #isPrepared = false
-  #isClosing = false
   #closed: Promise<void> | undefined
-  #handedOver: Promise<void> | undefined
 
   /** `onClosing` is called when `close` is, by whichever way. */
   constructor(config: Config<State>, select: (state: State) => Shown, onClosing?: () => void) {
@@ -118,7 +112,7 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
       (event) => this.#emit(event),
       hasOutput ? deliver : undefined,
     )
-    const roleOf = () => (this.#isClosing ? undefined : this.role)
+    const roleOf = () => (this.#host.isClosing ? undefined : this.role)
     const opened = new Promise<void>((resolve) => {
       this.#onOpened = resolve
     })
@@ -129,9 +123,7 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
       stepDownIfBlocked: () => this.#host.server.stepDownIfBlocked(),
       untilPeerIsPrimary: (signal) =>
         this.#waitFor(() => this.role === 'loading', signal).then(() => this.epoch),
-      isArbiterUnavailable: () =>
-        this.#host.arbitration.isArbiterUnreachable ||
-        preventedBy(this.#host.health.problems, config.member)('claims'),
+      isArbiterUnavailable: () => this.#host.isArbiterUnavailable,
     })
   }
 
@@ -326,31 +318,13 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
   }
 
   close(): Promise<void> {
-    if (this.#handedOver === undefined && !this.#isClosing && this.#mustPassOutputs) {
-      const deadlineMs = Math.min(closingSwitchoverMs, this.#config.closeTimeoutMs)
-      const close = () => this.#close()
-      this.#handedOver = this.switchover({ deadlineMs }).then(close, close)
-    }
-    return this.#handedOver ?? this.#close()
-  }
-
-  /** A service's `deliver` may call the service, which a closing member would not answer. */
-  get #mustPassOutputs(): boolean {
-    const { server } = this.#host
-    if (this.role !== 'primary' || !server.versions.passesOutputs) return false
-    const hasSuccessor = this.mode === 'paired' || server.awaitsHandover
-    return hasSuccessor && server.counts.pending > 0 && !this.#config.connector?.hasOutput
-  }
-
-  #close(): Promise<void> {
-    this.#onClosing?.()
-    this.#isClosing = true
-    this.#primaryWork.setPrimary(false)
-    const connector = this.#connector
-    if (connector === undefined) return this.#host.close()
-    connector.onRole()
+    const closed = this.#host.close(() => {
+      this.#onClosing?.()
+      this.#primaryWork.setPrimary(false)
+      this.#connector?.onRole()
+    })
     // Pending outputs are published while the host closes.
-    this.#closed ??= this.#host.close().then(() => connector.close())
+    this.#closed ??= closed.then(() => this.#connector?.close())
     return this.#closed
   }
 
@@ -372,12 +346,12 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
   }
 
   #validateInput(data: Uint8Array, id: InputId | undefined): Error | undefined {
-    if (this.#isClosing || this.#state.role === 'stopped') return new ClosedError()
+    if (this.#host.isClosing || this.#state.role === 'stopped') return new ClosedError()
     return this.#validateData(data) ?? validateId(id, 1)
   }
 
   #validateBatch(inputs: readonly Uint8Array[], id: InputId | undefined): Error | undefined {
-    if (this.#isClosing || this.#state.role === 'stopped') return new ClosedError()
+    if (this.#host.isClosing || this.#state.role === 'stopped') return new ClosedError()
     if (!Array.isArray(inputs))
       return new InputError('ERR_HOTPAIR_INPUT', 'a batch must be an array of inputs')
     for (const data of inputs) {
@@ -415,7 +389,7 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
 
   #onRole(role: Role): void {
     this.#emittedRole = role
-    this.#primaryWork.setPrimary(role === 'primary' && !this.#isClosing)
+    this.#primaryWork.setPrimary(role === 'primary' && !this.#host.isClosing)
     if (role === 'loading' || role === 'primary') this.#prepare()
     const connector = this.#connector
     // A later turn, so that it does not lengthen a takeover.

@@ -94,6 +94,7 @@ export class SimMember<App> implements SimEndOwner {
   /** Host time at which the latest blocking call returns. */
   #callEndsAt = 0
   #claims: ArbiterClaims | undefined
+  #isArbiterDown = false
   #decoder: PacketDecoder | undefined
   /** The raw connection, and the wrapped one that the server uses. */
   #socket: PeerLink | undefined
@@ -128,12 +129,15 @@ export class SimMember<App> implements SimEndOwner {
   #attachArbiter(identity: string): void {
     const { options } = this.#pair
     const arbiter = identity === 'none' ? undefined : options.arbiter?.(this.id, identity)
+    this.#isArbiterDown = false
     this.#claims =
       arbiter &&
       this.#assembly.attachArbiter({
         arbiter: options.wraps?.arbiter?.(arbiter) ?? arbiter,
         post: (input) => this.act(() => this.#assembly.post(input)),
-        reach: () => {},
+        reach: ({ isReachable }) => {
+          this.#isArbiterDown = !isReachable
+        },
       })
   }
 
@@ -220,8 +224,9 @@ export class SimMember<App> implements SimEndOwner {
     this.act(() => this.#assembly.handover.switchover(deadlineMs))
   }
 
-  close(): void {
-    this.#assembly.close(closeTimeoutMs)
+  close(refuseCalls: () => void = () => {}): void {
+    const isArbiterUnavailable = () => this.#isArbiterDown
+    this.#assembly.handover.stop({ timeoutMs: closeTimeoutMs, isArbiterUnavailable, refuseCalls })
   }
 
   /** SIGKILL. */

@@ -237,8 +237,7 @@ export class PairSimulation<State> {
 
   /** Starts a clean shutdown of `id`, as `member.close()` does. */
   close(id: MemberId): void {
-    this.#hooks?.onClosing(id)
-    this.#pair.member(id)?.close()
+    this.#pair.member(id)?.close(() => this.#hooks?.onClosing(id))
   }
 
   /**

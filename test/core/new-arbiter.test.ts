@@ -1,8 +1,9 @@
 /** A solo primary that changes to another arbiter replaces whatever record that has. */
 
 import t from 'tap'
+import { shouldChangeArbiter } from '#lib/core/roles/new-arbiter.js'
 import { Core, otherHistory } from './disks.js'
-import { a, baseEpoch, history, other, primary, self, standby } from './states.js'
+import { a, baseEpoch, history, heard, starting, other, peer, presence, primary, self, standby } from './states.js'
 
 const changed = { type: 'arbiter-changed' }
 const withArbiter = { ...a, hasArbiter: true }
@@ -43,4 +44,24 @@ t.test('only a solo primary changes its arbiter', async (t) => {
   for (const from of [standby({ kept: former }), primary({ mode: 'paired', kept: former })]) {
     t.equal(new Core(withArbiter, from).apply(changed).state.kept, former)
   }
+})
+
+t.test('a solo primary adopts the arbiter of a linked peer that holds no state', async (t) => {
+  const beside = (role, more = {}) => primary({ peer: peer(presence({ role })), ...more })
+  const adopts = (state, more = {}, from = other) =>
+    shouldChangeArbiter(state, { used: 'x', configured: 'x', peer: 'y', ...more }, from)
+  const solo = beside('starting')
+  t.ok(adopts(solo) && adopts(beside('loading')))
+  t.ok(adopts(solo, { configured: 'none', peer: 'none' }))
+  t.notOk(adopts(solo, { peer: 'none' }) || adopts(solo, { peer: 'x' }) || adopts(solo, {}, self))
+  const others = [{ mode: 'paired' }, { mode: 'pairing' }, { link: undefined }, { peer: undefined }]
+  for (const more of others) t.notOk(adopts(beside('starting', more)))
+  t.notOk(adopts(beside('fenced')) || adopts(standby()))
+})
+
+t.test('a starting member with an unused grant begins although it loses the draw', async (t) => {
+  const rival = heard(presence({ draw: 9n, drawEcho: 7n }))
+  const core = new Core(withArbiter, starting({ kept: former, highest: baseEpoch + 4 })).apply(rival)
+  t.ok(core.grant().epoch > baseEpoch + 4)
+  t.equal(core.state.role, 'primary')
 })

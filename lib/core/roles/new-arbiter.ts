@@ -3,11 +3,34 @@
  * have no record, or that of an unrelated history. The primary replaces it before it pairs.
  */
 
+import type { Incarnation } from '../../util/branded.js'
 import { arbiterRecord, claim } from '../claims.js'
 import type { Transition } from '../effect.js'
 import type { Event } from '../event.js'
+import { isFromObserver } from '../presence.js'
 import type { CoreConfig, PrimaryState, State } from '../state.js'
 import { go, nextOwnEpoch, recordOf, stay } from '../transition.js'
+
+export const noArbiter = 'none'
+
+/**
+ * Whether to adopt the arbiter that the incarnation `from` has named. Nobody else is in sync with a
+ * solo primary, so no claim at the former arbiter can matter. A peer with a state in memory may have
+ * the better one. An arbiter is given up only if both agree.
+ */
+export function shouldChangeArbiter(
+  state: State,
+  arbiters: Readonly<Record<'used' | 'configured' | 'peer', string>>,
+  from: Incarnation | undefined,
+): boolean {
+  const { peer, link } = state
+  if (arbiters.used === arbiters.peer || state.role !== 'primary' || state.mode !== 'solo')
+    return false
+  if (!peer || link !== from || peer.incarnation !== from || isFromObserver(peer.presence))
+    return false
+  const isJoining = peer.presence.role === 'starting' || peer.presence.role === 'loading'
+  return isJoining && (arbiters.peer !== noArbiter || arbiters.configured === noArbiter)
+}
 
 /** A claim at the former arbiter names no other live member, so it may still be applied there. */
 export function onArbiterChanged(state: State, config: CoreConfig): Transition<State> {

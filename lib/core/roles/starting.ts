@@ -191,7 +191,10 @@ export function decideFromPeer(
     return isPeerGranted(state) ? wait(state) : tryResume(state, stored, event, config)
   }
   if (comparison !== 'tie') return wait(state)
-  if (state.draw > draw) return tryBeginHistory(state, event, config, 'draw-won')
+  // After an unused grant the record names only this member, so the peer could not begin.
+  const isGranted =
+    !stored && arbiterRecord(state)?.inSync.every((each) => each.incarnation === config.incarnation)
+  if (state.draw > draw || isGranted) return tryBeginHistory(state, event, config, 'draw-won')
   if (state.draw < draw) return wait(state)
   return go({ ...state, phase: 'drawing', draw: drawFrom(event, config) })
 }

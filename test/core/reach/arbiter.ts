@@ -6,12 +6,20 @@
  * that was still in transit. Any delay stands for an arbiter that is unreachable or restarts.
  */
 
+import { shouldChangeArbiter } from '#lib/core/roles/new-arbiter.js'
 import { intern, memoize } from './intern.js'
 import type { Member } from './member.js'
-import { coreInput, type Deferred, isReceiving, type Model, type Transition } from './model.js'
+import {
+  coreInput,
+  type Deferred,
+  isReceiving,
+  leaveArbiter,
+  type Model,
+  type Transition,
+} from './model.js'
 import { checkSwap } from './properties.js'
 import type { Swap } from './server.js'
-import type { Bounds, Side, Stored, World } from './world.js'
+import { type Bounds, type Side, type Stored, storedFor, type World } from './world.js'
 
 const storedOf = memoize(({ next }: Swap): Stored => intern({ record: next }))
 const granted = memoize(({ next }: Swap) => coreInput({ type: 'granted', claim: next.claim }))
@@ -24,7 +32,26 @@ const kept = memoize(({ record }: Stored) => coreInput({ type: 'kept', kept: rec
 export function arbiterTransitions(model: Model, bounds: Bounds): Transition[] {
   const ends = (bounds.deaths ?? 0) + (bounds.closes ?? 0)
   const orphans = Array.from({ length: ends }, (_, index) => orphan(index))
-  return [...claims(model), ...orphans, ...notifications(model)]
+  return [...claims(model), ...orphans, ...notifications(model, bounds), adoption(model)]
+}
+
+function adoption(model: Model): Transition {
+  const adopt = model.applying({ type: 'adopt' })
+  return {
+    name: 'adopts the arbiter of its peer',
+    when: ({ member: { isRunning, data } }, { member: { data: peer } }) =>
+      isRunning &&
+      peer.arbiter === 'second' &&
+      shouldChangeArbiter(
+        data.state,
+        { used: data.arbiter, configured: 'first', peer: peer.arbiter },
+        peer.incarnation,
+      ),
+    run: (side, world) => {
+      leaveArbiter(side, world)
+      adopt(side, world)
+    },
+  }
 }
 
 function claims(model: Model): Transition[] {
@@ -35,9 +62,11 @@ function claims(model: Model): Transition[] {
       run: (side, world) => {
         const { request } = side
         if (request === undefined) return
-        const isExpected = request.expected?.claim === world.stored.record?.claim
+        const isExpected = request.expected?.claim === storedFor(side.member, world).record?.claim
         if (isExpected) store(world, request)
-        side.reply = isExpected ? granted(request) : refused(request.next.claim)(world.stored)
+        side.reply = isExpected
+          ? granted(request)
+          : refused(request.next.claim)(storedFor(side.member, world))
         side.request = undefined
         side.isWithdrawn = false
       },
@@ -66,11 +95,13 @@ function claims(model: Model): Transition[] {
       // Even a claim that was applied is then refused (docs/PROTOCOL.md#20).
       name: 'misses the answer to its claim, and finds another record',
       isOptional: true,
-      when: (side, _, { stored }) =>
-        side.reply !== undefined && isReceiving(side) && claimOf(side) !== stored.record?.claim,
+      when: (side, _, world) =>
+        side.reply !== undefined &&
+        isReceiving(side) &&
+        claimOf(side) !== storedFor(side.member, world).record?.claim,
       run: (side, world) => {
         side.reply = undefined
-        model.apply(side, world, refused(claimOf(side))(world.stored))
+        model.apply(side, world, refused(claimOf(side))(storedFor(side.member, world)))
       },
     },
   ]
@@ -95,14 +126,16 @@ function orphan(index: number): Transition {
 }
 
 /** Recovery may depend on a first read and on news of a change, but on no repetition. */
-export function isNews({ member: { knownClaim, data } }: Side, { stored }: World): boolean {
+export function isNews({ member }: Side, world: World): boolean {
+  const { knownClaim, data } = member
+  const stored = storedFor(member, world)
   return knownClaim === undefined ? data.isReading : knownClaim !== (stored.record?.claim ?? 0n)
 }
 
 function learning(model: Model): Transition['run'] {
   return (side, world) => {
     side.outdated = undefined
-    model.apply(side, world, kept(world.stored))
+    model.apply(side, world, kept(storedFor(side.member, world)))
   }
 }
 
@@ -120,8 +153,11 @@ export function learnWhileLoading(model: Model): Deferred {
   }
 }
 
-function notifications(model: Model): Transition[] {
-  const isActive = (side: Side) => isReceiving(side) && !isPassive(side.member)
+function notifications(model: Model, { hasArbiter = false }: Bounds): Transition[] {
+  const isActive = (side: Side) =>
+    isReceiving(side) &&
+    !isPassive(side.member) &&
+    (hasArbiter || side.member.data.arbiter === 'second')
   return [
     {
       name: 'learns the current record',
@@ -151,9 +187,12 @@ function notifications(model: Model): Transition[] {
 function store(world: World, swap: Swap): void {
   checkSwap(swap, world)
   for (const side of [world.a, world.b]) {
-    const { isLive, knownClaim } = side.member
-    if (isLive && knownClaim !== (world.stored.record?.claim ?? 0n)) side.outdated = world.stored
+    const { isLive, knownClaim, data } = side.member
+    if (data.arbiter !== swap.arbiter) continue
+    if (isLive && knownClaim !== (storedFor(side.member, world).record?.claim ?? 0n))
+      side.outdated = storedFor(side.member, world)
   }
-  world.stored = storedOf(swap)
-  world.orphans = undefined
+  world[swap.arbiter] = storedOf(swap)
+  const swaps = world.orphans?.swaps.filter(({ arbiter }) => arbiter !== swap.arbiter) ?? []
+  world.orphans = swaps.length > 0 ? intern({ swaps }) : undefined
 }

@@ -6,6 +6,7 @@ import { type Bounds, type Fault, faults } from './world.js'
 const accurate = faults.filter((fault) => fault !== 'partitions')
 const arbiter = { hasArbiter: true }
 const established = { isEstablished: true }
+const moving = { ...established, hasNewArbiter: true }
 const startUp = { frames: 0, isStartUpOnly: true }
 
 const pairsWithArbiter: readonly (readonly [Fault, Fault])[] = [
@@ -42,6 +43,7 @@ function entry(occurring: readonly Fault[], rest: Bounds): [string, Bounds] {
     occurring.join(' + ') || 'no fault',
     rest.hasArbiter ? 'with an arbiter' : 'without an arbiter',
     rest.isEstablished ? 'in an established pair' : 'from the start',
+    ...(rest.hasNewArbiter ? ['restarting with a new arbiter'] : []),
     ...(rest.isStartUpOnly ? ['until one member follows'] : []),
   ]
   return [name.join(', '), { ...counts, ...rest }]
@@ -57,6 +59,12 @@ export const cases: Readonly<Record<string, Bounds>> = Object.fromEntries([
   ),
   ...faults.map((fault) => entry([fault], { ...arbiter, ...established, requests: 3 })),
   ...(['cuts', 'hangs', 'stepDowns'] as const).map((fault) => entry([fault], arbiter)),
+  ...[{}, arbiter].flatMap((former) => [
+    entry(['closes'], { ...former, ...moving }),
+    ...(['deaths', 'cuts'] as const).map((fault) =>
+      entry(['deaths', fault], { ...former, ...moving, restartsLate: true }),
+    ),
+  ]),
   entry([], { ...arbiter, frames: 2 }),
   ...pairsWithoutArbiter.map((pair) => entry(pair, established)),
   ...accurate.map((fault) => entry([fault], {})),

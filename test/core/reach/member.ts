@@ -7,12 +7,15 @@ import { initialState } from '#lib/core/step.js'
 import { epochOf, type Incarnation, type MemberId } from '#lib/util/branded.js'
 import { type Interned, intern, numberOf } from './intern.js'
 
+export type Arbiter = 'first' | 'second'
+
 export type Heartbeat = Interned<{
   type: 'heartbeat'
   incarnation: Incarnation
   presence: Presence
   seq: bigint
   answered: bigint
+  arbiter: Arbiter
 }>
 
 /** A primary's replication stream. */
@@ -63,6 +66,7 @@ export interface MemberData {
   link: Incarnation | undefined
   /** It has asked for the arbiter's record, and does not know one yet. */
   isReading: boolean
+  arbiter: Arbiter
 }
 
 /** An immutable member, with derived facts for the search. Equal ones are the same object. */
@@ -115,6 +119,7 @@ export function deadMember(self: MemberId, incarnation: Incarnation): MemberData
     askedBy: 0,
     link: undefined,
     isReading: false,
+    arbiter: 'first',
   }
 }
 
@@ -132,10 +137,10 @@ export function memberOf(given: MemberData): Member {
 
 /** A stopped member ignores every input, so only its heartbeats still matter. */
 function stoppedMember(data: MemberData): MemberData {
-  const { self, incarnation, life, presence, seq, heard } = data
+  const { self, incarnation, life, presence, seq, heard, arbiter } = data
   const none = epochOf(0)
   const state: State = { ...initialState(1n), role: 'stopped', epoch: none, renounced: none }
-  return { ...deadMember(self, incarnation), life, state, presence, seq, heard }
+  return { ...deadMember(self, incarnation), life, state, presence, seq, heard, arbiter }
 }
 
 function describe(data: MemberData, id: number): Member {
@@ -166,8 +171,8 @@ export function requestedStepDown({ askRenounce, renounced }: Presence): number 
 }
 
 function heartbeatOf(data: MemberData): Heartbeat | undefined {
-  const { life, incarnation, seq, heard, steppedDown } = data
+  const { life, incarnation, seq, heard, steppedDown, arbiter } = data
   if (life !== 'up' || data.presence === undefined) return undefined
   const presence = { ...data.presence, renounced: epochOf(steppedDown || data.presence.renounced) }
-  return intern({ type: 'heartbeat', incarnation, presence, seq, answered: heard })
+  return intern({ type: 'heartbeat', incarnation, presence, seq, answered: heard, arbiter })
 }

@@ -36,11 +36,9 @@ export function coreInput(input: CoreInput): Interned<Stimulus> {
 }
 
 export class Model {
-  readonly hasArbiter: boolean
   readonly #reactions: Reactions
 
   constructor(setup: Setup) {
-    this.hasArbiter = setup.hasArbiter
     this.#reactions = new Reactions(setup)
   }
 
@@ -89,17 +87,22 @@ export class Model {
   }
 }
 
-/** Drops what a dead or stopped member will never read. Its claim may still be applied. */
+/** Drops what a dead or stopped member will never read. */
 function disconnect(side: Side, world: World): void {
+  leaveArbiter(side, world)
+  side.inbound = Queue.empty
+}
+
+/** A pending claim may still be applied. */
+export function leaveArbiter(side: Side, world: World): void {
   const { request } = side
-  if (request && request.expected?.claim === world.stored.record?.claim) {
+  if (request && request.expected?.claim === world[request.arbiter].record?.claim) {
     world.orphans = intern({ swaps: [...(world.orphans?.swaps ?? []), request] })
   }
   side.request = undefined
   side.isWithdrawn = false
   side.reply = undefined
   side.outdated = undefined
-  side.inbound = Queue.empty
 }
 
 /** Whether the event loop handles what arrives, which it does even before it notices a stall. */

@@ -24,9 +24,10 @@ export interface Move extends Pick<Transition, 'name' | 'when' | 'run'> {
 export function movesOf(bounds: Bounds, decide: typeof step): { basic: Move[]; all: Move[] } {
   const { hasArbiter = false, onLoss = 'wait', switchovers = 0 } = bounds
   const model = new Model({ decide, hasArbiter, onLoss, hasSwitchovers: switchovers > 0 })
+  const usesArbiter = hasArbiter || bounds.hasNewArbiter
   const transitions = [
     ...memberTransitions(model, bounds),
-    ...(hasArbiter ? arbiterTransitions(model, bounds) : []),
+    ...(usesArbiter ? arbiterTransitions(model, bounds) : []),
     ...faultTransitions(model).filter(({ fault }) => fault === undefined || bounds[fault]),
   ]
   const settle = settling(model)
@@ -52,7 +53,7 @@ export function movesOf(bounds: Bounds, decide: typeof step): { basic: Move[]; a
     all.push(move)
     return move
   }
-  const deferrals = hasArbiter ? [learnWhileLoading(model), replaceHeartbeat] : [replaceHeartbeat]
+  const deferrals = usesArbiter ? [learnWhileLoading(model), replaceHeartbeat] : [replaceHeartbeat]
   const basic = transitions.flatMap((each) =>
     (each.isGlobal ? (['a'] as const) : (['a', 'b'] as const)).map((self) =>
       bind(each, self, deferrals),

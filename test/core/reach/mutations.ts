@@ -82,6 +82,12 @@ export const mutations: Readonly<Record<string, Mutation>> = {
         ? step(state, { ...event, kept: { ...event.kept, inSync: [] } }, config)
         : step(state, event, config),
   },
+  'a primary claims nothing at the arbiter that it has adopted': {
+    bounds: { isEstablished: true, hasNewArbiter: true, deaths: 1 },
+    expected: /^the pair cannot recover/,
+    decide: (state, event, config) =>
+      event.type === 'arbiter-changed' ? { state, effects: [] } : step(state, event, config),
+  },
   'a standby ignores the grant of its claim': {
     bounds: { ...arbitrated, deaths: 1 },
     expected: /^the pair cannot recover/,

@@ -2,7 +2,7 @@
 
 import type { Member } from './member.js'
 import { type Log, type Swap, Violation } from './server.js'
-import { countOf, unitOf, type World } from './world.js'
+import { countOf, storedFor, unitOf, type World } from './world.js'
 
 /** Checks what must hold in every state. */
 export function checkWorld(world: World): void {
@@ -37,8 +37,13 @@ function isServing({ data }: Member): boolean {
   return data.life === 'up' && data.primaryEpoch !== undefined && data.isGateOpen
 }
 
-function isRecorded({ data }: Member, { stored }: World): boolean {
-  return stored.record?.inSync.some(({ incarnation }) => incarnation === data.incarnation) ?? false
+function isRecorded(member: Member, world: World): boolean {
+  const { data } = member
+  return (
+    storedFor(member, world).record?.inSync.some(
+      ({ incarnation }) => incarnation === data.incarnation,
+    ) ?? false
+  )
 }
 
 /**
@@ -46,12 +51,16 @@ function isRecorded({ data }: Member, { stored }: World): boolean {
  * because it commits only what its standby acknowledges, and `commit` checks that.
  */
 function isDeposed(member: Member, world: World): boolean {
-  return member.isPaired && world.stored.record !== undefined && !isRecorded(member, world)
+  return (
+    member.isPaired && storedFor(member, world).record !== undefined && !isRecorded(member, world)
+  )
 }
 
 /** With an arbiter the record decides, even after a stall. */
 function mayTakeOver(standby: Member, world: World): boolean {
-  return world.stored.record === undefined ? !standby.isInDoubt : isRecorded(standby, world)
+  return storedFor(standby, world).record === undefined
+    ? !standby.isInDoubt
+    : isRecorded(standby, world)
 }
 
 /**
@@ -113,7 +122,8 @@ export function isRecovered(world: World): boolean {
   if (!standby.isRunning || state.role !== 'standby') return false
   if (state.epoch !== primary.data.primaryEpoch) return false
   return (
-    world.stored.record === undefined || (isRecorded(primary, world) && isRecorded(standby, world))
+    storedFor(primary, world).record === undefined ||
+    (isRecorded(primary, world) && isRecorded(standby, world))
   )
 }
 

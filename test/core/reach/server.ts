@@ -20,7 +20,14 @@ import {
 } from '#lib/util/branded.js'
 import { type Interned, intern, numberOf } from './intern.js'
 import type { Packet, Queue } from './link.js'
-import { deadMember, type Heartbeat, type Member, type MemberData, memberOf } from './member.js'
+import {
+  type Arbiter,
+  deadMember,
+  type Heartbeat,
+  type Member,
+  type MemberData,
+  memberOf,
+} from './member.js'
 
 /** A safety property does not hold. */
 export class Violation extends Error {}
@@ -33,12 +40,16 @@ export type Stimulus =
   | { readonly type: 'link-up'; readonly incarnation: Incarnation }
   | { readonly type: 'input'; readonly letter: string }
   | { readonly type: 'start' | 'die' | 'stall' | 'wake' | 'notice-stall' | 'hang' | 'unhang' }
-  | { readonly type: 'step-down' | 'link-down' | 'forget-requests' }
+  | { readonly type: 'step-down' | 'link-down' | 'forget-requests' | 'start-anew' | 'adopt' }
 
 /** The first frames of a history. */
 export type Log = Interned<{ history: HistoryId | undefined; frames: string }>
 
-export type Swap = Interned<{ expected: ArbiterRecord | undefined; next: ArbiterRecord }>
+export type Swap = Interned<{
+  expected: ArbiterRecord | undefined
+  next: ArbiterRecord
+  arbiter: Arbiter
+}>
 
 /** What a reaction does to the rest of the world. */
 export type Output =
@@ -86,7 +97,7 @@ export class Reactions {
   }
 
   #step(data: MemberData, input: CoreInput): Transition<State> {
-    const key = `${data.incarnation} ${data.draws} ${numberOf(data.state)} ${numberOf(input)}`
+    const key = `${data.incarnation} ${data.draws} ${data.arbiter} ${numberOf(data.state)} ${numberOf(input)}`
     const transition = this.#steps.get(key) ?? decide(this.#setup, data, input)
     this.#steps.set(key, transition)
     return transition
@@ -106,7 +117,7 @@ function decide(setup: Setup, data: MemberData, input: CoreInput): Transition<St
     settings: 1n,
     startWindow: millis(1),
     window: millis(1),
-    hasArbiter: setup.hasArbiter,
+    hasArbiter: setup.hasArbiter || data.arbiter === 'second',
     headStart: millis(0),
     onLoss: setup.onLoss,
     onSuspect: 'retry',
@@ -187,11 +198,19 @@ class Server {
         data.timers = data.timers.filter((name) => name !== stimulus.name)
         return this.#post({ type: 'timer', name: stimulus.name })
       case 'heartbeat': {
-        const { incarnation, presence, seq, answered } = stimulus
+        const { incarnation, seq, answered, arbiter } = stimulus
+        const presence = { ...stimulus.presence, settings: arbiter === data.arbiter ? 1n : 2n }
         data.heard = seq
         data.lastHeard = stimulus
         return this.#post({ type: 'heard', incarnation, presence, answered })
       }
+      case 'adopt':
+        data.arbiter = 'second'
+        data.lastHeard = undefined
+        return this.#post({ type: 'arbiter-changed' })
+      case 'start-anew':
+        data.arbiter = 'second'
+        return this.#handle({ type: 'start' })
       case 'start':
         data.incarnation = incarnationOf(data.incarnation + 1n)
         data.life = 'up'
@@ -267,7 +286,10 @@ class Server {
         return
       case 'claim': {
         const { expected, next } = effect
-        return this.#output({ type: 'claim', swap: intern({ expected, next }) })
+        return this.#output({
+          type: 'claim',
+          swap: intern({ expected, next, arbiter: data.arbiter }),
+        })
       }
       case 'withdraw-claim':
         return this.#output({ type: 'withdraw-claim' })

@@ -30,13 +30,13 @@ function unusedLetter({ a, b, committed }: World): string {
 }
 
 export function memberTransitions(model: Model, bounds: Bounds): Transition[] {
-  const { frames = 1, restartsLate = false } = bounds
+  const { frames = 1 } = bounds
   return [
-    ...lifeCycle(model, restartsLate),
+    ...lifeCycle(model, bounds),
     ...heartbeats(model),
     ...(bounds.isStartUpOnly ? [] : dataLink(model)),
     ...verdicts(model),
-    ...timers(model),
+    ...timers(model, bounds),
     {
       name: 'takes an input',
       isOptional: true,
@@ -51,14 +51,15 @@ export function memberTransitions(model: Model, bounds: Bounds): Transition[] {
   ]
 }
 
-function lifeCycle(model: Model, restartsLate: boolean): Transition[] {
+function lifeCycle(model: Model, { restartsLate, hasNewArbiter }: Bounds): Transition[] {
+  const [start, anew] = [model.applying({ type: 'start' }), model.applying({ type: 'start-anew' })]
   return [
     {
       name: 'starts',
       when: ({ member }, peer, world) =>
         member.data.life === 'dead' &&
         (!restartsLate || world.faults === 0 || hasSettled(peer, world)),
-      run: model.applying({ type: 'start' }),
+      run: (side, world) => (hasNewArbiter && world.faults > 0 ? anew : start)(side, world),
     },
     ...endings(model, 'exits', ({ member }) => member.role === 'stopped'),
     {
@@ -286,10 +287,10 @@ function verdicts(model: Model): Transition[] {
   ]
 }
 
-function timers(model: Model): Transition[] {
+function timers(model: Model, { hasArbiter, hasNewArbiter }: Bounds): Transition[] {
   const always = () => true
   const mayFire: Record<TimerName, (side: Side, peer: Side) => boolean> = {
-    start: model.hasArbiter ? always : mayStartWindowEnd,
+    start: hasArbiter && !hasNewArbiter ? always : mayStartWindowEnd,
     handover: mayMissHandover,
     ask: always,
     reopen: always,
@@ -304,7 +305,7 @@ function timers(model: Model): Transition[] {
   }))
 }
 
-/** Without an arbiter, the start window must suffice to hear a peer that is not down. */
+/** Without a common arbiter, the start window must suffice to hear a peer that is not down. */
 function mayStartWindowEnd({ member }: Side, { member: { data } }: Side): boolean {
   if (data.life === 'dead') return true
   if (member.peer?.incarnation !== data.incarnation || data.presence === undefined) return false

@@ -175,7 +175,8 @@ function establish(moves: readonly Move[]): World {
   throw new Error(`the members do not pair: ${summaryOf(world)}`)
 }
 
-function summaryOf({ a, b, stored: { record } }: World): string {
+function summaryOf({ a, b, first, second }: World): string {
+  const record = second.record ?? first.record
   const describe = ({ member: { data } }: Side) => {
     const { self, life, state, log } = data
     if (life === 'dead') return `${self} down`

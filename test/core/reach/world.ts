@@ -26,6 +26,8 @@ export type Fault = (typeof faults)[number]
 /** What one search covers. Each fault happens at most as often as given, up to 7 times. */
 export interface Bounds extends Readonly<Partial<Record<Fault, number>>> {
   readonly hasArbiter?: boolean
+  /** A member that restarts uses a second, empty arbiter (docs/PROTOCOL.md#changing-the-arbiter). */
+  readonly hasNewArbiter?: boolean
   /** Start from an idle pair in sync, instead of two members that are down. */
   readonly isEstablished?: boolean
   /** A member that has ended restarts only once its peer has finished reacting to that. */
@@ -63,7 +65,9 @@ export interface World {
   readonly b: Side
   isLinkBroken: boolean
   isPartitioned: boolean
-  stored: Stored
+  /** The records of both arbiters. */
+  first: Stored
+  second: Stored
   /** Claims in transit whose senders have died or stopped. */
   orphans: Interned<{ swaps: readonly Swap[] }> | undefined
   /** The frames that were accepted or released in the newest history. */
@@ -88,7 +92,8 @@ export function firstWorld(): World {
     b: side(memberOf(deadMember('b', incarnationOf(20n)))),
     isLinkBroken: true,
     isPartitioned: false,
-    stored: intern({ record: undefined }),
+    first: intern({ record: undefined }),
+    second: intern({ record: undefined }),
     orphans: undefined,
     committed: intern({ history: undefined, frames: '' }),
     faults: 0,
@@ -97,15 +102,20 @@ export function firstWorld(): World {
 
 /** Spelled out, because this is several times faster than spreading. */
 export function copyOf(world: World): World {
-  const { isLinkBroken, isPartitioned, stored, orphans, committed, faults } = world
+  const { isLinkBroken, isPartitioned, first, second, orphans, committed, faults } = world
   const a = copyOfSide(world.a)
   const b = copyOfSide(world.b)
-  return { a, b, isLinkBroken, isPartitioned, stored, orphans, committed, faults }
+  return { a, b, isLinkBroken, isPartitioned, first, second, orphans, committed, faults }
 }
 
 function copyOfSide(side: Side): Side {
   const { member, heartbeat, inbound, request, isWithdrawn, reply, outdated } = side
   return { member, heartbeat, inbound, request, isWithdrawn, reply, outdated }
+}
+
+/** The record of the arbiter that `member` uses. */
+export function storedFor({ data }: Member, world: World): Stored {
+  return data.arbiter === 'first' ? world.first : world.second
 }
 
 export function peerOf(world: World, side: Side): Side {
@@ -140,7 +150,7 @@ export function isOutOfBounds({ a, b }: World, maxRequests: number): boolean {
 export function hashOf(world: World, multiplier: number): number {
   const flags = world.faults * 4 + (world.isLinkBroken ? 2 : 0) + (world.isPartitioned ? 1 : 0)
   let hash = mix(multiplier, flags, multiplier)
-  hash = mix(hash, world.stored.id, multiplier)
+  hash = mix(mix(hash, world.first.id, multiplier), world.second.id, multiplier)
   hash = mix(hash, world.orphans?.id ?? 0, multiplier)
   hash = mix(hash, world.committed.id, multiplier)
   return mixSide(mixSide(hash, world.a, multiplier), world.b, multiplier)

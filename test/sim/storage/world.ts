@@ -239,10 +239,7 @@ export class World {
     const member = this.pair.member(id)
     this.note(`close ${id}`)
     if (!member?.isBegun) return this.pair.kill(id)
-    member.act(() => {
-      this.network.onClosing(id)
-      member.close()
-    })
+    member.act(() => member.close(() => this.network.onClosing(id)))
   }
 
   /** Resolves once the processes have exited. */

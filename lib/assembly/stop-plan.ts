@@ -1,0 +1,54 @@
+/**
+ * The steps of a clean stop, which `Handover` carries out. Pure.
+ *
+ * 1. `serving`: the stop has just been requested.
+ * 2. `passing`: a service's `deliver` may call the service, so a primary with pending outputs
+ *    switches over while it still answers calls.
+ * 3. `closing`: calls are refused. A joining peer gets the state, that of a service is verified, and
+ *    a peer with other code gets the primary role. Then the core stops, which is a step-down.
+ */
+
+export type StopPhase = 'serving' | 'passing' | 'closing'
+
+export type StopStep = 'pass-outputs' | 'refuse-calls' | 'hand-over' | 'drain' | 'wait' | 'stop'
+
+export interface StopFacts {
+  /** Time in this phase, and `closeTimeoutMs`. */
+  readonly waitedMs: number
+  readonly timeoutMs: number
+  /** A successor could take pending outputs that may need this member's calls. */
+  readonly hasOutputsToPass: boolean
+  readonly isHandingOver: boolean
+  /** This member has stepped down, and has not seen its successor yet. */
+  readonly isFenced: boolean
+  /** What a peer that can take the state lacks: the role if its code differs, or else a verification. */
+  readonly peerNeeds: 'role' | 'verification' | undefined
+  /** A handover has ended in this phase. */
+  readonly hasTried: boolean
+  /** The peer has acknowledged every frame; `isReady`: as standby, with no claim pending. */
+  readonly isAcknowledged: boolean
+  readonly isReady: boolean
+  readonly hasQueuedInput: boolean
+  /** The peer is on its way to becoming the standby, and has neither failed nor been refused. */
+  readonly isPeerJoining: boolean
+}
+
+/** How long a closing primary lets its outputs drain for a switchover. It then steps down instead. */
+export const closingDrainMs = 2_000
+/** How long it lets queued inputs be numbered, which would otherwise be rejected. */
+const closingQueueMs = 100
+
+export function nextStopStep(phase: StopPhase, facts: StopFacts): StopStep {
+  const { waitedMs, timeoutMs, peerNeeds, hasTried } = facts
+  const hasTime = waitedMs < timeoutMs
+  if (phase === 'serving')
+    return facts.hasOutputsToPass && hasTime ? 'pass-outputs' : 'refuse-calls'
+  if (facts.isHandingOver) return 'wait'
+  if (phase === 'passing')
+    return facts.isFenced && hasTime && waitedMs < closingDrainMs ? 'wait' : 'refuse-calls'
+
+  const maySwitch = hasTried ? hasTime && !facts.isAcknowledged : hasTime || facts.isReady
+  const isDue = peerNeeds === 'role' ? maySwitch : peerNeeds === 'verification' && hasTime
+  if (isDue) return facts.hasQueuedInput && waitedMs < closingQueueMs ? 'drain' : 'hand-over'
+  return hasTime && facts.isPeerJoining ? 'wait' : 'stop'
+}
