@@ -46,7 +46,7 @@ async function runAll(options: Options, signal: AbortSignal): Promise<number> {
   }
   if (options.write !== undefined) {
     const parts = Object.entries(found).map(([name, findings]) => {
-      return [name, `${words}\n\n${findingsText(findings)}`] as const
+      return [name, `${words}\n\n${findingsText(findings, { showsTargets: false })}`] as const
     })
     writeDocument(options.write, new Map(parts))
     const kills = found['takeover']?.rows.filter((row) => /^kill -9(,|$)/.test(row.case))

@@ -127,7 +127,7 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
     rows: [joined, ...rows],
     targets: [],
     skipped: [],
-    notes: ['There is no target: no frame or output needs a round trip to the unit.'],
+    notes: ['No frame or output needs a round trip to the unit.'],
   }
 }
 

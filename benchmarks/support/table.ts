@@ -58,8 +58,8 @@ function tableOf(unit: Unit, rows: readonly Row[]): string {
   )
 }
 
-/** Everything that was found, a table for each unit. */
-export function findingsText({ rows, targets, skipped, notes }: Findings): string {
+/** Everything that was found, a table for each unit. Targets are plans, so the manual omits them. */
+export function findingsText({ rows, targets, skipped, notes }: Findings, { showsTargets = true } = {}): string {
   const units = [...new Set(rows.map(({ unit }) => unit))]
   const parts = units.map((unit) =>
     tableOf(
@@ -71,7 +71,8 @@ export function findingsText({ rows, targets, skipped, notes }: Findings): strin
     const lines = targets.map(({ what, figure: value, target, isMet }) => {
       return [what, figure(value), target, isMet ? 'met' : 'missed']
     })
-    parts.push(table(['metric', 'value', 'target', ''], lines))
+    const shown = (cells: readonly string[]) => cells.slice(0, showsTargets ? 4 : 2)
+    parts.push(table(shown(['metric', 'value', 'target', '']), lines.map(shown)))
   }
   const sentences = [
     ...skipped.map(({ subject, reason }) => `Skipped: ${subject}; ${reason}.`),
