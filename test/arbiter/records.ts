@@ -2,9 +2,9 @@
  * Records for tests: a fixed one, and a fast-check generator.
  */
 
-import fc from 'fast-check'
 import { epochOf, historyId, incarnationOf, type MemberId } from '#lib/util/branded.js'
 import { type ArbiterRecord, maxHolders } from '#lib/wire/record.js'
+import { fc } from '../support/fast-check.js'
 
 let claims = 0n
 

@@ -1,10 +1,10 @@
 /** Values survive the codec, and no input makes a decoder do worse than throw. */
 
-import fc from 'fast-check'
 import t from 'tap'
 import { Codec } from '#lib/calls/codec.js'
 import { packTexts, readFailure, readRequest, readResponse } from '#lib/calls/messages.js'
 import { checkStructure } from '#lib/calls/structure.js'
+import { fc } from '../support/fast-check.js'
 
 t.setTimeout(900_000)
 const codec = new Codec()

@@ -6,12 +6,12 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import fc from 'fast-check'
 import t, { type Test } from 'tap'
 import { ConfigError } from '#lib/api/errors.js'
 import { unitSettings } from '#lib/cli/commands/unit.js'
 import { witnessSettings } from '#lib/cli/commands/witness.js'
 import { memberSettings } from '#lib/cli/member-config.js'
+import { fc } from '../support/fast-check.js'
 import { change, changed, effort, fuzzSeconds } from '../wire/changes.js'
 
 const folder = mkdtempSync(join(tmpdir(), 'hp-any-settings-'))

@@ -3,7 +3,6 @@
  * decided without an exception, keeps the invariants, and leaves what it was given untouched.
  */
 
-import fc from 'fast-check'
 import t from 'tap'
 import type { Role } from '#lib/api/events.js'
 import type { CoreInput, Event, SyncLossReason, TimerName } from '#lib/core/event.js'
@@ -18,6 +17,7 @@ import {
   instant,
   millis,
 } from '#lib/util/branded.js'
+import { fc } from '../support/fast-check.js'
 import { empty, recovered, recovering, reporting, unusable } from './disks.js'
 import {
   type a,
@@ -238,7 +238,7 @@ t.test('any sequence of events is decided, and keeps the invariants', (t) => {
         }
       },
     ),
-    { numRuns: 300, seed: 20_261_122 },
+    { numRuns: 300 },
   )
   t.end()
 })

@@ -6,7 +6,6 @@
  */
 
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
 import t from 'tap'
 import { isPairError } from '#lib/api/errors.js'
 import type { BeatStatistics, Histogram } from '#lib/api/status.js'
@@ -14,6 +13,7 @@ import { decodeBoard } from '#lib/native/heartbeat.js'
 import { readStatistics, statisticsBetween } from '#lib/native/heartbeat-statistics.js'
 import { loadBinding } from '#lib/native/load.js'
 import { readPeerMarks } from '#lib/native/sent-marks.js'
+import { fc } from '../support/fast-check.js'
 import { effort, fuzzSeconds } from '../wire/changes.js'
 
 const binding = loadBinding()

@@ -3,10 +3,10 @@
  * on any bytes at any alignment.
  */
 
-import fc from 'fast-check'
 import t from 'tap'
 import { loadBinding } from '#lib/native/load.js'
 import { crc32c } from '#lib/wire/crc32c.js'
+import { fc } from '../support/fast-check.js'
 
 const binding = loadBinding()
 

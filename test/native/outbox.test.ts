@@ -4,7 +4,6 @@
  */
 
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
 import t from 'tap'
 import { isPairError } from '#lib/api/errors.js'
 import { loadBinding } from '#lib/native/load.js'
@@ -12,6 +11,7 @@ import { openOutbox } from '#lib/native/outbox.js'
 import type { OutboxPort, OutboxRecord } from '#lib/ports/outbox.js'
 import { openReferenceOutbox } from '#lib/sim/outbox.js'
 import { crc32c } from '#lib/wire/crc32c.js'
+import { fc } from '../support/fast-check.js'
 
 const limitBytes = 3 * 4096
 const channels = 3

@@ -9,6 +9,7 @@ import t, { type Test } from 'tap'
 import type { PairError } from '#lib/api/errors.js'
 import { openRegion, type RegionSettings } from '#lib/native/region.js'
 import type { RegionBasis, RegionPort } from '#lib/ports/region.js'
+import { fc } from '../support/fast-check.js'
 import { bySocket, connectedSockets, sideStreams, type Way } from './side-streams.js'
 
 const key = new Uint8Array(16).fill(3)
@@ -343,7 +344,7 @@ t.test('a failed allocation reports the total size', async (t) => {
 // goes wrong.
 t.test('two regions agree after any history', async (t) => {
   for (const isShadow of [false, true]) {
-    const seed = Math.floor(Math.random() * 2 ** 32)
+    const seed = fc.readConfigureGlobal().seed + Number(isShadow)
     t.comment(`seed ${seed}`)
     const random = generator(seed)
     let [sender, receiver] = [region(t, { isShadow }), region(t)]

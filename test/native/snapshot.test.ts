@@ -4,12 +4,12 @@
  */
 
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
 import t from 'tap'
 import { loadBinding } from '#lib/native/load.js'
 import { nativeSnapshot } from '#lib/native/snapshot.js'
 import type { ChunkReader, SnapshotPort } from '#lib/ports/outbox.js'
 import { referenceSnapshot } from '#lib/sim/snapshot.js'
+import { fc } from '../support/fast-check.js'
 
 const ports: [string, SnapshotPort][] = [
   ['addon', nativeSnapshot],

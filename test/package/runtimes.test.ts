@@ -124,6 +124,6 @@ for (const [name, [program, ...flags]] of Object.entries(runtimes)) {
 }
 
 t.test('tsx in NODE_OPTIONS reaches the child processes', async (t) => {
-  const tsx = pathToFileURL(await installTool('tsx@4', 'tsx/dist/loader.mjs'))
+  const tsx = pathToFileURL(await installTool('tsx@4.23.16', 'tsx/dist/loader.mjs'))
   await assertRunsTypeScript(t, { NODE_OPTIONS: `--import ${tsx}` }, 'export enum Side { Buy }')
 })

@@ -51,13 +51,13 @@ for (const connector of [mqtt({ url, output }), nats({ servers: url, output })])
 }
 `
 
-for (const version of ['this', 'the latest']) {
+for (const version of ['this', 'the current LTS of']) {
   t.test(`npm install, then npm ci, on ${version} Node.js`, async (t) => {
     const name = `node-linux-${process.arch}`
     const node =
       version === 'this'
         ? process.execPath
-        : await installTool(`${name}@latest`, `${name}/bin/node`)
+        : await installTool(`${name}@26.15.1`, `${name}/bin/node`)
     const app = new Project().withoutCompiler(node)
     await app.run('npm', 'install', tarball)
     await app.run('npm', 'ci')
@@ -115,14 +115,14 @@ t.test('the shipped declarations are complete', async (t) => {
 
 t.test('pnpm 9', async (t) => {
   const app = new Project().withoutCompiler()
-  const pnpm = await installTool('pnpm@9', 'pnpm/bin/pnpm.cjs')
+  const pnpm = await installTool('pnpm@9.15.9', 'pnpm/bin/pnpm.cjs')
   await app.run('node', pnpm, 'add', tarball, '--store-dir', app.path('store'))
   await assertSurvivesKill(t, app.quickStart())
 })
 
 t.test('a bundle says to mark hotpair external, which works', async (t) => {
   const app = copyInstalled()
-  const esbuild = await installTool('esbuild@0.25', '.bin/esbuild')
+  const esbuild = await installTool('esbuild@0.25.12', '.bin/esbuild')
   const bundle = (...args) => app.run(esbuild, '--bundle', '--platform=node', ...args)
   const [imports, body] = readFileSync(app.quickStart(), 'utf8').split(/(?<=from 'hotpair')/)
   const operator =

@@ -5,7 +5,6 @@
  * another language agrees. The format is compared with one envelope written out byte by byte.
  */
 
-import fc from 'fast-check'
 import t from 'tap'
 import {
   checksum,
@@ -14,6 +13,7 @@ import {
   encodeEnvelope,
   envelopeBytes,
 } from '#lib/receiver/index.js'
+import { fc } from '../support/fast-check.js'
 
 const encode = (text: string) => new TextEncoder().encode(text)
 
@@ -79,7 +79,7 @@ t.test('an envelope survives a round trip', async (t) => {
       t.strictSame(rest, expected)
       t.ok(Buffer.from(data).equals(sent))
     }),
-    { numRuns: 200, seed: 7 },
+    { numRuns: 200 },
   )
 })
 

@@ -3,7 +3,6 @@
  * late outputs, takeovers and receiver restarts.
  */
 
-import fc from 'fast-check'
 import t from 'tap'
 import {
   checksum,
@@ -12,6 +11,7 @@ import {
   type Receiver,
   type Verdict,
 } from '#lib/receiver/index.js'
+import { fc } from '../support/fast-check.js'
 
 const history = 'a'.repeat(32)
 const later = 'b'.repeat(32)
@@ -250,7 +250,7 @@ t.test('behind the helper a channel is one stream, whatever arrives how often', 
       Array.from(handedOn, (_, index) => index + 1),
     )
   }
-  fc.assert(fc.property(fc.array(arrival, { maxLength: 30 }), run), { numRuns: 500, seed: 11 })
+  fc.assert(fc.property(fc.array(arrival, { maxLength: 30 }), run), { numRuns: 500 })
   t.equal(seen.fork, 0)
   for (const type of ['new', 'known', 'gap', 'stale'] as const) {
     t.ok(seen[type] > 100, `${type} was met ${seen[type]} times`)

@@ -4,13 +4,13 @@
  */
 
 import { deepStrictEqual } from 'node:assert/strict'
-import fc from 'fast-check'
 import t from 'tap'
 import type { App, PlainApp } from '#lib/api/options.js'
 import { sharedState } from '#lib/api/shared-state.js'
 import { Player } from '#lib/replay/player.js'
 import type { Step } from '#lib/replay/steps.js'
 import { epochOf, historyId, instant } from '#lib/util/branded.js'
+import { fc } from '../support/fast-check.js'
 import { frameOf, history, journaled, limits, otherHistory, played, stepsIn } from './journaled.js'
 
 interface State {
@@ -105,7 +105,7 @@ t.test('a journal reproduces any sequence of replica operations', async (t) => {
     deepStrictEqual(held, [replica.current?.state, replica.timers.list()])
   }
   const operations = fc.array(operation, { minLength: 20, maxLength: 150, size: 'max' })
-  await fc.assert(fc.asyncProperty(operations, play), { seed: 20_261_218, numRuns: runs })
+  await fc.assert(fc.asyncProperty(operations, play), { numRuns: runs })
   t.ok(files > 1.5 * runs, `${files} files in ${runs} runs`)
 })
 

@@ -3,10 +3,10 @@
  * valid.
  */
 
-import fc from 'fast-check'
 import t from 'tap'
 import { type Step, stepsOf } from '#lib/replay/steps.js'
 import type { JournalEntry } from '#lib/wire/journal.js'
+import { fc } from '../support/fast-check.js'
 import { frameOf, history, otherHistory } from './journaled.js'
 
 const begin = { type: 'begin', state: 'image', history, frameNo: 4, snapshotBytes: 5 } as const
@@ -61,7 +61,7 @@ t.test('entries in any order make steps in the order of the frames that are ther
       maxSteps = Math.max(maxSteps, steps.length)
       return framesIn(steps) === (hasHistory ? framesIn(behind) : 0)
     }),
-    { seed: 20_261_220, numRuns: 500 },
+    { numRuns: 500 },
   )
   t.ok(maxSteps > 10, `${maxSteps} steps`)
 })

@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict'
 import { inspect, types } from 'node:util'
 import { deserialize, serialize } from 'node:v8'
-import fc from 'fast-check'
 import t from 'tap'
 import { draftOf } from '#lib/service/replicated/atomic/draft.js'
 import { Transaction } from '#lib/service/replicated/atomic/transaction.js'
 import { crc32c } from '#lib/wire/crc32c.js'
+import { fc } from '../support/fast-check.js'
 
 const isObject = (value) => typeof value === 'object' && value !== null
 const counting = (list) => list.fill(3, 0, 14).fill(5, 2, 9)

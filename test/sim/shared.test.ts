@@ -3,13 +3,13 @@
  * arrives, how much is sent, and what a broken transfer leaves. Copies of the bytes are the oracle.
  */
 
-import fc from 'fast-check'
 import t from 'tap'
 import type { PairError } from '#lib/api/errors.js'
 import type { RegionBasis, SideHandlers, SideStream } from '#lib/ports/region.js'
 import { VirtualClock } from '#lib/sim/clock.js'
 import { openReferenceRegion, pageBytes } from '#lib/sim/region.js'
 import { millis } from '#lib/util/branded.js'
+import { fc } from '../support/fast-check.js'
 
 const pages = 40
 
@@ -116,7 +116,7 @@ t.test('the receiver gets the region as it was when the transfer finished', asyn
       const { sent, taken } = await bench.load(nothing, { writes })
       t.ok(sent !== undefined && taken?.equals(bench.to.bytes))
     }),
-    { numRuns: 50, seed: 1 },
+    { numRuns: 50 },
   )
 })
 

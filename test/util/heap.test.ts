@@ -2,9 +2,9 @@
  * The heap against a sorted list, whatever is put in, taken out and dropped.
  */
 
-import fc from 'fast-check'
 import t from 'tap'
 import { Heap } from '#lib/util/heap.js'
+import { fc } from '../support/fast-check.js'
 
 type Operation = { readonly push: number } | 'shift' | 'drop odd ones' | 'clear'
 

@@ -6,13 +6,13 @@
  * few hundred runs.
  */
 
-import fc from 'fast-check'
+import { fc } from '../support/fast-check.js'
 
 export const fuzzSeconds = Number(process.env['FUZZ_SECONDS'] ?? 0)
 export const effort: fc.Parameters<unknown> =
   fuzzSeconds > 0
     ? { numRuns: 2 ** 30, interruptAfterTimeLimit: fuzzSeconds * 1_000 }
-    : { numRuns: 400, seed: 11 }
+    : { numRuns: 400 }
 
 /** At `at` so many bytes are taken away and others put in their place. */
 export interface Change {

@@ -3,7 +3,6 @@
  * compatibility result.
  */
 
-import fc from 'fast-check'
 import t from 'tap'
 import { incarnationOf } from '#lib/util/branded.js'
 import {
@@ -37,6 +36,7 @@ import {
   needsCertificates,
   observeSetting,
 } from '#lib/wire/settings.js'
+import { fc } from '../support/fast-check.js'
 
 const helloOf = (changes: Partial<Hello> = {}): Hello => ({
   protocol: 1,

@@ -4,7 +4,6 @@
  */
 
 import { deepStrictEqual, strictEqual } from 'node:assert/strict'
-import fc from 'fast-check'
 import t from 'tap'
 import { historyId, incarnationOf } from '#lib/util/branded.js'
 import { crc32c } from '#lib/wire/crc32c.js'
@@ -20,8 +19,9 @@ import {
 import { frameKinds } from '#lib/wire/message.js'
 import { PacketWriter } from '#lib/wire/packet.js'
 import { checkJournalStart, readJournalEntries } from '#lib/wire/read-journal.js'
+import { fc } from '../support/fast-check.js'
 
-const settings = { seed: 20_261_218, numRuns: 500 }
+const settings = { numRuns: 500 }
 const plainObject = { noNullPrototype: true } as const
 const u48 = fc.integer({ min: 0, max: 2 ** 48 - 1 })
 const u32 = fc.integer({ min: 0, max: 2 ** 32 - 1 })

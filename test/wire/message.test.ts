@@ -4,7 +4,6 @@
  */
 
 import { deepStrictEqual } from 'node:assert/strict'
-import fc from 'fast-check'
 import t from 'tap'
 import { problemKinds } from '#lib/api/problems.js'
 import { epochOf, historyId, incarnationOf } from '#lib/util/branded.js'
@@ -12,6 +11,7 @@ import { chunkBytes, packetLimit } from '#lib/wire/limits.js'
 import { frameKinds, type Message, messageType, writeMessage } from '#lib/wire/message.js'
 import { PacketDecoder, PacketWriter } from '#lib/wire/packet.js'
 import { readMessage } from '#lib/wire/read-message.js'
+import { fc } from '../support/fast-check.js'
 
 const plainObject = { noNullPrototype: true } as const
 const u48 = fc.integer({ min: 0, max: 2 ** 48 - 1 })
@@ -150,7 +150,7 @@ function bodyOf(written: Message): Uint8Array {
   return body
 }
 
-const settings = { seed: 20_261_122, numRuns: 1_000 }
+const settings = { numRuns: 1_000 }
 
 t.test('every message survives a round trip', (t) => {
   const seen = new Set<unknown>()

@@ -8,7 +8,6 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { serialize } from 'node:v8'
-import fc from 'fast-check'
 import t from 'tap'
 import { isPairError } from '#lib/api/errors.js'
 import { parseRange, parseSwap, parseToken } from '#lib/arbiter/etcd/messages.js'
@@ -34,6 +33,7 @@ import { readMessage } from '#lib/wire/read-message.js'
 import { decodeRecord, encodeRecord } from '#lib/wire/record.js'
 import { decodeRecordFile, encodeRecordFile } from '#lib/wire/record-file.js'
 import { decodeWitnessRequest, decodeWitnessResponse, encodeWitness } from '#lib/wire/witness.js'
+import { fc } from '../support/fast-check.js'
 import { change, changed, effort, fuzzSeconds } from './changes.js'
 
 const history = historyId('0123456789abcdef0123456789abcdef')

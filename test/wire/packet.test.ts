@@ -4,10 +4,10 @@
  * handed over is touched again.
  */
 
-import fc from 'fast-check'
 import t from 'tap'
 import { BodyReader } from '#lib/wire/body.js'
 import { maxU48, PacketDecoder, PacketWriter, packetHeaderBytes } from '#lib/wire/packet.js'
+import { fc } from '../support/fast-check.js'
 
 const limit = 1_000
 

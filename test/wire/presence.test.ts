@@ -4,7 +4,6 @@
  */
 
 import { deepStrictEqual, strictEqual } from 'node:assert/strict'
-import fc from 'fast-check'
 import t from 'tap'
 import type { Mode, ResyncReason, Role } from '#lib/api/events.js'
 import { presenceOf } from '#lib/core/presence.js'
@@ -14,6 +13,7 @@ import { epochOf, historyId, incarnationOf, millis } from '#lib/util/branded.js'
 import { historyFromBytes, historyToBytes } from '#lib/wire/fields.js'
 import { decodePresence, encodePresence, presenceBytes } from '#lib/wire/presence.js'
 import { configOf } from '../core/states.js'
+import { fc } from '../support/fast-check.js'
 
 const roles: readonly Role[] = ['starting', 'loading', 'standby', 'primary', 'fenced', 'stopped']
 const reasons: readonly ResyncReason[] = [
@@ -103,7 +103,7 @@ function startingWith(stored: StoredState): Presence {
   return presenceOf({ ...initialState(7n), stored }, configOf('a'))
 }
 
-const settings = { seed: 20_261_122, numRuns: 1_000 }
+const settings = { numRuns: 1_000 }
 const some: Presence = {
   role: 'primary',
   mode: 'paired',

@@ -3,12 +3,12 @@
  */
 
 import { deepStrictEqual } from 'node:assert/strict'
-import fc from 'fast-check'
 import t from 'tap'
 import { crc32c } from '#lib/wire/crc32c.js'
 import { decodeRecordFile, encodeRecordFile } from '#lib/wire/record-file.js'
+import { fc } from '../support/fast-check.js'
 
-const settings = { seed: 20_261_123, numRuns: 500 }
+const settings = { numRuns: 500 }
 const by = fc.constantFrom('witness' as const, 'member' as const)
 const pair = fc.string({ minLength: 1, maxLength: 64, unit: 'binary' })
 

@@ -4,7 +4,6 @@
  */
 
 import { deepStrictEqual, strictEqual } from 'node:assert/strict'
-import fc from 'fast-check'
 import t from 'tap'
 import { epochOf, historyId, incarnationOf } from '#lib/util/branded.js'
 import { crc32c } from '#lib/wire/crc32c.js'
@@ -18,8 +17,9 @@ import {
   maxRecordBytes,
 } from '#lib/wire/record.js'
 import { recordOf, records } from '../arbiter/records.js'
+import { fc } from '../support/fast-check.js'
 
-const settings = { seed: 20_261_123, numRuns: 1_000 }
+const settings = { numRuns: 1_000 }
 
 function sealed(bytes: Uint8Array): Uint8Array {
   const end = bytes.length - 4

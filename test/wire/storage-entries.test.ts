@@ -4,7 +4,6 @@
  */
 
 import { deepStrictEqual } from 'node:assert/strict'
-import fc from 'fast-check'
 import t from 'tap'
 import { historyId } from '#lib/util/branded.js'
 import { crc32c } from '#lib/wire/crc32c.js'
@@ -25,6 +24,7 @@ import {
   storageVersionOf,
   writeStorageEntry,
 } from '#lib/wire/storage-entries.js'
+import { fc } from '../support/fast-check.js'
 
 const id = historyId('0123456789abcdef0123456789abcdef')
 const end = { epoch: 103, frameEpoch: 101, frames: 0x0605_0403_0201 }
@@ -172,7 +172,7 @@ t.test('entries round-trip, however the file is split into chunks', async (t) =>
     deepStrictEqual(read.entries.map(withPlainBytes), entries)
     deepStrictEqual([read.intactBytes, read.isDamaged], [file.length, false])
   })
-  t.doesNotThrow(() => fc.assert(property, { seed: 20_261_226, numRuns: 200 }))
+  t.doesNotThrow(() => fc.assert(property, { numRuns: 200 }))
 })
 
 function withPlainBytes(entry: StorageEntry): StorageEntry {

@@ -1,13 +1,13 @@
 /** The data link's messages about `storage`: fixed bytes, round trips and invalid input. */
 
 import { deepStrictEqual } from 'node:assert/strict'
-import fc from 'fast-check'
 import t from 'tap'
 import { epochOf, historyId } from '#lib/util/branded.js'
 import { writeMessage } from '#lib/wire/message.js'
 import { maxU48, PacketWriter, packetHeaderBytes } from '#lib/wire/packet.js'
 import { readMessage } from '#lib/wire/read-message.js'
 import type { StorageMessage } from '#lib/wire/storage-messages.js'
+import { fc } from '../support/fast-check.js'
 import { change, changed, effort } from './changes.js'
 
 const history = historyId('0123456789abcdef0123456789abcdef')
@@ -93,7 +93,7 @@ t.test('every message round-trips', async (t) => {
     ]
     deepStrictEqual(messages.map(bodyOf).map(readMessage), messages)
   })
-  t.doesNotThrow(() => fc.assert(property, { seed: 20_261_226, numRuns: 200 }))
+  t.doesNotThrow(() => fc.assert(property, { numRuns: 200 }))
 })
 
 t.test('a damaged message is rejected, or read as exactly its bytes', async (t) => {

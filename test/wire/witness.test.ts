@@ -4,7 +4,6 @@
  */
 
 import { deepStrictEqual, strictEqual } from 'node:assert/strict'
-import fc from 'fast-check'
 import t from 'tap'
 import { encodeRecord, maxHolders } from '#lib/wire/record.js'
 import {
@@ -16,8 +15,9 @@ import {
   type WitnessResponse,
 } from '#lib/wire/witness.js'
 import { recordOf, records } from '../arbiter/records.js'
+import { fc } from '../support/fast-check.js'
 
-const settings = { seed: 20_261_123, numRuns: 500 }
+const settings = { numRuns: 500 }
 const number = fc.integer({ min: 0, max: 2 ** 32 - 1 })
 const record = fc.oneof(fc.constant(new Uint8Array(0)), records.map(encodeRecord))
 const pair = fc.string({ minLength: 1, maxLength: 64, unit: 'binary' })

@@ -3,7 +3,6 @@
  * worse measurements never make them tighter.
  */
 
-import fc from 'fast-check'
 import t from 'tap'
 import {
   minHangMs,
@@ -12,6 +11,7 @@ import {
   type WorstCase,
 } from '#lib/cli/commands/doctor-analysis.js'
 import { parseMemberOptions } from '#lib/config/index.js'
+import { fc } from '../../support/fast-check.js'
 
 const idle: WorstCase = {
   delayMs: 0.4,

@@ -1,6 +1,5 @@
 /** The diagnosis of `hotpair doctor`: faults, the limiting factor, and the printed report. */
 
-import fc from 'fast-check'
 import t from 'tap'
 import { doctorText } from '#lib/cli/commands/doctor.js'
 import {
@@ -9,6 +8,7 @@ import {
   type Hosts,
   type MeasuredHost,
 } from '#lib/cli/commands/doctor-analysis.js'
+import { fc } from '../../support/fast-check.js'
 import { deadLink, hostsOf, linkOf, spans } from '../hosts.js'
 
 const defaults = { heartbeatMs: 100, windowMs: 500, hangAfterMs: 500 }

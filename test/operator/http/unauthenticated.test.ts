@@ -5,11 +5,11 @@
 
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
-import fc from 'fast-check'
 import type { Member } from 'hotpair'
 import { type Operator, serveOperator } from 'hotpair/operator'
 import t, { type Test } from 'tap'
 import { type Count, echo, open, optionsOf, portsOfPair } from '../../member/support.js'
+import { fc } from '../../support/fast-check.js'
 import { change, changed, effort, fuzzSeconds } from '../../wire/changes.js'
 import { ask, token } from '../support.js'
 
