@@ -36,8 +36,11 @@ file(STRINGS native/sources.txt source_lines REGEX "^(core|addon) ")
 set(core_sources)
 set(addon_sources)
 foreach(line IN LISTS source_lines)
-  string(REGEX MATCH "^(core|addon) (.+)$" _ "${line}")
+  string(REGEX MATCH "^(core|addon) (native/([a-z]+)/[^ ]+) ?(.*)$" _ "${line}")
   list(APPEND ${CMAKE_MATCH_1}_sources ${CMAKE_MATCH_2})
+  set(unit ${CMAKE_MATCH_4} ${CMAKE_MATCH_3})
+  list(GET unit 0 unit)
+  set_source_files_properties(${CMAKE_MATCH_2} PROPERTIES UNITY_GROUP ${unit})
 endforeach()
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS native/sources.txt)
 
@@ -46,10 +49,11 @@ add_library(core STATIC ${core_sources})
 target_include_directories(core PUBLIC native)
 target_link_libraries(core PUBLIC Threads::Threads)
 
-# The ASan build runs for every change, so it precompiles headers. The plain build must still find
-# a missing include, and with TSan they make g++ 12 warn falsely about std::string.
+# The ASan build runs for every change, so it compiles the units of binding.gyp and precompiles headers.
+# The plain build must still find a missing include, and with TSan g++ 12 would warn falsely about std::string.
 set(common_headers <algorithm> <array> <atomic> <memory> <optional> <span> <string> <vector>)
 if(HOTPAIR_SANITIZE MATCHES address)
+  set_target_properties(core PROPERTIES UNITY_BUILD ON UNITY_BUILD_MODE GROUP)
   target_precompile_headers(core PRIVATE ${common_headers})
 endif()
 
@@ -71,7 +75,7 @@ if(CMAKE_JS_VERSION)
     NODE_API_SWALLOW_UNTHROWABLE_EXCEPTIONS)
   target_link_libraries(${PROJECT_NAME} PRIVATE core ${CMAKE_JS_LIB})
   if(HOTPAIR_SANITIZE MATCHES address)
-    target_precompile_headers(${PROJECT_NAME} PRIVATE ${common_headers} native/addon/napi_clean.hpp)
+    set_target_properties(${PROJECT_NAME} PROPERTIES UNITY_BUILD ON UNITY_BUILD_MODE GROUP)
   endif()
 endif()
 

@@ -3,7 +3,7 @@
 {
   "targets": [{
     "target_name": "hotpair",
-    "sources": ["<!@(node native/sources.cjs)"],
+    "sources": ["<!@(node native/sources.cjs build/units)"],
     "include_dirs": ["native", "<!(node -p \"require('node-addon-api').include_dir\")"],
     "defines": ["NAPI_VERSION=8", "NAPI_DISABLE_CPP_EXCEPTIONS",
       "NODE_API_SWALLOW_UNTHROWABLE_EXCEPTIONS"],

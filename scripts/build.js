@@ -29,6 +29,7 @@ const parts = {
         'lib',
         'binding.gyp',
         'package.json',
+        'scripts/bundle.js',
         'scripts/copy-page.js',
         'scripts/hide-declarations.js',
         ...compiler,
@@ -37,6 +38,7 @@ const parts = {
       build() {
         run('tsc', ['-p', 'tsconfig.json'])
         run('tsc', ['-p', 'lib/operator/page'])
+        run(process.execPath, ['--min-semi-space-size=64', 'scripts/bundle.js'])
         run(process.execPath, ['scripts/copy-page.js'])
         run(process.execPath, ['scripts/hide-declarations.js'])
         chmodSync(join(root, 'dist/cli/main.js'), 0o755)

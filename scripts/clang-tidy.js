@@ -3,7 +3,7 @@
  * The older files are listed in clang-tidy-exempt.txt, so this also works in a shallow clone.
  */
 import { execFile } from 'node:child_process'
-import { readdirSync, readFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
@@ -27,16 +27,37 @@ const flags = [
   `-isystem${resolve(process.execPath, '../../include/node')}`,
 ]
 
+/**
+ * The analyzer sees only a main file, so it runs for each. The other checks spend most of their time
+ * in system headers, so they run once for all of the library.
+ *
+ * @returns {string[][]}
+ */
+function runs() {
+  const library = files.filter((file) => /^native\/(?!test|fuzz)/.test(file))
+  const unit = '.cache/clang-tidy.cpp'
+  mkdirSync(join(root, '.cache'), { recursive: true })
+  const includes = library.map((file) => `#include "${file.slice('native/'.length)}" // NOLINT\n`)
+  writeFileSync(join(root, unit), includes.join(''))
+  return [
+    ...files.filter((file) => !library.includes(file)).map((file) => [file]),
+    [unit, '--checks=-clang-analyzer-*', `--header-filter=(${library.join('|')})$`],
+    ...library.map((file) => [file, '--checks=-*,clang-analyzer-*']),
+  ]
+}
+
 await main(async () => {
-  const remaining = files.values()
+  const remaining = runs().values()
   /** @type {string[]} */
   const findings = []
   const work = async () => {
-    for (const file of remaining) {
+    for (const args of remaining) {
       const options = { cwd: root, maxBuffer: 2 ** 28 }
-      await promisify(execFile)('clang-tidy-19', ['--quiet', file, '--', ...flags], options).catch(
-        ({ stdout = '', message }) => findings.push(`${stdout}${message}`),
-      )
+      await promisify(execFile)(
+        'clang-tidy-19',
+        ['--quiet', ...args, '--', ...flags],
+        options,
+      ).catch(({ stdout = '', message }) => findings.push(`${stdout}${message}`))
     }
   }
   await Promise.all(Array.from({ length: availableParallelism() }, work))

@@ -23,4 +23,4 @@ for (const path of needed) {
 }
 
 const kept = [...needed].map((path) => `!/${relative(dist, path)}`).sort()
-writeFileSync(join(dist, '.npmignore'), `${['*.d.ts', ...kept].join('\n')}\n`)
+writeFileSync(join(dist, '.npmignore'), `${['/modules', '*.d.ts', ...kept].join('\n')}\n`)

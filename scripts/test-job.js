@@ -17,7 +17,7 @@ process.on('exit', () => groups.forEach(killGroup))
 
 /**
  * @param {import('./test-suites.js').Job} job
- * @returns {Promise<Counts & { output: string }>}
+ * @returns {Promise<Counts & { output: string, cpuSeconds: number }>}
  */
 export async function runJob({ name, node = process.execPath, args, env, needsSummary }) {
   mkdirSync(logs, { recursive: true })
@@ -36,17 +36,19 @@ export async function runJob({ name, node = process.execPath, args, env, needsSu
   if (child.pid) groups.add(child.pid)
   const [code, signal] = await once(child, 'exit')
   if (child.pid) killGroup(child.pid)
+  const cpuSeconds = takeChildTime()
 
   const output = `${readFileSync(path, 'utf8')}\nended with ${signal ?? `exit code ${code}`}`
   const { passed, failed, skipped } = summaryIn(output)
   const isEmpty = passed + failed + skipped === 0
   if (code !== 0 || (isEmpty && needsSummary))
-    return { passed, failed: failed || 1, skipped, output }
-  return { passed: isEmpty ? 1 : passed, failed, skipped, output }
+    return { passed, failed: failed || 1, skipped, output, cpuSeconds }
+  return { passed: isEmpty ? 1 : passed, failed, skipped, output, cpuSeconds }
 }
 
 /**
- * Reads tap's closing comment, or a closing line `N passed, N failed, N skipped`.
+ * Reads a closing line `N passed, N failed, N skipped`, or counts the top-level tests of a complete
+ * TAP stream. The assertions of a file outside any test count as one test.
  *
  * @param {string} output
  * @returns {Counts}
@@ -56,7 +58,35 @@ function summaryIn(output) {
   /** @type {(word: string) => number} */
   const count = (word) =>
     Number(new RegExp(`(?<=${word}: )\\d+|\\d+(?= ${word})`).exec(line)?.[0] ?? 0)
-  return { passed: count('pass'), failed: count('fail'), skipped: count('skip') + count('todo') }
+  const counts = {
+    passed: count('pass'),
+    failed: count('fail'),
+    skipped: count('skip') + count('todo'),
+  }
+  if (!line.startsWith('#') || count('total') === 0) return counts
+  const results = output.split(/^# file: /m).flatMap((file) => {
+    const lines = file.match(/^(not )?ok \d+(?!.*# (SKIP|TODO)).*/gm) ?? []
+    const loose = lines.filter((each) => !each.includes('# time='))
+    // 'not ok' sorts first.
+    return [...lines.filter((each) => each.includes('# time=')), ...loose.sort().slice(0, 1)]
+  })
+  const passed = results.filter((each) => each.startsWith('ok')).length
+  return { ...counts, passed, failed: Math.max(results.length - passed, Math.sign(counts.failed)) }
+}
+
+let childTicks = 0
+
+/**
+ * The processor seconds of the children that have ended since the last call. Only Linux has them.
+ *
+ * @returns {number}
+ */
+function takeChildTime() {
+  if (process.platform !== 'linux') return Number.NaN
+  const [user, system] = readFileSync('/proc/self/stat', 'utf8').split(' ').slice(15)
+  const before = childTicks
+  childTicks = Number(user) + Number(system)
+  return (childTicks - before) / 100
 }
 
 /**

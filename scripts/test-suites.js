@@ -1,5 +1,5 @@
 /** Assigns every test file and check to one suite. docs/TESTING.md describes the suites. */
-import { readdirSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { root } from './command.js'
@@ -10,6 +10,7 @@ import { root } from './command.js'
  * @property {readonly string[]} args
  * @property {string} [node] The executable, if not that of this process.
  * @property {NodeJS.ProcessEnv} [env]
+ * @property {'computing' | 'timed' | undefined} [lane] A timed job waits for the earlier computing ones.
  * @property {boolean} [needsSummary] It fails unless it prints how many tests it ran.
  *
  * @typedef {object} Suite
@@ -69,13 +70,26 @@ const assignments = [
   ['integration', 'sim/journal', 'sim/bounds', 'sim/limits', 'sim/timers'],
 ]
 
-/** Started first, so that no long job is left running alone at the end. */
-const longest =
-  /^(sim\/(scenarios|swarm|storage\/seeds)|package\/|compat\/|process\/(demo|former|service|storage))/
+/** These only compile or simulate, and keep a processor busy. */
+const computing = /^(package\/(?!runtimes)|tidy\/|core\/|sim\/)/
+/** These test timeouts with short windows, so they start after those. */
+const timed = /^(native\/hang|process\/(demo|faults|on-hang|retime|unit))/
+/** Started early, so that no long job is left running alone at the end. */
+const longest = /^(compat\/|process\/(former|service|storage))/
+/** Files that start no pair. Those with the same match share a process. */
+const pure =
+  /^(core|wire|server|cli|replay|files|peer|arbiter)\/|^(?=(agree|api|calls|config|health|mqtt|nats|nemesis|receiver|storage|unit|util)\/)|^operator\/(?=text|event-log|system-stats|http\/refusals|page\/(contrast|series))/
+/** A file that configures its root test needs a process of its own. */
+const usesRoot =
+  /^(const .* = )?t\.(teardown|before|after|jobs|setTimeout|plan|capture|intercept|testdir)/m
 /** Tests whose coverage counts. Collecting it slows a test down, so the others run without. */
 const covering = /^(core|wire)\//
 export const coverageFolder = join(root, '.cache/coverage')
-const withCoverage = { NODE_V8_COVERAGE: coverageFolder }
+const withCoverage = {
+  NODE_V8_COVERAGE: coverageFolder,
+  NODE_OPTIONS: '--conditions=hotpair-modules',
+  HOTPAIR_PREBUILD: root,
+}
 /** Saves 0.1 s a process from Node.js 22, but makes coverage imprecise. */
 const withCompileCache = { NODE_COMPILE_CACHE: join(root, '.cache/compiled') }
 /** With extra certificates, Node.js parses its whole trust store at each start: 0.1 s a process. */
@@ -93,20 +107,50 @@ const suiteOf = ({ name }) =>
   assignments.find(([, ...prefixes]) => prefixes.some((each) => name.startsWith(each)))?.[0] ??
   'quick'
 
+/** @type {(name: string) => number} */
+const orderOf = (name) =>
+  computing.test(name) ? 0 : timed.test(name) ? 2 : longest.test(name) ? 1 : 3
+
 /** @type {readonly Job[]} */
 const files = readdirSync(join(root, 'build-dev/test'), { recursive: true, encoding: 'utf8' })
   .filter((name) => name.endsWith('.test.js'))
   .sort()
-  .sort((a, b) => Number(longest.test(b)) - Number(longest.test(a)))
+  .sort((a, b) => orderOf(a) - orderOf(b))
   .map((name) => ({
     name,
     args: [...(name.startsWith('sim/') ? withoutAsyncHooks : []), `build-dev/test/${name}`],
+    lane: computing.test(name) ? 'computing' : timed.test(name) ? 'timed' : undefined,
     env: needsRegistry.test(name) ? {} : offline,
     needsSummary: true,
   }))
 
 /** @type {(suite: string) => Job[]} */
 const filesOf = (suite) => files.filter((job) => suiteOf(job) === suite)
+
+/**
+ * @param {readonly Job[]} jobs
+ * @param {RegExp} [folders] Limits the sharing.
+ * @returns {Job[]}
+ */
+function sharingProcesses(jobs, folders = /./) {
+  /** @type {Map<string, Job>} */
+  const groups = new Map()
+  for (const job of jobs) {
+    const path = `build-dev/test/${job.name}`
+    const [folder] = (folders.test(job.name) && pure.exec(job.name)) || []
+    if (folder === undefined || usesRoot.test(readFileSync(join(root, path), 'utf8'))) {
+      groups.set(job.name, job)
+      continue
+    }
+    const { args = [...withoutAsyncHooks, 'scripts/test-group.js'] } = groups.get(folder) ?? {}
+    groups.set(folder, {
+      ...job,
+      name: folder ? `${folder}*` : 'small folders',
+      args: [...args, path],
+    })
+  }
+  return [...groups.values()]
+}
 
 /** `.ci/install-tools full` puts the server there. */
 const newerNats = { HOTPAIR_TEST_NATS: '/opt/hotpair-nats/usr/sbin' }
@@ -125,9 +169,6 @@ const quickOnEachNode = ['26', '24', '20'].map((major) => {
   }
 })
 
-/** The files of the full suite that only compile or simulate. */
-const computing = /^(package\/(release|git)|tidy\/|core\/|sim\/)/
-
 const sim = 'build-dev/test/sim/swarm/main.js'
 const demo = 'build-dev/examples/demo/main.js'
 
@@ -136,7 +177,7 @@ export const suites = {
   lint: { concurrency, jobs: filesOf('lint') },
   quick: {
     concurrency,
-    jobs: filesOf('quick').map((job) => ({
+    jobs: sharingProcesses(filesOf('quick')).map((job) => ({
       ...job,
       env: { ...job.env, ...(covering.test(job.name) ? withCoverage : withCompileCache) },
     })),
@@ -144,16 +185,19 @@ export const suites = {
       // The two excluded modules hold only types.
       command(
         '100 % coverage of lib/core and lib/wire',
-        `node_modules/.bin/c8 report --100 --all --src=dist --skip-full --temp-directory=.cache/coverage
-          --include=dist/core/**/*.js --include=dist/wire/**/*.js
-          --exclude=dist/core/event.js --exclude=dist/core/state.js`,
+        `node_modules/.bin/c8 report --100 --all --src=dist/modules --skip-full --temp-directory=.cache/coverage
+          --include=dist/modules/core/**/*.js --include=dist/modules/wire/**/*.js
+          --exclude=dist/modules/core/event.js --exclude=dist/modules/core/state.js`,
       ),
     ],
   },
   integration: {
     // Running pairs and browsers use processor time for as long as they are kept waiting.
     concurrency: concurrency - 1,
-    jobs: [command('seeds 21 to 60', `${sim} --seed 21 --seeds 40`), ...filesOf('integration')],
+    jobs: [
+      command('seeds 21 to 60', `${sim} --seed 21 --seeds 40`),
+      ...sharingProcesses(filesOf('integration'), /^operator/),
+    ],
   },
   full: {
     concurrency: 1,

@@ -1,5 +1,5 @@
 /**
- * Runs a test suite and ends with `N passed, N failed, N skipped`.
+ * Runs a test suite and ends with `N passed, N failed, N skipped`, which counts tests.
  *
  *   node scripts/test.js [--suite quick] [--env NAME=VALUE]... [PATH]...
  *
@@ -25,13 +25,15 @@ const failures = []
  */
 async function runAndReport(job, { failsOnSkip }) {
   const start = performance.now()
-  const { passed, failed, skipped, output } = await runJob(job)
+  const { passed, failed, skipped, output, cpuSeconds } = await runJob(job)
   const faults = failed + (failsOnSkip ? skipped : 0)
   total.passed += passed
   total.failed += faults
   total.skipped += failsOnSkip ? 0 : skipped
   const seconds = ((performance.now() - start) / 1000).toFixed(1).padStart(6)
-  console.log(`${faults > 0 ? 'FAIL' : 'ok  '} ${seconds} s  ${job.name}`)
+  console.log(
+    `${faults > 0 ? 'FAIL' : 'ok  '} ${seconds} s ${cpuSeconds.toFixed(1).padStart(5)} s CPU  ${job.name}`,
+  )
   for (const skip of output.match(/ok \d+ .*# SKIP.*/g) ?? []) console.log(`  | ${skip}`)
   if (faults === 0) return
   failures.push(`# failed: ${job.name} ${/(?<=not ok \d+ ).*/.exec(output) ?? ''}`)
@@ -55,8 +57,15 @@ await main(async () => {
   if (suite.after) rmSync(coverageFolder, { recursive: true, force: true })
 
   const queue = suite.jobs.values()
+  /** @type {Promise<void>[]} */
+  const computations = []
   const work = async () => {
-    for (const job of queue) await runAndReport({ ...job, env: { ...job.env, ...env } }, suite)
+    for (const job of queue) {
+      if (job.lane === 'timed') await Promise.all(computations)
+      const ended = runAndReport({ ...job, env: { ...job.env, ...env } }, suite)
+      if (job.lane === 'computing') computations.push(ended)
+      await ended
+    }
   }
   await Promise.all(Array.from({ length: suite.concurrency }, work))
   for (const job of suite.after ?? []) await runAndReport(job, suite)

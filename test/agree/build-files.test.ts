@@ -53,6 +53,7 @@ t.test('native/sources.txt lists every C++ source once, and as what it is', asyn
   const listed = read('native/sources.txt')
     .split('\n')
     .filter((line) => line !== '' && !line.startsWith('#'))
+    .map((line) => line.split(' ', 2).join(' '))
   const present = readdirSync(join(root, 'native'), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.cpp') && !/^(test|fuzz)\//.test(name))
     .map((name) => `${name.startsWith('addon/') ? 'addon' : 'core'} native/${name}`)

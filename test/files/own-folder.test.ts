@@ -43,7 +43,10 @@ t.test("another user's volume must be writable through one of our groups", asRoo
 t.test('a user without a passwd entry has a default folder', asRoot, async (t) => {
   // Some builds of Node.js 20 disable seteuid(). That user may be unable to enter the folders of the
   // checkout or of Node.js, so the child uses neither path.
-  const source = readFileSync(new URL('../../../dist/files/own-folder.js', import.meta.url), 'utf8')
+  const source = readFileSync(
+    new URL('../../../dist/modules/files/own-folder.js', import.meta.url),
+    'utf8',
+  )
   const script = `${source}\nprocess.stdout.write(defaultUserFolder())`
   const options = { uid: unnamed, cwd: '/', env: { TMPDIR: home }, encoding: 'utf8' } as const
   const folder = execFileSync('/proc/self/exe', ['--input-type=module', '-e', script], options)
