@@ -279,3 +279,7 @@ export function asPairError(thrown: unknown, code: ErrorCode): PairError {
   if (thrown instanceof PairError) return thrown
   return new PairError(code, reasonOf(thrown), { cause: thrown })
 }
+
+export function isErrorCode(code: unknown): code is ErrorCode {
+  return typeof code === 'string' && Object.hasOwn(errorCodes, code)
+}

@@ -4,20 +4,12 @@
 
 import type { ArbiterConfig, WitnessConfig } from '../config/arbiter.js'
 import type { ArbiterPort } from '../ports/arbiter.js'
-import type { ClockPort } from '../ports/clock.js'
-import { type MemberId, millis } from '../util/branded.js'
+import { millis } from '../util/branded.js'
+import type { WitnessClientOptions } from './witness/client.js'
 import { WitnessClient } from './witness/client.js'
 
 /** The member that uses the arbiter. */
-interface ArbiterContext {
-  readonly pair: string
-  readonly member: MemberId
-  /** The pair's secret, if any; two during a rotation. */
-  readonly secrets: readonly string[]
-  readonly clock: ClockPort
-  /** Returns a number in [0, 1), for backoff jitter. */
-  readonly random: () => number
-}
+type ArbiterContext = Omit<WitnessClientOptions, 'address' | 'timeout'>
 
 export function openWitness(
   { address, timeoutMs }: WitnessConfig,

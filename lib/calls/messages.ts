@@ -4,7 +4,7 @@
  * journals hold them too: never renumber a type or a kind. Readers ignore further fields.
  */
 
-import { CallError, type CallOutcome, type ErrorCode, errorCodes } from '../api/errors.js'
+import { CallError, type CallOutcome, type ErrorCode, isErrorCode } from '../api/errors.js'
 import { checkString, invalidValue } from '../config/check.js'
 import type { Codec } from './codec.js'
 import { malformed } from './structure.js'
@@ -420,8 +420,7 @@ export function readFailure(codec: Codec, reply: string): CallError {
 
 /** A newer member may send a code that this client does not know. */
 function knownCode(code: string): ErrorCode {
-  // `errorCodes` has exactly the keys of `ErrorCode`.
-  return Object.hasOwn(errorCodes, code) ? (code as ErrorCode) : 'ERR_HOTPAIR_CLIENT_PROTOCOL'
+  return isErrorCode(code) ? code : 'ERR_HOTPAIR_CLIENT_PROTOCOL'
 }
 
 /** Validates the idempotency key of a call or an effect. Throws ConfigError. */

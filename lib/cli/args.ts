@@ -2,11 +2,11 @@
 
 import { type ParseArgsConfig, parseArgs } from 'node:util'
 import { ConfigError, reasonOf } from '../api/errors.js'
-import { invalidValue } from '../config/check.js'
+import { checkBoolean } from '../config/check.js'
 import { printableBlock } from '../util/printable.js'
 
 /** Every command accepts these, even one whose output is always JSON. */
-export const commonFlags = {
+const commonFlags = {
   json: { type: 'boolean', default: false },
   help: { type: 'boolean', short: 'h', default: false },
 } as const
@@ -33,14 +33,18 @@ export function parseOrExit<Parsed>(parse: () => Parsed, usage: string): Parsed 
   }
 }
 
-/** Like `parseArgs`, but throws ConfigError. */
-export function parseFlags<const Config extends ParseArgsConfig>(
-  config: Config,
-): ReturnType<typeof parseArgs<Config>> {
+/** Like `parseArgs`, but adds the common flags and throws ConfigError. */
+export function parseFlags<const Flags extends ParseArgsConfig['options']>(
+  args: readonly string[],
+  flags: Flags,
+  { allowPositionals = true }: { readonly allowPositionals?: boolean } = {},
+): ReturnType<typeof parseArgs<{ options: Flags & typeof commonFlags; allowPositionals: true }>> {
+  const options = { ...flags, ...commonFlags }
   try {
-    return parseArgs(config)
+    // Without positionals the list is empty.
+    return parseArgs({ args: [...args], options, allowPositionals: allowPositionals as true })
   } catch (error) {
-    throw new ConfigError('arguments', describeParseError(error, Object.keys(config.options ?? {})))
+    throw new ConfigError('arguments', describeParseError(error, Object.keys(options)))
   }
 }
 
@@ -64,9 +68,7 @@ export function integerFlag(name: string, given: string | undefined, bounds: Bou
 
 /** An on/off key of a settings file; false if absent. Throws ConfigError. */
 export function flag(key: string, value: unknown): boolean {
-  if (value === undefined) return false
-  if (typeof value !== 'boolean') throw invalidValue(key, 'must be true or false', value)
-  return value
+  return value !== undefined && checkBoolean(key, value)
 }
 
 /** The choice of which `typed` is a misspelling or a unique prefix, if there is one. */

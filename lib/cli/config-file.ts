@@ -12,7 +12,7 @@ import {
 } from '../config/check.js'
 import { decodeText, encodingProblem } from '../config/encoding.js'
 import { envRemedy, maxFileBytes, pathProblem, readOptionFile } from '../config/files.js'
-import { minSecretLength } from '../config/secret.js'
+import { checkSecret, minSecretLength } from '../config/secret.js'
 import { parseSettingsFile } from '../config/settings-file.js'
 import {
   type OperatorOptions,
@@ -70,13 +70,6 @@ function oneOrTwo(key: string, given: unknown): readonly unknown[] {
   const list: readonly unknown[] = [given].flat()
   if (list.length === 1 || list.length === 2) return list
   throw new ConfigError(key, `${key} must be one secret, or two during a rotation`)
-}
-
-function checkSecret(key: string, given: unknown): string {
-  if (typeof given !== 'string') throw new ConfigError(key, `${key} must be a string`)
-  if (given.length >= minSecretLength) return given
-  const must = `must have at least ${minSecretLength} characters, not ${given.length}`
-  throw new ConfigError(key, `${key} ${must}`)
 }
 
 /** The secret in a file, followed by its raw form if that differs: see `NormalizedSecret`. */

@@ -4,8 +4,8 @@
  */
 
 import { constants } from 'node:os'
-import type { Binding } from '../native/binding.js'
 import { loadBinding } from '../native/load.js'
+import { attempt } from '../util/attempt.js'
 
 const stopSignals = ['SIGTERM', 'SIGINT'] as const
 const isProcessOne = process.pid === 1
@@ -34,7 +34,8 @@ function onStopSignal(signal: NodeJS.Signals): void {
   if (stopSignal.aborted) exitNow(128 + constants.signals[signal])
   stopping.abort()
   // A second signal must work even while the event loop is blocked, or has ended.
-  if (isProcessOne) addon()?.exitOnSignal()
+  // A witness and the client commands also run without the addon, and they start no processes.
+  if (isProcessOne) attempt(loadBinding)?.exitOnSignal()
   else for (const each of stopSignals) process.off(each, onStopSignal)
 }
 
@@ -45,18 +46,9 @@ function applyDefaultAction(signal: NodeJS.Signals): void {
 
 /** Unlike `process.exit`, does not wait for calls in the thread pool. */
 export function exitNow(code: number): never {
-  return addon()?.exitNow(code) ?? process.exit(code)
+  return attempt(loadBinding)?.exitNow(code) ?? process.exit(code)
 }
 
 function reapOrphans(): void {
-  if (addon()?.reapOrphans() === false) setTimeout(reapOrphans, reapAgainMs).unref()
-}
-
-/** A witness and the client commands also run without it, and they start no processes. */
-function addon(): Binding | undefined {
-  try {
-    return loadBinding()
-  } catch {
-    return undefined
-  }
+  if (attempt(loadBinding)?.reapOrphans() === false) setTimeout(reapOrphans, reapAgainMs).unref()
 }

@@ -30,7 +30,7 @@ export function parseSecrets(option: unknown, addresses: readonly Address[]): re
     )
   }
   if (option instanceof NormalizedSecret) return option.forms
-  if (!Array.isArray(option)) return [checkSecret(option)]
+  if (!Array.isArray(option)) return [checkSecret('secret', option)]
   const [used, alsoAccepted] = option
   if (option.length !== 2 || used === alsoAccepted) {
     throw new ConfigError(
@@ -39,14 +39,12 @@ export function parseSecrets(option: unknown, addresses: readonly Address[]): re
         `accept), not an array of ${option.length}${option.length === 2 ? ' equal values' : ''}`,
     )
   }
-  return [checkSecret(used), checkSecret(alsoAccepted)]
+  return [checkSecret('secret', used), checkSecret('secret', alsoAccepted)]
 }
 
-function checkSecret(secret: unknown): string {
-  if (typeof secret !== 'string') throw new ConfigError('secret', 'secret must be a string')
-  if (secret.length >= minSecretLength) return secret
-  throw new ConfigError(
-    'secret',
-    `secret must have at least ${minSecretLength} characters, not ${secret.length}`,
-  )
+export function checkSecret(key: string, given: unknown): string {
+  if (typeof given !== 'string') throw new ConfigError(key, `${key} must be a string`)
+  if (given.length >= minSecretLength) return given
+  const must = `must have at least ${minSecretLength} characters, not ${given.length}`
+  throw new ConfigError(key, `${key} ${must}`)
 }

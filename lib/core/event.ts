@@ -170,5 +170,6 @@ export type ArbiterEvent = Extract<Event, { type: 'kept' | 'granted' | 'refused'
 export type RoleEvent = Exclude<
   Event,
   | ArbiterEvent
+  | { type: 'close-asked' | 'broken' }
   | { type: 'force-asked' | 'force-cancelled' | 'recovered' | 'stored' | 'arbiter-changed' }
 >

@@ -77,7 +77,9 @@ function followUp(state: State, event: Event, config: CoreConfig): Transition<St
   return state.role === 'fenced' ? compareIfPeerRestarted(state, event, config) : stay(state)
 }
 
-function decide(state: State, event: Event, config: CoreConfig): Transition<State> {
+type LiveEvent = Exclude<Event, { type: 'close-asked' | 'broken' }>
+
+function decide(state: State, event: LiveEvent, config: CoreConfig): Transition<State> {
   if (isArbiterEvent(event)) return onArbiterEvent(state, event, config)
   if (event.type === 'force-asked') return onForceAsked(state, event, config)
   if (event.type === 'force-cancelled') return cancelForce(state)

@@ -17,13 +17,12 @@ import { type HistoryId, type Millis, millis } from '../util/branded.js'
 import {
   type FrameOutcome,
   type JournalEntry,
-  type JournalFrame,
   type JournalHead,
   type SegmentCause,
   writeEntry,
   writeJournalFrame,
 } from '../wire/journal.js'
-import type { DigestSlice } from '../wire/message.js'
+import type { DigestSlice, LoggedFrame } from '../wire/message.js'
 import { fileStem } from './file-name.js'
 import { JournalFiles, journalSuffix } from './journal-files.js'
 import { EntryBuffer } from './log-file.js'
@@ -120,7 +119,7 @@ export class Journal implements JournalPort {
     this.#write({ type: 'rename', history, channels })
   }
 
-  frame(frame: JournalFrame, outcome: FrameOutcome): void {
+  frame(frame: LoggedFrame, outcome: FrameOutcome): void {
     if (this.#isStopped) return
     writeJournalFrame(this.#entries.writer, frame, outcome)
     this.#scheduleFlush()

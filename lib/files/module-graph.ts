@@ -11,6 +11,7 @@ import { readFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
 import { dirname } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { attempt } from '../util/attempt.js'
 import { loadedFiles } from './loaded-scripts.js'
 import { packageOf, resolveImport, sizeOf } from './module-resolution.js'
 
@@ -112,7 +113,7 @@ function readModule(from: string): Module {
 function findUnexplained(graph: ModuleGraph): readonly string[] {
   const isOpaque = (path: string) => graph.get(path)?.isOpaque === true && !isInstalled(path)
   if (![...graph.keys()].some(isOpaque)) return []
-  const loaded = tryLoadedFiles()
+  const loaded = attempt(loadedFiles) ?? []
   const first = loaded.findIndex(isOpaque)
   const later = loaded.slice(first).filter((path) => !graph.has(path) && isCovered(path))
   if (first < 0 || later.length === 0) return []
@@ -120,12 +121,4 @@ function findUnexplained(graph: ModuleGraph): readonly string[] {
   const ownerOf = (path: string) => (isInstalled(path) && packageOf(dirname(path))) || path
   const owners = new Set(Array.from(explained.keys(), ownerOf))
   return later.filter((path) => !owners.has(ownerOf(path)))
-}
-
-function tryLoadedFiles(): readonly string[] {
-  try {
-    return loadedFiles()
-  } catch {
-    return []
-  }
 }

@@ -23,6 +23,7 @@ export type Ability =
 /** By the role of the member that reports the problem. */
 type Row = { readonly [Role in 'primary' | 'standby' | 'either']?: readonly Ability[] }
 
+const serving = ['calls', 'connections', 'broker', 'effects'] as const
 const failover = ['takeover', 'switchover'] as const
 const unusable = [...failover, 'cleanStop'] as const
 
@@ -56,10 +57,7 @@ const table: Readonly<Record<ProblemKind, Row>> = {
 }
 
 /** Without any of these, a pair is not ready. */
-export const essentials: readonly Ability[] = [
-  ...(['calls', 'connections', 'broker', 'effects'] as const),
-  ...(['takeover', 'sameResults', 'rejoin'] as const),
-]
+export const essentials: readonly Ability[] = [...serving, 'takeover', 'sameResults', 'rejoin']
 
 /** Whether any of the abilities is prevented. */
 export type Prevents = (...abilities: readonly Ability[]) => boolean

@@ -17,6 +17,8 @@
  * - vouch age: event loop stall time
  */
 
+import type { RegionProgress } from '../api/status.js'
+
 export type FileCall = readonly [
   operation: number,
   descriptor: number,
@@ -564,18 +566,9 @@ export interface RegionHandle {
 }
 
 /** The progress of a region's current or latest transfer. */
-interface TransferProgress {
-  readonly rounds: number
-  /** Bytes on the wire. */
-  readonly bytes: number
-  /** The rate of the last round of at least 1 MiB; 0 before that, and on the receiver. */
-  readonly bytesPerSecond: number
+interface TransferProgress extends RegionProgress {
   /** Pages of 4 KiB transferred, counting repeats. */
   readonly pages: number
-  /** Pages modified during the last long round, per 1,000 that it sent. */
-  readonly writtenPermille: number
-  /** The duration of the last `finish()`. */
-  readonly holdNs: number
 }
 
 export interface RegionFacts {

@@ -3,9 +3,10 @@
  * peer. Every error names the address and the cause.
  */
 
-import { type ErrorCode, errorCodes, PairError } from '../api/errors.js'
+import { type ErrorCode, isErrorCode, PairError } from '../api/errors.js'
 import type { Timer } from '../ports/clock.js'
 import { systemClock, timeoutSignal } from '../runtime/clock.js'
+import { attempt } from '../util/attempt.js'
 import { type MemberId, type Millis, millis } from '../util/branded.js'
 import type { Entry } from './event-log.js'
 import type { HostStatus } from './host-stats.js'
@@ -238,14 +239,4 @@ function describeNetworkError(error: unknown, timeoutMs: number): string {
   return `is unreachable: ${code ?? String(error)}`
 }
 
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    return undefined
-  }
-}
-
-function isErrorCode(code: unknown): code is ErrorCode {
-  return typeof code === 'string' && Object.hasOwn(errorCodes, code)
-}
+const parseJson = (text: string): unknown => attempt(() => JSON.parse(text))

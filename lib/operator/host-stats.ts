@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import type { Histogram, PathStatistics } from '../api/status.js'
 import type { ClockPort } from '../ports/clock.js'
+import { attempt } from '../util/attempt.js'
 import { elapsed, type MemberId, type Millis } from '../util/branded.js'
 import type { ServedMember } from './status.js'
 
@@ -185,11 +186,7 @@ function systemUsage(
 
 /** The resident set size; its peak where /proc cannot be read. */
 function residentBytes(): number {
-  try {
-    return process.memoryUsage.rss()
-  } catch {
-    return process.resourceUsage().maxRSS * 1_024
-  }
+  return attempt(() => process.memoryUsage.rss()) ?? process.resourceUsage().maxRSS * 1_024
 }
 
 /**
@@ -232,9 +229,5 @@ function readNumber(path: string, pattern: RegExp): number | undefined {
 }
 
 function readText(path: string): string {
-  try {
-    return readFileSync(path, 'utf8')
-  } catch {
-    return ''
-  }
+  return attempt(() => readFileSync(path, 'utf8')) ?? ''
 }

@@ -11,6 +11,7 @@ import type {
   UnreachableStatus,
 } from './status.js'
 
+export type { PairHealth } from '../health/verdict.js'
 export {
   type EntryStream,
   OperatorClient,
@@ -40,7 +41,6 @@ export type HostSight = HostStatus
 export type LinkSight = LinkStatus
 /** @deprecated Use `MemberStatus`. */
 export type MemberSight = MemberStatus
-export type { PairHealth }
 /** @deprecated Use `PairHealth`. */
 export type Outlook = PairHealth
 /** @deprecated Use `PairStatus`. */

@@ -6,8 +6,8 @@
  */
 
 import type { HistoryId } from '../util/branded.js'
-import type { FrameOutcome, JournalFrame, JournalOutput, SegmentCause } from '../wire/journal.js'
-import type { DigestSlice } from '../wire/message.js'
+import type { FrameOutcome, JournalOutput, SegmentCause } from '../wire/journal.js'
+import type { DigestSlice, LoggedFrame } from '../wire/message.js'
 
 /** An output with its number, digest and channel. */
 export interface NumberedOutput extends JournalOutput {
@@ -34,7 +34,7 @@ export interface JournalPort {
    */
   rename(history: HistoryId, channels: readonly ChannelNumber[]): void
   /** Records a frame and copies its bytes. Call it once per frame, in order. */
-  frame(frame: JournalFrame, outcome: FrameOutcome): void
+  frame(frame: LoggedFrame, outcome: FrameOutcome): void
   /** Records outputs in the order in which they were produced. */
   outputs(outputs: readonly NumberedOutput[]): void
   /** Records a digest of the state and timers after `frameNo`, the last recorded frame. */

@@ -7,18 +7,13 @@
  */
 
 import type { ErrorCode } from '../api/errors.js'
-import type { Incarnation, MemberId } from '../util/branded.js'
+import type { Hello } from '../wire/hello.js'
 import type { SideStream } from './region.js'
 
 /** The peer's side of the handshake, already validated. */
-export interface PeerHello {
+export interface PeerHello extends Omit<Hello, 'oldestProtocol'> {
   /** The newest protocol version that both members support. */
   readonly protocol: number
-  readonly pair: string
-  readonly member: MemberId
-  readonly incarnation: Incarnation
-  /** The settings that must match on both members. */
-  readonly settings: Readonly<Record<string, string>>
 }
 
 /** A request for a side connection, which carries the pages of one shared state transfer. */

@@ -8,7 +8,7 @@
  */
 
 import type { HistoryId } from '../util/branded.js'
-import type { JournalFrame } from '../wire/journal.js'
+import type { LoggedFrame } from '../wire/message.js'
 import type { JournalFile } from './journal-file.js'
 import { areSameOutputs, type FrameStep, type Outcome } from './steps.js'
 
@@ -95,7 +95,7 @@ function historiesIn(journal: JournalFile): readonly HistoryId[] {
   return [...histories]
 }
 
-function isSameInput(one: JournalFrame, other: JournalFrame): boolean {
+function isSameInput(one: LoggedFrame, other: LoggedFrame): boolean {
   const isSameOrigin =
     one.kind === other.kind && one.source === other.source && one.seq === other.seq
   return isSameOrigin && one.stamp === other.stamp && Buffer.compare(one.data, other.data) === 0

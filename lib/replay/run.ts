@@ -9,6 +9,7 @@ import { isPairError, PairError, reasonOf } from '../api/errors.js'
 import { programOf } from '../api/program.js'
 import { setTrap, shiftDate, type TrapHandle } from '../runtime/determinism-guard.js'
 import { type AppModule, loadAppModule } from '../service/app-module.js'
+import { attempt } from '../util/attempt.js'
 import { JournalFile } from './journal-file.js'
 import { LogRun } from './log-run.js'
 import type {
@@ -98,16 +99,8 @@ class Run {
     return {
       fault: fault?.message,
       outputs,
-      stateAndTimers: trySerialize(this.#player.stateAndTimers),
+      stateAndTimers: attempt(() => serialize(this.#player.stateAndTimers)),
     }
-  }
-}
-
-function trySerialize(value: unknown): Uint8Array | undefined {
-  try {
-    return serialize(value)
-  } catch {
-    return undefined
   }
 }
 

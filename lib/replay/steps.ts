@@ -9,14 +9,8 @@
 
 import type { ChannelNumber } from '../ports/journal.js'
 import type { HistoryId } from '../util/branded.js'
-import type {
-  JournalBegin,
-  JournalEntry,
-  JournalFrame,
-  JournalOutput,
-  SegmentCause,
-} from '../wire/journal.js'
-import type { StateDigest } from '../wire/message.js'
+import type { JournalBegin, JournalEntry, JournalOutput } from '../wire/journal.js'
+import type { LoggedFrame, StateDigest } from '../wire/message.js'
 
 /** An output of the member that wrote the journal. */
 export interface RecordedOutput {
@@ -39,11 +33,7 @@ export interface Outcome {
   readonly slices?: readonly StateDigest[]
 }
 
-export interface BeginStep {
-  readonly type: 'begin'
-  readonly state: SegmentCause
-  readonly history: HistoryId
-  readonly frameNo: number
+export interface BeginStep extends Omit<JournalBegin, 'snapshotBytes'> {
   /** The snapshot, if `state` is `'image'`. */
   readonly snapshot: Uint8Array
 }
@@ -51,7 +41,7 @@ export interface BeginStep {
 export interface FrameStep {
   readonly type: 'frame'
   readonly history: HistoryId
-  readonly frame: JournalFrame
+  readonly frame: LoggedFrame
   readonly isSkipped: boolean
   readonly outcome: Outcome
 }

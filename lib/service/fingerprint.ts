@@ -19,6 +19,7 @@ import {
   readSource,
 } from '../files/module-graph.js'
 import { packageOf, resolveImport, sizeOf } from '../files/module-resolution.js'
+import { attempt } from '../util/attempt.js'
 
 /** What `validated` or `effect` has wrapped. Registered, as the CLI may be another copy. */
 export const wrappedHandler: unique symbol = Symbol.for('hotpair.wrappedHandler')
@@ -96,12 +97,8 @@ function digestOfModules(service: object): string | undefined {
 /** Without `defineService`, only the functions tell where a service comes from. */
 function rootsOf(service: object): readonly string[] {
   const path = sourceFiles.get(service)
-  try {
-    return path === undefined ? filesOf(functionsOf(service)) : [path]
-  } catch {
-    // The runtime has no inspector.
-    return []
-  }
+  // The runtime may have no inspector.
+  return attempt(() => (path === undefined ? filesOf(functionsOf(service)) : [path])) ?? []
 }
 
 function functionsOf(value: unknown): readonly unknown[] {

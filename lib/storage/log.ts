@@ -11,7 +11,7 @@ import { reasonOf } from '../api/errors.js'
 import { bodyOf, EntryBuffer, type LogFile } from '../files/log-file.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { StorageOptions } from '../ports/storage.js'
-import type { JournalFrame } from '../wire/journal.js'
+import type { LoggedFrame } from '../wire/message.js'
 import {
   type LogFlags,
   type LogPosition,
@@ -154,7 +154,7 @@ export class StorageLog {
   }
 
   /** Copies the frame. Ignores one that the log already has. */
-  appendFrame(frame: Omit<JournalFrame, 'frameNo'>, position: number, isMixed: boolean): void {
+  appendFrame(frame: Omit<LoggedFrame, 'frameNo'>, position: number, isMixed: boolean): void {
     if (position <= this.#frames) return
     this.#frames = position
     this.#frameEpoch = this.#epoch

@@ -12,13 +12,8 @@
 
 import type { HistoryId, Incarnation, MemberId } from '../util/branded.js'
 import { historyToBytes, members } from './fields.js'
-import {
-  type FrameKind,
-  frameKinds,
-  type SentNotice,
-  type StateDigest,
-  writeDigest,
-} from './message.js'
+import type { LoggedFrame } from './message.js'
+import { frameKinds, type SentNotice, type StateDigest, writeDigest } from './message.js'
 import type { PacketWriter } from './packet.js'
 
 /** Increment this when an older reader would misread the format. */
@@ -59,17 +54,6 @@ export interface JournalBegin {
   readonly snapshotBytes: number
 }
 
-/** A frame as it was processed. */
-export interface JournalFrame {
-  readonly frameNo: number
-  /** Pair time in Unix milliseconds. */
-  readonly stamp: number
-  readonly kind: FrameKind
-  readonly source: string
-  readonly seq: number
-  readonly data: Uint8Array
-}
-
 /** The immediate result of processing a frame. */
 export interface FrameOutcome {
   /** The frame kept its number, but `process` was not called. */
@@ -94,7 +78,7 @@ export type JournalEntry =
       readonly history: HistoryId
       readonly channels: readonly { readonly name: string; readonly number: number }[]
     }
-  | ({ readonly type: 'frame' } & JournalFrame & FrameOutcome)
+  | ({ readonly type: 'frame' } & LoggedFrame & FrameOutcome)
   /** Names a channel before its first output in a segment. */
   | { readonly type: 'channel'; readonly index: number; readonly name: string }
   | { readonly type: 'outputs'; readonly outputs: readonly JournalOutput[] }
@@ -160,7 +144,7 @@ export function writeEntry(writer: PacketWriter, entry: JournalEntry): void {
 /** Writes a `frame` entry without allocating an entry object, since it runs for every input. */
 export function writeJournalFrame(
   writer: PacketWriter,
-  frame: JournalFrame,
+  frame: LoggedFrame,
   outcome: FrameOutcome,
 ): void {
   writer.begin(entryType.frame)
@@ -168,7 +152,7 @@ export function writeJournalFrame(
   writer.end()
 }
 
-function writeFrameFields(writer: PacketWriter, frame: JournalFrame, outcome: FrameOutcome): void {
+function writeFrameFields(writer: PacketWriter, frame: LoggedFrame, outcome: FrameOutcome): void {
   writer.u48(frame.frameNo).f64(frame.stamp).u8(frameKinds.indexOf(frame.kind))
   writer.u8(outcome.isSkipped ? 1 : 0)
   writer.u32(outcome.outputCount).string(outcome.fault)

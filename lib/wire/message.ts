@@ -57,17 +57,24 @@ export const maxReasonBytes = 1_024
 export const frameKinds = ['input', 'timer', 'skip'] as const
 export type FrameKind = (typeof frameKinds)[number]
 
-/** A frame replicated to the follower. */
-export interface FrameMessage {
-  readonly type: 'frame'
-  readonly epoch: Epoch
+/** A numbered input or expired timer. The field names are public in the `orphaned` event. */
+export interface LoggedFrame {
   readonly frameNo: number
+  /** Pair time, in milliseconds since the Unix epoch. */
   readonly stamp: number
+  /** `skip` is an input that keeps its number but is not processed. */
   readonly kind: FrameKind
   /** An input's source (empty if it has none), or a timer's name. */
   readonly source: string
-  /** An input's number within its source, or the number of the timer setting that expired. */
+  /** An input's sequence number, or a timer's setting number. */
   readonly seq: number
+  readonly data: Uint8Array
+}
+
+/** A frame replicated to the follower. */
+export interface FrameMessage extends LoggedFrame {
+  readonly type: 'frame'
+  readonly epoch: Epoch
   /** A view of the packet. Copy it to keep it. */
   readonly data: Uint8Array
 }

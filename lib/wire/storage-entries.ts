@@ -9,8 +9,9 @@
 import type { HistoryId } from '../util/branded.js'
 import { BodyReader } from './body.js'
 import { bitsOf, historyToBytes, readHistory } from './fields.js'
-import { blockHeaderBytes, type JournalEntry, type JournalFrame, writeEntry } from './journal.js'
+import { blockHeaderBytes, type JournalEntry, writeEntry } from './journal.js'
 import { maxSourceNameBytes } from './limits.js'
+import type { LoggedFrame } from './message.js'
 import { frameKinds } from './message.js'
 import type { PacketWriter } from './packet.js'
 import { BlockReader, readJournalEntry } from './read-journal.js'
@@ -72,7 +73,7 @@ export interface LinkEntry extends LogPosition {
   readonly previousBytes: number
 }
 
-export interface InputEntry extends Omit<JournalFrame, 'frameNo'> {
+export interface InputEntry extends Omit<LoggedFrame, 'frameNo'> {
   readonly type: 'input'
   /** The number of frames since `init()`, including this one. */
   readonly position: number
@@ -151,7 +152,7 @@ export function writeStorageEntry(writer: PacketWriter, entry: StorageEntry): vo
 /** Writes an `input` entry without allocating an entry object, since it runs for every frame. */
 export function writeInput(
   writer: PacketWriter,
-  frame: Omit<JournalFrame, 'frameNo'>,
+  frame: Omit<LoggedFrame, 'frameNo'>,
   position: number,
   isMixed: boolean,
 ): void {

@@ -19,6 +19,7 @@ import { type ErrorCode, errorCodes } from '../api/errors.js'
 import type { MemberId } from '../util/branded.js'
 import { BodyReader } from './body.js'
 import { members } from './fields.js'
+import type { Refusal } from './hello.js'
 import { maxPairNameBytes } from './limits.js'
 import { PacketWriter } from './packet.js'
 import { maxRecordBytes } from './record.js'
@@ -36,12 +37,6 @@ const maxMessageBytes = 512
 const maxCodeBytes = 64
 const magic = Buffer.from('hotpairw')
 const types = { ask: 1, welcome: 2, refuse: 3, read: 4, swap: 5, record: 6, swapped: 7, failed: 8 }
-
-/** Why a connection was refused or a request failed. */
-export interface WitnessFailure {
-  readonly code: ErrorCode
-  readonly message: string
-}
 
 /** From member to witness. Byte arrays are views of the packet; copy them to keep them. */
 export type WitnessRequest =
@@ -62,10 +57,10 @@ export type WitnessRequest =
 /** From witness to member. */
 export type WitnessResponse =
   | { readonly type: 'welcome' }
-  | ({ readonly type: 'refuse' } & WitnessFailure)
+  | ({ readonly type: 'refuse' } & Refusal)
   | { readonly type: 'record'; readonly number: number; readonly record: Uint8Array }
   | { readonly type: 'swapped'; readonly number: number }
-  | ({ readonly type: 'failed'; readonly number: number } & WitnessFailure)
+  | ({ readonly type: 'failed'; readonly number: number } & Refusal)
 
 export function encodeWitness(message: WitnessRequest | WitnessResponse): Uint8Array {
   const writer = new PacketWriter(maxWitnessPacketBytes).begin(types[message.type])
@@ -142,7 +137,7 @@ function readAsk(reader: BodyReader): WitnessRequest | undefined {
   return member && { type: 'ask', protocol, pair, member }
 }
 
-function readFailure(reader: BodyReader): WitnessFailure | undefined {
+function readFailure(reader: BodyReader): Refusal | undefined {
   const code = reader.string(maxCodeBytes)
   const message = reader.string(maxMessageBytes)
   return isCode(code) ? { code, message } : undefined

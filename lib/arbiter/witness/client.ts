@@ -23,7 +23,7 @@ import { Dial } from './dial.js'
 import { PendingRequests, type RecordRequest, witnessError } from './requests.js'
 import { deriveKey, type PreSharedKey } from './tls.js'
 
-interface WitnessClientOptions {
+export interface WitnessClientOptions {
   readonly address: Address
   readonly pair: string
   readonly member: MemberId

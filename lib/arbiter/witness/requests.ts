@@ -9,12 +9,8 @@ import { PairError } from '../../api/errors.js'
 import type { PacketSocket } from '../../peer/packet-socket.js'
 import type { ClockPort } from '../../ports/clock.js'
 import type { Millis } from '../../util/branded.js'
-import {
-  encodeWitness,
-  type WitnessFailure,
-  type WitnessRequest,
-  type WitnessResponse,
-} from '../../wire/witness.js'
+import type { Refusal } from '../../wire/hello.js'
+import { encodeWitness, type WitnessRequest, type WitnessResponse } from '../../wire/witness.js'
 import { closedError, unknownOutcomeError, unreachableError } from '../failures.js'
 
 export type RecordRequest = Exclude<WitnessRequest, { readonly type: 'ask' }>
@@ -126,7 +122,7 @@ export class PendingRequests {
 }
 
 /** Converts a failure that the witness reported, always about its storage, and adds the remedy. */
-export function witnessError(name: string, { code, message }: WitnessFailure): PairError {
+export function witnessError(name: string, { code, message }: Refusal): PairError {
   const remedy =
     code === 'ERR_HOTPAIR_ARBITER_RECORD'
       ? 'restore the file, or delete it while both members are stopped'

@@ -12,12 +12,12 @@ import { asPairError } from '../../api/errors.js'
 import { type PacketReceiver, PacketSocket } from '../../peer/packet-socket.js'
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import { millis } from '../../util/branded.js'
+import type { Refusal } from '../../wire/hello.js'
 import { decodeRecord } from '../../wire/record.js'
 import {
   decodeWitnessRequest,
   encodeWitness,
   maxWitnessPacketBytes,
-  type WitnessFailure,
   type WitnessRequest,
   type WitnessResponse,
   witnessProtocol,
@@ -44,7 +44,7 @@ export interface SessionHost {
   /** The session has completed its handshake. */
   admitted(session: Session, pair: string): void
   /** The session has ended. `reason` is set if the client was refused. */
-  ended(session: Session, reason: WitnessFailure | undefined): void
+  ended(session: Session, reason: Refusal | undefined): void
 }
 
 export class Session implements PacketReceiver {
@@ -173,14 +173,14 @@ export class Session implements PacketReceiver {
     this.#end({ code: 'ERR_HOTPAIR_PEER_PROTOCOL', message })
   }
 
-  #refuse(reason: WitnessFailure): void {
+  #refuse(reason: Refusal): void {
     this.#send({ type: 'refuse', ...reason })
     this.#channel?.finish()
     this.#channel = undefined
     this.#end(reason, true)
   }
 
-  #end(reason: WitnessFailure | undefined, isFlushing = false): void {
+  #end(reason: Refusal | undefined, isFlushing = false): void {
     if (this.#isClosed) return
     this.#isClosed = true
     this.#handshakeTimer.clear()

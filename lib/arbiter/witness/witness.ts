@@ -11,8 +11,8 @@ import { createServer, type Server, type Socket } from 'node:net'
 import type { OverwritingFiles } from '../../files/write-ahead-file.js'
 import type { ClockPort } from '../../ports/clock.js'
 import { type Address, boundAddress, formatAddress, listen } from '../../util/net.js'
+import type { Refusal } from '../../wire/hello.js'
 import { type ArbiterRecord, decodeRecord } from '../../wire/record.js'
-import type { WitnessFailure } from '../../wire/witness.js'
 import { Admission } from './admission.js'
 import { RecordKeeper } from './record-keeper.js'
 import { Session, type SessionHost } from './session.js'
@@ -49,10 +49,10 @@ export type WitnessEvent =
       readonly address: string
       readonly isConnected: boolean
     }
-  | ({ readonly type: 'refused'; readonly address: string } & WitnessFailure)
+  | ({ readonly type: 'refused'; readonly address: string } & Refusal)
   | { readonly type: 'unwritable'; readonly pair: string; readonly message: string }
   /** The pair's file could not be loaded at startup. Its requests fail until that is fixed. */
-  | ({ readonly type: 'unreadable'; readonly pair: string } & WitnessFailure)
+  | ({ readonly type: 'unreadable'; readonly pair: string } & Refusal)
 
 interface ServedPair {
   readonly keeper: RecordKeeper
@@ -105,7 +105,7 @@ export class Witness implements SessionHost {
   /** Loads every pair's file, then listens. Call `close` if it rejects. */
   async open(addresses: readonly Address[]): Promise<void> {
     for (const [pair, { keeper }] of this.#pairs) {
-      await keeper.read().catch(({ code, message }: WitnessFailure) => {
+      await keeper.read().catch(({ code, message }: Refusal) => {
         this.#emit({ type: 'unreadable', pair, code, message })
       })
     }
@@ -135,7 +135,7 @@ export class Witness implements SessionHost {
     this.#emitMember(session, pair, true)
   }
 
-  ended(session: Session, reason: WitnessFailure | undefined): void {
+  ended(session: Session, reason: Refusal | undefined): void {
     this.#handshaking.delete(session)
     const pair = this.#pairOf.get(session)
     if (pair !== undefined) {

@@ -6,6 +6,7 @@
 import { readdirSync, readFileSync, readlinkSync, realpathSync, statSync } from 'node:fs'
 import { uptime } from 'node:os'
 import { basename, dirname, join } from 'node:path'
+import { attempt } from '../../util/attempt.js'
 
 export interface FolderHolder {
   readonly pid: number
@@ -80,13 +81,4 @@ function descriptors(pid: number): readonly string[] | undefined {
 
 function openPaths(pid: number): readonly string[] | undefined {
   return descriptors(pid)?.flatMap((link) => attempt(() => readlinkSync(link)) ?? [])
-}
-
-/** Processes and files may vanish at any moment. */
-function attempt<Result>(read: () => Result): Result | undefined {
-  try {
-    return read()
-  } catch {
-    return undefined
-  }
 }

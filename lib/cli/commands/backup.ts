@@ -12,7 +12,7 @@ import { openBackup } from '../../storage/backup-file.js'
 import { openStorage, storageOptionsOf } from '../../storage/system.js'
 import { incarnationOf } from '../../util/branded.js'
 import { printable } from '../../util/printable.js'
-import { commonFlags, parseFlags, parseOrExit } from '../args.js'
+import { parseFlags, parseOrExit } from '../args.js'
 import { lastWrittenAt } from '../backup/folder-holder.js'
 import { probeMember } from '../backup/probe.js'
 import { missingFrames, type Warning } from '../backup/sync-check.js'
@@ -173,15 +173,13 @@ function timeAndAge(at: number): string {
 }
 
 function parseOptions(name: keyof typeof commands, args: readonly string[]): Options | 'help' {
-  const options = {
+  const { values, positionals } = parseFlags(args, {
     config: { type: 'string' },
     partition: { type: 'string' },
     member: { type: 'string' },
     host: { type: 'string' },
     'require-current': { type: 'boolean', default: false },
-    ...commonFlags,
-  } as const
-  const { values, positionals } = parseFlags({ args: [...args], options, allowPositionals: true })
+  })
   if (values.help) return 'help'
   const requiresCurrent = values['require-current']
   if (requiresCurrent && name === 'restore') {

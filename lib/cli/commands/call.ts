@@ -8,7 +8,7 @@ import { bareMessage } from '../../client/options.js'
 import { checkString } from '../../config/check.js'
 import { parseJson, toJson } from '../../service/http/json.js'
 import { printable } from '../../util/printable.js'
-import { commonFlags, exitWithUsage, integerFlag, parseFlags, parseOrExit } from '../args.js'
+import { exitWithUsage, integerFlag, parseFlags, parseOrExit } from '../args.js'
 import { connectTo } from '../call/connect.js'
 import { findTarget, type Target } from '../call/target.js'
 import { print, printError } from '../output.js'
@@ -87,7 +87,7 @@ exit codes:
 ${otherExitCodes}`
 
 const text = { type: 'string' } as const
-const flags = { ...commonFlags, ...queryFlags, 'partition-key': text, ca: text, timeout: text }
+const flags = { ...queryFlags, 'partition-key': text, ca: text, timeout: text }
 const timeoutBounds = { default: 10_000, min: 1, max: 86_400_000 }
 /** The largest `limits.inputBytes`. */
 const maxInputBytes = 2 ** 26
@@ -107,8 +107,7 @@ interface Job {
 
 export function callCommand(args: readonly string[]): Promise<void> {
   return execute(callUsage, () => {
-    const options = { ...flags, 'idempotency-key': text }
-    const { values, positionals } = parseFlags({ args: [...args], options, allowPositionals: true })
+    const { values, positionals } = parseFlags(args, { ...flags, 'idempotency-key': text })
     if (values.help) return 'help'
     const { name, json } = parseCall(positionals)
     const idempotencyKey = optionalName('--idempotency-key', values['idempotency-key'])
@@ -120,11 +119,7 @@ export function callCommand(args: readonly string[]): Promise<void> {
 
 export function queryCommand(args: readonly string[]): Promise<void> {
   return execute(queryUsage, () => {
-    const { values, positionals } = parseFlags({
-      args: [...args],
-      options: flags,
-      allowPositionals: true,
-    })
+    const { values, positionals } = parseFlags(args, flags)
     if (values.help) return 'help'
     const { name, json } = parseCall(positionals)
     const run: Job['run'] = async (client, args, signal) =>
@@ -135,8 +130,7 @@ export function queryCommand(args: readonly string[]): Promise<void> {
 
 export function watchCommand(args: readonly string[]): Promise<void> {
   return execute(watchUsage, () => {
-    const options = { ...flags, query: text, args: text }
-    const { values, positionals } = parseFlags({ args: [...args], options, allowPositionals: true })
+    const { values, positionals } = parseFlags(args, { ...flags, query: text, args: text })
     if (values.help) return 'help'
     const topic = optionalName('TOPIC', positionals[0])
     if (topic === undefined || positionals.length > 1) {
@@ -175,7 +169,7 @@ function optionalName(key: string, given: string | undefined): string | undefine
   return given === undefined ? undefined : checkString(key, given, 1, maxNameLength)
 }
 
-function parseCommon(values: ReturnType<typeof parseFlags<{ options: typeof flags }>>['values']) {
+function parseCommon(values: ReturnType<typeof parseFlags<typeof flags>>['values']) {
   const timeoutMs = integerFlag('--timeout', values.timeout, timeoutBounds)
   return { target: findTarget(values, process.env), timeoutMs, isJson: values.json }
 }

@@ -11,7 +11,7 @@ import { CertificateWatcher } from '../../peer/certificate-watcher.js'
 import { systemClock } from '../../runtime/clock.js'
 import { certificateProblems, parseTls } from '../../service/certificate.js'
 import { type Address, formatAddress } from '../../util/net.js'
-import { commonFlags, parseFlags, parseOrExit } from '../args.js'
+import { parseFlags, parseOrExit } from '../args.js'
 import { readSettings } from '../config-file.js'
 import { checkMemberFile, checkMemberSettings, type MemberSettings } from '../member-config.js'
 import { print, printJson, printWarning } from '../output.js'
@@ -69,14 +69,9 @@ interface Options {
 }
 
 function parseOptions(args: readonly string[]): Options | 'help' {
-  const { values, positionals: paths } = parseFlags({
-    args: [...args],
-    options: {
-      member: { type: 'string' },
-      lenient: { type: 'boolean', default: false },
-      ...commonFlags,
-    },
-    allowPositionals: true,
+  const { values, positionals: paths } = parseFlags(args, {
+    member: { type: 'string' },
+    lenient: { type: 'boolean', default: false },
   })
   if (values.help) return 'help'
   if (paths.length < 1 || paths.length > 2) {

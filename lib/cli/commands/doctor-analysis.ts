@@ -9,6 +9,7 @@ import { numberBounds } from '../../config/index.js'
 import type { HostStatus, PathStatus } from '../../operator/host-stats.js'
 import type { UnreachableStatus } from '../../operator/status.js'
 import { duration, percent, size } from '../../operator/text/format.js'
+import type { HeartbeatTiming } from '../../ports/heartbeat.js'
 import type { MemberId } from '../../util/branded.js'
 
 /** `aheadMs` is the offset of the host's clock from that of this process. */
@@ -16,21 +17,15 @@ export type MeasuredHost = HostStatus & { readonly aheadMs: number }
 export type Hosts = Readonly<Record<MemberId, MeasuredHost | UnreachableStatus>>
 type Link = HostStatus['links'][number]
 
-export interface HeartbeatSettings {
-  readonly heartbeatMs: number
-  readonly windowMs: number
-  readonly hangAfterMs: number
-}
-
 /** The `--json` output. */
 export interface Diagnosis {
   readonly pair: string
   /** Whether `wrong` is empty. */
   readonly isHealthy: boolean
   /** The current settings. */
-  readonly present: HeartbeatSettings
+  readonly present: HeartbeatTiming
   /** The shortest safe settings; undefined if there are none, or if a host was not measured. */
-  readonly advice: HeartbeatSettings | undefined
+  readonly advice: HeartbeatTiming | undefined
   /** The measurement that prevents shorter settings, if any. */
   readonly limitedBy: string | undefined
   /** Faults: settings that are too tight, dead links and unreachable hosts. */
@@ -96,7 +91,7 @@ export function isMeasured(host: MeasuredHost | UnreachableStatus): host is Meas
   return 'links' in host
 }
 
-export function diagnose(pair: string, current: HeartbeatSettings, hosts: Hosts): Diagnosis {
+export function diagnose(pair: string, current: HeartbeatTiming, hosts: Hosts): Diagnosis {
   const measured = [hosts.a, hosts.b].filter(isMeasured)
   const observed: Observations = {
     delay: largest(measured.flatMap((host) => delaysOf(host, current.heartbeatMs))),
@@ -137,7 +132,7 @@ export function diagnose(pair: string, current: HeartbeatSettings, hosts: Hosts)
 }
 
 /** The shortest safe settings, if there are any. */
-export function recommend(worst: WorstCase): HeartbeatSettings | undefined {
+export function recommend(worst: WorstCase): HeartbeatTiming | undefined {
   const floorMs = worst.isRealtime && worst.isLong ? 0 : minUncertainWindowMs
   const heartbeatMs = candidateHeartbeatsMs.find(
     (each) => Math.max(floorMs, minWindowMs(each, worst)) <= heartbeatsPerWindow * each,
@@ -174,7 +169,7 @@ export function minHangMs({ stallMs }: WorstCase): number {
 function limitingFactor(
   { delay, loss, stall }: Observations,
   worst: WorstCase,
-  shortest: HeartbeatSettings | undefined,
+  shortest: HeartbeatTiming | undefined,
 ): string | undefined {
   const { windowMs = Infinity, hangAfterMs = Infinity } = shortest ?? {}
   const certain = { ...worst, isRealtime: true, isLong: true }
@@ -190,7 +185,7 @@ function limitingFactor(
   return hangWithoutStallMs < hangAfterMs ? stall.text : undefined
 }
 
-function settingFaults(current: HeartbeatSettings, worst: WorstCase): readonly string[] {
+function settingFaults(current: HeartbeatTiming, worst: WorstCase): readonly string[] {
   const { heartbeatMs, windowMs, hangAfterMs } = current
   const [window, hang] = [minWindowMs(heartbeatMs, worst), minHangMs(worst)]
   const faults: string[] = []

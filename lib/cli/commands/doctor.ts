@@ -4,10 +4,11 @@ import { reasonOf } from '../../api/errors.js'
 import type { Spans } from '../../operator/host-stats.js'
 import { isSeen, type PairStatus, type UnreachableStatus } from '../../operator/status.js'
 import { count, duration, percent, size } from '../../operator/text/format.js'
+import type { HeartbeatTiming } from '../../ports/heartbeat.js'
 import { systemClock } from '../../runtime/clock.js'
 import { type MemberId, peerOf } from '../../util/branded.js'
 import { printableData } from '../../util/printable.js'
-import { commonFlags, integerFlag, parseFlags, parseOrExit } from '../args.js'
+import { integerFlag, parseFlags, parseOrExit } from '../args.js'
 import { alignColumns, alignNumbers, printJson } from '../output.js'
 import {
   createClients,
@@ -17,13 +18,7 @@ import {
   queryUsage,
   reportUnreachable,
 } from '../query.js'
-import {
-  type Diagnosis,
-  diagnose,
-  type HeartbeatSettings,
-  isMeasured,
-  type MeasuredHost,
-} from './doctor-analysis.js'
+import { type Diagnosis, diagnose, isMeasured, type MeasuredHost } from './doctor-analysis.js'
 
 const usage = `usage: hotpair doctor [URL [URL]] [OPTION...]
 
@@ -63,8 +58,7 @@ export async function doctorCommand(args: readonly string[]): Promise<void> {
 }
 
 function parseOptions(args: readonly string[]) {
-  const options = { ...commonFlags, ...queryFlags, seconds: { type: 'string' } } as const
-  const { values, positionals } = parseFlags({ args: [...args], options, allowPositionals: true })
+  const { values, positionals } = parseFlags(args, { ...queryFlags, seconds: { type: 'string' } })
   if (values.help) return 'help'
   const seconds = integerFlag('--seconds', values.seconds, { default: 30, min: 1, max: 86_400 })
   const clients = createClients(values, positionals, process.env)
@@ -89,7 +83,7 @@ async function measure(
 }
 
 /** The values in use. Members before 0.3.0 agree on none, and pair only if theirs are equal. */
-function currentSettings({ members: { a, b } }: PairStatus): HeartbeatSettings {
+function currentSettings({ members: { a, b } }: PairStatus): HeartbeatTiming {
   const seen = [a, b].find(isSeen)
   const { heartbeatMs, windowMs, hangAfterMs } = seen?.agreed ?? seen?.settings ?? {}
   return {
@@ -119,7 +113,7 @@ export function doctorText(diagnosis: Diagnosis): string {
   ].join('\n')
 }
 
-function settingsText({ heartbeatMs, windowMs, hangAfterMs }: HeartbeatSettings): string {
+function settingsText({ heartbeatMs, windowMs, hangAfterMs }: HeartbeatTiming): string {
   return `heartbeatMs ${heartbeatMs}, windowMs ${windowMs}, hangAfterMs ${hangAfterMs}`
 }
 

@@ -8,7 +8,7 @@ import { counted, duration } from '../../operator/text/format.js'
 import { systemClock } from '../../runtime/clock.js'
 import { elapsed, type MemberId, peerOf } from '../../util/branded.js'
 import { printableData } from '../../util/printable.js'
-import { commonFlags, integerFlag, parseFlags, parseOrExit } from '../args.js'
+import { integerFlag, parseFlags, parseOrExit } from '../args.js'
 import { alignNumbers, printJson } from '../output.js'
 import {
   createClients,
@@ -110,13 +110,11 @@ export async function drillCommand(args: readonly string[]): Promise<void> {
 }
 
 function parseOptions(args: readonly string[]) {
-  const options = {
-    ...commonFlags,
+  const { values, positionals } = parseFlags(args, {
     ...queryFlags,
     rounds: { type: 'string' },
     deadline: { type: 'string' },
-  } as const
-  const { values, positionals } = parseFlags({ args: [...args], options, allowPositionals: true })
+  })
   if (values.help) return 'help'
   const rounds = integerFlag('--rounds', values.rounds, { default: 1, min: 1, max: 100_000 })
   const deadlineMs = integerFlag('--deadline', values.deadline, deadlineBounds)

@@ -5,7 +5,7 @@ import type { OperatorClient } from '../../operator/client.js'
 import type { Entry } from '../../operator/event-log.js'
 import { eventText } from '../../operator/text/events.js'
 import { counted } from '../../operator/text/format.js'
-import { commonFlags, integerFlag, parseFlags, parseOrExit } from '../args.js'
+import { integerFlag, parseFlags, parseOrExit } from '../args.js'
 import { exitOnClosedOutput, print, printError, printJson } from '../output.js'
 import {
   createClients,
@@ -78,13 +78,11 @@ export async function eventsCommand(args: readonly string[]): Promise<void> {
 }
 
 function parseOptions(args: readonly string[]) {
-  const options = {
-    ...commonFlags,
+  const { values, positionals } = parseFlags(args, {
     ...queryFlags,
     follow: { type: 'boolean', default: false },
     after: { type: 'string' },
-  } as const
-  const { values, positionals } = parseFlags({ args: [...args], options, allowPositionals: true })
+  })
   if (values.help) return 'help'
   const bounds = { default: 0, min: 0, max: Number.MAX_SAFE_INTEGER }
   const after = integerFlag('--after', values.after, bounds)

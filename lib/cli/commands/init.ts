@@ -9,7 +9,7 @@ import { checkString } from '../../config/check.js'
 import { parseLayout } from '../../partitions/layout.js'
 import { type MemberId, peerOf } from '../../util/branded.js'
 import { type Address, formatAddress } from '../../util/net.js'
-import { commonFlags, integerFlag, parseFlags, parseOrExit } from '../args.js'
+import { integerFlag, parseFlags, parseOrExit } from '../args.js'
 import { print, printError, printJson } from '../output.js'
 
 const usage = `usage: hotpair init PAIR [ADDRESS ADDRESS] [--one-file] [--folder PATH] [--json]
@@ -166,13 +166,11 @@ function shellQuote(path: string): string {
 }
 
 function parseOptions(args: readonly string[]) {
-  const options = {
+  const { values, positionals } = parseFlags(args, {
     folder: { type: 'string', default: '.' },
     partitions: { type: 'string' },
     'one-file': { type: 'boolean', default: false },
-    ...commonFlags,
-  } as const
-  const { values, positionals } = parseFlags({ args: [...args], options, allowPositionals: true })
+  })
   if (values.help) return 'help'
   const [name, a = '127.0.0.1:7400', b = '127.0.0.1:7402', ...others] = positionals
   if (name === undefined) throw new ConfigError('pair', 'missing the name of the pair')

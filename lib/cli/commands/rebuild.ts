@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { reasonOf } from '../../api/errors.js'
 import { checkBinding, packageRoot } from '../../native/load.js'
-import { commonFlags, parseFlags, parseOrExit } from '../args.js'
+import { parseFlags, parseOrExit } from '../args.js'
 import { print, printError } from '../output.js'
 
 const usage = `usage: hotpair rebuild [--json]
@@ -32,7 +32,7 @@ const require = createRequire(import.meta.url)
 
 /** Builds the addon and prints its path. A failed build leaves the installed binary in place. */
 export function rebuildCommand(args: readonly string[]): void {
-  const { values } = parseOrExit(() => parseFlags({ args: [...args], options: commonFlags }), usage)
+  const { values } = parseOrExit(() => parseFlags(args, {}, { allowPositionals: false }), usage)
   if (values.help) return console.log(usage)
   try {
     const path = rebuild(packageRoot())

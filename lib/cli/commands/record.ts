@@ -9,7 +9,7 @@ import { findMember, resolveValues, settingsFor } from '../../config/settings-va
 import { requireNode } from '../../native/load.js'
 import { settingsOfMember } from '../../partitions/settings.js'
 import { systemClock } from '../../runtime/clock.js'
-import { commonFlags, parseFlags, parseOrExit } from '../args.js'
+import { parseFlags, parseOrExit } from '../args.js'
 import { readSecrets, readSettings, secretKeys } from '../config-file.js'
 import { checkMemberSettings } from '../member-config.js'
 import { printError, printJson } from '../output.js'
@@ -70,9 +70,12 @@ function recordSettings(args: readonly string[]): RecordSettings | 'help' {
     config: { type: 'string' },
     member: { type: 'string' },
     partition: { type: 'string' },
-    ...commonFlags,
   } as const
-  const { config: path, help, ...flags } = parseFlags({ args: [...args], options }).values
+  const {
+    config: path,
+    help,
+    ...flags
+  } = parseFlags(args, options, { allowPositionals: false }).values
   if (help) return 'help'
   if (path === undefined) throw new ConfigError('--config', 'missing --config FILE')
   return readSettings(path, (given, warn) => {

@@ -22,7 +22,7 @@ import type {
 import { findStoredLog } from '../../replay/stored-log.js'
 import { millis } from '../../util/branded.js'
 import { printable } from '../../util/printable.js'
-import { commonFlags, integerFlag, parseFlags, parseOrExit } from '../args.js'
+import { integerFlag, parseFlags, parseOrExit } from '../args.js'
 import { printError, printJson } from '../output.js'
 import { logReportText } from '../replay-text.js'
 
@@ -87,15 +87,9 @@ async function replay({ paths, apps, frameTimeout }: Options) {
 type Options = Exclude<ReturnType<typeof parseOptions>, 'help'>
 
 function parseOptions(args: readonly string[]) {
-  const options = {
+  const { values, positionals: paths } = parseFlags(args, {
     app: { type: 'string', multiple: true },
     patience: { type: 'string' },
-    ...commonFlags,
-  } as const
-  const { values, positionals: paths } = parseFlags({
-    args: [...args],
-    options,
-    allowPositionals: true,
   })
   const { app: apps = [], json: isJson } = values
   if (values.help) return 'help'

@@ -7,7 +7,7 @@ import { ConfigError, isPairError, reasonOf } from '../../api/errors.js'
 import { checkMember, serveChecks } from '../../operator/probes.js'
 import { type HostOptions, Supervisor } from '../../partitions/supervisor.js'
 import { loadAppModule } from '../../service/app-module.js'
-import { commonFlags, exitWithUsage, parseFlags, parseOrExit } from '../args.js'
+import { exitWithUsage, parseFlags, parseOrExit } from '../args.js'
 import { readSettings } from '../config-file.js'
 import { exitAfterClose } from '../exit.js'
 import { checkMemberFile } from '../member-config.js'
@@ -107,14 +107,12 @@ function runHost({ config, ...options }: HostFlags): Promise<number> {
 }
 
 function parseOptions(args: readonly string[]): RunOptions | HostFlags | 'help' {
-  const options = {
+  const { values, positionals } = parseFlags(args, {
     config: { type: 'string' },
     member: { type: 'string' },
     host: { type: 'string' },
     quiet: { type: 'boolean', default: false },
-    ...commonFlags,
-  } as const
-  const { values, positionals } = parseFlags({ args: [...args], options, allowPositionals: true })
+  })
   if (values.help) return 'help'
   const [path, ...others] = positionals
   if (path === undefined || others.length > 0) {

@@ -21,7 +21,7 @@ import {
 import { summarizeService } from '../../operator/text/service.js'
 import { peerOf } from '../../util/branded.js'
 import { printable, printableData } from '../../util/printable.js'
-import { commonFlags, parseFlags, parseOrExit } from '../args.js'
+import { parseFlags, parseOrExit } from '../args.js'
 import { alignColumns, exitOnClosedOutput } from '../output.js'
 import {
   type PartitionState,
@@ -157,12 +157,10 @@ function labelOf(state: PartitionState, hasColour: boolean): string {
 }
 
 function parseOptions(args: readonly string[]) {
-  const options = {
-    ...commonFlags,
+  const { values, positionals } = parseFlags(args, {
     ...queryFlags,
     watch: { type: 'boolean', default: false },
-  } as const
-  const { values, positionals } = parseFlags({ args: [...args], options, allowPositionals: true })
+  })
   if (values.help) return 'help'
   const target =
     allPartitions(values, positionals, process.env) ??

@@ -10,7 +10,7 @@ import { heldFrames, isSeen, type MemberStatus, type PairStatus } from '../../op
 import { count, counted } from '../../operator/text/format.js'
 import { type MemberId, peerOf } from '../../util/branded.js'
 import { printableData } from '../../util/printable.js'
-import { type Bounds, commonFlags, integerFlag, parseFlags, parseOrExit } from '../args.js'
+import { type Bounds, integerFlag, parseFlags, parseOrExit } from '../args.js'
 import { alignColumns, print, printError, printJson } from '../output.js'
 import {
   createClients,
@@ -105,8 +105,7 @@ export async function switchoverCommand(args: readonly string[]): Promise<void> 
 }
 
 function parseOptions(args: readonly string[]) {
-  const options = {
-    ...commonFlags,
+  const { values, positionals } = parseFlags(args, {
     ...queryFlags,
     to: { type: 'string' },
     reason: { type: 'string' },
@@ -114,8 +113,7 @@ function parseOptions(args: readonly string[]) {
     'dry-run': { type: 'boolean', default: false },
     force: { type: 'boolean', default: false },
     yes: { type: 'boolean', default: false },
-  } as const
-  const { values, positionals } = parseFlags({ args: [...args], options, allowPositionals: true })
+  })
   if (values.help) return 'help'
   const { reason, json: isJson, force: isForced, yes: isConfirmed, 'dry-run': isDryRun } = values
   const deadlineMs = integerFlag('--deadline', values.deadline, deadlineBounds)

@@ -24,8 +24,9 @@ import {
 import type { Timer } from '../../ports/clock.js'
 import { systemClock } from '../../runtime/clock.js'
 import { unitSocketPath } from '../../unit/socket-path.js'
+import { attempt } from '../../util/attempt.js'
 import { type MemberId, millis } from '../../util/branded.js'
-import { commonFlags, exitWithUsage, flag, parseFlags, parseOrExit } from '../args.js'
+import { exitWithUsage, flag, parseFlags, parseOrExit } from '../args.js'
 import { readSettings, warnIfDubiousPath } from '../config-file.js'
 import { ignoreOutputErrors, printError, printJson } from '../output.js'
 import { onStop } from '../signals.js'
@@ -175,11 +176,7 @@ function stopTemporaryUnits(socket: string): boolean {
 }
 
 function listPids(): string[] {
-  try {
-    return readdirSync('/proc').filter((name) => /^\d+$/.test(name))
-  } catch {
-    return []
-  }
+  return attempt(() => readdirSync('/proc').filter((name) => /^\d+$/.test(name))) ?? []
 }
 
 function isTemporaryUnit(pid: string, socket: string): boolean {
@@ -227,9 +224,8 @@ export function unitSettings(args: readonly string[]): UnitSettings | 'help' {
     once: { type: 'boolean', default: false },
     linger: { type: 'string' },
     quiet: { type: 'boolean', default: false },
-    ...commonFlags,
   } as const
-  const flags = parseFlags({ args: [...args], options }).values
+  const flags = parseFlags(args, options, { allowPositionals: false }).values
   if (flags.help) return 'help'
   const check = (given: SettingsObject, warn: Warn) => checkFile(given, warn, flags.member)
   const file = flags.config === undefined ? check({}, () => {}) : readSettings(flags.config, check)

@@ -19,7 +19,7 @@ import { requireNode } from '../../native/load.js'
 import { checkProcess, probeSettings, serveChecks } from '../../operator/probes.js'
 import { systemClock } from '../../runtime/clock.js'
 import type { Address } from '../../util/net.js'
-import { commonFlags, flag, parseFlags, parseOrExit } from '../args.js'
+import { flag, parseFlags, parseOrExit } from '../args.js'
 import { readSecrets, readSettings, secretKeys, warnIfDubiousPath } from '../config-file.js'
 import { ignoreOutputErrors, printError, printJson, printWarning } from '../output.js'
 import { onStop } from '../signals.js'
@@ -107,9 +107,8 @@ export function witnessSettings(args: readonly string[]): WitnessSettings | 'hel
   const options = {
     config: { type: 'string' },
     quiet: { type: 'boolean', default: false },
-    ...commonFlags,
   } as const
-  const { config, quiet, help } = parseFlags({ args: [...args], options }).values
+  const { config, quiet, help } = parseFlags(args, options, { allowPositionals: false }).values
   if (help) return 'help'
   if (config === undefined) throw new ConfigError('--config', 'missing --config FILE')
   const settings = readSettings(config, checkFile)

@@ -3,6 +3,7 @@
 import { PairError } from '../../api/errors.js'
 import type { Output } from '../../api/options.js'
 import { checkEnvelope, checksum, decodeEnvelope, type Envelope } from '../../receiver/envelope.js'
+import { attempt } from '../../util/attempt.js'
 
 export const propertyNames = {
   pair: 'hotpair-pair',
@@ -60,11 +61,7 @@ export function isOutputOf(
   const data = typeof payload === 'string' ? Buffer.from(payload) : payload
   if (skippedProperty in identity || identity[propertyNames.digest] === String(checksum(data)))
     return true
-  try {
-    return decodeEnvelope(data).pair === pair
-  } catch {
-    return false
-  }
+  return attempt(() => decodeEnvelope(data).pair === pair) ?? false
 }
 
 /**

@@ -11,6 +11,7 @@ import { PairError } from '../../api/errors.js'
 import type { Output } from '../../api/options.js'
 import type { Timer } from '../../ports/clock.js'
 import { systemClock } from '../../runtime/clock.js'
+import { attempt } from '../../util/attempt.js'
 import { millis } from '../../util/branded.js'
 import { Deque } from '../../util/deque.js'
 import { Retry } from '../connection.js'
@@ -259,9 +260,5 @@ export class Writer {
 
 /** Without any stream for the subject, the answer is empty. */
 function parseAck(message: Msg): Ack {
-  try {
-    return Object(JSON.parse(message.string()))
-  } catch {
-    return {}
-  }
+  return attempt(() => Object(JSON.parse(message.string()))) ?? {}
 }

@@ -84,8 +84,6 @@ export function onFenced(
     case 'stalled':
     case 'switchover-cancelled':
     case 'drained':
-    case 'close-asked':
-    case 'broken':
       return stay(state)
     default:
       return assertNever(event)

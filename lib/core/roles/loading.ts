@@ -85,8 +85,6 @@ export function onLoading(
     case 'switchover-cancelled':
     case 'drained':
     case 'weighed':
-    case 'close-asked':
-    case 'broken':
       return stay(state)
     default:
       return assertNever(event)

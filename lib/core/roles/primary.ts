@@ -96,8 +96,6 @@ export function onPrimary(
     case 'handed-over':
     case 'out-of-step':
     case 'weighed':
-    case 'close-asked':
-    case 'broken':
       return stay(state)
     default:
       return assertNever(event)

@@ -101,8 +101,6 @@ export function onStandby(
     case 'broker-lost':
     case 'disk-changed':
     case 'weighed':
-    case 'close-asked':
-    case 'broken':
       return stay(state)
     default:
       return assertNever(event)

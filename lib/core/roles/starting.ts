@@ -100,8 +100,6 @@ export function onStarting(
     case 'vouched':
     case 'fenced':
     case 'weighed':
-    case 'close-asked':
-    case 'broken':
       return stay(state)
     default:
       return assertNever(event)

@@ -13,6 +13,7 @@ import { rename } from 'node:fs'
 import { createConnection, createServer, type Server, type Socket } from 'node:net'
 import { dirname, join } from 'node:path'
 import { defaultUserFolder, ensureFolder } from '../../files/own-folder.js'
+import { attempt } from '../../util/attempt.js'
 import type { MemberId } from '../../util/branded.js'
 import type { RoleChange } from './change.js'
 
@@ -85,10 +86,6 @@ export class HookLock {
 }
 
 function parseChange(text: string): RoleChange | undefined {
-  try {
-    return JSON.parse(text)
-  } catch {
-    // No change was pending, or the holder was killed while writing it.
-    return undefined
-  }
+  // No change was pending, or the holder was killed while writing it.
+  return attempt(() => JSON.parse(text))
 }

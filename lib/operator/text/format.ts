@@ -5,11 +5,9 @@
 
 import type { StorageStatus } from '../../api/status.js'
 
-const grouped = new Intl.NumberFormat('en-US')
-
 /** '1,204,331'. */
 export function count(number: number): string {
-  return grouped.format(number)
+  return number.toLocaleString('en-US')
 }
 
 /** '1 frame', '2,000 frames'. */

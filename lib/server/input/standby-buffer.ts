@@ -9,7 +9,7 @@
  * missing ones. Only the primary can detect a gap.
  */
 
-import { type ErrorCode, errorCodes, InputError } from '../../api/errors.js'
+import { InputError, isErrorCode } from '../../api/errors.js'
 import type { Received } from '../../api/member.js'
 import type { Instant } from '../../util/branded.js'
 import { Deque } from '../../util/deque.js'
@@ -185,8 +185,4 @@ export function forwardRefusedError(code: string, expected: number): InputError 
     `the primary expects seq ${expected} next; the input was not accepted, ` +
     'so send the missing ones first'
   return new InputError(knownCode, text, expected)
-}
-
-function isErrorCode(code: string): code is ErrorCode {
-  return Object.hasOwn(errorCodes, code)
 }

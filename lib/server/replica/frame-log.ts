@@ -5,21 +5,9 @@
 
 import { Deque } from '../../util/deque.js'
 import { frameOverheadBytes } from '../../wire/limits.js'
-import type { FrameKind } from '../../wire/message.js'
+import type { LoggedFrame } from '../../wire/message.js'
 
-/** A numbered input or expired timer. The field names are public in the `orphaned` event. */
-export interface LoggedFrame {
-  readonly frameNo: number
-  /** Pair time, in milliseconds since the Unix epoch. */
-  readonly stamp: number
-  /** `skip` is an input that keeps its number but is not processed. */
-  readonly kind: FrameKind
-  /** An input's source (empty if it has none), or a timer's name. */
-  readonly source: string
-  /** An input's sequence number, or a timer's setting number. */
-  readonly seq: number
-  readonly data: Uint8Array
-}
+export type { LoggedFrame }
 
 export class FrameLog {
   readonly #frames = new Deque<LoggedFrame>()

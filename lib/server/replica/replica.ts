@@ -14,6 +14,7 @@ import type { JournalPort } from '../../ports/journal.js'
 import type { OutboxPort } from '../../ports/outbox.js'
 import type { LoopPort, ServerEvents } from '../../ports/server.js'
 import { Arena } from '../../util/arena.js'
+import { attempt } from '../../util/attempt.js'
 import { type Epoch, epochOf, frameNo, type HistoryId, type Instant } from '../../util/branded.js'
 import type { SegmentCause } from '../../wire/journal.js'
 import type { RenumberEntry } from '../../wire/storage-entries.js'
@@ -556,12 +557,12 @@ export class Replica<State> {
 
   /**
    * Starts a journal segment at the current state. `cause` tells a replay where to get that state.
-   * With `'image'`, the segment starts with a snapshot.
+   * With `'image'`, the segment starts with a snapshot. A state transfer reports why that fails.
    */
   #beginSegment(journal: JournalPort, cause: SegmentCause): void {
     // The snapshot omits pending outputs, because the journal already has them.
     const snapshot =
-      cause === 'image' ? trySnapshot(() => this.snapshot(epochOf(0), () => [])) : undefined
+      cause === 'image' ? attempt(() => this.snapshot(epochOf(0), () => [])) : undefined
     journal.begin(cause === 'image' && snapshot === undefined ? 'unknown' : cause, this, snapshot)
     journal.rename(this.history, this.ledger.channels.numbers())
   }
@@ -581,7 +582,7 @@ export class Replica<State> {
   ): void {
     const store = this.#stateStore
     const snapshot = store.isInSnapshot
-      ? (received ?? trySnapshot(() => store.snapshot(meta, state)))
+      ? (received ?? attempt(() => store.snapshot(meta, state)))
       : undefined
     journal.begin(snapshot === undefined ? 'unknown' : 'image', meta, snapshot)
   }
@@ -599,13 +600,4 @@ function maxOutputBytes({ outboxBytes }: ReplicaLimits): number {
 
 function originOf({ origin, formerFrames, history }: SnapshotMeta): HistoryId | undefined {
   return origin ?? (formerFrames === 0 ? history : undefined)
-}
-
-/** Returns undefined if the state cannot be serialized. A state transfer reports that error. */
-function trySnapshot(snapshot: () => Uint8Array): Uint8Array | undefined {
-  try {
-    return snapshot()
-  } catch {
-    return undefined
-  }
 }
