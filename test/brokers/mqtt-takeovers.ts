@@ -6,7 +6,7 @@ import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { maxUnacknowledged } from '#lib/connectors/mqtt/subscriber.js'
 import { eventually, soon } from '../member/support.js'
-import { start } from '../process/commands.js'
+import { start } from '../support/processes.js'
 import { Site, startBroker } from './mqtt-support.js'
 
 const program = fileURLToPath(new URL('./programs/mqtt-readings.js', import.meta.url))

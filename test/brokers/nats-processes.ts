@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { eventually, soon } from '../member/support.js'
-import { StoredPair } from '../process/stored-pair.js'
+import { StoredPair } from '../process/stored-app.js'
 import { ids, Site } from './nats-site.js'
 
 const pathOf = (name) => fileURLToPath(new URL(name, import.meta.url))

@@ -11,7 +11,7 @@ import { nats } from 'hotpair/nats'
 import t from 'tap'
 import { startNats } from '../../examples/brokers/servers.js'
 import { deadlineMs, eventually, optionsOf, portsOfPair, soon } from '../member/support.js'
-import { patient } from '../process/commands.js'
+import { patient } from '../support/processes.js'
 import { app, outputsFor } from './nats-app.js'
 
 const newer = process.env['HOTPAIR_TEST_NATS']

@@ -1,7 +1,7 @@
 /** Collects what the probes observe, in the line format of a release's surface.json. */
 import { readFileSync } from 'node:fs'
 import { eventually, open } from '../member/support.js'
-import { hotpair, patient } from '../process/commands.js'
+import { hotpair, patient } from '../support/processes.js'
 import { app } from './ledger.js'
 import { enterScratchFolder, jsonLines, keptFolder } from './support.js'
 

@@ -4,7 +4,7 @@ import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { sharedState } from 'hotpair'
 import { eventually, nextEvent, soon } from '../member/support.js'
-import { start } from '../process/commands.js'
+import { start } from '../support/processes.js'
 import { commonOptions, facts, openRecorded, recordShape, untilFact } from './facts.js'
 import { freeMembers, jsonLines, writeJson } from './support.js'
 

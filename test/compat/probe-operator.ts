@@ -4,7 +4,7 @@ import { resolve } from 'node:path'
 import { logTo, notifyRoles, OperatorClient } from 'hotpair/operator'
 import { eventually, portsOfPair, soon } from '../member/support.js'
 import { ask, servePair, statusOfBoth, token, until } from '../operator/support.js'
-import { hotpair, start } from '../process/commands.js'
+import { hotpair, start } from '../support/processes.js'
 import {
   facts,
   openRecorded,

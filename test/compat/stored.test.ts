@@ -6,7 +6,7 @@ import { createReceiver, decodeEnvelope, envelopeBytes } from 'hotpair/receiver'
 import t from 'tap'
 import { collect, eventually, open } from '../member/support.js'
 import { until } from '../operator/support.js'
-import { hotpair, patient, start } from '../process/commands.js'
+import { hotpair, patient, start } from '../support/processes.js'
 import { app } from './ledger.js'
 import {
   copyPrivate,

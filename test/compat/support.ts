@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { freePort } from '../free-port.js'
-import { hotpair } from '../process/commands.js'
+import { hotpair } from '../support/processes.js'
 
 /** The path of a folder in test/kept, with a trailing slash. */
 export const keptFolder = (name) =>

@@ -13,7 +13,7 @@ import {
   waitForText,
   whyNoBrowser,
 } from '../operator/page/browser.js'
-import { startProgram } from '../process/commands.js'
+import { startProgram } from '../support/processes.js'
 
 t.setTimeout(300_000)
 const main = fileURLToPath(new URL('../../examples/auction/main.js', import.meta.url))

@@ -6,8 +6,8 @@ import { connect } from 'hotpair/client'
 import t from 'tap'
 import { enterScratchFolder, freeAddress } from '../compat/support.js'
 import { eventually } from '../member/support.js'
-import { start, startProgram } from '../process/commands.js'
-import { DeployedPair } from '../process/deployed-pair.js'
+import { start, startProgram } from '../support/processes.js'
+import { DeployedPair } from '../process/bank.js'
 
 t.setTimeout(600_000)
 enterScratchFolder()

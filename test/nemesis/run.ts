@@ -23,7 +23,7 @@ import {
 } from './faults.js'
 import { type NetworkFaultResult, runNetworkFault } from './proxy.js'
 import type { ServiceFault } from './service/faults.js'
-import type { SyncMode } from './service/pair.js'
+import type { SyncMode } from './service/cluster.js'
 import { Stage } from './stage.js'
 
 export type NemesisFault = FaultName | NetworkFaultName | ServiceFault

@@ -4,7 +4,7 @@ import { parseArgs } from 'node:util'
 import { whyNoArbiter } from './arbiters.js'
 import { type NemesisFault, type NemesisSettings, nemesisFaults } from './run.js'
 import { isPartition, serviceFaults } from './service/faults.js'
-import type { SyncMode } from './service/pair.js'
+import type { SyncMode } from './service/cluster.js'
 
 export interface Settings extends NemesisSettings {
   readonly json: boolean

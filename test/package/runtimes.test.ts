@@ -7,7 +7,7 @@ import { pathToFileURL } from 'node:url'
 import t from 'tap'
 import { eventually, soon } from '../member/support.js'
 import { Authority } from '../peer/authority.js'
-import { DeployedPair, token } from '../process/deployed-pair.js'
+import { DeployedPair, token } from '../process/bank.js'
 import { assertRunsTypeScript } from '../process/typescript.js'
 import { installTool, Project, pack } from './consumer.js'
 

@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import t from 'tap'
 import { freePort } from '../free-port.js'
 import { eventually } from '../member/support.js'
-import { hotpair } from './commands.js'
-import { ids, StoredPair } from './stored-pair.js'
+import { hotpair } from '../support/processes.js'
+import { ids, StoredPair } from './stored-app.js'
 
 t.setTimeout(300_000)
 

@@ -15,7 +15,7 @@ import t, { type Test } from 'tap'
 import { doctorText } from '#lib/cli/commands/doctor.js'
 import type { Diagnosis, HeartbeatSettings } from '#lib/cli/commands/doctor-analysis.js'
 import { until } from '../operator/support.js'
-import { start } from './commands.js'
+import { start } from '../support/processes.js'
 import { Namespaces, whyNoNamespaces } from './netns/namespaces.js'
 import type { Surroundings } from './programs/served.js'
 

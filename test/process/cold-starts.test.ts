@@ -1,7 +1,7 @@
 /** 30 stops and kills of both members lose nothing that the mode promises. */
 
 import t from 'tap'
-import { coldStarts } from './stored-pair.js'
+import { coldStarts } from './stored-app.js'
 
 t.setTimeout(600_000)
 

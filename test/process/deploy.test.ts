@@ -3,7 +3,7 @@
 import t from 'tap'
 import { enterScratchFolder, jsonLines } from '../compat/support.js'
 import { eventually } from '../member/support.js'
-import { DeployedPair, token } from './deployed-pair.js'
+import { DeployedPair, token } from './bank.js'
 
 t.setTimeout(300_000)
 t.jobs = 2

@@ -12,7 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { createRandom } from '../../examples/demo/random.js'
-import { Outside, type Party } from './outside.js'
+import { Outside, type Party } from './driver.js'
 
 const { FALSE_ALARM_SECONDS = '60', FALSE_ALARM_SEED = '1' } = process.env
 const seconds = Number(FALSE_ALARM_SECONDS)

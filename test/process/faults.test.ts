@@ -6,7 +6,7 @@
  */
 
 import t, { type Test } from 'tap'
-import { Outside, type Party } from './outside.js'
+import { Outside, type Party } from './driver.js'
 import { poison } from './programs/messages.js'
 
 t.setTimeout(240_000)

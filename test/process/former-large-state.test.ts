@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import t from 'tap'
 import { eventually, open, portsOfPair, soon } from '../member/support.js'
-import { patient } from './commands.js'
+import { patient } from '../support/processes.js'
 import { installFormer, releases, skip } from './former.js'
 
 t.setTimeout(300_000)

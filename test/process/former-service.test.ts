@@ -21,7 +21,7 @@ import {
 import { eventually, soon } from '../member/support.js'
 import { until } from '../operator/support.js'
 import { take } from '../service/support.js'
-import { patient, start, startProgram } from './commands.js'
+import { patient, start, startProgram } from '../support/processes.js'
 import { installFormer, releases, skip } from './former.js'
 
 t.setTimeout(300_000)

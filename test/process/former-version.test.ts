@@ -10,9 +10,9 @@ import { systemClock } from '#lib/runtime/clock.js'
 import { freePort } from '../free-port.js'
 import { echo, nextEvent, open, optionsOf, portsOfPair, soon } from '../member/support.js'
 import { fileSaver, savedForms } from '../saved-files.js'
-import { patient } from './commands.js'
+import { patient } from '../support/processes.js'
 import { installFormer, releases, skip } from './former.js'
-import { Outside } from './outside.js'
+import { Outside } from './driver.js'
 
 t.setTimeout(300_000)
 

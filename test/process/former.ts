@@ -13,7 +13,7 @@ import {
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { program } from './outside.js'
+import { program } from './driver.js'
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
 const kept = join(root, 'test', 'kept')

@@ -9,7 +9,7 @@ import { freePorts } from '../../examples/demo/ports.js'
 import { eventually, portsOfPair, soon } from '../member/support.js'
 import { Authority, dayMs } from '../peer/authority.js'
 import { openServer } from '../service/support.js'
-import { hotpair, patient, start } from './commands.js'
+import { hotpair, patient, start } from '../support/processes.js'
 
 t.setTimeout(300_000)
 

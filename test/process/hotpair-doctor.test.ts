@@ -2,7 +2,7 @@
 
 import t, { type Test } from 'tap'
 import { openServedPair } from '../operator/support.js'
-import { hotpair } from './commands.js'
+import { hotpair } from '../support/processes.js'
 
 t.setTimeout(300_000)
 

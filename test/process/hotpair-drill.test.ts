@@ -4,7 +4,7 @@
 
 import t from 'tap'
 import { eventually, textOf } from '../member/support.js'
-import { hotpair, openOperated, start } from './commands.js'
+import { hotpair, openOperated, start } from '../support/processes.js'
 
 t.setTimeout(300_000)
 

@@ -3,7 +3,7 @@
 import { serveOperator } from 'hotpair/operator'
 import t from 'tap'
 import { eventually, soon } from '../member/support.js'
-import { hotpair, openOperated, start } from './commands.js'
+import { hotpair, openOperated, start } from '../support/processes.js'
 
 t.setTimeout(300_000)
 

@@ -4,7 +4,7 @@ import { serveOperator } from 'hotpair/operator'
 import t from 'tap'
 import { eventually, soon } from '../member/support.js'
 import { openFenced, openWaiting } from '../operator/no-primary.js'
-import { hotpair, openOperated, startAtTerminal } from './commands.js'
+import { hotpair, openOperated, startAtTerminal } from '../support/processes.js'
 
 t.setTimeout(300_000)
 

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { freePorts } from '../../examples/demo/ports.js'
 import { eventually, soon } from '../member/support.js'
-import { hotpair, start } from './commands.js'
+import { hotpair, start } from '../support/processes.js'
 
 t.setTimeout(300_000)
 

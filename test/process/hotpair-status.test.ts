@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 import { eventually, soon } from '../member/support.js'
-import { hotpair, openOperated, start } from './commands.js'
+import { hotpair, openOperated, start } from '../support/processes.js'
 
 t.setTimeout(300_000)
 

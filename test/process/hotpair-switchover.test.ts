@@ -3,7 +3,7 @@
 import { serveOperator } from 'hotpair/operator'
 import t from 'tap'
 import { echo, eventually, openPair, soon } from '../member/support.js'
-import { hotpair, openOperated, patient } from './commands.js'
+import { hotpair, openOperated, patient } from '../support/processes.js'
 
 t.setTimeout(300_000)
 

@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url'
 import { openMember } from 'hotpair'
 import t, { type Test } from 'tap'
 import { portsOfPair } from '../member/support.js'
-import { Outside } from './outside.js'
+import { Outside } from './driver.js'
 
 const program = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url))
 

@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { replayJournals } from '#lib/replay/replay.js'
-import { Outside } from './outside.js'
+import { Outside } from './driver.js'
 
 const app = fileURLToPath(new URL('./programs/sums.js', import.meta.url))
 

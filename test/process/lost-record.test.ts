@@ -13,7 +13,7 @@ import { freePorts } from '../../examples/demo/ports.js'
 import { folderOf, openWitness, secret } from '../arbiter/witness/world.js'
 import { eventually, soon } from '../member/support.js'
 import { until } from '../operator/support.js'
-import { hotpair, patient, start, startAtTerminal } from './commands.js'
+import { hotpair, patient, start, startAtTerminal } from '../support/processes.js'
 
 t.setTimeout(200_000)
 

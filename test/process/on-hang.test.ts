@@ -6,7 +6,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import t, { type Test } from 'tap'
-import type { Outside, Party } from './outside.js'
+import type { Outside, Party } from './driver.js'
 import { assertStreamIntact, openWithUnits, windowMs } from './unit-folder.js'
 
 if (process.platform !== 'linux') {

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 import { eventually, portsOfPair } from '../member/support.js'
-import { start } from './commands.js'
+import { start } from '../support/processes.js'
 
 const secret = 'kP3vX9qLm2Zr7TnB5wYc8HdJ'
 

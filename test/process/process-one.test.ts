@@ -8,7 +8,7 @@ import { freePorts } from '../../examples/demo/ports.js'
 import { enterScratchFolder, freeAddress, freeMembers, writeJson } from '../compat/support.js'
 import { eventually, soon } from '../member/support.js'
 import { ask, probe, until } from '../operator/support.js'
-import { type Running, startUnder } from './commands.js'
+import { type Running, startUnder } from '../support/processes.js'
 
 const unshare = ['unshare', '--user', '--map-root-user', '--pid', '--kill-child'] as const
 const isAllowed = spawnSync(unshare[0], [...unshare.slice(1), 'true']).status === 0

@@ -6,7 +6,7 @@
  */
 
 import t, { type Test } from 'tap'
-import { Outside, type Party } from './outside.js'
+import { Outside, type Party } from './driver.js'
 
 // A timeout for the whole file, in case it is run directly.
 t.setTimeout(300_000)

@@ -6,8 +6,8 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import t from 'tap'
 import { eventually, soon } from '../member/support.js'
-import { hotpair, startAtTerminal } from './commands.js'
-import { coldStarts, ids, StoredPair } from './stored-pair.js'
+import { hotpair, startAtTerminal } from '../support/processes.js'
+import { coldStarts, ids, StoredPair } from './stored-app.js'
 
 t.setTimeout(300_000)
 

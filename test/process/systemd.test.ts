@@ -13,7 +13,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import t, { type Test } from 'tap'
-import { Outside } from './outside.js'
+import { Outside } from './driver.js'
 
 t.setTimeout(300_000)
 

@@ -5,7 +5,7 @@ import t from 'tap'
 import { eventually, portsOfPair } from '../member/support.js'
 import { openServedPair, token } from '../operator/support.js'
 import { fileSaver } from '../saved-files.js'
-import { hotpair, patient, start } from './commands.js'
+import { hotpair, patient, start } from '../support/processes.js'
 
 t.setTimeout(300_000)
 

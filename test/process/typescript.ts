@@ -4,8 +4,8 @@ import { appendFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Test } from 'tap'
 import { eventually } from '../member/support.js'
-import { hotpair } from './commands.js'
-import { ids, StoredPair } from './stored-pair.js'
+import { hotpair } from '../support/processes.js'
+import { ids, StoredPair } from './stored-app.js'
 
 /** A busy machine delays a loader's start, and the compaction process with its low priority. */
 const patienceMs = 120_000

@@ -8,7 +8,7 @@ import { createSocket } from 'node:dgram'
 import { readdirSync, readFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
 import t, { type Test } from 'tap'
-import { Outside, type Party } from './outside.js'
+import { Outside, type Party } from './driver.js'
 
 if (process.platform !== 'linux') {
   t.comment('skipped: what a process has is read from /proc')

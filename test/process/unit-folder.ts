@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Test } from 'tap'
 import { deadlineMs } from '../member/support.js'
-import { Outside } from './outside.js'
+import { Outside } from './driver.js'
 
 interface Found {
   readonly pid: number

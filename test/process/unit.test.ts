@@ -5,7 +5,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
-import type { Party } from './outside.js'
+import type { Party } from './driver.js'
 import { assertStreamIntact, openWithUnits as open, until, windowMs } from './unit-folder.js'
 
 if (process.platform !== 'linux') {

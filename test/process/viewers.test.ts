@@ -6,7 +6,7 @@ import { connect as connectWeb } from 'hotpair/web'
 import t from 'tap'
 import { enterScratchFolder } from '../compat/support.js'
 import { eventually } from '../member/support.js'
-import { DeployedPair, token } from './deployed-pair.js'
+import { DeployedPair, token } from './bank.js'
 
 t.setTimeout(300_000)
 enterScratchFolder()

@@ -17,7 +17,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
 import { createRandom } from '../../examples/demo/random.js'
-import { type Arrival, Outside, type Party } from './outside.js'
+import { type Arrival, Outside, type Party } from './driver.js'
 
 const { ZOMBIE_ROUNDS = '200', ZOMBIE_SEED = '1' } = process.env
 const rounds = Number(ZOMBIE_ROUNDS)

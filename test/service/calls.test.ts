@@ -11,7 +11,7 @@ import { Codec } from '#lib/calls/codec.js'
 import { packTexts, readResponse } from '#lib/calls/messages.js'
 import { PacketDecoder } from '#lib/wire/packet.js'
 import { codeOf, eventually, optionsOf, portsOfPair } from '../member/support.js'
-import { hotpair } from '../process/commands.js'
+import { hotpair } from '../support/processes.js'
 import { failureOf, openClient, openServer, openServers, take } from './support.js'
 
 class Money {}

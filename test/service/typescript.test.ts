@@ -4,8 +4,8 @@ import { join } from 'node:path'
 import t from 'tap'
 import { loadAppModule } from '#lib/service/app-module.js'
 import { fingerprintOf, setSourceFile } from '#lib/service/fingerprint.js'
-import { hotpair } from '../process/commands.js'
-import { StoredPair } from '../process/stored-pair.js'
+import { hotpair } from '../support/processes.js'
+import { StoredPair } from '../process/stored-app.js'
 import { assertRunsTypeScript, useTypeScript } from '../process/typescript.js'
 
 t.setTimeout(300_000)

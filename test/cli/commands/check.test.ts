@@ -8,7 +8,7 @@ import t from 'tap'
 import { pairErrors } from '#lib/cli/commands/check.js'
 import { settingsText } from '#lib/cli/commands/init.js'
 import { memberSettings } from '#lib/cli/member-config.js'
-import { hotpair } from '../../process/commands.js'
+import { hotpair } from '../../support/processes.js'
 
 const folder = mkdtempSync(join(tmpdir(), 'hp-check-'))
 t.teardown(() => rmSync(folder, { recursive: true }))

@@ -8,7 +8,7 @@ import t from 'tap'
 import { freePorts } from '../../../examples/demo/ports.js'
 import { eventually } from '../../member/support.js'
 import { until } from '../../operator/support.js'
-import { patient, start } from '../../process/commands.js'
+import { patient, start } from '../../support/processes.js'
 import {
   copyPrivate,
   enterScratchFolder,

@@ -7,7 +7,7 @@ import { defineService, openService } from 'hotpair/service'
 import * as web from 'hotpair/web'
 import type { Test } from 'tap'
 import { eventually } from '../../member/support.js'
-import { patient } from '../../process/commands.js'
+import { patient } from '../../support/processes.js'
 import { serve } from '../../service/http-support.js'
 import {
   facts,

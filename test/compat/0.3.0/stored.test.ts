@@ -7,7 +7,7 @@ import t, { type Test } from 'tap'
 import { freePorts } from '../../../examples/demo/ports.js'
 import { eventually } from '../../member/support.js'
 import { until } from '../../operator/support.js'
-import { hotpair, type Running, start } from '../../process/commands.js'
+import { hotpair, type Running, start } from '../../support/processes.js'
 import { plain } from '../0.2.0/support.js'
 import {
   copyPrivate,

@@ -10,7 +10,7 @@ import type { MemberId } from 'hotpair'
 import type { Random } from '../../../examples/demo/random.js'
 import type { Namespaces } from '../../process/netns/namespaces.js'
 import { isNetworkFaultName, type NetworkFaultName, networkFaults } from '../faults.js'
-import { peerOf, type ServicePair } from './pair.js'
+import { peerOf, type ServicePair } from './cluster.js'
 
 /** One fault of a round. */
 export interface Step {

@@ -7,7 +7,7 @@ import { type Client, connect } from 'hotpair/client'
 import type { Random } from '../../../examples/demo/random.js'
 import { Records } from '../../service/ledger.js'
 import type { Operation } from './judge.js'
-import type { ServicePair } from './pair.js'
+import type { ServicePair } from './cluster.js'
 
 /**
  * The members that each client knows. A client that knows one member keeps calling a replaced

@@ -14,7 +14,7 @@ import { defaultWindowMs, type FaultResult, type NemesisSettings, type Outcome }
 import { Injector, mayCrashLastCopy, type Round, schedule } from './faults.js'
 import { type Judgement, judge, type LossWindow } from './judge.js'
 import { Load } from './load.js'
-import { peerOf, ServicePair } from './pair.js'
+import { peerOf, ServicePair } from './cluster.js'
 
 /** Limits each wait, beyond the planned length of the faults. Generous, for a busy machine. */
 const timeoutMs = 60_000

@@ -8,7 +8,7 @@ import { OperatorClient } from 'hotpair/operator'
 import { freeAddress, freeMembers, jsonLines, secret, writeJson } from '../compat/support.js'
 import { eventually, soon } from '../member/support.js'
 import { until } from '../operator/support.js'
-import { patient, start } from './commands.js'
+import { patient, start } from '../support/processes.js'
 
 const ids = ['a', 'b']
 const pollMs = 20

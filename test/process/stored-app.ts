@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { eventually, portsOfPair, soon } from '../member/support.js'
-import { patient, start } from './commands.js'
+import { patient, start } from '../support/processes.js'
 
 const program = fileURLToPath(new URL('./programs/stored.js', import.meta.url))
 
