@@ -9,7 +9,7 @@ import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
+import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { freePorts } from '../../examples/demo/ports.js'
 
@@ -122,19 +122,21 @@ export class Site {
     })
   }
 
-  /** Polls `hotpair status` until `holds`. */
+  /** Follows `hotpair status --watch` until `holds`. */
   async until(what: string, holds: (status: SiteStatus) => boolean): Promise<SiteStatus> {
-    const deadline = Date.now() + timeoutMs
-    for (;;) {
-      const status: SiteStatus = JSON.parse((await this.command('status', '--json')).out)
-      if (holds(status)) return status
-      if (Date.now() > deadline) {
-        const logs = Array.from(this.hosts, ([name, { log }]) => `${name}:\n${log.slice(-3_000)}`)
-        const { out, err } = await this.command('status')
-        throw new Error([`timeout until ${what}`, out, err, ...logs].join('\n'))
+    const args = [cli, 'status', '--watch', '--json', '--config', this.#write('operator')]
+    const watch = spawn(process.execPath, args, { timeout: timeoutMs })
+    try {
+      for await (const line of createInterface(watch.stdout)) {
+        const status: SiteStatus = JSON.parse(line)
+        if (holds(status)) return status
       }
-      await sleep(250)
+    } finally {
+      watch.kill()
     }
+    const logs = Array.from(this.hosts, ([name, { log }]) => `${name}:\n${log.slice(-3_000)}`)
+    const { out, err } = await this.command('status')
+    throw new Error([`timeout until ${what}`, out, err, ...logs].join('\n'))
   }
 
   /** Resolves when every partition can fail over, and its member `a` is primary. */

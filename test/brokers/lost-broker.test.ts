@@ -5,10 +5,10 @@ import { mqtt } from 'hotpair/mqtt'
 import { nats } from 'hotpair/nats'
 import { defineService } from 'hotpair/service'
 import { openWitness, secret } from '../arbiter/witness/world.js'
-import { deadlineMs, eventually, nextEvent, soon } from '../member/support.js'
+import { nextEvent } from '../member/support.js'
 import { ask, post, servePair } from '../operator/support.js'
-import { patient } from '../support/processes.js'
 import { openClient, openServer } from '../service/support.js'
+import { deadlineMs, eventually, shortTiming, soon } from '../support/timing.js'
 import { Site as MqttSite, startBroker } from './mqtt-support.js'
 import { Site, test } from './nats-site.js'
 import { startRelay } from './tcp-relay.js'
@@ -27,7 +27,13 @@ async function assertHandsOver(t, { broker, ports, connectorAt, subscribed, publ
   const open = async (id) => {
     const relay = await startRelay(t, broker.port)
     const storage = { folder: join(broker.folder, id), sync: 'always' }
-    const options = { ...patient, secret, arbiter, storage, connector: connectorAt(relay.address) }
+    const options = {
+      ...shortTiming,
+      secret,
+      arbiter,
+      storage,
+      connector: connectorAt(relay.address),
+    }
     return Object.assign(await openServer(t, service, [id, ports], options), { id, relay })
   }
   const servers = await Promise.all(['a', 'b'].map(open))

@@ -3,7 +3,7 @@
 import { connectAsync } from 'mqtt'
 import t from 'tap'
 import { Fence } from '#lib/connectors/mqtt/fence.js'
-import { eventually } from '../member/support.js'
+import { eventually } from '../support/timing.js'
 import { openConnector, range, Site, skip, startBroker, startMock } from './mqtt-support.js'
 import { startRelay } from './tcp-relay.js'
 

@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
 import { keepAliveSeconds } from '#lib/connectors/mqtt/link.js'
-import { eventually } from '../member/support.js'
+import { eventually } from '../support/timing.js'
 import {
   kindsOf,
   openStuck,

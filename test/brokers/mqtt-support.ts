@@ -8,15 +8,8 @@ import { envelopeOf, mqtt } from 'hotpair/mqtt'
 import { checksum, createReceiver } from 'hotpair/receiver'
 import { connect } from 'mqtt'
 import { startMosquitto } from '../../examples/brokers/servers.js'
-import {
-  codeOf,
-  deadlineMs,
-  eventually,
-  open,
-  optionsOf,
-  portsOfPair,
-  soon,
-} from '../member/support.js'
+import { codeOf, open, optionsOf, portsOfPair } from '../member/support.js'
+import { eventually, soon } from '../support/timing.js'
 
 const env = { PATH: `${process.env['PATH']}:/usr/sbin` }
 const noMatchingSubscribers = 0x10
@@ -104,7 +97,7 @@ export class Site {
 
   options(member, { app = recorder, mqtt: section, ...changes } = {}) {
     const connector = mqtt({ ...this.section, ...section })
-    const common = { pair: this.name, warmup: false, connector }
+    const common = { pair: this.name, connector }
     return optionsOf(member, this.ports, app, { ...common, ...changes })
   }
 
@@ -130,13 +123,12 @@ export class Site {
 
   /** A broker keeps messages only from the pair's first subscription on. */
   async untilSubscribed() {
-    for (const end = Date.now() + deadlineMs; Date.now() < end; await sleep(10)) {
+    await eventually(async () => {
       const answer = new Promise((resolve) => this.client.once('packetreceive', resolve))
       await this.publish('', 'probe')
       const { cmd, reasonCode } = await answer
-      if (cmd === 'puback' && reasonCode !== noMatchingSubscribers) return
-    }
-    throw new Error('the pair has not subscribed')
+      return cmd === 'puback' && reasonCode !== noMatchingSubscribers
+    }, 'the pair has subscribed')
   }
 
   publish(data, topic = 'x', options = {}) {

@@ -11,7 +11,8 @@ import { defineService, openService } from 'hotpair/service'
 import t from 'tap'
 import { maxUnacknowledged } from '#lib/connectors/mqtt/subscriber.js'
 import { freePort } from '../free-port.js'
-import { codeOf, eventually, soon } from '../member/support.js'
+import { codeOf } from '../member/support.js'
+import { eventually, soon } from '../support/timing.js'
 import {
   kindsOf,
   messagesOf,
@@ -28,7 +29,6 @@ import {
 } from './mqtt-support.js'
 import { takeovers } from './mqtt-takeovers.js'
 
-t.setTimeout(300_000)
 t.jobs = 3
 const shared = skip ? undefined : await startBroker(t)
 const test = (name, body) => t.test(name, { skip, timeout: 120_000 }, body)

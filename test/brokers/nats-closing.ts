@@ -7,10 +7,11 @@ import { once } from 'node:events'
 import { openMember } from 'hotpair'
 import { nats } from 'hotpair/nats'
 import { optionsOf } from '../member/support.js'
+import { aloneTiming } from '../support/timing.js'
 
 const settings = JSON.parse(process.argv[2])
 const app = { init: () => ({}), process: (_, { data }, ctx) => ctx.send(data) }
-const options = { connector: nats(settings.nats), warmup: false }
+const options = { connector: nats(settings.nats), ...aloneTiming }
 const member = await openMember(optionsOf('a', settings.ports, app, options))
 await once(process.stdin.resume(), 'end')
 await member.until('primary')

@@ -1,11 +1,10 @@
 /** The input stream: losses, unsuitable streams, unusable messages and back-pressure. */
 
-import { join } from 'node:path'
 import { nats } from 'hotpair/nats'
 import { defineService } from 'hotpair/service'
-import { eventually } from '../member/support.js'
-import { installFormer, releases, skip } from '../process/former.js'
+import { installFormer, skip } from '../process/former.js'
 import { openServers } from '../service/support.js'
+import { eventually, shortTiming, timing } from '../support/timing.js'
 import { app } from './nats-app.js'
 import { ids, input, minorVersion, runningSite, Site, test, withHeaders } from './nats-site.js'
 import { startRelay } from './tcp-relay.js'
@@ -116,15 +115,16 @@ for (const count of [0, 2, 7]) {
 }
 
 /** Release 0.2.0, for `Site.open`. */
-async function formerRelease(t) {
-  const dist = join(installFormer(t, '0.2.0', releases['0.2.0']), '../../node_modules/hotpair/dist')
+async function formerRelease() {
+  const dist = installFormer('0.2.0')
   return { ...(await import(`${dist}/index.js`)), ...(await import(`${dist}/nats/index.js`)) }
 }
 
 test('a 0.2.0 member reads beside a new one, in either role', async (t) => {
   if (skip) return t.pass(skip, { skip })
   const site = await Site.create(t)
-  const [former, relay] = [await formerRelease(t), await startRelay(t, site.broker.port)]
+  site.options = shortTiming
+  const [former, relay] = [await formerRelease(), await startRelay(t, site.broker.port)]
   const send = async (text) => {
     await site.publish([text, text], 'in.x', withHeaders(['Id', text]))
     await site.assertExact(text)
@@ -309,12 +309,12 @@ test('large messages exceed the bytes of one request', async (t) => {
 })
 
 /** A pair whose outbox is full after about 256 of `count` messages, until `site.release()`. */
-async function stalledSite(t, count = 3_000) {
+async function stalledSite(t, count = 3_000, times = timing) {
   const site = await Site.create(t)
   const [delivered, padding] = [[], Buffer.alloc(4_096)]
   const released = new Promise((resolve) => Object.assign(site, { release: resolve, delivered }))
   site.nats = { output: undefined }
-  site.options = { limits: { outboxBytes: 2 * 1_048_576 }, deliverTimeoutMs: 600_000 }
+  site.options = { ...times, limits: { outboxBytes: 2 * 1_048_576 }, deliverTimeoutMs: 600_000 }
   site.app = {
     init: app.init,
     process: (_, _frame, ctx) => ctx.send(padding),
@@ -359,7 +359,8 @@ for (const [reader, count] of [
   ['standby', 5],
 ]) {
   test(`${count} new messages are not taken for 10 lost ones that the ${reader} has queued`, async (t) => {
-    const site = await stalledSite(t, 400)
+    // The standby forwards its inputs after a window.
+    const site = await stalledSite(t, 400, reader === 'standby' ? shortTiming : timing)
     const { member } = site.primary.status()
     const relay = site.relays[member]
     const loseEnd = await site.saveInput()

@@ -1,6 +1,6 @@
 /** The NATS tests that wait for timeouts or start many processes. */
 
-import { eventually } from '../member/support.js'
+import { eventually, shortTiming } from '../support/timing.js'
 import {
   assertCleanExit,
   assertExit,
@@ -11,22 +11,21 @@ import {
 import { ids, runningSite, Site, test } from './nats-site.js'
 
 test('a kill and a freeze of the primary under traffic, without storage', async (t) => {
-  const { site, pair, work, roleOf } = await processesOf(t, { storage: undefined })
+  const { site, pair, work } = await processesOf(t, { storage: undefined, ...shortTiming })
   const stop = site.traffic()
   const killed = await work()
-  await pair.stop('SIGKILL', [killed])
+  await pair.kill(killed)
   await site.untilStored(site.sent.length + 20)
   pair.start(killed)
   const frozen = await work()
   pair.running[frozen].child.kill('SIGSTOP')
   await site.untilStored(site.sent.length + 20)
   pair.running[frozen].child.kill('SIGCONT')
-  await eventually(() => ids.some((id) => roleOf(id) === 'standby'), 'one has stepped down')
+  await eventually(() => ids.some((id) => pair.roleOf(id) === 'standby'), 'one has stepped down')
   await work()
   await stop()
   await site.assertExact('each output is published once')
   assertNoConflict(t, pair)
-  await pair.stop('SIGKILL')
 })
 
 test('repeated kills of both members during a backlog', async (t) => {
@@ -34,7 +33,7 @@ test('repeated kills of both members during a backlog', async (t) => {
   for (let round = 0; round < 4; round += 1) {
     await site.send(1_000)
     await site.untilStored(site.sent.length - 700)
-    await pair.stop('SIGKILL')
+    await pair.kill(ids)
     for (const id of ids) pair.start(id)
   }
   const stop = site.traffic()
@@ -42,7 +41,6 @@ test('repeated kills of both members during a backlog', async (t) => {
   await stop()
   await site.assertExact('each output is published once')
   assertNoConflict(t, pair)
-  await pair.stop('SIGKILL')
 })
 
 test('kills and a freeze of the broker during a backlog', async (t) => {

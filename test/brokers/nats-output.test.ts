@@ -2,7 +2,8 @@
 
 import { headers } from '@nats-io/transport-node'
 import { nats } from 'hotpair/nats'
-import { codeOf, eventually } from '../member/support.js'
+import { codeOf } from '../member/support.js'
+import { eventually } from '../support/timing.js'
 import { app, outputsFor } from './nats-app.js'
 import { out, runningSite, Site, test } from './nats-site.js'
 import { startRelay } from './tcp-relay.js'

@@ -5,14 +5,14 @@ import { ids, test } from './nats-site.js'
 
 test('a kill of the primary, of both members, and a clean stop, under traffic', async (t) => {
   const { site, pair, work } = await processesOf(t)
-  const stop = site.traffic()
+  const stop = site.traffic(() => pair.pause(20))
   const killed = await work()
-  await pair.stop('SIGKILL', [killed])
+  await pair.kill(killed)
   await site.untilStored(site.sent.length + 20)
   pair.start(killed)
   for (const signal of ['SIGKILL', 'SIGTERM']) {
     await work()
-    await pair.stop(signal)
+    await pair.kill(ids, signal)
     // Without its first messages, the input cannot be replayed from the beginning.
     if (signal === 'SIGTERM') await site.streams.purge('IN', { seq: await site.lastSeq() })
     for (const id of ids) pair.start(id)
@@ -21,7 +21,6 @@ test('a kill of the primary, of both members, and a clean stop, under traffic', 
   await stop()
   await site.assertExact('the outputs are those of one uninterrupted process')
   assertNoConflict(t, pair)
-  await pair.stop('SIGKILL')
 })
 
 test('a process exits after close()', (t) => assertCleanExit(t))

@@ -1,42 +1,35 @@
 /** Members in processes of their own, for the NATS tests. */
 
-import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
-import { eventually, soon } from '../member/support.js'
-import { StoredPair } from '../process/stored-app.js'
+import { ProcessPair } from '../support/process-pair.js'
+import { startProgram } from '../support/processes.js'
+import { soon } from '../support/timing.js'
 import { ids, Site } from './nats-site.js'
 
 const pathOf = (name) => fileURLToPath(new URL(name, import.meta.url))
 
 export async function processesOf(t, settings = {}) {
   const site = await Site.create(t)
-  const common = { nats: site.natsOptions, warmup: false }
-  const pair = await StoredPair.create(t, 'interval', { ...common, ...settings })
-  pair.program = pathOf('./nats-app.js')
-  const roleOf = (id) => pair.running[id].out.match(/(?<="role":")\w+/g)?.at(-1)
-  const withRole = (role) => ids.find((id) => roleOf(id) === role)
+  const common = { nats: site.natsOptions, storage: { sync: 'interval', compactBytes: 1_048_576 } }
+  const pair = await ProcessPair.create(t, pathOf('./nats-app.js'), { ...common, ...settings })
   /** Resolves with the primary, once the members are paired and have published new outputs. */
   const work = async () => {
-    await eventually(() => withRole('primary') && withRole('standby'), 'the members are paired')
+    const { primary } = await pair.untilPaired()
     await site.untilStored(site.sent.length + 20)
-    return withRole('primary')
+    return primary
   }
   for (const id of ids) pair.start(id)
-  return { site, pair, work, roleOf }
+  return { site, pair, work }
 }
 
 export function assertNoConflict(t, pair) {
-  t.notMatch(JSON.stringify(pair.lines.fault), /ERR_HOTPAIR_(OUTPUT|INPUTS_LOST|SEQ_REUSED)/)
+  t.notMatch(JSON.stringify(pair.lines('fault')), /ERR_HOTPAIR_(OUTPUT|INPUTS_LOST|SEQ_REUSED)/)
 }
 
 export function startClosing(t, site) {
   const settings = JSON.stringify({ ports: site.ports, nats: site.natsOptions })
-  const child = spawn(process.execPath, [pathOf('./nats-closing.js'), settings], {
-    stdio: ['pipe', 'inherit', 'inherit'],
-  })
-  t.teardown(() => child.kill('SIGKILL'))
-  return child
+  return startProgram(t, pathOf('./nats-closing.js'), [settings]).child
 }
 
 export async function assertExit(t, child) {

@@ -10,8 +10,8 @@ import { openMember } from 'hotpair'
 import { nats } from 'hotpair/nats'
 import t from 'tap'
 import { startNats } from '../../examples/brokers/servers.js'
-import { deadlineMs, eventually, optionsOf, portsOfPair, soon } from '../member/support.js'
-import { patient } from '../support/processes.js'
+import { optionsOf, portsOfPair } from '../member/support.js'
+import { deadlineMs, eventually, soon } from '../support/timing.js'
 import { app, outputsFor } from './nats-app.js'
 
 const newer = process.env['HOTPAIR_TEST_NATS']
@@ -22,7 +22,6 @@ const skip = version.error ? 'apt-get install nats-server' : false
 /** Of nats-server 2. `test:full` repeats these tests with a newer server. */
 export const minorVersion = Number(/v2\.(\d+)/.exec(String(version.stdout))?.[1])
 
-t.setTimeout(300_000)
 t.jobs = 4
 
 export const test = (name, run) => t.test(name, { buffered: true, skip }, run)
@@ -47,6 +46,7 @@ export class Site {
     const site = new Site()
     const [broker] = await startNats(1, config)
     t.teardown(async () => {
+      if (!t.passing()) t.comment(site.faults.join('\n'))
       await site.closePair()
       await site.client?.close()
       await broker.close()
@@ -112,7 +112,7 @@ export class Site {
 
   async open(id, release = { nats, openMember }) {
     const connector = release.nats(this.natsOptions)
-    const common = { ...patient, warmup: false, connector, ...this.storageOf?.(id) }
+    const common = { connector, ...this.storageOf?.(id) }
     const options = optionsOf(id, this.ports, this.app, { ...common, ...this.options })
     const member = await release.openMember(options)
     member.on('fault', ({ error }) => this.faults.push(error))
@@ -170,10 +170,10 @@ export class Site {
   }
 
   /** Sends until the returned function is called. */
-  traffic() {
+  traffic(pause = () => sleep(10)) {
     let isOver = false
     const running = (async () => {
-      while (!isOver) await Promise.all([this.send(5), sleep(10)])
+      while (!isOver) await Promise.all([this.send(5), pause()])
     })()
     return () => {
       isOver = true
@@ -189,7 +189,7 @@ export class Site {
   }
 
   untilStored(seq, stream = out) {
-    return this.until(
+    return eventually(
       async () => (await this.lastSeq(stream)) >= seq,
       `${stream} has message ${seq}`,
     )
@@ -205,15 +205,7 @@ export class Site {
       const done = (await this.consumers()).filter(({ delivered }) => delivered.stream_seq >= seq)
       return members.every((id) => done.some(({ name }) => name.startsWith(`hotpair-${id}-`)))
     }
-    return this.until(hasRead, `message ${seq} is sent to ${members}`)
-  }
-
-  async until(holds, what) {
-    const end = Date.now() + deadlineMs
-    while (!(await holds())) {
-      if (Date.now() > end) throw new Error(`not within ${deadlineMs} ms: ${what}; ${this.faults}`)
-      await sleep(20)
-    }
+    return eventually(hasRead, `message ${seq} is sent to ${members}`)
   }
 
   /** The messages of `stream`, once it has the one at `seq`. */
@@ -234,10 +226,9 @@ export class Site {
   }
 
   /** The latest fault with that code, once there is one. */
-  async fault(name) {
+  fault(name) {
     const find = () => this.faults.findLast(({ code }) => code === `ERR_HOTPAIR_${name}`)
-    await eventually(() => find() !== undefined, `a fault ${name}`)
-    return find()
+    return eventually(find, `a fault ${name}`)
   }
 
   /** The codes of the faults so far, without those that a stalled machine or a restart causes. */

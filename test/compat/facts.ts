@@ -1,7 +1,9 @@
 /** Collects what the probes observe, in the line format of a release's surface.json. */
+
 import { readFileSync } from 'node:fs'
-import { eventually, open } from '../member/support.js'
-import { hotpair, patient } from '../support/processes.js'
+import { open } from '../member/support.js'
+import { hotpair } from '../support/processes.js'
+import { eventually, timing } from '../support/timing.js'
 import { app } from './ledger.js'
 import { enterScratchFolder, jsonLines, keptFolder } from './support.js'
 
@@ -12,7 +14,6 @@ export const facts = new Set()
  * and a probe must observe it again. Additions are fine. The groups of probes run concurrently.
  */
 export function assertFacts(t, version, groups) {
-  t.setTimeout(300_000)
   enterScratchFolder()
   const released = JSON.parse(readFileSync(`${keptFolder(version)}surface.json`, 'utf8'))
   t.test(`all ${released.length} facts of ${version} hold`, { timeout: 300_000 }, async (t) => {
@@ -87,7 +88,7 @@ export async function recordCommand(t, label, commandLine) {
 const events = `role mode verdict takeover skipped refused switchover reunion observed orphaned
   fault link unit arbiter resync`.split(/\s+/)
 
-export const commonOptions = { pair: 'surface', arbiter: 'none', ...patient }
+export const commonOptions = { pair: 'surface', arbiter: 'none', ...timing }
 
 /** Opens a member whose events are recorded. */
 export async function openRecorded(t, options) {

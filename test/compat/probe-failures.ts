@@ -1,10 +1,12 @@
 /** Probes of the events and reports that appear only when something fails. */
+
 import { readdirSync, readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { sharedState } from 'hotpair'
-import { eventually, nextEvent, soon } from '../member/support.js'
+import { nextEvent, startAlone } from '../member/support.js'
 import { start } from '../support/processes.js'
+import { eventually, shortTiming, soon } from '../support/timing.js'
 import { commonOptions, facts, openRecorded, recordShape, untilFact } from './facts.js'
 import { freeMembers, jsonLines, writeJson } from './support.js'
 
@@ -19,7 +21,7 @@ async function runPrimary(t, options) {
 }
 
 export async function hungPrimary(t) {
-  const options = { pair: 'hang', members: await freeMembers(), onSuspect: 'skip' }
+  const options = { pair: 'hang', members: await freeMembers(), onSuspect: 'skip', ...shortTiming }
   const primary = await runPrimary(t, options)
   const wasReceived = ({ number }, { signal }) => {
     facts.add(`wasReceived: ${typeof number} ${signal instanceof AbortSignal}`)
@@ -53,7 +55,7 @@ async function suspend(child) {
 }
 
 export async function splitBrain(t) {
-  const options = { pair: 'split', members: await freeMembers() }
+  const options = { pair: 'split', members: await freeMembers(), ...shortTiming }
   const winner = await runPrimary(t, options)
   await suspend(winner.child)
   const loser = await openRecorded(t, { ...options, member: 'b', app: echo })
@@ -70,7 +72,7 @@ export async function splitBrain(t) {
 export async function mismatchedMembers(t) {
   const options = { members: await freeMembers(), app: echo }
   const primary = await openRecorded(t, { ...options, member: 'a' })
-  await soon(primary.until('primary'), 'a is primary')
+  await startAlone(primary)
   const join = (more) => openRecorded(t, { ...options, member: 'b', ...more })
 
   const diverging = await join({
@@ -112,7 +114,7 @@ export async function killedUnit(t) {
     onHang: 'kill',
     app,
   })
-  await soon(member.until('primary'), 'a is primary')
+  await startAlone(member)
   recordShape('status', member.status())
   unit.child.kill('SIGKILL')
   await nextEvent(member, 'unit')

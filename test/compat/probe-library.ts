@@ -1,11 +1,12 @@
 /** Probes of the library's exports, options and calls. */
+
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { errorCodes, openMember, PairError } from 'hotpair'
 import * as receiving from 'hotpair/receiver'
 import { simulatePair } from 'hotpair/testing'
-import { eventually, open, openPair } from '../member/support.js'
-import { patient } from '../support/processes.js'
+import { open, openPair } from '../member/support.js'
+import { eventually, timing } from '../support/timing.js'
 import { facts, recordErrorCode, recordProperties, recordShape } from './facts.js'
 import { app } from './ledger.js'
 import { freeAddress, freeMembers, secret } from './support.js'
@@ -103,7 +104,7 @@ const observedApp = (outputs) => ({
 })
 
 export async function memberCalls(t) {
-  const { first, second, outputs } = await openPair(t, observedApp, patient)
+  const { first, second, outputs } = await openPair(t, observedApp, timing)
   await second.until('ruled')
   recordProperties('Member', first)
   const data = Buffer.from('x')

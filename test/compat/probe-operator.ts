@@ -1,10 +1,10 @@
-/** Probes of commands, HTTP routes, metrics, logs and notify scripts. */
 import { readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { logTo, notifyRoles, OperatorClient } from 'hotpair/operator'
-import { eventually, portsOfPair, soon } from '../member/support.js'
-import { ask, servePair, statusOfBoth, token, until } from '../operator/support.js'
+import { portsOfPair, startAlone } from '../member/support.js'
+import { ask, servePair, statusOfBoth, token } from '../operator/support.js'
 import { hotpair, start } from '../support/processes.js'
+import { eventually } from '../support/timing.js'
 import {
   facts,
   openRecorded,
@@ -56,7 +56,7 @@ export async function operatedPair(t) {
   facts.add(`logTo: ${typeof logTo(first, logger)}`)
   const command = ['/bin/sh', '-c', '(echo $1 $2; env | cut -d= -f1) >> "$0"', resolve('notified')]
   const notifier = notifyRoles(first, { command, deadlineMs: 20_000 })
-  await soon(first.until('primary'), 'a is primary')
+  await startAlone(first)
   const second = await open('b')
   const pair = await servePair(t, { ports, first, second }, { token, logger })
   await untilReady(pair)
@@ -101,10 +101,9 @@ async function onlineCommands(t, pair) {
     await untilReady(pair)
   }
   const env = { HOTPAIR_URL: pair.a.url, HOTPAIR_TOKEN: token }
-  const status = await until(
-    () => hotpair(t, ['status', '--json'], env),
-    ({ code }) => code === 0,
-  )
+  const status = await eventually(() => hotpair(t, ['status', '--json'], env), 'the status is OK', {
+    accept: ({ code }) => code === 0,
+  })
   facts.add(`hotpair status: exit ${status.code}, ${JSON.parse(status.out).state}`)
   recordProperties('hotpair status', JSON.parse(status.out))
   const events = await hotpair(t, ['events', ...urls, '--json', '--after', '0'], {

@@ -1,18 +1,20 @@
 /** Files written by release 0.1.0, and by each format of `storage`, open with all their content. */
+
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createReceiver, decodeEnvelope, envelopeBytes } from 'hotpair/receiver'
 import t from 'tap'
-import { collect, eventually, open } from '../member/support.js'
-import { until } from '../operator/support.js'
-import { hotpair, patient, start } from '../support/processes.js'
+import { collect, open } from '../member/support.js'
+import { hotpair, start } from '../support/processes.js'
+import { aloneTiming, eventually, timing } from '../support/timing.js'
 import { app } from './ledger.js'
 import {
   copyPrivate,
   enterScratchFolder,
   freeAddress,
   freeMembers,
+  jsonLines,
   keptFolder,
   ledger,
   outputOf,
@@ -64,8 +66,8 @@ for (const name of ['a', 'b']) {
   t.test(`member file of ${name}`, async (t) => {
     const pair = { pair: 'ledger', members: await freeMembers(), arbiter: 'none', secret, app }
     const folder = resolve(`member-${name}`)
-    const member = await open(t, { ...pair, ...patient, member: name, folder })
-    await sleep(1.5 * patient.startWindowMs)
+    const member = await open(t, { ...pair, ...aloneTiming, member: name, folder })
+    await sleep(4 * aloneTiming.startWindowMs)
     t.equal(member.role, 'starting', 'it waits for the peer that may hold the state')
     await member.force()
     t.ok(member.epoch > expected.epoch)
@@ -80,7 +82,7 @@ t.test('witness file, arbiter record and their settings', async (t) => {
   await eventually(() => witness.out.includes('listening'), 'the witness listens')
   t.hasStrict(JSON.parse(await outputOf(t, 'record', '--config', 'record.json')), expected.record)
   const arbiter = { witness: { address } }
-  const pair = { pair: 'Straße 4', members: await freeMembers(), arbiter, secret, app, ...patient }
+  const pair = { pair: 'Straße 4', members: await freeMembers(), arbiter, secret, app, ...timing }
   const members = await Promise.all(['a', 'b'].map((member) => open(t, { ...pair, member })))
   await eventually(() => members.some(({ role }) => role === 'standby'), 'the members pair')
   for (const { epoch } of members) t.ok(epoch > expected.record.epoch)
@@ -98,9 +100,8 @@ t.test('member settings, secret and token', async (t) => {
   replaceIn(files, '127.0.0.1:7480', operator)
   for (const port of [7400, 7402, 7481]) replaceIn(files, `127.0.0.1:${port}`, await freeAddress())
   for (const file of files) start(t, ['run', ledger, '--config', file])
-  const status = () => hotpair(t, ['status', operator, '--token-file', 'token', '--json'])
-  const { out } = await until(status, ({ code }) => code === 0)
-  t.equal(JSON.parse(out).state, 'ok')
+  const status = start(t, ['status', operator, '--token-file', 'token', '--json', '--watch'])
+  t.ok(await eventually(() => jsonLines(status.out).some(({ state }) => state === 'ok')))
 })
 
 // Copied from a running member: a snapshot, and a log with frames, timers and deliveries.
@@ -108,7 +109,7 @@ t.test('a storage folder of format 1', async (t) => {
   const folder = resolve('storage')
   copyPrivate(keptFolder('storage-1'), folder)
   const pair = { pair: 'ledger', members: await freeMembers(), arbiter: 'none', app }
-  const member = await open(t, { ...pair, ...patient, member: 'a', storage: { folder } })
+  const member = await open(t, { ...pair, ...aloneTiming, member: 'a', storage: { folder } })
   const faults = collect(member, 'fault')
   await eventually(() => member.role === 'primary', 'it has recovered')
   const { count, names, rule } = member.read((state) => state)

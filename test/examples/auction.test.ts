@@ -5,7 +5,6 @@ import { createServer } from 'node:http'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { freePorts } from '../../examples/demo/ports.js'
-import { eventually } from '../member/support.js'
 import {
   openBrowser,
   openPage,
@@ -14,8 +13,8 @@ import {
   whyNoBrowser,
 } from '../operator/page/browser.js'
 import { startProgram } from '../support/processes.js'
+import { eventually } from '../support/timing.js'
 
-t.setTimeout(300_000)
 const main = fileURLToPath(new URL('../../examples/auction/main.js', import.meta.url))
 const markup = '<img src=x onerror=fail()>'
 

@@ -8,8 +8,6 @@ import t from 'tap'
 
 const program = fileURLToPath(new URL('../../examples/brokers/main.js', import.meta.url))
 
-t.setTimeout(120_000)
-
 for (const [name, file] of Object.entries({ mqtt: 'mqtt-alarms', nats: 'nats-statistics' })) {
   t.test(name, async (t) => {
     const source = readFileSync(new URL(`../../../examples/${file}.ts`, import.meta.url), 'utf8')

@@ -1,16 +1,12 @@
-/** examples/checkout under `hotpair run`, with TLS between the members, a witness and storage. */
-
-import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { connect } from 'hotpair/client'
 import t from 'tap'
-import { enterScratchFolder, freeAddress } from '../compat/support.js'
-import { eventually } from '../member/support.js'
+import { freeAddress } from '../compat/support.js'
+import { createDeployment } from '../process/bank.js'
 import { start, startProgram } from '../support/processes.js'
-import { DeployedPair } from '../process/bank.js'
+import { eventually } from '../support/timing.js'
 
 t.setTimeout(600_000)
-enterScratchFolder()
 
 const urlOf = (name) => new URL(`../../examples/checkout/${name}.js`, import.meta.url)
 /** `test:full` passes 30. */
@@ -21,13 +17,13 @@ t.test('every order is settled once, under one key', { timeout: 600_000 }, async
   const provider = startProgram(t, fileURLToPath(urlOf('provider')), [address.split(':')[1], '200'])
   await eventually(() => provider.out.includes('listening'), 'the provider listens')
 
-  const pair = await DeployedPair.create(t, 'shop')
-  pair.service = { authenticate: true, expose: ['checkout', 'status', 'totals', 'paid'] }
-  pair.moduleText = (version) => `process.env.PROVIDER_URL = 'http://${address}'
+  const service = { authenticate: true, expose: ['checkout', 'status', 'totals', 'paid'] }
+  const moduleText = (version) => `process.env.PROVIDER_URL = 'http://${address}'
     const { shop } = await import('${urlOf('shop')}')
     export const service = { ...shop, version: '${version}', migrate: (state) => state }
     export const authenticate = (token) => /^fake-token-of-user-(.+)/.exec(token)?.[1]`
-  await pair.useWitness('witness')
+  const pair = await createDeployment(t, moduleText(1), service)
+  await pair.startWitness()
   await pair.startBoth()
 
   const stop = new AbortController()
@@ -46,7 +42,7 @@ t.test('every order is settled once, under one key', { timeout: 600_000 }, async
   const answers = new Map()
   let [count, isBuying] = [0, true]
   const buy = async () => {
-    for (; isBuying && !signal.aborted; await sleep(10)) {
+    for (; isBuying && !signal.aborted; await pair.pause(10)) {
       const order = {
         id: `order-${++count}`,
         items: ['tea'],
@@ -64,16 +60,16 @@ t.test('every order is settled once, under one key', { timeout: 600_000 }, async
     const { primary, standby } = await pair.roles()
     const victim = round % 6 === 0 ? standby : primary
     await pair.untilStatus(primary, ({ readiness }) => readiness.isReady)
-    await pair.stop(victim, 'SIGKILL')
+    await pair.kill(victim)
     pair.start(victim)
     await pair.untilReady(victim)
     if (round === kills / 2) {
-      pair.factor = 2
+      pair.module = pair.write('second.mjs', moduleText(2))
       await pair.roll()
     }
     if (round % 5 !== 0) continue
     for (const member of 'ab') await pair.untilStatus(member, ({ readiness }) => readiness.isReady)
-    const { code, err } = await start(t, ['switchover', '--config', `${pair.folder}/a.json`]).ended
+    const { code, err } = await start(t, ['switchover', '--config', pair.configOf('a')]).ended
     t.equal(code, 0, 'a switchover', { err })
   }
   isBuying = false
@@ -102,7 +98,7 @@ t.test('every order is settled once, under one key', { timeout: 600_000 }, async
   await eventually(() => events.length >= paid.length, 'the events arrive')
   t.same(events.sort(), paid.sort())
   t.same(
-    pair.faults.filter((code) => /DIVERGED|DIFFER|STATE|HANDLER/.test(code)),
+    pair.faultCodes.filter((code) => /DIVERGED|DIFFER|STATE|HANDLER/.test(code)),
     [],
   )
 })

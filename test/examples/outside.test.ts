@@ -15,6 +15,7 @@ import { freePorts, onLoopback } from '../../examples/demo/ports.js'
 import { Sink } from '../../examples/demo/sink.js'
 import { SinkLink } from '../../examples/demo/sink-link.js'
 import { Source } from '../../examples/demo/source.js'
+import { eventually } from '../support/timing.js'
 
 const history = historyId('f'.repeat(32))
 
@@ -41,10 +42,6 @@ function portOf(server: Server): number {
   return typeof address === 'object' && address !== null ? address.port : 0
 }
 
-async function until(condition: () => boolean): Promise<void> {
-  while (!condition()) await new Promise((resolve) => setTimeout(resolve, 1))
-}
-
 t.test('the source sends in order to both members and resends unaccepted records', async (t) => {
   const records = Array.from({ length: 500 }, (_, i) => `{"n":${i + 1}}`)
   const connections: string[][] = []
@@ -66,7 +63,7 @@ t.test('the source sends in order to both members and resends unaccepted records
   const source = new Source({ name: 'run-1', records, rate: 100_000, addresses })
   source.start()
   await source.finished
-  await until(() => silent.at(-1) === '500 {"n":500}')
+  await eventually(() => silent.at(-1) === '500 {"n":500}')
   source.close()
   server.close()
   other.close()
@@ -96,7 +93,7 @@ t.test('the source resends accepted records when a member asks for them', async 
   const source = new Source({ name: 's', records, rate: 100_000, addresses })
   source.start()
   await source.finished
-  await until(() => seen[1]?.at(-1) === 30)
+  await eventually(() => seen[1]?.at(-1) === 30)
   t.equal(seen[1]?.[0], 8)
   t.equal(seen[1]?.length, 23)
   source.close()
@@ -120,11 +117,11 @@ t.test('the source pauses while too many records are unaccepted', async (t) => {
     window: 50,
   })
   source.start()
-  await until(() => seen.length === 50)
+  await eventually(() => seen.length === 50)
   await new Promise((resolve) => setTimeout(resolve, 20))
   t.equal(source.produced, 50)
   accepts?.write('10\nnonsense\n99999\n')
-  await until(() => seen.length === 60)
+  await eventually(() => seen.length === 60)
   t.equal(source.accepted, 10, 'what was never sent is not accepted')
   source.close()
   server.close()
@@ -143,7 +140,7 @@ t.test('the sink confirms new and repeated outputs, and refuses one after a gap'
   const notes: string[] = []
   const { sink, socket, lines } = await sinkWith(notes)
   for (const n of [1, 3, 2, 2, 3]) socket.write(encodeEnvelope(output(n)))
-  await until(() => lines.length === 5)
+  await eventually(() => lines.length === 5)
   const answer = (reply: string, number: number) => `${reply} ${history} ${number} c`
   const replies = ['confirmed', 'refused', 'confirmed', 'confirmed', 'confirmed']
   t.strictSame(
@@ -169,7 +166,7 @@ t.test('the sink reassembles envelopes from any chunks', async (t) => {
     socket.write(bytes.subarray(start, start + 7))
     await new Promise((resolve) => setImmediate(resolve))
   }
-  await until(() => lines.length === 3)
+  await eventually(() => lines.length === 3)
   t.equal(sink.delivered.length, 3)
   sink.close()
 })
@@ -269,13 +266,13 @@ t.test('records are acknowledged in order, up to the first pending one', async (
   const pending: Pending[] = []
   const { intake, socket, lines } = await intakeWith(pending, [])
   socket.write('1 {}\n2 {}\n3 {}\n')
-  await until(() => pending.length === 3)
+  await eventually(() => pending.length === 3)
   pending[1]?.resolve()
   pending[2]?.resolve()
   await new Promise((resolve) => setTimeout(resolve, 10))
   t.strictSame(lines, [])
   pending[0]?.resolve()
-  await until(() => lines.length > 0)
+  await eventually(() => lines.length > 0)
   t.strictSame(lines, ['3'])
   intake.close()
 })
@@ -285,7 +282,7 @@ t.test('a refused record ends the connection, once', async (t) => {
   const refusals: unknown[] = []
   const { intake, socket } = await intakeWith(pending, refusals)
   socket.write('1 {}\n2 {}\n')
-  await until(() => pending.length === 2)
+  await eventually(() => pending.length === 2)
   const reason = new Error('role lost')
   pending[0]?.reject(reason)
   pending[1]?.reject(reason)
@@ -299,11 +296,11 @@ t.test('the intake limits the number of pending records', async (t) => {
   const { intake, socket } = await intakeWith(pending, [])
   const text = 'x'.repeat(2000)
   for (let seq = 1; seq <= 5000; seq++) socket.write(`${seq} ${text}\n`)
-  await until(() => pending.length >= 1024)
+  await eventually(() => pending.length >= 1024)
   await new Promise((resolve) => setTimeout(resolve, 50))
   // The limit, plus the rest of the chunk that reached it.
   t.ok(pending.length < 1024 + 64, `${pending.length} wait`)
   for (let next = pending.shift(); next; next = pending.shift()) next.resolve()
-  await until(() => pending.length > 0)
+  await eventually(() => pending.length > 0)
   intake.close()
 })

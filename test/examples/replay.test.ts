@@ -1,19 +1,18 @@
 /** The example of docs/REPLAY.md diverges, and `hotpair replay` finds the call that caused it. */
 
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { portsOfPair } from '../member/support.js'
+import { temporaryFolder } from '../support/folder.js'
 
 const root = new URL('../../../', import.meta.url)
 const pathOf = (path: string) => fileURLToPath(new URL(path, root))
 
 t.test('the pair diverges, and replay finds the cause', async (t) => {
-  const home = mkdtempSync(join(tmpdir(), 'hp-page-'))
-  t.teardown(() => rmSync(home, { recursive: true }))
+  const home = temporaryFolder(t)
   const { a } = await portsOfPair()
   const env = { ...process.env, JOURNAL_PORT: String(a) }
   const options = { cwd: home, env, encoding: 'utf8', timeout: 60_000 } as const

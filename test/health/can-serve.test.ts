@@ -20,7 +20,7 @@ import {
   starting,
   stopped,
 } from '../core/states.js'
-import { eventually } from '../member/support.js'
+import { eventually } from '../support/timing.js'
 
 type Conditions = Partial<Parameters<typeof canServe>[2]>
 

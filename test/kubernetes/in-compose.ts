@@ -9,8 +9,6 @@ import { Network } from './cluster/network.js'
 import { follow, saveFirstVersion, saveSecondVersion } from './page.js'
 import { Traffic } from './traffic.js'
 
-t.setTimeout(300_000)
-
 t.test('a start, a deployment, a crash and a stop', { timeout: 300_000 }, async (t) => {
   const services = ['a', 'b', 'witness']
   const compose = new Compose(await Network.open('.'))

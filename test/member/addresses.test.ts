@@ -7,17 +7,9 @@ import { createSocket } from 'node:dgram'
 import { createServer } from 'node:net'
 import { NativeError, openMember } from 'hotpair'
 import t, { type Test } from 'tap'
+import { aloneTiming, eventually, soon } from '../support/timing.js'
 import { stubNames } from './names.js'
-import {
-  collect,
-  echo,
-  eventually,
-  nextEvent,
-  open,
-  optionsOf,
-  portsOfPair,
-  soon,
-} from './support.js'
+import { collect, echo, nextEvent, open, optionsOf, portsOfPair, startAlone } from './support.js'
 
 /** A name that is none by its top-level domain (RFC 6761). */
 const nobody = 'nobody.invalid'
@@ -62,7 +54,7 @@ for (const { what, take, above } of taken) {
     t.match(error.message, '127.0.0.1')
     await free()
     const member = await open(t, optionsOf('a', ports, echo([])))
-    await soon(member.until('primary'), 'it opens and becomes primary when the port is free')
+    await startAlone(member)
   })
 }
 
@@ -87,7 +79,10 @@ for (const self of ['a', 'b'] as const) {
     const own = `127.0.0.1:${ports[self]}`
     const members = { [self]: own, [other]: `${nobody}:${ports[other]}` }
     const { a = '', b = '' } = members
-    const member = await open(t, optionsOf(self, ports, echo([]), { members: { a, b }, secret }))
+    const member = await open(
+      t,
+      optionsOf(self, ports, echo([]), { ...aloneTiming, members: { a, b }, secret }),
+    )
     const reported = collect(member, 'refused')
     await soon(member.until('primary'), 'it is primary alone')
     await eventually(() => reported.length > 0, 'it says that the name is unknown')
@@ -103,7 +98,7 @@ t.test("the peer's name is known later: they find each other then", async (t) =>
   let isKnown = false
   stubNames(t, () => (isKnown ? ['127.0.0.1'] : []))
   const first = await open(t, optionsOf('a', ports, echo([]), { secret }))
-  await soon(first.until('primary'), 'member a is primary')
+  await startAlone(first)
   const members = { a: `control-a.test:${ports.a}`, b: `127.0.0.1:${ports.b}` }
   const patient = { members, secret, startWindowMs: 60_000 }
   const second = await open(t, optionsOf('b', ports, echo([]), patient))
@@ -118,7 +113,7 @@ t.test('two members find each other by name', async (t) => {
   const ports = await portsOfPair()
   const members = { a: `localhost:${ports.a}`, b: `localhost:${ports.b}` }
   const first = await open(t, optionsOf('a', ports, echo([]), { members }))
-  await soon(first.until('primary'), 'member a is primary')
+  await startAlone(first)
   const second = await open(t, optionsOf('b', ports, echo([]), { members }))
   await soon(second.until('standby'), 'member b stands by')
 })
@@ -132,7 +127,7 @@ for (const unit of ['embedded', 'process'] as const) {
       return optionsOf(self, ports, echo([]), { pair: `moved-${ports.a}`, members, secret })
     }
     const a = await open(t, { ...optionsWith('a', 'b.test'), unit })
-    await soon(a.until('primary'), 'member a is primary')
+    await startAlone(a)
     const b = await open(t, optionsWith('b', '127.0.0.3'))
     const heardByUdp = () => b.beatStatistics().links[0]?.udp.heard ?? 0
     await eventually(() => heardByUdp() > 0, 'UDP heartbeats reach the new address')
@@ -145,7 +140,7 @@ t.test("nothing is sent to this host while the peer's name is unknown", async (t
   stubNames(t, () => [])
   const ports = await portsOfPair()
   const members = { a: `a.test:${ports.b}`, b: `127.0.0.1:${ports.b}` }
-  const b = await open(t, optionsOf('b', ports, echo([]), { members, secret }))
+  const b = await open(t, optionsOf('b', ports, echo([]), { ...aloneTiming, members, secret }))
   await eventually(() => b.role === 'primary', 'b has given up waiting')
   t.same(b.status().refused, { beats: 0, connections: 0, links: 0 })
 })

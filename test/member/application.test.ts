@@ -8,18 +8,18 @@
 
 import type { App, Output, PairError, ProcessContext } from 'hotpair'
 import t from 'tap'
+import { aloneTiming, eventually, soon } from '../support/timing.js'
 import {
   type Count,
   codeOf,
   collect,
   echo,
-  eventually,
   nextEvent,
   open,
   openPair,
   optionsOf,
   portsOfPair,
-  soon,
+  startAlone,
   textOf,
 } from './support.js'
 
@@ -217,7 +217,7 @@ t.test('a state that cannot be cloned is reported; once it is fixed, they pair',
     },
   }
   const first = await open(t, optionsOf('a', ports, app))
-  await soon(first.until('primary'), 'member a is primary')
+  await startAlone(first)
   const faults = collect(first, 'fault')
   const second = await open(t, optionsOf('b', ports, app))
   await eventually(
@@ -249,7 +249,7 @@ t.test('a prepare that fails is reported, and the member goes on', async (t) => 
       throw new Error('no line')
     },
   ]) {
-    const first = await open(t, optionsOf('a', ports, { ...echo(outputs), prepare }))
+    const first = await open(t, optionsOf('a', ports, { ...echo(outputs), prepare }, aloneTiming))
     const fault = await nextEvent(first, 'fault')
     t.match(fault.error.message, 'prepare() failed: no line')
     await soon(first.until('primary'), 'it is primary')
@@ -264,7 +264,7 @@ t.test('a prepare that returns something else than a promise has not failed', as
   const prepare = () => true as never
   const first = await open(t, optionsOf('a', ports, { ...echo([]), prepare }))
   const faults = collect(first, 'fault')
-  await soon(first.until('primary'), 'it is primary')
+  await startAlone(first)
   await give(first, 'one')
   t.strictSame(faults, [])
 })
@@ -274,7 +274,7 @@ t.test('an init that throws ends the member with a sentence', async (t) => {
   const init = () => {
     throw new Error('no such file')
   }
-  const first = await open(t, optionsOf('a', ports, { ...echo([]), init }))
+  const first = await open(t, optionsOf('a', ports, { ...echo([]), init }, aloneTiming))
   const faults = collect(first, 'fault')
   t.equal(await codeOf(first.until('primary')), 'ERR_HOTPAIR_CLOSED')
   t.match(faults[0]?.error.message, 'no such file')

@@ -4,24 +4,22 @@
  */
 
 import t, { type Test } from 'tap'
-import { folderOf, openWitness, secret, type TestWitness } from '../arbiter/witness/world.js'
+import { openWitness, secret, type TestWitness } from '../arbiter/witness/world.js'
+import { temporaryFolder } from '../support/folder.js'
+import { aloneTiming, eventually, soon } from '../support/timing.js'
 import {
   type Changes,
   type Count,
   collect,
   echo,
-  eventually,
   nextEvent,
   open,
   openPair,
   optionsOf,
   portsOfPair,
-  soon,
+  startAlone,
   textOf,
-  windowMs,
 } from './support.js'
-
-t.setTimeout(300_000)
 
 function witnessOf(t: Test, given?: { folder?: string; port?: number }): Promise<TestWitness> {
   return openWitness(t, [{ name: 'test', secrets: [secret] }], given)
@@ -52,10 +50,10 @@ t.test('members find each other, pair, and change places by it', async (t) => {
 t.test('a member that starts alone waits for the arbiter', async (t) => {
   const ports = await portsOfPair()
   const { a: port } = await portsOfPair()
-  const first = await open(t, optionsOf('a', ports, echo([]), by({ port })))
+  const first = await open(t, optionsOf('a', ports, echo([]), { ...by({ port }), ...aloneTiming }))
   const silence = await nextEvent(first, 'arbiter')
   t.match(silence, { isReachable: false, reason: /.+/ })
-  await new Promise((resolve) => setTimeout(resolve, windowMs + 500))
+  await new Promise((resolve) => setTimeout(resolve, aloneTiming.startWindowMs + 1_000))
   t.equal(first.role, 'starting', 'nobody can tell whether somebody holds the state')
   await witnessOf(t, { port })
   await soon(first.until('primary'), 'it is answered')
@@ -93,7 +91,7 @@ t.test('an arbiter that has lost its record grants no claim', async (t) => {
   const faults = collect(first, 'fault')
   await eventually(() => first.status().arbiter?.isReachable === true, 'it is reached')
   await witness.close()
-  const folder = folderOf(t)
+  const folder = temporaryFolder(t)
   const empty = await witnessOf(t, { port: witness.port, folder })
   await second.close()
   await eventually(() => first.mode === 'solo', 'by renunciation it goes on alone')
@@ -114,7 +112,7 @@ t.test('an arbiter that has lost its record grants no claim', async (t) => {
       () => false,
       () => true,
     )
-  while (await isRefused()) await new Promise((resolve) => setTimeout(resolve, 20))
+  await eventually(async () => !(await isRefused()))
   await empty.close()
   const { epoch } = first
   const late = new Error('not wished any more')
@@ -154,7 +152,7 @@ t.test('a member that is forced and then hears a primary says that it was not', 
   const ports = await portsOfPair()
   const witness = await witnessOf(t)
   const first = await open(t, optionsOf('a', ports, echo([]), by(witness)))
-  await soon(first.until('primary'), 'it is primary')
+  await startAlone(first)
   await witness.close()
   // In the turn in which it has opened it has heard nobody yet.
   const second = await open(t, optionsOf('b', ports, echo([]), by(witness)))

@@ -1,16 +1,8 @@
 /** The batch API: one promise for many inputs, and one for many outputs. */
 
 import t from 'tap'
-import {
-  codeOf,
-  echo,
-  eventually,
-  open,
-  openPair,
-  optionsOf,
-  portsOfPair,
-  textOf,
-} from './support.js'
+import { eventually } from '../support/timing.js'
+import { codeOf, echo, open, openPair, optionsOf, portsOfPair, textOf } from './support.js'
 
 const batchOf = (...texts: string[]) => texts.map((text) => Buffer.from(text))
 

@@ -3,26 +3,24 @@
  */
 
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type App, ConfigError, type Output, type StateOf, sharedState } from 'hotpair'
 import t from 'tap'
 import { Authority, dayMs, replace } from '../peer/authority.js'
+import { temporaryFolder } from '../support/folder.js'
+import { eventually, soon } from '../support/timing.js'
 import { InTheMiddle } from './in-the-middle.js'
 import {
   codeOf,
   echo,
-  eventually,
   nextEvent,
   open,
   optionsOf,
   portsOfPair,
-  soon,
+  startAlone,
   textOf,
 } from './support.js'
-
-t.setTimeout(300_000)
 
 const secret = 'sixteen letters and more'
 const plan = sharedState({ count: 'u32', cells: { u32: 1_000_000 } })
@@ -48,7 +46,7 @@ t.test('a shared state is transferred, and a takeover goes on from the next outp
     return open(t, optionsOf(member, ports, counting(outputs), { secret, certificate }))
   }
   const first = await start('a')
-  await soon(first.until('primary'), 'member a is primary')
+  await startAlone(first)
   for (let seq = 1; seq <= 100; seq += 1)
     await first.receive(Buffer.from('x'), { source: 's', seq })
   const second = await start('b')
@@ -75,9 +73,9 @@ t.test('one that ends takes nothing away but the next link, until it is renewed'
   const authority = new Authority(t)
   const ports = await portsOfPair()
   const outputs: Output[] = []
-  const changes = { secret, certificate: authority.issue() }
+  const changes = { secret, certificate: authority.issue(), ackTimeoutMs: 2_500 }
   const first = await open(t, optionsOf('a', ports, echo(outputs), changes))
-  await soon(first.until('primary'), 'member a is primary')
+  await startAlone(first)
   const middle = await InTheMiddle.open(t, ports)
   // Long enough to pair by it on a busy machine, too.
   const short = authority.issue({ until: 8_000 })
@@ -109,8 +107,7 @@ t.test('the lines of docs/SECURITY.md make certificates for a pair, and renew th
   const text = readFileSync(new URL('../../../docs/SECURITY.md', import.meta.url), 'utf8')
   const [, section = ''] = text.split('\n## Certificates\n')
   const [, lines = ''] = /```sh\n(.*?)```/s.exec(section) ?? []
-  const folder = mkdtempSync(join(tmpdir(), 'hp-operating-'))
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+  const folder = temporaryFolder(t)
   const run = (script: string) =>
     execFileSync('sh', ['-ec', script], { cwd: folder, stdio: 'ignore' })
   run(lines)

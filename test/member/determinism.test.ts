@@ -5,14 +5,15 @@
 
 import type { App, PairError } from 'hotpair'
 import t from 'tap'
+import { eventually } from '../support/timing.js'
 import {
   collect,
-  eventually,
   nextEvent,
   open,
   openPair,
   optionsOf,
   portsOfPair,
+  startAlone,
 } from './support.js'
 
 interface Log {
@@ -77,7 +78,7 @@ t.test(
     const member = await open(t, options)
     const faults: PairError[] = []
     member.on('fault', ({ error }) => faults.push(error))
-    await member.until('primary')
+    await startAlone(member)
     for (let count = 0; count < 3; count += 1) await member.receive(Buffer.from('x'))
     t.ok(Date.now() > 0)
     t.equal(faults.length, 1, 'one place is reported once')

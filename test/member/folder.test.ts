@@ -16,38 +16,23 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { openMember } from 'hotpair'
-import t, { type Test } from 'tap'
+import t from 'tap'
 import { decodeMemberFile } from '#lib/files/record-store.js'
-import {
-  collect,
-  echo,
-  eventually,
-  open,
-  openPair,
-  optionsOf,
-  portsOfPair,
-  soon,
-  windowMs,
-} from './support.js'
-
-function homeOf(t: Test): string {
-  const home = mkdtempSync(join(tmpdir(), 'hp-folder-'))
-  t.teardown(() => {
-    chmodSync(home, 0o700)
-    rmSync(home, { recursive: true, force: true })
-  })
-  return home
-}
+import { temporaryFolder } from '../support/folder.js'
+import { aloneTiming, eventually, soon } from '../support/timing.js'
+import { collect, echo, open, openPair, optionsOf, portsOfPair } from './support.js'
 
 /** Neither member reaches its peer, as on the first of two hosts that come back after a power cut. */
-const pauseMs = windowMs + 1_000
+const pauseMs = aloneTiming.startWindowMs + 1_000
 
 t.test('a member that calls itself a primary takes inputs: its record is written', async (t) => {
-  const folder = join(homeOf(t), 'records')
-  const member = await open(t, optionsOf('a', await portsOfPair(), echo([]), { folder }))
+  const folder = join(temporaryFolder(t), 'records')
+  const member = await open(
+    t,
+    optionsOf('a', await portsOfPair(), echo([]), { ...aloneTiming, folder }),
+  )
   const shows = collect(member, 'role')
   while (member.role !== 'primary') await new Promise(setImmediate)
   t.match(shows, [{ role: 'primary' }], 'seen no sooner than told')
@@ -55,7 +40,7 @@ t.test('a member that calls itself a primary takes inputs: its record is written
 })
 
 t.test('a record that is deleted with its folder, or replaced, is written again', async (t) => {
-  const folder = join(homeOf(t), 'records')
+  const folder = join(temporaryFolder(t), 'records')
   const { first } = await openPair(t, echo, { folder })
   const { path } = first.status().record
   const faults = collect(first, 'fault')
@@ -74,7 +59,7 @@ t.test('a record that is deleted with its folder, or replaced, is written again'
 })
 
 t.test('a member that was in sync waits for the peer when it starts alone', async (t) => {
-  const folder = join(homeOf(t), 'records')
+  const folder = join(temporaryFolder(t), 'records')
   const { ports, first, second, outputs } = await openPair(t, echo, { folder })
   t.match(first.status().record, { path: /test-[0-9a-f]{16}-a\.record$/, isFailing: false })
   t.match(readdirSync(folder).sort(), [/-a\.record$/, /-b\.record$/])
@@ -82,7 +67,7 @@ t.test('a member that was in sync waits for the peer when it starts alone', asyn
   const { epoch } = first
   // Both go, as when the power is cut; a leaves last, and b starts first.
   await Promise.all([first.close(), second.close()])
-  const again = await open(t, optionsOf('b', ports, echo(outputs), { folder }))
+  const again = await open(t, optionsOf('b', ports, echo(outputs), { ...aloneTiming, folder }))
   await new Promise((resolve) => setTimeout(resolve, pauseMs))
   t.equal(again.role, 'starting', 'it waits: the peer may hold the state')
   const other = await open(t, optionsOf('a', ports, echo(outputs), { folder }))
@@ -94,16 +79,16 @@ t.test('a member that was in sync waits for the peer when it starts alone', asyn
 })
 
 t.test("one that may go on alone does so after the start window (onLoss: 'go')", async (t) => {
-  const folder = join(homeOf(t), 'records')
+  const folder = join(temporaryFolder(t), 'records')
   const { ports, first, second, outputs } = await openPair(t, echo, { folder })
   await Promise.all([first.close(), second.close()])
-  const options = optionsOf('b', ports, echo(outputs), { folder, onLoss: 'go' })
+  const options = optionsOf('b', ports, echo(outputs), { ...aloneTiming, folder, onLoss: 'go' })
   const again = await open(t, options)
   await soon(again.until('primary'), 'it begins anew')
 })
 
 t.test('one that waits begins when its operator says that there is no other primary', async (t) => {
-  const folder = join(homeOf(t), 'records')
+  const folder = join(temporaryFolder(t), 'records')
   const { ports, first, second, outputs } = await openPair(t, echo, { folder })
   await t.rejects(first.force(), { code: 'ERR_HOTPAIR_FORCE', message: /this member is primary/ })
   await t.rejects(second.force(), { code: 'ERR_HOTPAIR_FORCE', message: /this member is standby/ })
@@ -121,19 +106,19 @@ t.test('one that waits begins when its operator says that there is no other prim
 })
 
 t.test('a former solo primary starts a new history: nobody else can hold the state', async (t) => {
-  const folder = homeOf(t)
+  const folder = temporaryFolder(t)
   const ports = await portsOfPair()
-  const alone = await open(t, optionsOf('a', ports, echo([]), { folder }))
+  const alone = await open(t, optionsOf('a', ports, echo([]), { ...aloneTiming, folder }))
   await soon(alone.until('primary'), 'it is primary')
   const { epoch } = alone
   await alone.close()
-  const again = await open(t, optionsOf('a', ports, echo([]), { folder }))
+  const again = await open(t, optionsOf('a', ports, echo([]), { ...aloneTiming, folder }))
   await soon(again.until('primary'), 'it is primary again')
   t.ok(again.epoch > epoch)
 })
 
 t.test('after a switchover the restarted member is primary', async (t) => {
-  const folder = homeOf(t)
+  const folder = temporaryFolder(t)
   const { ports, first, second, outputs } = await openPair(t, echo, { folder })
   await second.close()
   const again = await open(t, optionsOf('b', ports, echo(outputs), { folder }))
@@ -143,10 +128,10 @@ t.test('after a switchover the restarted member is primary', async (t) => {
 })
 
 t.test('an unusable folder is rejected before anything is opened', async (t) => {
-  const home = homeOf(t)
+  const home = temporaryFolder(t)
   const ports = await portsOfPair()
   const refused = (folder: string, message: RegExp) =>
-    t.rejects(openMember(optionsOf('a', ports, echo([]), { folder })), {
+    t.rejects(openMember(optionsOf('a', ports, echo([]), { ...aloneTiming, folder })), {
       code: 'ERR_HOTPAIR_FOLDER',
       message,
     })
@@ -155,7 +140,7 @@ t.test('an unusable folder is rejected before anything is opened', async (t) => 
   await refused(file, /folder .*file cannot be used: it is not a directory/)
   await refused(join(home, 'none', 'below'), /cannot be used: ENOENT/)
   const shared = join(home, 'shared')
-  const first = await open(t, optionsOf('a', ports, echo([]), { folder: shared }))
+  const first = await open(t, optionsOf('a', ports, echo([]), { ...aloneTiming, folder: shared }))
   await soon(first.until('primary'), 'it is primary')
   const path = first.status().record?.path ?? ''
   await first.close()
@@ -167,10 +152,10 @@ t.test('an unusable folder is rejected before anything is opened', async (t) => 
 })
 
 t.test('a folder that cannot be recreated stops nobody, and is reported once', async (t) => {
-  const parent = mkdtempSync(join(homeOf(t), 'parent-'))
+  const parent = mkdtempSync(join(temporaryFolder(t), 'parent-'))
   const folder = join(parent, 'records')
   const ports = await portsOfPair()
-  const first = await open(t, optionsOf('a', ports, echo([]), { folder }))
+  const first = await open(t, optionsOf('a', ports, echo([]), { ...aloneTiming, folder }))
   const told: string[] = []
   first.on('fault', ({ error }) => told.push(error.code))
   await soon(first.until('primary'), 'it is primary')
@@ -182,9 +167,9 @@ t.test('a folder that cannot be recreated stops nobody, and is reported once', a
 })
 
 t.test('a disk that hangs keeps no member open', async (t) => {
-  const folder = homeOf(t)
+  const folder = temporaryFolder(t)
   const ports = await portsOfPair()
-  const options = optionsOf('a', ports, echo([]), { folder })
+  const options = optionsOf('a', ports, echo([]), { ...aloneTiming, folder })
   const first = await open(t, options)
   await soon(first.until('primary'), 'it is primary')
   const { path = '' } = first.status().record ?? {}

@@ -9,16 +9,16 @@ import type { Member } from 'hotpair'
 import t, { type Test } from 'tap'
 import { incarnationOf } from '#lib/util/branded.js'
 import { encodeHello } from '#lib/wire/hello.js'
+import { eventually, soon } from '../support/timing.js'
 import {
   type Count,
   collect,
   echo,
-  eventually,
   open,
   optionsOf,
   type Ports,
   portsOfPair,
-  soon,
+  startAlone,
   textOf,
 } from './support.js'
 
@@ -105,7 +105,7 @@ t.test('garbage at every port and stage changes nothing', async (t) => {
   const faults = collect(one, 'fault')
   // At the first stage only a is there; whoever dials b is refused by the system.
   await assail(t, { a: ports.a, b: ports.a })
-  await soon(one.until('primary'), 'it is primary')
+  await startAlone(one)
   await work(t, [one], [1])
   const loading = assail(t, { a: ports.a, b: ports.a })
   const two = await open(t, optionsOf('b', ports, { ...app, deliver }))

@@ -5,16 +5,15 @@
 
 import { type App, InputError, type Output } from 'hotpair'
 import t from 'tap'
+import { aloneTiming, eventually, soon, windowOf } from '../support/timing.js'
 import {
   type Count,
   codeOf,
   echo,
-  eventually,
   open,
   openPair,
   optionsOf,
   portsOfPair,
-  soon,
   textOf,
 } from './support.js'
 
@@ -87,7 +86,7 @@ t.test('a standby takes only what has an identity', async (t) => {
 })
 
 t.test('an input that only the standby was given reaches the primary after a window', async (t) => {
-  const { second, outputs } = await openPair(t, echo)
+  const { second, outputs } = await openPair(t, echo, windowOf(1_500))
   const received = await soon(
     second.receive(bytes('one'), { source: 's', seq: 1 }),
     'it is forwarded and accepted',
@@ -101,6 +100,8 @@ t.test('an input that only the standby was given reaches the primary after a win
 
 t.test('a full queue refuses, and takes the same inputs when there is room', async (t) => {
   const { first, second, outputs } = await openPair(t, echo, {
+    // The standby forwards each input after a window.
+    ...windowOf(1_500),
     limits: { queueBytes: 4_096, inputBytes: 1_000 },
   })
   const data = Buffer.alloc(1_000, 'x')
@@ -186,7 +187,7 @@ t.test('a closing member refuses; what it held is refused with the same code', a
 t.test('a member that looks for its peer holds inputs until there is a primary', async (t) => {
   const ports = await portsOfPair()
   const outputs: Output[] = []
-  const first = await open(t, optionsOf('a', ports, echo(outputs)))
+  const first = await open(t, optionsOf('a', ports, echo(outputs), aloneTiming))
   t.equal(first.role, 'starting')
   t.equal(await codeOf(first.receive(bytes('x'))), 'ERR_HOTPAIR_NOT_PRIMARY')
   const { frameNo } = await soon(

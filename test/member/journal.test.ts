@@ -3,23 +3,22 @@
  * refused before anything is opened.
  */
 
-import { chmodSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { chmodSync, mkdtempSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { openMember } from 'hotpair'
 import t from 'tap'
 import { entriesIn } from '../replay/journaled.js'
-import { echo, open, optionsOf, portsOfPair, soon } from './support.js'
+import { temporaryFolder } from '../support/folder.js'
+import { echo, open, optionsOf, portsOfPair, startAlone } from './support.js'
 
-const home = mkdtempSync(join(tmpdir(), 'hp-journal-'))
-t.teardown(() => rmSync(home, { recursive: true }))
+const home = temporaryFolder(t)
 
 t.test('a member writes down what it processes, for its user alone', async (t) => {
   const folder = join(home, 'made')
   const options = optionsOf('a', await portsOfPair(), echo([]), { journal: { folder } })
   const member = await open(t, { ...options, appVersion: '1.4.0' })
   t.same(member.status().journal, { path: undefined, hasEnded: false })
-  await soon(member.until('primary'), 'it is primary')
+  await startAlone(member)
   for (const text of ['one', 'two']) await member.receive(Buffer.from(text))
   const { path = '', hasEnded } = member.status().journal ?? {}
   t.notOk(hasEnded)

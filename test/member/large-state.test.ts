@@ -2,7 +2,8 @@
 
 import { serialize } from 'node:v8'
 import t from 'tap'
-import { collect, eventually, nextEvent, openPair } from './support.js'
+import { eventually } from '../support/timing.js'
+import { collect, nextEvent, openPair } from './support.js'
 
 type Orders = Map<number, { quantity: number; readonly note: string }>
 
@@ -12,8 +13,6 @@ function createOrders(): Orders {
   const note = (id: number) => `${id}`.padEnd(100, '.')
   return new Map(Array.from({ length: entries }, (_, id) => [id, { quantity: 1, note: note(id) }]))
 }
-
-t.setTimeout(180_000)
 
 t.test('a divergence in one entry is found, and the standby resynchronizes', async (t) => {
   const app = { init: createOrders, process() {}, deliver() {} }

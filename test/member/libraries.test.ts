@@ -3,7 +3,8 @@
 import { randomUUID } from 'node:crypto'
 import { simulatePair } from 'hotpair/testing'
 import t from 'tap'
-import { collect, eventually, openPair } from './support.js'
+import { eventually } from '../support/timing.js'
+import { collect, openPair } from './support.js'
 
 /** Nothing in it is visible to a digest or a structured clone. */
 class Log {

@@ -8,17 +8,17 @@ import { readdirSync } from 'node:fs'
 import { Readable } from 'node:stream'
 import { type Member, type Output, openMember, type PairEvent } from 'hotpair'
 import t from 'tap'
+import { aloneTiming, eventually, soon } from '../support/timing.js'
 import {
   type Count,
   codeOf,
   collect,
   echo,
-  eventually,
   open,
   openPair,
   optionsOf,
   portsOfPair,
-  soon,
+  startAlone,
   textOf,
 } from './support.js'
 
@@ -26,7 +26,7 @@ const bytes = (text: string) => Buffer.from(text)
 
 t.test('listeners added after openMember receive the first event', async (t) => {
   const { a, b } = await portsOfPair()
-  const first = await open(t, optionsOf('a', { a, b }, echo([])))
+  const first = await open(t, optionsOf('a', { a, b }, echo([]), aloneTiming))
   const events = collect(first, 'role')
   await soon(first.until('primary'), 'it is primary')
   t.match(events, [{ role: 'primary', from: 'starting', cause: 'first-up', verdict: undefined }])
@@ -120,7 +120,7 @@ t.test('await using closes at the end of the block', async (t) => {
 
 t.test('until resolves, aborts, and ends with the member', async (t) => {
   const ports = await portsOfPair()
-  const first = await open(t, optionsOf('a', ports, echo([])))
+  const first = await open(t, optionsOf('a', ports, echo([]), aloneTiming))
   await soon(first.until('has-primary'), 'this member is the primary')
   await soon(first.until('primary'), 'what is reached is reached at once')
   const aborter = new AbortController()
@@ -146,7 +146,7 @@ t.test('events come in order, and end with the member', async (t) => {
   const first = await open(t, optionsOf('a', ports, echo([])))
   const read: PairEvent[] = []
   const events = first.events()
-  await soon(first.until('primary'), 'it is primary')
+  await startAlone(first)
   // What came before the loop began is in it.
   const reading = (async () => {
     for await (const event of events) read.push(event)
@@ -164,7 +164,7 @@ t.test('events come in order, and end with the member', async (t) => {
 
 t.test('events end with their signal or their reader', async (t) => {
   const ports = await portsOfPair()
-  const first = await open(t, optionsOf('a', ports, echo([])))
+  const first = await open(t, optionsOf('a', ports, echo([]), aloneTiming))
   const aborter = new AbortController()
   const reading = (async () => {
     for await (const _ of first.events({ signal: aborter.signal })) aborter.abort()
@@ -187,7 +187,7 @@ t.test('a reader that is ended before its first step, or while it waits, is gone
   const stream = Readable.from(first.events({ signal }))
   stream.on('error', () => {}).destroy(new Error('not needed'))
   await eventually(() => getEventListeners(signal, 'abort').length === 0, 'the stream lets go')
-  await soon(first.until('primary'), 'it is primary')
+  await startAlone(first)
   const waiting = first.events({ signal })[Symbol.asyncIterator]()
   const next = waiting.next()
   await waiting.return?.()
@@ -204,7 +204,7 @@ t.test('a reader that sleeps loses the oldest events and no memory', async (t) =
   })
   const ports = await portsOfPair()
   const first = await open(t, optionsOf('a', ports, app([])))
-  await soon(first.until('primary'), 'it is primary')
+  await startAlone(first)
   const events = first.events()[Symbol.asyncIterator]()
   // One step is taken; the buffer is filled while nobody takes another.
   const begun = events.next()
@@ -220,7 +220,7 @@ t.test('a listener that was taken off hears nothing', async (t) => {
   const first = await open(t, optionsOf('a', ports, echo([])))
   const listener = () => t.fail('it was taken off')
   first.on('role', listener).off('role', listener).off('mode', listener)
-  await soon(first.until('primary'), 'it is primary')
+  await startAlone(first)
 })
 
 t.test('intake takes a stream on both members, and tells what was refused', async (t) => {
@@ -254,7 +254,7 @@ t.test('read shows the state and its frame on both, and nothing before there is 
     first.read(() => 'a state'),
     undefined,
   )
-  await soon(first.until('primary'), 'it is primary')
+  await startAlone(first)
   await first.receive(bytes('one'))
   t.same(
     first.read((state, frameNo) => [state.texts.length, frameNo]),

@@ -3,13 +3,17 @@
  */
 
 import t from 'tap'
-import { collect, echo, eventually, open, optionsOf, portsOfPair, soon } from './support.js'
+import { eventually, shortTiming, soon } from '../support/timing.js'
+import { collect, echo, open, optionsOf, portsOfPair, startAlone } from './support.js'
 
 t.test('an observer reports when it would have taken over, and never does', async (t) => {
   const ports = await portsOfPair()
-  const first = await open(t, optionsOf('a', ports, echo([])))
-  await soon(first.until('primary'), 'a is primary')
-  const observer = await open(t, optionsOf('b', ports, echo([]), { observe: true, onLoss: 'go' }))
+  const first = await open(t, optionsOf('a', ports, echo([]), shortTiming))
+  await startAlone(first)
+  const observer = await open(
+    t,
+    optionsOf('b', ports, echo([]), { ...shortTiming, observe: true, onLoss: 'go' }),
+  )
   const observed = collect(observer, 'observed')
   await first.receive(Buffer.from('one'))
   await eventually(() => observer.read(({ texts }) => texts.length) === 1, 'it follows')
@@ -29,7 +33,7 @@ t.test('an observer reports when it would have taken over, and never does', asyn
   t.not(observer.role, 'primary')
   await t.rejects(observer.force(), { code: 'ERR_HOTPAIR_FORCE', message: /observes/ })
 
-  const again = await open(t, optionsOf('a', ports, echo([])))
+  const again = await open(t, optionsOf('a', ports, echo([]), shortTiming))
   await soon(again.until('primary'), 'a begins anew, as without the peer')
   await again.receive(Buffer.from('two'))
   await eventually(() => observer.read(({ texts }) => texts[0]) === 'two', 'and is followed')

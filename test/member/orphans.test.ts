@@ -3,16 +3,16 @@
  * fault if the report cannot be written.
  */
 
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import t, { type Test } from 'tap'
+import t from 'tap'
 import type { PairError } from '#lib/api/errors.js'
 import type { OrphanedFrame, Orphans } from '#lib/api/events.js'
 import type { Files } from '#lib/files/atomic-file.js'
 import { OrphanReporter } from '#lib/member/orphans.js'
 import type { UntimedEvent } from '#lib/ports/runtime.js'
 import { historyId } from '#lib/util/branded.js'
+import { temporaryFolder } from '../support/folder.js'
 
 const input = { stamp: 7, kind: 'input', source: 's', data: Buffer.from('x'), outputs: [] } as const
 const frames: readonly OrphanedFrame[] = [
@@ -32,14 +32,8 @@ function reporterOf(folder: string, files?: Pick<Files, 'rename' | 'sync'>) {
   return { reporter, events, faults }
 }
 
-function homeOf(t: Test): string {
-  const home = mkdtempSync(join(tmpdir(), 'hp-orphans-'))
-  t.teardown(() => rmSync(home, { recursive: true, force: true }))
-  return home
-}
-
 t.test('the event names a report that is there', async (t) => {
-  const { reporter, events, faults } = reporterOf(join(homeOf(t), 'own'))
+  const { reporter, events, faults } = reporterOf(join(temporaryFolder(t), 'own'))
   reporter.report(orphans)
   t.equal(reporter.frameCount, 5)
   await reporter.close()
@@ -50,7 +44,7 @@ t.test('the event names a report that is there', async (t) => {
 })
 
 t.test('without a report the event is still emitted, with a fault', async (t) => {
-  const file = join(homeOf(t), 'a-file')
+  const file = join(temporaryFolder(t), 'a-file')
   writeFileSync(file, '')
   const { reporter, events, faults } = reporterOf(file)
   reporter.report(orphans)
@@ -69,7 +63,7 @@ t.test('without a report the event is still emitted, with a fault', async (t) =>
 
 t.test('a hung disk does not block close', async (t) => {
   const still = () => new Promise<void>(() => {})
-  const { reporter, events, faults } = reporterOf(join(homeOf(t), 'own'), {
+  const { reporter, events, faults } = reporterOf(join(temporaryFolder(t), 'own'), {
     rename: still,
     sync: still,
   })

@@ -4,8 +4,9 @@ import { openMember } from 'hotpair'
 import t from 'tap'
 import { waitForOwnAddress } from '#lib/member/own-address.js'
 import { HandClock } from '../peer/hand-clock.js'
+import { eventually } from '../support/timing.js'
 import { stubNames } from './names.js'
-import { echo, eventually, open, optionsOf, portsOfPair } from './support.js'
+import { echo, open, optionsOf, portsOfPair } from './support.js'
 
 const address = { host: 'a.test', port: 7400 }
 /** Reserved for documentation. It is only bound, which sends nothing. */

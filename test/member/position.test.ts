@@ -1,18 +1,13 @@
-/** `Member.position`, and the inputs of connectors that only a primary takes. */
-
 import t from 'tap'
 import { packMessage } from '#lib/wire/broker-input.js'
-import { codeOf, echo, eventually, open, optionsOf, portsOfPair, soon } from './support.js'
+import { eventually, soon } from '../support/timing.js'
+import { codeOf, echo, open, optionsOf, portsOfPair } from './support.js'
 
 const data = packMessage({ topic: 't', payload: Buffer.from('x') }, 100)
 const stream = '$hotpair/stream/7/1/0/IN'
-const patient = { windowMs: 5_000, startWindowMs: 60_000, warmup: false }
-
-t.setTimeout(120_000)
 
 const ports = await portsOfPair()
-const openSide = (id) =>
-  open(t, optionsOf(id, ports, echo([]), { ...patient, limits: { sources: 2 } }))
+const openSide = (id) => open(t, optionsOf(id, ports, echo([]), { limits: { sources: 2 } }))
 const members = [await openSide('a')]
 const withRole = (role) => members.find((member) => member.role === role)
 

@@ -3,7 +3,8 @@
 import t from 'tap'
 import { PrimaryWork } from '#lib/member/primary-work.js'
 import { VirtualClock } from '#lib/sim/clock.js'
-import { echo, eventually, openPair } from './support.js'
+import { eventually } from '../support/timing.js'
+import { echo, openPair } from './support.js'
 
 t.test('the task follows the primary through a switchover and a close', async (t) => {
   const { first, second } = await openPair(t, echo)

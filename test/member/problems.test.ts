@@ -6,19 +6,10 @@ import t from 'tap'
 import { PairError } from '#lib/api/errors.js'
 import { parseMemberOptions } from '#lib/config/index.js'
 import { Emitter } from '#lib/member/emitter.js'
-import { folderOf, openWitness, secret } from '../arbiter/witness/world.js'
-import {
-  collect,
-  echo,
-  eventually,
-  open,
-  openPair,
-  optionsOf,
-  portsOfPair,
-  soon,
-} from './support.js'
-
-t.setTimeout(300_000)
+import { openWitness, secret } from '../arbiter/witness/world.js'
+import { temporaryFolder } from '../support/folder.js'
+import { eventually, soon } from '../support/timing.js'
+import { collect, echo, open, openPair, optionsOf, portsOfPair, startAlone } from './support.js'
 
 const codesOf = (faults) => faults.map(({ error }) => error.code)
 
@@ -78,7 +69,7 @@ t.test('a witness that cannot write makes the pair not ready until it can', asyn
 })
 
 t.test('the end of the last copy is reported, and so is the empty start after it', async (t) => {
-  const folder = folderOf(t)
+  const folder = temporaryFolder(t)
   const { first, second, ports } = await openPair(t, echo, { folder })
   const formerHistory = first.history
   const faults = [first, second].map((member) => collect(member, 'fault'))
@@ -102,7 +93,7 @@ t.test('the end of the last copy is reported, and so is the empty start after it
 t.test('a refused handshake is the cause in readiness, and does not delay close()', async (t) => {
   const ports = await portsOfPair()
   const first = await open(t, optionsOf('a', ports, echo([]), { closeTimeoutMs: 600_000 }))
-  await soon(first.until('primary'), 'a primary')
+  await startAlone(first)
   const second = await open(t, optionsOf('b', ports, echo([]), { appVersion: '2' }))
   await untilProblem([first, second], 'peer-refused')
   t.match(second.status().readiness, { isReady: false, because: /appVersion/ })

@@ -8,18 +8,18 @@ import type { Member, MemberOptions, RefusedEvent } from 'hotpair'
 import t, { type Test } from 'tap'
 import { incarnationOf } from '#lib/util/branded.js'
 import { encodeHello } from '#lib/wire/hello.js'
+import { eventually, soon } from '../support/timing.js'
 import {
   type Changes,
   type Count,
   collect,
   echo,
-  eventually,
   nextEvent,
   open,
   optionsOf,
   type Ports,
   portsOfPair,
-  soon,
+  startAlone,
 } from './support.js'
 
 const secret = 'sixteen letters and more'
@@ -31,7 +31,7 @@ async function openPrimary(
   changes: Changes<Count> = {},
 ): Promise<Member<Count>> {
   const member = await open(t, optionsOf('a', ports, echo([]), changes))
-  await soon(member.until('primary'), 'member a is primary')
+  await startAlone(member)
   return member
 }
 

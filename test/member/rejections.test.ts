@@ -6,19 +6,19 @@
 import { connect, type Socket } from 'node:net'
 import type { Member, Output } from 'hotpair'
 import t, { type Test } from 'tap'
+import { eventually, shortTiming, soon } from '../support/timing.js'
 import { forgeriesOf } from './forged-heartbeats.js'
 import { InTheMiddle } from './in-the-middle.js'
 import {
   type Count,
   collect,
   echo,
-  eventually,
   nextEvent,
   open,
   optionsOf,
   type Ports,
   portsOfPair,
-  soon,
+  startAlone,
   textOf,
 } from './support.js'
 
@@ -34,20 +34,17 @@ interface Scene {
   readonly end: () => Promise<void>
 }
 
-/**
- * Whoever is in the middle hands everything on by an event loop, which may be late by more than the
- * usual heartbeat interval of a test: it must not look like a silence.
- */
-const unhurried = { secret, heartbeatMs: 100 }
+/** Short enough that rejected traffic which held up heartbeats would cause a verdict. */
+const settings = { secret, ...shortTiming }
 
 /** A pair under load, with somebody in the middle. */
 async function scene(t: Test): Promise<Scene> {
   const ports = await portsOfPair()
   const outputs: Output[] = []
-  const first = await open(t, optionsOf('a', ports, echo(outputs), unhurried))
-  await soon(first.until('primary'), 'member a is primary')
+  const first = await open(t, optionsOf('a', ports, echo(outputs), settings))
+  await startAlone(first)
   const middle = await InTheMiddle.open(t, ports)
-  const changes = { ...unhurried, members: middle.membersOfB }
+  const changes = { ...settings, members: middle.membersOfB }
   const second = await open(t, optionsOf('b', ports, echo(outputs), changes))
   await soon(Promise.all([first.until('paired'), second.until('standby')]), 'both are paired')
   const members = [first, second]
@@ -116,7 +113,7 @@ t.test('heartbeats of an earlier start are of no use', async (t) => {
   const before = middle.packets.slice()
   const { epoch } = first
   await second.close()
-  const changes = { ...unhurried, members: middle.membersOfB }
+  const changes = { ...settings, members: middle.membersOfB }
   const again = await open(t, optionsOf('b', ports, echo([]), changes))
   const roles = collect(first, 'role')
   await soon(again.until('standby'), 'it stands by again')

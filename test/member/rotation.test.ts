@@ -4,14 +4,12 @@
  * in shared memory, whose digests are by a key of the secret; the unit inside and as a process.
  */
 
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type App, type Member, type StateOf, sharedState } from 'hotpair'
 import t from 'tap'
-import { collect, eventually, open, optionsOf, portsOfPair, soon } from './support.js'
-
-t.setTimeout(300_000)
+import { temporaryFolder } from '../support/folder.js'
+import { eventually, soon } from '../support/timing.js'
+import { collect, open, optionsOf, portsOfPair, startAlone } from './support.js'
 
 const schema = { count: 'u32', cells: { u32: 100_000 } } as const
 const plan = sharedState(schema)
@@ -41,11 +39,10 @@ for (const unit of units) {
   t.test(`the whole way, unit: ${unit}`, async (t) => {
     const ports = await portsOfPair()
     const outputs: number[] = []
-    const folder = mkdtempSync(join(tmpdir(), 'hotpair-rotation-'))
-    t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+    const folder = temporaryFolder(t)
     const start = (member: 'a' | 'b', secret: Secret): Promise<Member<State>> => {
       const place = unit === 'process' ? { unit, unitSocket: join(folder, `${member}.sock`) } : {}
-      const changes = { secret, digestEvery: 20, hangAfterMs: 5_000, ...place }
+      const changes = { secret, digestEvery: 20, ...place }
       return open(t, optionsOf(member, ports, app(outputs), changes))
     }
     const members = { a: await start('a', old), b: await start('b', old) }
@@ -116,7 +113,7 @@ t.test('in the middle of the way both show what is in use', async (t) => {
   const start = (member: 'a' | 'b', secret: Secret) =>
     open(t, optionsOf(member, ports, app(outputs), { secret }))
   const a = await start('a', [old, next])
-  await soon(a.until('primary'), 'a is primary')
+  await startAlone(a)
   t.same(a.status().secrets, { accepted: 2, heard: 0, link: 0 })
   const b = await start('b', [next, old])
   await soon(Promise.all([a.until('paired'), b.until('standby')]), 'both are paired')

@@ -4,7 +4,7 @@
  */
 
 import t from 'tap'
-import { echo, open, optionsOf, portsOfPair } from './support.js'
+import { echo, open, optionsOf, portsOfPair, startAlone } from './support.js'
 
 /** For how long inputs come without a pause. */
 const lastsMs = 1_000
@@ -12,7 +12,7 @@ const lastsMs = 1_000
 t.test('one input after the other, each when the former is answered', async (t) => {
   const ports = await portsOfPair()
   const a = await open(t, optionsOf('a', ports, echo([])))
-  await a.until('primary')
+  await startAlone(a)
   let ticks = 0
   const ticking = setInterval(() => {
     ticks += 1

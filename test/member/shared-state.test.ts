@@ -12,15 +12,15 @@ import {
   sharedState,
 } from 'hotpair'
 import t, { type Test } from 'tap'
+import { eventually, soon } from '../support/timing.js'
 import {
   collect,
-  eventually,
   nextEvent,
   open,
   openPair,
   optionsOf,
   portsOfPair,
-  soon,
+  startAlone,
 } from './support.js'
 
 const cells = 131_072
@@ -103,7 +103,7 @@ for (const [name, secret] of [
     const outputs: Output[] = []
     const changes = { ...digestOften, secret }
     const first = await open(t, optionsOf('a', ports, app(outputs), changes))
-    await soon(first.until('primary'), 'member a is primary')
+    await startAlone(first)
     const feeding = feed(() => first)
     const second = await open(t, optionsOf('b', ports, app(outputs), changes))
     const faults = [collect(first, 'fault'), collect(second, 'fault')]
@@ -183,7 +183,7 @@ t.test('when the primary closes, the standby goes on from the same bytes', async
 t.test('members that lay their state out otherwise refuse each other, by name', async (t) => {
   const ports = await portsOfPair()
   const first = await open(t, optionsOf('a', ports, app([])))
-  await soon(first.until('primary'), 'member a is primary')
+  await startAlone(first)
   const other = sharedState({ count: 'u32', total: 'f64', cells: { f64: cells + 1 } })
   const wrong = { ...app([]), state: other } as App<State>
   const second = await open(t, optionsOf('b', ports, wrong))

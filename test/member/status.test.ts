@@ -3,23 +3,14 @@
  */
 
 import t from 'tap'
-import {
-  echo,
-  eventually,
-  nextEvent,
-  open,
-  openPair,
-  optionsOf,
-  portsOfPair,
-  soon,
-  windowMs,
-} from './support.js'
+import { eventually, soon, timing } from '../support/timing.js'
+import { echo, nextEvent, open, openPair, optionsOf, portsOfPair, startAlone } from './support.js'
 
 t.test('the status says whether the standby could take over, and why not', async (t) => {
   const ports = await portsOfPair()
   const first = await open(t, optionsOf('a', ports, echo([])))
   t.match(first.status().readiness, { isReady: false, because: /^member a has no state/ })
-  await soon(first.until('primary'), 'a is primary')
+  await startAlone(first)
   t.match(first.status().readiness, { isReady: false, because: /^member b has not been seen$/ })
   const second = await open(t, optionsOf('b', ports, echo([])))
   await soon(Promise.all([first.until('paired'), second.until('standby')]), 'they pair')
@@ -54,10 +45,10 @@ t.test('the status counts outputs and bytes by outcome', async (t) => {
   t.match(first.status().counts, { frameNo: 20, suppressed: 0, repeated: 0, pending: 0, unsent: 0 })
   t.match(second.status().counts, { unsent: 0, lag: 0, lagMs: 0 })
   t.match(second.status().peer, { role: 'primary', condition: 'alive' })
-  t.ok((second.status().peer?.silentMs ?? 1e9) < windowMs, 'it has just been heard')
+  t.ok((second.status().peer?.silentMs ?? 1e9) < timing.windowMs, 'it has just been heard')
   const vouchAgeMs = () => second.status().peer?.vouchAgeMs
   await eventually(() => vouchAgeMs() === 0, 'a heartbeat that left between two turns of its loop')
-  t.equal(first.status().settings['windowMs'], `${windowMs}`)
+  t.equal(first.status().settings['windowMs'], `${timing.windowMs}`)
   t.equal(first.status().bounds.sources, 10_000)
 })
 
@@ -76,7 +67,7 @@ t.test('a takeover reports the duration of its phases', async (t) => {
 t.test('status shows the keeper, which can be turned off', async (t) => {
   const ports = await portsOfPair()
   const a = await open(t, optionsOf('a', ports, echo([])))
-  const b = await open(t, optionsOf('b', ports, echo([]), { keeper: false, warmup: false }))
+  const b = await open(t, optionsOf('b', ports, echo([]), { keeper: false, warmup: true }))
   t.match(a.status().keeper, { state: 'running', pid: Number })
   t.strictSame(b.status().keeper, { state: 'off', pid: undefined, reason: undefined })
   for (const key of ['keeper', 'warmup']) {

@@ -16,19 +16,9 @@ import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { openMember } from 'hotpair'
 import t from 'tap'
-import {
-  codeOf,
-  collect,
-  echo,
-  eventually,
-  nextEvent,
-  open,
-  optionsOf,
-  portsOfPair,
-  soon,
-} from './support.js'
+import { aloneTiming, eventually, soon } from '../support/timing.js'
+import { codeOf, collect, echo, nextEvent, open, optionsOf, portsOfPair } from './support.js'
 
-t.setTimeout(300_000)
 t.jobs = 4
 const test = (name, run) => t.test(name, { buffered: true }, run)
 
@@ -115,7 +105,7 @@ test("with 'always', an accepted input is in both folders", async (t) => {
 })
 
 test('an empty member says why it waits, and can be forced', async (t) => {
-  const member = await (await site(t)).start('a')
+  const member = await (await site(t)).start('a', aloneTiming)
   const { error } = await nextEvent(member, 'fault')
   t.equal(error.code, 'ERR_HOTPAIR_STORAGE_WAITING')
   t.match(member.status().readiness, { isReady: false, because: /empty disk.*start member b/ })

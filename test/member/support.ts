@@ -1,9 +1,4 @@
-/**
- * Real members on loopback for tests, opened through the public API and closed when the test ends.
- *
- * Every wait has a deadline and names what it waited for. The deadline only guards against a hung
- * test, and is far above what a busy machine needs.
- */
+/** Real members in the test process, opened through the public API and closed with the test. */
 
 import {
   type App,
@@ -17,16 +12,7 @@ import {
 } from 'hotpair'
 import type { Test } from 'tap'
 import { freePorts } from '../../examples/demo/ports.js'
-
-/** Longest wait for anything that must happen. */
-export const deadlineMs = 30_000
-
-/**
- * A busy machine holds a process up for a second at times. Within this window that is no death;
- * beyond it a member distrusts itself, gives a switchover up and is taken over from, by right.
- * Every member that starts alone waits for as long, so it is not longer still.
- */
-export const windowMs = 1_500
+import { soon, timing } from '../support/timing.js'
 
 /** Two members' worth of neighbouring ports: control and data of a, then of b. */
 export interface Ports {
@@ -71,9 +57,8 @@ export function optionsOf<State>(
     member,
     members: { a: `127.0.0.1:${ports.a}`, b: `127.0.0.1:${ports.b}` },
     arbiter: 'none',
-    heartbeatMs: 20,
-    windowMs,
-    startWindowMs: windowMs,
+    ...timing,
+    warmup: false,
     app,
     ...changes,
   }
@@ -82,8 +67,16 @@ export function optionsOf<State>(
 /** Opens a member that is closed at the end of the test. */
 export async function open<State>(t: Test, options: MemberOptions<State>): Promise<Member<State>> {
   const member = await openMember(options)
-  t.teardown(() => member.close())
+  t.teardown(() => {
+    if (!t.passing()) t.comment(JSON.stringify(member.status()))
+    return member.close()
+  })
   return member
+}
+
+/** Makes a member without a peer primary, which would otherwise take a whole start window. */
+export async function startAlone<State>(member: Member<State>): Promise<void> {
+  if (member.role !== 'primary') await soon(member.force(), 'a member without a peer is primary')
 }
 
 export interface Pair<State> {
@@ -103,38 +96,10 @@ export async function openPair<State>(
   const ports = await portsOfPair()
   const outputs: Output[] = []
   const first = await open(t, optionsOf('a', ports, appOf(outputs), changes))
-  await soon(first.until('primary'), 'member a is primary')
+  await startAlone(first)
   const second = await open(t, optionsOf('b', ports, appOf(outputs), changes))
   await soon(Promise.all([first.until('paired'), second.until('standby')]), 'both are paired')
   return { ports, first, second, outputs }
-}
-
-/** `promise`, or an error that says what did not happen in time. */
-export function soon<Value>(promise: Promise<Value>, what: string): Promise<Value> {
-  return new Promise((resolve, reject) => {
-    const late = setTimeout(
-      () => reject(new Error(`not within ${deadlineMs} ms: ${what}`)),
-      deadlineMs,
-    )
-    promise.then(resolve, reject).finally(() => clearTimeout(late))
-  })
-}
-
-/** Looks every few milliseconds until `holds`. */
-export function eventually(
-  holds: () => boolean,
-  what: string,
-  withinMs = deadlineMs,
-): Promise<void> {
-  const end = Date.now() + withinMs
-  return new Promise((resolve, reject) => {
-    const look = () => {
-      if (holds()) resolve()
-      else if (Date.now() > end) reject(new Error(`not within ${withinMs} ms: ${what}`))
-      else setTimeout(look, 5)
-    }
-    look()
-  })
 }
 
 /** The next event of that name for which `fits` holds. */

@@ -1,21 +1,16 @@
-/**
- * `member.switchover()` on real members over loopback: back and forth under load, paused inputs,
- * and refusal, rollback and cancellation.
- */
-
 import type { Output } from 'hotpair'
 import t from 'tap'
+import { eventually, soon } from '../support/timing.js'
 import {
   codeOf,
   collect,
   echo,
-  eventually,
   nextEvent,
   open,
   openPair,
   optionsOf,
   portsOfPair,
-  soon,
+  startAlone,
   textOf,
 } from './support.js'
 
@@ -59,7 +54,7 @@ t.test('a switchover is possible as soon as the primary reports the pairing', as
   const ports = await portsOfPair()
   const outputs: Output[] = []
   const first = await open(t, optionsOf('a', ports, echo(outputs)))
-  await soon(first.until('primary'), 'the first one is primary')
+  await startAlone(first)
   const second = await open(t, optionsOf('b', ports, echo(outputs)))
   await soon(first.until('paired'), 'the second one could take over')
   await soon(first.switchover(), 'it does')

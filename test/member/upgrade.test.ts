@@ -5,16 +5,16 @@
 
 import { type Output, type PlainApp, type RefusedEvent, sharedState } from 'hotpair'
 import t from 'tap'
+import { eventually, soon } from '../support/timing.js'
 import {
   type Count,
   collect,
   echo,
-  eventually,
   nextEvent,
   open,
   optionsOf,
   portsOfPair,
-  soon,
+  startAlone,
 } from './support.js'
 
 /** Keeps the texts under another name, and shouts what does not begin with a digit. */
@@ -43,7 +43,7 @@ t.test('a pair is upgraded without a stop, and compared on the way', async (t) =
   const ports = await portsOfPair()
   const outputs: Output[] = []
   const first = await open(t, optionsOf('a', ports, echo(outputs), { appVersion: '1' }))
-  await soon(first.until('primary'), 'version 1 is primary')
+  await startAlone(first)
   await first.receive(Buffer.from('one'))
 
   const second = await open(t, optionsOf('b', ports, loud(outputs), { appVersion: '2' }))
@@ -82,7 +82,7 @@ t.test(
   async (t) => {
     const ports = await portsOfPair()
     const primary = await open(t, optionsOf('a', ports, loud([]), { appVersion: '2' }))
-    await soon(primary.until('primary'), 'version 2 is primary')
+    await startAlone(primary)
     const faults = collect(primary, 'fault')
     const old = await open(t, optionsOf('b', ports, echo([]), { appVersion: '1' }))
     await soon(new Promise<void>((heard) => primary.on('fault', () => heard())), 'it is told')
@@ -97,7 +97,7 @@ t.test(
 t.test('an error from migrate is reported, and no state is installed', async (t) => {
   const ports = await portsOfPair()
   const first = await open(t, optionsOf('a', ports, echo([]), { appVersion: '0' }))
-  await soon(first.until('primary'), 'version 0 is primary')
+  await startAlone(first)
   const second = await open(t, optionsOf('b', ports, loud([]), { appVersion: '2' }))
   const faults = collect(second, 'fault')
   await soon(new Promise<void>((heard) => second.on('fault', () => heard())), 'it is told')
@@ -111,7 +111,7 @@ t.test('an error from migrate is reported, and no state is installed', async (t)
 t.test('two versions without migrate are refused by name', async (t) => {
   const ports = await portsOfPair()
   const first = await open(t, optionsOf('a', ports, echo([]), { appVersion: '1' }))
-  await soon(first.until('primary'), 'version 1 is primary')
+  await startAlone(first)
   const isOfSettings = ({ code }: RefusedEvent) => code === 'ERR_HOTPAIR_PEER_SETTINGS'
   const refusal = nextEvent(first, 'refused', isOfSettings)
   const second = await open(t, optionsOf('b', ports, echo([]), { appVersion: '2' }))

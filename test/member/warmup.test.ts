@@ -2,6 +2,7 @@
  * The warm-up runs in the background of a member: it must finish, yield to the event loop and leave
  * nothing behind. Its benefit is measured, not tested (docs/BENCHMARKS.md).
  */
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
@@ -12,6 +13,7 @@ import { systemClock } from '#lib/runtime/clock.js'
 import { parseService } from '#lib/service/definition.js'
 import { warmUpGateway } from '#lib/service/gateway/warmup.js'
 import { instant } from '#lib/util/branded.js'
+import { eventually } from '../support/timing.js'
 
 async function collectGarbage(): Promise<void> {
   setFlagsFromString('--expose-gc')
@@ -43,20 +45,16 @@ function setUp(isWanted = () => true, parts: WarmupParts = {}) {
     },
   }
   const warmup = new Warmup(clock, isWanted, parts)
-  const until = async (condition: () => boolean) => {
-    for (let i = 0; i < 2_000 && !condition(); i += 1) await sleep(5)
-    return condition()
-  }
-  return { warmup, timers, until, turns: () => turns }
+  return { warmup, timers, turns: () => turns }
 }
 
 t.test(
   'it finishes, yields to the event loop, and runs again after a full collection',
   async (t) => {
-    const { warmup, timers, until, turns } = setUp()
+    const { warmup, timers, turns } = setUp()
     warmup.start()
     t.equal(turns(), 0, 'nothing of it runs in the caller')
-    t.ok(await until(() => timers.length > 0))
+    t.ok(await eventually(() => timers.length > 0))
     t.equal(warmup.count, 1)
     t.ok(turns() > 20, `it yielded ${turns()} times`)
     t.same(
@@ -65,7 +63,7 @@ t.test(
     )
     await collectGarbage()
     timers.shift()?.fire()
-    t.ok(await until(() => timers.length > 0))
+    t.ok(await eventually(() => timers.length > 0))
     t.equal(warmup.count, 2)
   },
 )
@@ -77,16 +75,16 @@ t.test('with an arbiter and a service, their parts run too', async (t) => {
     await warmUpGateway(limits)
     isDone = true
   }
-  const { warmup, timers, until } = setUp(() => true, { hasArbiter: true, more })
+  const { warmup, timers } = setUp(() => true, { hasArbiter: true, more })
   warmup.start()
-  t.ok(await until(() => timers.length > 0))
+  t.ok(await eventually(() => timers.length > 0))
   t.same([warmup.count, isDone], [1, true])
 })
 
 t.test('a primary skips the run, and is checked again later', async (t) => {
-  const { warmup, timers, until } = setUp(() => false)
+  const { warmup, timers } = setUp(() => false)
   warmup.start()
-  t.ok(await until(() => timers.length > 0))
+  t.ok(await eventually(() => timers.length > 0))
   await collectGarbage()
   timers.shift()?.fire()
   t.equal(timers.length, 1)
@@ -94,9 +92,9 @@ t.test('a primary skips the run, and is checked again later', async (t) => {
 })
 
 t.test('close stops a run in progress, and schedules no other', async (t) => {
-  const { warmup, timers, until, turns } = setUp()
+  const { warmup, timers, turns } = setUp()
   warmup.start()
-  await until(() => turns() > 10)
+  await eventually(() => turns() > 10)
   await warmup.close()
   const seen = turns()
   await sleep(50)
@@ -106,9 +104,9 @@ t.test('close stops a run in progress, and schedules no other', async (t) => {
 })
 
 t.test('close cancels the next run', async (t) => {
-  const { warmup, timers, until } = setUp()
+  const { warmup, timers } = setUp()
   warmup.start()
-  t.ok(await until(() => timers.length > 0))
+  t.ok(await eventually(() => timers.length > 0))
   await warmup.close()
   t.same(timers, [])
 })

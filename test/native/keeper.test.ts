@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url'
 import { Worker } from 'node:worker_threads'
 import t, { type Test } from 'tap'
 import { Keeper } from '#lib/member/keeper.js'
-import { eventually } from '../member/support.js'
+import { eventually } from '../support/timing.js'
 
 const program = fileURLToPath(new URL('./keeper-child.js', import.meta.url))
 

@@ -5,7 +5,7 @@ import { createServer } from 'node:net'
 import t from 'tap'
 import { orderByAnswer } from '#lib/connectors/nats/probe.js'
 import { freePort } from '../free-port.js'
-import { deadlineMs, eventually } from '../member/support.js'
+import { deadlineMs, eventually } from '../support/timing.js'
 
 async function listen(t, greeting) {
   const open = new Set()

@@ -21,9 +21,9 @@ import {
   networkFaultNames,
   networkFaults,
 } from './faults.js'
-import { type NetworkFaultResult, runNetworkFault } from './proxy.js'
-import type { ServiceFault } from './service/faults.js'
+import { type NetworkFaultResult, runNetworkFault } from './network-fault.js'
 import type { SyncMode } from './service/cluster.js'
+import type { ServiceFault } from './service/faults.js'
 import { Stage } from './stage.js'
 
 export type NemesisFault = FaultName | NetworkFaultName | ServiceFault
@@ -234,24 +234,24 @@ class Nemesis {
   async #injectNetworkFault(name: NetworkFaultName, signal: AbortSignal): Promise<void> {
     const { windowMs = defaultWindowMs } = this.#settings
     const lastsMs = Math.round(windowMs * this.#random.between(...networkFaultWindows))
-    const proxy = await runNetworkFault(this.#stage, name, { lastsMs, signal })
-    this.#check(proxy)
-    this.#record(name, proxy)
+    const result = await runNetworkFault(this.#stage, name, { lastsMs, signal })
+    this.#check(result)
+    this.#record(name, result)
   }
 
   /** Records a violation for each effect that this network fault must not have. */
-  #check(proxy: NetworkFaultResult): void {
-    const { fault, before, lastsMs, promoted, bothRuled, orphans, changes, verdicts } = proxy
+  #check(result: NetworkFaultResult): void {
+    const { fault, before, lastsMs, promoted, bothRuled, orphans, changes, verdicts } = result
     const { allows } = networkFaults[fault]
     const when = `during ${fault} (${lastsMs} ms)`
     const lacksArbiter = this.#stage.arbiter === undefined
     if (allows === 'split' && lacksArbiter) {
-      const atS = Math.round((proxy.at - this.#beganAt) / 100) / 10
+      const atS = Math.round((result.at - this.#beganAt) / 100) / 10
       this.#splits.push({ fault, atS, ms: lastsMs, bothRuled, orphans })
       return
     }
     // A member starved of CPU looks hung, and its peer may rightly take over.
-    if (proxy.isOverloaded) this.#unjudged++
+    if (result.isOverloaded) this.#unjudged++
     else {
       // Verdicts are expected for an isolated standby. Only the roles matter then.
       const mayMove = allows === 'split' || allows === 'move'

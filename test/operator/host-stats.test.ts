@@ -8,7 +8,8 @@ import { sendSlowJson } from '#lib/operator/http/streams.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { type Millis, millis } from '#lib/util/branded.js'
 import { freePorts } from '../../examples/demo/ports.js'
-import { echo, eventually, open, optionsOf, portsOfPair, soon } from '../member/support.js'
+import { echo, open, optionsOf, portsOfPair } from '../member/support.js'
+import { eventually, soon } from '../support/timing.js'
 import { answerOf, ask, openServedPair, token } from './support.js'
 
 /** The event loop stands still. */

@@ -4,7 +4,7 @@
 
 import { type Logger, OperatorClient } from 'hotpair/operator'
 import t from 'tap'
-import { soon } from '../member/support.js'
+import { soon } from '../support/timing.js'
 import { openServedPair, token } from './support.js'
 
 t.test('a switchover and a refused request are logged with client and reason', async (t) => {

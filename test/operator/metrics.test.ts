@@ -6,9 +6,8 @@
 
 import { spawnSync } from 'node:child_process'
 import { EventEmitter, once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { serveOperator } from 'hotpair/operator'
@@ -18,7 +17,9 @@ import { Metrics } from '#lib/operator/metrics.js'
 import type { MemberStatus } from '#lib/operator/status.js'
 import { undocumented } from '../agree/documents.js'
 import { service } from '../cli/statuses.js'
-import { echo, nextEvent, open, optionsOf, portsOfPair, soon } from '../member/support.js'
+import { echo, nextEvent, open, optionsOf, portsOfPair } from '../member/support.js'
+import { temporaryFolder } from '../support/folder.js'
+import { soon } from '../support/timing.js'
 import { answerOf, ask, openServedPair } from './support.js'
 
 const root = new URL('../../../', import.meta.url)
@@ -269,8 +270,7 @@ t.test('each alert is raised by what it is named for, and by nothing else', asyn
   const scenes = Object.entries(alarms).map(([alert, [series, values]]) =>
     scene({ [series]: values }, alert),
   )
-  const folder = mkdtempSync(join(tmpdir(), 'hotpair-rules-'))
-  t.teardown(() => rmSync(folder, { recursive: true }))
+  const folder = temporaryFolder(t)
   const file = join(folder, 'test.yml')
   // JSON is YAML.
   const tests = { rule_files: [rules], evaluation_interval: '15s', tests: [scene({}), ...scenes] }

@@ -1,22 +1,12 @@
 /** Pairs in which member b waits, and sees no way for the pair to get a primary by itself. */
 
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import type { Member, Output } from 'hotpair'
 import { type Operator, serveOperator } from 'hotpair/operator'
 import type { Test } from 'tap'
 import { freePorts } from '../../examples/demo/ports.js'
-import {
-  type Count,
-  echo,
-  eventually,
-  nextEvent,
-  open,
-  openPair,
-  optionsOf,
-  soon,
-} from '../member/support.js'
+import { type Count, echo, nextEvent, open, openPair, optionsOf } from '../member/support.js'
+import { temporaryFolder } from '../support/folder.js'
+import { aloneTiming, eventually, soon } from '../support/timing.js'
 import { type ServedPair, servePair } from './support.js'
 
 export interface Waiting {
@@ -32,13 +22,15 @@ export async function openWaiting(
   t: Test,
   { isAlive = false } = {},
 ): Promise<Waiting & { readonly other: Member<Count> }> {
-  const folder = mkdtempSync(join(tmpdir(), 'hp-no-primary-'))
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+  const folder = temporaryFolder(t)
   const { ports, first, second, outputs } = await openPair(t, echo, { folder })
   await Promise.all([second.close(), ...(isAlive ? [] : [first.close()])])
   // On new ports, the members cannot find each other.
   const port = await freePorts(4, [ports.a, ports.b])
-  const options = optionsOf('b', { a: port, b: port + 2 }, echo(outputs), { folder })
+  const options = optionsOf('b', { a: port, b: port + 2 }, echo(outputs), {
+    ...aloneTiming,
+    folder,
+  })
   const member = await open(t, options)
   const operator = await serveOperator(member, { listen: '127.0.0.1:0' })
   t.teardown(() => operator.close())

@@ -6,14 +6,12 @@ import { serveProbes } from 'hotpair/operator'
 import t from 'tap'
 import { checkMemberSettings } from '#lib/cli/member-config.js'
 import { checkPartitionsFile } from '#lib/cli/partitions-file.js'
-import { codeOf, echo, open, optionsOf, portsOfPair, soon } from '../member/support.js'
+import { codeOf, echo, open, optionsOf, portsOfPair } from '../member/support.js'
+import { aloneTiming, soon } from '../support/timing.js'
 import { ask, probe } from './support.js'
 
 t.test('probes serve the health checks of a member, and nothing else', async (t) => {
-  const member = await open(
-    t,
-    optionsOf('a', await portsOfPair(), echo([]), { windowMs: 300, startWindowMs: 300 }),
-  )
+  const member = await open(t, optionsOf('a', await portsOfPair(), echo([]), { ...aloneTiming }))
   const probes = await serveProbes(member, { listen: '127.0.0.1:0' })
   t.teardown(() => probes.close())
   await soon(member.until('primary'), 'a is primary')

@@ -3,10 +3,11 @@
 import t from 'tap'
 import { summarize } from '#lib/cli/query.js'
 import { headlineOf } from '#lib/operator/page/health.js'
-import { portsOfPair, soon } from '../member/support.js'
+import { portsOfPair, startAlone } from '../member/support.js'
 import { Authority } from '../peer/authority.js'
 import { failureOf, openClient, openServer, openServers } from '../service/support.js'
-import { ask, post, servePair, statusOfBoth, until } from './support.js'
+import { eventually } from '../support/timing.js'
+import { ask, post, servePair, statusOfBoth } from './support.js'
 
 const names = Array.from({ length: 1_000 }, (_, index) => `command${index}`)
 const service = {
@@ -47,17 +48,16 @@ t.test('a switchover leaves an expired certificate, and never returns to it', as
     return (await openServer(t, service, [id, ports], { tls: { cert, key } })).member
   }
   const first = await open('a', { until: -60_000 })
-  await soon(first.until('primary'), 'a is primary')
+  await startAlone(first)
   const second = await open('b', {})
   const { a, b } = await servePair(t, { first, second, ports })
   const settled = (primary: string, standby: string) =>
-    until(
-      () => statusOfBoth(a),
-      ({ members }) =>
+    eventually(() => statusOfBoth(a), 'the roles settle', {
+      accept: ({ members }) =>
         members[primary].mode === 'paired' &&
         members[standby].role === 'standby' &&
         members.b.problems.length > 0,
-    )
+    })
   const before = await settled('a', 'b')
   t.match(before.outlook, { state: 'at-risk', remedy: 'switchover' })
   t.match(summarize(before).answer, 'b can take over')

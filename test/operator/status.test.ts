@@ -2,8 +2,8 @@
 
 import { type Entry, OperatorClient, serveOperator } from 'hotpair/operator'
 import t from 'tap'
-import { echo, open, optionsOf, portsOfPair, soon } from '../member/support.js'
-import { until } from './support.js'
+import { echo, open, optionsOf, portsOfPair, startAlone } from '../member/support.js'
+import { eventually } from '../support/timing.js'
 
 t.test(
   'modeSince is when the pair became paired, not when the member became primary',
@@ -13,13 +13,12 @@ t.test(
     const operator = await serveOperator(first, { listen: '127.0.0.1:0' })
     t.teardown(() => operator.close())
     const client = new OperatorClient(new URL(operator.url))
-    await soon(first.until('primary'), 'a is primary')
+    await startAlone(first)
     await open(t, optionsOf('b', ports, echo([])))
     const isPaired = ({ type, mode }: Entry) => type === 'mode' && mode === 'paired'
-    const events = await until(
-      () => client.events(0),
-      (entries) => entries.some(isPaired),
-    )
+    const events = await eventually(() => client.events(0), 'the pairing is logged', {
+      accept: (entries) => entries.some(isPaired),
+    })
     const { since = Infinity, modeSince = 0 } = await client.memberStatus()
     t.equal(modeSince, events.findLast(isPaired)?.at)
     t.ok(modeSince > since)

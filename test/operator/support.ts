@@ -10,14 +10,8 @@ import {
 } from 'hotpair/operator'
 import type { Test } from 'tap'
 import { freePorts } from '../../examples/demo/ports.js'
-import {
-  type Changes,
-  type Count,
-  deadlineMs,
-  echo,
-  openPair,
-  type Pair,
-} from '../member/support.js'
+import { type Changes, type Count, echo, openPair, type Pair } from '../member/support.js'
+import { deadlineMs, eventually } from '../support/timing.js'
 
 export const token = 'a token of some length'
 
@@ -62,7 +56,7 @@ export function ask(
 ): Promise<Response> {
   const headers = new Headers(init.headers)
   if (shown !== undefined) headers.set('authorization', `Bearer ${shown}`)
-  return fetch(new URL(path, url), { ...init, headers, signal: AbortSignal.timeout(15_000) })
+  return fetch(new URL(path, url), { ...init, headers, signal: AbortSignal.timeout(deadlineMs) })
 }
 
 /** The status codes of the four health checks. */
@@ -88,7 +82,9 @@ export async function answerOf<Body = Answer>(response: Promise<Response>): Prom
  */
 export function statusOfBoth(operator: Operator, shown?: string): Promise<PairStatus> {
   const fetchStatus = () => answerOf<PairStatus>(ask(operator, '/status', shown ? { shown } : {}))
-  return until(fetchStatus, ({ members }) => !('unseen' in members.a) && !('unseen' in members.b))
+  return eventually(fetchStatus, 'both members are seen', {
+    accept: ({ members }) => !('unseen' in members.a) && !('unseen' in members.b),
+  })
 }
 
 /** Posts `body` as JSON, or as the text that it is. */
@@ -98,16 +94,11 @@ export function post(operator: Operator, path: string, body: unknown): Promise<R
   return ask(operator, path, { method: 'POST', body: text, headers })
 }
 
-/** Asks again until the answer `fits`. */
-export async function until<Answer>(
-  askAgain: () => Promise<Answer>,
-  fits: (answer: Answer) => boolean,
-): Promise<Answer> {
-  const end = Date.now() + deadlineMs
-  for (;;) {
-    const answer = await askAgain()
-    if (fits(answer)) return answer
-    if (Date.now() > end) throw new Error(`still after ${deadlineMs} ms: ${JSON.stringify(answer)}`)
-    await new Promise((later) => setTimeout(later, 20))
-  }
+/** A pair in sync with both operator endpoints; `urls` has a's address first. */
+export async function openOperated(
+  t: Test,
+  options?: Parameters<typeof openServedPair>[1],
+): Promise<ServedPair & { readonly urls: readonly [string, string] }> {
+  const pair = await openServedPair(t, options)
+  return { ...pair, urls: [new URL(pair.a.url).host, new URL(pair.b.url).host] }
 }

@@ -1,14 +1,13 @@
 /** The memory limit that `GET /host` reports under each cgroup layout. */
 
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t from 'tap'
 import { memoryLimit } from '#lib/operator/host-stats.js'
+import { temporaryFolder } from '../support/folder.js'
 
 t.test('the lowest limit of a cgroup and its ancestors applies', async (t) => {
-  const root = mkdtempSync(join(tmpdir(), 'hp-cgroup-'))
-  t.teardown(() => rmSync(root, { recursive: true, force: true }))
+  const root = temporaryFolder(t)
   for (const [name, text] of Object.entries({
     'memory/memory.stat': 'cache 1\nhierarchical_memory_limit 3000\n',
     'memory/slice/memory.limit_in_bytes': '1000\n',

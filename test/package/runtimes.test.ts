@@ -5,10 +5,10 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
 import t from 'tap'
-import { eventually, soon } from '../member/support.js'
 import { Authority } from '../peer/authority.js'
-import { DeployedPair, token } from '../process/bank.js'
+import { bank, createDeployment, token } from '../process/bank.js'
 import { assertRunsTypeScript } from '../process/typescript.js'
+import { eventually, soon } from '../support/timing.js'
 import { installTool, Project, pack } from './consumer.js'
 
 t.setTimeout(600_000)
@@ -59,13 +59,11 @@ const { cert, key, ca } = new Authority(t).issue()
 for (const [name, [program, ...flags]] of Object.entries(runtimes)) {
   const hotpair = (...args: string[]): Promise<string> =>
     app.run(program, ...flags, 'node_modules/hotpair/dist/cli/main.js', ...args)
-  const config = ['--config', `${name}/a.json`]
 
   for (const transport of ['TCP', 'TLS']) {
     t.test(`a client on ${name} survives a failover over ${transport}`, async (t) => {
-      const pair = await DeployedPair.create(t, `${name}-${transport}`)
       const tls = transport === 'TLS' && { ca: readFileSync(ca, 'utf8') }
-      if (tls) pair.service = { tls: { cert, key } }
+      const pair = await createDeployment(t, bank(1), tls ? { tls: { cert, key } } : {})
       await pair.startBoth()
       const options = { endpoints: Object.values(pair.listen), token, tls, timeoutMs: 60_000 }
       const child = spawn(program, [...flags, client, JSON.stringify(options)], {
@@ -80,7 +78,7 @@ for (const [name, [program, ...flags]] of Object.entries(runtimes)) {
       })
       const lines = (): string[] => out.split('\n').slice(0, -1)
       await eventually(() => lines().length > 20, 'calls are answered')
-      await pair.stop((await pair.roles()).primary, 'SIGKILL')
+      await pair.kill((await pair.roles()).primary)
       const wanted = lines().length + 50
       await eventually(() => lines().length > wanted, 'the new primary answers')
       child.stdin.end()
@@ -90,9 +88,10 @@ for (const [name, [program, ...flags]] of Object.entries(runtimes)) {
   }
 
   t.test(`on ${name}, commands talk to a pair, but cannot be part of one`, async (t) => {
-    const pair = await DeployedPair.create(t, name)
-    await pair.useWitness('witness')
+    const pair = await createDeployment(t)
+    await pair.startWitness()
     await pair.startBoth()
+    const config = ['--config', pair.configOf('a')]
     const before = await pair.roles()
     t.match(await hotpair('status', ...config), 'standby')
     t.match(await hotpair('events', ...config), 'standby')
@@ -101,10 +100,10 @@ for (const [name, [program, ...flags]] of Object.entries(runtimes)) {
     await hotpair('switchover', ...config)
     t.equal((await pair.roles()).primary, before.standby)
 
-    await Promise.all(['a', 'b', 'witness'].map((each) => pair.stop(each, 'SIGKILL')))
+    await pair.kill(['a', 'b', 'witness'])
     for (const args of [
-      ['run', `${name}/bank-1.mjs`, ...config],
-      ['witness', '--config', `${name}/witness.json`],
+      ['run', pair.module, ...config],
+      ['witness', '--config', `${pair.folder}/witness.json`],
       ['unit', '--socket', app.path('unit')],
       ['record', ...config],
     ]) {

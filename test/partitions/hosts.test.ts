@@ -4,15 +4,13 @@ import { execFileSync } from 'node:child_process'
 import { connectPartitions, partitionOf } from 'hotpair/client'
 import t from 'tap'
 import { startEtcd } from '../../examples/brokers/servers.js'
-import { codeOf, eventually, soon } from '../member/support.js'
+import { codeOf } from '../member/support.js'
+import { eventually, soon, timing } from '../support/timing.js'
 import { openNats, openSite, readStream } from './support.js'
 
-const timing = { windowMs: 2_500, startWindowMs: 2_500, warmup: false }
 const hosts = { h1: '127.0.0.11', h2: '127.0.0.12' }
 const keys = ['a', 'b', 'c', 'd', 'é', '7']
 const keysOf = (index) => keys.filter((key) => partitionOf(key, 2) === index)
-
-t.setTimeout(240_000)
 
 const [nats, etcd] = [await openNats(t, 1, 2), await startEtcd()]
 t.teardown(() => etcd.close())
@@ -22,6 +20,7 @@ const settings = {
   hosts,
   arbiter,
   ...timing,
+  warmup: false,
   service: {},
   storage: { folder: 'data' },
 }

@@ -8,8 +8,7 @@ import { connectPartitions } from 'hotpair/client'
 import { parse } from 'jsonc-parser'
 import t from 'tap'
 import { Site } from '../../benchmarks/partitions/site.js'
-
-t.setTimeout(240_000)
+import { timing } from '../support/timing.js'
 
 t.test('the sample can be called, and a member without clients is reported', async (t) => {
   const folder = t.testdir()
@@ -17,7 +16,7 @@ t.test('the sample can be called, and a member without clients is reported', asy
   execFileSync(process.execPath, [cli, 'init', 'shop', '--partitions', '1', '--folder', folder])
   const path = join(folder, 'partitions.jsonc')
   const text = readFileSync(path, 'utf8')
-  const settings = { ...parse(text), storage: { folder: 'data' }, windowMs: 2_500, warmup: false }
+  const settings = { ...parse(text), storage: { folder: 'data' }, ...timing, warmup: false }
   const site = await Site.create(pathToFileURL(join(folder, 'counter.mjs')), settings)
   t.teardown(() => site.close())
   const { file } = site

@@ -4,15 +4,14 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { connectPartitions } from 'hotpair/client'
 import t from 'tap'
+import { timing } from '../support/timing.js'
 import { openSite } from './support.js'
-
-t.setTimeout(240_000)
 
 t.test('a host whose stop loses input exits with 1', async (t) => {
   const site = await openSite(t, 'accounts', {
     partitions: 1,
     hosts: { h1: '127.0.0.11', h2: '127.0.0.12' },
-    windowMs: 2_500,
+    ...timing,
     warmup: false,
     service: {},
     storage: { folder: 'data' },

@@ -1,10 +1,10 @@
 /** A deployment and its servers, all of which end with the test. */
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import { jetstreamManager } from '@nats-io/jetstream'
 import { connect } from '@nats-io/transport-node'
 import { Site } from '../../benchmarks/partitions/site.js'
 import { startNats } from '../../examples/brokers/servers.js'
+import { eventually } from '../support/timing.js'
 
 export async function openSite(t, program, settings) {
   const site = await Site.create(new URL(`./programs/${program}.js`, import.meta.url), settings)
@@ -27,15 +27,8 @@ export async function openNats(t, nodes, count) {
 }
 
 /** Repeats `attempt` until it returns a truthy value, as through a leader election. */
-export async function persist(what, attempt, timeoutMs = 90_000) {
-  const deadline = Date.now() + timeoutMs
-  for (;;) {
-    const outcome = await attempt().catch((error) => error)
-    if (outcome && !(outcome instanceof Error)) return outcome
-    if (Date.now() > deadline) throw new Error(`timeout until ${what}`, { cause: outcome })
-    await sleep(50)
-  }
-}
+export const persist = (what, attempt) =>
+  eventually(attempt, what, { retryErrors: true, timeoutMs: 90_000 })
 
 /** Every message of `stream` as text, once it has at least `count`. */
 export async function readStream({ manager, client }, stream, count) {

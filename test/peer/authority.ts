@@ -4,17 +4,10 @@
  */
 
 import { execFileSync } from 'node:child_process'
-import {
-  appendFileSync,
-  copyFileSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs'
-import { tmpdir } from 'node:os'
+import { appendFileSync, copyFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Test } from 'tap'
+import { temporaryFolder } from '../support/folder.js'
 
 export const dayMs = 86_400_000
 
@@ -73,8 +66,7 @@ export class Authority {
 
   /** `parent` signs this authority. Without one it is self-signed. */
   constructor(t: Test, name = 'a test', parent?: Authority) {
-    this.folder = mkdtempSync(join(tmpdir(), 'hp-certificates-'))
-    t.teardown(() => rmSync(this.folder, { recursive: true, force: true }))
+    this.folder = temporaryFolder(t)
     this.#parent = parent
     this.#own = parent?.issue({ isAuthority: true }) ?? this.#selfSign(name)
     this.ca = parent?.ca ?? this.#own.cert

@@ -11,6 +11,7 @@ import t, { type Test } from 'tap'
 import type { CertificateOption } from '#lib/api/options.js'
 import { incarnationOf } from '#lib/util/branded.js'
 import { encodeAccept, encodeCertificateData, encodeHello, encodeProof } from '#lib/wire/hello.js'
+import { eventually } from '../support/timing.js'
 import { Authority, type CertificateSpec, dayMs } from './authority.js'
 import { certified, startRelay, withSecret } from './certified.js'
 import {
@@ -22,11 +23,9 @@ import {
   packetOf,
   receivedBy,
   secret,
-  waitUntil,
 } from './party.js'
 
 // Each call of `openssl` takes its time on a busy machine.
-t.setTimeout(300_000)
 
 /** Opens a pair of which each member has the option that is given. */
 async function pairOf(t: Test, a: CertificateOption, b: CertificateOption) {
@@ -185,7 +184,7 @@ t.test('certificates prove nothing where there is no secret', async (t) => {
   const a = { ...certified('a', authority.issue()), secrets: [] }
   const b = { ...certified('b', authority.issue()), secrets: [] }
   const pair = await openPair(t, { a, b })
-  await waitUntil(() => pair.a.peer.counters().unauthenticated >= 2)
+  await eventually(() => pair.a.peer.counters().unauthenticated >= 2)
   t.match(pair.a.peer.counters(), { links: 0 })
 })
 

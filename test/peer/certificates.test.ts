@@ -8,9 +8,9 @@ import t, { type Test } from 'tap'
 import { parseCertificateOption } from '#lib/config/certificate.js'
 import { Certificates } from '#lib/peer/certificates.js'
 import { millis } from '#lib/util/branded.js'
+import { eventually } from '../support/timing.js'
 import { Authority, dayMs, type Paths, replace } from './authority.js'
 import { HandClock } from './hand-clock.js'
-import { waitUntil } from './party.js'
 
 const addresses = { self: [{ host: '127.0.0.1', port: 1 }], peer: [{ host: 'a', port: 1 }] }
 
@@ -30,7 +30,7 @@ function setUp(t: Test, option: Paths & { readonly crl?: string }) {
   /** Advances by one poll interval and waits for the poll to finish. */
   const poll = async (): Promise<void> => {
     clock.move(millis(5_000))
-    await waitUntil(() => clock.delays.length === 1)
+    await eventually(() => clock.delays.length === 1)
   }
   return { certificates, clock, faults, poll, renewals: () => renewals }
 }

@@ -13,8 +13,8 @@ import { incarnationOf, millis } from '#lib/util/branded.js'
 import { formatAddress } from '#lib/util/net.js'
 import { encodeHello, encodeRefusal, type Hello } from '#lib/wire/hello.js'
 import { freePort } from '../free-port.js'
+import { eventually } from '../support/timing.js'
 import { HandClock } from './hand-clock.js'
-import { waitUntil } from './party.js'
 
 const own: Hello = {
   protocol: 1,
@@ -70,7 +70,7 @@ function setUp(
   // The wait before the next round, once this one is over. Waits of a second and more are deadlines
   // of steps.
   const wait = async (): Promise<number> => {
-    await waitUntil(() => clock.delays.length === 1 && (clock.delays[0] ?? 0) !== 1_000)
+    await eventually(() => clock.delays.length === 1 && (clock.delays[0] ?? 0) !== 1_000)
     return clock.delays[0] ?? 0
   }
   return { clock, events, dialer, wait }
@@ -129,7 +129,7 @@ t.test('one that was refused waits longer', async (t) => {
 t.test('a listener that accepts and says nothing is given up after a second', async (t) => {
   const { clock, events, dialer, wait } = setUp(t, await answering(t, new Uint8Array()))
   dialer.dialNow()
-  await waitUntil(() => events.length === 1 && clock.delays.length === 1)
+  await eventually(() => events.length === 1 && clock.delays.length === 1)
   while (events.length === 1) {
     clock.move(millis(1_000))
     await new Promise((turn) => setImmediate(turn))
@@ -144,7 +144,7 @@ t.test('while a link is up nothing is dialled; a lasting one begins the waits an
     await answering(t, encodeHello({ ...own, member: 'a' })),
   )
   const linked = (count: number) =>
-    waitUntil(() => events.filter((x) => x === 'accepted').length === count)
+    eventually(() => events.filter((x) => x === 'accepted').length === count)
   dialer.dialNow()
   await linked(1)
   dialer.dialNow()
@@ -171,7 +171,7 @@ t.test('a name that cannot be resolved while running is reported and retried', a
   t.strictSame(events, [`the data address control-a:${port} cannot be resolved: EAI_AGAIN`])
   clock.move(millis(10))
   resolver.lookups[1]?.answer('127.0.0.1')
-  await waitUntil(() => events.length === 3)
+  await eventually(() => events.length === 3)
   t.strictSame(events.slice(1), ['dialled', 'failed'])
 })
 
@@ -198,7 +198,7 @@ t.test('a path on which no heartbeat arrives is left, and dialled last', async (
   const { clock, events, dialer, wait } = setUp(t, port, resolver, 'link-0', links)
   dialer.dialNow()
   resolver.lookups[0]?.answer('127.0.0.1')
-  await waitUntil(() => events.includes('accepted'))
+  await eventually(() => events.includes('accepted'))
   heard[1] = 10
   clock.move(millis(500))
   t.equal(events.at(-1), 'cut')
@@ -206,7 +206,7 @@ t.test('a path on which no heartbeat arrives is left, and dialled last', async (
   await wait()
   clock.move(millis(10))
   for (let lookups = 1; lookups <= 3; lookups++) {
-    await waitUntil(() => resolver.lookups.length > lookups)
+    await eventually(() => resolver.lookups.length > lookups)
     resolver.lookups[lookups]?.fail(new Error('EAI_AGAIN'))
   }
   const dialled = resolver.lookups.map(({ host }) => host)
@@ -223,7 +223,7 @@ t.test('stopping ends every step, and nothing is dialled after it', async (t) =>
 
   const inHandshake = setUp(t, await answering(t, new Uint8Array()))
   inHandshake.dialer.dialNow()
-  await waitUntil(() => inHandshake.events.length === 1)
+  await eventually(() => inHandshake.events.length === 1)
   await inHandshake.dialer.stop()
   inHandshake.dialer.dialNow()
   inHandshake.dialer.linkDown(true)

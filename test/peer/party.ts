@@ -13,6 +13,7 @@ import { systemClock } from '#lib/runtime/clock.js'
 import { incarnationOf, millis } from '#lib/util/branded.js'
 import type { Address } from '#lib/util/net.js'
 import { PacketWriter } from '#lib/wire/packet.js'
+import { eventually } from '../support/timing.js'
 
 export const secret = 'sixteen letters and more'
 export const anyPort: Address = { host: '127.0.0.1', port: 0 }
@@ -165,16 +166,11 @@ export async function receivedBy(socket: Socket): Promise<Buffer> {
   return Buffer.concat(chunks)
 }
 
-/** Checks `condition` once per turn. Only the test's timeout ends the wait otherwise. */
-export async function waitUntil(condition: () => boolean): Promise<void> {
-  while (!condition()) await new Promise((turn) => setImmediate(turn))
-}
-
 /** Lets `party` dial `count` times more. */
 export async function dialAgain(party: Party, count: number): Promise<void> {
   for (let i = 0; i < count; i++) {
     const { dials } = party.peer.counters()
     party.peer.dialNow()
-    await waitUntil(() => party.peer.counters().dials > dials)
+    await eventually(() => party.peer.counters().dials > dials)
   }
 }

@@ -9,6 +9,7 @@ import t, { type Test } from 'tap'
 import type { PeerOptions } from '#lib/peer/peer.js'
 import { incarnationOf } from '#lib/util/branded.js'
 import { encodeHello, encodeRefusal, type Hello } from '#lib/wire/hello.js'
+import { eventually } from '../support/timing.js'
 import {
   connectRaw,
   dialAgain,
@@ -18,7 +19,6 @@ import {
   packetOf,
   receivedBy,
   secret,
-  waitUntil,
 } from './party.js'
 
 const withSecret = { secrets: [secret] }
@@ -178,7 +178,7 @@ t.test('a TLS client without the key is closed without a reply', async (t) => {
   const socket = connectTls({ host: '127.0.0.1', port: a.port, rejectUnauthorized: false })
   socket.on('error', () => {})
   t.equal((await receivedBy(socket)).length, 0)
-  await waitUntil(() => a.peer.counters().unauthenticated === 1)
+  await eventually(() => a.peer.counters().unauthenticated === 1)
   t.strictSame(a.summary, [])
   await goesOn(t, a, withSecret)
 })
@@ -219,7 +219,7 @@ t.test(
     refusing.write(hello)
     refusing.write(encodeRefusal({ code: 'ERR_HOTPAIR_PEER_VERSION', message: 'too new' }))
     t.match(await a.untilRefused(), { code: 'ERR_HOTPAIR_PEER_VERSION', message: 'too new' })
-    await waitUntil(() => a.peer.counters().unauthenticated === 2)
+    await eventually(() => a.peer.counters().unauthenticated === 2)
     t.strictSame(a.summary, ['refused: ERR_HOTPAIR_PEER_VERSION'])
   },
 )
@@ -247,7 +247,7 @@ t.test('a dialler that meets garbage, a wrong answer or silence goes on dialling
   const { port } = server.address() as { port: number }
   const b = await new Party(dialling(port)).open(t)
   t.match(await b.untilRefused(), { code: 'ERR_HOTPAIR_PEER_PAIR' })
-  await waitUntil(() => count === 3)
+  await eventually(() => count === 3)
   await b.peer.close()
   t.strictSame(b.summary, ['refused: ERR_HOTPAIR_PEER_PAIR'], 'silence is given up with the member')
 })
@@ -269,7 +269,7 @@ t.test('only a limited number of distinct refusals is reported', async (t) => {
 t.test('idle clients are evicted in favour of the peer', async (t) => {
   const a = await new Party().open(t)
   const silent = await Promise.all(Array.from({ length: 50 }, () => connectRaw(t, a.port)))
-  await waitUntil(() => a.peer.counters().accepted === 50)
+  await eventually(() => a.peer.counters().accepted === 50)
   t.equal(a.peer.counters().evicted, 42)
   await goesOn(t, a)
   await Promise.all(silent.map(receivedBy))

@@ -9,10 +9,11 @@ import type { SideRequest } from '#lib/ports/peer.js'
 import type { SideStream } from '#lib/ports/region.js'
 import { incarnationOf, millis } from '#lib/util/branded.js'
 import { encodeAccept, encodeHello, encodeSide, type Hello } from '#lib/wire/hello.js'
+import { eventually } from '../support/timing.js'
 import { Authority } from './authority.js'
 import { certified } from './certified.js'
 import { HandClock } from './hand-clock.js'
-import { connectRaw, openPair, type Party, packetOf, secret, waitUntil } from './party.js'
+import { connectRaw, openPair, type Party, packetOf, secret } from './party.js'
 
 /** The outcome of one request. */
 interface End {
@@ -71,7 +72,7 @@ async function linkedInVirtualTime(t: Test) {
   const passTime = () => setInterval(() => clock.move(millis(10)), 1).unref()
   const unclaimedMs = millis(2_000)
   const expireUnclaimed = async () => {
-    await waitUntil(() => clock.delays.includes(unclaimedMs))
+    await eventually(() => clock.delays.includes(unclaimedMs))
     clock.move(unclaimedMs)
   }
   const pair = await linked(t, { clock })
@@ -83,7 +84,7 @@ async function linkedInVirtualTime(t: Test) {
 async function readAll(descriptor: number, count: number): Promise<Buffer> {
   const into = Buffer.alloc(count)
   let read = 0
-  await waitUntil(() => {
+  await eventually(() => {
     try {
       read += readSync(descriptor, into, read, count - read, null)
     } catch (error) {
@@ -102,7 +103,7 @@ for (const [sender, receiver] of [
     const party = await linked(t)
     const from = requestSide(t, party[sender], 7, 'sender')
     const to = requestSide(t, party[receiver], 7, 'receiver')
-    await waitUntil(() => from.side !== undefined && to.side !== undefined)
+    await eventually(() => from.side !== undefined && to.side !== undefined)
     const [near = -1, far = -1] = [from.side?.descriptor, to.side?.descriptor]
     t.ok(near >= 0 && far >= 0)
     writeSync(far, 'want')
@@ -120,10 +121,10 @@ for (const [sender, receiver] of [
     const party = await linked(t, { secrets: [secret] })
     const from = requestSide(t, party[sender], 7, 'sender')
     const to = requestSide(t, party[receiver], 7, 'receiver')
-    await waitUntil(() => from.side !== undefined && to.side !== undefined)
+    await eventually(() => from.side !== undefined && to.side !== undefined)
     t.equal(from.side?.descriptor, undefined)
     to.side?.write(Buffer.from('want'))
-    await waitUntil(() => from.data.length > 0)
+    await eventually(() => from.data.length > 0)
     t.equal(String(Buffer.concat(from.data)), 'want')
     to.side?.pause()
     let written = 0
@@ -131,9 +132,9 @@ for (const [sender, receiver] of [
     t.ok(written < 20, `it was full after ${written} MB`)
     to.side?.resume()
     const received = () => to.data.reduce((sum, { length }) => sum + length, 0)
-    await waitUntil(() => received() === (written + 1) * 1_000_000)
+    await eventually(() => received() === (written + 1) * 1_000_000)
     from.side?.close()
-    await waitUntil(() => to.ended !== undefined)
+    await eventually(() => to.ended !== undefined)
   })
 }
 
@@ -145,9 +146,9 @@ t.test('with certificates each side connection is proved by them anew', async (t
   await Promise.all([a.untilUp(), b.untilUp()])
   const near = requestSide(t, a, 1, 'sender')
   const far = requestSide(t, b, 1, 'receiver')
-  await waitUntil(() => near.side !== undefined && far.side !== undefined)
+  await eventually(() => near.side !== undefined && far.side !== undefined)
   near.side?.write(Buffer.from('pages'))
-  await waitUntil(() => far.data.length > 0)
+  await eventually(() => far.data.length > 0)
   t.equal(String(Buffer.concat(far.data)), 'pages')
   t.match(a.peer.counters(), { sides: 1, links: 1, unauthenticated: 0 })
 })
@@ -155,9 +156,9 @@ t.test('with certificates each side connection is proved by them anew', async (t
 t.test('an early connection waits for the local request', async (t) => {
   const { a, b } = await linked(t)
   const early = requestSide(t, b, 3, 'sender')
-  await waitUntil(() => early.side !== undefined)
+  await eventually(() => early.side !== undefined)
   const late = requestSide(t, a, 3, 'receiver')
-  await waitUntil(() => late.side !== undefined)
+  await eventually(() => late.side !== undefined)
   t.equal(a.peer.counters().unauthenticated, 0)
 })
 
@@ -166,7 +167,7 @@ t.test('a connection for another request number is not used', async (t) => {
   const of3 = requestSide(t, a, 3, 'receiver')
   const of4 = requestSide(t, b, 4, 'receiver')
   await expireUnclaimed()
-  await waitUntil(() => of4.failure !== undefined)
+  await eventually(() => of4.failure !== undefined)
   t.equal(of3.side, undefined)
   t.ok(a.peer.counters().unauthenticated >= 1)
   of3.cancel()
@@ -179,7 +180,7 @@ t.test('a cancelled request gets no connection, and a later one does', async (t)
   gone.cancel()
   const near = requestSide(t, a, 2, 'sender')
   const far = requestSide(t, b, 2, 'receiver')
-  await waitUntil(() => near.side !== undefined && far.side !== undefined)
+  await eventually(() => near.side !== undefined && far.side !== undefined)
   t.equal(gone.side, undefined)
   t.equal(gone.failure, undefined)
 })
@@ -188,10 +189,10 @@ t.test('an open side connection outlives a later request that is cancelled', asy
   const { a, b } = await linked(t, { secrets: [secret] })
   const near = requestSide(t, a, 1, 'sender')
   const far = requestSide(t, b, 1, 'receiver')
-  await waitUntil(() => near.side !== undefined && far.side !== undefined)
+  await eventually(() => near.side !== undefined && far.side !== undefined)
   requestSide(t, a, 2, 'sender').cancel()
   near.side?.write(Buffer.from('still here'))
-  await waitUntil(() => far.data.length > 0 || far.ended !== undefined)
+  await eventually(() => far.data.length > 0 || far.ended !== undefined)
   t.equal(String(Buffer.concat(far.data)), 'still here')
 })
 
@@ -208,9 +209,9 @@ t.test('closing a member closes its side connections', async (t) => {
   const { a, b } = await linked(t, { secrets: [secret] })
   const near = requestSide(t, a, 1, 'sender')
   const far = requestSide(t, b, 1, 'receiver')
-  await waitUntil(() => near.side !== undefined && far.side !== undefined)
+  await eventually(() => near.side !== undefined && far.side !== undefined)
   await a.peer.close()
-  await waitUntil(() => far.ended !== undefined)
+  await eventually(() => far.ended !== undefined)
 })
 
 /** Sends the hello of a member `b` with this incarnation, then `last`. */
@@ -261,6 +262,6 @@ t.test('garbage in place of a purpose is broken off', async (t) => {
   }
   t.equal(a.peer.counters().unauthenticated, 2)
   const again = await impostor(t, a, 3n, encodeAccept())
-  await waitUntil(() => a.peer.counters().links === 2)
+  await eventually(() => a.peer.counters().links === 2)
   again.destroy()
 })

@@ -1,29 +1,18 @@
 /** `hotpair backup` of real members that are in sync, suspended, dead or waiting. */
 
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { freePort } from '../free-port.js'
-import { eventually } from '../member/support.js'
+import { ids } from '../support/process-pair.js'
 import { hotpair } from '../support/processes.js'
-import { ids, StoredPair } from './stored-app.js'
-
-t.setTimeout(300_000)
-
-async function addOperators(pair) {
-  const ports = { a: await freePort(), b: await freePort() }
-  for (const [id, other] of [ids, ids.toReversed()]) {
-    const operator = { listen: `127.0.0.1:${ports[id]}`, peer: `http://127.0.0.1:${ports[other]}` }
-    const settings = JSON.parse(readFileSync(pair.configOf(id), 'utf8'))
-    writeFileSync(pair.configOf(id), JSON.stringify({ ...settings, operator }))
-  }
-}
+import { aloneTiming, eventually } from '../support/timing.js'
+import { createStored, untilAccepted } from './stored-app.js'
 
 for (const hasOperator of [true, false]) {
   t.test(`backup warns ${hasOperator ? 'with' : 'without'} an operator section`, async (t) => {
-    const pair = await StoredPair.create(t, 'interval')
-    if (hasOperator) await addOperators(pair)
-    const path = join(pair.root, 'backup')
+    const pair = await createStored(t, 'interval')
+    if (hasOperator) pair.settings.operator = {}
+    const path = join(pair.folder, 'backup')
     const backUp = (id, ...flags) => {
       rmSync(path, { force: true })
       return hotpair(t, ['backup', path, '--config', pair.configOf(id), ...flags])
@@ -38,8 +27,8 @@ for (const hasOperator of [true, false]) {
     }
     const startedAt = Date.now()
     for (const id of ids) pair.start(id)
-    await pair.work()
-    const [{ id: primary }] = pair.lines.began
+    await untilAccepted(pair)
+    const [{ id: primary }] = pair.lines('began')
     const standby = ids.find((id) => id !== primary)
     t.same(await warningsOf(primary), [])
     const current = await backUp(standby, '--require-current')
@@ -48,13 +37,14 @@ for (const hasOperator of [true, false]) {
 
     pair.running[standby].child.kill('SIGSTOP')
     t.same(await warningsOf(standby), ['suspended'])
-    await pair.stop('SIGKILL', [standby])
+    await pair.kill(standby)
     t.same(await warningsOf(standby), ['not-running'])
     const refused = await backUp(standby, '--require-current')
     t.match(refused, { code: 1, err: /ERR_HOTPAIR_BACKUP_NOT_CURRENT/ })
-    t.notMatch(readdirSync(pair.root).join(), /backup/)
+    t.notMatch(readdirSync(pair.folder).join(), /backup/)
 
-    await pair.stop('SIGKILL', [primary])
+    await pair.kill(primary)
+    Object.assign(pair.settings, aloneTiming)
     const waiting = pair.start(standby)
     await eventually(() => waiting.out.includes('STORAGE_WAITING'), 'it waits for its peer')
     t.same(await warningsOf(standby), ['not-in-sync'])
@@ -62,11 +52,11 @@ for (const hasOperator of [true, false]) {
 }
 
 t.test('restore escapes the name of a wrong file, and creates no folder', async (t) => {
-  const pair = await StoredPair.create(t, 'interval')
-  const path = join(pair.root, 'a\n\x1b[2J')
+  const pair = await createStored(t, 'interval')
+  const path = join(pair.folder, 'a\n\x1b[2J')
   writeFileSync(path, 'text')
   const { code, err } = await hotpair(t, ['restore', path, '--config', pair.configOf('a')])
   t.equal(code, 1)
   t.match(err, /^hotpair: .*a\\n\\u001b\[2J .*ERR_HOTPAIR_NOT_A_BACKUP\)\n$/)
-  t.notOk(readdirSync(pair.root).includes('a'))
+  t.same(readdirSync(pair.diskOf('a')), [])
 })

@@ -13,9 +13,10 @@ import { fileURLToPath } from 'node:url'
 import { OperatorClient } from 'hotpair/operator'
 import t, { type Test } from 'tap'
 import { doctorText } from '#lib/cli/commands/doctor.js'
-import type { Diagnosis, HeartbeatSettings } from '#lib/cli/commands/doctor-analysis.js'
-import { until } from '../operator/support.js'
+import type { Diagnosis } from '#lib/cli/commands/doctor-analysis.js'
+import type { HeartbeatTiming } from '#lib/ports/heartbeat.js'
 import { start } from '../support/processes.js'
+import { eventually } from '../support/timing.js'
 import { Namespaces, whyNoNamespaces } from './netns/namespaces.js'
 import type { Surroundings } from './programs/served.js'
 
@@ -42,7 +43,7 @@ class Hosts {
   }
 
   /** Resolves when both members are ready. */
-  async open(settings: Partial<HeartbeatSettings>): Promise<void> {
+  async open(settings: Partial<HeartbeatTiming>): Promise<void> {
     const [a = '', b = ''] = both.map((member) => this.#network.members[member][0])
     const rest = { pair: 'far', members: { a, b }, arbiter: 'none', secret: token } as const
     this.#children = both.map((member) => {
@@ -57,10 +58,7 @@ class Hosts {
     for (const member of both) {
       const isReady = () =>
         this.clients[member].memberStatus().then(({ readiness }) => readiness.isReady)
-      await until(
-        () => isReady().catch(() => false),
-        (answer) => answer,
-      )
+      await eventually(isReady, `${member} is ready`, { retryErrors: true })
     }
   }
 

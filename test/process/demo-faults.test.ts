@@ -11,9 +11,6 @@ import { expectedOutputs } from '../../examples/demo/oracle.js'
 import { flights, loadRecords } from '../../examples/demo/records.js'
 import { run } from '../../examples/demo/run.js'
 
-// A timeout for the whole file, in case it is run directly.
-t.setTimeout(240_000)
-
 const all = loadRecords(flights())
 
 interface Trial {

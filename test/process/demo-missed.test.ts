@@ -9,8 +9,6 @@ import { injectors } from '../../examples/demo/injectors.js'
 import type { MemberProcess } from '../../examples/demo/members.js'
 import { Stage } from '../nemesis/stage.js'
 
-t.setTimeout(300_000)
-
 const { signal } = new AbortController()
 /** Long enough that a member starved of CPU does not look hung. */
 const hangAfterMs = 2_000

@@ -7,11 +7,10 @@ import t from 'tap'
 import { fastPace } from '../../examples/demo/faults.js'
 import { flights, loadRecords } from '../../examples/demo/records.js'
 import { run } from '../../examples/demo/run.js'
-
-t.setTimeout(240_000)
+import { timing } from '../support/timing.js'
 
 /** The stream ends with the second upgrade; its records last for much longer. */
-const rate = 2_000
+const rate = 500
 
 t.test('from version 1 to 2 and back, without affecting the output', async (t) => {
   const records = loadRecords(flights())
@@ -25,8 +24,7 @@ t.test('from version 1 to 2 and back, without affecting the output', async (t) =
     lines.push(line)
     if (linesWith(/in sync again after/).length === 2) end()
   }
-  // A one-second pause on a busy machine must not change any role.
-  const clock = { heartbeatMs: undefined, windowMs: 2_500, hangAfterMs: 2_500 }
+  const clock = { heartbeatMs: undefined, windowMs: timing.windowMs, hangAfterMs: undefined }
   const stream = { records, expected: undefined, rate, serving: { until: () => ended } }
   const settings = { ...stream, ...clock, faults: ['upgrade'] as const, pace: fastPace, seed: 7 }
   const result = await run(settings, print, new AbortController().signal)

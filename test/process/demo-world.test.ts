@@ -12,8 +12,7 @@ import { expectedOutputs } from '../../examples/demo/oracle.js'
 import { flights, loadRecords } from '../../examples/demo/records.js'
 import { runJson, runSummary, runsJson } from '../../examples/demo/report.js'
 import { type RunSettings, run } from '../../examples/demo/run.js'
-
-t.setTimeout(240_000)
+import { eventually } from '../support/timing.js'
 
 /** Also covers the startup of a member process, which can be slow on a busy machine. */
 const timeoutMs = 15_000
@@ -76,19 +75,15 @@ t.test('a wrong oracle is noticed', async (t) => {
   t.match(result, { identical: false, lost: 0, duplicated: 0, reordered: 0 })
 })
 
-t.test(
-  'an interrupted run rejects with its reason and leaves no process',
-  { timeout: 30_000 },
-  async (t) => {
-    const interrupt = new AbortController()
-    const reason = new Error('ended by test')
-    const running = run({ ...settings, rate: 5000 }, () => {}, interrupt.signal)
-    interrupt.abort(reason)
-    await t.rejects(running, reason)
-    const isLeft = () => process.getActiveResourcesInfo().includes('ProcessWrap')
-    while (isLeft()) await new Promise((resolve) => setImmediate(resolve))
-  },
-)
+t.test('an interrupted run rejects with its reason and leaves no process', async (t) => {
+  const interrupt = new AbortController()
+  const reason = new Error('ended by test')
+  const running = run({ ...settings, rate: 5000 }, () => {}, interrupt.signal)
+  interrupt.abort(reason)
+  await t.rejects(running, reason)
+  const isLeft = () => process.getActiveResourcesInfo().includes('ProcessWrap')
+  await eventually(() => !isLeft(), 'no process is left')
+})
 
 t.test('a member that exits unexpectedly fails the run with a reason', async (t) => {
   const short = { ...settings, program: new URL('brief-member.js', import.meta.url) }

@@ -5,64 +5,49 @@
  * timeline.
  */
 
-import { spawn } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { flights, loadRecords } from '../../examples/demo/records.js'
+import { temporaryFolder } from '../support/folder.js'
+import { startProgram } from '../support/processes.js'
+import { eventually, shortTiming, timing } from '../support/timing.js'
 
 t.setTimeout(600_000)
 
 const main = fileURLToPath(new URL('../../examples/demo/main.js', import.meta.url))
 
-interface Ended {
-  readonly code: number | null
-  readonly output: string
-}
-
-/** Runs the demo, and kills it if it does not exit in time. */
-function demo(args: readonly string[], interruptAfter = 0, env = {}): Promise<Ended> {
-  return new Promise((resolve, reject) => {
-    const child = spawn(process.execPath, [main, ...args], { env: { ...process.env, ...env } })
-    const guard = setTimeout(() => child.kill('SIGKILL'), 110_000)
-    let output = ''
-    let isInterrupted = false
-    child.stdout.setEncoding('utf8').on('data', (text: string) => {
-      output += text
-      const lines = output.split('\n').length
-      if (interruptAfter === 0 || lines <= interruptAfter || isInterrupted) return
-      isInterrupted = true
-      child.kill('SIGINT')
-    })
-    child.stderr.setEncoding('utf8').on('data', (text: string) => {
-      output += text
-    })
-    child.on('error', reject)
-    child.on('close', (code) => {
-      clearTimeout(guard)
-      resolve({ code, output })
-    })
-  })
+/** Runs the demo, and interrupts it after that many lines. */
+async function demo(t, args: readonly string[], interruptAfter = 0, env = {}) {
+  const running = startProgram(t, main, args, env)
+  if (interruptAfter > 0) {
+    await eventually(() => running.out.split('\n').length > interruptAfter, 'the demo runs')
+    running.child.kill('SIGINT')
+  }
+  const { code, out, err } = await running.ended
+  return { code, output: err + out }
 }
 
 const records = loadRecords(flights())
-const folder = mkdtempSync(join(tmpdir(), 'hp-demo-'))
-t.teardown(() => rmSync(folder, { recursive: true }))
+const folder = temporaryFolder(t)
 
-/** Long enough that a pause on a busy machine is not taken for a failure. */
-const longTimeouts = ['--window', '2500', '--hang-after', '2500']
+const windowFlags = ({ windowMs }) => ['--window', `${windowMs}`, '--hang-after', `${windowMs}`]
 
-/** Runs the demo on a file of `count` records and returns its JSON result. */
+/** The flag for a file of `count` records. Preparing all default records takes seconds. */
+function inputOf(count: number): string {
+  const path = join(folder, `${count}.ndjson`)
+  writeFileSync(path, records.slice(0, count).join('\n'))
+  return `--input=${path}`
+}
+
+/** Runs the demo on `count` records and returns its JSON result. */
 async function assertPasses(t, count, flags) {
-  const input = join(folder, `${count}.ndjson`)
-  writeFileSync(input, records.slice(0, count).join('\n'))
-  const { code, output } = await demo([
-    '--input',
-    input,
+  const times = /stop|poison/.test(flags) ? shortTiming : timing
+  const { code, output } = await demo(t, [
+    inputOf(count),
     '--json',
-    ...longTimeouts,
+    ...windowFlags(times),
     ...flags.split(' '),
   ])
   t.equal(code, 0, 'exit code', { output })
@@ -99,26 +84,32 @@ for (const [seed, cause, verdict] of [
 }
 
 t.test('a failure after the first socket is open exits, without the usage', async (t) => {
-  const { code, output } = await demo(['--unit', 'process'], 0, { TMPDIR: join(folder, 'missing') })
+  const { code, output } = await demo(t, [inputOf(1), '--unit', 'process'], 0, {
+    TMPDIR: join(folder, 'missing'),
+  })
   t.equal(code, 1)
   t.match(output, 'ENOENT')
   t.notMatch(output, 'Usage')
 })
 
 t.test('an interrupt ends the demo and its members', { timeout: 120_000 }, async (t) => {
-  const { code, output } = await demo(['--short', '--seed', '3'], 6)
+  const { code, output } = await demo(t, ['--short', '--seed', '3'], 6)
   t.equal(code, 130, output)
 })
 
 t.test('--serve ends with a result after Ctrl-C', { timeout: 120_000 }, async (t) => {
-  const { code, output } = await demo(['--serve', '--seed', '4', ...longTimeouts], 16)
+  const { code, output } = await demo(
+    t,
+    [inputOf(3_000), '--serve', '--seed', '4', ...windowFlags(timing)],
+    16,
+  )
   t.equal(code, 0, output)
   t.match(output, /Status pages: http:\/\/127\.0\.0\.1:\d+ \(member a\), http.* \(member b\)/)
   t.match(output, /Result: PASS/)
 })
 
 t.test('an invalid argument prints an error and the usage', async (t) => {
-  const { code, output } = await demo(['--rate', 'fast'])
+  const { code, output } = await demo(t, ['--rate', 'fast'])
   t.equal(code, 2)
   t.match(output, /--rate must be a whole number from 1 to 100000, not fast\n\nUsage: npm run demo/)
 })

@@ -1,33 +1,33 @@
 /**
- * The environment of a pair of member processes: starts them, feeds both the same inputs, and
+ * The source and receiver of two `programs/member.ts` processes: feeds both the same inputs, and
  * confirms their outputs by number as a receiver does.
  *
- * It keeps every event in order, for assertions and for the message of a failed wait. Inputs that
+ * It keeps every event in order, for assertions and for the report of a failed test. Inputs that
  * no member has accepted are offered again to a process that starts later.
  */
 
-import { type ChildProcess, fork } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
+import { EventEmitter, once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import type { Output } from 'hotpair'
 import { createReceiver, type Verdict } from 'hotpair/receiver'
 import type { Test } from 'tap'
-import { deadlineMs, type Ports, portsOfPair } from '../member/support.js'
+import { optionsOf, type Ports, portsOfPair, textOf } from '../member/support.js'
+import { type Running, startProcess } from '../support/processes.js'
+import { soon } from '../support/timing.js'
 import {
   type Delays,
   type Order,
   poison,
   type Report,
+  type ReportedEvent,
   step,
-  type Told,
 } from './programs/messages.js'
 
 /** What a member's process runs. */
 export const program = fileURLToPath(new URL('./programs/member.js', import.meta.url))
 
-/** The window of these tests: the library's default. */
-export const windowMs = 500
-
-type EventOf<Name extends Told['type']> = Extract<Told, { type: Name }>
+type EventOf<Name extends ReportedEvent['type']> = Extract<ReportedEvent, { type: Name }>
 
 /** One output as it arrived, with the receiver's verdict on it. */
 export interface Arrival {
@@ -40,24 +40,24 @@ export interface Arrival {
 }
 
 /** One member process. */
-export class Party {
+export class MemberProcess {
   readonly member: 'a' | 'b'
   readonly child: ChildProcess
-  readonly told: Told[] = []
+  readonly events: ReportedEvent[] = []
   readonly ended: Promise<string>
-  readonly errors: string[] = []
+  readonly running: Running
   /** The reply to the last `delays` request. */
   delays: Delays | undefined
   /** How many blocks have begun. */
   blocks = 0
   isClosed = false
 
-  constructor(member: 'a' | 'b', child: ChildProcess) {
+  constructor(member: 'a' | 'b', running: Running) {
     this.member = member
-    this.child = child
-    child.stderr?.setEncoding('utf8').on('data', (text: string) => this.errors.push(text))
+    this.running = running
+    this.child = running.child
     this.ended = new Promise((resolve) => {
-      child.once('exit', (code, signal) => resolve(signal ?? `code ${code}`))
+      this.child.once('exit', (code, signal) => resolve(signal ?? `code ${code}`))
     })
   }
 
@@ -73,17 +73,21 @@ export class Party {
     return this.last('role')?.role ?? 'starting'
   }
 
+  get epoch(): number {
+    return Math.max(...this.events.map((event) => ('epoch' in event ? event.epoch : 0)))
+  }
+
   /** The last reported mode. Only a primary has one. */
   get mode(): string | undefined {
     return this.role === 'primary' ? this.last('mode')?.mode : undefined
   }
 
-  last<Name extends Told['type']>(type: Name): EventOf<Name> | undefined {
+  last<Name extends ReportedEvent['type']>(type: Name): EventOf<Name> | undefined {
     return this.all(type).at(-1)
   }
 
-  all<Name extends Told['type']>(type: Name): EventOf<Name>[] {
-    return this.told.filter((event): event is EventOf<Name> => event.type === type)
+  all<Name extends ReportedEvent['type']>(type: Name): EventOf<Name>[] {
+    return this.events.filter((event): event is EventOf<Name> => event.type === type)
   }
 
   send(order: Order): void {
@@ -91,74 +95,71 @@ export class Party {
   }
 }
 
-export class Outside {
+export class Driver {
   readonly arrivals: Arrival[] = []
+  /** The outputs that the receiver passed on, in order. */
+  readonly delivered: string[] = []
   readonly #receiver = createReceiver()
   readonly #options: Readonly<Record<string, unknown>>
+  readonly #t: Test
   readonly #env: NodeJS.ProcessEnv
-  readonly #parties: Party[] = []
+  readonly #nodes: MemberProcess[] = []
   /** Inputs that nobody has accepted yet, by source and seq. */
   readonly #given = new Map<string, { readonly source: string; readonly seq: number }>()
   readonly #lastSeq = new Map<string, number>()
   /** The outputs that one uninterrupted process would have sent. */
   readonly expected: string[] = []
   #sum = { seen: 0, total: 0 }
-  #wake: () => void = () => {}
+  readonly #reports = new EventEmitter()
 
   /** Control and data ports, of a and of b. */
   readonly ports: readonly number[]
 
-  private constructor(
-    options: Readonly<Record<string, unknown>>,
-    { a, b }: Ports,
-    env: NodeJS.ProcessEnv,
-  ) {
-    this.#options = options
+  private constructor(t: Test, { a, b }: Ports, changes: object, env: NodeJS.ProcessEnv) {
+    this.#t = t
+    this.#options = optionsOf('a', { a, b }, undefined, changes)
     this.#env = env
     this.ports = [a, a + 1, b, b + 1]
   }
 
   /** `env` is added to the members' environment. */
-  static async open(
-    t: Test,
-    changes: Readonly<Record<string, unknown>> = {},
-    env: NodeJS.ProcessEnv = {},
-  ): Promise<Outside> {
-    const ports = await portsOfPair()
-    const { a, b } = ports
-    const members = { a: `127.0.0.1:${a}`, b: `127.0.0.1:${b}` }
-    const options = { pair: 'outside', members, arbiter: 'none', ...changes }
-    const outside = new Outside(options, ports, env)
-    t.teardown(() => outside.end())
-    return outside
+  static async open(t: Test, changes: object = {}, env: NodeJS.ProcessEnv = {}): Promise<Driver> {
+    return new Driver(t, await portsOfPair(), changes, env)
   }
 
   /** `run`: another build of the member's program. */
-  start(member: 'a' | 'b', run: string = program): Party {
+  start(member: 'a' | 'b', run: string = program): MemberProcess {
     const options = JSON.stringify({ ...this.#options, member })
-    const child = fork(run, [options], {
+    const running = startProcess(this.#t, [process.execPath, run, options], {
       serialization: 'advanced',
-      stdio: ['ignore', 'inherit', 'pipe', 'ipc'],
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       env: { ...process.env, NODE_OPTIONS: '', ...this.#env },
     })
-    const party = new Party(member, child)
-    this.#parties.push(party)
-    child.on('message', (report: Report) => this.#hear(party, report))
-    child.once('exit', () => this.#wake())
-    for (const id of this.#given.values()) party.send({ type: 'input', ...id })
-    return party
+    const { child } = running
+    const node = new MemberProcess(member, running)
+    this.#nodes.push(node)
+    child.on('message', (report: Report) => this.#hear(node, report))
+    child.once('exit', () => this.#reports.emit('report'))
+    for (const id of this.#given.values()) node.send({ type: 'input', ...id })
+    return node
   }
 
-  /** Starts both members, with a as primary. */
-  async startPair(): Promise<{ primary: Party; standby: Party }> {
-    const primary = this.start('a')
-    await this.until(() => primary.role === 'primary', 'member a is primary')
+  /** Starts a as primary, without waiting for its start window. */
+  async startFirst(run?: string): Promise<MemberProcess> {
+    const node = this.start('a', run)
+    node.send({ type: 'force' })
+    await this.until(() => node.role === 'primary', 'member a is primary')
+    return node
+  }
+
+  async startPair(): Promise<{ primary: MemberProcess; standby: MemberProcess }> {
+    const primary = await this.startFirst()
     const standby = this.start('b')
     await this.untilPaired(primary, standby)
     return { primary, standby }
   }
 
-  async untilPaired(primary: Party, standby: Party): Promise<void> {
+  async untilPaired(primary: MemberProcess, standby: MemberProcess): Promise<void> {
     await this.until(
       () => primary.mode === 'paired' && standby.role === 'standby',
       `${primary.member} is primary and ${standby.member} is its standby`,
@@ -176,7 +177,7 @@ export class Outside {
       this.#given.set(`${source} ${seq}`, { source, seq })
       const said = source === poison ? undefined : step(this.#sum, source, seq)
       if (said !== undefined) this.expected.push(said)
-      for (const party of this.#living) party.send({ type: 'input', source, seq })
+      for (const node of this.#living) node.send({ type: 'input', source, seq })
     }
   }
 
@@ -184,10 +185,10 @@ export class Outside {
    * Blocks an event loop, and waits until the block has begun. Until then a standby can still
    * acknowledge later inputs, because they reach it on another socket than the order.
    */
-  async block(party: Party, milliseconds: number): Promise<void> {
-    const { blocks } = party
-    party.send({ type: 'block', milliseconds })
-    await this.until(() => party.blocks > blocks, `${party.member} blocks`)
+  async block(node: MemberProcess, milliseconds: number): Promise<void> {
+    const { blocks } = node
+    node.send({ type: 'block', milliseconds })
+    await this.until(() => node.blocks > blocks, `${node.member} blocks`)
   }
 
   /** Feeds, and waits until every output that is expected so far has been handed on. */
@@ -197,18 +198,11 @@ export class Outside {
   }
 
   async untilAll(): Promise<void> {
-    await this.until(() => this.handedOn.length >= this.expected.length, 'all outputs arrive')
-  }
-
-  /** The outputs that the receiver passed on, in order. */
-  get handedOn(): string[] {
-    return this.arrivals
-      .filter(({ verdict }) => verdict.type === 'new')
-      .map(({ output }) => Buffer.from(output.data).toString())
+    await this.until(() => this.delivered.length >= this.expected.length, 'all outputs arrive')
   }
 
   /** Receiver verdicts that must never occur. A gap is harmless, because the output is resent. */
-  get offences(): string[] {
+  get forks(): string[] {
     return this.arrivals
       .filter(({ verdict }) => verdict.type === 'fork')
       .map(({ output, verdict }) => `${verdict.type} ${output.channel} ${output.number}`)
@@ -220,41 +214,41 @@ export class Outside {
     this.#lastSeq.clear()
     this.expected.length = 0
     this.arrivals.length = 0
+    this.delivered.length = 0
     this.#sum = { seen: 0, total: 0 }
   }
 
-  async until(holds: () => boolean, what: string): Promise<void> {
-    let isLate = false
-    const late = setTimeout(() => {
-      isLate = true
-      this.#wake()
-    }, deadlineMs)
-    while (!holds()) {
-      if (isLate) throw new Error(`not within ${deadlineMs} ms: ${what}; ${this.#lastWords()}`)
-      await new Promise<void>((resolve) => {
-        this.#wake = resolve
-      })
+  assertStreamIntact(): void {
+    this.#t.same(this.delivered, this.expected, 'the stream is that of one uninterrupted process')
+    this.#t.same(this.forks, [], 'no number was given twice')
+  }
+
+  /** Checks after each report, so that it also sees states that polling would miss. */
+  until(holds: () => boolean, what: string): Promise<void> {
+    const wait = async () => {
+      while (!holds()) await once(this.#reports, 'report')
     }
-    clearTimeout(late)
+    return soon(wait(), what)
   }
 
   /** Ends every process at once. */
   async end(): Promise<void> {
     for (const { child } of this.#living) child.kill('SIGKILL')
-    await Promise.all(this.#parties.map(({ ended }) => ended))
+    await Promise.all(this.#nodes.map(({ ended }) => ended))
   }
 
-  get #living(): Party[] {
-    return this.#parties.filter(({ isAlive }) => isAlive)
+  get #living(): MemberProcess[] {
+    return this.#nodes.filter(({ isAlive }) => isAlive)
   }
 
-  #hear(party: Party, report: Report): void {
+  #hear(node: MemberProcess, report: Report): void {
     switch (report.type) {
       case 'event':
-        party.told.push(report.event)
+        node.events.push(report.event)
+        node.running.out += `${JSON.stringify(report.event)}\n`
         break
       case 'output':
-        this.#receive(party, report)
+        this.#receive(node, report)
         break
       case 'accepted':
         this.#given.delete(`${report.source} ${report.seq}`)
@@ -262,29 +256,25 @@ export class Outside {
       case 'refused':
         break
       case 'delays':
-        party.delays = report
+        node.delays = report
         break
       case 'blocked':
-        party.blocks += 1
+        node.blocks += 1
         break
       case 'closed':
-        party.isClosed = true
+        node.isClosed = true
     }
-    this.#wake()
+    this.#reports.emit('report')
   }
 
-  #receive(party: Party, { output, attempt, begunAt }: Extract<Report, { type: 'output' }>): void {
+  #receive(
+    node: MemberProcess,
+    { output, attempt, begunAt }: Extract<Report, { type: 'output' }>,
+  ): void {
     const verdict = this.#receiver.take(output)
-    this.arrivals.push({ at: Date.now(), begunAt, pid: party.pid, output, verdict })
+    this.arrivals.push({ at: Date.now(), begunAt, pid: node.pid, output, verdict })
+    if (verdict.type === 'new') this.delivered.push(textOf(output))
     const isTaken = verdict.type === 'new' || verdict.type === 'known'
-    if (isTaken) party.send({ type: 'confirmed', attempt })
-  }
-
-  #lastWords(): string {
-    const parties = this.#parties.map((party) => {
-      const life = party.isAlive ? party.role : 'dead'
-      return `${party.member} (${life}): ${JSON.stringify(party.told.slice(-3))}${party.errors}`
-    })
-    return `${this.handedOn.length} of ${this.expected.length} outputs; ${parties.join('; ')}`
+    if (isTaken) node.send({ type: 'confirmed', attempt })
   }
 }

@@ -12,7 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { createRandom } from '../../examples/demo/random.js'
-import { Outside, type Party } from './driver.js'
+import { Driver, type MemberProcess } from './driver.js'
 
 const { FALSE_ALARM_SECONDS = '60', FALSE_ALARM_SEED = '1' } = process.env
 const seconds = Number(FALSE_ALARM_SECONDS)
@@ -27,16 +27,16 @@ const hangAfterMs = 500
 /** Two fifths of `hangAfterMs`: long, but not a hang. */
 const blockMs = 200
 
-async function requestDelays(outside: Outside, parties: readonly Party[]): Promise<void> {
-  for (const party of parties) {
-    party.delays = undefined
-    party.send({ type: 'delays' })
+async function requestDelays(driver: Driver, nodes: readonly MemberProcess[]): Promise<void> {
+  for (const node of nodes) {
+    node.delays = undefined
+    node.send({ type: 'delays' })
   }
-  await outside.until(() => parties.every(({ delays }) => delays !== undefined), 'both answer')
+  await driver.until(() => nodes.every(({ delays }) => delays !== undefined), 'both answer')
 }
 
 /** How often a member's heartbeat thread woke so late that its peer heard nothing for a window. */
-function silences({ delays }: Party): number {
+function silences({ delays }: MemberProcess): number {
   const late = delays?.beats.buckets.filter(({ belowMs }) => belowMs > windowMs - heartbeatMs)
   return (late ?? []).reduce((sum, { count }) => sum + count, 0)
 }
@@ -45,21 +45,21 @@ function silences({ delays }: Party): number {
  * Counts the verdicts on `found` that no stall of the host explains: of its heartbeat thread for a
  * window, or of its event loop for `hangAfterMs`. One late heartbeat excuses one verdict.
  */
-function falseAlarms(told: Party['told'], found: Party): number {
+function falseAlarms(events: MemberProcess['events'], found: MemberProcess): number {
   const count = (verdict: string) =>
-    told.filter((event) => event.type === 'verdict' && event.verdict === verdict).length
+    events.filter((event) => event.type === 'verdict' && event.verdict === verdict).length
   const hasHung = (found.delays?.loopMs ?? 0) > 0.8 * hangAfterMs
   const unexplained = Math.max(0, count('unreachable') - silences(found))
   return unexplained + count('process-gone') + (hasHung ? 0 : count('hung'))
 }
 
 t.test(`no false alarm in ${seconds} s`, async (t) => {
-  const outside = await Outside.open(t, { heartbeatMs, windowMs, hangAfterMs })
-  const { primary, standby } = await outside.startPair()
-  await outside.feedThrough(50)
-  const parties = [primary, standby]
-  await requestDelays(outside, parties)
-  const before = parties.map(({ told }) => told.length)
+  const driver = await Driver.open(t, { heartbeatMs, windowMs, hangAfterMs, warmup: true })
+  const { primary, standby } = await driver.startPair()
+  await driver.feedThrough(50)
+  const nodes = [primary, standby]
+  await requestDelays(driver, nodes)
+  const before = nodes.map(({ events }) => events.length)
   const hogs = Array.from({ length: availableParallelism() }, () => fork(hog, { stdio: 'ignore' }))
   t.teardown(() => {
     for (const child of hogs) child.kill('SIGKILL')
@@ -67,29 +67,29 @@ t.test(`no false alarm in ${seconds} s`, async (t) => {
   const end = Date.now() + seconds * 1000
   let stalls = 0
   while (Date.now() < end) {
-    for (const party of parties) {
+    for (const node of nodes) {
       if (random.next() < 0.5) continue
       const type = random.next() < 0.5 ? 'block' : 'litter'
-      party.send({ type, milliseconds: blockMs })
+      node.send({ type, milliseconds: blockMs })
       stalls += 1
     }
-    outside.feed(10)
+    driver.feed(10)
     // Blocks must not overlap, because they would add up to a longer one.
     await sleep(random.between(1.5 * blockMs, 3 * blockMs))
   }
   for (const child of hogs) child.kill('SIGKILL')
-  await outside.untilAll()
+  await driver.untilAll()
   t.comment(`${stalls} blocks and storms of ${blockMs} ms each`)
-  const told = parties.map(({ told }, index) => told.slice(before[index]))
-  await requestDelays(outside, parties)
-  t.equal(falseAlarms(told[0] ?? [], standby), 0, 'the primary has raised no false alarm')
-  t.equal(falseAlarms(told[1] ?? [], primary), 0, 'nor has the standby')
+  const events = nodes.map(({ events }, index) => events.slice(before[index]))
+  await requestDelays(driver, nodes)
+  t.equal(falseAlarms(events[0] ?? [], standby), 0, 'the primary has raised no false alarm')
+  t.equal(falseAlarms(events[1] ?? [], primary), 0, 'nor has the standby')
   // Any other event is the consequence of a verdict.
-  if (told.flat().some(({ type }) => type === 'verdict')) {
-    t.comment(`held up by the host: ${JSON.stringify(told)}`)
+  if (events.flat().some(({ type }) => type === 'verdict')) {
+    t.comment(`held up by the host: ${JSON.stringify(events)}`)
     // A heartbeat thread that depended on the event loop would be late at every stall.
     const late = silences(primary) + silences(standby)
     t.ok(late < Math.max(2, stalls / 2), `${late} heartbeats a window late, not one per stall`)
-  } else t.same(told, [[], []], 'neither member has changed anything')
-  t.same(outside.handedOn, outside.expected, 'the stream is that of one uninterrupted process')
+  } else t.same(events, [[], []], 'neither member has changed anything')
+  t.same(driver.delivered, driver.expected, 'the stream is that of one uninterrupted process')
 })

@@ -1,14 +1,11 @@
 import { join } from 'node:path'
 import t from 'tap'
-import { eventually, open, portsOfPair, soon } from '../member/support.js'
-import { patient } from '../support/processes.js'
-import { installFormer, releases, skip } from './former.js'
-
-t.setTimeout(300_000)
+import { open, portsOfPair, startAlone } from '../member/support.js'
+import { eventually, soon, timing } from '../support/timing.js'
+import { installFormer, skip } from './former.js'
 
 t.test('a large state moves to and from 0.1.0, and is compared', { skip }, async (t) => {
-  const folder = join(installFormer(t, '0.1.0', releases['0.1.0']), '../..')
-  const { openMember: openOld } = await import(join(folder, 'node_modules/hotpair/dist/index.js'))
+  const { openMember: openOld } = await import(join(installFormer('0.1.0'), 'index.js'))
   const app = {
     init: () => new Map(Array.from({ length: 20_000 }, (_, id) => [id, { count: 0 }])),
     process: (state, _input, { frameNo }) => void state.get(frameNo).count++,
@@ -16,7 +13,7 @@ t.test('a large state moves to and from 0.1.0, and is compared', { skip }, async
   }
   const { a, b } = await portsOfPair()
   const members = { a: `127.0.0.1:${a}`, b: `127.0.0.1:${b}` }
-  const times = { ...patient, ackTimeoutMs: 60_000, digestEvery: 1 }
+  const times = { ...timing, ackTimeoutMs: 60_000, digestEvery: 1 }
   const common = { ...times, pair: 'test', members, arbiter: 'none', app } as const
   const faults: string[] = []
   async function begin(member, isOld) {
@@ -26,7 +23,7 @@ t.test('a large state moves to and from 0.1.0, and is compared', { skip }, async
     return opened
   }
   let primary = await begin('a', true)
-  await soon(primary.until('primary'), '0.1.0 is primary')
+  await startAlone(primary)
   for (const [member, isOld] of [
     ['b', false],
     ['a', true],

@@ -8,48 +8,46 @@ import { type WitnessSettings, witnessSettings } from '#lib/cli/commands/witness
 import { memberSettings } from '#lib/cli/member-config.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { freePort } from '../free-port.js'
-import { echo, nextEvent, open, optionsOf, portsOfPair, soon } from '../member/support.js'
+import { echo, nextEvent, open, optionsOf, portsOfPair, startAlone } from '../member/support.js'
 import { fileSaver, savedForms } from '../saved-files.js'
-import { patient } from '../support/processes.js'
-import { installFormer, releases, skip } from './former.js'
-import { Outside } from './driver.js'
-
-t.setTimeout(300_000)
+import { temporaryFolder } from '../support/folder.js'
+import { soon, timing } from '../support/timing.js'
+import { Driver } from './driver.js'
+import { formerProgram, installFormer, releases, skip } from './former.js'
 
 t.jobs = 2
-for (const [version, commit] of Object.entries(releases)) {
+for (const version of Object.keys(releases)) {
   for (const secret of [undefined, 'sixteen letters, at least']) {
     t.test(`${version} pairs over ${secret ? 'TLS' : 'TCP'}`, { skip, buffered: true }, (t) =>
-      assertPairs(t, installFormer(t, version, commit), secret),
+      assertPairs(t, version, secret),
     )
   }
 }
 
-async function assertPairs(t, former, secret) {
-  // A one-second stall on a busy machine must not change a role.
-  const times = { windowMs: 2_500, startWindowMs: 2_500 }
+async function assertPairs(t, version, secret) {
+  const former = formerProgram(version)
   for (const runs of [{ a: former }, { b: former }]) {
     const { a: ofA, b: ofB }: { a?: string; b?: string } = runs
-    const outside = await Outside.open(t, { ...times, secret })
-    const first = outside.start('a', ofA)
-    await outside.until(() => first.role === 'primary', 'a is primary')
-    outside.feed(200)
-    const second = outside.start('b', ofB)
-    await outside.untilPaired(first, second)
-    await outside.feedThrough(200)
+    // 0.1.0 has no such option.
+    const warmup = version === '0.1.0' ? undefined : false
+    const driver = await Driver.open(t, { secret, warmup })
+    const first = await driver.startFirst(ofA)
+    driver.feed(200)
+    const second = driver.start('b', ofB)
+    await driver.untilPaired(first, second)
+    await driver.feedThrough(200)
 
     first.send({ type: 'switchover' })
-    await outside.untilPaired(second, first)
-    await outside.feedThrough(200)
+    await driver.untilPaired(second, first)
+    await driver.feedThrough(200)
 
     second.child.kill('SIGKILL')
-    await outside.feedThrough(200)
-    const next = outside.start('b', ofB)
-    await outside.untilPaired(first, next)
-    await outside.feedThrough(200)
-    t.same(outside.handedOn, outside.expected, 'the stream is that of one process')
-    t.same(outside.offences, [])
-    await outside.end()
+    await driver.feedThrough(200)
+    const next = driver.start('b', ofB)
+    await driver.untilPaired(first, next)
+    await driver.feedThrough(200)
+    driver.assertStreamIntact()
+    await driver.end()
   }
 }
 
@@ -62,8 +60,8 @@ for (const { first, second, form, unit, isWitnessOld } of [
     `rolling upgrade with a secret file in the form ${form}`,
     { skip, buffered: true },
     async (t) => {
-      const folder = join(installFormer(t, '0.1.0', releases['0.1.0']), '../..')
-      const importOld = (name: string) => import(join(folder, 'node_modules/hotpair/dist', name))
+      const folder = temporaryFolder(t)
+      const importOld = (name: string) => import(join(installFormer('0.1.0'), name))
       const save = fileSaver(t)
       const secret = 'fake-secret-for-tests-only'
       const secretFile = save(savedForms[form](secret))
@@ -93,7 +91,7 @@ for (const { first, second, form, unit, isWitnessOld } of [
 
       const { a, b } = await portsOfPair()
       const members = { a: `127.0.0.1:${a}`, b: `127.0.0.1:${b}` }
-      const common = { ...patient, pair: 'test', members, arbiter: { witness: { address } } }
+      const common = { ...timing, pair: 'test', members, arbiter: { witness: { address } } }
       const app = echo([])
       const openNew = (changes: object) => {
         const { options } = memberSettings(
@@ -104,7 +102,7 @@ for (const { first, second, form, unit, isWitnessOld } of [
       const { openMember: openOld } = await importOld('index.js')
       const old = await openOld({ ...common, member: second, secret: raw, app })
       t.teardown(() => old.close())
-      await soon(old.until('primary'), '0.1.0 is primary')
+      await startAlone(old)
       const { history } = old
 
       const unitSocket = unit === 'process' ? join(folder, 'unit.sock') : undefined
@@ -124,20 +122,18 @@ for (const { first, second, form, unit, isWitnessOld } of [
   )
 }
 
-// 0.1.0 knows neither digest slices nor snapshots without a digest.
-
 t.test('0.1.0 does not pair with a member that has a connector', { skip }, async (t) => {
-  const folder = join(installFormer(t, '0.1.0', releases['0.1.0']), '../..')
-  const former = await import(join(folder, 'node_modules/hotpair/dist/index.js'))
+  const former = await import(join(installFormer('0.1.0'), 'index.js'))
   const ports = await portsOfPair()
   // No broker listens there; the setting alone decides.
   const connector = mqtt({ url: `127.0.0.1:${await freePort()}`, topics: 'in' })
-  const current = await open(t, optionsOf('a', ports, echo([]), { ...patient, connector }))
+  const current = await open(t, optionsOf('a', ports, echo([]), { connector }))
   const refused = nextEvent(
     current.on('fault', () => {}),
     'refused',
   )
-  const old = await former.openMember(optionsOf('b', ports, echo([]), patient))
+  const { warmup: _, ...options } = optionsOf('b', ports, echo([]))
+  const old = await former.openMember(options)
   t.teardown(() => old.close())
   t.match(await refused, { code: 'ERR_HOTPAIR_PEER_SETTINGS', message: /connector/ })
 })

@@ -1,18 +1,12 @@
 /** Installs the releases in test/kept. */
 
+import { equal } from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import {
-  cpSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-} from 'node:fs'
-import { tmpdir } from 'node:os'
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import t from 'tap'
+import { temporaryFolder } from '../support/folder.js'
 import { program } from './driver.js'
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
@@ -26,19 +20,29 @@ const isGlibc = 'header' in report && 'glibcVersionRuntime' in Object(report.hea
 const isKeptFor = process.platform === 'linux' && process.arch === 'x64' && isGlibc
 export const skip = isKeptFor ? false : 'the former version is kept for linux-x64 with glibc alone'
 
-/** Unpacks a former version and returns a member program that imports it. */
-export function installFormer(t, version, commit): string {
-  const folder = mkdtempSync(join(tmpdir(), 'hotpair-former-'))
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+let home: string | undefined
+
+/** Unpacks a release, once for each test file, and returns its `dist` folder. */
+export function installFormer(version: keyof typeof releases): string {
+  home ??= temporaryFolder(t)
+  const folder = join(home, version)
+  if (!existsSync(folder)) unpack(version, folder)
+  return join(folder, 'node_modules/hotpair/dist')
+}
+
+/** The program of a `Driver`, importing this release. */
+export const formerProgram = (version: keyof typeof releases): string =>
+  join(installFormer(version), '../../../programs/member.js')
+
+function unpack(version: keyof typeof releases, folder: string): void {
   const modules = join(folder, 'node_modules')
-  mkdirSync(modules)
+  mkdirSync(modules, { recursive: true })
   for (const archive of readdirSync(kept).filter((name) => name.startsWith(`hotpair-${version}`))) {
     const { status, stderr } = spawnSync('tar', ['-xf', join(kept, archive), '-C', modules])
     if (status !== 0) throw new Error(`${archive} cannot be opened: ${stderr}`)
   }
-  t.equal(readFileSync(join(modules, 'hotpair/COMMIT'), 'utf8').slice(0, 7), commit)
+  equal(readFileSync(join(modules, 'hotpair/COMMIT'), 'utf8').slice(0, 7), releases[version])
   for (const name of dependencies)
     symlinkSync(join(root, 'node_modules', name), join(modules, name))
   cpSync(dirname(program), join(folder, 'programs'), { recursive: true })
-  return join(folder, 'programs', 'member.js')
 }

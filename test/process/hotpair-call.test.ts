@@ -6,12 +6,10 @@ import { error } from 'hotpair/service'
 import { parse } from 'jsonc-parser'
 import t from 'tap'
 import { freePorts } from '../../examples/demo/ports.js'
-import { eventually, portsOfPair, soon } from '../member/support.js'
 import { Authority, dayMs } from '../peer/authority.js'
-import { openServer } from '../service/support.js'
-import { hotpair, patient, start } from '../support/processes.js'
-
-t.setTimeout(300_000)
+import { openAlone } from '../service/support.js'
+import { hotpair, start } from '../support/processes.js'
+import { eventually, soon, timing } from '../support/timing.js'
 
 t.test('the sample service is called, and watched through a kill', async (t) => {
   const [folder, port] = [t.testdir(), await freePorts(8, [])]
@@ -23,7 +21,7 @@ t.test('the sample service is called, and watched through a kill', async (t) => 
     const path = join(folder, `${id}.jsonc`)
     const { operator, storage, ...settings } = parse(readFileSync(path, 'utf8'))
     const service = { listen: at(4 + index), http: at(6 + index) }
-    writeFileSync(path, JSON.stringify({ ...settings, ...patient, warmup: false, service }))
+    writeFileSync(path, JSON.stringify({ ...settings, ...timing, warmup: false, service }))
     return ['--config', path]
   })
   const members = configs.map((config) => start(t, ['run', module, ...config, '--json']))
@@ -63,7 +61,7 @@ t.test('TLS, values and errors', async (t) => {
   const queries = { echo: (_, args) => [args, 2n ** 64n] }
   const service = { init: () => ({}), errors: { NO: error() }, commands: { refuse }, queries }
   const access = { tls, token, http: '127.0.0.1:0' }
-  const { address, httpAddress } = await openServer(t, service, ['a', await portsOfPair()], access)
+  const { address, httpAddress } = await openAlone(t, service, access)
   const file = (name: string, section: object) => {
     const path = join(authority.folder, name)
     const members = { a: '127.0.0.1:7400', b: '127.0.0.1:7402' }

@@ -3,25 +3,20 @@
 import t, { type Test } from 'tap'
 import { openServedPair } from '../operator/support.js'
 import { hotpair } from '../support/processes.js'
-
-t.setTimeout(300_000)
+import { windowOf } from '../support/timing.js'
 
 /** Both members live in this process. */
 async function openBoth(t: Test, windowMs: number) {
-  const pair = await openServedPair(
-    t,
-    {},
-    { windowMs, startWindowMs: windowMs, hangAfterMs: windowMs },
-  )
+  const pair = await openServedPair(t, {}, windowOf(windowMs))
   const [a, b] = [new URL(pair.a.url).host, new URL(pair.b.url).host]
   return { ...pair, urls: { a, b } }
 }
 
 t.test('a healthy pair, through either member', async (t) => {
-  const { urls } = await openBoth(t, 6_000)
+  const { urls } = await openBoth(t, 10_000)
   const { code, out, err } = await hotpair(t, ['doctor', urls.b, '--seconds', '1'])
   t.match([code, err], [0, ''])
-  t.match(out, /^OK {2}test: safe with heartbeatMs 20, windowMs 6000, hangAfterMs 6000\n/)
+  t.match(out, /^OK {2}test: safe with heartbeatMs 100, windowMs 10000, hangAfterMs 10000\n/)
   t.match(out, /\nrecommended: heartbeatMs \d+, windowMs \d+, hangAfterMs \d+\n/)
   t.match(out, /\nmember a \([\d.]+ s\) .*\nmember b \([\d.]+ s\) .*\nNode\.js +(\S+) +\1\n/s)
   const both = [urls.a, urls.b, '--seconds', '1', '--json']

@@ -3,10 +3,10 @@
  */
 
 import t from 'tap'
-import { eventually, textOf } from '../member/support.js'
-import { hotpair, openOperated, start } from '../support/processes.js'
-
-t.setTimeout(300_000)
+import { textOf } from '../member/support.js'
+import { openOperated } from '../operator/support.js'
+import { hotpair, start } from '../support/processes.js'
+import { eventually } from '../support/timing.js'
 
 const rounds = process.env['CI_LONG'] === '1' ? 1_000 : 5
 

@@ -2,10 +2,9 @@
 
 import { serveOperator } from 'hotpair/operator'
 import t from 'tap'
-import { eventually, soon } from '../member/support.js'
-import { hotpair, openOperated, start } from '../support/processes.js'
-
-t.setTimeout(300_000)
+import { openOperated } from '../operator/support.js'
+import { hotpair, start } from '../support/processes.js'
+import { eventually, soon } from '../support/timing.js'
 
 t.test('events of both members, as text and as lines of JSON', async (t) => {
   const { first, urls } = await openOperated(t)

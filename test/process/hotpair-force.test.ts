@@ -2,11 +2,10 @@
 
 import { serveOperator } from 'hotpair/operator'
 import t from 'tap'
-import { eventually, soon } from '../member/support.js'
 import { openFenced, openWaiting } from '../operator/no-primary.js'
-import { hotpair, openOperated, startAtTerminal } from '../support/processes.js'
-
-t.setTimeout(300_000)
+import { openOperated } from '../operator/support.js'
+import { hotpair, startAtTerminal } from '../support/processes.js'
+import { eventually, soon } from '../support/timing.js'
 
 const force = ['--to', 'b', '--force']
 

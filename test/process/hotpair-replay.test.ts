@@ -9,8 +9,6 @@ import type { ReplayReport } from '#lib/replay/report.js'
 import { seenIn, seldom, till } from './programs/tills.js'
 import { hotpair, journalOf, moduleOf } from './replaying.js'
 
-t.setTimeout(300_000)
-
 /** What is found with `app` over `journal`. */
 function reportOn(t: Test, app: string, journal: string): ReplayReport {
   const { code, out, err } = hotpair('--app', moduleOf(app), '--json', journal)

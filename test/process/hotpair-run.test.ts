@@ -1,28 +1,17 @@
 /** A pair set up with `hotpair init`, `check` and `run`, and its handover on a clean shutdown. */
 
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { freePorts } from '../../examples/demo/ports.js'
-import { eventually, soon } from '../member/support.js'
+import { temporaryFolder } from '../support/folder.js'
 import { hotpair, start } from '../support/processes.js'
-
-t.setTimeout(300_000)
-
-function folderOf(t: Test): string {
-  const folder = mkdtempSync(join(tmpdir(), 'hp-run-'))
-  t.teardown(() => rmSync(folder, { recursive: true }))
-  return folder
-}
-
-/** A member that stalls for a second on a busy machine must not lose its role. */
-const times = '"windowMs": 2500, "startWindowMs": 2500,'
+import { eventually, shortTiming, soon, timing } from '../support/timing.js'
 
 /** The files of `hotpair init`, with ports that are free. */
-async function begin(t: Test) {
-  const folder = folderOf(t)
+async function begin(t: Test, times: object = timing) {
+  const folder = temporaryFolder(t)
   const port = await freePorts(6, [])
   const addresses = [`127.0.0.1:${port}`, `127.0.0.1:${port + 2}`]
   const written = await hotpair(t, ['init', 'line-4', ...addresses, '--folder', folder])
@@ -38,7 +27,9 @@ async function begin(t: Test) {
     const service = '"service": { "listen": "127.0.0.1:0", "http": "127.0.0.1:0" }'
     writeFileSync(
       path,
-      own.replace(/"service": {.*}/, service).replace('"arbiter": "none",', `$& ${times}`),
+      own
+        .replace(/"service": {.*}/, service)
+        .replace('"arbiter": "none",', `$& ${JSON.stringify(times).slice(1, -1)},`),
     )
   }
   const module = join(folder, 'counter.mjs')
@@ -56,7 +47,7 @@ function dropStorage(files: readonly string[]) {
 }
 
 t.test('init, check and run set up a working pair', async (t) => {
-  const { folder, files, module, endpoint } = await begin(t)
+  const { folder, files, module, endpoint } = await begin(t, shortTiming)
   t.equal(statSync(join(folder, 'secret')).mode & 0o777, 0o600)
   t.match(await hotpair(t, ['init', 'x', '--folder', folder]), {
     code: 1,
@@ -91,7 +82,7 @@ t.test('init, check and run set up a working pair', async (t) => {
   t.ok(counted.result >= 1, 'the standby serves the service over HTTP')
   t.match(a.out, /^service: 127\.0\.0\.1:\d+$/m)
   t.match(a.out, /^limit: arbiter 'none': a network partition .*\nstatus page/)
-  t.match(b.out, /^{"type":"limit","says":"arbiter 'none': /)
+  t.match(b.out, /^{"type":"limit",.*"says":"arbiter 'none': /)
 
   const guess = join(folder, 'guess')
   writeFileSync(guess, 'no token of this pair')
@@ -126,7 +117,7 @@ t.test('init, check and run set up a working pair', async (t) => {
 })
 
 t.test('init creates the folder, and quotes the commands that it suggests', async (t) => {
-  const folder = join(folderOf(t), "it's line 4")
+  const folder = join(temporaryFolder(t), "it's line 4")
   const { code, out, err } = await hotpair(t, ['init', 'line-4', '--folder', folder])
   t.match({ code, err }, { code: 0, err: '' })
   const [, typed] = /^4\. Check the pair: hotpair status --config (.*)$/m.exec(out) ?? []
@@ -137,7 +128,7 @@ t.test('init creates the folder, and quotes the commands that it suggests', asyn
 })
 
 t.test('an error in the application is printed with its stack', async (t) => {
-  const { folder, files } = await begin(t)
+  const { folder, files } = await begin(t, shortTiming)
   dropStorage(files)
   const faulty = join(folder, 'faulty.mjs')
   const feed = `export async function feed(member) {
@@ -170,7 +161,7 @@ t.test('an error in the application is printed with its stack', async (t) => {
 })
 
 t.test('a failing feed ends the last copy only after the peer has the state', async (t) => {
-  const { folder, files } = await begin(t)
+  const { folder, files } = await begin(t, shortTiming)
   dropStorage(files)
   const module = join(folder, 'failing.mjs')
   const source = `export const app = { init: () => [], process: (state) => void state.push(1), deliver() {} }
@@ -282,7 +273,7 @@ t.test('run prints a working URL of the status page, without the token', async (
 })
 
 t.test('init keeps an existing counter.mjs', async (t) => {
-  const folder = folderOf(t)
+  const folder = temporaryFolder(t)
   writeFileSync(join(folder, 'counter.mjs'), 'mine')
   t.equal((await hotpair(t, ['init', 'line-4', '--folder', folder])).code, 0)
   t.equal(readFileSync(join(folder, 'counter.mjs'), 'utf8'), 'mine')

@@ -1,14 +1,13 @@
 /** `hotpair status` against real members: the first line and the exit code have the result. */
 
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
-import { eventually, soon } from '../member/support.js'
-import { hotpair, openOperated, start } from '../support/processes.js'
-
-t.setTimeout(300_000)
+import { openOperated } from '../operator/support.js'
+import { temporaryFolder } from '../support/folder.js'
+import { hotpair, start } from '../support/processes.js'
+import { eventually, soon } from '../support/timing.js'
 
 t.test('a takeover would succeed, until the standby is gone', async (t) => {
   const { first, second, b, urls } = await openOperated(t)
@@ -51,8 +50,7 @@ t.test('--watch refreshes, and outlives the members', async (t) => {
 
 t.test('a token is taken from a file or the environment', async (t) => {
   const token = 'sixteen and more characters'
-  const folder = mkdtempSync(join(tmpdir(), 'hp-token-'))
-  t.teardown(() => rmSync(folder, { recursive: true }))
+  const folder = temporaryFolder(t)
   const file = join(folder, 'token')
   writeFileSync(file, `${token}\n`)
   const { urls } = await openOperated(t, { token })

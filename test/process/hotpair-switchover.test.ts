@@ -2,10 +2,10 @@
 
 import { serveOperator } from 'hotpair/operator'
 import t from 'tap'
-import { echo, eventually, openPair, soon } from '../member/support.js'
-import { hotpair, openOperated, patient } from '../support/processes.js'
-
-t.setTimeout(300_000)
+import { echo, openPair } from '../member/support.js'
+import { openOperated } from '../operator/support.js'
+import { hotpair } from '../support/processes.js'
+import { eventually, soon } from '../support/timing.js'
 
 t.test('the standby becomes primary, through either member', async (t) => {
   const { first, second, urls } = await openOperated(t)
@@ -48,7 +48,7 @@ t.test('a missed deadline leaves the roles unchanged', async (t) => {
   const stuck = new Promise<void>((resolve) => {
     settle = resolve
   })
-  const { first } = await openPair(t, () => ({ ...echo([]), deliver: () => stuck }), patient)
+  const { first } = await openPair(t, () => ({ ...echo([]), deliver: () => stuck }))
   const operator = await serveOperator(first, { listen: '127.0.0.1:0' })
   t.teardown(() => operator.close())
   const { url } = operator

@@ -2,8 +2,7 @@
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface, type Interface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -11,14 +10,11 @@ import { fileURLToPath } from 'node:url'
 import { openMember } from 'hotpair'
 import t, { type Test } from 'tap'
 import { portsOfPair } from '../member/support.js'
-import { Outside } from './driver.js'
+import { temporaryFolder } from '../support/folder.js'
+import { aloneTiming, deadlineMs } from '../support/timing.js'
+import { Driver } from './driver.js'
 
 const program = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url))
-
-t.setTimeout(300_000)
-
-/** Ends before this, or the test fails. */
-const deadlineMs = 20_000
 
 function hotpair(...args: string[]): { code: number | null; out: string; err: string } {
   const options = { encoding: 'utf8', timeout: deadlineMs } as const
@@ -62,12 +58,6 @@ function temporaryUnits(socket: string): string[] {
   })
 }
 
-function folder(t: Test): string {
-  const path = mkdtempSync(join(tmpdir(), 'hp-cli-'))
-  t.teardown(() => rmSync(path, { recursive: true, force: true }))
-  return path
-}
-
 t.test('the command prints help and the version', async (t) => {
   t.match(hotpair('--help'), { code: 0, out: /^ {2}unit /m, err: '' })
   t.match(hotpair('unit', '--help'), { code: 0, out: /--config FILE.*exit codes/s, err: '' })
@@ -79,19 +69,19 @@ t.test('invalid arguments are named, with exit code 2', async (t) => {
   t.match(hotpair(), { code: 2, out: '', err: /missing command/ })
   t.match(hotpair('unite'), { code: 2, out: '', err: /unknown command 'unite'/ })
   t.match(hotpair('unit', '--sokcet', '/run/x'), { code: 2, out: '', err: /'--sokcet'/ })
-  const path = join(folder(t), 'unit.json')
+  const path = join(temporaryFolder(t), 'unit.json')
   writeFileSync(path, JSON.stringify({ socket: '/run/x', linger: 5 }))
   const err = /in .*unit\.json: linger is not an option/
   t.match(hotpair('unit', '--config', path), { code: 2, out: '', err })
 })
 
 t.test('a system error gives exit code 1', async (t) => {
-  const path = join(folder(t), 'missing', 'folder', 'unit.sock')
+  const path = join(temporaryFolder(t), 'missing', 'folder', 'unit.sock')
   t.match(hotpair('unit', '--socket', path), { code: 1, out: '', err: /folder of the socket/ })
 })
 
 t.test('a second unit on the same socket is refused, and the first goes on', async (t) => {
-  const path = join(folder(t), 'unit.sock')
+  const path = join(temporaryFolder(t), 'unit.sock')
   const first = start(t, 'unit', '--socket', path)
   await untilPhase(first, 'waiting')
   const err = /another process listens on the socket/
@@ -103,20 +93,20 @@ t.test('a second unit on the same socket is refused, and the first goes on', asy
 })
 
 t.test('a unit that was there first serves successive servers', async (t) => {
-  const home = folder(t)
+  const home = temporaryFolder(t)
   process.env['XDG_RUNTIME_DIR'] = home
   const config = join(home, 'unit.json')
-  writeFileSync(config, JSON.stringify({ pair: 'outside', member: 'a' }))
+  writeFileSync(config, JSON.stringify({ pair: 'test', member: 'a' }))
   const unit = start(t, 'unit', '--config', config)
   await untilPhase(unit, 'waiting')
-  const outside = await Outside.open(t, { unit: 'process', heartbeatMs: 20, windowMs: 200 })
-  const first = outside.start('a')
+  const driver = await Driver.open(t, { unit: 'process', ...aloneTiming })
+  const first = driver.start('a')
   t.match(await untilPhase(unit, 'serving'), { serverPid: first.pid, taken: 1, died: 0 })
-  await outside.until(() => first.role === 'primary', 'it is primary')
+  await driver.until(() => first.role === 'primary', 'it is primary')
   first.send({ type: 'close' })
   await first.ended
   t.match(await untilPhase(unit, 'waiting'), { taken: 1, died: 0 }, 'it waits for the next')
-  const second = outside.start('a')
+  const second = driver.start('a')
   t.match(await untilPhase(unit, 'serving'), { serverPid: second.pid, taken: 2, died: 0 })
   second.child.kill('SIGKILL')
   t.match(await untilPhase(unit, 'gone'), { serverPid: second.pid, taken: 2, died: 1 })
@@ -125,10 +115,10 @@ t.test('a unit that was there first serves successive servers', async (t) => {
 })
 
 t.test('a permanent unit replaces one that a server has started', async (t) => {
-  const unitSocket = join(folder(t), 'unit.sock')
-  const outside = await Outside.open(t, { unit: 'process', unitSocket })
-  const server = outside.start('a')
-  await outside.until(() => server.role === 'primary', 'it is primary')
+  const unitSocket = join(temporaryFolder(t), 'unit.sock')
+  const driver = await Driver.open(t, { unit: 'process', unitSocket, ...aloneTiming })
+  const server = driver.start('a')
+  await driver.until(() => server.role === 'primary', 'it is primary')
   const former = temporaryUnits(unitSocket)
   const unit = start(t, 'unit', '--socket', unitSocket)
   await untilPhase(unit, 'waiting')
@@ -152,7 +142,7 @@ t.test(
   'one at the same path of another container is left alone',
   { skip: needsRoot },
   async (t) => {
-    const home = folder(t)
+    const home = temporaryFolder(t)
     const unitSocket = join(home, 'unit.sock')
     const words = [process.execPath, program, 'unit', '--socket', unitSocket, '--once']
     const script = 'mount -t tmpfs -o mode=700 none "$0" && exec "$@"'
@@ -171,29 +161,29 @@ t.test(
 )
 
 t.test('a unit whose socket was removed ends, unless it has a server', async (t) => {
-  const home = folder(t)
+  const home = temporaryFolder(t)
   const unitSocket = join(home, 'folder', 'unit.sock')
   const unit = start(t, 'unit', '--socket', unitSocket)
   await untilPhase(unit, 'waiting')
-  const outside = await Outside.open(t, { unit: 'process', unitSocket })
-  const first = outside.start('a')
-  await outside.until(() => first.role === 'primary', 'it is primary')
+  const driver = await Driver.open(t, { unit: 'process', unitSocket, ...aloneTiming })
+  const first = driver.start('a')
+  await driver.until(() => first.role === 'primary', 'it is primary')
   rmSync(join(home, 'folder'), { recursive: true })
   await sleep(1_500)
   t.equal(unit.child.exitCode, null, 'it sends heartbeats for its server')
   first.child.kill('SIGKILL')
   t.same(await once(unit.child, 'exit'), [1, null])
-  const second = outside.start('a')
-  await outside.until(() => second.role === 'primary', 'the ports are free for the next')
+  const second = driver.start('a')
+  await driver.until(() => second.role === 'primary', 'the ports are free for the next')
 })
 
 t.test('a server whose unit cannot listen says why, without waiting for it', async (t) => {
-  const unitSocket = join(folder(t), 'missing', 'folder', 'unit.sock')
+  const unitSocket = join(temporaryFolder(t), 'missing', 'folder', 'unit.sock')
   const { a, b } = await portsOfPair()
   const begun = Date.now()
   await t.rejects(
     openMember({
-      pair: 'outside',
+      pair: 'test',
       member: 'a',
       members: { a: `127.0.0.1:${a}`, b: `127.0.0.1:${b}` },
       arbiter: 'none',

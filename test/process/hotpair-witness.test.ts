@@ -5,8 +5,7 @@
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
@@ -15,14 +14,14 @@ import type { ArbiterRecord } from '#lib/wire/record.js'
 import { recordOf } from '../arbiter/records.js'
 import { clientOf, secret } from '../arbiter/witness/world.js'
 import { portsOfPair } from '../member/support.js'
+import { temporaryFolder } from '../support/folder.js'
+import { deadlineMs } from '../support/timing.js'
 
 const program = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url))
 const kills = process.env['CI_LONG'] === '1' ? 100 : 4
 
-t.setTimeout(300_000)
-
 function hotpair(...args: string[]): { code: number | null; out: string; err: string } {
-  const options = { encoding: 'utf8', timeout: 20_000 } as const
+  const options = { encoding: 'utf8', timeout: deadlineMs } as const
   const { status, stdout, stderr } = spawnSync(process.execPath, [program, ...args], options)
   return { code: status, out: stdout, err: stderr }
 }
@@ -34,8 +33,7 @@ interface Place {
 }
 
 async function placeOf(t: Test, given: Partial<Place> = {}): Promise<Place> {
-  const home = mkdtempSync(join(tmpdir(), 'hp-witness-'))
-  t.teardown(() => rmSync(home, { recursive: true, force: true }))
+  const home = temporaryFolder(t)
   const { a: port } = given.port === undefined ? await portsOfPair() : { a: given.port }
   const folder = given.folder ?? join(home, 'records')
   const config = join(home, 'witness.json')

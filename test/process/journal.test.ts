@@ -3,41 +3,39 @@
  * divergence, and they agree with each other.
  */
 
-import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
+import { JournalFile } from '#lib/replay/journal-file.js'
 import { replayJournals } from '#lib/replay/replay.js'
-import { Outside } from './driver.js'
+import { temporaryFolder } from '../support/folder.js'
+import { eventually } from '../support/timing.js'
+import { Driver } from './driver.js'
 
 const app = fileURLToPath(new URL('./programs/sums.js', import.meta.url))
 
-t.setTimeout(300_000)
-
 t.test('journals replay identically across a takeover and a resync', async (t) => {
-  const folder = join(mkdtempSync(join(tmpdir(), 'hp-journal-')), 'journals')
-  t.teardown(() => rmSync(join(folder, '..'), { recursive: true }))
-  // A one-second stall on a busy machine must not cause a resync, which would add a journal.
-  const times = { windowMs: 2_500, startWindowMs: 2_500 }
-  const outside = await Outside.open(t, { journal: { folder }, digestEvery: 50, ...times })
-  const { primary, standby } = await outside.startPair()
-  await outside.feedThrough(500)
+  const folder = join(temporaryFolder(t), 'journals')
+  const driver = await Driver.open(t, { journal: { folder }, digestEvery: 50 })
+  const { primary, standby } = await driver.startPair()
+  await driver.feedThrough(500)
   // A journal is written in the background, and a kill discards what is still buffered.
   const [written] = readdirSync(folder).sort()
-  const framesWritten = async () =>
-    (await replayJournals([join(folder, written)], [app])).journals[0]?.frames ?? 0
-  for (let tries = 0; tries < 20 && (await framesWritten()) < 500; tries += 1) await sleep(100)
+  await eventually(
+    () => new JournalFile(join(folder, written)).summarize().frames >= 500,
+    'the journal is written',
+    { retryErrors: true },
+  )
   // Killed while busy, so its journal ends abruptly.
-  outside.feed(200)
+  driver.feed(200)
   primary.child.kill('SIGKILL')
-  await outside.until(() => standby.role === 'primary', 'the standby takes over')
-  await outside.untilAll()
-  const again = outside.start('a')
-  await outside.untilPaired(standby, again)
-  await outside.feedThrough(500)
-  for (const party of [standby, again]) party.send({ type: 'close' })
+  await driver.until(() => standby.role === 'primary', 'the standby takes over')
+  await driver.untilAll()
+  const again = driver.start('a')
+  await driver.untilPaired(standby, again)
+  await driver.feedThrough(500)
+  for (const node of [standby, again]) node.send({ type: 'close' })
   await Promise.all([standby.ended, again.ended])
 
   const files = readdirSync(folder).sort()
@@ -52,6 +50,6 @@ t.test('journals replay identically across a takeover and a resync', async (t) =
   }
   const { isEqual, journals } = await replayJournals([killed], [app])
   t.ok(isEqual)
-  t.match(journals, [{ pair: 'outside', member: 'a', end: undefined }])
+  t.match(journals, [{ pair: 'test', member: 'a', end: undefined }])
   t.ok((journals[0]?.frames ?? 0) >= 500)
 })

@@ -1,43 +1,40 @@
 /** Real crashes, a nearly full heap and a lack of descriptors do not cost the state. */
 
-import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
-import { folderOf } from '../arbiter/witness/world.js'
-import { eventually, optionsOf, portsOfPair } from '../member/support.js'
-
-t.setTimeout(300_000)
+import { optionsOf, portsOfPair } from '../member/support.js'
+import { temporaryFolder } from '../support/folder.js'
+import { startProcess } from '../support/processes.js'
+import { eventually } from '../support/timing.js'
 
 const program = fileURLToPath(new URL('programs/fragile.js', import.meta.url))
 
 /** Two member processes with a 64 MiB heap and 256 descriptors each. */
 async function pairOf(t, changes = {}) {
   const ports = await portsOfPair()
-  const env = { ...process.env, XDG_RUNTIME_DIR: folderOf(t) }
+  const env = { XDG_RUNTIME_DIR: temporaryFolder(t) }
   const members = {}
   const start = (id) => {
-    const times = {
-      windowMs: 10_000,
-      startWindowMs: 10_000,
-      hangAfterMs: 60_000,
-      ackTimeoutMs: 60_000,
-    }
+    const times = { hangAfterMs: 60_000, ackTimeoutMs: 60_000 }
     const options = JSON.stringify(optionsOf(id, ports, undefined, { ...times, ...changes }))
     const line = [process.execPath, '--max-old-space-size=64', program, options]
-    const child = spawn('sh', ['-c', 'ulimit -c 0; ulimit -n 256; exec "$@"', 'sh', ...line], {
-      env,
-      stdio: ['ignore', 'pipe', 'ignore', 'ipc'],
-    })
+    const { child } = startProcess(
+      t,
+      ['sh', '-c', 'ulimit -c 0; ulimit -n 256; exec "$@"', 'sh', ...line],
+      {
+        env,
+        stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+      },
+    )
     const member = { id, child, exit: once(child, 'exit') }
     child.on('message', (status) => Object.assign(member, status))
-    t.teardown(() => child.kill('SIGKILL'))
     members[id] = member
   }
   const find = (role) => Object.values(members).find((member) => member.role === role)
   const paired = async () => {
     // Near the heap limit, a rejoin spends many seconds of processor time on garbage collection.
-    await eventually(() => find('primary') && find('standby'), 'a pair', 150_000)
+    await eventually(() => find('primary') && find('standby'), 'a pair', { timeoutMs: 150_000 })
     return [find('primary'), find('standby')]
   }
   const restart = async ({ id, exit }) => {

@@ -12,14 +12,13 @@ import { readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
-import { assertStreamIntact, openWithUnits, UnitFolder, until } from './unit-folder.js'
+import { eventually } from '../support/timing.js'
+import { openWithUnits, UnitFolder } from './unit-folder.js'
 
 if (process.platform !== 'linux') {
   t.comment('skipped: what a process has is read from /proc')
   process.exit(0)
 }
-
-t.setTimeout(240_000)
 
 const program = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url))
 
@@ -76,11 +75,11 @@ function isAlive(pid: number): boolean {
 }
 
 t.test('everything is killed at once; the next start finds nothing in its way', async (t) => {
-  const { outside, folder } = await openWithUnits(t)
+  const { driver, folder } = await openWithUnits(t)
   const sharedBefore = new Set(entries('/dev/shm'))
   for (const round of [1, 2]) {
-    const { primary, standby } = await outside.startPair()
-    await outside.feedThrough(50)
+    const { primary, standby } = await driver.startPair()
+    await driver.feedThrough(50)
     const pids = [primary.pid, standby.pid, ...folder.units.map(({ pid }) => pid)]
     t.equal(new Set(pids).size, 4, `round ${round}: two servers and two units`)
     const memory = new Set(pids.flatMap((pid) => [...memoryFilesOf(String(pid))]))
@@ -90,9 +89,9 @@ t.test('everything is killed at once; the next start finds nothing in its way', 
 
     for (const pid of pids) process.kill(pid, 'SIGKILL')
     await Promise.all([primary.ended, standby.ended])
-    await until(() => !pids.some(isAlive), 'all of them have ended')
+    await eventually(() => !pids.some(isAlive), 'all of them have ended')
     // The keepers outlive their servers briefly.
-    await until(() => stillHeld(memory).length === 0, 'the keepers have ended')
+    await eventually(() => stillHeld(memory).length === 0, 'the keepers have ended')
     t.same(stillHeld(memory), [], 'their memory is gone with them')
     const shared = entries('/dev/shm').filter((name) => !sharedBefore.has(name))
     t.same(
@@ -107,19 +106,19 @@ t.test('everything is killed at once; the next start finds nothing in its way', 
       [],
       'and no other file',
     )
-    outside.forgetState()
+    driver.forgetState()
   }
 
-  const { primary, standby } = await outside.startPair()
-  await outside.feedThrough(50)
+  const { primary, standby } = await driver.startPair()
+  await driver.feedThrough(50)
   t.equal(folder.sockets.length, 2, 'new ones stand in the place of the old')
-  for (const party of [standby, primary]) {
-    party.send({ type: 'close' })
-    await party.ended
+  for (const node of [standby, primary]) {
+    node.send({ type: 'close' })
+    await node.ended
   }
-  await until(() => folder.units.length === 0, 'the units have ended')
+  await eventually(() => folder.units.length === 0, 'the units have ended')
   t.same(folder.sockets, [], 'a clean exit leaves no socket')
-  assertStreamIntact(t, outside)
+  driver.assertStreamIntact()
 })
 
 t.test('a unit whose server was killed ends when its time is over', async (t) => {
@@ -131,9 +130,8 @@ t.test('a unit whose server was killed ends when its time is over', async (t) =>
   const unit = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] })
   const ended = once(unit, 'exit')
   await once(unit.stdout, 'data')
-  const { outside } = await openWithUnits(t, { unitSocket })
-  const server = outside.start('a')
-  await outside.until(() => server.role === 'primary', 'it is primary')
+  const { driver } = await openWithUnits(t, { unitSocket })
+  const server = await driver.startFirst()
   const memory = new Set([unit.pid, server.pid].flatMap((pid) => [...memoryFilesOf(String(pid))]))
   t.equal(memory.size, 1)
   server.child.kill('SIGKILL')
@@ -145,18 +143,18 @@ t.test('a unit whose server was killed ends when its time is over', async (t) =>
 t.test(
   "a server that is killed alone leaves its unit, and what both had is the unit's",
   async (t) => {
-    const { outside, folder } = await openWithUnits(t)
-    const { primary, standby } = await outside.startPair()
-    await outside.feedThrough(20)
+    const { driver, folder } = await openWithUnits(t)
+    const { primary, standby } = await driver.startPair()
+    await driver.feedThrough(20)
     const unit = folder.unitOf('a')
     const memory = memoryFilesOf(String(unit))
     primary.child.kill('SIGKILL')
-    await outside.until(() => standby.role === 'primary', 'the standby takes over')
+    await driver.until(() => standby.role === 'primary', 'the standby takes over')
     t.same(stillHeld(memory), [...memory], 'the unit still reports what was sent')
-    const again = outside.start('a')
-    await outside.untilPaired(standby, again)
+    const again = driver.start('a')
+    await driver.untilPaired(standby, again)
     t.equal(folder.unitOf('a'), unit)
     t.same(stillHeld(memory), [], 'the next server has its own shared memory')
-    assertStreamIntact(t, outside)
+    driver.assertStreamIntact()
   },
 )

@@ -5,9 +5,8 @@
 import { PairError, type PairEvent } from 'hotpair'
 import { type Logger, logTo } from 'hotpair/operator'
 import t from 'tap'
-import { collect, echo, eventually, openPair, soon } from '../member/support.js'
-
-t.setTimeout(300_000)
+import { collect, echo, openPair } from '../member/support.js'
+import { eventually, soon } from '../support/timing.js'
 
 interface Line {
   readonly level: string

@@ -8,8 +8,6 @@ import t from 'tap'
 import { nemesis } from '../nemesis/command.js'
 import { whyNoNamespaces } from './netns/namespaces.js'
 
-t.setTimeout(300_000)
-
 t.test('a short run has no violation', async (t) => {
   const faults = whyNoNamespaces() === undefined ? 'kill,cut,loss' : 'kill,stop-standby'
   // Long timeouts, so that a member starved of CPU is not taken for hung or dead.

@@ -1,40 +1,32 @@
-/**
- * The notify hook: its arguments, that runs never overlap, that the deadline kills its process
- * group, and that the member neither waits for it nor spawns it itself.
- */
-
-import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { type Member, openMember } from 'hotpair'
 import { type NotifyOptions, notifyRoles } from 'hotpair/operator'
 import t, { type Test } from 'tap'
+import { lockPathOf } from '#lib/operator/notify/lock.js'
 import {
   codeOf,
   collect,
   echo,
-  eventually,
   nextEvent,
   openPair,
   optionsOf,
   portsOfPair,
-  soon,
 } from '../member/support.js'
+import { temporaryFolder } from '../support/folder.js'
+import { startProgram } from '../support/processes.js'
+import { aloneTiming, eventually, soon } from '../support/timing.js'
 import type { Surroundings } from './programs/served.js'
-
-t.setTimeout(300_000)
 
 /** A folder with the program `body`, a shell script that finds the folder in $HERE. */
 function programIn(
   t: Test,
   body: string,
 ): { readonly path: string; lines(name?: string): string[] } {
-  const folder = mkdtempSync(join(tmpdir(), 'hp-notify-'))
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+  const folder = temporaryFolder(t)
   const path = join(folder, 'on-role')
   writeFileSync(path, `#!/bin/sh\nHERE='${folder}'\n${body}\n`, { mode: 0o755 })
   return {
@@ -66,7 +58,7 @@ shift
 in_environment="$HOTPAIR_PAIR $HOTPAIR_MEMBER $HOTPAIR_ROLE $HOTPAIR_CAUSE $HOTPAIR_EPOCH"
 [ "$in_environment" = "$*" ] || echo "differs: $in_environment" >> $HERE/log`,
   )
-  const member = await openMember(optionsOf('a', await portsOfPair(), echo([])))
+  const member = await openMember(optionsOf('a', await portsOfPair(), echo([]), aloneTiming))
   const notifying = notifyRoles(member, { command: [program.path, 'first word'] })
   await soon(member.until('primary'), 'it is primary')
   const { epoch } = member
@@ -130,7 +122,7 @@ echo $! >> $HERE/children
 
 t.test('a failure is reported with the standard error of the hook', async (t) => {
   const program = programIn(t, 'echo "no such device" >&2; exit 3')
-  const member = await openMember(optionsOf('a', await portsOfPair(), echo([])))
+  const member = await openMember(optionsOf('a', await portsOfPair(), echo([]), aloneTiming))
   const faults = collect(member, 'fault')
   const notifying = notifyRoles(member, { command: [program.path] })
   await soon(member.until('primary'), 'it is primary')
@@ -148,7 +140,7 @@ t.test('a failure is reported with the standard error of the hook', async (t) =>
 
 t.test('a killed runner is replaced and repeats the newest change', async (t) => {
   const program = programIn(t, 'echo "$3" >> $HERE/log; echo $PPID >> $HERE/parents')
-  const member = await openMember(optionsOf('a', await portsOfPair(), echo([])))
+  const member = await openMember(optionsOf('a', await portsOfPair(), echo([]), aloneTiming))
   t.teardown(() => member.close())
   notify(t, member, { command: [program.path] })
   await eventually(() => program.lines('parents').length === 1, 'the program is run')
@@ -169,13 +161,10 @@ for (const [signal, cause] of [
   t.test(`a process ended by ${signal} is reported as ${cause}`, async (t) => {
     const program = programIn(t, 'echo "$3 $4" >> $HERE/log')
     const ports = await portsOfPair()
-    const { app: _, ...options } = optionsOf('a', ports, echo([]))
+    const { app: _, ...options } = optionsOf('a', ports, echo([]), aloneTiming)
     const surroundings: Surroundings = { options, notify: { command: [program.path] } }
-    const child = spawn(process.execPath, [served, JSON.stringify(surroundings)], {
-      stdio: ['ignore', 'ignore', 'inherit'],
-    })
+    const { child } = startProgram(t, served, [JSON.stringify(surroundings)])
     const ended = new Promise((resolve) => child.once('exit', resolve))
-    t.teardown(() => child.kill('SIGKILL'))
     await eventually(() => program.lines().length === 1, 'it is primary, and the program is run')
     child.kill(signal)
     await soon(ended, 'the process ends')
@@ -192,15 +181,12 @@ echo "$PPID $$" >> $HERE/processes
 [ $3 = primary ] || [ -e $HERE/go ] || exec sleep 1000
 echo "end $3 $4" >> $HERE/log`,
   )
-  const { app: _, ...options } = optionsOf('a', await portsOfPair(), echo([]))
+  const { app: _, ...options } = optionsOf('a', await portsOfPair(), echo([]), aloneTiming)
   const surroundings: Surroundings = {
     options,
     notify: { command: [program.path], deadlineMs: 60_000 },
   }
-  const child = spawn(process.execPath, [served, JSON.stringify(surroundings)], {
-    stdio: ['ignore', 'ignore', 'inherit'],
-  })
-  t.teardown(() => child.kill('SIGKILL'))
+  const { child } = startProgram(t, served, [JSON.stringify(surroundings)])
   await eventually(() => program.lines().length === 2, 'it is primary, and the program is run')
   child.kill('SIGKILL')
   await eventually(() => program.lines('processes').length === 2, 'its end is being reported')
@@ -213,6 +199,12 @@ echo "end $3 $4" >> $HERE/log`,
   t.same(program.lines().slice(2), ['stopped died', 'stopped died', 'end stopped died'])
 })
 
+/** Waits until the hook's lock has this many sockets: one for each holder and each waiter. */
+function untilLockSockets(path: string, count: number): Promise<boolean> {
+  const name = basename(lockPathOf('test', 'a', [path]))
+  return eventually(() => readFileSync('/proc/net/unix', 'utf8').split(name).length > count)
+}
+
 t.test('after a quick restart, the runs of both runners stay in order', async (t) => {
   const program = programIn(
     t,
@@ -221,26 +213,25 @@ while [ ! -e $HERE/go ]; do sleep 0.05; done
 echo "end $3 $4" >> $HERE/log`,
   )
   const ports = await portsOfPair()
-  const { app: _, ...options } = optionsOf('a', ports, echo([]))
+  const { app: _, ...options } = optionsOf('a', ports, echo([]), aloneTiming)
   const surroundings: Surroundings = {
     options,
     notify: { command: [program.path], deadlineMs: 60_000 },
   }
   const begin = async () => {
-    const child = spawn(process.execPath, [served, JSON.stringify(surroundings)], {
-      stdio: ['ignore', 'pipe', 'inherit'],
-    })
-    t.teardown(() => child.kill('SIGKILL'))
+    const { child } = startProgram(t, served, [JSON.stringify(surroundings)])
     await soon(once(child.stdout, 'data'), 'it is primary')
     return child
   }
-  for (const _ of [1, 2]) {
+  for (const sockets of [0, 2]) {
     const child = await begin()
+    await untilLockSockets(program.path, sockets)
     await eventually(() => program.lines().length === 1, 'the program is run')
     child.kill('SIGKILL')
-    await soon(once(child, 'exit'), 'it is dead')
+    await Promise.all([once(child, 'exit'), untilLockSockets(program.path, sockets + 1)])
   }
   const last = await begin()
+  await untilLockSockets(program.path, 4)
   // What would be run beside the first would have begun by then.
   await sleep(300)
   t.same(program.lines(), ['begin primary first-up'])
@@ -261,32 +252,28 @@ t.test('a death is reported even if the restarted member has no role yet', async
     `echo "$3 $4" >> $HERE/log
 while [ ! -e $HERE/go ]; do sleep 0.05; done`,
   )
-  const { app: _, ...options } = optionsOf('a', await portsOfPair(), echo([]))
+  const { app: _, ...options } = optionsOf('a', await portsOfPair(), echo([]), aloneTiming)
   const begin = (startWindowMs: number) => {
     const surroundings: Surroundings = {
       options: { ...options, startWindowMs },
       notify: { command: [program.path], deadlineMs: 60_000 },
     }
-    const child = spawn(process.execPath, [served, JSON.stringify(surroundings)], {
-      stdio: ['ignore', 'ignore', 'inherit'],
-    })
-    t.teardown(() => child.kill('SIGKILL'))
+    const { child } = startProgram(t, served, [JSON.stringify(surroundings)])
     return child
   }
   const first = begin(3_000)
   await eventually(() => program.lines().length === 1, 'the program is run')
   first.kill('SIGKILL')
-  await soon(once(first, 'exit'), 'it is dead')
+  await Promise.all([once(first, 'exit'), untilLockSockets(program.path, 1)])
   begin(600_000)
-  // It waits for its turn by then.
-  await sleep(1_500)
+  await untilLockSockets(program.path, 2)
   writeFileSync(join(program.path, '../go'), '')
   await eventually(() => program.lines().length === 2, 'its death is reported')
   t.same(program.lines(), ['primary first-up', 'stopped died'])
 })
 
 t.test('invalid options are refused', async (t) => {
-  const member = await openMember(optionsOf('a', await portsOfPair(), echo([])))
+  const member = await openMember(optionsOf('a', await portsOfPair(), echo([]), aloneTiming))
   t.teardown(() => member.close())
   const refusal = async (options: object) => {
     // Wrong on purpose.

@@ -1,12 +1,12 @@
 /** `hotpair run` and `hotpair witness` wait for the names that they listen on. */
 
-import { mkdtempSync, writeFileSync } from 'node:fs'
-import { rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { eventually, portsOfPair } from '../member/support.js'
+import { portsOfPair } from '../member/support.js'
+import { temporaryFolder } from '../support/folder.js'
 import { start } from '../support/processes.js'
+import { eventually } from '../support/timing.js'
 
 const secret = 'kP3vX9qLm2Zr7TnB5wYc8HdJ'
 
@@ -26,8 +26,7 @@ const env = { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(
 t.test('both commands say what they wait for, and then start', async (t) => {
   const { a, b } = await portsOfPair()
   // The witness's lock is a socket, whose path must be short.
-  const folder = mkdtempSync(join(tmpdir(), 'own-name-'))
-  t.teardown(() => rm(folder, { recursive: true, maxRetries: 5 }))
+  const folder = temporaryFolder(t)
   const app = 'export const app = { init: () => ({}), process() {}, deliver() {} }'
   writeFileSync(join(folder, 'app.mjs'), app)
   const config = (name: string, settings: object) => {

@@ -16,7 +16,7 @@ import { fileURLToPath } from 'node:url'
 import t, { type Test } from 'tap'
 import { type ArbiterKind, whyNoArbiter } from '../nemesis/arbiters.js'
 import { type NetworkFaultName, networkFaults } from '../nemesis/faults.js'
-import { type NetworkFaultResult, runNetworkFault } from '../nemesis/proxy.js'
+import { type NetworkFaultResult, runNetworkFault } from '../nemesis/network-fault.js'
 import { Stage } from '../nemesis/stage.js'
 import { Namespaces, whyNoNamespaces } from './netns/namespaces.js'
 

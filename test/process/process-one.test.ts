@@ -6,15 +6,14 @@ import { resolve } from 'node:path'
 import t, { type Test } from 'tap'
 import { freePorts } from '../../examples/demo/ports.js'
 import { enterScratchFolder, freeAddress, freeMembers, writeJson } from '../compat/support.js'
-import { eventually, soon } from '../member/support.js'
-import { ask, probe, until } from '../operator/support.js'
+import { ask, probe } from '../operator/support.js'
 import { type Running, startUnder } from '../support/processes.js'
+import { eventually, soon } from '../support/timing.js'
 
 const unshare = ['unshare', '--user', '--map-root-user', '--pid', '--kill-child'] as const
 const isAllowed = spawnSync(unshare[0], [...unshare.slice(1), 'true']).status === 0
 const options = { skip: !isAllowed && 'unshare is not allowed', timeout: 120_000 }
 
-t.setTimeout(300_000)
 enterScratchFolder()
 
 let fileCount = 0
@@ -124,7 +123,7 @@ t.test('a host is ready when its members are, and reaps their keepers', options,
   const running = startAsOne(t, ['run', writeModule(''), ...file, '--host', 'h1'])
   const readyz = () => ask({ url: `http://${listen}` }, '/readyz').then(({ status }) => status)
   await eventually(() => running.out.includes('worker pids'), 'the worker starts')
-  await until(readyz, (status) => status === 200)
+  await eventually(readyz, 'it is ready', { accept: (status) => status === 200 })
   const [supervisor] = childrenOf(running.child.pid)
   const [worker = Number.NaN] = childrenOf(supervisor)
   const gone = [worker, ...childrenOf(worker)]

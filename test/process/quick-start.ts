@@ -1,39 +1,19 @@
 /** Runs the quick start as two processes, kills the primary and checks the outputs. */
 
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import type { Test } from 'tap'
 import { freePorts } from '../../examples/demo/ports.js'
-import { eventually } from '../member/support.js'
-
-interface Running {
-  readonly name: string
-  readonly child: ChildProcess
-  /** Its stdout and stderr so far. */
-  text: string
-}
-
-function start(name: string, port: number, [node, program]): Running {
-  const env = { ...process.env, QUICK_START_PORT: String(port) }
-  const child = spawn(node, [program, name], { env })
-  const running = { name, child, text: '' }
-  const collect = (text: string) => {
-    running.text += text
-  }
-  child.stdout.setEncoding('utf8').on('data', collect)
-  child.stderr.setEncoding('utf8').on('data', collect)
-  return running
-}
+import { type Running, startProcess } from '../support/processes.js'
+import { eventually } from '../support/timing.js'
 
 // Each input gives one output, so number and count are the same; NaN where they are not.
-function numbersOf({ text }: Running): number[] {
-  const outputs = text.matchAll(/output (\d+), count (\d+)\n/g)
+function numbersOf({ out }: Running): number[] {
+  const outputs = out.matchAll(/output (\d+), count (\d+)\n/g)
   return Array.from(outputs, ([, number, count]) => (number === count ? Number(number) : NaN))
 }
 
 /** The last reported role. On a busy machine, roles can change before the kill. */
-function roleOf({ text }: Running): string | undefined {
-  return Array.from(text.matchAll(/ is (\w+) \(/g), ([, role]) => role).at(-1)
+function roleOf({ err }: Running): string | undefined {
+  return Array.from(err.matchAll(/ is (\w+) \(/g), ([, role]) => role).at(-1)
 }
 
 /**
@@ -51,27 +31,23 @@ export async function assertSurvivesKill(t: Test, program: string, node = proces
 /** Kills the primary once. Returns false if the standby could not take over. */
 async function killPrimary(t: Test, command): Promise<boolean> {
   const port = await freePorts(4, [])
-  const a = start('a', port, command)
-  const b = start('b', port, command)
-  t.teardown(() => [a, b].map(({ child }) => child.kill('SIGKILL')))
-  const until = (holds) =>
-    eventually(holds, 'the quick start makes progress').catch((cause) => {
-      throw new Error(`${cause.message}\n${a.text}\n${b.text}`)
-    })
+  const env = { QUICK_START_PORT: String(port) }
+  const [a, b] = ['a', 'b'].map((id) => startProcess(t, [...command, id], { env }))
   const arePaired = () => [roleOf(a), roleOf(b)].sort().join() === 'primary,standby'
-  await until(() => arePaired() && /output 10,/.test(a.text + b.text))
+  await eventually(() => arePaired() && /output 10,/.test(a.out + b.out))
   const [first, second] = roleOf(a) === 'standby' ? [b, a] : [a, b]
   first.child.kill('SIGKILL')
-  // `close` comes after all its output has been read.
-  await once(first.child, 'close')
+  await first.ended
   const before = numbersOf(first)
   const last = before.at(-1) ?? 0
-  await until(() => (numbersOf(second).at(-1) ?? 0) >= last + 10 || roleOf(second) === 'fenced')
+  await eventually(
+    () => (numbersOf(second).at(-1) ?? 0) >= last + 10 || roleOf(second) === 'fenced',
+  )
   if (roleOf(second) === 'fenced') {
     second.child.kill('SIGKILL')
     return false
   }
-  t.ok(second.text.includes(`${second.name} is primary (takeover)`), second.text)
+  t.ok(second.err.includes(`${second === a ? 'a' : 'b'} is primary (takeover)`), second.err)
   const after = numbersOf(second)
   for (const numbers of [before, after]) {
     t.ok(
@@ -82,7 +58,7 @@ async function killPrimary(t: Test, command): Promise<boolean> {
   const all = new Set([...before, ...after])
   t.equal(all.size, Math.max(...all), 'no number is missing')
   // An output that was printed but not yet confirmed is in doubt, and is printed again.
-  const takeovers = (a.text + b.text).split('(takeover)').length - 1
+  const takeovers = (a.err + b.err).split('(takeover)').length - 1
   const repeats = before.length + after.length - all.size
   t.ok(repeats <= 2 * takeovers, `${repeats} repeats after ${takeovers} takeovers`)
   return true

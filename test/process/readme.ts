@@ -1,10 +1,10 @@
 /** Runs the README's service and client as they are printed, and kills the primary. */
 
-import { spawn } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePorts } from '../../examples/demo/ports.js'
-import { eventually } from '../member/support.js'
+import { startProcess } from '../support/processes.js'
+import { eventually, timing } from '../support/timing.js'
 
 const blocks = readFileSync(new URL('../../../README.md', import.meta.url), 'utf8').split(
   /^```\w*$/m,
@@ -18,23 +18,15 @@ export async function assertReadmeSurvivesKill(t, folder, node = process.execPat
     const program = blocks
       .find((block) => block.includes(`from 'hotpair/${entry}'`))
       .replace(/:(7\d{3})'/g, (_, printed) => `:${ports[printed]}'`)
-      .replace("arbiter: 'none',", '$& windowMs: 2500,')
+      .replace("arbiter: 'none',", `$& windowMs: ${timing.windowMs},`)
     const path = join(folder, `${entry}${args}.mjs`)
     writeFileSync(path, program)
-    const running = {
-      child: spawn(node, [path, ...args], { stdio: ['ignore', 'pipe', 'inherit'] }),
-      text: '',
-    }
-    running.child.stdout.on('data', (chunk) => {
-      running.text += chunk
-    })
-    t.teardown(() => running.child.kill('SIGKILL'))
-    return running
+    return startProcess(t, [node, path, ...args])
   }
   const members = [start('service', 'a'), start('service', 'b')]
   const client = start('client')
-  const lines = () => client.text.split('\n').slice(0, -1)
-  const withRole = (role) => members.find(({ text }) => text.endsWith(` is ${role}\n`))
+  const lines = () => client.out.split('\n').slice(0, -1)
+  const withRole = (role) => members.find(({ out }) => out.endsWith(` is ${role}\n`))
   await eventually(
     () => withRole('primary') && withRole('standby') && lines().length > 3,
     'bookings',

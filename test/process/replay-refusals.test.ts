@@ -7,8 +7,6 @@ import { join } from 'node:path'
 import t from 'tap'
 import { home, hotpair, journalOf, moduleOf, program, tills } from './replaying.js'
 
-t.setTimeout(300_000)
-
 t.test('unusable input is refused with the cause', async (t) => {
   const journal = await journalOf('good', 3)
   const app = moduleOf('sound')

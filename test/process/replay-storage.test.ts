@@ -6,8 +6,6 @@ import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { home, hotpair } from './replaying.js'
 
-t.setTimeout(120_000)
-
 const kept = fileURLToPath(new URL('../../../test/kept/0.2.0/', import.meta.url))
 const shop = `${kept}shop.mjs`
 

@@ -8,8 +8,6 @@ import { join } from 'node:path'
 import t from 'tap'
 import { home, hotpair, journalOf, moduleOf, tills } from './replaying.js'
 
-t.setTimeout(300_000)
-
 /** A module of `appVersion` that keeps a list where the journal's version 7 has a map. */
 function listing(appVersion: string, price: number): string {
   const path = join(home, `listing-${appVersion}.mjs`)

@@ -3,13 +3,13 @@
  */
 
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import type { PlainApp } from 'hotpair'
 import t from 'tap'
 import { history, journaled } from '../replay/journaled.js'
+import { temporaryFolder } from '../support/folder.js'
 import { sound, type Till } from './programs/tills.js'
 
 export const program: string = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url))
@@ -17,8 +17,7 @@ export const tills: string = pathToFileURL(
   fileURLToPath(new URL('./programs/tills.js', import.meta.url)),
 ).href
 
-export const home: string = mkdtempSync(join(tmpdir(), 'hp-replay-'))
-t.teardown(() => rmSync(home, { recursive: true }))
+export const home: string = temporaryFolder(t)
 
 /** Runs the command and returns its exit code and output. */
 export function hotpair(...args: string[]): { code: number | null; out: string; err: string } {

@@ -135,12 +135,11 @@ for (const place of ['embedded', 'process']) {
   })
 }
 
-for (const [version, commit] of Object.entries(releases)) {
-  const install = (t: Test) =>
-    join(installFormer(t, version, commit), '../../node_modules/hotpair/dist')
+for (const version of Object.keys(releases)) {
+  const install = () => installFormer(version)
 
   t.test(`a unit of ${version} takes on the new timing`, { skip }, async (t) => {
-    const pair = await openPair(t, await startUnit(t, install(t)))
+    const pair = await openPair(t, await startUnit(t, install()))
     const { unitPid } = pair.a
     pair.a.retime({ ...slow })
     t.same(pair.moves, [])
@@ -153,7 +152,7 @@ for (const [version, commit] of Object.entries(releases)) {
   })
 
   t.test(`a server of ${version} attaches to the current unit`, { skip }, async (t) => {
-    const former = await import(pathToFileURL(join(install(t), 'native/heartbeat.js')).href)
+    const former = await import(pathToFileURL(join(install(), 'native/heartbeat.js')).href)
     const [portA, portB] = [await freePort(), await freePort()]
     const unit = await startUnit(t, current)
     const a: Heartbeat = former.openHeartbeat(

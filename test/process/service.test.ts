@@ -1,5 +1,6 @@
 /** Services in real processes that are killed, frozen and switched over while clients call them. */
 
+import { EventEmitter, once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from 'hotpair/client'
 import { OrderBook } from 'nodejs-order-book'
@@ -7,11 +8,10 @@ import t from 'tap'
 import { Child } from '../../benchmarks/support/child.js'
 import { freePorts } from '../../examples/demo/ports.js'
 import { openWitness, secret } from '../arbiter/witness/world.js'
-import { deadlineMs, eventually, soon } from '../member/support.js'
 import { Records, violations } from '../service/ledger.js'
 import { failureOf } from '../service/support.js'
+import { eventually, shortTiming, soon, timing, windowOf } from '../support/timing.js'
 
-t.setTimeout(300_000)
 t.jobs = 3
 const rounds = Number(process.argv[2] ?? 12)
 
@@ -31,25 +31,18 @@ async function openProcesses(t, service, changes = {}) {
       members: { a: at(0), b: at(2) },
       secret,
       arbiter: { witness: { address: `127.0.0.1:${witness.port}`, timeoutMs: 5_000 } },
-      heartbeatMs: 20,
-      windowMs: 1_500,
+      ...timing,
       warmup: false,
       listen: endpoints[index],
       ...changes,
     }
     await children[index].ask('open', { service, options })
   }
-  const until = async (holds, what) => {
-    for (const end = Date.now() + deadlineMs; Date.now() < end; await sleep(20)) {
-      if (await holds()) return
-    }
-    throw new Error(`not within ${deadlineMs} ms: ${what}`)
-  }
   const statuses = () => Promise.all(children.map((child) => child.ask('status')))
   /** Waits until a takeover would succeed, and returns the primary's index. */
   const ready = async () => {
     let primary = -1
-    await until(async () => {
+    await eventually(async () => {
       const all = await statuses()
       primary = all.findIndex(({ role }) => role === 'primary')
       return primary >= 0 && all.every(({ isReady, epoch }) => isReady && epoch === all[0].epoch)
@@ -57,7 +50,10 @@ async function openProcesses(t, service, changes = {}) {
     return primary
   }
   const takeover = (former) =>
-    until(async () => (await children[1 - former].ask('status')).role === 'primary', 'a takeover')
+    eventually(
+      async () => (await children[1 - former].ask('status')).role === 'primary',
+      'a takeover',
+    )
   const faults = {
     async kill(primary) {
       await children[primary].end()
@@ -78,11 +74,11 @@ async function openProcesses(t, service, changes = {}) {
     t.teardown(() => void connected.close())
     return connected
   }
-  return { ready, faults, client, statuses, until }
+  return { ready, faults, client, statuses }
 }
 
-t.test('16 clients through kills, freezes and switchovers', { timeout: 280_000 }, async (t) => {
-  const { ready, faults, client } = await openProcesses(t, 'ledger')
+t.test('16 clients through kills, freezes and switchovers', async (t) => {
+  const { ready, faults, client } = await openProcesses(t, 'ledger', windowOf(1_500))
   const records = new Records()
   const listener = await client()
   const events = []
@@ -94,17 +90,20 @@ t.test('16 clients through kills, freezes and switchovers', { timeout: 280_000 }
   let isDone = false
   // Clients call without a pause around each fault, and seldom while the pair recovers.
   let busyUntil = 0
+  const bursts = new EventEmitter().setMaxListeners(0)
   const working = Array.from({ length: 16 }, async (_, index) => {
     const own = await client()
     for (let count = 0; !isDone; count++) {
       const appends = Array.from({ length: 1 + (index % 3) }, (_, at) => `${index}.${count}.${at}`)
       await Promise.all([...appends.map((id) => records.append(own, id)), records.query(own)])
-      if (Date.now() > busyUntil) await sleep(50 + 5 * index)
+      if (Date.now() > busyUntil)
+        await Promise.race([sleep(400 + 25 * index), once(bursts, 'begin')])
     }
   })
   for (let round = 0; round < rounds; round++) {
     const primary = await ready()
     busyUntil = Date.now() + 180
+    bursts.emit('begin')
     await sleep(130)
     await Object.values(faults)[round % 3](primary)
   }
@@ -120,9 +119,9 @@ t.test('16 clients through kills, freezes and switchovers', { timeout: 280_000 }
 
 t.test(
   'the order book survives kills, and matches a local one',
-  { timeout: 280_000 },
+
   async (t) => {
-    const { ready, faults, client, statuses, until } = await openProcesses(t, 'exchange', {
+    const { ready, faults, client, statuses } = await openProcesses(t, 'exchange', {
       digestEvery: 20,
     })
     const exchange = await client()
@@ -148,7 +147,7 @@ t.test(
     for (let round = 0; round < 5; round++) {
       const primary = await ready()
       const { comparedAt } = (await statuses())[1 - primary]
-      await until(async () => {
+      await eventually(async () => {
         await Promise.all(Array.from({ length: 20 }, trade))
         return (await statuses())[1 - primary].comparedAt > comparedAt
       }, 'the members have compared their books')
@@ -166,9 +165,12 @@ t.test(
 
 t.test(
   "with onSuspect 'skip', a call that hangs the primary fails and is not sent again",
-  { timeout: 280_000 },
+
   async (t) => {
-    const { ready, client } = await openProcesses(t, 'ledger', { onSuspect: 'skip' })
+    const { ready, client } = await openProcesses(t, 'ledger', {
+      onSuspect: 'skip',
+      ...shortTiming,
+    })
     const caller = await client()
     await ready()
     await caller.call('append', 'before')

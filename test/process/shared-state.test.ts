@@ -3,61 +3,34 @@
  * killed while paired or during a state transfer.
  */
 
-import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import t, { type Test } from 'tap'
 import { freePorts } from '../../examples/demo/ports.js'
-
-// A timeout for the whole file, in case it is run directly.
-t.setTimeout(240_000)
+import { type Running, startProgram } from '../support/processes.js'
+import { eventually } from '../support/timing.js'
 
 const program = fileURLToPath(new URL('../../examples/shared-state.js', import.meta.url))
 
-interface Running {
-  readonly name: string
-  readonly child: ChildProcess
-  /** Its stdout and stderr so far. */
-  text: string
-}
-
-function start(t: Test, name: string, port: number): Running {
-  const env = { ...process.env, SHARED_STATE_PORT: String(port) }
-  const child = spawn(process.execPath, [program, name], { env })
-  t.teardown(() => child.kill('SIGKILL'))
-  const running = { name, child, text: '' }
-  const collect = (text: string) => {
-    running.text += text
-  }
-  child.stdout.setEncoding('utf8').on('data', collect)
-  child.stderr.setEncoding('utf8').on('data', collect)
-  return running
-}
+const start = (t: Test, name: string, port: number) =>
+  startProgram(t, program, [name], { SHARED_STATE_PORT: String(port) })
 
 /** Number, count and sum of each output: the n-th reading of 300 makes 300 × n. */
-function outputsOf({ text }: Running) {
-  const lines = text.matchAll(/output (\d+), count (\d+), sum (\d+)\n/g)
+function outputsOf({ out }: Running) {
+  const lines = out.matchAll(/output (\d+), count (\d+), sum (\d+)\n/g)
   return Array.from(lines, ([, number, count, sum]) => ({
     number: Number(number),
     isRight: count === number && Number(sum) === 300 * Number(number),
   }))
 }
 
-async function until(isSo: () => boolean, what: string): Promise<void> {
-  const end = Date.now() + 60_000
-  while (!isSo()) {
-    if (Date.now() > end) throw new Error(`not within a minute: ${what}`)
-    await new Promise((resolve) => setTimeout(resolve, 5))
-  }
-}
-
 /** The last reported role. On a busy machine, roles can change before the kill. */
-function roleOf({ text }: Running): string | undefined {
-  return Array.from(text.matchAll(/ is (\w+) \(/g), ([, role]) => role).at(-1)
+function roleOf({ err }: Running): string | undefined {
+  return Array.from(err.matchAll(/ is (\w+) \(/g), ([, role]) => role).at(-1)
 }
 
-const isStandby = ({ text }: Running) => text.includes('is standby')
-const isLoading = ({ text }: Running) => text.includes('is loading')
+const isStandby = ({ err }: Running) => err.includes('is standby')
+const isLoading = ({ err }: Running) => err.includes('is loading')
 
 /**
  * The program uses the default detection window, so on a busy machine the standby may be out of
@@ -74,17 +47,20 @@ t.test('a paired primary is killed: the standby continues from the same bytes', 
 async function goesOn(t: Test): Promise<boolean> {
   const port = await freePorts(4, [])
   const a = start(t, 'a', port)
-  await until(() => outputsOf(a).length > 10, 'a is primary')
+  await eventually(() => outputsOf(a).length > 10, 'a is primary')
   const b = start(t, 'b', port)
-  await until(() => isStandby(b), 'b is standby')
+  await eventually(() => isStandby(b), 'b is standby')
   const outputs = () => [...outputsOf(a), ...outputsOf(b)]
   const { length } = outputs()
-  await until(() => outputs().length > length + 5, 'they go on')
+  await eventually(() => outputs().length > length + 5, 'they go on')
   const [primary, standby] = roleOf(b) === 'primary' ? [b, a] : [a, b]
   const before = outputsOf(standby).length
   primary.child.kill('SIGKILL')
   const isFenced = () => roleOf(standby) === 'fenced'
-  await until(() => outputsOf(standby).length > before + 10 || isFenced(), 'the standby continues')
+  await eventually(
+    () => outputsOf(standby).length > before + 10 || isFenced(),
+    'the standby continues',
+  )
   standby.child.kill('SIGKILL')
   if (isFenced()) return false
   const numbers = outputs().map(({ number }) => number)
@@ -99,20 +75,20 @@ async function goesOn(t: Test): Promise<boolean> {
 t.test('a standby killed during a state transfer does no harm, and rejoins', async (t) => {
   const port = await freePorts(4, [])
   const a = start(t, 'a', port)
-  await until(() => outputsOf(a).length > 10, 'a is primary')
+  await eventually(() => outputsOf(a).length > 10, 'a is primary')
   for (let round = 0; round < 3; round += 1) {
     const b = start(t, 'b', port)
-    await until(() => isLoading(b), 'b is loading')
+    await eventually(() => isLoading(b), 'b is loading', { intervalMs: 5 })
     // Partway into the state transfer: 64 MiB take tens of milliseconds.
     await new Promise((resolve) => setTimeout(resolve, 10 * round))
     b.child.kill('SIGKILL')
     const { length } = outputsOf(a)
-    await until(() => outputsOf(a).length > length + 3, 'a goes on')
+    await eventually(() => outputsOf(a).length > length + 3, 'a goes on')
   }
   const b = start(t, 'b', port)
-  await until(() => isStandby(b), 'b is standby')
+  await eventually(() => isStandby(b), 'b is standby')
   a.child.kill('SIGKILL')
-  await until(() => outputsOf(b).length > 5, 'b goes on')
+  await eventually(() => outputsOf(b).length > 5, 'b goes on')
   t.ok(
     [...outputsOf(a), ...outputsOf(b)].every(({ isRight }) => isRight),
     'every sum is right',
@@ -124,15 +100,15 @@ t.test('a standby killed during a state transfer does no harm, and rejoins', asy
 t.test('a primary killed during a state transfer leaves no partial state', async (t) => {
   const port = await freePorts(4, [])
   const a = start(t, 'a', port)
-  await until(() => outputsOf(a).length > 10, 'a is primary')
+  await eventually(() => outputsOf(a).length > 10, 'a is primary')
   const b = start(t, 'b', port)
-  await until(() => isLoading(b), 'b is loading')
+  await eventually(() => isLoading(b), 'b is loading', { intervalMs: 5 })
   a.child.kill('SIGKILL')
   // An empty member waits for its peer, so the supervisor has to restart that one.
   await once(a.child, 'exit')
   const restarted = start(t, 'a', port)
   const all = () => [...outputsOf(b), ...outputsOf(restarted)]
-  await until(() => all().length > 3, 'one member is primary')
+  await eventually(() => all().length > 3, 'one member is primary')
   // If b was in sync it continues. Otherwise a new history begins at 1, never from partial state.
   t.ok(
     all().every(({ isRight }) => isRight),

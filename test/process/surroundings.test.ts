@@ -9,14 +9,13 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import t, { type Test } from 'tap'
+import { eventually } from '../support/timing.js'
 import { Namespaces, whyNoNamespaces } from './netns/namespaces.js'
 import type { Surroundings } from './programs/served.js'
 
 process.env['NODE_OPTIONS'] = ''
-t.setTimeout(300_000)
 
 /** The interval between a client's requests. */
 const pollMs = 20
@@ -96,15 +95,12 @@ class Scene {
     what: string,
   ): Promise<number> {
     const began = Date.now()
-    for (;;) {
-      const output = await this.run(host, command)
-      const ms = Date.now() - began
-      if (matches(output)) return ms
-      await sleep(pollMs)
-      if (ms < timeoutMs) continue
+    const options = { accept: matches, intervalMs: pollMs, timeoutMs }
+    await eventually(() => this.run(host, command), what, options).catch((error) => {
       this.#t.comment(this.#log.slice(-100).join(''))
-      throw new Error(`not within ${ms} ms: ${what}; but '${output}'`)
-    }
+      throw error
+    })
+    return Date.now() - began
   }
 
   /** Runs a command to completion and returns its standard output. */

@@ -1,21 +1,13 @@
-/**
- * The unit as a systemd service: its notifications, and the validity of the unit files. A Python
- * program stands in for the service manager, because Node.js has no Unix datagram sockets.
- *
- * Tests that need python3 or systemd-analyze are skipped if it is missing.
- */
-
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import t, { type Test } from 'tap'
-import { Outside } from './driver.js'
-
-t.setTimeout(300_000)
+import { temporaryFolder } from '../support/folder.js'
+import { aloneTiming } from '../support/timing.js'
+import { Driver } from './driver.js'
 
 const root = fileURLToPath(new URL('../../../', import.meta.url))
 const program = join(root, 'dist/cli/main.js')
@@ -39,12 +31,6 @@ print(json.dumps('listens'), flush=True)
 while True:
     print(json.dumps(heard.recv(4096).decode()), flush=True)
 `
-
-function folder(t: Test): string {
-  const path = mkdtempSync(join(tmpdir(), 'hp-systemd-'))
-  t.teardown(() => rmSync(path, { recursive: true, force: true }))
-  return path
-}
 
 /** Plays the service manager under `name`; calls back when it has heard a text. */
 async function listen(t: Test, name: string): Promise<(text: RegExp) => Promise<string[]>> {
@@ -74,7 +60,7 @@ function startUnit(t: Test, socket: string, env: NodeJS.ProcessEnv): ChildProces
 }
 
 t.test('the unit reports readiness, watchdog pings and shutdown', { skip: noPython }, async (t) => {
-  const home = folder(t)
+  const home = temporaryFolder(t)
   for (const name of [join(home, 'notify'), `@hotpair-test-${process.pid}`]) {
     const hear = await listen(t, name)
     const env = { NOTIFY_SOCKET: name, WATCHDOG_USEC: '200000' }
@@ -89,13 +75,13 @@ t.test('the unit reports readiness, watchdog pings and shutdown', { skip: noPyth
 })
 
 t.test('the unit reports its server and when that dies', { skip: noPython }, async (t) => {
-  const home = folder(t)
+  const home = temporaryFolder(t)
   const hear = await listen(t, join(home, 'notify'))
   const unitSocket = join(home, 'unit.sock')
   startUnit(t, unitSocket, { NOTIFY_SOCKET: join(home, 'notify') })
   await hear(/READY=1/)
-  const outside = await Outside.open(t, { unit: 'process', unitSocket })
-  const server = outside.start('a')
+  const driver = await Driver.open(t, { unit: 'process', unitSocket, ...aloneTiming })
+  const server = driver.start('a')
   t.match((await hear(/beats for/)).at(-1), `process ${server.pid}`)
   server.child.kill('SIGKILL')
   t.match((await hear(/is dead/)).at(-1), `process ${server.pid}`)
@@ -103,7 +89,7 @@ t.test('the unit reports its server and when that dies', { skip: noPython }, asy
 
 t.test('an invalid watchdog interval is refused', async (t) => {
   const env = { ...process.env, NOTIFY_SOCKET: '@hotpair-nobody', WATCHDOG_USEC: 'soon' }
-  const args = [program, 'unit', '--socket', join(folder(t), 'unit.sock')]
+  const args = [program, 'unit', '--socket', join(temporaryFolder(t), 'unit.sock')]
   const { status, stderr } = spawnSync(process.execPath, args, { env, encoding: 'utf8' })
   t.equal(status, 2)
   t.match(stderr, /WATCHDOG_USEC must be a whole number/)
@@ -112,15 +98,15 @@ t.test('an invalid watchdog interval is refused', async (t) => {
 const noProc = process.platform === 'linux' ? false : 'there is no /proc'
 
 t.test('a unit spawned by a service does not notify on its behalf', { skip: noProc }, async (t) => {
-  const unitSocket = join(folder(t), 'unit.sock')
+  const unitSocket = join(temporaryFolder(t), 'unit.sock')
   const variables = { NOTIFY_SOCKET: '@hotpair-nobody', WATCHDOG_USEC: '1000', WATCHDOG_PID: '1' }
   Object.assign(process.env, variables)
   t.teardown(() => {
     for (const name of Object.keys(variables)) delete process.env[name]
   })
-  const outside = await Outside.open(t, { unit: 'process', unitSocket })
-  const server = outside.start('a')
-  await outside.until(() => server.role === 'primary', 'it is primary')
+  const driver = await Driver.open(t, { unit: 'process', unitSocket, ...aloneTiming })
+  const server = driver.start('a')
+  await driver.until(() => server.role === 'primary', 'it is primary')
   const unit = readdirSync('/proc').find((pid) => isUnit(pid, unitSocket))
   const environment = readFileSync(`/proc/${unit}/environ`, 'utf8')
   t.match(readFileSync(`/proc/${server.pid}/environ`, 'utf8'), /NOTIFY_SOCKET=@hotpair-nobody/)
@@ -138,7 +124,7 @@ function isUnit(pid: string, socket: string): boolean {
 }
 
 t.test('the unit files are valid', { skip: noSystemd }, async (t) => {
-  const home = folder(t)
+  const home = temporaryFolder(t)
   cpSync(join(root, 'examples/systemd'), home, { recursive: true })
   const names = readdirSync(home).filter((name) => name.endsWith('.service'))
   t.same(names.sort(), ['app.service', 'hotpair-unit@.service', 'hotpair-witness.service'])

@@ -11,8 +11,6 @@ import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { freePorts } from '../../examples/demo/ports.js'
 
-// A timeout for the whole file, in case it is run directly.
-t.setTimeout(300_000)
 // The children mostly wait for timeouts, so several run at once.
 t.jobs = 4
 

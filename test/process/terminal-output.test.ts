@@ -2,12 +2,11 @@
 
 import { writeFileSync } from 'node:fs'
 import t from 'tap'
-import { eventually, portsOfPair } from '../member/support.js'
+import { portsOfPair } from '../member/support.js'
 import { openServedPair, token } from '../operator/support.js'
 import { fileSaver } from '../saved-files.js'
-import { hotpair, patient, start } from '../support/processes.js'
-
-t.setTimeout(300_000)
+import { hotpair, start } from '../support/processes.js'
+import { aloneTiming, eventually } from '../support/timing.js'
 
 const save = fileSaver(t)
 const odd = 'odd\x1b[31m\x9b2J\u202e\nforged'
@@ -17,7 +16,7 @@ t.test('commands escape text from members and files', async (t) => {
   const logged: string[] = []
   const log = (_: object, message: string): void => void logged.push(message)
   const logger = { info: log, warn: log, error: log }
-  const { a, b } = await openServedPair(t, { token, logger }, { ...patient, pair: odd })
+  const { a, b } = await openServedPair(t, { token, logger }, { pair: odd })
   const operator = { listen: new URL(a.url).host, peer: b.url, tokenFile: save(token) }
   const config = ['--config', save(JSON.stringify({ operator }))]
   const wrong = save(JSON.stringify({ [odd]: 1 }))
@@ -60,7 +59,7 @@ export const feed = (member) => member.until('primary').then(() => member.receiv
   )
   const { a, b } = await portsOfPair()
   const members = { a: `127.0.0.1:${a}`, b: `127.0.0.1:${b}` }
-  const settings = { pair: 'test', member: 'a', members, arbiter: 'none', ...patient }
+  const settings = { pair: 'test', member: 'a', members, arbiter: 'none', ...aloneTiming }
   const run = start(t, ['run', app, '--config', save(JSON.stringify(settings))])
   await eventually(() => run.err.includes('forged'), 'the stack trace is printed')
   t.notMatch(run.out + run.err, unescaped)

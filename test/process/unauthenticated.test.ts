@@ -8,14 +8,12 @@ import { createSocket } from 'node:dgram'
 import { readdirSync, readFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
 import t, { type Test } from 'tap'
-import { Outside, type Party } from './driver.js'
+import { Driver, type MemberProcess } from './driver.js'
 
 if (process.platform !== 'linux') {
   t.comment('skipped: what a process has is read from /proc')
   process.exit(0)
 }
-
-t.setTimeout(300_000)
 
 const host = '127.0.0.1'
 const isLong = process.env['CI_LONG'] === '1'
@@ -25,23 +23,22 @@ const mostMoreDescriptors = 64
 // Eight that wait have some 50 KB each by TLS; the rest is garbage that is not collected yet.
 const mostMoreMiB = 64
 
-// The clients share the pair's CPUs. Long timeouts keep the effects of a busy machine, which
-// false-alarms.test.ts covers, out of this test.
+/** Short enough that a flood which held up heartbeats would cause a verdict. */
 const timeouts = { windowMs: 2_000, hangAfterMs: 5_000 }
 
 /** A process's current resource use. */
-function held({ pid }: Party): { descriptors: number; mebibytes: number } {
+function held({ pid }: MemberProcess): { descriptors: number; mebibytes: number } {
   const descriptors = readdirSync(`/proc/${pid}/fd`).length
   const resident = /^VmRSS:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))
   return { descriptors, mebibytes: Number(resident?.[1]) / 1024 }
 }
 
 /** Samples resource use until stopped, then reports the largest growth. */
-function watch(party: Party): () => { descriptors: number; mebibytes: number } {
-  const before = held(party)
+function watch(node: MemberProcess): () => { descriptors: number; mebibytes: number } {
+  const before = held(node)
   const most = { ...before }
   const timer = setInterval(() => {
-    const { descriptors, mebibytes } = held(party)
+    const { descriptors, mebibytes } = held(node)
     most.descriptors = Math.max(most.descriptors, descriptors)
     most.mebibytes = Math.max(most.mebibytes, mebibytes)
   }, 10)
@@ -69,41 +66,37 @@ function connectClient(t: Test, port: number): Socket {
 async function withstands(
   t: Test,
   attack: (ports: readonly number[]) => Promise<void>,
-): Promise<readonly Party[]> {
-  const outside = await Outside.open(t, { secret: 'sixteen letters and more', ...timeouts })
-  const { primary, standby } = await outside.startPair()
-  await outside.feedThrough(50)
-  const parties = [primary, standby]
-  const roles = () => parties.map(({ told }) => told.filter(({ type }) => type === 'role').length)
-  const verdicts = () => parties.flatMap((party) => party.all('verdict'))
+): Promise<readonly MemberProcess[]> {
+  const driver = await Driver.open(t, { secret: 'sixteen letters and more', ...timeouts })
+  const { primary, standby } = await driver.startPair()
+  await driver.feedThrough(50)
+  const nodes = [primary, standby]
+  const roles = () => nodes.map(({ events }) => events.filter(({ type }) => type === 'role').length)
+  const verdicts = () => nodes.flatMap((node) => node.all('verdict'))
   const rolesBefore = roles()
-  const watches = parties.map(watch)
-  const feeding = setInterval(() => outside.feed(2), 10)
+  const watches = nodes.map(watch)
+  const feeding = setInterval(() => driver.feed(2), 10)
   t.teardown(() => clearInterval(feeding))
-  await attack(outside.ports)
+  await attack(driver.ports)
   clearInterval(feeding)
-  await outside.untilAll()
+  await driver.untilAll()
   for (const [index, end] of watches.entries()) {
     const { descriptors, mebibytes } = end()
-    const who = parties[index]?.member
+    const who = nodes[index]?.member
     t.ok(descriptors <= mostMoreDescriptors, `${who} had ${descriptors} more descriptors`)
     t.ok(mebibytes <= mostMoreMiB, `${who} had ${mebibytes.toFixed(1)} MiB more`)
   }
   t.same(roles(), rolesBefore, 'no role has changed')
   t.same(verdicts(), [], 'and no failure was detected')
-  t.same(outside.handedOn, outside.expected, 'every output came, in order and as it should be')
-  t.same(outside.offences, [])
-  await outside.until(
-    () => parties.every((party) => party.all('refused').length > 0),
-    'both report it',
-  )
-  for (const party of parties) {
-    const told = party.all('refused')
-    t.same([...new Set(told.map(({ code }) => code))], ['ERR_HOTPAIR_STRANGERS'])
-    t.ok(told.length <= 2, 'and not for each')
-    t.match(told[0]?.address, /^127\.0\.0\.1/)
+  driver.assertStreamIntact()
+  await driver.until(() => nodes.every((node) => node.all('refused').length > 0), 'both report it')
+  for (const node of nodes) {
+    const events = node.all('refused')
+    t.same([...new Set(events.map(({ code }) => code))], ['ERR_HOTPAIR_STRANGERS'])
+    t.ok(events.length <= 2, 'and not for each')
+    t.match(events[0]?.address, /^127\.0\.0\.1/)
   }
-  return parties
+  return nodes
 }
 
 t.test('a thousand connections at once', async (t) => {

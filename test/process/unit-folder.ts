@@ -6,10 +6,9 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { Test } from 'tap'
-import { deadlineMs } from '../member/support.js'
-import { Outside } from './driver.js'
+import { shortTiming } from '../support/timing.js'
+import { Driver } from './driver.js'
 
 interface Found {
   readonly pid: number
@@ -54,35 +53,18 @@ export class UnitFolder {
   }
 }
 
-/** Polls, with a deadline, for a condition that no event reports. */
-export async function until(holds: () => boolean, what: string): Promise<void> {
-  const end = Date.now() + deadlineMs
-  while (!holds()) {
-    if (Date.now() > end) throw new Error(`not within ${deadlineMs} ms: ${what}`)
-    await sleep(10)
-  }
-}
-
-/**
- * Long enough that a one-second stall on a busy machine is not taken for a failure. Exits are
- * detected by refused ports or by the unit, and neither waits for the window.
- */
-export const windowMs = 1_500
+/** These tests wait for hangs to be detected. */
+export const { windowMs } = shortTiming
 
 /** The environment of a pair whose units are separate processes. */
 export async function openWithUnits(
   t: Test,
   changes: Readonly<Record<string, unknown>> = {},
-): Promise<{ outside: Outside; folder: UnitFolder }> {
+): Promise<{ driver: Driver; folder: UnitFolder }> {
   const folder = new UnitFolder()
-  const times = { heartbeatMs: 20, windowMs, startWindowMs: windowMs }
-  const env = { XDG_RUNTIME_DIR: folder.path }
-  const outside = await Outside.open(t, { unit: 'process', ...times, ...changes }, env)
+  // After the servers have ended, which would replace their units.
   t.teardown(() => folder.end())
-  return { outside, folder }
-}
-
-export function assertStreamIntact(t: Test, outside: Outside): void {
-  t.same(outside.handedOn, outside.expected, 'the stream is that of one uninterrupted process')
-  t.same(outside.offences, [], 'no number was given twice')
+  const env = { XDG_RUNTIME_DIR: folder.path }
+  const driver = await Driver.open(t, { unit: 'process', ...shortTiming, ...changes }, env)
+  return { driver, folder }
 }

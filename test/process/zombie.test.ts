@@ -17,7 +17,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
 import { createRandom } from '../../examples/demo/random.js'
-import { type Arrival, Outside, type Party } from './driver.js'
+import { type Arrival, Driver, type MemberProcess } from './driver.js'
 
 const { ZOMBIE_ROUNDS = '200', ZOMBIE_SEED = '1' } = process.env
 const rounds = Number(ZOMBIE_ROUNDS)
@@ -37,12 +37,13 @@ interface Counts {
 // Waits until the pair is in sync, and returns the primary first. Any stall of 30 ms counts as a
 // failure here, so the roles can change at any time.
 async function untilInSync(
-  outside: Outside,
-  pair: readonly [Party, Party],
-): Promise<[Party, Party]> {
+  driver: Driver,
+  pair: readonly [MemberProcess, MemberProcess],
+): Promise<[MemberProcess, MemberProcess]> {
   const [a, b] = pair
-  const leads = (one: Party, other: Party) => one.mode === 'paired' && other.role === 'standby'
-  await outside.until(() => leads(a, b) || leads(b, a), 'the pair is in sync')
+  const leads = (one: MemberProcess, other: MemberProcess) =>
+    one.mode === 'paired' && other.role === 'standby'
+  await driver.until(() => leads(a, b) || leads(b, a), 'the pair is in sync')
   return leads(a, b) ? [a, b] : [b, a]
 }
 
@@ -50,30 +51,30 @@ async function untilInSync(
 // Returns undefined if the standby's heartbeat thread also stalled for longer than its gate. The
 // standby then must not take over (docs/PROTOCOL.md), and the primary continues.
 async function stopAndResume(
-  outside: Outside,
-  zombie: Party,
-  other: Party,
+  driver: Driver,
+  zombie: MemberProcess,
+  other: MemberProcess,
 ): Promise<Arrival[] | undefined> {
   const epoch = Math.max(...zombie.all('role').map((event) => event.epoch))
   const takeovers = other.all('takeover').length
-  outside.feed(20)
+  driver.feed(20)
   await sleep(random.between(0, 4))
   zombie.child.kill('SIGSTOP')
-  outside.feed(20)
+  driver.feed(20)
   const hasTakenOver = () => other.all('takeover').length > takeovers
-  await outside.until(() => hasTakenOver() || other.role === 'fenced', 'the standby takes over')
+  await driver.until(() => hasTakenOver() || other.role === 'fenced', 'the standby takes over')
   await sleep(random.between(...asleepMs))
-  const since = outside.arrivals.length
+  const since = driver.arrivals.length
   const wokenAt = Date.now()
   zombie.child.kill('SIGCONT')
-  outside.feed(20)
+  driver.feed(20)
   if (!hasTakenOver()) {
-    await untilInSync(outside, [zombie, other])
+    await untilInSync(driver, [zombie, other])
     return undefined
   }
-  await untilInSync(outside, [zombie, other])
-  await outside.untilAll()
-  const outputs = outside.arrivals.slice(since)
+  await untilInSync(driver, [zombie, other])
+  await driver.untilAll()
+  const outputs = driver.arrivals.slice(since)
   return outputs
     .filter(({ pid, output }) => pid === zombie.pid && output.epoch <= epoch)
     .map((arrival) => ({
@@ -84,13 +85,13 @@ async function stopAndResume(
 }
 
 t.test(`${rounds} times, with heartbeats of 10 ms and a window of 30 ms`, async (t) => {
-  const outside = await Outside.open(t, { heartbeatMs: 10, windowMs: 30 })
-  const { primary, standby } = await outside.startPair()
-  await outside.feedThrough(50)
+  const driver = await Driver.open(t, { heartbeatMs: 10, windowMs: 30, warmup: true })
+  const { primary, standby } = await driver.startPair()
+  await driver.feedThrough(50)
   const counts: Counts = { fenced: 0, late: 0, begunAwake: 0 }
   for (let round = 1; round <= rounds; round++) {
-    const [zombie, other] = await untilInSync(outside, [primary, standby])
-    const outputs = await stopAndResume(outside, zombie, other)
+    const [zombie, other] = await untilInSync(driver, [primary, standby])
+    const outputs = await stopAndResume(driver, zombie, other)
     if (outputs === undefined) {
       counts.fenced += 1
       round -= 1
@@ -103,7 +104,7 @@ t.test(`${rounds} times, with heartbeats of 10 ms and a window of 30 ms`, async 
     const fresh = outputs.filter(
       ({ verdict, output: { number, data } }) =>
         !['known', 'stale'].includes(verdict.type) ||
-        Buffer.from(data).toString() !== outside.expected[number - 1],
+        Buffer.from(data).toString() !== driver.expected[number - 1],
     )
     counts.late += outputs.length
     counts.begunAwake += awake.length
@@ -113,6 +114,6 @@ t.test(`${rounds} times, with heartbeats of 10 ms and a window of 30 ms`, async 
   }
   t.comment(`${rounds} rounds: ${JSON.stringify(counts)}`)
   t.ok(counts.begunAwake <= rounds / 20, `${counts.begunAwake} begun when woken`)
-  t.same(outside.handedOn, outside.expected, 'the stream is that of one uninterrupted process')
-  t.same(outside.offences, [], 'no number was given twice')
+  t.same(driver.delivered, driver.expected, 'the stream is that of one uninterrupted process')
+  t.same(driver.forks, [], 'no number was given twice')
 })

@@ -4,8 +4,9 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Test } from 'tap'
 import { loadAppModule } from '#lib/service/app-module.js'
-import { eventually, portsOfPair, soon } from '../member/support.js'
+import { portsOfPair } from '../member/support.js'
 import { openClient, openServer } from '../service/support.js'
+import { eventually, soon } from '../support/timing.js'
 
 const source = `export const service = {
   init: () => ({ count: 0 }),

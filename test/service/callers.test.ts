@@ -10,8 +10,8 @@ import t from 'tap'
 import { Codec } from '#lib/calls/codec.js'
 import { fieldsOfCalls, packTexts, readResponse, requestTypes } from '#lib/calls/messages.js'
 import { SocketLink } from '#lib/calls/socket-link.js'
-import { eventually, portsOfPair } from '../member/support.js'
-import { failureOf, openClient, openServer, openServers, take } from './support.js'
+import { eventually } from '../support/timing.js'
+import { failureOf, openAlone, openClient, openServers, take } from './support.js'
 
 const request = new AsyncLocalStorage()
 const contexts = []
@@ -146,7 +146,7 @@ t.test('outside callers reach only what is exposed', async (t) => {
     { status: 404 },
   ])
   for (const changes of [{ expose: ['typo'] }, { expose: 'sign' }, { authenticate: true }]) {
-    await t.rejects(openServer(t, service, ['a', await portsOfPair()], changes), {
+    await t.rejects(openAlone(t, service, changes), {
       key: Object.keys(changes)[0],
     })
   }

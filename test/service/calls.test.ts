@@ -10,9 +10,10 @@ import { z } from 'zod'
 import { Codec } from '#lib/calls/codec.js'
 import { packTexts, readResponse } from '#lib/calls/messages.js'
 import { PacketDecoder } from '#lib/wire/packet.js'
-import { codeOf, eventually, optionsOf, portsOfPair } from '../member/support.js'
+import { codeOf, optionsOf, portsOfPair } from '../member/support.js'
 import { hotpair } from '../support/processes.js'
-import { failureOf, openClient, openServer, openServers, take } from './support.js'
+import { eventually } from '../support/timing.js'
+import { failureOf, openAlone, openClient, openServer, openServers, take } from './support.js'
 
 class Money {}
 const nested = (depth) => (depth === 0 ? 0 : [nested(depth - 1)])
@@ -220,7 +221,7 @@ t.test('the pair checks sessions and arguments itself', async (t) => {
 
 t.test('clients need the token, and there is a limit to them', async (t) => {
   const token = 'a token for the clients'
-  const server = await openServer(t, service, ['a', await portsOfPair()], { token, maxClients: 1 })
+  const server = await openAlone(t, service, { token, maxClients: 1 })
   const endpoints = [server.address]
   t.equal(await codeOf(connect({ endpoints })), 'ERR_HOTPAIR_UNAUTHORIZED')
   t.equal(await codeOf(connect({ endpoints, token: `${token}!` })), 'ERR_HOTPAIR_UNAUTHORIZED')
@@ -304,7 +305,7 @@ t.test('slow calls get a frame each, and a journal of a service replays', async 
   })
   const { slow } = await import(`${folder}/slow.mjs`)
   const journal = { folder: `${folder}/journal` }
-  const server = await openServer(t, slow, ['a', await portsOfPair()], { journal })
+  const server = await openAlone(t, slow, { journal })
   await server.call('wait')
   await Promise.all(Array.from({ length: 100 }, () => server.call('wait')))
   t.equal(server.member.status().counts.frameNo, 102, 'one more for the session')

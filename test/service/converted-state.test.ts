@@ -4,8 +4,8 @@ import { join } from 'node:path'
 import { simulatePair, simulateService } from 'hotpair/testing'
 import t from 'tap'
 import { createStateStore } from '#lib/server/replica/state-store.js'
-import { eventually, portsOfPair } from '../member/support.js'
-import { openServer } from './support.js'
+import { eventually } from '../support/timing.js'
+import { openAlone } from './support.js'
 
 /** Like SQLite in memory, it counts changes in its image only if it was loaded from one. */
 class Database {
@@ -68,9 +68,9 @@ t.test('a loss shows at a restore, and with checkRestore before it', async (t) =
   }
   const folder = t.testdir()
   const storage = { folder: join(folder, 'a') }
-  const options = { storage, onLoss: 'go', stateCheckMs: 10, windowMs: 300, startWindowMs: 300 }
+  const options = { storage, onLoss: 'go', stateCheckMs: 10 }
   for (const checkRestore of [true, false]) {
-    const server = await openServer(t, service, ['a', await portsOfPair()], {
+    const server = await openAlone(t, service, {
       ...options,
       checkRestore,
     })

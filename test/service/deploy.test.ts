@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { defineService } from 'hotpair/service'
 import t from 'tap'
 import { fingerprintOf, setSourceFile } from '#lib/service/fingerprint.js'
-import { eventually, soon } from '../member/support.js'
+import { eventually, soon } from '../support/timing.js'
 import { failureOf, openClient, openServer, openServers } from './support.js'
 
 const init = () => ({ balance: 0 })

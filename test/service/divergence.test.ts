@@ -3,7 +3,8 @@
 import { simulateService } from 'hotpair/testing'
 import t from 'tap'
 import { peerOf } from '#lib/util/branded.js'
-import { eventually, portsOfPair } from '../member/support.js'
+import { portsOfPair, startAlone } from '../member/support.js'
+import { eventually } from '../support/timing.js'
 import { openServer, openServers } from './support.js'
 
 let hidden = 0
@@ -176,7 +177,7 @@ t.test('a real standby answers with the results of the primary, and is not ready
 t.test("a real member with onResultsDiffer: 'continue' keeps its own results", async (t) => {
   const ports = await portsOfPair()
   const old = await openServer(t, { ...shop, version: '1' }, ['a', ports])
-  await old.member.until('primary')
+  await startAlone(old.member)
   const next = { ...shop, version: '2', migrate: (state) => state }
   const server = await openServer(t, next, ['b', ports], {
     onResultsDiffer: 'continue',

@@ -11,8 +11,9 @@ import { Timers } from '#lib/server/replica/timers.js'
 import { appOf } from '#lib/service/app.js'
 import { parseService } from '#lib/service/definition.js'
 import { packMessage } from '#lib/wire/broker-input.js'
-import { eventually, optionsOf, portsOfPair, soon } from '../member/support.js'
-import { installFormer, releases, skip } from '../process/former.js'
+import { optionsOf, portsOfPair } from '../member/support.js'
+import { installFormer, skip } from '../process/former.js'
+import { eventually, soon } from '../support/timing.js'
 import { failureOf } from './support.js'
 
 const codec = new Codec()
@@ -195,8 +196,7 @@ t.test('a given key reaches run across a failover, and is pending only once', as
 })
 
 t.test('release 0.3.0 agrees on every key through upgrades and rollbacks', { skip }, async (t) => {
-  const program = installFormer(t, '0.3.0', releases['0.3.0'])
-  const old = await import(join(program, '../../node_modules/hotpair/dist/service/index.js'))
+  const old = await import(join(installFormer('0.3.0'), 'service/index.js'))
   const [folder, ports, servers, faults, ran] = [t.testdir(), await portsOfPair(), {}, [], []]
   const service = {
     init: () => [],

@@ -4,8 +4,9 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { defineService } from 'hotpair/service'
 import t from 'tap'
-import { eventually, portsOfPair } from '../member/support.js'
-import { installFormer, releases, skip } from '../process/former.js'
+import { portsOfPair } from '../member/support.js'
+import { installFormer, skip } from '../process/former.js'
+import { eventually } from '../support/timing.js'
 import { openClient, openServer, openServers } from './support.js'
 
 for (const [how, version] of [
@@ -120,8 +121,7 @@ t.test('a stored effect outlasts a stop of both, and code that lacks it', async 
 })
 
 t.test("a client of release 0.2.0 gets an effect's answer", { skip }, async (t) => {
-  const program = installFormer(t, '0.2.0', releases['0.2.0'])
-  const { connect } = await import(join(program, '../../node_modules/hotpair/dist/client/index.js'))
+  const { connect } = await import(join(installFormer('0.2.0'), 'client/index.js'))
   const { provider, service } = createShop()
   const { primary, servers } = await openServers(t, service)
   const client = await connect({ endpoints: servers.map(({ address }) => address) })

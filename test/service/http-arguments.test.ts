@@ -3,17 +3,16 @@
 import { validated } from 'hotpair/service'
 import t from 'tap'
 import { visibleProperties } from '#lib/service/http/handler-source.js'
-import { portsOfPair } from '../member/support.js'
 import { ask, serve } from './http-support.js'
-import { openServer } from './support.js'
+import { openAlone } from './support.js'
 
 const service = {
   init: () => ({}),
   commands: { ping: () => 'pong', paid: (_: unknown, { order = 0 } = {}) => order },
   queries: { echo: (_: unknown, args = 'none') => args },
 }
-const options = { lenientArguments: true, http: '127.0.0.1:0', startWindowMs: 300, windowMs: 300 }
-const server = await openServer(t, service, ['a', await portsOfPair()], options)
+const options = { lenientArguments: true, http: '127.0.0.1:0' }
+const server = await openAlone(t, service, options)
 const exact = await serve(t, server.httpHandler({ lenientArguments: false }))
 
 t.test('lossless arguments are accepted', async (t) => {

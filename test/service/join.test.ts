@@ -7,8 +7,6 @@ import { collect, portsOfPair } from '../member/support.js'
 import { service } from './join-module.js'
 import { openClient, openServer } from './support.js'
 
-t.setTimeout(120_000)
-
 const module = new URL('join-module.js', import.meta.url).href
 
 t.test('an empty disk and a new version join while the primary takes no snapshot', async (t) => {

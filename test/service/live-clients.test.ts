@@ -6,9 +6,10 @@ import { createInterface } from 'node:readline'
 import { connect } from 'hotpair/client'
 import { event } from 'hotpair/service'
 import t from 'tap'
-import { codeOf, eventually, portsOfPair } from '../member/support.js'
+import { codeOf, portsOfPair } from '../member/support.js'
+import { eventually } from '../support/timing.js'
 import { ask, serve } from './http-support.js'
-import { failureOf, openClient, openServer, openServers, take } from './support.js'
+import { failureOf, openAlone, openClient, openServer, openServers, take } from './support.js'
 
 const service = {
   init: () => ({ count: 0 }),
@@ -48,7 +49,7 @@ async function listen(t, address, path, headers = {}) {
 }
 
 async function openSolo(t, changes) {
-  const server = await openServer(t, service, ['a', await portsOfPair()], { http, ...changes })
+  const server = await openAlone(t, service, { http, ...changes })
   await server.query('count')
   return server
 }

@@ -8,7 +8,7 @@ import t, { type Test } from 'tap'
 import { createLookup } from '#lib/peer/address.js'
 import { boundAddress } from '#lib/util/net.js'
 import { stubNames } from '../member/names.js'
-import { eventually } from '../member/support.js'
+import { eventually } from '../support/timing.js'
 import { openServers } from './support.js'
 
 const counter = defineService({

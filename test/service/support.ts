@@ -2,16 +2,22 @@
 
 import { connect } from 'hotpair/client'
 import { openService } from 'hotpair/service'
-import { optionsOf, portsOfPair, soon } from '../member/support.js'
+import { optionsOf, portsOfPair } from '../member/support.js'
+import { aloneTiming, soon } from '../support/timing.js'
 
 export async function openServer(t, service, [member, ports], changes = {}) {
   const { app, ...options } = optionsOf(member, ports, undefined)
   const listen = '127.0.0.1:0'
-  const server = await openService(service, { ...options, listen, warmup: false, ...changes })
+  const server = await openService(service, { ...options, listen, ...changes })
   const faults = []
   server.member.on('fault', ({ error }) => faults.push(error))
   t.teardown(() => server.close())
   return Object.assign(server, { faults })
+}
+
+/** A server without a peer. */
+export async function openAlone(t, service, changes = {}) {
+  return openServer(t, service, ['a', await portsOfPair()], { ...aloneTiming, ...changes })
 }
 
 export async function openClient(t, servers, options = {}) {

@@ -13,10 +13,11 @@ import { get } from 'node:https'
 import { join } from 'node:path'
 import { connect } from 'hotpair/client'
 import t from 'tap'
-import { codeOf, eventually, portsOfPair } from '../member/support.js'
+import { codeOf, portsOfPair } from '../member/support.js'
 import { Authority, dayMs } from '../peer/authority.js'
+import { eventually } from '../support/timing.js'
 import { ledger } from './ledger.js'
-import { openClient, openServer, openServers } from './support.js'
+import { openAlone, openClient, openServer, openServers } from './support.js'
 
 const authority = new Authority(t)
 const { cert, key, ca: caPath } = authority.issue()
@@ -52,7 +53,7 @@ t.test(
     const tls = { cert: join(volume, 'cert'), key: join(volume, 'key') }
     for (const name of ['cert', 'key']) symlinkSync(join('..data', name), tls[name])
     mount(paths)
-    const server = await openServer(t, ledger, ['a', await portsOfPair()], { ...access, tls })
+    const server = await openAlone(t, ledger, { ...access, tls })
     const problems = () =>
       server.member
         .status()
@@ -83,7 +84,7 @@ t.test(
 
 t.test('behind a proxy, http is plain and needs a credential', async (t) => {
   const open = async (changes) =>
-    openServer(t, ledger, ['a', await portsOfPair()], {
+    openAlone(t, ledger, {
       ...access,
       behindTlsProxy: true,
       ...changes,

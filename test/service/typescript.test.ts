@@ -4,11 +4,9 @@ import { join } from 'node:path'
 import t from 'tap'
 import { loadAppModule } from '#lib/service/app-module.js'
 import { fingerprintOf, setSourceFile } from '#lib/service/fingerprint.js'
-import { hotpair } from '../support/processes.js'
-import { StoredPair } from '../process/stored-app.js'
+import { createStored } from '../process/stored-app.js'
 import { assertRunsTypeScript, useTypeScript } from '../process/typescript.js'
-
-t.setTimeout(300_000)
+import { hotpair } from '../support/processes.js'
 
 const stripsTypes = Boolean(Reflect.get(process.features, 'typescript'))
 /** Matches a message of one line, and so without a stack, that ends with the general remedy. */
@@ -16,10 +14,10 @@ const refusal = (cause: string): RegExp =>
   new RegExp(`^.* cannot be loaded: .*${cause}.*compile it .*--import=tsx$`)
 
 t.test('hotpair run says how to run TypeScript where types are not stripped', async (t) => {
-  const pair = await StoredPair.create(t, 'interval')
+  const pair = await createStored(t, 'interval')
   useTypeScript(pair)
   const env = stripsTypes ? { NODE_OPTIONS: '--no-experimental-strip-types' } : {}
-  const { code, err } = await hotpair(t, ['run', pair.program, '--config', pair.configOf('a')], env)
+  const { code, err } = await hotpair(t, ['run', pair.module, '--config', pair.configOf('a')], env)
   t.equal(code, 2)
   const hasFlag = 'typescript' in process.features
   t.match(err.split('\n')[0], refusal(hasFlag ? '=--experimental-strip-types' : 'Node.js 22.18'))

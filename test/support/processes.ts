@@ -1,16 +1,18 @@
-/** Runs `hotpair` commands as child processes, against members in the test process. */
+/** Child processes that end with their test, and whose output is printed if it fails. */
 
-import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
+import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import type { Test } from 'tap'
-import { soon } from '../member/support.js'
-import { openServedPair, type ServedPair } from '../operator/support.js'
+import { soon } from './timing.js'
 
-const program = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url))
+export const cli = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url))
+
+/** The owner of processes and folders: a test, or a run of the nemesis. */
+export type Scope = Pick<Test, 'teardown' | 'passing' | 'comment'>
 
 export interface Running {
-  readonly child: ChildProcessWithoutNullStreams
+  readonly child: ChildProcess
   /** The output so far. */
   out: string
   err: string
@@ -23,25 +25,68 @@ export interface Running {
 }
 
 /** Keeps variables such as HOTPAIR_URL in the caller's environment from affecting a command. */
-const bare = { PATH: process.env['PATH'], TZ: 'UTC' }
-
-/** Starts `hotpair` with `args`; it is killed at the end of the test. */
-export function start(t: Test, args: readonly string[], env: NodeJS.ProcessEnv = {}): Running {
-  return follow(t, spawn(process.execPath, [program, ...args], { env: { ...bare, ...env } }))
+const bare = {
+  PATH: process.env['PATH'],
+  NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'],
+  TZ: 'UTC',
 }
 
-/** Like `start`, with the command line of another installation. */
-export function startProgram(t: Test, path: string, args: readonly string[]): Running {
-  return follow(t, spawn(process.execPath, [path, ...args], { env: bare }))
+/** A test that times out or crashes runs no teardown. */
+const children = new Set<ChildProcess>()
+process.on('exit', () => {
+  for (const child of children) child.kill('SIGKILL')
+})
+
+export function startProcess(
+  t: Scope,
+  command: readonly string[],
+  options: SpawnOptions = {},
+): Running {
+  const child = spawn(command[0], command.slice(1), {
+    ...options,
+    env: { ...bare, ...options.env },
+  })
+  children.add(child.once('exit', () => children.delete(child)))
+  const ended = once(child, 'close').then(([code]) => ({ code, out: run.out, err: run.err }))
+  const run: Running = { child, out: '', err: '', ended }
+  for (const name of ['out', 'err'] as const) {
+    child[`std${name}`]?.setEncoding('utf8').on('data', (text) => {
+      run[name] += text
+    })
+  }
+  t.teardown(async () => {
+    const state = child.signalCode ?? child.exitCode ?? 'running'
+    if (!t.passing()) t.comment(`${command.join(' ')} (${state})\n${tail(run.out)}${tail(run.err)}`)
+    if (child.kill('SIGKILL')) await once(child, 'exit')
+  })
+  return run
+}
+
+/** The last lines of each type, so that an application's output does not displace the events. */
+function tail(text: string): string {
+  const counts = new Map<string | undefined, number>()
+  const isRecent = (line: string) => {
+    const type = /"type":"(.*?)"/.exec(line)?.[1]
+    const count = (counts.get(type) ?? 0) + 1
+    counts.set(type, count)
+    return count <= (type ? 10 : 40)
+  }
+  return text.split('\n').reverse().filter(isRecent).reverse().join('\n')
+}
+
+/** Starts a Node.js program. */
+export function startProgram(t: Scope, path: string, args: readonly string[], env = {}): Running {
+  return startProcess(t, [process.execPath, path, ...args], { env })
+}
+
+/** Starts `hotpair`. */
+export function start(t: Scope, args: readonly string[], env?: NodeJS.ProcessEnv): Running {
+  return startProgram(t, cli, args, env)
 }
 
 /** Like `start`, as the arguments of `launcher`, which ends with Node.js and its options. */
-export function startUnder(
-  t: Test,
-  [command, ...launcher]: readonly [string, ...string[]],
-  args: readonly string[],
-): Running {
-  return follow(t, spawn(command, [...launcher, program, ...args], { env: bare }))
+export function startUnder(t: Test, launcher: readonly string[], args: readonly string[]): Running {
+  return startProcess(t, [...launcher, cli, ...args])
 }
 
 /** Runs a command in a pseudo-terminal and exits with its exit code. */
@@ -49,25 +94,7 @@ const terminal = 'import os, pty, sys; sys.exit(os.waitstatus_to_exitcode(pty.sp
 
 /** Like `start`, in a terminal: `child.stdin` is the keyboard, and `out` has all output. */
 export function startAtTerminal(t: Test, args: readonly string[]): Running {
-  const command = ['-c', terminal, process.execPath, program, ...args]
-  return follow(t, spawn('python3', command, { env: bare }))
-}
-
-function follow(t: Test, child: ChildProcessWithoutNullStreams): Running {
-  t.teardown(() => child.kill('SIGKILL'))
-  const ended = once(child, 'close').then(([code]) => ({
-    code,
-    out: running.out,
-    err: running.err,
-  }))
-  const running: Running = { child, out: '', err: '', ended }
-  child.stdout.setEncoding('utf8').on('data', (text) => {
-    running.out += text
-  })
-  child.stderr.setEncoding('utf8').on('data', (text) => {
-    running.err += text
-  })
-  return running
+  return startUnder(t, ['python3', '-c', terminal, process.execPath], args)
 }
 
 /** The message of a command whose first status query timed out, so that it did nothing. */
@@ -82,19 +109,4 @@ export async function hotpair(t: Test, args: readonly string[], env?: NodeJS.Pro
     if (run === maxAttempts || !timedOut.test(ended.err)) return ended
     t.comment(ended.err)
   }
-}
-
-/**
- * For a pair whose roles only a command may change: any thread of a busy machine may stall for a
- * second, which must not count as a failure.
- */
-export const patient = { windowMs: 2_500, startWindowMs: 2_500 } as const
-
-/** A pair in sync with both operator endpoints; `urls` has a's address first. */
-export async function openOperated(
-  t: Test,
-  options?: Parameters<typeof openServedPair>[1],
-): Promise<ServedPair & { readonly urls: readonly [string, string] }> {
-  const pair = await openServedPair(t, options, patient)
-  return { ...pair, urls: [new URL(pair.a.url).host, new URL(pair.b.url).host] }
 }

@@ -4,8 +4,8 @@ import { execFile } from 'node:child_process'
 import { getEventListeners } from 'node:events'
 import { promisify } from 'node:util'
 import t from 'tap'
-import { eventually } from '../member/support.js'
 import { failureOf, take } from '../service/support.js'
+import { eventually } from '../support/timing.js'
 import { answer, down, hold, openPair, openWeb, problem, useVirtualTime } from './support.js'
 
 let isAllowed = true

@@ -4,12 +4,12 @@
  */
 
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { areSameRecords, encodeRecord } from '#lib/wire/record.js'
+import { temporaryFolder } from '../../support/folder.js'
 import { arbiterContract, collect } from '../contract.js'
 import { recordOf } from '../records.js'
 import { TcpProxy } from '../tcp-proxy.js'
@@ -198,8 +198,7 @@ t.test('a token is fetched, and renewed when it becomes invalid', { skip }, asyn
 })
 
 t.test('TLS requires a trusted certificate', { skip }, async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'hp-etcd-tls-'))
-  t.teardown(() => rmSync(folder, { recursive: true }))
+  const folder = temporaryFolder(t)
   const certificate = { cert: join(folder, 'cert.pem'), key: join(folder, 'key.pem') }
   const args = ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes']
   const files = ['-keyout', certificate.key, '-out', certificate.cert, '-days', '2']

@@ -5,10 +5,11 @@
 
 import t from 'tap'
 import { areSameRecords } from '#lib/wire/record.js'
+import { temporaryFolder } from '../../support/folder.js'
 import { collect } from '../contract.js'
 import { recordOf } from '../records.js'
 import { TcpProxy } from '../tcp-proxy.js'
-import { clientOf, folderOf, openWitness, secret } from './world.js'
+import { clientOf, openWitness, secret } from './world.js'
 
 const pairs = [{ name: 'line-4', secrets: [secret] }]
 
@@ -24,7 +25,7 @@ t.test('a refused connection is reported as unreachable', async (t) => {
 })
 
 t.test('the record survives a restart, and the client reconnects', async (t) => {
-  const folder = folderOf(t)
+  const folder = temporaryFolder(t)
   const first = await openWitness(t, pairs, { folder })
   const client = clientOf(t, first.port, 'line-4', { secret, timeoutMs: 3_000 })
   const seen = collect(client)

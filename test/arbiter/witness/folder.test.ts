@@ -7,13 +7,13 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
 import { lockFolder } from '#lib/arbiter/witness/folder.js'
-import { folderOf } from './world.js'
+import { temporaryFolder } from '../../support/folder.js'
 
 const taken = { code: 'ERR_HOTPAIR_ADDRESS_IN_USE', message: /another witness holds the lock/ }
 
 t.test('one of two concurrent starts with the same process ID gets the lock', async (t) => {
   for (let round = 0; round < 20; round++) {
-    const folder = folderOf(t)
+    const folder = temporaryFolder(t)
     const starts = await Promise.allSettled([lockFolder(folder), lockFolder(folder)])
     const held = starts.flatMap((start) => (start.status === 'fulfilled' ? [start.value] : []))
     const refused = starts.flatMap((start) => (start.status === 'rejected' ? [start.reason] : []))
@@ -27,7 +27,7 @@ t.test('one of two concurrent starts with the same process ID gets the lock', as
 })
 
 t.test('a stale lock is taken over', async (t) => {
-  const folder = folderOf(t)
+  const folder = temporaryFolder(t)
   const killed = createServer()
   await new Promise<void>((done) => killed.listen(join(folder, 'own'), done))
   linkSync(join(folder, 'own'), join(folder, 'lock'))

@@ -2,15 +2,13 @@
  * A witness for tests, with a folder of its own.
  */
 
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import type { Test } from 'tap'
 import { WitnessClient } from '#lib/arbiter/witness/client.js'
 import { witnessFiles } from '#lib/arbiter/witness/files.js'
 import { Witness, type WitnessEvent, type WitnessPair } from '#lib/arbiter/witness/witness.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { millis } from '#lib/util/branded.js'
+import { temporaryFolder } from '../../support/folder.js'
 
 export const secret = 'correct horse battery staple'
 
@@ -22,19 +20,13 @@ export interface TestWitness {
   close(): Promise<void>
 }
 
-export function folderOf(t: Test): string {
-  const folder = mkdtempSync(join(tmpdir(), 'hp-witness-'))
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
-  return folder
-}
-
 /** Listens on loopback, on `port` or on one that the system chooses. */
 export async function openWitness(
   t: Test,
   pairs: readonly WitnessPair[],
   given: { readonly folder?: string; readonly port?: number } = {},
 ): Promise<TestWitness> {
-  const folder = given.folder ?? folderOf(t)
+  const folder = given.folder ?? temporaryFolder(t)
   const events: WitnessEvent[] = []
   const parts = { clock: systemClock, files: witnessFiles, folder, pairs }
   const witness = new Witness({ ...parts, onEvent: (event) => events.push(event) })

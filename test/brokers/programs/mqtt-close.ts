@@ -2,7 +2,7 @@
 
 import { openMember } from 'hotpair'
 import { mqtt } from 'hotpair/mqtt'
-import { eventually } from '../../member/support.js'
+import { eventually } from '../../support/timing.js'
 
 const { options, section, away } = JSON.parse(process.argv[2])
 const app = {

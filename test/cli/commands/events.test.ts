@@ -4,7 +4,7 @@ import t from 'tap'
 import { type EventClient, follow } from '#lib/cli/commands/events.js'
 import type { EntryStream } from '#lib/operator/client.js'
 import type { Entry } from '#lib/operator/event-log.js'
-import { eventually } from '../../member/support.js'
+import { eventually } from '../../support/timing.js'
 import { night, primary } from '../statuses.js'
 
 /** A member at one moment: what it streams, or why it does not answer. */

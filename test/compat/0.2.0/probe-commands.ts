@@ -4,10 +4,10 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { connect, connectPartitions } from 'hotpair/client'
 import { freePorts } from '../../../examples/demo/ports.js'
-import { eventually } from '../../member/support.js'
 import { token } from '../../operator/support.js'
 import { selfSigned } from '../../peer/authority.js'
 import { start } from '../../support/processes.js'
+import { aloneTiming, eventually } from '../../support/timing.js'
 import { facts, recordCommand, recordErrorCode, recordProperties, recordShape } from '../facts.js'
 import { freeAddress, freeMembers, jsonLines, secret, writeJson } from '../support.js'
 import { shopModule } from './support.js'
@@ -48,7 +48,7 @@ export async function onePartition(t) {
   const at = (offset) => `127.0.0.1:${port + offset}`
   // 127.1 and 127.0.1 are other names of 127.0.0.1.
   const layout = { name: 'shop', partitions: 1, hosts: { h1: '127.0.0.1', h2: '127.1' }, port }
-  const common = { arbiter: 'none', secretFile, windowMs: 300, startWindowMs: 300 }
+  const common = { arbiter: 'none', secretFile, ...aloneTiming }
   const ofMember = writeJson('one.json', {
     ...common,
     pair: 'shop-0of1',

@@ -6,7 +6,7 @@ import { envelopeOf, mqtt } from 'hotpair/mqtt'
 import { nats } from 'hotpair/nats'
 import { defineService, openService } from 'hotpair/service'
 import { simulatePair, simulateService } from 'hotpair/testing'
-import { open, soon } from '../../member/support.js'
+import { open, startAlone } from '../../member/support.js'
 import { selfSigned } from '../../peer/authority.js'
 import { facts, recordErrorCode, recordFaults, recordProperties, untilFact } from '../facts.js'
 import { freeMembers } from '../support.js'
@@ -116,7 +116,7 @@ export async function memberMethods(t) {
   const options = { pair: 'plain', member: 'a', members: await freeMembers(), arbiter: 'none' }
   const member = await open(t, { ...options, app })
   recordFaults(member)
-  await soon(member.until('primary'), 'a is primary')
+  await startAlone(member)
   await member.receive(Buffer.of(1), { source: 's', seq: 4 }, { forward: true })
   await member.receive(Buffer.of(2), { source: 's', seq: 4 })
   facts.add(`position = ${member.position('s')} ${member.position('other')}`)

@@ -7,8 +7,8 @@ import { CallError } from 'hotpair'
 import { connect } from 'hotpair/client'
 import { OperatorClient, serveOperator } from 'hotpair/operator'
 import { defineService, openService, validated } from 'hotpair/service'
-import { eventually, soon } from '../../member/support.js'
 import { token } from '../../operator/support.js'
+import { aloneTiming, eventually, soon } from '../../support/timing.js'
 import {
   commonOptions,
   facts,
@@ -238,7 +238,7 @@ async function restore(t, options) {
     `restore x.hotpair --config ${config({ pair: 'other' })}`,
   )
   await recordCommand(t, 'restore', `restore x.hotpair --config ${config()} --json`)
-  const server = await openService(service, { ...options, windowMs: 300, startWindowMs: 300 })
+  const server = await openService(service, { ...options, ...aloneTiming })
   t.teardown(() => server.close())
   let isWaiting = false
   recordFaults(server.member).on('fault', ({ error }) => {

@@ -2,7 +2,7 @@
 
 import { connect } from 'node:net'
 import { decode, encode } from '@msgpack/msgpack'
-import { eventually } from '../../member/support.js'
+import { eventually } from '../../support/timing.js'
 
 const requests = { hello: 0, open: 1, calls: 2, poll: 5 }
 const statusResponse = 0

@@ -6,9 +6,8 @@ import { partitionOf } from 'hotpair/client'
 import { openService } from 'hotpair/service'
 import t from 'tap'
 import { freePorts } from '../../../examples/demo/ports.js'
-import { eventually } from '../../member/support.js'
-import { until } from '../../operator/support.js'
-import { patient, start } from '../../support/processes.js'
+import { start } from '../../support/processes.js'
+import { eventually, timing } from '../../support/timing.js'
 import {
   copyPrivate,
   enterScratchFolder,
@@ -20,7 +19,6 @@ import {
 import { RawClient } from './raw-client.js'
 import { outcomeOf, plain, release, shop, shopModule } from './support.js'
 
-t.setTimeout(300_000)
 enterScratchFolder()
 copyPrivate(`${release}data`, '.')
 
@@ -36,7 +34,7 @@ async function openOn(t, folders, pair = 'Läden 7') {
   const open = async (member) => {
     const storage = { folder: resolve(folders[member]), sync: 'always' }
     const options = { pair, member, members, arbiter: 'none', storage, listen: listen[member] }
-    const server = await openService(service, { ...options, ...patient })
+    const server = await openService(service, { ...options, ...timing })
     t.teardown(() => server.close())
     server.member.on('fault', ({ error }) => faults.push(error.code))
     return server
@@ -52,10 +50,9 @@ async function openOn(t, folders, pair = 'Läden 7') {
 /** Checks the state, and the first `keys` idempotency keys and `rung` timers. */
 async function assertContent(t, servers, { state, keys, rung }) {
   const [server] = servers
-  await until(
-    () => server.query('all'),
-    (found) => found.rung.length >= rung,
-  )
+  await eventually(() => server.query('all'), 'the timers fire', {
+    accept: (found) => found.rung.length >= rung,
+  })
   for (const { name, args, key, first } of expected.keys.slice(0, keys)) {
     const call = (given) => outcomeOf(server.call(name, given, { idempotencyKey: key }))
     t.strictSame(await call(args), first, `the key ${key} keeps its reply`)

@@ -2,9 +2,9 @@
 
 import { readdirSync } from 'node:fs'
 import type { Test } from 'tap'
-import { eventually } from '../../member/support.js'
 import { selfSigned } from '../../peer/authority.js'
-import { hotpair, patient, start } from '../../support/processes.js'
+import { hotpair, start } from '../../support/processes.js'
+import { eventually, timing } from '../../support/timing.js'
 import { facts, recordMetrics, recordShape } from '../facts.js'
 import { freeMembers, jsonLines, secret, writeJson } from '../support.js'
 import { bank, changedBank, recordValue, token, writeText } from './support.js'
@@ -39,7 +39,7 @@ export async function runningPair(t: Test): Promise<void> {
       pair: 'bank',
       members,
       arbiter: 'none',
-      ...patient,
+      ...timing,
       warmup: false,
       secretFile: [writeText('secret', secret), writeText('secret-2', `${secret}-2`)],
       storage: { folder: { a: 'a', b: 'b' }, sync: 'always' },

@@ -6,8 +6,8 @@ import { nats } from 'hotpair/nats'
 import { defineService, openService } from 'hotpair/service'
 import { simulatePair, simulateService } from 'hotpair/testing'
 import type { Test } from 'tap'
-import { eventually, open } from '../../member/support.js'
-import { patient } from '../../support/processes.js'
+import { open } from '../../member/support.js'
+import { eventually, timing } from '../../support/timing.js'
 import { facts, recordErrorCode, recordProperties, recordShape } from '../facts.js'
 import { freeMembers } from '../support.js'
 import { counter, outcomeOf, recordValue, token, writeText } from './support.js'
@@ -198,7 +198,7 @@ export async function batches(t: Test): Promise<void> {
         member,
         members,
         arbiter: 'none',
-        ...patient,
+        ...timing,
         warmup: false,
         batchOutputs: true,
         inFlight,

@@ -6,9 +6,8 @@ import { serveOperator, serveProbes } from 'hotpair/operator'
 import { defineService, openService } from 'hotpair/service'
 import * as web from 'hotpair/web'
 import type { Test } from 'tap'
-import { eventually } from '../../member/support.js'
-import { patient } from '../../support/processes.js'
 import { serve } from '../../service/http-support.js'
+import { eventually, timing } from '../../support/timing.js'
 import {
   facts,
   recordErrorCode,
@@ -49,7 +48,7 @@ export async function servedPair(t: Test): Promise<void> {
       member,
       members,
       arbiter: 'none',
-      ...patient,
+      ...timing,
       warmup: false,
       listen: listen[member],
       http: http[member],

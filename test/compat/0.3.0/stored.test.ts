@@ -5,9 +5,8 @@ import { resolve } from 'node:path'
 import { connect, connectPartitions } from 'hotpair/client'
 import t, { type Test } from 'tap'
 import { freePorts } from '../../../examples/demo/ports.js'
-import { eventually } from '../../member/support.js'
-import { until } from '../../operator/support.js'
 import { hotpair, type Running, start } from '../../support/processes.js'
+import { eventually, timing } from '../../support/timing.js'
 import { plain } from '../0.2.0/support.js'
 import {
   copyPrivate,
@@ -19,7 +18,6 @@ import {
 } from '../support.js'
 import { bank, changedBank, outcomeOf, readEvents, release, token, tokenOf } from './support.js'
 
-t.setTimeout(300_000)
 enterScratchFolder()
 copyPrivate(`${release}data`, '.')
 
@@ -45,7 +43,7 @@ async function openSite(t: Test, folders: Partial<typeof everything>): Promise<S
   const site: Site = {
     PAIR_SECRET: ` ${secret}\n`,
     CLIENT_TOKEN: token,
-    WINDOW_MS: '4000',
+    WINDOW_MS: String(timing.windowMs),
     WARMUP: 'false',
   }
   for (const key of 'MEMBER_A MEMBER_B LISTEN_A LISTEN_B HTTP_A HTTP_B WITNESS_ADDRESS'.split(' '))
@@ -87,7 +85,9 @@ async function assertContent(
   for (const { caller, order, key } of pending)
     settled[order.id] = { times: 1, order, caller, outcome: { $Map: [[order.id, key]] } }
   const all = () => clients.ann.query('all').then(plain)
-  await until(all, (state) => Object.keys(settled).every((id) => id in state.settled))
+  await eventually(all, 'the effects settle', {
+    accept: (state) => Object.keys(settled).every((id) => id in state.settled),
+  })
   const retry = ({ caller, name, args, key }) =>
     outcomeOf(
       clients[caller].call(name.replace('credit', 'deposit'), args, { idempotencyKey: key }),

@@ -6,9 +6,9 @@
 import { execFile, spawnSync } from 'node:child_process'
 import fs from 'node:fs'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { eventually } from '../../support/timing.js'
 
 /** `.ci/install-tools full` installs these. */
 export const tools = '/opt/hotpair-kubernetes/bin'
@@ -57,15 +57,5 @@ export async function sh(script: string): Promise<string> {
 export const quote = (word: unknown) => `'${String(word).replaceAll("'", `'\\''`)}'`
 
 /** Polls until `condition` gives a truthy value. An error counts as false. */
-export async function until(what: string, condition: () => unknown) {
-  let failure: unknown
-  for (const end = Date.now() + 180_000; Date.now() < end; await sleep(200)) {
-    try {
-      const value = await condition()
-      if (value) return value
-    } catch (error) {
-      failure = error
-    }
-  }
-  throw new Error(`timed out waiting until ${what}`, { cause: failure })
-}
+export const until = (what: string, condition: () => unknown) =>
+  eventually(condition, what, { retryErrors: true, intervalMs: 200, timeoutMs: 180_000 })

@@ -9,8 +9,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { MemberId } from 'hotpair'
 import type { Random } from '../../../examples/demo/random.js'
 import type { Namespaces } from '../../process/netns/namespaces.js'
+import { peerOf } from '../../support/process-pair.js'
 import { isNetworkFaultName, type NetworkFaultName, networkFaults } from '../faults.js'
-import { peerOf, type ServicePair } from './cluster.js'
+import type { Cluster } from './cluster.js'
 
 /** One fault of a round. */
 export interface Step {
@@ -123,7 +124,7 @@ export function mayCrashLastCopy({ steps }: Round): boolean {
 }
 
 export interface InjectorParts {
-  readonly pair: ServicePair
+  readonly pair: Cluster
   readonly network: Namespaces | undefined
   readonly primary: MemberId
   readonly log: (text: string) => void

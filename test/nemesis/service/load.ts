@@ -1,13 +1,13 @@
 /** The clients of a run with `--service`. They call at a steady rate and record every outcome. */
 
 import { setMaxListeners } from 'node:events'
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { MemberId } from 'hotpair'
 import { type Client, connect } from 'hotpair/client'
 import type { Random } from '../../../examples/demo/random.js'
 import { Records } from '../../service/ledger.js'
+import { eventually } from '../../support/timing.js'
+import type { Cluster } from './cluster.js'
 import type { Operation } from './judge.js'
-import type { ServicePair } from './cluster.js'
 
 /**
  * The members that each client knows. A client that knows one member keeps calling a replaced
@@ -49,7 +49,7 @@ export class Load {
   }
 
   /** Connects, and makes `rate` calls and queries a second. */
-  async start(pair: ServicePair, rate: number, signal: AbortSignal): Promise<void> {
+  async start(pair: Cluster, rate: number, signal: AbortSignal): Promise<void> {
     for (const members of knownMembers) {
       const client = await connect({ ...pair.accessTo(members), timeoutMs: Infinity, signal })
       this.#callers.push({ client, pending: 0, answeredFrom: 0 })
@@ -67,7 +67,7 @@ export class Load {
   async untilAnswered(signal: AbortSignal): Promise<void> {
     const now = performance.now()
     const isAnswered = ({ answeredFrom }: Caller) => answeredFrom > now
-    while (!this.#callers.every(isAnswered)) await sleep(tickMs, undefined, { signal })
+    await eventually(() => this.#callers.every(isAnswered), 'each client is answered', { signal })
   }
 
   /** The longest time without any answer since the last call of this method. */
@@ -80,17 +80,15 @@ export class Load {
   /** Stops calling, waits for the pending answers and events, and returns the final list. */
   async finish(signal: AbortSignal): Promise<string[]> {
     clearInterval(this.#timer)
-    while (this.#callers.some(({ pending }) => pending > 0)) {
-      await sleep(tickMs, undefined, { signal })
-    }
+    const isIdle = ({ pending }: Caller) => pending === 0
+    await eventually(() => this.#callers.every(isIdle), 'no call is pending', { signal })
     let ids: string[] = []
     for (let length = -1; length < ids.length; ) {
       length = ids.length
       ids = ids.concat(await this.#reader.query('page', length, { signal }))
     }
-    while (this.eventsError === undefined && this.events.at(-1) !== ids.at(-1)) {
-      await sleep(tickMs, undefined, { signal })
-    }
+    const hasEvents = () => this.eventsError !== undefined || this.events.at(-1) === ids.at(-1)
+    await eventually(hasEvents, 'the subscriber has caught up', { signal })
     return ids
   }
 

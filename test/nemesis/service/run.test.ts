@@ -4,8 +4,6 @@ import t from 'tap'
 import { nemesis } from '../command.js'
 import { serviceFaults } from './faults.js'
 
-t.setTimeout(300_000)
-
 t.test('no answered call is lost', { timeout: 300_000 }, async (t) => {
   // A stall on a busy machine may cause a takeover, which is harmless: only calls are judged.
   // The seed begins with a kill of both, and then overlaps clean stops with a pause.

@@ -10,11 +10,12 @@ import type { MemberId } from 'hotpair'
 import { createRandom } from '../../../examples/demo/random.js'
 import { type Print, Timeline } from '../../../examples/demo/timeline.js'
 import { Namespaces } from '../../process/netns/namespaces.js'
+import { peerOf } from '../../support/process-pair.js'
 import { defaultWindowMs, type FaultResult, type NemesisSettings, type Outcome } from '../run.js'
+import { Cluster } from './cluster.js'
 import { Injector, mayCrashLastCopy, type Round, schedule } from './faults.js'
 import { type Judgement, judge, type LossWindow } from './judge.js'
 import { Load } from './load.js'
-import { peerOf, ServicePair } from './cluster.js'
 
 /** Limits each wait, beyond the planned length of the faults. Generous, for a busy machine. */
 const timeoutMs = 60_000
@@ -56,14 +57,14 @@ class ServiceNemesis {
   readonly #settings: NemesisSettings
   readonly #parts: Parts
   readonly #windowMs: number
-  readonly #pair: ServicePair
+  readonly #pair: Cluster
   readonly #load: Load
 
   constructor(settings: NemesisSettings, parts: Parts) {
     this.#settings = settings
     this.#parts = parts
     this.#windowMs = settings.windowMs ?? defaultWindowMs
-    this.#pair = new ServicePair({ ...settings, ...parts, windowMs: this.#windowMs })
+    this.#pair = new Cluster({ ...settings, ...parts, windowMs: this.#windowMs })
     // A generator of its own, so that the number of calls does not affect the schedule.
     this.#load = new Load(createRandom(settings.seed + 1))
   }

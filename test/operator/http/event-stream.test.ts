@@ -9,8 +9,8 @@ import t, { type Test } from 'tap'
 import { EventLog, maxEntries } from '#lib/operator/event-log.js'
 import { streamEvents } from '#lib/operator/http/streams.js'
 import { millis } from '#lib/util/branded.js'
-import { eventually, soon } from '../../member/support.js'
 import { HandClock } from '../../peer/hand-clock.js'
+import { eventually, soon } from '../../support/timing.js'
 
 /** More than the system holds for a connection on loopback, if each entry has so much. */
 const long = 'x'.repeat(20_000)

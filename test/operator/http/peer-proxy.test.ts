@@ -4,7 +4,8 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { type Entry, type PairStatus, serveOperator } from 'hotpair/operator'
 import t from 'tap'
-import { echo, eventually, open, optionsOf, portsOfPair, soon } from '../../member/support.js'
+import { echo, open, optionsOf, portsOfPair } from '../../member/support.js'
+import { eventually, soon } from '../../support/timing.js'
 import { answerOf, ask, openServedPair } from '../support.js'
 
 t.test('a member returns the events and the address of its peer', async (t) => {

@@ -1,5 +1,3 @@
-/** The HTTP routes: health checks, status, events, switchovers and invalid requests. */
-
 import {
   type Entry,
   type Logger,
@@ -8,16 +6,9 @@ import {
   serveOperator,
 } from 'hotpair/operator'
 import t from 'tap'
-import {
-  codeOf,
-  echo,
-  eventually,
-  open,
-  optionsOf,
-  portsOfPair,
-  soon,
-} from '../../member/support.js'
-import { answerOf, ask, openServedPair, post, statusOfBoth, until } from '../support.js'
+import { codeOf, echo, open, optionsOf, portsOfPair } from '../../member/support.js'
+import { eventually, soon } from '../../support/timing.js'
+import { answerOf, ask, openServedPair, post, statusOfBoth } from '../support.js'
 
 t.test('health checks return the role', async (t) => {
   const { a, b, first, second } = await openServedPair(t)
@@ -76,9 +67,10 @@ t.test('the status shows both members, each as it sees itself', async (t) => {
   await a.close()
   // The peer's status is cached for 200 ms, and a request may be delayed.
   const refused = /^127\.0\.0\.1:\d+ is unreachable: connection refused$/
-  const alone = await until(
+  const alone = await eventually(
     () => answerOf<PairStatus>(ask(b, '/status')),
-    ({ members }) => 'unseen' in members.a && refused.test(members.a.unseen),
+    'a is unreachable',
+    { accept: ({ members }) => 'unseen' in members.a && refused.test(members.a.unseen) },
   )
   t.match(alone.members.b, { role: 'standby' })
 })

@@ -5,7 +5,8 @@ import { EventLog } from '#lib/operator/event-log.js'
 import { SwitchoverHandler } from '#lib/operator/http/switchover.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { instant } from '#lib/util/branded.js'
-import { echo, openPair, soon } from '../../member/support.js'
+import { echo, openPair } from '../../member/support.js'
+import { soon } from '../../support/timing.js'
 
 t.test('a late answer makes the silence no longer', async (t) => {
   const { first } = await openPair(t, echo)

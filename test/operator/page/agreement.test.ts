@@ -3,90 +3,33 @@
  * and `events`, and the page must agree. The members are real processes and receive real signals.
  */
 
-import { type ChildProcess, spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
-import { type Entry, isSeen, OperatorClient, type PairStatus } from 'hotpair/operator'
+import { type Entry, isSeen, type PairStatus } from 'hotpair/operator'
 import type { Page } from 'playwright-core'
 import t, { type Test } from 'tap'
-import { freePorts } from '../../../examples/demo/ports.js'
-import { deadlineMs } from '../../member/support.js'
+import { ProcessPair } from '../../support/process-pair.js'
 import { hotpair } from '../../support/processes.js'
-import type { Surroundings } from '../../process/programs/served.js'
-import { until } from '../support.js'
-import { openBrowser, openPage, whyNoBrowser } from './browser.js'
+import { eventually, shortTiming } from '../../support/timing.js'
+import { openBrowser, openPage, waitForRole, whyNoBrowser } from './browser.js'
 
-process.env['NODE_OPTIONS'] = ''
 const skip = whyNoBrowser()
-t.setTimeout(300_000)
 
-const program = fileURLToPath(new URL('../../process/programs/served.js', import.meta.url))
+const program = fileURLToPath(new URL('../../process/programs/idle.js', import.meta.url))
 const names = ['a', 'b'] as const
 type Name = (typeof names)[number]
 
-class Pair {
-  readonly #t: Test
-  readonly #first: number
-  readonly #children = new Map<Name, ChildProcess>()
+const urlOf = (pair: ProcessPair, name: Name) => `http://${pair.operator[name]}`
 
-  constructor(t: Test, first: number) {
-    this.#t = t
-    this.#first = first
-    t.teardown(() => {
-      for (const child of this.#children.values()) child.kill('SIGKILL')
-    })
-  }
-
-  /** The URL of a member's operator server. */
-  url(member: Name): string {
-    return `http://127.0.0.1:${this.#first + (member === 'a' ? 4 : 5)}`
-  }
-
-  client(member: Name): OperatorClient {
-    return new OperatorClient(new URL(this.url(member)))
-  }
-
-  start(member: Name): void {
-    const first = this.#first
-    const surroundings: Surroundings = {
-      options: {
-        pair: 'line-4',
-        member,
-        arbiter: 'none',
-        members: { a: `127.0.0.1:${first}`, b: `127.0.0.1:${first + 2}` },
-        // Beside a browser a member may wait for a processor: that is no death.
-        heartbeatMs: 100,
-        windowMs: 2_000,
-        hangAfterMs: 2_000,
-        startWindowMs: 2_000,
-      },
-      operator: {
-        listen: new URL(this.url(member)).host,
-        peer: this.url(member === 'a' ? 'b' : 'a'),
-      },
-    }
-    this.#children.set(member, spawn(process.execPath, [program, JSON.stringify(surroundings)]))
-  }
-
-  signal(member: Name, signal: NodeJS.Signals): void {
-    this.#children.get(member)?.kill(signal)
-  }
-
-  /** Resolves when every running member reports these roles and the pair has settled. */
-  async comesTo(roles: Readonly<Record<Name, string>>): Promise<void> {
-    const there = names.filter((name) => roles[name] !== 'unseen')
-    const isThere = ({ members, outlook }: PairStatus) =>
-      names.every((name) => roleOf(members[name]) === roles[name]) &&
-      (there.length === 1 || outlook.state === 'ok')
-    for (const name of there) {
-      const ask = () =>
-        this.client(name)
-          .status()
-          .catch(() => undefined)
-      await until(ask, (pair) => pair !== undefined && isThere(pair))
-    }
-    this.#t.comment(`a is ${roles.a}, b is ${roles.b}`)
-  }
+/** Resolves when every running member reports these roles and the pair has settled. */
+async function untilRoles(pair: ProcessPair, roles: Readonly<Record<Name, string>>): Promise<void> {
+  const there = names.filter((name) => roles[name] !== 'unseen')
+  const accept = ({ members, outlook }: PairStatus) =>
+    names.every((name) => roleOf(members[name]) === roles[name]) &&
+    (there.length === 1 || outlook.state === 'ok')
+  const options = { accept, retryErrors: true, intervalMs: 200 }
+  for (const name of there)
+    await eventually(() => pair.client(name).status(), JSON.stringify(roles), options)
 }
 
 const roleOf = (status: PairStatus['members']['a']) => (isSeen(status) ? status.role : 'unseen')
@@ -114,20 +57,19 @@ class Comparison {
  * Retries until all views agree. The pair may change between two requests, and a briefly stalled
  * member is reported as unreachable; such differences vanish in the next pass.
  */
-async function agree(t: Test, pair: Pair, page: Page, there: readonly Name[]): Promise<void> {
-  const end = Date.now() + deadlineMs
-  for (;;) {
-    const { differences } = await compareViews(t, pair, page, there)
-    if (differences.length === 0 || Date.now() > end) {
-      return void t.same(differences, [], 'all views agree')
-    }
-    t.comment(`looking again: ${differences.join('; ')}`)
-  }
+async function agree(
+  t: Test,
+  pair: ProcessPair,
+  page: Page,
+  there: readonly Name[],
+): Promise<void> {
+  const compare = async () => (await compareViews(t, pair, page, there)).differences
+  await t.resolves(eventually(compare, 'all views agree', { accept: ({ length }) => length === 0 }))
 }
 
 async function compareViews(
   t: Test,
-  pair: Pair,
+  pair: ProcessPair,
   page: Page,
   there: readonly Name[],
 ): Promise<Comparison> {
@@ -149,7 +91,7 @@ async function compareViews(
     const own = reported.members[name]
     if (!isSeen(own)) throw new Error(`${name} does not see itself`)
     const { role, epoch, readiness, counts } = own
-    const metrics = await (await fetch(`${pair.url(name)}/metrics`)).text()
+    const metrics = await (await fetch(`${urlOf(pair, name)}/metrics`)).text()
     comparison.same(metric(metrics, `role{role="${role}"}`), 1, `${name}: the metric of its role`)
     comparison.same(metric(metrics, 'epoch'), epoch, `${name}: the epoch metric`)
     comparison.same(
@@ -175,7 +117,7 @@ async function compareViews(
     )
     const sum = counted.reduce((sum, count) => sum + count)
     comparison.same(sum, takeovers, `${name}: takeovers`)
-    const { out: lines } = await hotpair(t, ['events', pair.url(name), '--json'])
+    const { out: lines } = await hotpair(t, ['events', urlOf(pair, name), '--json'])
     const listed = lines.trimEnd().split('\n')
     comparison.same(
       listed.slice(0, events.length).map((line) => JSON.parse(line)),
@@ -184,7 +126,7 @@ async function compareViews(
     )
   }
 
-  const urls = there.map((name) => pair.url(name))
+  const urls = there.map((name) => urlOf(pair, name))
   const { code, out } = await hotpair(t, ['status', ...urls, '--json'])
   const shown = JSON.parse(out)
   comparison.same(shown.state, outlook.state, 'hotpair status')
@@ -202,49 +144,40 @@ async function compareViews(
 }
 
 t.test('all views agree after each fault', { skip }, async (t) => {
-  const pair = new Pair(t, await freePorts(6, []))
+  const pair = await ProcessPair.create(t, program, { ...shortTiming, operator: {} })
+  const signal = (name: Name, signal: NodeJS.Signals) => pair.running[name].child.kill(signal)
   const browser = await openBrowser()
   t.teardown(() => browser.close())
   pair.start('a')
-  await pair.comesTo({ a: 'primary', b: 'unseen' })
+  await untilRoles(pair, { a: 'primary', b: 'unseen' })
   pair.start('b')
-  await pair.comesTo({ a: 'primary', b: 'standby' })
-  const page = await openPage(t, browser, pair.url('b'))
+  await untilRoles(pair, { a: 'primary', b: 'standby' })
+  const page = await openPage(t, browser, urlOf(pair, 'b'))
 
-  const scenes: readonly (readonly [string, () => Promise<void>, Record<Name, string>])[] = [
+  const scenes: readonly (readonly [string, () => unknown, Record<Name, string>])[] = [
     ['at the start', async () => {}, { a: 'primary', b: 'standby' }],
-    ['a switchover', async () => pair.signal('a', 'SIGUSR2'), { a: 'standby', b: 'primary' }],
-    [
-      'the standby is killed',
-      async () => pair.signal('a', 'SIGKILL'),
-      { a: 'unseen', b: 'primary' },
-    ],
-    ['it is started again', async () => pair.start('a'), { a: 'standby', b: 'primary' }],
+    ['a switchover', () => signal('a', 'SIGUSR2'), { a: 'standby', b: 'primary' }],
+    ['the standby is killed', () => signal('a', 'SIGKILL'), { a: 'unseen', b: 'primary' }],
+    ['it is started again', () => pair.start('a'), { a: 'standby', b: 'primary' }],
     [
       'the primary hangs, and comes back',
       async () => {
-        pair.signal('b', 'SIGSTOP')
-        await pair.comesTo({ a: 'primary', b: 'unseen' })
-        pair.signal('b', 'SIGCONT')
+        signal('b', 'SIGSTOP')
+        await untilRoles(pair, { a: 'primary', b: 'unseen' })
+        signal('b', 'SIGCONT')
       },
       { a: 'primary', b: 'standby' },
     ],
-    [
-      'the primary is killed',
-      async () => pair.signal('a', 'SIGKILL'),
-      { a: 'unseen', b: 'primary' },
-    ],
-    ['it is started again too', async () => pair.start('a'), { a: 'standby', b: 'primary' }],
-    [
-      'the primary is closed',
-      async () => pair.signal('b', 'SIGTERM'),
-      { a: 'primary', b: 'unseen' },
-    ],
+    ['the primary is killed', () => signal('a', 'SIGKILL'), { a: 'unseen', b: 'primary' }],
+    ['it is started again too', () => pair.start('a'), { a: 'standby', b: 'primary' }],
+    ['the primary is closed', () => signal('b', 'SIGTERM'), { a: 'primary', b: 'unseen' }],
   ]
   for (const [name, happens, roles] of scenes) {
     await t.test(name, async (t) => {
       await happens()
-      await pair.comesTo({ a: roles['a'], b: roles['b'] })
+      await untilRoles(pair, roles)
+      // The page lags behind, and each comparison starts three commands.
+      for (const name of names) await waitForRole(page, name, roles[name])
       await agree(
         t,
         pair,

@@ -12,8 +12,6 @@ import {
   whyNoBrowser,
 } from './browser.js'
 
-t.setTimeout(300_000)
-
 t.test('contact', { skip: whyNoBrowser() }, async (t) => {
   const browser: Browser = await openBrowser()
   t.teardown(() => browser.close())

@@ -6,8 +6,6 @@ import { night, pairOf, service } from '../../cli/statuses.js'
 import { openServedPair } from '../support.js'
 import { openBrowser, openPage, waitForText, whyNoBrowser } from './browser.js'
 
-t.setTimeout(300_000)
-
 t.test('member cards', { skip: whyNoBrowser() }, async (t) => {
   const browser = await openBrowser()
   t.teardown(() => browser.close())

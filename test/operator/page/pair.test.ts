@@ -10,6 +10,7 @@ import type { RunResult } from '../../../examples/demo/judge.js'
 import { flights, loadRecords } from '../../../examples/demo/records.js'
 import { run } from '../../../examples/demo/run.js'
 import { type ServedPair, slowPace } from '../../../examples/demo/serving.js'
+import { timing } from '../../support/timing.js'
 import {
   openBrowser,
   openPage,
@@ -22,7 +23,6 @@ import {
 // Members are processes of their own: what the test runner loads into its children is not theirs.
 process.env['NODE_OPTIONS'] = ''
 const skip = whyNoBrowser()
-t.setTimeout(300_000)
 
 interface Show extends ServedPair {
   /** Ends the stream and has it judged. */
@@ -40,7 +40,7 @@ async function openShow(log: string[], signal: AbortSignal): Promise<Show> {
     while (!enough.signal.aborted) await sleep(20, undefined, { signal })
   }
   // Beside a browser on two processors a member may stand still for a second: that is no death.
-  const times = { heartbeatMs: 100, windowMs: 5_000, hangAfterMs: 10_000 }
+  const times = { heartbeatMs: 100, windowMs: timing.windowMs, hangAfterMs: 10_000 }
   const stream = { records: loadRecords(flights()), expected: undefined, rate: 50, seed: 1 }
   const settings = { ...stream, ...times, faults: [], pace: slowPace, serving: { until } }
   const running = run(settings, (line) => log.push(line), signal)

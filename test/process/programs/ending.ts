@@ -9,6 +9,7 @@
 
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads'
 import { type App, type Member, openMember } from 'hotpair'
+import { timing } from '../../support/timing.js'
 
 const [, , stage = '', ending = '', port = ''] = isMainThread ? process.argv : workerData
 
@@ -36,8 +37,7 @@ const app: App<Ballast> = {
 function open(member: 'a' | 'b'): Promise<Member<Ballast>> {
   const first = Number(port)
   const members = { a: `127.0.0.1:${first}`, b: `127.0.0.1:${first + 2}` }
-  const times = { heartbeatMs: 20, windowMs: 1_500, startWindowMs: 1_500 }
-  return openMember({ pair: 'ending', member, members, arbiter: 'none', ...times, app })
+  return openMember({ pair: 'ending', member, members, arbiter: 'none', ...timing, app })
 }
 
 function ready(...members: Member<Ballast>[]): void {
@@ -75,7 +75,7 @@ function whenLoading(member: Member<Ballast>, then: () => void): void {
 async function live(): Promise<void> {
   const a = await open('a')
   if (stage === 'open') return ready(a)
-  await a.until('primary')
+  await a.force()
   void a.receive(Buffer.from('x'), { source: 's', seq: 1 })
   const b = await open('b')
   const both = () => ready(a, b)

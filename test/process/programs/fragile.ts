@@ -56,4 +56,4 @@ setInterval(() => {
   const { role, skipped, counts } = member.status()
   const count = member.read((state) => state.count)
   process.send({ role, count, skipped: skipped.length, unsent: counts.unsent })
-}, 20)
+}, 100)

@@ -80,6 +80,9 @@ async function run(options: Omit<MemberOptions<Sum>, 'app'>): Promise<void> {
       case 'switchover':
         // The `switchover` event reports the outcome.
         return void member.switchover().catch(() => {})
+      case 'force':
+        // It fails if a short start window has passed already.
+        return void member.force().catch(() => {})
       case 'delays':
         loop.enable()
         report({

@@ -16,7 +16,7 @@ export type Order =
   | { readonly type: 'litter'; readonly milliseconds: number }
   /** Every frame takes so long from now on. */
   | { readonly type: 'slow'; readonly milliseconds: number }
-  | { readonly type: 'switchover' }
+  | { readonly type: 'switchover' | 'force' }
   /** Requests the thread delays measured since the first such request. */
   | { readonly type: 'delays' }
   /** Sends garbage to the unit. */
@@ -33,7 +33,7 @@ export interface Delays {
 
 /** From a member process to the test. */
 export type Report =
-  | { readonly type: 'event'; readonly event: Told }
+  | { readonly type: 'event'; readonly event: ReportedEvent }
   /** `begunAt` is when `deliver` was called, in milliseconds since the epoch. */
   | {
       readonly type: 'output'
@@ -54,7 +54,7 @@ export type Report =
   | { readonly type: 'closed' }
 
 /** An event with its error reduced to code and message, for IPC. */
-export type Told =
+export type ReportedEvent =
   | Exclude<PairEvent, { type: 'fault' }>
   | { readonly type: 'fault'; readonly code: string; readonly message: string }
 

@@ -12,6 +12,7 @@ interface State {
 }
 
 const batch = 20
+const pauseMs = Number(process.env['PAUSE_MS'] ?? 50)
 const data = Buffer.alloc(200)
 /** What frame 30 does to the process: `block` or `kill`. */
 const poison = process.env['POISON']
@@ -58,7 +59,7 @@ export function feed(member: Member<State>): void {
       const { unwrittenFrames = 0, compactions } = member.status().storage ?? {}
       const accepted = count + batch
       say({ type: 'accepted', accepted, durable: accepted - unwrittenFrames, compactions })
-      await new Promise((resolve) => setTimeout(resolve, 5))
+      await new Promise((resolve) => setTimeout(resolve, pauseMs))
     }
   })
 }
