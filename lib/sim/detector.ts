@@ -355,8 +355,8 @@ export class SimLoopWatch {
    * primary in a later epoch. Only then may the unit kill the server.
    */
   isSuperseded(own: Uint8Array, peer: SimDetector, isGateOpen: boolean): boolean {
-    const epoch = read64(own, epochAt)
-    if (!this.isHung || epoch === 0n || this.steppedDown !== epoch || isGateOpen) return false
+    const epoch = this.isHung ? read64(own, epochAt) : 0n
+    if (epoch === 0n || this.steppedDown !== epoch || isGateOpen) return false
     const { verdict, presence } = peer
     const peerEpoch = read64(presence, epochAt)
     const isPrimary =

@@ -148,13 +148,12 @@ export class SimHeartbeat implements Heartbeat {
   }
 
   view(): HeartbeatView {
-    return {
-      ...this.#detector.view(),
+    return Object.assign(this.#detector.view(), {
       ownSeq: BigInt(this.#ownSeq),
       stallCount: this.#stallCount,
       gateLapses: this.#gate.lapses,
       steppedDownEpoch: this.#loopWatch.steppedDown,
-    }
+    })
   }
 
   announce(presence: Uint8Array): void {
@@ -373,23 +372,22 @@ export class SimHeartbeat implements Heartbeat {
 
   #sendHeartbeat(echo = this.#detector.echo): void {
     if (this.#presence === undefined || this.#isStopped || this.#isClosed) return
-    this.#options.send({ ...this.#compose(this.#presence), echo })
+    this.#options.send(this.#compose(this.#presence, undefined, echo))
   }
 
-  #compose(presence: Uint8Array, marks?: PeerMarks): SimPacket {
+  #compose(presence: Uint8Array, marks?: PeerMarks, echo = this.#detector.echo): SimPacket {
     this.#ownSeq += 1
     return {
       from: this.#options.self,
       seq: this.#ownSeq,
-      echo: this.#detector.echo,
+      echo,
       presence: this.#loopWatch.overlay(presence),
-      loopStallMs: this.#loopWatch.stallMs,
+      loopStallMs: this.#crash?.loopStallMs ?? this.#loopWatch.stallMs,
       isBusy: this.#loopWatch.isBusy,
-      frameNo: this.#loopWatch.frameNo,
+      frameNo: this.#crash?.frameNo ?? this.#loopWatch.frameNo,
       intervalMs: this.#timing.heartbeatMs,
       isGone: this.#isGone,
       marks,
-      ...this.#crash,
     }
   }
 }

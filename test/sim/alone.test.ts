@@ -4,24 +4,23 @@
  */
 
 import t from 'tap'
-import { Play } from './play.js'
+import { withApp } from './scripted.js'
 
 t.test('a sender may reuse its buffer during a state transfer', async (t) => {
   // Large enough that the transfer takes several milliseconds, during which frames queue up.
   const filler = 'x'.repeat(4_000_000)
   for (let seed = 1; seed <= 5; seed += 1) {
-    const play = new Play<{ taken: string[] }>({
+    const world = withApp<{ taken: string[] }>({
       seed,
       pieceMs: 1,
       app: () => ({
         init: () => ({ taken: [filler] }),
         process: ({ taken }, { data }) => void taken.push(String(Buffer.from(data))),
-        deliver: () => {},
       }),
     })
-    const { pair } = play
+    const { pair } = world
     pair.start('a')
-    while (pair.member('a')?.role !== 'primary') await play.run(5)
+    while (pair.member('a')?.role !== 'primary') await world.run(5)
     pair.start('b')
     const buffer = Buffer.alloc(8)
     for (let seq = 1; !pair.isPaired && seq < 20_000; seq += 1) {
@@ -32,12 +31,16 @@ t.test('a sender may reuse its buffer during a state transfer', async (t) => {
       }
       const answer = { resolve, reject: (error: Error) => t.fail(error.message) }
       pair.member('a')?.server.receive({ data: buffer, source: 's', seq, answer })
-      while (!isAccepted) await play.run(0.5)
+      while (!isAccepted) await world.run(0.5)
     }
-    await play.run(50)
+    await world.run(50)
     const [first, second] = pair.members
     t.ok(pair.isPaired, `seed ${seed}: recovered`)
-    t.strictSame(play.state(second), play.state(first), `seed ${seed}: both have read the same`)
-    t.same(play.faults, [], `seed ${seed}: no repair was needed`)
+    t.strictSame(
+      world.stateOf(second),
+      world.stateOf(first),
+      `seed ${seed}: both have read the same`,
+    )
+    t.same(world.faults, [], `seed ${seed}: no repair was needed`)
   }
 })

@@ -9,7 +9,8 @@ import { Replica } from '#lib/server/replica/replica.js'
 import type { SimMember } from '#lib/sim/member.js'
 import { openReferenceOutbox } from '#lib/sim/outbox.js'
 import { historyId, instant } from '#lib/util/branded.js'
-import { Play } from './play.js'
+import { withApp } from './scripted.js'
+import type { World } from './world.js'
 
 interface State {
   total: number
@@ -37,90 +38,84 @@ function appOf(member?: SimMember<State>): App<State> {
   }
 }
 
-async function played(digestEvery: number): Promise<Play<State>> {
-  const play = new Play<State>({ seed: 5, digestEvery, app: appOf })
-  await play.whole()
-  return play
-}
+const reportsOf = ({ faults }) =>
+  faults.map(({ id, error }) => `${id} ${error.code} ${error.message}`)
 
-async function feed(play: Play<State>, count: number, kind = ''): Promise<void> {
-  for (let fed = 0; fed < count; fed += 1) {
-    play.feed(kind)
-    await play.run(1)
-  }
+async function running(digestEvery: number, digestSliceWork?: number): Promise<World<State>> {
+  const world = withApp<State>({ seed: 5, digestEvery, digestSliceWork, app: appOf })
+  await world.pairUp()
+  return world
 }
 
 t.test('members with equal states stay paired', async (t) => {
-  const play = await played(7)
-  await feed(play, 300)
-  t.ok(play.pair.isPaired)
-  t.strictSame(play.faults, [])
+  const world = await running(7)
+  await world.workload.stream(300)
+  t.ok(world.pair.isPaired)
+  t.strictSame(world.faults, [])
 })
 
 t.test(
   'a divergence is detected within digestEvery frames, and its frame is reported',
   async (t) => {
-    const play = await played(10)
-    await feed(play, 95)
-    const standby = play.pair.members.find(({ role }) => role === 'standby')
-    await feed(play, 1, 'wild')
-    await feed(play, 20)
-    const [fault] = play.faults
+    const world = await running(10)
+    await world.workload.stream(95)
+    const standby = world.pair.members.find(({ role }) => role === 'standby')
+    await world.workload.stream(1, 1, 'wild')
+    await world.workload.stream(20)
+    const [fault] = reportsOf(world)
     t.match(fault, new RegExp(`^${standby?.id} ERR_HOTPAIR_DIVERGED`))
     const [, found = 0, equal = 0] = fault?.match(/after frame (\d+).*equal after (\d+);/) ?? []
     t.ok(Number(equal) < 96 && Number(found) >= 96, `frame 96 lies between ${equal} and ${found}`)
     t.ok(Number(found) - Number(equal) <= 10, 'digestEvery frames at most')
-    t.equal(play.faults.length, 1)
-    await play.whole()
-    await feed(play, 50)
-    t.ok(play.pair.isPaired, 'the standby has resynchronized')
-    t.equal(play.faults.length, 1, 'the transfer made the states equal')
+    t.equal(world.faults.length, 1)
+    await world.pairUp()
+    await world.workload.stream(50)
+    t.ok(world.pair.isPaired, 'the standby has resynchronized')
+    t.equal(world.faults.length, 1, 'the transfer world the states equal')
   },
 )
 
 t.test('a frame that throws triggers a comparison at once', async (t) => {
-  const play = await played(1_000)
-  await feed(play, 50)
-  await feed(play, 1, 'throws')
-  await feed(play, 5)
-  const [fault] = play.faults.filter((text) => text.includes('DIVERGED'))
+  const world = await running(1_000)
+  await world.workload.stream(50)
+  await world.workload.stream(1, 1, 'throws')
+  await world.workload.stream(5)
+  const [fault] = reportsOf(world).filter((text) => text.includes('DIVERGED'))
   t.match(fault, /after frame 51 but were equal after 0;/)
 })
 
 t.test('with digestEvery 0 nothing is compared', async (t) => {
-  const play = await played(0)
-  await feed(play, 1, 'wild')
-  await feed(play, 100)
-  t.strictSame(play.faults, [])
-  t.ok(play.pair.isPaired)
+  const world = await running(0)
+  await world.workload.stream(1, 1, 'wild')
+  await world.workload.stream(100)
+  t.strictSame(world.faults, [])
+  t.ok(world.pair.isPaired)
 })
 
 t.test('a state of many slices is compared while frames change it', async (t) => {
-  const play = new Play<State>({ seed: 5, digestEvery: 10, digestSliceWork: 8, app: appOf })
-  await play.whole()
-  await feed(play, 200)
-  t.strictSame(play.faults, [])
-  for (const { server } of play.pair.members) t.ok(server.counts.comparedAt > 150)
-  await feed(play, 1, 'wild')
-  await feed(play, 60)
-  const [, found, equal] = play.faults[0]?.match(/DIVERGED.*frame (\d+).*after (\d+);/) ?? []
+  const world = await running(10, 8)
+  await world.workload.stream(200)
+  t.strictSame(world.faults, [])
+  for (const { server } of world.pair.members) t.ok(server.counts.comparedAt > 150)
+  await world.workload.stream(1, 1, 'wild')
+  await world.workload.stream(60)
+  const [, found, equal] = reportsOf(world)[0]?.match(/DIVERGED.*frame (\d+).*after (\d+);/) ?? []
   t.ok(Number(equal) <= 200 && Number(found) > 200, `frame 201 lies in ${equal} to ${found}`)
-  await play.whole()
-  t.equal(play.faults.length, 1)
+  await world.pairUp()
+  t.equal(world.faults.length, 1)
 })
 
 t.test('a snapshot without a digest is verified by a pass, without further frames', async (t) => {
-  const play = new Play<State>({ seed: 5, digestEvery: 1_000, digestSliceWork: 4, app: appOf })
-  await play.whole()
-  await feed(play, 60)
-  const id = play.pair.primary?.id === 'a' ? 'b' : 'a'
-  play.pair.kill(id)
-  play.pair.start(id)
-  const restored = () => play.pair.member(id)?.server.current?.state
-  while (restored() === undefined) await play.run(0.1)
+  const world = await running(1_000, 4)
+  await world.workload.stream(60)
+  const id = world.pair.primary?.id === 'a' ? 'b' : 'a'
+  world.pair.kill(id)
+  world.start(id)
+  const restored = () => world.pair.member(id)?.server.current?.state
+  while (restored() === undefined) await world.run(0.1)
   restored()?.seen.set(49, { at: 0 })
-  await play.run(500)
-  t.match(play.faults, [/ERR_HOTPAIR_DIVERGED/])
+  await world.run(500)
+  t.match(reportsOf(world), [/ERR_HOTPAIR_DIVERGED/])
 })
 
 // ---- the digest of a snapshot ----

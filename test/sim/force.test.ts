@@ -4,9 +4,8 @@
  */
 
 import t from 'tap'
-import type { UntimedEvent } from '#lib/ports/runtime.js'
 import { peerOf } from '#lib/util/branded.js'
-import { Play, windowMs } from './play.js'
+import { faultsOf, windowMs, withApp } from './scripted.js'
 
 interface State {
   readonly taken: number[]
@@ -19,7 +18,7 @@ function numberIn(data: Uint8Array): number {
 /** What was accepted, and neither processed nor sent by whoever goes on. */
 async function missing(seed: number, onLoss: 'wait' | 'go') {
   const delivered = new Set<number>()
-  const play = new Play<State>({
+  const world = withApp<State>({
     ...{ seed, onLoss },
     app: () => ({
       init: () => ({ taken: [] }),
@@ -30,27 +29,23 @@ async function missing(seed: number, onLoss: 'wait' | 'go') {
       deliver: ({ data }) => void delivered.add(numberIn(data)),
     }),
   })
-  await play.whole()
-  const former = play.pair.primary?.id ?? 'a'
-  const successor = play.pair.member(peerOf(former))
-  const feed = async (count: number) => {
-    for (let fed = 0; fed < count; fed += 1) {
-      play.feed()
-      await play.run(0.1)
-    }
-  }
-  await feed(100)
-  play.pair.stall(peerOf(former), 3 * windowMs)
-  await feed(3)
-  play.pair.kill(former)
-  await play.run(4 * windowMs)
+  await world.pairUp()
+  const former = world.pair.primary?.id ?? 'a'
+  const successor = world.pair.member(peerOf(former))
+  await world.workload.stream(100, 0.1)
+  world.pair.stall(peerOf(former), 3 * windowMs)
+  await world.workload.stream(3, 0.1)
+  world.pair.kill(former)
+  await world.run(4 * windowMs)
   const { role, server, runtime } = successor ?? {}
   const lag = server?.counts.lag ?? 0
   const waited = role === 'fenced'
   if (onLoss === 'wait') runtime?.post({ type: 'force-asked' })
-  await play.run(10 * windowMs)
-  const taken = new Set(play.state(successor)?.taken)
-  const lost = [...play.accepted].filter((input) => !taken.has(input) || !delivered.has(input))
+  await world.run(10 * windowMs)
+  const taken = new Set(world.stateOf(successor)?.taken)
+  const lost = [...world.workload.accepted].filter(
+    (input) => !taken.has(input) || !delivered.has(input),
+  )
   return { waited, lag, role: successor?.role, lost, lagAfter: successor?.server.counts.lag }
 }
 
@@ -70,39 +65,39 @@ for (const onLoss of ['wait', 'go'] as const) {
 t.test('a member that was catching up continues with everything that it holds', async (t) => {
   let held = 0
   for (let seed = 1; seed <= 12; seed += 1) {
-    const play = new Play<State>({
+    const world = withApp<State>({
       ...{ seed, onLoss: 'go', pieceMs: 0.3 },
       app: () => ({
         init: () => ({ taken: [] }),
         process: (state, { data }) => void state.taken.push(numberIn(data)),
-        deliver: () => {},
       }),
     })
-    play.pair.start('a')
-    await play.run(3 * windowMs)
-    for (let fed = 0; fed < 100; fed += 1) play.feed()
-    await play.run(5)
-    play.pair.start('b')
-    const b = play.pair.member('b')
+    world.start('a')
+    await world.run(3 * windowMs)
+    for (let fed = 0; fed < 100; fed += 1) world.workload.feed()
+    await world.run(5)
+    world.start('b')
+    const b = world.pair.member('b')
     const isCatchingUp = () => b?.state.role === 'loading' && b.state.phase === 'catching-up'
     while (!isCatchingUp()) {
-      play.feed()
-      await play.run(0.1)
+      world.workload.feed()
+      await world.run(0.1)
     }
-    for (let fed = 0; fed < 5; fed += 1) play.feed()
-    await play.run(seed / 20)
+    for (let fed = 0; fed < 5; fed += 1) world.workload.feed()
+    await world.run(seed / 20)
     held += b?.server.counts.lag ?? 0
-    play.pair.kill('a')
-    await play.run(10 * windowMs)
+    world.pair.kill('a')
+    await world.run(10 * windowMs)
     t.equal(b?.role, 'primary')
-    const taken = play.state(b)?.taken ?? []
+    const taken = world.stateOf(b)?.taken ?? []
     // What it knows as taken it has: the rest is taken when it is given again.
     const last = taken.at(-1) ?? 0
     const before = taken.length
-    const again = play.again(last + 1)
-    await play.run(20)
+    const again = world.workload.lastSeq - last
+    for (let seq = last + 1; seq <= last + again; seq += 1) world.workload.feed('', seq)
+    await world.run(20)
     t.strictSame(
-      play.state(b)?.taken,
+      world.stateOf(b)?.taken,
       Array.from({ length: before + again }, (_, index) => index + 1),
       `seed ${seed}: no gap`,
     )
@@ -111,44 +106,41 @@ t.test('a member that was catching up continues with everything that it holds', 
 })
 
 t.test('a member that halted at a suspect frame can be forced past it', async (t) => {
-  const skipped: UntimedEvent[] = []
-  const play = new Play<State>({
+  const world = withApp<State>({
     ...{ seed: 3, onSuspect: 'halt' },
-    onEvent: (_, event) => void (event.type === 'skipped' && skipped.push(event)),
     app: (member) => ({
       init: () => ({ taken: [] }),
       process(state, { data }) {
         if (Buffer.from(data).toString().endsWith(':poison')) member.block()
         state.taken.push(numberIn(data))
       },
-      deliver: () => {},
     }),
   })
-  await play.whole()
-  const former = play.pair.primary?.id ?? 'a'
-  const successor = play.pair.member(peerOf(former))
-  for (let fed = 0; fed < 10; fed += 1) play.feed()
-  await play.run(20)
-  const poison = play.feed('poison')
-  for (let fed = 0; fed < 10; fed += 1) play.feed()
-  await play.run(20 * windowMs)
-  t.match(play.faults.join('\n'), 'ERR_HOTPAIR_SUSPECT')
+  await world.pairUp()
+  const former = world.pair.primary?.id ?? 'a'
+  const successor = world.pair.member(peerOf(former))
+  for (let fed = 0; fed < 10; fed += 1) world.workload.feed()
+  await world.run(20)
+  const poison = world.workload.feed('poison')
+  for (let fed = 0; fed < 10; fed += 1) world.workload.feed()
+  await world.run(20 * windowMs)
+  t.match(faultsOf(world).join('\n'), 'ERR_HOTPAIR_SUSPECT')
   t.equal(successor?.role, 'fenced')
-  play.pair.kill(former)
-  await play.run(2 * windowMs)
+  world.pair.kill(former)
+  await world.run(2 * windowMs)
   successor?.runtime.post({ type: 'force-asked' })
-  await play.run(5 * windowMs)
+  await world.run(5 * windowMs)
   t.equal(successor?.role, 'primary')
-  const taken = play.state(successor)?.taken ?? []
-  const lost = [...play.accepted].filter((input) => !taken.includes(input))
+  const taken = world.stateOf(successor)?.taken ?? []
+  const lost = [...world.workload.accepted].filter((input) => !taken.includes(input))
   t.strictSame(lost, [poison], 'only that one is left out')
-  t.match(skipped, [{ source: 's', seq: poison }], 'and it is reported')
+  t.match(world.eventsOf('skipped'), [{ source: 's', seq: poison }], 'and it is reported')
 })
 
 t.test('an output in flight is marked as a repeat even if it is renumbered', async (t) => {
   const begun: { readonly text: string; readonly history: string; readonly isRepeat: boolean }[] =
     []
-  const play = new Play<State>({
+  const world = withApp<State>({
     ...{ seed: 4, onLoss: 'go' },
     app: () => ({
       init: () => ({ taken: [] }),
@@ -160,17 +152,17 @@ t.test('an output in flight is marked as a repeat even if it is renumbered', asy
       },
     }),
   })
-  await play.whole()
-  const former = play.pair.primary?.id ?? 'a'
-  play.feed('order')
-  await play.run(5)
-  play.pair.stall(former, 3 * windowMs)
-  await play.run(10)
-  play.pair.kill(peerOf(former))
-  await play.run(20 * windowMs)
-  t.equal(play.pair.primary?.id, former, 'it continues without an operator')
-  play.feed('next')
-  await play.run(20)
+  await world.pairUp()
+  const former = world.pair.primary?.id ?? 'a'
+  world.workload.feed('order')
+  await world.run(5)
+  world.pair.stall(former, 3 * windowMs)
+  await world.run(10)
+  world.pair.kill(peerOf(former))
+  await world.run(20 * windowMs)
+  t.equal(world.pair.primary?.id, former, 'it continues without an operator')
+  world.workload.feed('next')
+  await world.run(20)
   const [first, again, next] = begun
   t.match(again, { text: first?.text, isRepeat: true })
   t.not(again?.history, first?.history, 'in a new history')

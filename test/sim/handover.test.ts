@@ -7,92 +7,71 @@
 
 import t, { type Test } from 'tap'
 import { type MemberId, peerOf } from '#lib/util/branded.js'
-import { calm, type Plan, plainOrders } from './plan.js'
-import { Stage, windowMs } from './stage.js'
-
-t.setTimeout(240_000)
+import { assertClean, paired, windowMs } from './scripted.js'
+import type { World, WorldOptions } from './world.js'
 
 const usualSteps = 8
 const deadlineMs = 5 * windowMs
 /** A slower link, so that a switchover has many moments. */
-const slow: Partial<Plan> = { linkDelayMs: 1, heartbeatDelayMs: 1, deliverMs: 1, pace: 0.5 }
+const slow: WorldOptions = { linkDelayMs: 1, heartbeatDelayMs: 1, deliverMs: 1, pace: 0.5 }
 
-/** A pair under load, with `a` as primary. */
-async function pairedStage(changes: Partial<Plan> = {}): Promise<Stage> {
-  const stage = new Stage(calm({ ...slow, sources: [plainOrders(300)], ...changes }))
-  stage.pair.start('a')
-  stage.downUntil.set('b', Number.POSITIVE_INFINITY)
-  await stage.play(3 * windowMs)
-  stage.downUntil.delete('b')
-  stage.pair.start('b')
-  while (!stage.pair.isPaired) await stage.play(stage.clock.now() + 1)
-  await stage.play(stage.clock.now() + 10)
-  return stage
-}
+const running = (changes = {}) => paired({ ...slow, inputs: 300, ...changes })
+const outcomesOf = (world: World) => world.eventsOf('switchover').map(({ outcome }) => outcome)
 
-async function finish(t: Test, stage: Stage, what: string): Promise<void> {
-  await stage.play(stage.clock.now() + 300)
-  while (!stage.isDone && stage.clock.now() < 20_000) await stage.play(stage.clock.now() + 10)
-  if (!stage.isDone) t.fail(`${what}: not all was accepted: ${stage.describe()}`)
-  await stage.heal()
-  stage.check()
-  t.same(stage.problems, [], what, stage.problems.length > 0 ? { trail: stage.trail } : {})
-}
-
-function switchOver(stage: Stage): void {
-  stage.pair.primary?.switchover(deadlineMs)
+/** Lets the fault end first. */
+async function finish(t: Test, world: World, what: string): Promise<void> {
+  await world.run(3 * windowMs)
+  await assertClean(t, world, what)
 }
 
 /** Roughly the time from the request until the former primary has the new epoch's first frame. */
 async function switchoverMs(): Promise<number> {
-  const stage = await pairedStage()
-  const begun = stage.clock.now()
-  switchOver(stage)
-  while (stage.switchovers.length === 0) await stage.play(stage.clock.now() + 1)
-  return stage.clock.now() - begun
+  const world = await running()
+  const begun = world.clock.now()
+  world.switchover(deadlineMs)
+  while (outcomesOf(world).length === 0) await world.run(1)
+  return world.clock.now() - begun
 }
 
-/** Does something at each step of a switchover, then looks whether all is as it must be. */
+const durationMs = await switchoverMs()
+
+/** Injects a fault at each step of a switchover. Resolves with the outcomes. */
 async function atEachStep(
   t: Test,
   what: string,
-  inject: (stage: Stage, step: number) => Promise<void> | void,
-  changes: Partial<Plan> = {},
+  inject: (world: World, step: number) => Promise<void> | void,
   steps = usualSteps,
 ): Promise<ReadonlySet<string>> {
-  const whole = await switchoverMs()
   const outcomes = new Set<string>()
   for (let step = 0; step < steps; step += 1) {
-    const stage = await pairedStage({ seed: step + 1, ...changes })
-    switchOver(stage)
-    await stage.play(stage.clock.now() + (2 * whole * step) / steps)
-    await inject(stage, step)
-    await finish(t, stage, `${what} at step ${step}`)
-    for (const outcome of stage.switchovers) outcomes.add(outcome)
+    const world = await running({ seed: step + 1 })
+    world.switchover(deadlineMs)
+    await world.run((2 * durationMs * step) / steps)
+    await inject(world, step)
+    await finish(t, world, `${what} at step ${step}`)
+    for (const outcome of outcomesOf(world)) outcomes.add(outcome)
   }
   t.comment(`${what}: ${[...outcomes].join(', ')}`)
   return outcomes
 }
 
 t.test('repeated switchovers under load send nothing twice', async (t) => {
-  const stage = await pairedStage()
+  const world = await running()
   for (let round = 1; round <= 20; round += 1) {
-    const { primary } = stage.pair
-    const epoch = primary?.state.role === 'primary' ? primary.state.epoch : 0
-    switchOver(stage)
-    await stage.play(stage.clock.now() + 20)
-    const next = stage.pair.primary
+    const { primary } = world.pair
+    const epoch = epochOf(world)
+    world.switchover(deadlineMs)
+    await world.run(20)
+    const next = world.pair.primary
     t.not(next?.id, primary?.id, `round ${round}: the peer is primary`)
-    t.ok(stage.pair.isPaired, `round ${round}: in sync from its first frame on`)
-    const epochNo = next?.state.role === 'primary' ? next.state.epoch : 0
-    t.ok(epochNo > epoch, `round ${round}: in a higher epoch`)
+    t.ok(world.pair.isPaired, `round ${round}: in sync from its first frame on`)
+    t.ok(epochOf(world) > epoch, `round ${round}: in a higher epoch`)
   }
-  t.same(new Set(stage.switchovers), new Set(['done']))
-  t.equal(stage.switchovers.length, 20)
-  t.same(stage.takeovers, [], 'without a takeover')
-  await finish(t, stage, 'the stream is that of one process')
-  const repeats = [...stage.sink.begun.values()].filter(({ length }) => length > 1)
-  t.same(repeats, [], 'no delivery started twice')
+  t.same(new Set(outcomesOf(world)), new Set(['done']))
+  t.equal(outcomesOf(world).length, 20)
+  t.same(world.takeovers, [], 'without a takeover')
+  await finish(t, world, 'the stream is that of one process')
+  t.equal(world.outputs.repeats, 0, 'no delivery started twice')
 })
 
 t.test('the link breaks at any step', async (t) => {
@@ -100,121 +79,124 @@ t.test('the link breaks at any step', async (t) => {
   const outcomes = await atEachStep(
     t,
     'the link breaks',
-    (stage) => stage.pair.breakLink(),
-    {},
+    (world) => world.pair.breakLink(),
     3 * usualSteps,
   )
   t.ok(outcomes.has('standby-lost'), 'before the hand-over it is rolled back')
-  t.ok(outcomes.has('refused'), 'the standby gives up on a lost hand-over')
   t.ok(outcomes.has('done'), 'and one that has arrived is taken')
+})
+
+t.test('the standby gives up on a lost hand-over', async (t) => {
+  const world = await running()
+  world.switchover(deadlineMs)
+  await world.until(() => world.pair.primary === undefined, deadlineMs, 0.05)
+  world.pair.cutFrom('a')
+  world.pair.breakLink()
+  await world.run(10)
+  world.reconnect()
+  await finish(t, world, 'the former primary continues')
+  t.same(outcomesOf(world), ['refused'])
 })
 
 for (const victim of ['a', 'b'] as const) {
   const who = victim === 'a' ? 'the former primary' : 'the new primary'
   t.test(`${who} dies at any step`, async (t) => {
-    await atEachStep(t, `${victim} dies`, (stage) => {
-      stage.downUntil.set(victim, stage.clock.now() + 2 * windowMs * stage.random())
-      stage.pair.kill(victim)
+    await atEachStep(t, `${victim} dies`, (world) => {
+      world.kill(victim, 2 * windowMs * world.random())
     })
   })
 
   t.test(`the link breaks, and ${who} dies soon after`, async (t) => {
-    await atEachStep(t, `the link breaks, ${victim} dies`, async (stage) => {
-      stage.pair.breakLink()
-      await stage.play(stage.clock.now() + 30 * stage.random())
+    await atEachStep(t, `the link breaks, ${victim} dies`, async (world) => {
+      world.pair.breakLink()
+      await world.run(30 * world.random())
       // A member that has stepped down waits for its peer, without which the state would be lost.
-      if (!holdsAll(stage, peerOf(victim))) return
-      stage.downUntil.set(victim, stage.clock.now() + 2 * windowMs * stage.random())
-      stage.pair.kill(victim)
+      if (!holdsAll(world, peerOf(victim))) return
+      world.kill(victim, 2 * windowMs * world.random())
     })
   })
 
   for (const ms of [windowMs / 2, 3 * windowMs]) {
     t.test(`${who} is stopped for ${ms} ms at any step`, async (t) => {
-      await atEachStep(t, `${victim} is stopped for ${ms}`, (stage) => stage.pair.stall(victim, ms))
+      await atEachStep(t, `${victim} is stopped for ${ms}`, (world) => world.pair.stall(victim, ms))
     })
 
     t.test(`the event loop of ${who} is blocked for ${ms} ms at any step`, async (t) => {
-      await atEachStep(t, `${victim} is blocked for ${ms}`, (stage) => stage.pair.block(victim, ms))
+      await atEachStep(t, `${victim} is blocked for ${ms}`, (world) => world.pair.block(victim, ms))
     })
 
     t.test(`${who} stops and the link breaks, at any step`, async (t) => {
-      await atEachStep(t, `${victim} is stopped for ${ms}, no link`, (stage) => {
-        stage.pair.stall(victim, ms)
-        stage.pair.breakLink()
+      await atEachStep(t, `${victim} is stopped for ${ms}, no link`, (world) => {
+        world.pair.stall(victim, ms)
+        world.pair.breakLink()
       })
     })
   }
 
   t.test(`${who} is closed at any step`, async (t) => {
-    await atEachStep(t, `${victim} is closed`, (stage) => {
-      stage.downUntil.set(victim, stage.clock.now() + windowMs)
-      stage.pair.member(victim)?.close()
+    await atEachStep(t, `${victim} is closed`, async (world) => {
+      world.beginClose(victim)
+      await world.run(windowMs)
+      world.start(victim)
     })
   })
 }
 
 /** Whether `id` is one whose survival is enough. */
-function holdsAll(stage: Stage, id: MemberId): boolean {
-  const state = stage.pair.member(id)?.state
+function holdsAll(world: World, id: MemberId): boolean {
+  const state = world.pair.member(id)?.state
   return state?.role === 'primary' || (state?.role === 'standby' && !state.distrustsBefore)
 }
 
 t.test('the new primary dies after its first output: the former has its frame', async (t) => {
   let deaths = 0
-  const whole = await switchoverMs()
   for (let step = 0; step < usualSteps; step += 1) {
-    const stage = await pairedStage({ seed: step + 1 })
-    const epoch = epochOf(stage)
-    switchOver(stage)
-    await stage.play(stage.clock.now() + (2 * whole * step) / usualSteps)
-    if (step % 2 === 1) stage.pair.breakLink()
-    const speaks = () => [...stage.sink.begun.values()].flat().find((one) => one.epoch > epoch)
-    const until = stage.clock.now() + 5 * windowMs
-    while (speaks() === undefined && stage.clock.now() < until) {
-      await stage.play(stage.clock.now() + 1)
-    }
-    const id = speaks()?.member.startsWith('a') ? 'a' : 'b'
-    if (stage.pair.primary?.id === id && holdsAll(stage, peerOf(id))) {
+    const world = await running({ seed: step + 1 })
+    const epoch = epochOf(world)
+    world.switchover(deadlineMs)
+    await world.run((2 * durationMs * step) / usualSteps)
+    if (step % 2 === 1) world.pair.breakLink()
+    const firstOutput = () => world.sink.begun.find((one) => one.epoch > epoch)
+    await world.until(firstOutput, 5 * windowMs, 1)
+    const id = firstOutput()?.id ?? 'b'
+    if (world.pair.primary?.id === id && holdsAll(world, peerOf(id))) {
       deaths += 1
-      stage.downUntil.set(id, stage.clock.now() + windowMs)
-      stage.pair.kill(id)
+      world.kill(id, windowMs)
     }
-    await finish(t, stage, `died after an output of the switchover, step ${step}`)
+    await finish(t, world, `died after an output of the switchover, step ${step}`)
   }
   t.ok(deaths >= usualSteps / 2, `${deaths} deaths`)
 })
 
-function epochOf(stage: Stage): number {
-  const state = stage.pair.primary?.state
+function epochOf(world: World): number {
+  const state = world.pair.primary?.state
   return state?.role === 'primary' ? state.epoch : 0
 }
 
 t.test('with a receiver down, the switchover rolls back at its deadline', async (t) => {
-  const stage = await pairedStage()
-  const epoch = epochOf(stage)
-  stage.sink.down.add('default')
-  await stage.play(stage.clock.now() + 5)
-  switchOver(stage)
-  await stage.play(stage.clock.now() + deadlineMs - 20)
-  t.same(stage.switchovers, [], 'it waits')
-  await stage.play(stage.clock.now() + 40)
-  t.same(stage.switchovers, ['timeout'])
-  t.equal(stage.pair.primary?.id, 'a')
-  t.equal(epochOf(stage), epoch, 'in the same epoch')
-  stage.sink.down.clear()
-  await finish(t, stage, 'inputs are accepted again')
+  const world = await running()
+  const epoch = epochOf(world)
+  world.sink.down.add('default')
+  await world.run(5)
+  world.switchover(deadlineMs)
+  await world.run(deadlineMs - 20)
+  t.same(outcomesOf(world), [], 'it waits')
+  await world.run(40)
+  t.same(outcomesOf(world), ['timeout'])
+  t.equal(world.pair.primary?.id, 'a')
+  t.equal(epochOf(world), epoch, 'in the same epoch')
+  world.sink.down.clear()
+  await finish(t, world, 'inputs are accepted again')
 })
 
 t.test('a member that cannot switch over refuses the request', async (t) => {
-  const stage = await pairedStage()
-  stage.pair.member('b')?.switchover(deadlineMs)
-  t.same(stage.switchovers, ['not-possible'], 'a standby')
-  stage.pair.kill('b')
-  stage.downUntil.set('b', Number.POSITIVE_INFINITY)
-  await stage.play(stage.clock.now() + windowMs)
-  stage.pair.member('a')?.switchover(deadlineMs)
-  t.same(stage.switchovers, ['not-possible', 'not-possible'], 'a solo primary')
-  stage.downUntil.delete('b')
-  await finish(t, stage, 'service continues')
+  const world = await running()
+  world.pair.member('b')?.switchover(deadlineMs)
+  t.same(outcomesOf(world), ['not-possible'], 'a standby')
+  world.pair.kill('b')
+  await world.run(windowMs)
+  world.pair.member('a')?.switchover(deadlineMs)
+  t.same(outcomesOf(world), ['not-possible', 'not-possible'], 'a solo primary')
+  world.start('b')
+  await finish(t, world, 'service continues')
 })

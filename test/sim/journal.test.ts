@@ -7,7 +7,8 @@ import t from 'tap'
 import type { PlainApp } from '#lib/api/options.js'
 import type { MemberId } from '#lib/util/branded.js'
 import { type MemoryJournal, memoryJournal, played, stepsIn } from '../replay/journaled.js'
-import { limits, Play, windowMs } from './play.js'
+import { windowMs, withApp } from './scripted.js'
+import { ids, type World } from './world.js'
 
 interface State {
   total: number
@@ -30,34 +31,33 @@ const app: PlainApp<State> = {
 }
 
 const runs = 40
-const ids = ['a', 'b'] as const
 
 /** Both become primary and accept different inputs, then they reconnect. */
-async function apart(play: Play<State>): Promise<void> {
-  await play.whole()
-  for (const id of ids) play.pair.cutFrom(id)
-  while (!ids.every((id) => play.pair.member(id)?.role === 'primary')) await play.run(10)
-  for (let fed = 0; fed < 5; fed += 1) play.feed('some')
-  await play.run(windowMs)
-  for (const id of ids) play.pair.heal(id)
+async function apart(world: World<State>): Promise<void> {
+  await world.pairUp()
+  world.partition()
+  while (!ids.every((id) => world.pair.member(id)?.role === 'primary')) await world.run(10)
+  for (let fed = 0; fed < 5; fed += 1) world.workload.feed('some')
+  await world.run(windowMs)
+  world.reconnect()
 }
 
 /** What happens to a pair, `random` being below 1. */
-async function happen(play: Play<State>, random: () => number): Promise<void> {
+async function happen(world: World<State>, random: () => number): Promise<void> {
   const any = (): MemberId => (random() < 0.5 ? 'a' : 'b')
   for (let step = 0; step < 60; step += 1) {
     const kind = random()
     if (kind < 0.8) {
       const texts = ['set', 'throw', 'some', 'other', 'text']
       for (let fed = random() * 20; fed > 0; fed -= 1) {
-        play.feed(texts[Math.floor(random() * texts.length)])
+        world.workload.feed(texts[Math.floor(random() * texts.length)])
       }
-    } else if (kind < 0.86) play.pair.kill(any())
-    else if (kind < 0.9) play.pair.breakLink()
-    else if (kind < 0.94) play.pair.primary?.switchover(50)
-    else if (kind < 0.95) await apart(play)
-    else await play.whole()
-    await play.run(random() * 30)
+    } else if (kind < 0.86) world.pair.kill(any())
+    else if (kind < 0.9) world.pair.breakLink()
+    else if (kind < 0.94) world.pair.primary?.switchover(50)
+    else if (kind < 0.95) await apart(world)
+    else await world.pairUp()
+    await world.run(random() * 30)
   }
 }
 
@@ -66,34 +66,34 @@ interface Written extends MemoryJournal {
 }
 
 /** A pair whose members write journals, in the order in which they were started. */
-function journaledPlay(seed: number, maxBytes: number, onOrphaned = (_: MemberId) => {}) {
+function journaled(seed: number, maxBytes: number) {
   const journals: Written[] = []
   const journal = () => {
-    const memory = memoryJournal(play.clock, { maxBytes, files: 100, bounds: limits })
+    const memory = memoryJournal(world.clock, {
+      maxBytes,
+      files: 100,
+      bounds: world.pair.options.limits,
+    })
     journals.push({ ...memory, files: () => [...memory.disk.files.values()] })
     return memory.journal
   }
-  const play: Play<State> = new Play({
-    ...{ seed, app: () => app, onLoss: 'go', wraps: { journal } },
-    onOrphaned: ({ id }) => onOrphaned(id),
-  })
-  return { play, journals }
+  const world = withApp({ seed, app: () => app, onLoss: 'go', wraps: { journal } })
+  return { world, journals }
 }
 
 t.test('the journals of both members replay identically after any faults', async (t) => {
   let frames = 0
   let reunions = 0
   for (let seed = 1; seed <= runs; seed += 1) {
-    const { play, journals } = journaledPlay(seed, 8_000, () => {
-      reunions += 1
-    })
-    await play.whole()
-    await happen(play, play.random)
-    await play.whole()
+    const { world, journals } = journaled(seed, 8_000)
+    await world.pairUp()
+    await happen(world, world.random)
+    await world.pairUp()
+    reunions += world.orphans.length
     for (const { files, errors } of journals) {
       t.strictSame(errors, [])
       for (const file of files()) {
-        const { mismatch: departure, position: at } = played(app, file, limits)
+        const { mismatch: departure, position: at } = played(app, file, world.pair.options.limits)
         if (departure !== undefined) t.fail(`seed ${seed}`, { departure })
         frames += at
       }
@@ -104,17 +104,16 @@ t.test('the journals of both members replay identically after any faults', async
 })
 
 t.test('losing a split brain ends a journal segment, and the new state starts one', async (t) => {
-  const gaveWay: MemberId[] = []
-  const { play, journals } = journaledPlay(3, 1_000_000, (id) => gaveWay.push(id))
-  await play.whole()
-  play.feed('some')
-  await play.run(20)
-  await apart(play)
-  await play.whole()
-  play.feed('text')
-  await play.run(100)
-  const [loser = 'a'] = gaveWay
-  t.equal(gaveWay.length, 1)
+  const { world, journals } = journaled(3, 1_000_000)
+  await world.pairUp()
+  world.workload.feed('some')
+  await world.run(20)
+  await apart(world)
+  await world.pairUp()
+  world.workload.feed('text')
+  await world.run(100)
+  const [{ id: loser }] = world.orphans
+  t.equal(world.orphans.length, 1)
   const [[file = new Uint8Array(0)] = []] = journals
     .filter((_, index) => ids[index] === loser)
     .map(({ files }) => files())
@@ -122,15 +121,15 @@ t.test('losing a split brain ends a journal segment, and the new state starts on
     if (step.type === 'rename') return []
     return [step.type === 'frame' ? step.frame.frameNo : `${step.state} behind ${step.frameNo}`]
   })
-  const { frameNo = 0 } = play.pair.member(loser)?.server.current ?? {}
+  const { frameNo = 0 } = world.pair.member(loser)?.server.current ?? {}
   t.equal(places.at(0), 'image behind 0')
   t.same(places.slice(-2), [`image behind ${frameNo - 1}`, frameNo])
   t.ok(places.length > 6, 'the lost frames are in the earlier segment')
-  const player = played(app, file, limits)
+  const player = played(app, file, world.pair.options.limits)
   t.equal(player.mismatch, undefined)
   t.same(
     player.stateAndTimers[0],
-    play.state(play.pair.member(loser)),
+    world.stateOf(world.pair.member(loser)),
     'it ends with the current state',
   )
 })

@@ -2,10 +2,8 @@
 
 import t from 'tap'
 import { sharedState } from '#lib/index.js'
-import { VirtualClock } from '#lib/sim/clock.js'
-import { SimPair } from '#lib/sim/pair.js'
 import { referenceSnapshot } from '#lib/sim/snapshot.js'
-import { settingsOf } from '#lib/testing/simulate-pair.js'
+import { createWorld, faultsOf } from './scripted.js'
 
 const counter = { init: () => ({ count: 0 }), process: (state) => void state.count++, deliver() {} }
 const large = { init: () => ({ count: 0, table: new Uint8Array(200_000) }) }
@@ -17,17 +15,11 @@ const slowLink = {
 }
 
 /** Starts member a as the primary. */
-async function solo({ app = {}, limits = {}, ...changes } = {}) {
-  const clock = new VirtualClock()
-  const faults = []
-  const pair = new SimPair({
-    ...settingsOf({ app: counter, limits }),
-    clock,
-    app: () => ({ ...counter, ...app }),
-    onFault: (member, { code }) => faults.push(`${member.id} ${code}`),
-    ...changes,
-  })
-  const run = (ms) => clock.run(clock.now() + ms)
+async function solo({ app = {}, ...changes } = {}) {
+  const settings = { ackTimeoutMs: 500, digestSliceWork: 2 ** 30, pieceMs: 0, ...changes }
+  const world = createWorld({ ...settings, app: () => ({ ...counter, ...app }) })
+  const { pair } = world
+  const run = (ms) => world.run(ms)
   const a = pair.start('a')
   await run(500)
   /** One input a millisecond, until the pair is complete. */
@@ -37,7 +29,7 @@ async function solo({ app = {}, limits = {}, ...changes } = {}) {
       await run(1)
     }
   }
-  return { pair, a, run, stream, faults }
+  return { pair, a, run, stream, world }
 }
 
 const countOf = (member) => member.server.current.state.count
@@ -71,10 +63,10 @@ t.test('an error while a transfer begins fails only that transfer', async (t) =>
     if (failures-- > 0) throw new Error('ENOMEM')
     return referenceSnapshot.cut(...args)
   }
-  const { pair, a, run, faults } = await solo({ snapshot: { ...referenceSnapshot, cut } })
+  const { pair, a, run, world } = await solo({ snapshot: { ...referenceSnapshot, cut } })
   pair.start('b')
   await run(1_000)
-  t.strictSame(faults, ['a ERR_HOTPAIR_LOAD', 'a ERR_HOTPAIR_LOAD'])
+  t.strictSame(faultsOf(world), ['a ERR_HOTPAIR_LOAD', 'a ERR_HOTPAIR_LOAD'])
   t.strictSame(
     [pair.isPaired, a.role, a.server.causes['transfer-failing']],
     [true, 'primary', undefined],
@@ -82,11 +74,24 @@ t.test('an error while a transfer begins fails only that transfer', async (t) =>
 })
 
 t.test('a state above the limit is tried rarely, and both members know why', async (t) => {
-  const { pair, a, run, faults } = await solo({ app: large, limits: { stateBytes: 100_000 } })
+  const { pair, a, run, world } = await solo({ app: large, limits: { stateBytes: 100_000 } })
   const b = pair.start('b')
   await run(15_000)
-  t.strictSame(faults, Array(3).fill('b ERR_HOTPAIR_LOAD'))
+  t.strictSame(faultsOf(world), Array(3).fill('b ERR_HOTPAIR_LOAD'))
   for (const { server } of [a, b]) t.match(server.causes['transfer-failing'], 'limits.stateBytes')
+})
+
+t.test('close() does not wait for a joiner whose transfer keeps failing', async (t) => {
+  const cut = () => {
+    throw new Error('ENOMEM')
+  }
+  const { pair, a, run, world } = await solo({ snapshot: { ...referenceSnapshot, cut } })
+  const b = pair.start('b')
+  t.ok(await world.until(() => world.faults.length > 2))
+  t.equal(b.role, 'loading')
+  a.close()
+  await run(100)
+  t.equal(a.role, 'stopped')
 })
 
 const outrun = { app: large, limits: { unacknowledgedBytes: 65_536 }, ...slowLink }
@@ -156,7 +161,7 @@ for (const [onSuspect, role, skipped] of [
 }
 
 t.test('a transfer carries the archived sources and the checksums', async (t) => {
-  const { pair, a, run, faults } = await solo({ limits: { sources: 2 } })
+  const { pair, a, run, world } = await solo({ limits: { sources: 2 } })
   const send = (to, byte) =>
     Promise.all([...'vwxyz'].map((source) => to.receive(Uint8Array.of(byte), source, 1)))
   void send(a, 1)
@@ -169,7 +174,7 @@ t.test('a transfer carries the archived sources and the checksums', async (t) =>
   void send(b, 2)
   await run(100)
   t.equal(countOf(b), 5)
-  t.strictSame(faults, Array(5).fill('b ERR_HOTPAIR_SEQ_REUSED'))
+  t.strictSame(faultsOf(world), Array(5).fill('b ERR_HOTPAIR_SEQ_REUSED'))
 })
 
 t.test('a corrected wall clock shows as an offset of ctx.now', async (t) => {

@@ -3,10 +3,11 @@
  * deaths during either (docs/PROTOCOL.md, section 24).
  */
 
+import './engine.js'
 import t from 'tap'
 import { type Program, type SimulatedPair, simulatePair } from '#lib/testing/index.js'
+import { seededRandom } from '#lib/testing/simulate-pair.js'
 import type { MemberId } from '#lib/util/branded.js'
-import { generator } from './world.js'
 
 interface One {
   total: number
@@ -300,7 +301,7 @@ t.test('a mixed pair loses nothing under any faults', async (t) => {
   }
   const back = { appVersion: '1', app: { init: () => ({ total: 0 }), process, migrate } }
   for (let seed = 1; seed <= 60; seed += 1) {
-    const random = generator(seed)
+    const random = seededRandom(seed)
     const pair = await simulatePair<State>({ ...back, seed, latencyMs: 0.2 + random() })
     await upgrade(pair, other(pair.primary), two)
     let fed = 20

@@ -5,12 +5,12 @@
  */
 
 import t from 'tap'
-import { Play } from './play.js'
+import { withApp } from './scripted.js'
 
 t.test('the inFlight limit applies as soon as pairing begins, even without inputs', async (t) => {
   const begun: string[] = []
   const settle: (() => void)[] = []
-  const play = new Play<object>({
+  const world = withApp<object>({
     seed: 1,
     inFlight: 1,
     app: ({ id }) => ({
@@ -22,17 +22,17 @@ t.test('the inFlight limit applies as soon as pairing begins, even without input
       },
     }),
   })
-  const { pair } = play
+  const { pair } = world
   pair.start('a')
-  while (pair.primary === undefined) await play.run(5)
-  for (let i = 0; i < 3; i += 1) play.feed()
-  await play.run(1)
+  while (pair.primary === undefined) await world.run(5)
+  for (let i = 0; i < 3; i += 1) world.workload.feed()
+  await world.run(1)
   t.strictSame(begun, ['a 1'], 'solo, with a backlog')
-  await play.whole()
+  await world.pairUp()
   settle.shift()?.()
   // Every promise settles, and no time passes: nothing of it has reached the standby.
-  await play.run(0)
+  await world.run(0)
   t.strictSame(begun, ['a 1'], 'the standby does not know that 1 is sent')
-  await play.run(5)
+  await world.run(5)
   t.strictSame(begun, ['a 1', 'a 2'], 'the standby has acknowledged the notice')
 })

@@ -5,14 +5,12 @@
 
 import t from 'tap'
 import type { App } from '#lib/api/options.js'
-import type { SimUnitOptions } from '#lib/sim/host.js'
-import { type MemberId, millis } from '#lib/util/branded.js'
-import { SimArbiter } from './arbiter.js'
-import { Play, type PlayOptions, windowMs } from './play.js'
-import { SimDisk } from './record-disk.js'
+import type { MemberId } from '#lib/util/branded.js'
+import { roleOf, windowMs, withApp } from './scripted.js'
+import type { World, WorldOptions } from './world.js'
 
-type Options = Partial<PlayOptions<number[]>>
-type Fault = (play: Play<number[]>) => Promise<void> | void
+type Options = Partial<WorldOptions<number[]>>
+type Fault = (world: World<number[]>) => Promise<void> | void
 
 const app: App<number[]> = {
   init: () => [],
@@ -20,70 +18,35 @@ const app: App<number[]> = {
     state.push(data.length)
     ctx.send(data)
   },
-  deliver: () => {},
 }
 
-const unit: SimUnitOptions = {
-  deathMs: 0.2,
-  ipcMs: 0.1,
-  joinMs: 1,
-  startMs: 5,
-  portsMs: 5,
-  lingerMs: 50,
-  killsHung: false,
-}
-
-/** Each way to run a member, made anew for each run. */
-const ways: Readonly<Record<string, () => Options>> = {
-  'with defaults': () => ({}),
-  "onLoss 'go'": () => ({ onLoss: 'go' }),
-  'with folders': () => {
-    const disk = () => new SimDisk(() => millis(0.5))
-    return { disks: { a: disk(), b: disk() } }
-  },
-  'with an arbiter': () => ({
-    arbiter: (clock) => {
-      return new SimArbiter({ clock, delay: () => millis(0.5), timeoutMs: 50, pushesChanges: true })
-    },
-  }),
-  'with unit processes': () => ({ units: { a: unit, b: unit } }),
-}
-
-interface Come {
-  readonly play: Play<number[]>
-  /** Takeovers of b, or those that it has told of. */
-  readonly taken: string[]
+const ways: Readonly<Record<string, Options>> = {
+  'with defaults': {},
+  "onLoss 'go'": { onLoss: 'go' },
+  'with folders': { hasFolder: true, diskMs: 0.5 },
+  'with an arbiter': { hasArbiter: true, arbiterMs: 0.5, arbiterTimeoutMs: 50 },
+  'with unit processes': { unitA: true, unitB: true, unitStartMs: 5, portsMs: 5, lingerMs: 50 },
 }
 
 /** `a` is primary and receives inputs; `b` follows if it runs. */
-async function begin(options: Options, others: readonly MemberId[] = ['b']): Promise<Come> {
-  const taken: string[] = []
-  const play: Play<number[]> = new Play({
-    seed: 1,
-    app: () => app,
-    ...options,
-    onEvent: ({ id }, event) => {
-      if (id !== 'b') return
-      const isTakeover = event.type === 'role' && event.cause === 'takeover'
-      if (event.type !== 'observed' && !isTakeover) return
-      // A unit steps down for its dead server, and either the step-down or the death is seen first.
-      const { verdict = 'renounced' } = event
-      taken.push(verdict === 'process-gone' ? 'renounced' : verdict)
-    },
-  })
-  play.pair.start('a')
-  await play.run(3 * windowMs)
-  for (const id of others) play.pair.start(id)
-  await work(play, 2 * windowMs)
-  return { play, taken }
+async function begin(options: Options, others: readonly MemberId[] = ['b']) {
+  const world = withApp({ app: () => app, ...options })
+  world.start('a')
+  await world.run(3 * windowMs)
+  world.start(...others)
+  await world.workload.stream(40, 5)
+  return world
 }
 
-async function work(play: Play<number[]>, ms: number): Promise<void> {
-  for (let at = 0; at < ms; at += 5) {
-    play.feed()
-    await play.run(5)
-  }
-}
+/** The verdicts of the takeovers that `b` has made, or has reported as an observer. */
+const verdictsOf = ({ events }: World) =>
+  events
+    .filter(
+      ({ id, type, cause }) =>
+        id === 'b' && (type === 'observed' || (type === 'role' && cause === 'takeover')),
+    )
+    // A unit steps down for its dead server, and either the step-down or the death is seen first.
+    .map(({ verdict = 'renounced' }) => (verdict === 'process-gone' ? 'renounced' : verdict))
 
 const faults: Readonly<Record<string, Fault>> = {
   'a is killed': ({ pair }) => pair.kill('a'),
@@ -93,31 +56,31 @@ const faults: Readonly<Record<string, Fault>> = {
   },
   'a is closed': ({ pair }) => pair.member('a')?.close(),
   'a hangs': ({ pair }) => pair.block('a', 900),
-  'a hangs and is killed': async (play) => {
-    play.pair.block('a', 5_000)
-    await play.run(800)
-    play.pair.kill('a')
+  'a hangs and is killed': async (world) => {
+    world.pair.block('a', 5_000)
+    await world.run(800)
+    world.pair.kill('a')
   },
   'a sleeps': ({ pair }) => pair.stall('a', 4 * windowMs),
   'the link breaks': ({ pair }) => pair.breakLink(),
-  'the link breaks and a is killed': async (play) => {
-    play.pair.breakLink()
-    await play.run(1)
-    play.pair.kill('a')
+  'the link breaks and a is killed': async (world) => {
+    world.pair.breakLink()
+    await world.run(1)
+    world.pair.kill('a')
   },
   'b sleeps': ({ pair }) => pair.stall('b', 4 * windowMs),
   'b hangs': ({ pair }) => pair.block('b', 900),
 }
 
-for (const [way, optionsOf] of Object.entries(ways)) {
+for (const [way, options] of Object.entries(ways)) {
   t.test(`${way}, it reports each takeover that a standby would make, once`, async (t) => {
     for (const [name, fault] of Object.entries(faults)) {
       const both: string[][] = []
       for (const observer of [undefined, 'b'] as const) {
-        const { play, taken } = await begin({ ...optionsOf(), observer })
-        await fault(play)
-        await work(play, 1_500)
-        both.push(taken)
+        const world = await begin({ ...options, observer })
+        await fault(world)
+        await world.workload.stream(300, 5)
+        both.push(verdictsOf(world))
       }
       t.same(both[1], both[0], name)
     }
@@ -126,16 +89,14 @@ for (const [way, optionsOf] of Object.entries(ways)) {
 
 /** The time from a restart of `a` until it is primary again. */
 async function restart(options: Options, others: readonly MemberId[], fault: Fault = () => {}) {
-  const { play } = await begin(options, others)
-  await fault(play)
-  play.pair.kill('a')
-  await play.run(5)
-  play.pair.start('a')
-  const begun = play.clock.now()
-  while (play.pair.member('a')?.role !== 'primary' && play.clock.now() < begun + 5_000) {
-    await play.run(1)
-  }
-  return play.clock.now() - begun
+  const world = await begin(options, others)
+  await fault(world)
+  world.pair.kill('a')
+  await world.run(5)
+  world.start('a')
+  const begun = world.clock.now()
+  await world.until(() => roleOf(world, 'a') === 'primary', 5_000, 1)
+  return world.clock.now() - begun
 }
 
 t.test('an observer does not delay the restart of the primary', async (t) => {
@@ -147,10 +108,10 @@ t.test('an observer does not delay the restart of the primary', async (t) => {
       pair.start('b')
     },
   }
-  for (const [way, optionsOf] of Object.entries(ways)) {
-    const alone = await restart(optionsOf(), [])
+  for (const [way, options] of Object.entries(ways)) {
+    const alone = await restart(options, [])
     for (const [trouble, fault] of Object.entries(troubles)) {
-      const took = await restart({ ...optionsOf(), observer: 'b' }, ['b'], fault)
+      const took = await restart({ ...options, observer: 'b' }, ['b'], fault)
       t.ok(took <= alone + 2, `${way}, ${trouble}: ${took} ms, ${alone} ms alone`)
     }
   }
@@ -168,26 +129,23 @@ t.test(
       ({ pair }) => pair.member('b')?.close(),
       ({ pair }) => pair.primary?.switchover(windowMs),
     ]
-    for (const [way, optionsOf] of Object.entries(ways)) {
+    for (const [way, options] of Object.entries(ways)) {
       for (let seed = 1; seed <= 4; seed += 1) {
-        const modes = new Set<string>()
-        const onEvent: Options['onEvent'] = ({ id }, event) => {
-          if (id === 'a' && event.type === 'mode') modes.add(event.mode)
-        }
-        const play = new Play({ ...optionsOf(), app: () => app, seed, observer: 'b', onEvent })
-        play.pair.start('a')
-        await play.run(3 * windowMs)
+        const world = withApp({ ...options, app: () => app, seed, observer: 'b' })
+        world.start('a')
+        await world.run(3 * windowMs)
         for (let round = 0; round < 12; round += 1) {
-          if (play.pair.member('b') === undefined) play.pair.start('b')
-          await play.run(play.random() * 2 * windowMs)
-          await faults[Math.floor(play.random() * faults.length)]?.(play)
+          world.start('b')
+          await world.run(world.random() * 2 * windowMs)
+          await faults[Math.floor(world.random() * faults.length)]?.(world)
           for (let count = 0; count < 20; count += 1) {
-            const seq = play.feed()
-            await play.run(2)
-            if (!play.accepted.has(seq)) t.fail(`${way}, seed ${seed}: ${seq} waits`)
+            const seq = world.workload.feed()
+            await world.run(2)
+            if (!world.workload.accepted.has(seq)) t.fail(`${way}, seed ${seed}: ${seq} waits`)
           }
-          for (const id of ['a', 'b'] as const) play.pair.heal(id)
+          world.reconnect()
         }
+        const modes = new Set(world.eventsOf('mode', 'a').map(({ mode }) => mode))
         t.same([...modes], ['solo'], `${way}, seed ${seed}`)
       }
     }

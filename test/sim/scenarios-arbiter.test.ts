@@ -1,8 +1,6 @@
 import t from 'tap'
 import { paths, replay } from './replay-scenarios.js'
 
-t.setTimeout(480_000)
-
 t.test('every scenario without an arbiter also passes with one', async (t) => {
   const seen = await replay(t, { hasArbiter: true })
   t.ok(seen.length > paths.length / 2, `${seen.length} were replayed`)

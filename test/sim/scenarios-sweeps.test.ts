@@ -1,8 +1,6 @@
 import t from 'tap'
 import { paths, replay } from './replay-scenarios.js'
 
-t.setTimeout(480_000)
-
 t.test('every scenario passes all checks for each value of its sweep', async (t) => {
   t.same(await replay(t), paths, 'all were replayed')
 })

@@ -6,39 +6,31 @@
  */
 
 import t, { type Test } from 'tap'
-import type { Orphans } from '#lib/api/events.js'
-import type { UntimedEvent } from '#lib/ports/runtime.js'
 import type { SimMember } from '#lib/sim/member.js'
 import { type MemberId, peerOf } from '#lib/util/branded.js'
-import { Play, type PlayOptions, windowMs } from './play.js'
+import { windowMs, withApp } from './scripted.js'
+import { ids, type World, type WorldOptions } from './world.js'
 
 interface State {
   readonly taken: string[]
 }
 
-const ids = ['a', 'b'] as const
-
 /** One pair, and all that was accepted by whom. */
 class Split {
   readonly accepted: Record<MemberId, Set<string>> = { a: new Set(), b: new Set() }
-  readonly orphans: { readonly id: MemberId; readonly orphans: Orphans }[] = []
-  readonly told: UntimedEvent[] = []
-  readonly play: Play<State>
+  readonly world: World<State>
   readonly #seqs = new Map<string, number>()
 
-  constructor(seed: number, options: Pick<PlayOptions<State>, 'reunion' | 'orphanBytes'> = {}) {
-    this.play = new Play<State>({
+  constructor(seed: number, options: WorldOptions<State> = {}) {
+    this.world = withApp<State>({
       seed,
       ...options,
-      onEvent: (_, event) => this.told.push(event),
-      onOrphaned: ({ id }, orphans) => this.orphans.push({ id, orphans }),
       app: () => ({
         init: () => ({ taken: [] }),
         process(state, { data, source }, ctx) {
           state.taken.push(`${source} ${Buffer.from(data)}`)
           ctx.send(data)
         },
-        deliver: () => {},
       }),
     })
   }
@@ -53,7 +45,7 @@ class Split {
         this.accepted[id].add(`${source} ${seq}`)
         data.fill(0x2d)
       }
-      this.play.pair.member(id)?.server.receive({
+      this.world.pair.member(id)?.server.receive({
         ...{ data, source, seq },
         answer: { resolve, reject: () => {} },
       })
@@ -62,24 +54,24 @@ class Split {
 
   /** Partitions the members until both are primary, runs `meanwhile`, then reconnects them. */
   async apart(meanwhile: () => void): Promise<void> {
-    const { play } = this
-    for (const id of ids) play.pair.cutFrom(id)
-    while (!ids.every((id) => play.pair.member(id)?.role === 'primary')) await play.run(10)
+    const { world } = this
+    world.partition()
+    while (!ids.every((id) => world.pair.member(id)?.role === 'primary')) await world.run(10)
     meanwhile()
-    await play.run(windowMs)
-    for (const id of ids) play.pair.heal(id)
+    await world.run(windowMs)
+    world.reconnect()
   }
 
-  taken(member: SimMember<State> | undefined = this.play.pair.primary): readonly string[] {
-    return this.play.state(member)?.taken ?? []
+  taken(member: SimMember<State> | undefined = this.world.pair.primary): readonly string[] {
+    return this.world.stateOf(member)?.taken ?? []
   }
 }
 
 function checkReport(t: Test, split: Split, what: string): void {
-  const { accepted, orphans } = split
+  const { accepted, world } = split
   const primaryState = new Set(split.taken())
   const missing = ids.flatMap((id) => [...accepted[id]].filter((input) => !primaryState.has(input)))
-  const told = orphans.flatMap(({ orphans: { frames } }) =>
+  const told = world.orphans.flatMap(({ frames }) =>
     frames
       .filter(({ isTaken }) => !isTaken)
       .map(({ source, data }) => `${source} ${Buffer.from(data)}`),
@@ -91,26 +83,26 @@ function checkReport(t: Test, split: Split, what: string): void {
 t.test('the member with more work continues, and its peer reports the orphans', async (t) => {
   for (let seed = 1; seed <= 60; seed += 1) {
     const split = new Split(seed)
-    const { play } = split
-    await play.whole()
+    const { world } = split
+    await world.pairUp()
     for (let count = 0; count < 5; count += 1) split.feed('s', ids)
-    await play.run(play.random() * 2)
-    const more = play.random() < 0.5 ? 'a' : 'b'
-    const few = Math.floor(play.random() * 4)
+    await world.run(world.random() * 2)
+    const more = world.random() < 0.5 ? 'a' : 'b'
+    const few = Math.floor(world.random() * 4)
     await split.apart(() => {
       for (let count = 0; count <= few; count += 1) split.feed(more, [more])
       for (let count = 0; count < few; count += 1) split.feed(peerOf(more), [peerOf(more)])
       for (let count = 0; count < 4; count += 1) split.feed('s', ids)
     })
-    await play.run(5 * windowMs)
+    await world.run(5 * windowMs)
     const what = `seed ${seed}`
-    t.ok(play.pair.isPaired, `${what}: recovered`)
-    t.equal(play.pair.primary?.id, more, `${what}: ${more} goes on`)
+    t.ok(world.pair.isPaired, `${what}: recovered`)
+    t.equal(world.pair.primary?.id, more, `${what}: ${more} goes on`)
     checkReport(t, split, what)
-    const [first, second] = play.pair.members
+    const [first, second] = world.pair.members
     t.strictSame(split.taken(first), split.taken(second), `${what}: both hold the same`)
     split.feed('s', ids)
-    await play.run(10)
+    await world.run(10)
     t.ok(split.taken().at(-1)?.startsWith('s '), `${what}: the pair keeps working`)
   }
   t.end()
@@ -118,70 +110,70 @@ t.test('the member with more work continues, and its peer reports the orphans', 
 
 t.test("with reunion 'halt', both wait until an operator picks one", async (t) => {
   const split = new Split(7, { reunion: 'halt' })
-  const { play } = split
-  await play.whole()
+  const { world } = split
+  await world.pairUp()
   await split.apart(() => {
     for (const id of ids) split.feed(id, [id])
     split.feed('b', ['b'])
   })
-  await play.run(5 * windowMs)
-  for (const id of ids) t.equal(play.pair.member(id)?.role, 'fenced', `${id} waits`)
-  t.same(split.orphans, [], 'nothing is lost as long as both are there')
-  const alarms = split.told.filter((event) => event.type === 'fault')
+  await world.run(5 * windowMs)
+  for (const id of ids) t.equal(world.pair.member(id)?.role, 'fenced', `${id} waits`)
+  t.same(split.world.orphans, [], 'nothing is lost as long as both are there')
+  const alarms = world.eventsOf('fault')
   t.match(alarms, [{ error: { code: 'ERR_HOTPAIR_REUNION' } }, {}], 'both raise an alarm')
-  const outcomes = split.told.filter((event) => event.type === 'reunion')
+  const outcomes = world.eventsOf('reunion')
   t.match(outcomes, [{ outcome: 'halts' }, { outcome: 'halts' }])
-  play.pair.member('a')?.runtime.post({ type: 'force-asked' })
-  await play.run(5 * windowMs)
-  t.ok(play.pair.isPaired, 'whole again')
-  t.equal(play.pair.primary?.id, 'a', 'the one that was chosen')
+  world.pair.member('a')?.runtime.post({ type: 'force-asked' })
+  await world.run(5 * windowMs)
+  t.ok(world.pair.isPaired, 'whole again')
+  t.equal(world.pair.primary?.id, 'a', 'the one that was chosen')
   checkReport(t, split, 'halted')
-  t.equal(split.orphans.length, 1, 'reported once')
+  t.equal(split.world.orphans.length, 1, 'reported once')
 })
 
 t.test('a member that has accepted nothing always yields', async (t) => {
   const split = new Split(8, { reunion: 'halt' })
-  await split.play.whole()
+  await split.world.pairUp()
   await split.apart(() => split.feed('b', ['b']))
-  await split.play.run(5 * windowMs)
-  t.equal(split.play.pair.primary?.id, 'b')
-  t.same(split.orphans, [], 'nothing is lost')
+  await split.world.run(5 * windowMs)
+  t.equal(split.world.pair.primary?.id, 'b')
+  t.same(split.world.orphans, [], 'nothing is lost')
 })
 
 t.test('a member that restarted empty yields to the one that holds the work', async (t) => {
   const split = new Split(9)
-  const { play } = split
-  await play.whole()
+  const { world } = split
+  await world.pairUp()
   for (let count = 0; count < 20; count += 1) split.feed('s', ids)
-  await play.run(20)
-  const { pair } = play
+  await world.run(20)
+  const { pair } = world
   const restarted = peerOf(pair.primary?.id ?? 'a')
-  for (const id of ids) pair.cutFrom(id)
+  world.partition()
   pair.kill(restarted)
   pair.start(restarted)
-  while (!pair.members.every(({ role }) => role === 'primary')) await play.run(10)
+  while (!pair.members.every(({ role }) => role === 'primary')) await world.run(10)
   for (let count = 0; count < 3; count += 1) split.feed(restarted, [restarted])
-  await play.run(windowMs)
-  for (const id of ids) pair.heal(id)
-  await play.run(5 * windowMs)
+  await world.run(windowMs)
+  world.reconnect()
+  await world.run(5 * windowMs)
   t.ok(pair.isPaired, 'whole again')
   t.equal(split.taken().length, 20, 'all of the older history is there')
   checkReport(t, split, 'newborn')
-  t.equal(split.orphans[0]?.orphans.frameCount, 3)
+  t.equal(split.world.orphans[0]?.frameCount, 3)
 })
 
 t.test('orphans beyond the limit are counted', async (t) => {
-  const split = new Split(10, { orphanBytes: 4_096 })
-  await split.play.whole()
+  const split = new Split(10, { limits: { orphanBytes: 4_096 } })
+  await split.world.pairUp()
   await split.apart(() => {
     for (let count = 0; count < 100; count += 1) split.feed('a', ['a'])
     for (let count = 0; count < 101; count += 1) split.feed('b', ['b'])
   })
-  await split.play.run(5 * windowMs)
-  const [told] = split.orphans
+  await split.world.run(5 * windowMs)
+  const [told] = split.world.orphans
   t.equal(told?.id, 'a')
-  t.equal(told?.orphans.frameCount, 100)
-  const listed = told?.orphans.frames ?? []
+  t.equal(told?.frameCount, 100)
+  const listed = told?.frames ?? []
   t.ok(listed.length > 0 && listed.length < 10, `${listed.length} are listed`)
   t.equal(listed.at(-1)?.seq, 100, 'the newest ones')
 })

@@ -6,7 +6,8 @@
 import t, { type Test } from 'tap'
 import type { App } from '#lib/api/options.js'
 import { type MemberId, peerOf } from '#lib/util/branded.js'
-import { Play, windowMs } from './play.js'
+import { windowMs, withApp } from './scripted.js'
+import type { World } from './world.js'
 
 interface State {
   /** What each frame was, in order: `input 3`, `tick 5`, with the stamp behind it. */
@@ -34,14 +35,13 @@ const app: App<State> = {
     ctx.clearTimer('never')
     ctx.send(Buffer.from(what))
   },
-  deliver: () => {},
 }
 
-const playOf = (seed: number, ahead: Readonly<Record<MemberId, number>>) =>
-  new Play<State>({ seed, ahead, app: () => app })
+const worldOf = (seed: number, ahead: Readonly<Record<MemberId, number>>) =>
+  withApp<State>({ seed, wallA: ahead.a, wallB: ahead.b, app: () => app })
 
 /** The log of the primary. */
-const logOf = (play: Play<State>): readonly string[] => play.state()?.log ?? []
+const logOf = (world: World<State>): readonly string[] => world.stateOf()?.log ?? []
 
 const stampOf = (entry: string) => Number(entry.slice(entry.indexOf('@') + 1))
 
@@ -61,67 +61,65 @@ function check(t: Test, log: readonly string[], what: string): void {
   if (log.some((entry) => entry.startsWith('never'))) t.fail(`${what}: a cleared timer has fired`)
 }
 
-t.setTimeout(300_000)
-
 t.test('on a solo primary, timers fire by pair time in order of due time', async (t) => {
-  const play = playOf(1, { a: 0, b: 0 })
-  play.pair.start('a')
-  await play.run(3 * windowMs)
-  play.feed(5_000)
-  play.feed(30)
-  play.feed(20)
-  await play.run(1_000)
+  const world = worldOf(1, { a: 0, b: 0 })
+  world.start('a')
+  await world.run(3 * windowMs)
+  world.workload.feed(5_000)
+  world.workload.feed(30)
+  world.workload.feed(20)
+  await world.run(1_000)
   const owns = () =>
-    logOf(play)
+    logOf(world)
       .filter((entry) => entry.startsWith('own'))
       .map((e) => e.split(' ')[1])
   t.strictSame(owns(), ['3', '2'])
-  await play.run(4_100)
+  await world.run(4_100)
   t.strictSame(owns(), ['3', '2', '1'])
-  const ticks = logOf(play).filter((entry) => entry.startsWith('tick')).length
+  const ticks = logOf(world).filter((entry) => entry.startsWith('tick')).length
   t.ok(ticks > 400 && ticks <= 510, `${ticks} ticks of 10 ms in 5.1 s`)
-  check(t, logOf(play), 'alone')
-  t.strictSame(play.faults, [])
+  check(t, logOf(world), 'alone')
+  t.strictSame(world.faults, [])
 })
 
 t.test(
   'timers due while there is no primary fire in order at the start of the next epoch',
   async (t) => {
-    const play = playOf(2, { a: 0, b: 3_600_000 })
-    play.pair.start('a')
-    await play.run(3 * windowMs)
-    await play.whole()
-    for (const delay of [60, 40, 50, 2_000]) play.feed(delay)
-    await play.run(20)
-    play.pair.stall('a', 5_000)
-    await play.run(3 * windowMs)
-    t.equal(play.pair.member('b')?.role, 'primary')
-    const owns = play.state(play.pair.member('b'))?.log.filter((e) => e.startsWith('own')) ?? []
+    const world = worldOf(2, { a: 0, b: 3_600_000 })
+    world.start('a')
+    await world.run(3 * windowMs)
+    await world.pairUp()
+    for (const delay of [60, 40, 50, 2_000]) world.workload.feed(delay)
+    await world.run(20)
+    world.pair.stall('a', 5_000)
+    await world.run(3 * windowMs)
+    t.equal(world.pair.member('b')?.role, 'primary')
+    const owns = world.stateOf(world.pair.member('b'))?.log.filter((e) => e.startsWith('own')) ?? []
     t.strictSame(
       owns.map((entry) => entry.split(' ')[1]),
       ['2', '3', '1'],
     )
     const [first = '', , last = ''] = owns
     t.ok(stampOf(last) - stampOf(first) <= 1, 'together')
-    check(t, play.state(play.pair.member('b'))?.log ?? [], 'after the takeover')
-    t.strictSame(play.faults, [])
+    check(t, world.stateOf(world.pair.member('b'))?.log ?? [], 'after the takeover')
+    t.strictSame(world.faults, [])
   },
 )
 
 t.test('an idle primary passes pair time on in a state transfer', async (t) => {
-  const play = playOf(3, { a: 0, b: -5_000 })
-  play.pair.start('a')
-  await play.run(3 * windowMs)
+  const world = worldOf(3, { a: 0, b: -5_000 })
+  world.start('a')
+  await world.run(3 * windowMs)
   // No frame for a minute: what the last frame's stamp says is a minute old.
-  play.feed(60_500)
-  await play.run(60_000)
-  t.ok(play.state(play.pair.member('a'))?.log.length, 'it has a log')
-  const log = () => logOf(play).filter((entry) => entry.startsWith('own'))
-  const begun = play.clock.now()
-  await play.whole()
-  play.pair.kill('a')
-  await play.run(1_000)
-  t.equal(play.pair.member('b')?.role, 'primary')
+  world.workload.feed(60_500)
+  await world.run(60_000)
+  t.ok(world.stateOf(world.pair.member('a'))?.log.length, 'it has a log')
+  const log = () => logOf(world).filter((entry) => entry.startsWith('own'))
+  const begun = world.clock.now()
+  await world.pairUp()
+  world.pair.kill('a')
+  await world.run(1_000)
+  t.equal(world.pair.member('b')?.role, 'primary')
   t.equal(log().length, 1)
   const due = Number(log()[0]?.split(' ')[2])
   t.ok(stampOf(log()[0] ?? '') - due < 300, `${begun}: late by the silence alone`)
@@ -132,13 +130,13 @@ t.test('one source feeds members whose clocks are off by -5 s and +1 h', async (
   let fired = 0
   for (let seed = 1; seed <= 30; seed += 1) {
     const clocks = seed % 2 === 0 ? { a: -5_000, b: 3_600_000 } : { a: 3_600_000, b: -5_000 }
-    const play = playOf(seed, clocks)
-    const { pair, random } = play
-    await play.whole()
+    const world = worldOf(seed, clocks)
+    const { pair, random } = world
+    await world.pairUp()
     for (let round = 0; round < 6; round += 1) {
       for (let count = 0; count < 20; count += 1) {
-        play.feed(Math.floor(random() * 120))
-        await play.run(random() * 6)
+        world.workload.feed(Math.floor(random() * 120))
+        await world.run(random() * 6)
       }
       const { primary } = pair
       if (primary === undefined || !pair.isPaired) continue
@@ -151,20 +149,20 @@ t.test('one source feeds members whose clocks are off by -5 s and +1 h', async (
       else if (victim === primary && draw < 0.8) primary.switchover(100)
       else if (victim) pair.stall(victim.id, random() * 3 * windowMs)
       // The stall is over, and whoever was left behind has noticed.
-      await play.run(5 * windowMs)
-      await play.whole()
+      await world.run(5 * windowMs)
+      await world.pairUp()
     }
-    await play.run(1_000)
+    await world.run(1_000)
     t.ok(pair.isPaired, `seed ${seed}: recovered`)
-    check(t, logOf(play), `seed ${seed}`)
-    for (const seq of play.accepted) {
+    check(t, logOf(world), `seed ${seed}`)
+    for (const seq of world.workload.accepted) {
       for (const what of [`input ${seq}:`, `own ${seq} `]) {
-        const count = logOf(play).filter((entry) => entry.startsWith(what)).length
+        const count = logOf(world).filter((entry) => entry.startsWith(what)).length
         if (count !== 1) t.fail(`seed ${seed}: ${what} ${count} times`)
       }
     }
-    fired += play.accepted.size
-    t.strictSame(play.faults, [], `seed ${seed}`)
+    fired += world.workload.accepted.size
+    t.strictSame(world.faults, [], `seed ${seed}`)
   }
   t.ok(changes > 50 && fired > 2_500, `${changes} changes of primary, ${fired} timers`)
 })

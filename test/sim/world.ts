@@ -1,274 +1,433 @@
 /**
- * The environment of a `Stage`: the application, its sources, its receivers and an oracle.
- *
- * The application's state includes a log of all processed inputs. From the primary's log alone, the
- * oracle computes what every channel must have sent. Nothing here inspects the code under test.
+ * The simulated world: a pair with its disks, arbiters, clients and receivers, and the checkers.
+ * Seeds, scenario files and scripted tests all drive this class. It injects no fault by itself.
  */
 
-import type { App, Output } from '#lib/api/options.js'
-import { createReceiver } from '#lib/receiver/index.js'
-import type { VirtualClock } from '#lib/sim/clock.js'
-import type { SimMember } from '#lib/sim/member.js'
-import { millis } from '#lib/util/branded.js'
+import './engine.js'
+import { EventEmitter } from 'node:events'
+import type { PairError } from '#lib/api/errors.js'
+import type { Orphans } from '#lib/api/events.js'
+import type { App, Limits } from '#lib/api/options.js'
+import { parseLimits } from '#lib/config/index.js'
+import type { UntimedEvent } from '#lib/ports/runtime.js'
+import type { TakeoverReport } from '#lib/ports/server.js'
+import { VirtualClock } from '#lib/sim/clock.js'
+import type { SimMember, SimOptions, SimWraps } from '#lib/sim/member.js'
+import type { SimOverrides, SimStorage } from '#lib/sim/options.js'
+import { SimPair } from '#lib/sim/pair.js'
+import { buildSnapshot } from '#lib/storage/compaction.js'
+import type { ClientNetwork } from '#lib/testing/client-network.js'
+import { type MemberId, type Millis, millis, peerOf } from '#lib/util/branded.js'
+import { SimArbiter } from './arbiter.js'
+import { BoundCheck } from './check/bounds.js'
+import { DoubtCheck } from './check/doubts.js'
+import { OutputCheck } from './check/outputs.js'
+import { ReplayCheck } from './check/replays.js'
+import { RoleCheck } from './check/roles.js'
+import { Findings } from './check/violation.js'
+import { streamOf } from './random.js'
+import { SimDisk } from './record-disk.js'
+import { calm, type Settings } from './settings.js'
+import { Sink } from './sink.js'
+import { snapshotOf } from './snapshot.js'
+import { SimStorageDisk } from './storage/disk.js'
+import { diskRecoveryMs } from './storage/excuses.js'
+import { Judge } from './storage/judge.js'
+import { type ReleaseName, releases } from './storage/releases.js'
+import { ChainWorkload } from './storage/workload.js'
+import type { Order } from './swarm/order.js'
+import { LogWorkload } from './swarm/workload.js'
+import { CustomWorkload, type Workload } from './workload.js'
 
-/** 0 ≤ number < 1, a function of `seed`. */
-export function generator(seed: number): () => number {
-  let state = Math.imul(seed, 0x9e37_79b1)
-  return () => {
-    state = (state + 0x6d2b_79f5) | 0
-    let mixed = Math.imul(state ^ (state >>> 15), 1 | state)
-    mixed = (mixed + Math.imul(mixed ^ (mixed >>> 7), 61 | mixed)) ^ mixed
-    return ((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32
-  }
+export const ids = ['a', 'b'] as const
+
+/** Clock entries between two samples of the bounds, and samples between two of the states. */
+const entriesPerSample = 16
+const samplesPerComparison = 8
+
+/** Replacements for production parts, by which a canary injects its bug. */
+export interface Wraps<State = unknown> extends SimWraps<State> {
+  readonly app?: (app: App<State>, member: SimMember<State>) => App<State>
 }
 
-/** What is sent here differs on purpose, so that forks are what must come of it. */
-const divergingChannel = 'diverging'
-
-/** What one input tells `process` to do. */
-export interface Order {
-  readonly source: number
-  readonly seq: number
-  /** Bytes of each output, by channel; empty: none. */
-  readonly sizes: readonly number[]
-  /** Outputs of each size: 1 where it is not said. */
-  readonly copies?: number
-  /** The program closes this member from inside `process`, and goes on sending. */
-  readonly closes?: 'a' | 'b'
-  /** The event loop stands still inside `process`, for so many milliseconds on each member. */
-  readonly hangsMs?: number
-  /** Deterministic: throws after it has changed the state and sent something. */
-  readonly throws: boolean
-  /** Makes the two members differ on purpose. */
-  readonly diverges: boolean
-  /** Puts something into the state that cannot be cloned, or takes it out. */
-  readonly poison: 'in' | 'out' | undefined
-  /** Bytes of padding: the size of the input itself. */
-  readonly padding: string
-}
-
-/** Typed arrays, because the snapshot of plain numbers varies in length between runs. */
-export interface State {
-  /** Every input processed, as source × 2^20 + seq; the first `count` of it. */
-  log: Uint32Array
-  /** [count of the log, running total] */
-  readonly sums: Uint32Array
-  ballast: Uint8Array
-  poison: unknown
-}
-
-const seqSpan = 2 ** 20
-
-export function idOf({ source, seq }: { source: number; seq: number }): number {
-  return source * seqSpan + seq
-}
-
-export function channelName(index: number): string {
-  return index === 0 ? 'default' : `channel ${index}`
-}
-
-/** One step of the program: alike in the application and in the oracle. */
-function compute(
-  state: Pick<State, 'log' | 'sums'>,
-  order: Order,
-  send: (channel: number, data: Uint8Array) => void,
-): void {
-  const [count = 0, before = 0] = state.sums
-  if (count === state.log.length) {
-    const longer = new Uint32Array(2 * count)
-    longer.set(state.log)
-    state.log = longer
-  }
-  state.log[count] = idOf(order)
-  const total = (before * 31 + idOf(order)) % 1_000_003
-  state.sums.set([count + 1, total])
-  for (const [channel, size] of order.sizes.entries()) {
-    if (size === 0) continue
-    for (let copy = 0; copy < (order.copies ?? 1); copy += 1) {
-      const data = Buffer.alloc(Math.max(size, 24), total & 0xff)
-      data.write(`${count + 1}:${total}:${channel}:${copy} `)
-      send(channel, data)
-    }
-  }
-  if (order.throws) throw new Error('the program throws on this input')
-}
-
-/** The outputs, per channel, that a primary with this log must have sent. */
-export function oracle(log: Uint32Array, orders: ReadonlyMap<number, Order>): Uint8Array[][] {
-  const channels: Uint8Array[][] = []
-  const state = emptyState()
-  for (const id of log) {
-    const order = orders.get(id)
-    if (order === undefined) throw new Error(`the log has an input that nobody sent: ${id}`)
-    const sent: [number, Uint8Array][] = []
-    try {
-      compute(state, order, (channel, data) => sent.push([channel, data]))
-    } catch {
-      sent.length = 0
-    }
-    for (const [channel, data] of sent) {
-      channels[channel] ??= []
-      channels[channel].push(data)
-    }
-  }
-  return channels
-}
-
-export function emptyState(): Pick<State, 'log' | 'sums'> {
-  return { log: new Uint32Array(256), sums: new Uint32Array(2) }
-}
-
-/** The ids of all inputs that `state` has seen, in order. */
-export function logOf(state: State): Uint32Array {
-  return state.log.subarray(0, state.sums[0])
-}
-
-export function encode(order: Order): Uint8Array {
-  return Buffer.from(JSON.stringify(order))
-}
-
-/** One `deliver`, as it was begun. */
-export interface Begun {
-  readonly member: string
-  readonly epoch: number
-  readonly isRepeat: boolean
-  readonly digest: number
-}
-
-/** The receivers of all channels: confirm after a while what their helper takes. */
-export class Sink {
-  readonly streams = new Map<string, Uint8Array[]>()
-  readonly problems: string[] = []
-  readonly begun = new Map<string, Begun[]>()
-  readonly histories = new Set<string>()
-  /** Channels whose receiver is down. */
-  readonly down = new Set<string>()
-  /** Members from which nothing reaches a receiver, and no answer comes. */
-  readonly hanging = new Set<string>()
-  /** Outputs that a receiver said it has; none of them may be begun again. */
-  readonly confessed = new Set<string>()
-  readonly #taken = new Set<string>()
-  readonly #receiver = createReceiver()
-  #highestEpoch = 0
-
-  /** A primary starts a delivery. */
-  begin(member: string, output: Output): void {
-    const { history, channel, number, epoch, digest, isRepeat } = output
-    const key = `${history} ${channel} ${number}`
-    const before = this.begun.get(key) ?? []
-    this.begun.set(key, [...before, { member, epoch, isRepeat, digest }])
-    if (this.confessed.has(key))
-      this.problems.push(`${key} was resent although the receiver has it`)
-    if (before.length > 0 && !isRepeat) {
-      this.problems.push(`${key} was resent in epoch ${epoch} without a repeat mark`)
-    }
-    const isOther = before.some((one) => one.digest !== digest)
-    if (isOther && channel !== divergingChannel)
-      this.problems.push(`${key} was resent with different bytes`)
-    if (epoch < this.#highestEpoch) {
-      this.problems.push(`${key} was sent in epoch ${epoch}, superseded by ${this.#highestEpoch}`)
-    }
-    this.#highestEpoch = Math.max(this.#highestEpoch, epoch)
-    const isFirst = number === 1 || this.begun.has(`${history} ${channel} ${number - 1}`)
-    if (!isFirst) this.problems.push(`${key} was sent before its predecessor`)
+/** Options of the pair, such as `observer`, replace those that follow from the settings. */
+export type WorldOptions<State = unknown> = Partial<Settings> &
+  Partial<Omit<SimOptions<State>, 'limits'>> & {
+    readonly limits?: Partial<Limits>
+    readonly wraps?: Wraps<State>
+    /** Changes the inputs of the log workload. */
+    readonly changeOrder?: (order: Order) => Partial<Order>
   }
 
-  /** Whether the receiver has this output. */
-  has({ history, channel, number }: Output): boolean {
-    const key = `${history} ${channel} ${number}`
-    const isThere = this.#taken.has(key)
-    if (isThere) this.confessed.add(key)
-    return isThere
-  }
+export type Outcome = World['outcome']
 
-  /** True: confirmed. */
-  take(output: Output): boolean {
-    if (this.down.has(output.channel)) return false
-    const verdict = this.#receiver.take(output)
-    this.histories.add(output.history)
-    if (verdict.type === 'fork' && output.channel !== divergingChannel) {
-      this.problems.push(`fork ${output.channel} ${output.number}`)
-    }
-    if (verdict.type === 'new') {
-      this.#taken.add(`${output.history} ${output.channel} ${output.number}`)
-      const key = `${output.history} ${output.channel}`
-      const stream = this.streams.get(key)
-      if (stream) stream.push(output.data)
-      else this.streams.set(key, [output.data])
-    }
-    return verdict.type === 'new' || verdict.type === 'known'
-  }
-}
-
-/** How deliveries behave in a run. */
-export interface DeliveryStyle {
-  readonly delayMs: () => number
-  /** Share of confirmations that are lost on the way. */
-  readonly lost: number
-  /** Share that is taken in the call itself. */
-  readonly synchronous: number
-  /** Share that throws in the call itself. */
-  readonly throwing: number
-}
-
-export interface AppParts {
-  readonly clock: VirtualClock
-  readonly random: () => number
+/** Emits `event`, `takeover`, `fault`, `blocked` and `killed`, with the arguments of `SimOptions`. */
+export class World<State = unknown> extends EventEmitter {
+  readonly settings: Settings & WorldOptions<State>
+  readonly clock = new VirtualClock()
+  readonly pair: SimPair<State>
+  readonly workload: Workload<State>
   readonly sink: Sink
-  readonly style: DeliveryStyle
-  readonly ballastBytes: number
+  readonly disks: Readonly<Record<MemberId, SimStorageDisk>>
+  /** By identity. `arbiter` is the first. */
+  readonly arbiters = new Map<string, SimArbiter>()
+  readonly arbiter: SimArbiter | undefined
+  /** For the choices of a scripted test. */
+  readonly random: () => number
+  /** Connects clients to the service. Set by a workload that has one. */
+  network: ClientNetwork<State> | undefined
+
+  readonly findings = new Findings(() => this.clock.now())
+  readonly outputs = new OutputCheck(this)
+  readonly doubts = new DoubtCheck(this.findings)
+  readonly roles = new RoleCheck(this)
+  readonly judge: Judge
+  readonly #bounds: BoundCheck
+  readonly #replays: ReplayCheck<State>
+
+  // Read whenever a member starts.
+  readonly versions = { a: '', b: '' }
+  readonly overrides: Record<MemberId, SimOverrides> = { a: {}, b: {} }
+  readonly hasStorage = { a: true, b: true }
+  changeApp: Wraps<State>['app']
+
+  readonly events: (UntimedEvent & { readonly id: MemberId; readonly at: number })[] = []
+  readonly faults: { readonly id: MemberId; readonly error: PairError }[] = []
+  readonly orphans: (Orphans & { readonly id: MemberId })[] = []
+  readonly takeovers: TakeoverReport[] = []
+  readonly trail: string[] = []
+  /** The settings, with the largest values that any member has been started with. */
+  readonly largest: Settings
+  injectedFaults = 0
+  snapshotsSent = 0
+  lastPrimary: MemberId = 'a'
+  /** False once the load has ended. Transfers then suffer no more faults. */
+  isFeeding = true
+  #isKilling = false
+
+  constructor(options: WorldOptions<State> = {}) {
+    super()
+    const settings = { ...calm, ...options }
+    const { seed, diskMs } = settings
+    const disk = (use: string) =>
+      new SimStorageDisk(this.#delay(use, diskMs), streamOf(seed, `${use} cut`))
+    this.settings = settings
+    this.largest = { ...settings }
+    this.random = streamOf(seed, 'test')
+    this.changeApp = options.wraps?.app
+    this.disks = { a: disk('storage of a'), b: disk('storage of b') }
+    this.arbiter = settings.hasArbiter ? this.#arbiterAt('witness') : undefined
+    this.sink = new Sink(this)
+    this.pair = new SimPair({ ...this.#pairOptions(), ...this.#callbacks() })
+    this.judge = new Judge(this)
+    this.#bounds = new BoundCheck(this)
+    this.#replays = new ReplayCheck(this)
+    const Chosen = options.app ? CustomWorkload : settings.kind ? ChainWorkload : LogWorkload
+    this.workload = new Chosen(this)
+    this.clock.watch(entriesPerSample, () => this.#sample())
+  }
+
+  /** The members are paired, and everything is accepted and delivered. */
+  get isSettled(): boolean {
+    return this.pair.isPaired && this.workload.isDone
+  }
+
+  get outcome() {
+    const { clock, outputs, roles, doubts } = this
+    const counts = {
+      virtualMs: clock.now(),
+      frames: this.workload.frames,
+      faults: this.injectedFaults,
+      takeovers: this.takeovers.length,
+      outputs: outputs.count,
+      repeats: outputs.repeats,
+      deadlines: roles.met,
+      replays: this.#replays.count,
+      samples: this.#bounds.samples + doubts.met,
+      events: clock.count,
+    }
+    return { violations: this.findings.violations, counts, trail: this.trail }
+  }
+
+  stateOf(member = this.pair.primary): State | undefined {
+    const state = member?.server.current?.state
+    return this.settings.kind === 'service' ? state?.state : state
+  }
+
+  eventsOf(type: UntimedEvent['type'], id?: MemberId) {
+    return this.events.filter((event) => event.type === type && event.id === (id ?? event.id))
+  }
+
+  note(text: string): void {
+    this.trail.push(`${this.clock.now().toFixed(3)} ${text}`)
+  }
+
+  run(ms: number): Promise<void> {
+    return this.clock.run(this.clock.now() + ms)
+  }
+
+  /** Resolves with whether `holds` became true in time. */
+  async until(holds: () => unknown, withinMs = 15_000, stepMs = 10): Promise<boolean> {
+    const deadline = this.clock.now() + withinMs
+    while (!holds() && this.clock.now() < deadline) await this.run(stepMs)
+    return Boolean(holds())
+  }
+
+  start(...which: MemberId[]): void {
+    for (const id of which.filter((each) => this.pair.member(each) === undefined)) {
+      this.note(`start ${id}`)
+      this.pair.start(id)
+    }
+  }
+
+  /** Starts the members that are down, and resolves with whether they have paired. */
+  pairUp(): Promise<boolean> {
+    const isPaired = () => {
+      this.start(...ids)
+      return this.pair.isPaired
+    }
+    return this.until(isPaired, 5_000, 2)
+  }
+
+  /** Deploys a release of the service, which takes effect at the member's next start. */
+  install(id: MemberId, name: ReleaseName): void {
+    this.network.services[id] = this.workload.service(name, id)
+    this.versions[id] = releases[name].version ?? ''
+  }
+
+  /** Without `downMs`, the member stays down. */
+  kill(id: MemberId, downMs?: number): void {
+    this.note(`kill ${id}`)
+    this.roles.onFault({ do: 'kill' }, id)
+    this.#isKilling = true
+    this.pair.kill(id)
+    this.#isKilling = false
+    if (downMs !== undefined) this.clock.setTimer(millis(downMs), () => this.start(id))
+  }
+
+  /** Pauses the process, or only blocks its event loop. */
+  pause(id: MemberId, ms: number, how: 'stall' | 'block' = 'stall'): void {
+    this.note(`${how} ${id} for ${ms.toFixed(0)} ms`)
+    this.judge.excuses.onStall(id, ms)
+    this.roles.onFault({ do: how === 'stall' ? 'stop' : how, forMs: ms }, id)
+    this.pair[how](id, ms)
+  }
+
+  /** `undefined` repairs the disk. `ms` is how long the fault may last. */
+  failDisk(id: MemberId, fault: SimStorageDisk['fault'], ms = 0): void {
+    this.note(`the disk of ${id} is ${fault ?? 'repaired'}`)
+    this.disks[id].fault = fault
+    this.judge.excuses.onDiskFault(id, ms)
+    this.roles.onUnsteady(ms + diskRecoveryMs)
+  }
+
+  cutPower(id: MemberId): void {
+    this.kill(id)
+    this.note(`cut the power of ${id}`)
+    this.disks[id].cutPower()
+    this.pair.diskOf(id)?.cutPower()
+  }
+
+  beginClose(id: MemberId): void {
+    const member = this.pair.member(id)
+    this.note(`close ${id}`)
+    this.roles.onFault({ do: 'close' }, id)
+    if (!member?.isBegun) return this.pair.kill(id)
+    member.act(() => member.close(() => this.network?.onClosing(id)))
+  }
+
+  /** Resolves once the processes have exited. */
+  async close(...which: MemberId[]): Promise<void> {
+    for (const id of which) this.beginClose(id)
+    await this.until(() => which.every((id) => this.pair.member(id) === undefined), 60_000)
+  }
+
+  switchover(withinMs: number): void {
+    this.note('switchover')
+    this.roles.onFault({ do: 'switchover', withinMs })
+    this.pair.primary?.switchover(withinMs)
+  }
+
+  force(id: MemberId): void {
+    this.note(`force ${id}`)
+    const member = this.pair.member(id)
+    member?.act(() => member.runtime.post({ type: 'force-asked' }))
+  }
+
+  /** Cuts the members off from each other until `reconnect`. */
+  partition(): void {
+    if (this.arbiters.size === 0) this.findings.allowSplitBrain()
+    for (const id of ids) this.pair.cutFrom(id)
+  }
+
+  reconnect(): void {
+    for (const id of ids) this.pair.heal(id)
+  }
+
+  /** Ends the load, waits until the pair has settled, and runs the final checks. */
+  async finish(withinMs = 60_000): Promise<void> {
+    this.isFeeding = false
+    if (await this.until(() => this.isSettled, withinMs)) await this.workload.finish()
+    else this.findings.report('S6', `the pair has not settled: ${this.describe()}`)
+    this.outputs.checkRepeats()
+  }
+
+  describe(): string {
+    const members = this.pair.members.map(({ id, isRunning, isLinked, state, server }) => {
+      const { storage, causes, counts } = server
+      return { id, isRunning, isLinked, state, storage: storage?.status, causes, ...counts }
+    })
+    return toText(members)
+  }
+
+  #sample(): void {
+    this.#bounds.sample()
+    const isDue = this.#bounds.samples % samplesPerComparison <= 1
+    if (isDue && this.pair.isPaired) this.#compare('while paired')
+  }
+
+  #compare(when: string): void {
+    const { primary } = this.pair
+    const standby = primary && this.pair.member(peerOf(primary.id))
+    if (!standby?.server.current || !primary.server.current) return
+    this.workload.compare?.(this.stateOf(primary), this.stateOf(standby), when)
+  }
+
+  /** Draws between half and one and a half of `ms`. */
+  #delay(use: string, ms: number): () => Millis {
+    const random = streamOf(this.settings.seed, use)
+    return () => millis(ms * (0.5 + random()))
+  }
+
+  #arbiterAt(identity: string): SimArbiter {
+    const arbiter =
+      this.arbiters.get(identity) ??
+      new SimArbiter({
+        clock: this.clock,
+        delay: this.#delay('arbiter', this.settings.arbiterMs),
+        timeoutMs: this.settings.arbiterTimeoutMs,
+        pushesChanges: this.settings.arbiterPushes,
+        isRunning: (id) => this.pair.member(id)?.isRunning !== false,
+      })
+    this.arbiters.set(identity, arbiter)
+    return arbiter
+  }
+
+  #storageOf(id: MemberId): SimStorage | undefined {
+    const { sync, compactBytes, maxQueuedBytes, onSuspect, sendsFiles } = this.settings
+    const { compactsByReplay, kind } = this.settings
+    if (sync === undefined || !this.hasStorage[id]) return undefined
+    // Stands for the compaction process.
+    const build = async (job) => {
+      const { server } = this.pair.member(id)
+      const spare = server.createSpare()
+      await buildSnapshot(server.storage.place, spare.replica, job).finally(spare.close)
+    }
+    return {
+      ...{ disk: this.disks[id], sync, compactBytes, maxQueuedBytes, onSuspect },
+      segmentBytes: compactBytes / 4,
+      inlineStateBytes: sendsFiles ? 0 : undefined,
+      buildSnapshot: compactsByReplay && kind !== 'shared' ? build : undefined,
+    }
+  }
+
+  #overridesOf(id: MemberId): SimOverrides {
+    for (const [key, value] of Object.entries(this.overrides[id])) {
+      if (typeof value === 'number' && value > this.largest[key]) this.largest[key] = value
+    }
+    return { arbiter: this.arbiter ? 'witness' : 'none', ...this.overrides[id] }
+  }
+
+  get #limits(): Limits {
+    const { kind, limits, queueBytes, unacknowledgedBytes, lagFrames, outboxBytes } = this.settings
+    const sizes = { queueBytes, unacknowledgedBytes, lagFrames, outboxBytes }
+    const small = { inputBytes: 8_192, sources: 4, channels: 8, timers: 2_000 }
+    return { ...parseLimits({}), ...sizes, ...(kind === undefined && small), ...limits }
+  }
+
+  #pairOptions(): SimOptions<State> {
+    const { settings } = this
+    const { ipcMs, joinMs, unitStartMs: startMs, portsMs, lingerMs, killsHung } = settings
+    const unit = { deathMs: ipcMs, ipcMs, joinMs, startMs, portsMs, lingerMs, killsHung }
+    const disk = (id: MemberId) => new SimDisk(this.#delay(`disk of ${id}`, settings.diskMs))
+    return {
+      onStuckDeliver: 'retry',
+      reunion: 'more-work',
+      inDoubt: {},
+      detectMs: 0.5,
+      snapshot: snapshotOf(this),
+      ...settings,
+      clock: this.clock,
+      random: streamOf(settings.seed, 'pair'),
+      app: (member) => {
+        const app = this.workload.app(member)
+        return this.changeApp?.(app, member) ?? app
+      },
+      appVersion: (id) => this.versions[id],
+      overrides: (id) => this.#overridesOf(id),
+      storage: (id) => this.#storageOf(id),
+      arbiter: (id, identity) => this.#arbiterAt(identity).client(id),
+      limits: this.#limits,
+      linkDelay: this.#delay('link', settings.linkDelayMs),
+      heartbeatDelay: this.#delay('beats', settings.heartbeatDelayMs),
+      drift: {
+        a: { rate: settings.rateA, wallOffsetMs: settings.wallA },
+        b: { rate: settings.rateB, wallOffsetMs: settings.wallB },
+      },
+      units: { ...(settings.unitA && { a: unit }), ...(settings.unitB && { b: unit }) },
+      ...(settings.hasFolder && { disks: { a: disk('a'), b: disk('b') } }),
+    }
+  }
+
+  #callbacks(): Partial<SimOptions<State>> {
+    return {
+      onPacket: (packet, to) => this.#replays.heard(packet, to),
+      onBlocked: (member, ms) => this.emit('blocked', member, ms),
+      onKilled: (id) => this.emit('killed', id),
+      onEvent: (member, event) => this.#onEvent(member, event),
+      onFault: (member, error) => {
+        const { id } = member
+        if (!/_(DELIVER|EFFECT)$/.test(error.code))
+          this.note(`${id} ${error.code} ${error.message}`)
+        this.faults.push({ id, error })
+        if (!this.workload.isExpected(error)) this.findings.reportFault(id, error)
+        this.emit('fault', member, error)
+      },
+      onTakeover: (member, report) => {
+        this.note(`${member.id} takes over in ${report.epoch} (${report.verdict})`)
+        this.takeovers.push(report)
+        this.outputs.takenOver(member.name, report)
+        this.doubts.becamePrimary(member.name)
+        this.doubts.takenOver(member.id, String(member.state.history), report)
+        this.roles.found(member.id, `takes over (${report.verdict})`)
+        this.emit('takeover', member, report)
+      },
+      onOrphaned: ({ id }, orphans) => {
+        this.note(`${id} reports ${orphans.frameCount} orphaned frames`)
+        this.orphans.push({ id, ...orphans })
+      },
+      onExit: (id) => {
+        this.judge.excuses.onExit(id, !this.#isKilling)
+        this.network?.onExit(id)
+      },
+    }
+  }
+
+  #onEvent(member: SimMember<State>, event: UntimedEvent): void {
+    const { id, name } = member
+    this.note(`${id} ${toText(event)}`)
+    this.events.push({ ...event, id, at: this.clock.now() })
+    this.network?.onEvent(member, event)
+    this.roles.onEvent(id, event)
+    this.emit('event', member, event)
+    if (event.type !== 'role') return
+    if (event.role === 'standby') this.#compare(`when ${id} becomes standby`)
+    if (event.role !== 'primary') return
+    this.doubts.becamePrimary(name)
+    if (event.cause === 'recovered') this.outputs.onColdStart()
+  }
 }
 
-/** The application of one member. */
-export function makeApp(parts: AppParts, member: SimMember<State>): App<State> {
-  const { clock, random, sink, style } = parts
-  const name = `${member.id} ${member.incarnation}`
-  /** When the last output of a channel arrives: one connection each, in order. */
-  const arrivals = new Map<string, number>()
-  return {
-    init: () => ({
-      ...emptyState(),
-      ballast: new Uint8Array(parts.ballastBytes),
-      poison: undefined,
-    }),
-    process(state, frame, ctx) {
-      const order = JSON.parse(Buffer.from(frame.data).toString()) as Order
-      // As a program that decodes in place: nobody else may miss these bytes.
-      frame.data.fill(0)
-      if (order.poison) state.poison = order.poison === 'in' ? () => {} : undefined
-      if (order.closes === member.id) member.close()
-      if (order.hangsMs) {
-        member.block()
-        clock.setTimer(millis(order.hangsMs), () => member.unblock())
-      }
-      if (order.diverges) ctx.send(Buffer.from(`${random()}`), { channel: divergingChannel })
-      compute(state, order, (channel, data) => ctx.send(data, { channel: channelName(channel) }))
-    },
-    wasReceived: (output) =>
-      new Promise((resolve) => {
-        clock.setTimer(millis(style.delayMs()), () => member.act(() => resolve(sink.has(output))))
-      }),
-    deliver(output) {
-      sink.begin(name, output)
-      if (sink.hanging.has(member.id)) return new Promise(() => {})
-      const kind = random()
-      if (kind < style.throwing) throw new Error('thrown in the call')
-      if (kind < style.throwing + style.synchronous) {
-        if (sink.take(output)) return
-        throw new Error('refused in the call')
-      }
-      const now = clock.now()
-      const arrival = Math.max(arrivals.get(output.channel) ?? 0, now + style.delayMs())
-      arrivals.set(output.channel, arrival)
-      return new Promise((resolve, reject) => {
-        clock.setTimer(millis(arrival - now), () => {
-          // It reaches the receiver even if its sender is dead by then; the confirmation does not.
-          const isTaken = sink.take(output) && random() >= style.lost
-          clock.setTimer(millis(style.delayMs()), () =>
-            member.act(() => (isTaken ? resolve() : reject(new Error('not confirmed')))),
-          )
-        })
-      })
-    },
-  }
+function toText(value: unknown): string {
+  return JSON.stringify(value, (_, each) => (typeof each === 'bigint' ? `${each}` : each))
 }

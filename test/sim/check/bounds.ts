@@ -3,10 +3,8 @@
  * one turn may add.
  */
 
-import type { Limits } from '#lib/api/options.js'
 import type { SimMember } from '#lib/sim/member.js'
-import type { State } from '../swarm/app.js'
-import type { Findings } from './violation.js'
+import type { World } from '../world.js'
 
 /** What a primary numbers before it processes, at most. */
 const framesAtOnce = 128
@@ -14,41 +12,37 @@ const framesAtOnce = 128
 const minInputBytes = 8
 
 export class BoundCheck {
-  readonly #findings: Findings
-  readonly #limits: Limits
-  readonly #burstBytes: number
-  looks = 0
+  readonly #world: World
+  samples = 0
 
-  /** `burstBytes`: what one input sends at most, if that is much. */
-  constructor(findings: Findings, limits: Limits, burstBytes: number) {
-    this.#findings = findings
-    this.#limits = limits
-    this.#burstBytes = burstBytes
+  constructor(world: World) {
+    this.#world = world
   }
 
-  look(members: readonly SimMember<State>[]): void {
-    for (const member of members) this.#lookAt(member)
+  sample(): void {
+    for (const member of this.#world.pair.members) this.#check(member)
   }
 
-  #lookAt({ id, role, server }: SimMember<State>): void {
-    this.looks += 1
-    const { queueBytes, outboxBytes, lagFrames } = this.#limits
+  #check({ id, role, server }: SimMember<unknown>): void {
+    this.samples += 1
+    const { findings, largest } = this.#world
+    const { queueBytes, outboxBytes, lagFrames, burstBytes } = largest
     const { heldBytes, outboxBytes: used, lag, waiting } = server.counts
     if (heldBytes > queueBytes) {
-      this.#findings.report('S8', `${id} as ${role} holds ${heldBytes} bytes of inputs`)
+      findings.report('S8', `${id} as ${role} holds ${heldBytes} bytes of inputs`)
     }
     if (waiting * minInputBytes > queueBytes) {
-      this.#findings.report('S8', `${id} as ${role} has ${waiting} inputs waiting`)
+      findings.report('S8', `${id} as ${role} has ${waiting} inputs waiting`)
     }
     // A standby detects lag at one frame over the limit. A loading member may lag further, because
     // its primary limits the bytes.
     if (role === 'standby' && lag > lagFrames + 1) {
-      this.#findings.report('S8', `${id} holds ${lag} frames that it has not processed`)
+      findings.report('S8', `${id} holds ${lag} frames that it has not processed`)
     }
     // The outbox has room for twice the limit. One turn's outputs may wait beside it, and are
     // included in a snapshot.
-    if (used > outboxBytes * 2 + framesAtOnce * this.#burstBytes) {
-      this.#findings.report('S8', `${id} as ${role} keeps ${used} bytes of outputs`)
+    if (used > outboxBytes * 2 + framesAtOnce * burstBytes) {
+      findings.report('S8', `${id} as ${role} keeps ${used} bytes of outputs`)
     }
   }
 }

@@ -12,6 +12,8 @@ export interface Line {
   readonly history: string
   readonly log: Uint32Array
   readonly frames: Uint32Array
+  /** The inputs that the primary lists as skipped. */
+  readonly skipped: readonly number[]
 }
 
 export class InputCheck {
@@ -76,15 +78,17 @@ export class InputCheck {
   }
 
   /** All that was accepted so far in the history of `line` stands in it, where it was told. */
-  areHeldBy({ history, log, frames }: Line, by: string): void {
+  areHeldBy({ history, log, frames, skipped }: Line, by: string): void {
     const accepted = this.#histories.get(history) ?? new Map<number, undefined>()
     const frameOf = new Map<number, number>()
     for (const [index, id] of log.entries()) {
       if (frameOf.has(id))
         this.#findings.report('order', `${describeInput(id)} was processed twice`)
+      if (skipped.includes(id)) this.#findings.report('S2', `${describeInput(id)} was not skipped`)
       frameOf.set(id, frames[index] ?? 0)
     }
     for (const [id, frameNo] of accepted) {
+      if (skipped.includes(id)) continue
       const found = frameOf.get(id)
       // What comes before the first number that a late history took counts as known there.
       if (this.#mayBeginLate && frameNo === undefined) continue
@@ -99,7 +103,7 @@ export class InputCheck {
    * Checks that the history has all inputs accepted in it, and that `living` members have replied.
    */
   atEnd(line: Line, inputs: Inputs, living: readonly string[]): void {
-    this.#checkOrder(line.log, inputs)
+    this.#checkOrder(line, inputs)
     this.areHeldBy(line, 'the end')
     for (const name of living) {
       const open = this.#open.get(name) ?? 0
@@ -107,14 +111,15 @@ export class InputCheck {
     }
   }
 
-  #checkOrder(log: Uint32Array, inputs: Inputs): void {
+  #checkOrder({ log, skipped }: Line, inputs: Inputs): void {
     const next = new Map<number, number>()
     for (const id of log) {
       if (isTimer(id)) continue
       const { source, seq } = seqOf(id)
       // A history that begins in a split knows no source: it takes the first number as it comes.
       const isLate = this.#mayBeginLate || this.#findings.isVoid('S2')
-      const expected = next.get(source) ?? (isLate ? seq : 1)
+      let expected = next.get(source) ?? (isLate ? seq : 1)
+      while (skipped.includes(idOf({ source, seq: expected }))) expected += 1
       if (seq !== expected || source >= inputs.sources) {
         this.#findings.report('order', `${describeInput(id)} is out of order: expected ${expected}`)
         return

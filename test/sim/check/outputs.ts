@@ -9,6 +9,7 @@ import type { Output } from '#lib/api/options.js'
 import type { TakeoverReport } from '#lib/ports/server.js'
 import { channelName, countsOf, divergingChannel, oracle } from '../swarm/app.js'
 import type { Inputs } from '../swarm/order.js'
+import type { World } from '../world.js'
 import type { Line } from './inputs.js'
 import type { Findings } from './violation.js'
 
@@ -37,18 +38,9 @@ interface Repeat {
   readonly number: number
 }
 
-export interface OutputOptions {
-  readonly now: () => number
-  readonly inFlight: number
-  /** How long a partitioned former primary may still send outputs that its successor has. */
-  readonly hasArbiter: boolean
-  /** After so long a sender counts a `deliver` as failed that has not settled. */
-  readonly timeoutMs: number
-}
-
 export class OutputCheck {
   readonly #findings: Findings
-  readonly #options: OutputOptions
+  readonly #world: World
   readonly #channels = new Map<string, Channel>()
   readonly #inDoubt = new Set<string>()
   /** The same, whoever takes over. */
@@ -60,13 +52,14 @@ export class OutputCheck {
   allowed = 1
   /** Per history, the highest epoch that has started a delivery. */
   readonly #highestEpochs = new Map<string, number>()
+  #coldStartAt = -1
   count = 0
   /** Outputs begun once more, by whomever. */
   repeats = 0
 
-  constructor(findings: Findings, options: OutputOptions) {
-    this.#findings = findings
-    this.#options = options
+  constructor(world: World) {
+    this.#findings = world.findings
+    this.#world = world
   }
 
   /** The incarnation `by` begins to deliver. */
@@ -86,7 +79,7 @@ export class OutputCheck {
     else this.#again(before, { by, output, what })
     this.#checkFirstOfEpoch(channel, output, what)
     const { digest, number } = output
-    channel.numbers.set(number, { digest, by, atMs: this.#options.now(), hasFailed: false })
+    channel.numbers.set(number, { digest, by, atMs: this.#world.clock.now(), hasFailed: false })
     channel.highest = Math.max(channel.highest, number)
   }
 
@@ -96,7 +89,7 @@ export class OutputCheck {
    */
   #isLate({ name, numbers }: Channel, { number, digest }: Output): boolean {
     const known = numbers.get(number)
-    if (!this.#options.hasArbiter || !this.#listed.has(`${name} ${number}`)) return false
+    if (this.#world.arbiters.size === 0 || !this.#listed.has(`${name} ${number}`)) return false
     return known === undefined || known.digest === digest
   }
 
@@ -113,9 +106,14 @@ export class OutputCheck {
       counts.set(channel, (counts.get(channel) ?? 0) + 1)
     }
     for (const [channel, count] of counts) {
-      if (count <= this.#options.inFlight) continue
+      if (count <= this.#world.largest.inFlight) continue
       this.#findings.report('S3', `${by} lists ${count} of ${channel} in doubt in epoch ${epoch}`)
     }
+  }
+
+  /** A disk does not know the last deliveries, so any earlier output may be repeated, with a mark. */
+  onColdStart(): void {
+    this.#coldStartAt = this.#world.clock.now()
   }
 
   /** Whether there has been a primary. */
@@ -189,9 +187,10 @@ export class OutputCheck {
     if (before.digest !== output.digest)
       this.#findings.report('S3', `${what} was resent with different bytes`)
     // Its own attempt has failed, or has not settled in time; any other must have been listed.
-    const { now, timeoutMs } = this.#options
-    const isOver = before.hasFailed || now() - before.atMs >= timeoutMs
-    if (before.by === by && isOver) return
+    const { clock, settings } = this.#world
+    // A host's clock may run slightly fast.
+    const isOver = before.hasFailed || clock.now() - before.atMs >= 0.99 * settings.deliverTimeoutMs
+    if ((before.by === by && isOver) || before.atMs < this.#coldStartAt) return
     this.#repeats.push({ what, by, channel: output.channel, number: output.number })
   }
 
@@ -202,7 +201,8 @@ export class OutputCheck {
   #checkFirstOfEpoch(channel: Channel, output: Output, what: string): void {
     const { epoch, firstOfEpoch, number } = output
     if (epoch > channel.epoch) {
-      if (firstOfEpoch <= channel.highest - this.#options.inFlight) {
+      const beyond = channel.numbers.get(firstOfEpoch + this.#world.largest.inFlight)
+      if (beyond !== undefined && beyond.atMs >= this.#coldStartAt) {
         const text = `${what} has firstOfEpoch ${firstOfEpoch}, after ${channel.highest}`
         this.#findings.report('S3', text)
       }

@@ -7,58 +7,50 @@
  */
 
 import { isDeepStrictEqual } from 'node:util'
-import type { VirtualClock } from '#lib/sim/clock.js'
 import type { SimPacket } from '#lib/sim/detector.js'
 import type { SimHeartbeat } from '#lib/sim/heartbeat.js'
 import type { SimPair } from '#lib/sim/pair.js'
 import { type MemberId, millis } from '#lib/util/branded.js'
-import type { Findings } from './violation.js'
-
-export interface ReplayOptions {
-  readonly clock: VirtualClock
-  readonly random: () => number
-  /** The probability that a heartbeat triggers the replay of an old one. */
-  readonly share: number
-  /** At most so long after. */
-  readonly withinMs: number
-}
+import { streamOf } from '../random.js'
+import type { World } from '../world.js'
 
 /** Heartbeats kept per member. They are sampled at random, so that some are very old. */
 const maxKept = 64
 
 export class ReplayCheck<State> {
-  readonly #findings: Findings
-  readonly #options: ReplayOptions
+  readonly #world: World<State>
+  readonly #random: () => number
   readonly #kept: Readonly<Record<MemberId, SimPacket[]>> = { a: [], b: [] }
   /** The number of heartbeats replayed. */
   count = 0
 
-  constructor(findings: Findings, options: ReplayOptions) {
-    this.#findings = findings
-    this.#options = options
+  constructor(world: World<State>) {
+    this.#world = world
+    this.#random = streamOf(world.settings.seed, 'replays')
   }
 
   /** `packet` has reached the host of `to`. */
-  heard(pair: SimPair<State>, packet: SimPacket, to: MemberId): void {
-    const { clock, random, share, withinMs } = this.#options
+  heard(packet: SimPacket, to: MemberId): void {
+    const { clock, pair, settings } = this.#world
+    const random = this.#random
     // What nobody has read is not old: it may come late.
-    if (share === 0 || !placeOf(pair, to)?.isSending) return
+    if (settings.playedBack === 0 || !placeOf(pair, to)?.isSending) return
     const kept = this.#kept[to]
     kept[kept.length < maxKept ? kept.length : Math.floor(random() * maxKept)] = packet
-    if (random() >= share) return
-    clock.setQuietTimer(millis(random() * withinMs), () => this.#playBack(pair, to))
+    if (random() >= settings.playedBack) return
+    clock.setQuietTimer(millis(random() * settings.windowMs), () => this.#playBack(pair, to))
   }
 
   #playBack(pair: SimPair<State>, to: MemberId): void {
     const kept = this.#kept[to]
-    const packet = kept[Math.floor(this.#options.random() * kept.length)]
+    const packet = kept[Math.floor(this.#random() * kept.length)]
     const place = placeOf(pair, to)
     if (packet === undefined || place === undefined) return
     const before = known(place)
     pair.hosts[to].arrive(packet)
     this.count += 1
     if (isDeepStrictEqual(known(place), before)) return
-    this.#findings.report('S7', `${to} accepted replayed heartbeat ${packet.seq}`)
+    this.#world.findings.report('S7', `${to} accepted replayed heartbeat ${packet.seq}`)
   }
 }
 

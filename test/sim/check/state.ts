@@ -8,34 +8,21 @@ import { serialize } from 'node:v8'
 import { logOf, type State } from '../swarm/app.js'
 import type { Findings } from './violation.js'
 
-export class StateCheck {
-  readonly #findings: Findings
-  /** Times that two logs were compared. */
-  looks = 0
+export function checkLogs(findings: Findings, primary: State, standby: State, what: string): void {
+  const log = logOf(primary)
+  const other = logOf(standby)
+  const shorter = Math.min(log.length, other.length)
+  if (Buffer.compare(bytesOf(log, shorter), bytesOf(other, shorter)) === 0) return
+  const at = other.findIndex((id, index) => log[index] !== id)
+  findings.report('S5', `${what}: frame ${at + 1} differs between the members`)
+}
 
-  constructor(findings: Findings) {
-    this.#findings = findings
-  }
-
-  /** Both believe that the one follows the other. */
-  inStep(primaryState: State, standbyState: State, what: string): void {
-    this.looks += 1
-    const log = logOf(primaryState)
-    const other = logOf(standbyState)
-    const shorter = Math.min(log.length, other.length)
-    if (Buffer.compare(bytesOf(log, shorter), bytesOf(other, shorter)) === 0) return
-    const at = other.findIndex((id, index) => log[index] !== id)
-    this.#findings.report('S5', `${what}: frame ${at + 1} differs between the members`)
-  }
-
-  atEnd(primaryState: State, standbyState: State): void {
-    this.inStep(primaryState, standbyState, 'at the end')
-    const lag = logOf(primaryState).length - logOf(standbyState).length
-    if (lag !== 0)
-      return this.#findings.report('S5', `at the end the standby is ${lag} frames behind`)
-    if (digestOf(primaryState) === digestOf(standbyState)) return
-    this.#findings.report('S5', 'at the end the two states have different digests')
-  }
+export function checkFinalStates(findings: Findings, primary: State, standby: State): void {
+  checkLogs(findings, primary, standby, 'at the end')
+  const lag = logOf(primary).length - logOf(standby).length
+  if (lag !== 0) return findings.report('S5', `at the end the standby is ${lag} frames behind`)
+  if (digestOf(primary) === digestOf(standby)) return
+  findings.report('S5', 'at the end the two states have different digests')
 }
 
 function bytesOf(log: Uint32Array, count: number): Uint8Array {

@@ -5,6 +5,8 @@
  * internals. Each violation names the property that was broken.
  */
 
+import type { PairError } from '#lib/api/errors.js'
+
 /** The checked properties. docs/TESTING.md defines S1 to S8. */
 export type Promised =
   | 'S1'
@@ -43,6 +45,17 @@ export class Findings {
   /** Stops checking these properties for the rest of the run. */
   makeVoid(...promises: readonly Promised[]): void {
     for (const promise of promises) this.#void.add(promise)
+  }
+
+  /** Two primaries break S1 to S4 by design (docs/PROTOCOL.md, section 9). */
+  allowSplitBrain(): void {
+    this.makeVoid('S1', 'S2', 'S3', 'S4')
+  }
+
+  /** The member `id` has reported an error that nothing explains. */
+  reportFault(id: string, { code, message, cause }: PairError): void {
+    const text = `${id} ${code} ${message}${cause instanceof Error ? ` (${cause.stack})` : ''}`
+    this.report(code === 'ERR_HOTPAIR_DIVERGED' ? 'S5' : 'invariants', text)
   }
 
   isVoid(promise: Promised): boolean {

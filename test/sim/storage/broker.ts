@@ -2,8 +2,8 @@
 
 import { currentSource } from '#lib/connectors/nats/position.js'
 import { messageSourcePrefix, packMessage, streamSourcePrefix } from '#lib/wire/broker-input.js'
+import type { World } from '../world.js'
 import type { Load } from './clients.js'
-import type { World } from './world.js'
 
 /** IDs that may be in transit. Twice this fits the smallest `limits.sources` of a deployment. */
 const ahead = 30

@@ -3,21 +3,23 @@
 import type { Presence, StoredState } from '#lib/core/state.js'
 import type { step } from '#lib/core/step.js'
 import type { SimWraps } from '#lib/sim/member.js'
-import { epochOf } from '#lib/util/branded.js'
+import { openReferenceOutbox } from '#lib/sim/outbox.js'
+import { epochOf, millis } from '#lib/util/branded.js'
 import { messageSourcePrefix, streamSourcePrefix } from '#lib/wire/broker-input.js'
 import type { Promised } from '../check/violation.js'
+import type { Mode } from '../seeds.js'
+import { canaries } from '../swarm/canaries.js'
+import { over } from '../swarm/over.js'
+import { ids, type World } from '../world.js'
 import type { State } from './judge.js'
-import { ids, type World } from './world.js'
 
-interface Canary {
+export interface Canary {
   /** The property that the bug must be seen to break. */
   readonly breaks: Promised
   /** Where the test begins its search. If that becomes slow, `--canaries` prints a better seed. */
   readonly firstSeed?: number
-  /** Only seeds with deployments can find it. */
-  readonly deploys?: boolean
-  /** Only seeds with hidden input can. */
-  readonly hasHiddenInput?: boolean
+  /** The seeds that can find it. Default: `'storage'`. */
+  readonly mode?: Mode
   readonly wraps?: SimWraps<State>
   readonly plant?: (world: World) => void
 }
@@ -64,7 +66,7 @@ const soloUnrecorded =
 
 /** A replaced primary takes frames for acknowledged that are not, and sends their outputs. */
 function acknowledgeAll(world: World): void {
-  world.onPromotion = (promoted) => {
+  world.workload.onPromotion = (promoted) => {
     const former = world.pair.members.find((each) => each !== promoted && each.mode === 'paired')
     former?.act(() => former.server.replicator.cancelPairing())
   }
@@ -118,6 +120,28 @@ function differenceUnreported(server) {
   return server
 }
 
+const outputSkipped = (app) => ({
+  ...app,
+  deliver: (output, context) => (output.number === 2 ? undefined : app.deliver(output, context)),
+})
+
+function alterStandby(world: World): void {
+  world.on('event', (member, { role }) => {
+    if (role === 'standby') world.stateOf(member).hash += 1
+  })
+}
+
+/** The standby takes its live primary for dead. */
+function raiseFalseAlarm(world: World): void {
+  world.on('event', ({ id, clock }, { role }) => {
+    if (role === 'standby') clock.setTimer(millis(100), () => world.pair.hosts[id].onRejected())
+  })
+}
+
+function leakOutbox({ pair }: World): void {
+  pair.options.openOutbox = (limit) => over(openReferenceOutbox(limit), { bytes: 2 * limit })
+}
+
 export const storageCanaries: Readonly<Record<string, Canary>> = {
   'fsync-skipped': {
     breaks: 'S2',
@@ -149,16 +173,28 @@ export const storageCanaries: Readonly<Record<string, Canary>> = {
     firstSeed: 5,
     wraps: snapshotWithout(messageSourcePrefix),
   },
-  'results-not-compared': { breaks: 'S2', deploys: true, wraps: { server: comparisonSkipped } },
+  'results-not-compared': { breaks: 'S2', mode: 'deploy', wraps: { server: comparisonSkipped } },
   'handover-not-verified': {
     breaks: 'S2',
-    hasHiddenInput: true,
+    mode: 'hidden',
     wraps: { server: handoverUnverified },
   },
   'takeover-hides-difference': {
     breaks: 'S2',
     firstSeed: 16,
-    hasHiddenInput: true,
+    mode: 'hidden',
     wraps: { server: differenceUnreported },
   },
+  'numbers-not-reset': { breaks: 'S3', mode: 'deploy', wraps: canaries['numbers-not-reset']() },
+  'output-skipped': { breaks: 'S4', mode: 'hidden', wraps: { app: outputSkipped } },
+  'standby-state-altered': { breaks: 'S5', mode: 'deploy', plant: alterStandby },
+  'false-alarm': { breaks: 'S6', plant: raiseFalseAlarm },
+  'old-heartbeats-believed': {
+    breaks: 'S7',
+    mode: 'hidden',
+    get wraps() {
+      return canaries['old-heartbeats-believed']()
+    },
+  },
+  'outbox-leaks': { breaks: 'S8', plant: leakOutbox },
 }

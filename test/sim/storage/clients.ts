@@ -3,9 +3,9 @@
 import { InputError } from '#lib/api/errors.js'
 import type { SimMember } from '#lib/sim/member.js'
 import { Records, violations } from '../../service/ledger.js'
+import type { World } from '../world.js'
 import { withoutBroker } from './broker.js'
 import type { State } from './judge.js'
-import type { World } from './world.js'
 
 /** Inputs or calls that may be unanswered at once. */
 const ahead = 30

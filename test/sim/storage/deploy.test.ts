@@ -1,23 +1,13 @@
 /** The rules of a deployment (docs/UPGRADING.md), one scenario each. */
 
 import t from 'tap'
-import { ids, World } from './world.js'
-
-t.setTimeout(300_000)
+import { storedPair } from '../scripted.js'
+import { ids } from '../world.js'
 
 const differs = 'ERR_HOTPAIR_RESULTS_DIFFER'
 const deployed = { kind: 'service', sync: 'always', hasArbiter: true, deploys: true, paceMs: 30 }
 
-/** A pair under load, in which `a` is the primary. */
-async function running(settings = {}) {
-  const world = new World({ ...deployed, ...settings })
-  world.start(...ids)
-  await world.until(() => world.pair.isPaired)
-  if (world.pair.primary.id === 'b') world.pair.primary.switchover(1_000)
-  await world.until(() => world.pair.isPaired && world.pair.primary.id === 'a')
-  await world.run(300)
-  return world
-}
+const running = (settings) => storedPair({ ...deployed, ...settings }, 300)
 
 async function restart(world, id, release, overrides = {}) {
   await world.close(id)
@@ -29,9 +19,9 @@ async function restart(world, id, release, overrides = {}) {
 
 const faultsOf = (world, code) => world.faults.filter(({ error }) => error.code === code)
 
-async function assertClean(t, world) {
+async function assertOneHistory(t, world) {
   await world.finish()
-  t.same([world.judge.violations, world.judge.newHistories], [[], 0])
+  t.same([world.findings.violations, world.judge.newHistories], [[], 0])
 }
 
 for (const release of ['refactored', 'renamed', 'migrated']) {
@@ -43,7 +33,7 @@ for (const release of ['refactored', 'renamed', 'migrated']) {
     world.kill('a')
     t.ok(await world.until(() => world.pair.primary?.id === 'b'))
     world.start('a')
-    await assertClean(t, world)
+    await assertOneHistory(t, world)
     t.same(faultsOf(world, differs), [])
   })
 }
@@ -59,7 +49,7 @@ t.test('a standby that answers differently says where, and waits without copying
   world.pair.primary.switchover(2_000)
   t.ok(await world.until(() => world.pair.primary?.id === 'b'), 'a switchover copies the state')
   await restart(world, 'a', 'fee-always')
-  await assertClean(t, world)
+  await assertOneHistory(t, world)
 })
 
 t.test('a closing primary hands over to other code, and back', async (t) => {
@@ -69,7 +59,7 @@ t.test('a closing primary hands over to other code, and back', async (t) => {
   t.equal(world.pair.primary.id, 'b')
   await restart(world, 'b', 'first')
   t.equal(world.pair.primary.id, 'a')
-  await assertClean(t, world)
+  await assertOneHistory(t, world)
 })
 
 for (const release of ['fee-always', 'fee-migrated']) {
@@ -81,7 +71,7 @@ for (const release of ['fee-always', 'fee-migrated']) {
     await restart(world, 'a', release)
     const isOfReplay = ({ error }) => /replay|cannot be used/.test(error.message)
     t.same(world.faults.filter(isOfReplay), [])
-    await assertClean(t, world)
+    await assertOneHistory(t, world)
   })
 }
 
@@ -95,7 +85,7 @@ for (const hasArbiter of [false, true]) {
     world.start('a')
     t.ok(await world.until(() => world.pair.primary?.id === 'a'), 'the former code continues')
     await restart(world, 'a', 'fee-always')
-    await assertClean(t, world)
+    await assertOneHistory(t, world)
   })
 }
 
@@ -126,7 +116,7 @@ t.test('nor does it once the crashed primary has the new code too', async (t) =>
   await restart(world, 'a', 'first')
   t.ok(await world.until(() => world.pair.isPaired))
   await restart(world, 'a', 'fee-always')
-  await assertClean(t, world)
+  await assertOneHistory(t, world)
 })
 
 for (const stop of ['kill', 'close']) {
@@ -164,11 +154,13 @@ t.test('a replay that differs stops, and the former code recovers everything', a
   await world.close(...ids)
   for (const id of ids) world.install(id, 'first')
   world.start(...ids)
-  await assertClean(t, world)
+  await assertOneHistory(t, world)
 })
 
 t.test('an operator can accept such a replay, under a new history', async (t) => {
   const world = await crashedAndChanged()
+  // The replay changes results that were answered.
+  world.findings.makeVoid('S2')
   world.force('a')
   t.ok(await world.until(() => world.pair.isPaired))
   t.equal(world.judge.newHistories, 1)
@@ -187,7 +179,7 @@ t.test('members with different settings use the safer values until both match', 
   t.match(agreed(), [next, next])
   for (const id of ids) world.cutPower(id)
   world.start(...ids)
-  await assertClean(t, world)
+  await assertOneHistory(t, world)
 })
 
 t.test('an application without migrate pairs across versions of Node.js', async (t) => {
@@ -196,7 +188,7 @@ t.test('an application without migrate pairs across versions of Node.js', async 
   t.ok(world.pair.isPaired)
   t.equal(world.pair.member('b').server.versions.match, 'compared')
   await restart(world, 'a', 'first', { node: '24' })
-  await assertClean(t, world)
+  await assertOneHistory(t, world)
 })
 
 for (const hasArbiter of [false, true]) {
@@ -206,12 +198,12 @@ for (const hasArbiter of [false, true]) {
     t.ok(world.pair.isPaired)
     t.equal(world.pair.primary.arbiter, 'witness 2')
     for (const id of ids) world.arbiter?.cut(id, true)
-    for (const id of ids) world.pair.cutFrom(id)
+    world.partition()
     await world.run(1_000)
     t.equal(world.pair.members.filter(({ mode }) => mode === 'solo').length, 1, 'no split brain')
-    for (const id of ids) world.pair.heal(id)
+    world.reconnect()
     await world.until(() => world.pair.isPaired)
     await restart(world, 'a', 'first', { arbiter: 'witness 2' })
-    await assertClean(t, world)
+    await assertOneHistory(t, world)
   })
 }

@@ -5,10 +5,10 @@
 
 import type { SimOverrides } from '#lib/sim/options.js'
 import { type MemberId, peerOf } from '#lib/util/branded.js'
+import { ids, type World } from '../world.js'
 import type { Dice } from './dice.js'
 import type { Faults } from './faults.js'
 import { type ReleaseName, releases } from './releases.js'
-import { ids, type World } from './world.js'
 
 interface Setup {
   readonly release: ReleaseName
@@ -44,8 +44,7 @@ export class Deployments {
     if (isNewWitness) for (const id of ids) world.overrides[id] = next.overrides
     let count = 2 + (await this.#replace(first, next, former))
     if (dice.oneOf(false, false, true)) {
-      world.note('switchover')
-      world.pair.primary?.switchover(2_000)
+      world.switchover(2_000)
       await world.run(dice.upTo(5, 300))
     }
     count += isRolledBack
@@ -60,7 +59,7 @@ export class Deployments {
     const [world, dice, { release, overrides }] = [this.#world, this.#dice, this.#current]
     const isService = world.settings.kind === 'service'
     const change = dice.oneOf('settings', 'witness', 'node', ...(isService ? codeChanges : []))
-    if (change === 'witness' && world.settings.pushesChanges) {
+    if (change === 'witness' && world.settings.arbiterPushes) {
       return { release, overrides: { ...overrides, arbiter: `witness ${++this.#witnesses}` } }
     }
     if (change === 'node') {

@@ -8,9 +8,9 @@
 
 import { compareStored } from '#lib/core/cold-start.js'
 import { type MemberId, peerOf } from '#lib/util/branded.js'
+import { ids, type World } from '../world.js'
 import type { Dice } from './dice.js'
 import type { Faults } from './faults.js'
-import { ids, type World } from './world.js'
 
 type Image = ReturnType<World['disks']['a']['image']>
 

@@ -25,7 +25,7 @@ interface Period {
 }
 
 /** The retry of a write and, after a gap, the next snapshot come later than the disk's repair. */
-const diskRecoveryMs = 3_500
+export const diskRecoveryMs = 3_500
 
 export class Excuses {
   /** The members may be unable to tell that nothing is lost. */

@@ -5,8 +5,9 @@
 
 import { type MemberId, millis, peerOf } from '#lib/util/branded.js'
 import type { SimArbiter } from '../arbiter.js'
+import type { Action } from '../swarm/script.js'
+import { ids, type World } from '../world.js'
 import type { Dice } from './dice.js'
-import { ids, type World } from './world.js'
 
 type Fault = (id: MemberId, ms: number) => void
 
@@ -94,40 +95,36 @@ export class Faults {
     const common: Fault[] = [
       ...[this.#stall, this.#stall],
       (id, ms) => this.#during(ms, () => world.pause(id, ms, 'block')),
-      () => this.#once('switchover', () => pair.primary?.switchover(500)),
-      (id) => this.#once('break the links', () => [pair.breakLink(), world.network.disconnect(id)]),
-      (_, ms) => this.#toggle('the receiver is down', ms, (isOn) => (world.isReceiverDown = isOn)),
+      () => world.switchover(500),
+      (id) => this.#breakLinks(id),
+      (_, ms) =>
+        this.#toggle(
+          'the receiver is down',
+          { do: 'receiver', forMs: ms },
+          (isOn) => (world.sink.isDown = isOn),
+        ),
     ]
     // Without an arbiter, a partition is a split brain, which loses inputs by design.
     if (world.arbiter === undefined) return common
     const cut = (isOn: boolean, ...from: MemberId[]) => {
       for (const id of from) pair[isOn ? 'cutFrom' : 'heal'](id)
     }
-    const arbiters = (run: (arbiter: SimArbiter, isOn: boolean) => unknown) => (isOn: boolean) => {
-      for (const arbiter of world.arbiters.values()) run(arbiter, isOn)
-    }
+    const atArbiters = (
+      what: string,
+      ms: number,
+      set: (each: SimArbiter, isOn: boolean) => unknown,
+    ) =>
+      this.#toggle(what, { do: 'arbiter-gone', forMs: ms }, (isOn) => {
+        for (const arbiter of world.arbiters.values()) set(arbiter, isOn)
+      })
     return [
       ...common,
-      (_, ms) => this.#toggle('partition', ms, (isOn) => cut(isOn, ...ids)),
-      (id, ms) => this.#toggle(`${id} is not heard`, ms, (isOn) => cut(isOn, id)),
+      (_, ms) => this.#toggle('partition', { do: 'cut', forMs: ms }, (isOn) => cut(isOn, ...ids)),
       (id, ms) =>
-        this.#toggle(
-          `${id} lacks the arbiter`,
-          ms,
-          arbiters((each, isOn) => each.cut(id, isOn)),
-        ),
-      (id, ms) =>
-        this.#toggle(
-          `${id} claims late`,
-          ms,
-          arbiters((each, isOn) => each.hold(id, isOn ? ms : 0)),
-        ),
-      (_, ms) =>
-        this.#toggle(
-          'the arbiter restarts',
-          ms,
-          arbiters((each, isOn) => isOn && each.restart(ms)),
-        ),
+        this.#toggle(`${id} is not heard`, { do: 'cut', forMs: ms }, (isOn) => cut(isOn, id)),
+      (id, ms) => atArbiters(`${id} lacks the arbiter`, ms, (each, isOn) => each.cut(id, isOn)),
+      (id, ms) => atArbiters(`${id} claims late`, ms, (each, isOn) => each.hold(id, isOn ? ms : 0)),
+      (_, ms) => atArbiters('the arbiter restarts', ms, (each, isOn) => isOn && each.restart(ms)),
     ]
   }
 
@@ -155,14 +152,18 @@ export class Faults {
     })
   }
 
-  #once(what: string, run: () => unknown): void {
-    this.#world.note(what)
-    run()
+  #breakLinks(id: MemberId): void {
+    this.#world.note('break the links')
+    this.#world.roles.disturbed()
+    this.#world.pair.breakLink()
+    this.#world.network.disconnect(id)
   }
 
-  #toggle(what: string, ms: number, set: (isOn: boolean) => unknown): void {
-    this.#once(`${what} for ${ms.toFixed(0)} ms`, () => set(true))
-    this.#after(ms, () => set(false))
+  #toggle(what: string, action: Action, set: (isOn: boolean) => unknown): void {
+    this.#world.note(`${what} for ${action.forMs.toFixed(0)} ms`)
+    if (action.do !== 'receiver') this.#world.roles.onFault(action)
+    set(true)
+    this.#after(action.forMs, () => set(false))
   }
 
   #during(ms: number, start: () => void): void {

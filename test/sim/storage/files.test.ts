@@ -2,34 +2,13 @@
 
 import t from 'tap'
 import { CompletedFrames } from '#lib/storage/completed-frames.js'
-import { ids, World } from './world.js'
-
-t.setTimeout(300_000)
+import { assertNothingLost, codesOf, started, storageOf, stored } from '../scripted.js'
+import { ids } from '../world.js'
 
 const notePath = '/data/recovery.note'
 
-async function running(settings = {}) {
-  const world = new World(settings)
-  const { options } = world.pair
-  const { storage } = options
-  options.storage = (id) => ({ ...storage(id), onSuspect: world.settings.onSuspect })
-  world.start(...ids)
-  if (!(await world.until(() => world.pair.isPaired))) throw new Error(world.describe())
-  await world.run(600)
-  const primary = world.pair.primary.id
-  return { world, primary, standby: primary === 'a' ? 'b' : 'a' }
-}
-
-const codesOf = (world) => [...new Set(world.faults.map(({ error }) => error.code))]
-const storageOf = (world, id) => world.pair.member(id).server.storage
+const running = (settings) => started(stored(settings))
 const lastOf = (disk, kind) => [...disk.files.keys()].sort().findLast((path) => path.endsWith(kind))
-
-async function assertNothingLost(t, world) {
-  world.start(...ids)
-  await world.finish()
-  t.same(world.judge.violations, [])
-  t.equal(world.judge.lostInputs, 0)
-}
 
 async function idle(world) {
   world.isFeeding = false

@@ -2,9 +2,8 @@
 
 import t from 'tap'
 import { supports } from '#lib/wire/capabilities.js'
-import { ids, World } from './world.js'
-
-t.setTimeout(300_000)
+import { assertNothingLost, codesOf, storageOf, storedPair } from '../scripted.js'
+import { ids } from '../world.js'
 
 const deployed = {
   ...{ kind: 'service', hasArbiter: true, hasFolder: true, deploys: true },
@@ -13,18 +12,10 @@ const deployed = {
 
 /** A pair under load, in which `a` is the primary. */
 async function running(settings = {}) {
-  const world = new World({ ...deployed, ...settings })
-  world.start(...ids)
-  await world.until(() => world.pair.isPaired)
-  if (world.pair.primary.id === 'b') world.pair.primary.switchover(1_000)
-  await world.until(() => world.pair.isPaired && world.pair.primary.id === 'a')
-  await world.run(600)
+  const world = await storedPair({ ...deployed, ...settings }, 600)
   world.snapshotsSent = 0
   return world
 }
-
-const codesOf = (world) => [...new Set(world.faults.map(({ error }) => error.code))]
-const storageOf = (world, id) => world.pair.member(id).server.storage
 
 /** Lists the storage messages that `id` receives from now on, and calls `onStep` before each. */
 function watch(world, id, onStep = (_step) => {}) {
@@ -46,12 +37,6 @@ async function emptyDisk(world, id) {
   world.start(id)
 }
 
-async function assertClean(t, world) {
-  world.start(...ids)
-  await world.finish()
-  t.same([world.judge.violations, world.judge.lostInputs], [[], 0])
-}
-
 for (const kind of ['service', 'plain', 'converted']) {
   for (const sync of ['interval', 'always']) {
     t.test(
@@ -65,7 +50,7 @@ for (const kind of ['service', 'plain', 'converted']) {
         world.disks.a.wipe()
         await world.run(300)
         await world.close('b')
-        await assertClean(t, world)
+        await assertNothingLost(t, world)
       },
     )
   }
@@ -84,7 +69,7 @@ t.test('a compaction during the transfer keeps the logs that it still needs', as
   t.ok(await world.until(() => world.pair.isPaired))
   t.ok(storageOf(world, 'a').status.compactions > compactions)
   t.equal(world.snapshotsSent, 0)
-  await assertClean(t, world)
+  await assertNothingLost(t, world)
 })
 
 for (const kind of ['.snapshot', '.log']) {
@@ -95,7 +80,7 @@ for (const kind of ['.snapshot', '.log']) {
     await emptyDisk(world, 'b')
     t.ok(await world.until(() => world.pair.isPaired))
     t.same([world.snapshotsSent, codesOf(world)], [1, ['ERR_HOTPAIR_LOAD']])
-    await assertClean(t, world)
+    await assertNothingLost(t, world)
   })
 }
 
@@ -111,7 +96,7 @@ for (const step of ['begin-files', 'log', 'save', 'end-log']) {
         world.clock.setTimer(0, () => world.cutPower(victim))
       })
       t.ok(await world.until(() => world.pair.member(victim) === undefined))
-      await assertClean(t, world)
+      await assertNothingLost(t, world)
     })
   }
 }
@@ -129,7 +114,7 @@ t.test(
     t.ok(await world.until(() => world.pair.isPaired))
     t.ok(counts.length > 3 && counts[0] > 0)
     t.equal(new Set(counts).size, 1)
-    await assertClean(t, world)
+    await assertNothingLost(t, world)
   },
 )
 
@@ -163,7 +148,7 @@ t.test("a diverged tail is cut, and the primary's snapshot is not sent", async (
   world.disks.b.wipe()
   await world.run(300)
   await world.close('a')
-  await assertClean(t, world)
+  await assertNothingLost(t, world)
 })
 
 t.test(
@@ -179,7 +164,7 @@ t.test(
     })
     t.ok(await world.until(() => world.pair.isPaired))
     t.same([world.snapshotsSent, codesOf(world)], [0, []])
-    await assertClean(t, world)
+    await assertNothingLost(t, world)
   },
 )
 
@@ -194,7 +179,7 @@ for (const release of ['refactored', 'renamed', 'migrated']) {
       await world.run(300)
     }
     t.same([world.snapshotsSent, codesOf(world)], [0, []])
-    await assertClean(t, world)
+    await assertNothingLost(t, world)
   })
 }
 
@@ -215,14 +200,16 @@ t.test(
     t.ok(await world.until(() => world.pair.primary?.id === 'b'))
     await world.close('a')
     world.install('a', 'fee-always')
-    await assertClean(t, world)
+    await assertNothingLost(t, world)
   },
 )
 
 t.test(
   'a standby that has diverged gets a snapshot, which a replay could not give it',
   async (t) => {
-    const world = await running({ kind: 'plain' })
+    // A standby that hears of the new epoch before its transfer begins asks a second time.
+    const world = await running({ kind: 'plain', heartbeatDelayMs: 3 })
+    world.findings.makeVoid('S5')
     world.stateOf(world.pair.member('b')).hash ^= 1
     t.ok(await world.until(() => world.snapshotsSent === 1 && world.pair.isPaired))
   },

@@ -4,7 +4,8 @@ import type { Output } from '#lib/api/options.js'
 import type { TakeoverReport } from '#lib/ports/server.js'
 import type { VirtualClock } from '#lib/sim/clock.js'
 import type { MemberId } from '#lib/util/branded.js'
-import { Findings, type Violation } from '../check/violation.js'
+import type { Findings } from '../check/violation.js'
+import type { World } from '../world.js'
 import { type Acceptance, Excuses } from './excuses.js'
 
 export interface State {
@@ -33,9 +34,7 @@ export class Judge {
   readonly excuses: Excuses
   /** The members that have whatever is accepted now. */
   holders: readonly MemberId[] = []
-  isLossReported = false
-  outputs = 0
-  repeats = 0
+  #isLossReported = false
   /** Cold starts that changed the history, and accepted inputs that they lost. */
   newHistories = 0
   lostInputs = 0
@@ -48,22 +47,21 @@ export class Judge {
   /** When each unanswered input was first sent. */
   readonly #offered = new Map<string, number>()
   readonly #accepted = new Map<string, Acceptance>()
-  /** The digests of all outputs, by history, channel and number. */
-  readonly #digests = new Map<string, number>()
-  readonly #received = new Set<string>()
+  /** Per history, the last link whose output has started. */
+  readonly #lastSent = new Map<string, number>()
   /** Per replaced incarnation, the outputs that its successor listed as in doubt. */
   readonly #inDoubt = new Map<string, ReadonlySet<string>>()
   #primary: string | undefined
   #history: string | undefined
 
-  constructor(clock: VirtualClock, settings: { sync: string; diskMs: number }) {
-    this.#clock = clock
-    this.#findings = new Findings(() => clock.now())
-    this.excuses = new Excuses(clock, settings)
-  }
-
-  get violations(): readonly Violation[] {
-    return this.#findings.violations
+  constructor(world: World) {
+    this.#clock = world.clock
+    this.#findings = world.findings
+    this.excuses = new Excuses(world.clock, world.settings)
+    world.on('takeover', (_, report) => this.#onTakeover(report))
+    world.on('fault', (_, { code }) => {
+      if (code === 'ERR_HOTPAIR_STORAGE_LOSS') this.#isLossReported = true
+    })
   }
 
   get acceptedCount(): number {
@@ -100,30 +98,31 @@ export class Judge {
     return this.#accepted.has(input)
   }
 
-  /** Call before `becamePrimary`. */
-  takenOver({ inDoubt }: TakeoverReport): void {
+  /** Runs before `becamePrimary`. */
+  #onTakeover({ inDoubt }: TakeoverReport): void {
     const listed = inDoubt.map(({ channel, number }) => `${channel} ${number}`)
     if (this.#primary !== undefined) this.#inDoubt.set(this.#primary, new Set(listed))
   }
 
-  /** The incarnation `by` begins to deliver. */
-  began(by: string, isReplaced: boolean, output: Output): void {
-    const { history, channel, number, digest, isRepeat } = output
-    const key = `${history} ${channel} ${number}`
-    const first = this.#digests.get(key)
-    this.outputs += 1
-    if (isReplaced && !this.#inDoubt.get(by)?.has(`${channel} ${number}`)) {
-      this.report('S1', `the replaced primary ${by} sent output ${key}, which was not in doubt`)
-    }
-    if (first === undefined) return void this.#digests.set(key, digest)
-    this.repeats += 1
-    if (first !== digest) this.report('S3', `output ${key} was reused for other bytes`)
-    if (!isRepeat && !isReplaced)
-      this.report('S3', `output ${key} was resent without a repeat mark`)
+  sent({ history, data }: Output): void {
+    const count = Number.parseInt(`${Buffer.from(data)}`, 10)
+    this.#lastSent.set(history, Math.max(count, this.#lastSent.get(history) ?? 0))
   }
 
-  received({ data }: Output): void {
-    this.#received.add(Buffer.from(data).toString())
+  sentByReplaced(by: string, { channel, number }: Output): void {
+    if (this.#inDoubt.get(by)?.has(`${channel} ${number}`)) return
+    this.report(
+      'S1',
+      `the replaced primary ${by} sent ${channel} ${number}, which was not in doubt`,
+    )
+  }
+
+  /** One state must have led to the other. */
+  compare(one: Link, other: Link, when: string): void {
+    const [earlier, later] = one.count < other.count ? [one, other] : [other, one]
+    let key = keyOf(later)
+    for (let at = later.count; at > earlier.count; at -= 1) key = this.#links.get(key)?.before
+    if (key !== keyOf(earlier)) this.report('S5', `${when}: the states differ at ${earlier.count}`)
   }
 
   /** Returns whether a new history has begun. */
@@ -141,22 +140,27 @@ export class Judge {
       this.lostWithDisk += Number(excuse === 'disk')
       this.#accepted.delete(input)
     }
-    if (lost.length > 0 && !(isNew && this.isLossReported)) {
+    if (lost.length > 0 && !(isNew && this.#isLossReported)) {
       this.report('S2', `${lost.length} inputs are lost without a report and a new history`)
     }
     if (isNew && this.#accepted.size > 0 && !this.excuses.isInDoubt) {
       this.report('S2', 'a new history began without cause')
     }
+    if (state.count < this.#lastSent.get(history)) this.report('S1', `${name} lacks a sent output`)
     this.newHistories += Number(isNew)
     this.lostInputs += lost.length
     this.#primary = name
     this.#history = history
-    this.isLossReported = false
+    this.#isLossReported = false
     return isNew
   }
 
   /** `states` are those of both members. With `mayFail`, a processed input may stay unanswered. */
-  atEnd(states: readonly State[], mayFail: boolean): void {
+  atEnd(
+    states: readonly State[],
+    mayFail: boolean,
+    streams: ReadonlyMap<string, Uint8Array[]>,
+  ): void {
     const [state, other] = states
     if (state === undefined || other === undefined || keyOf(state) !== keyOf(other)) {
       return this.report('S5', 'the members have different states')
@@ -173,7 +177,8 @@ export class Judge {
         `${inputs.length} inputs were processed and ${this.#accepted.size} accepted`,
       )
     }
-    const missing = this.#lineOf(state).find(({ key }) => !this.#received.has(key))
+    const received = new Set([...streams.values()].flat().map((data) => `${Buffer.from(data)}`))
+    const missing = this.#lineOf(state).find(({ key }) => !received.has(key))
     if (missing) this.report('S4', `the output of frame ${missing.key} never arrived`)
   }
 

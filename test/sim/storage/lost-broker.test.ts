@@ -1,17 +1,11 @@
 /** When a primary without its broker steps down, with a service, storage and an arbiter. */
 
 import t from 'tap'
-import { peerOf } from '#lib/util/branded.js'
-import { ids, World } from './world.js'
-
-t.setTimeout(300_000)
+import { assertNothingLost, started, stored } from '../scripted.js'
 
 t.test('only a lasting loss of the primary alone changes the roles', async (t) => {
-  const world = new World({ kind: 'service', sync: 'always', hasArbiter: true, paceMs: 300 })
-  world.start(...ids)
-  await world.until(() => world.pair.isPaired)
-  const first = world.pair.primary.id
-  const second = peerOf(first)
+  const world = stored({ kind: 'service', sync: 'always', hasArbiter: true, paceMs: 300 })
+  const { primary: first, standby: second } = await started(world, 0)
   /** Resolves with the primary after the members `cut` have been without the broker for `ms`. */
   const after = async (ms, ...cut) => {
     for (const { id, server } of world.pair.members) {
@@ -32,6 +26,5 @@ t.test('only a lasting loss of the primary alone changes the roles', async (t) =
   t.equal(await after(7_000, second), first, 'the other way round')
   t.equal(await after(11_000, first), first, 'a second step-down waits twice as long')
   t.equal(await after(2_000, first), second)
-  await world.finish()
-  t.same([world.judge.violations, world.judge.lostInputs], [[], 0])
+  await assertNothingLost(t, world)
 })

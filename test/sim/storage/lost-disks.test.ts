@@ -2,24 +2,14 @@
 
 import t from 'tap'
 import { peerOf } from '#lib/util/branded.js'
-import { ids, World } from './world.js'
-
-t.setTimeout(300_000)
+import { assertNothingLost, codesOf, started, stored } from '../scripted.js'
+import { ids } from '../world.js'
 
 const records = [{ hasArbiter: true }, { hasFolder: true }]
-const codesOf = (world) => world.faults.map(({ error }) => error.code)
 const setAside = (world, id) =>
   [...world.disks[id].files.keys()].filter((path) => path.endsWith('.replaced'))
 
-async function started(world) {
-  world.start(...ids)
-  if (!(await world.until(() => world.pair.isPaired))) throw new Error(world.describe())
-  await world.run(600)
-  const primary = world.pair.primary.id
-  return { world, primary, standby: peerOf(primary) }
-}
-
-const running = (settings) => started(new World({ sync: 'always', ...settings }))
+const running = (settings) => started(stored({ sync: 'always', ...settings }))
 
 /** `last` runs alone for a while, and is closed too. */
 async function closeInTurn(world, last) {
@@ -36,12 +26,6 @@ async function assertWaits(t, world) {
   )
 }
 
-async function assertWhole(t, world) {
-  await world.finish()
-  t.same(world.judge.violations, [])
-  t.equal(world.judge.lostInputs, 0)
-}
-
 t.test('a paused primary does not return after its successor has closed', async (t) => {
   const { world, primary, standby } = await running({ kind: 'service', hasArbiter: true })
   world.pause(primary, 1_500)
@@ -52,7 +36,7 @@ t.test('a paused primary does not return after its successor has closed', async 
   await world.run(2_000)
   t.equal(world.pair.member(primary).role, 'fenced')
   world.start(standby)
-  await assertWhole(t, world)
+  await assertNothingLost(t, world)
 })
 
 for (const settings of records) {
@@ -69,7 +53,7 @@ for (const settings of records) {
       await world.close(last)
       world.disks[last].revert(volume)
       world.start(last)
-      await assertWhole(t, world)
+      await assertNothingLost(t, world)
     })
   }
 
@@ -78,6 +62,7 @@ for (const settings of records) {
       const { world } = await running({ onLoss, ...settings })
       await world.close(...ids)
       for (const id of ids) world.disks[id].wipe()
+      world.findings.makeVoid('S2')
       world.start(...ids)
       if (onLoss === 'wait') await assertWaits(t, world)
       if (onLoss === 'wait') world.force('b')
@@ -107,6 +92,8 @@ async function afterOldCopy(stop, settings = {}, prepare = (_) => {}) {
   await started(world)
   const { count } = world.stateOf(world.pair.member('b'))
   await stop(world)
+  // The old copy forks the history, as a second primary would.
+  world.findings.allowSplitBrain()
   world.disks.a.revert(image)
   world.start('a')
   await world.until(() => world.pair.primary?.id === 'a')
@@ -156,6 +143,7 @@ t.test('so does one whose later frames are in the epoch of the old copy', async 
   const image = world.disks[primary].image()
   await started(world)
   for (const id of ids) world.cutPower(id)
+  world.findings.allowSplitBrain()
   world.disks[primary].revert(image)
   world.start(primary)
   await world.until(() => world.pair.primary !== undefined)
@@ -172,10 +160,10 @@ t.test("with onLoss 'go', it keeps its files, reports the frames and joins", asy
 
 t.test('the loser of a split brain joins after a restart, and keeps its files', async (t) => {
   const { world, primary, standby } = await running()
-  for (const id of ids) world.pair.cutFrom(id)
+  world.partition()
   await world.run(1_000)
   world.kill(primary)
-  for (const id of ids) world.pair.heal(id)
+  world.reconnect()
   world.start(primary)
   t.ok(await world.until(() => world.pair.isPaired && setAside(world, primary).length > 0))
   t.equal(world.pair.primary.id, standby)
@@ -191,7 +179,7 @@ t.test('frames that a killed primary never had accepted are no orphans', async (
   await world.run(500)
   const { snapshotsSent } = world
   world.start(primary)
-  await assertWhole(t, world)
+  await assertNothingLost(t, world)
   t.equal(world.snapshotsSent, snapshotsSent + 1, 'it had frames that its successor lacks')
   t.same([world.orphans, setAside(world, primary)], [[], []])
 })
@@ -199,15 +187,15 @@ t.test('frames that a killed primary never had accepted are no orphans', async (
 for (const fault of ['full', 'stalled', 'broken']) {
   t.test(`with 'always', a primary whose disk is ${fault} hands over, once`, async (t) => {
     const { world, primary, standby } = await running({ kind: 'service', hasArbiter: true })
-    const { promotions } = world
+    const { promotions } = world.workload
     world.failDisk(primary, fault)
     t.ok(await world.until(() => world.pair.primary?.id === standby, 2_500))
     const { acceptedCount } = world.judge
     await world.run(5_000)
     t.ok(world.judge.acceptedCount > acceptedCount)
     world.failDisk(primary, undefined)
-    await assertWhole(t, world)
-    t.equal(world.promotions, promotions + 1)
+    await assertNothingLost(t, world)
+    t.equal(world.workload.promotions, promotions + 1)
   })
 }
 
@@ -220,27 +208,27 @@ for (const settings of [{}, { kind: 'service', hasArbiter: true }]) {
     member.switchover(500)
     t.ok(await world.until(() => world.pair.primary?.id === standby, 500))
     world.failDisk(primary, undefined)
-    await assertWhole(t, world)
+    await assertNothingLost(t, world)
   })
 }
 
 t.test('the roles stay if both disks fail', async (t) => {
   const { world } = await running()
-  const { promotions } = world
+  const { promotions } = world.workload
   for (const id of ids) world.failDisk(id, 'full')
   await world.run(5_000)
   world.pair.primary.switchover(500)
   await world.run(5_000)
   for (const id of ids) world.failDisk(id, undefined)
-  await assertWhole(t, world)
-  t.equal(world.promotions, promotions)
+  await assertNothingLost(t, world)
+  t.equal(world.workload.promotions, promotions)
 })
 
 t.test(
   'disks that fail whenever their member is primary change the roles ever more rarely',
   async (t) => {
     const { world } = await running({ paceMs: 200 })
-    const { promotions } = world
+    const { promotions } = world.workload
     for (const end = world.clock.now() + 120_000; world.clock.now() < end; await world.run(100)) {
       const { primary, isPaired } = world.pair
       for (const id of ids) {
@@ -248,7 +236,7 @@ t.test(
         else if (isPaired) world.disks[id].fault = 'full'
       }
     }
-    const count = world.promotions - promotions
+    const count = world.workload.promotions - promotions
     t.ok(count >= 4 && count <= 12, `${count} hand-overs`)
   },
 )
@@ -265,7 +253,7 @@ t.test('a standby that has stepped down keeps the frames that it had not process
   world.start(primary)
   await world.until(() => member.role === 'primary')
   t.ok(member.server.storage.status.loss.frameNo >= frames)
-  await assertWhole(t, world)
+  await assertNothingLost(t, world)
 })
 
 /** Both wait, because a has an old copy of its disk or an empty one. */
@@ -290,7 +278,7 @@ for (const kind of ['service', 'shared']) {
         const { world, volume } = await waitingForVolume({ kind, hasArbiter: true }, isEmpty)
         t.equal(world.pair.primary, undefined)
         world.disks.a.revert(volume)
-        await assertWhole(t, world)
+        await assertNothingLost(t, world)
         t.same(setAside(world, 'a'), [])
       },
     )
@@ -323,6 +311,5 @@ t.test('a standby beats an old copy from before it joined, if both start', async
   for (const id of ids) world.cutPower(id)
   world.disks[primary].revert(image)
   world.judge.excuses.onDiskLost(primary, true)
-  world.start(...ids)
-  await assertWhole(t, world)
+  await assertNothingLost(t, world)
 })

@@ -1,7 +1,7 @@
 /** Orders that wait for a payment effect, their provider, and the checks of both. */
 
+import type { World } from '../world.js'
 import type { Load } from './clients.js'
-import type { World } from './world.js'
 
 const ahead = 6
 

@@ -6,8 +6,8 @@
  */
 
 import type { MemberId } from '#lib/util/branded.js'
+import type { World } from '../world.js'
 import type { Load } from './clients.js'
-import type { World } from './world.js'
 
 /** A random value in every call or in few, a file that changes, or a value that differs by host. */
 export type HiddenInput = 'random' | 'rare' | 'file' | 'host'
@@ -44,6 +44,8 @@ export class Quotes implements Load {
     this.#world = world
     this.#random = random
     this.#client = world.network.connect(world.clock, 120_000)
+    world.on('fault', (_, { code }) => reportCodes.test(code) && this.#onReport())
+    world.on('takeover', (_, { uncomparedFrames }) => uncomparedFrames && this.#onReport())
   }
 
   get isDone(): boolean {
@@ -60,11 +62,7 @@ export class Quotes implements Load {
     if (this.#world.isFeeding && this.#unanswered < 5) void this.#call()
   }
 
-  onFault(code: string): void {
-    if (reportCodes.test(code)) this.onReport()
-  }
-
-  onReport(): void {
+  #onReport(): void {
     this.#reportedAt = this.#world.clock.now()
   }
 

@@ -2,9 +2,8 @@
 
 import t from 'tap'
 import { peerOf } from '#lib/util/branded.js'
-import { ids, World } from './world.js'
-
-t.setTimeout(300_000)
+import { codesOf, stored, storedPair } from '../scripted.js'
+import { ids } from '../world.js'
 
 /** The seed makes the clients call `book`, which only stores its price. */
 const deployed = {
@@ -12,25 +11,18 @@ const deployed = {
   ...{ sendsFiles: true, compactsByReplay: true, deploys: true },
 }
 
-async function running(settings) {
-  const world = new World({ ...deployed, ...settings })
-  world.start(...ids)
-  await world.until(() => world.pair.isPaired)
-  await world.run(400)
-  return world
-}
+const running = (settings) => storedPair({ ...deployed, ...settings }, 400)
 
 /** No frame is between the members meanwhile. */
 async function changeFile(world) {
   world.isFeeding = false
   await world.run(700)
-  world.quotes.file = 12
+  world.workload.quotes.file = 12
   world.isFeeding = true
 }
 
 const firstPrices = (world) =>
   world.pair.members.map((member) => world.stateOf(member).prices.get('item 1'))
-const codesOf = (world) => [...new Set(world.faults.map(({ error }) => error.code))]
 
 async function crashBoth(world) {
   for (const id of ids) world.cutPower(id)
@@ -78,9 +70,10 @@ for (const digestSliceWork of [16, 3_072]) {
       t.match(world.faults[0].error.message, /code is unchanged.*force/)
       const { storage, counts } = world.pair.member(world.lastPrimary).server
       t.ok(storage.status.logEnd.frames >= counts.whole && counts.whole > 0)
+      world.judge.excuses.isInDoubt = remedy === 'force'
       if (remedy === 'force') world.force(world.lastPrimary)
       else {
-        world.quotes.file = 0
+        world.workload.quotes.file = 0
         await crashBoth(world)
       }
       t.ok(await world.until(() => world.pair.isPaired))
@@ -91,7 +84,7 @@ for (const digestSliceWork of [16, 3_072]) {
 
 for (const name of ['quote', 'book']) {
   t.test(`with 'always', a crash right after the answer to ${name} is checked`, async (t) => {
-    const world = new World(deployed)
+    const world = stored(deployed)
     world.isFeeding = false
     world.start(...ids)
     await world.until(() => world.pair.isPaired)
@@ -99,7 +92,7 @@ for (const name of ['quote', 'book']) {
     const client = world.network.connect(world.clock, 1_000)
     void client.call(name, 'item 1').then(() => world.cutPower(world.lastPrimary))
     await world.until(() => world.pair.members.length === 0)
-    world.quotes.file = 12
+    world.workload.quotes.file = 12
     t.same([await crashBoth(world), codesOf(world)], [false, ['ERR_HOTPAIR_RESULTS_DIFFER']])
   })
 }

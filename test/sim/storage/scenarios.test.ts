@@ -1,33 +1,15 @@
 /** The rules of `storage` (docs/STORAGE.md), one scenario each. */
 
 import t from 'tap'
-import { ids, World } from './world.js'
-
-t.setTimeout(300_000)
+import { assertClean, assertNothingLost, codesOf, started, storageOf, stored } from '../scripted.js'
+import { ids } from '../world.js'
 
 const orders = [
   ['a', 'b'],
   ['b', 'a'],
 ]
 
-/** A pair under load. */
-async function running(settings = {}, prepare = (_) => {}) {
-  const world = new World(settings)
-  prepare(world)
-  world.start(...ids)
-  if (!(await world.until(() => world.pair.isPaired))) throw new Error(world.describe())
-  await world.run(600)
-  const primary = world.pair.primary.id
-  return { world, primary, standby: primary === 'a' ? 'b' : 'a' }
-}
-
-const codesOf = (world) => new Set(world.faults.map(({ error }) => error.code))
-const storageOf = (world, id) => world.pair.member(id).server.storage
-
-async function assertClean(t, world) {
-  await world.finish()
-  t.same(world.judge.violations, [])
-}
+const running = (settings) => started(stored(settings))
 
 async function assertWaits(t, world, id) {
   await world.run(3_000)
@@ -44,12 +26,11 @@ function damage(world, id) {
 for (const kind of ['plain', 'shared', 'converted']) {
   t.test(`a clean stop keeps a ${kind} state and its undelivered outputs`, async (t) => {
     const { world } = await running({ kind })
-    world.isReceiverDown = true
+    world.sink.isDown = true
     await world.run(200)
     await world.close(...ids)
     for (const id of ids) world.cutPower(id)
-    world.isReceiverDown = false
-    world.start(...ids)
+    world.sink.isDown = false
     await assertClean(t, world)
     t.equal(world.judge.newHistories, 0)
   })
@@ -71,11 +52,10 @@ t.test("with 'interval', a power cut of both is reported and begins a history", 
   const { world } = await running({ paceMs: 2 })
   await world.run(50)
   for (const id of ids) world.cutPower(id)
-  world.start(...ids)
   await assertClean(t, world)
   t.equal(world.judge.newHistories, 1)
   t.ok(world.judge.lostInputs > 0)
-  t.ok(codesOf(world).has('ERR_HOTPAIR_STORAGE_LOSS'))
+  t.ok(codesOf(world).includes('ERR_HOTPAIR_STORAGE_LOSS'))
   t.ok(storageOf(world, world.pair.primary.id).status.loss.frameNo > 0)
 })
 
@@ -101,7 +81,6 @@ t.test('a forced member continues under a new history', async (t) => {
   await assertWaits(t, world, standby)
   world.force(standby)
   t.ok(await world.until(() => world.pair.primary?.id === standby))
-  world.start(...ids)
   await assertClean(t, world)
   t.equal(world.judge.newHistories, 1)
 })
@@ -182,7 +161,6 @@ for (const fault of ['full', 'stalled']) {
     t.ok(await world.until(() => ids.every((id) => storageOf(world, id).status.state === 'ok')))
     await world.run(500)
     for (const id of ids) world.cutPower(id)
-    world.start(...ids)
     await assertClean(t, world)
   })
 
@@ -210,7 +188,6 @@ t.test("with 'interval', a pair starts on disks that filled up after a clean sto
   for (const id of ids) world.judge.excuses.onDiskLost(id)
   for (const id of ids) world.cutPower(id)
   for (const id of ids) world.disks[id].fault = undefined
-  world.start(...ids)
   await assertClean(t, world)
   t.equal(world.judge.newHistories, 1)
 })
@@ -225,7 +202,7 @@ t.test(
     await world.close(primary)
     t.ok(await world.until(() => world.judge.acceptedCount > acceptedCount))
     t.equal(world.pair.primary.id, standby)
-    t.same(world.judge.violations, [])
+    t.same(world.findings.violations, [])
   },
 )
 
@@ -259,6 +236,7 @@ t.test('with damage on both disks, only an operator starts from the intact part'
   const { world, primary } = await running({ sync: 'always' })
   for (const id of ids) world.cutPower(id)
   for (const id of ids) damage(world, id)
+  for (const id of ids) world.judge.excuses.onDiskLost(id)
   world.start(...ids)
   await assertWaits(t, world, primary)
   t.equal(world.pair.primary, undefined)
@@ -274,10 +252,9 @@ t.test('a log is not replayed through another appVersion', async (t) => {
   world.changeApp = (app) => ({ ...app, migrate: (state) => state })
   world.start(...ids)
   for (const id of ids) await assertWaits(t, world, id)
-  t.ok(codesOf(world).has('ERR_HOTPAIR_STORAGE_VERSION'))
+  t.ok(codesOf(world).includes('ERR_HOTPAIR_STORAGE_VERSION'))
   for (const id of ids) world.kill(id)
   Object.assign(world.versions, { a: '', b: '' })
-  world.start(...ids)
   await assertClean(t, world)
 })
 
@@ -290,7 +267,7 @@ t.test('a standby that closes with a backlog leaves no frame to replay', async (
   world.changeApp = (app) => ({ ...app, migrate: (state) => state })
   world.start(standby)
   t.ok(await world.until(() => world.pair.isPaired))
-  t.same([...codesOf(world)], [])
+  t.same(codesOf(world), [])
 })
 
 t.test('a replay that gives other outputs is reported', async (t) => {
@@ -304,13 +281,13 @@ t.test('a replay that gives other outputs is reported', async (t) => {
     },
   })
   world.start(...ids)
-  t.ok(await world.until(() => codesOf(world).has('ERR_HOTPAIR_DIVERGED')))
+  t.ok(await world.until(() => codesOf(world).includes('ERR_HOTPAIR_DIVERGED')))
 })
 
 t.test('storage can be turned on one member at a time', async (t) => {
-  const { world, primary, standby } = await running({}, ({ hasStorage }) =>
-    Object.assign(hasStorage, { a: false, b: false }),
-  )
+  const world = stored()
+  Object.assign(world.hasStorage, { a: false, b: false })
+  const { primary, standby } = await started(world)
   for (const id of [standby, primary]) {
     await world.close(id)
     world.hasStorage[id] = true
@@ -318,7 +295,21 @@ t.test('storage can be turned on one member at a time', async (t) => {
     t.ok(await world.until(() => world.pair.isPaired))
   }
   await world.close(...ids)
-  world.start(...ids)
   await assertClean(t, world)
   t.equal(world.judge.newHistories, 0)
+})
+
+t.test('a closing service passes its pending outputs on before it refuses calls', async (t) => {
+  const { world, primary, standby } = await running({ kind: 'service', deliverMs: 100 })
+  const member = world.pair.member(primary)
+  t.ok(await world.until(() => member.server.counts.pending > 0))
+  let atRefusal: unknown
+  member.close(() => {
+    atRefusal = [world.pair.primary?.id, world.eventsOf('switchover').map(({ outcome }) => outcome)]
+    world.network.onClosing(primary)
+  })
+  await world.until(() => !member.isAlive)
+  t.same(atRefusal, [standby, ['done']])
+  t.same(world.takeovers, [])
+  await assertNothingLost(t, world)
 })

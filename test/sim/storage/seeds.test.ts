@@ -1,39 +1,31 @@
 /** A fixed batch of the seeds of `npm run sim -- --storage`, and the canaries that they must find. */
 
 import t from 'tap'
-import { isCaught } from '../swarm/caught.js'
+import { assertRepeats } from '../scripted.js'
+import { commandOf, isCaught, runSeed } from '../seeds.js'
+import { sumOf } from '../swarm/pool.js'
 import { storageCanaries } from './canaries.js'
-import { StorageTrial } from './trial.js'
 
-t.setTimeout(600_000)
 Error.stackTraceLimit = 0
 
-t.test('seeds with overlapping faults are clean', async (t) => {
-  for (let seed = 1; seed <= 15; seed += 1) {
-    const { violations } = await new StorageTrial(seed).run()
-    t.same(violations, [], `npm run sim -- --storage --seed ${seed} --seeds 1 --trace`)
-  }
-})
-
-t.test('seeds with deployments are clean', async (t) => {
-  for (let seed = 1; seed <= 15; seed += 1) {
-    const { violations } = await new StorageTrial(seed, undefined, true).run()
-    t.same(violations, [], `npm run sim -- --deploy --seed ${seed} --seeds 1 --trace`)
-  }
-})
-
-t.test('seeds with hidden input are clean', async (t) => {
-  for (let seed = 1; seed <= 10; seed += 1) {
-    const { violations } = await new StorageTrial(seed, undefined, false, true).run()
-    t.same(violations, [], `npm run sim -- --hidden --seed ${seed} --seeds 1 --trace`)
-  }
-})
+for (const [mode, count] of Object.entries({ storage: 15, deploy: 15, hidden: 10 })) {
+  t.test(`the first seeds of --${mode} are clean and repeatable`, async (t) => {
+    const results = []
+    for (let seed = 1; seed <= count; seed += 1) {
+      results.push(await runSeed(mode, seed))
+      t.same(results.at(-1).violations, [], commandOf(mode, seed))
+    }
+    for (const key of ['deadlines', 'replays', 'samples']) t.ok(sumOf(results, key) > 0, key)
+    await assertRepeats(t, mode, count, results.at(-1))
+  })
+}
 
 for (const [canary, { firstSeed = 1 }] of Object.entries(storageCanaries)) {
   t.test(`the seeds find the planted bug ${canary}`, async (t) => {
     let isFound = false
     for (let seed = firstSeed; seed <= 500 && !isFound; seed += 1) {
-      isFound = isCaught((await new StorageTrial(seed, canary).run()).violations, canary, true)
+      const { violations } = await runSeed('storage', seed, canary)
+      isFound = violations.some((each) => isCaught('storage', canary, each))
     }
     t.ok(isFound)
   })

@@ -6,14 +6,15 @@
  * half of the rounds are planned handovers.
  */
 
-import { streamOf } from '../swarm/random.js'
-import type { Outcome } from '../swarm/trial.js'
-import { storageCanaries } from './canaries.js'
+import { streamOf } from '../random.js'
+import type { Mode } from '../seeds.js'
+import { type Settings, withStorage } from '../settings.js'
+import { ids, type Outcome, World } from '../world.js'
+import type { Canary } from './canaries.js'
 import { Deployments } from './deployments.js'
 import { Dice } from './dice.js'
 import { DiskLoss } from './disk-loss.js'
 import { Faults } from './faults.js'
-import { ids, type Settings, World } from './world.js'
 
 const roundsPerSeed = 8
 const roundsWithDeployments = 4
@@ -33,14 +34,20 @@ const hiddenCodes = ['ERR_HOTPAIR_DIVERGED', 'ERR_HOTPAIR_RESULTS_DIFFER', 'ERR_
 
 function settingsOf(seed: number, deploys: boolean, hasHiddenInput: boolean): Partial<Settings> {
   const dice = new Dice(streamOf(seed, 'settings'))
+  const clocks = streamOf(seed, 'clocks')
+  const wall = () => (clocks() - 0.5) * 4_000
   return {
+    ...withStorage,
     seed,
+    playedBack: 0.05,
+    wallA: wall(),
+    wallB: wall(),
     deploys,
     sync: dice.oneOf('interval', 'always'),
     kind: dice.oneOf(...Array(deploys ? 12 : 3).fill('service'), 'plain', 'shared', 'converted'),
     isTight: dice.oneOf(false, false, true),
     hasArbiter: dice.oneOf(false, true, true),
-    pushesChanges: dice.oneOf(false, true),
+    arbiterPushes: dice.oneOf(false, true),
     hasFolder: dice.oneOf(false, false, true),
     diskMs: dice.oneOf(0.05, 0.5, 3),
     compactBytes: dice.oneOf(8_192, 32_768, 1_048_576),
@@ -60,57 +67,58 @@ function settingsOf(seed: number, deploys: boolean, hasHiddenInput: boolean): Pa
   }
 }
 
-export class StorageTrial {
-  readonly world: World
+export async function runRounds(mode: Mode, seed: number, canary?: Canary): Promise<Outcome> {
+  const settings = settingsOf(seed, mode === 'deploy', mode === 'hidden')
+  const world = new World({ ...settings, wraps: canary?.wraps })
+  world.note(JSON.stringify(settings))
+  canary?.plant?.(world)
+  await new Rounds(world).run()
+  for (const id of ids) {
+    for (const [path, { length }] of world.disks[id].files)
+      world.note(`${id} ${path}: ${length} bytes`)
+  }
+  return world.outcome
+}
+
+class Rounds {
+  readonly #world: World
   readonly #dice: Dice
   readonly #faults: Faults
   readonly #diskLoss: DiskLoss
   readonly #deployments: Deployments
 
-  constructor(
-    seed: number,
-    canary?: string,
-    deploys = storageCanaries[canary ?? '']?.deploys ?? false,
-    hasHiddenInput = storageCanaries[canary ?? '']?.hasHiddenInput ?? false,
-  ) {
-    const { wraps, plant } = storageCanaries[canary ?? ''] ?? {}
-    this.world = new World(settingsOf(seed, deploys, hasHiddenInput), wraps)
-    this.#dice = new Dice(streamOf(seed, 'faults'))
-    this.#faults = new Faults(this.world, this.#dice)
-    this.#diskLoss = new DiskLoss(this.world, this.#dice, this.#faults)
-    this.#deployments = new Deployments(this.world, this.#dice, this.#faults)
-    plant?.(this.world)
+  constructor(world: World) {
+    this.#world = world
+    this.#dice = new Dice(streamOf(world.settings.seed, 'faults'))
+    this.#faults = new Faults(world, this.#dice)
+    this.#diskLoss = new DiskLoss(world, this.#dice, this.#faults)
+    this.#deployments = new Deployments(world, this.#dice, this.#faults)
+    world.roles.isActive = true
   }
 
-  async run(): Promise<Outcome> {
-    const { world } = this
-    const { judge, clock, pair } = world
-    let faults = 0
-    world.note(JSON.stringify(world.settings))
+  async run(): Promise<void> {
+    const world = this.#world
+    const { judge, findings, pair } = world
     world.start(...ids)
     // A source that the state does not know may start at any number, which would hide a loss.
     await world.until(() => pair.isPaired && judge.acceptedCount > 2)
     await world.run(300)
     const rounds = world.settings.deploys ? roundsWithDeployments : roundsPerSeed
-    for (let round = 0; round < rounds && judge.violations.length === 0; round += 1) {
+    for (let round = 0; round < rounds && findings.violations.length === 0; round += 1) {
       await world.run(this.#dice.upTo(5, 50, 300))
-      faults += await (world.quotes ? this.#hiddenRound() : this.#round())
+      world.injectedFaults += await (world.workload.quotes ? this.#hiddenRound() : this.#round())
       await world.until(() => this.#faults.areOver, 60_000)
       world.start(...ids)
       if (this.#dice.oneOf(false, true, true)) await world.until(() => pair.isPaired, 3_000)
     }
-    if (judge.violations.length === 0) await world.finish()
+    if (findings.violations.length === 0) await world.finish()
     this.#checkFaults()
-    const { outputs, repeats, acceptedCount: frames } = judge
-    const sums = { outputs, repeats, frames, looks: outputs, takeovers: world.takeovers }
-    const counts = { ...sums, virtualMs: clock.now(), faults, events: clock.count }
-    return { violations: judge.violations, counts, trail: world.trail }
   }
 
   /** Resolves with the number of faults. */
   async #round(): Promise<number> {
     const faults = this.#faults
-    if (this.world.settings.deploys && this.#dice.oneOf(false, true, true, true)) {
+    if (this.#world.settings.deploys && this.#dice.oneOf(false, true, true, true)) {
       return (await this.#untilSound()) ? this.#deployments.deploy() : 0
     }
     const kind = this.#dice.oneOf(
@@ -133,15 +141,16 @@ export class StorageTrial {
   }
 
   async #hiddenRound(): Promise<number> {
-    const [world, dice, faults] = [this.world, this.#dice, this.#faults]
-    const { quotes, pair, judge } = world
+    const [world, dice, faults] = [this.#world, this.#dice, this.#faults]
+    const { pair, judge } = world
+    const { quotes } = world.workload
     const kind = dice.oneOf('switchover', 'close', 'close both', 'overlap', 'overlap', 'both')
     quotes.file += dice.oneOf(0, 1)
     quotes.isPlanned = kind !== 'overlap' && kind !== 'both'
     await world.run(dice.upTo(5, 50, 300))
     world.note(`round: ${kind}`)
     const count = kind === 'overlap' ? faults.overlap() : kind === 'both' ? faults.stopBoth() : 1
-    if (kind === 'switchover') pair.primary?.switchover(2_000)
+    if (kind === 'switchover') world.switchover(2_000)
     if (kind === 'close') await world.close(world.lastPrimary)
     if (kind === 'close both') await this.#closeBoth()
     await world.until(() => faults.areOver, 60_000)
@@ -156,7 +165,7 @@ export class StorageTrial {
 
   /** The way out that the error names, if a replay has differed. */
   async #forceIfBlocked(): Promise<void> {
-    const { world } = this
+    const world = this.#world
     if (await world.until(() => world.pair.isPaired, 3_000)) return
     const { members } = world.pair
     const statusOf = ({ server }) => server.storage.status
@@ -167,7 +176,8 @@ export class StorageTrial {
       /force this member to accept/.test(server.storage.problems['storage-unusable'] ?? ''),
     )
     if (!isBlocked || world.pair.primary) return
-    if (world.quotes.isPlanned) world.judge.report('S6', 'a planned stop needs an operator')
+    if (world.workload.quotes.isPlanned)
+      world.judge.report('S6', 'a planned stop needs an operator')
     world.judge.excuses.isInDoubt = true
     const lead = (one, other) => one.epoch - other.epoch || one.frames - other.frames
     world.force(members.toSorted((one, other) => lead(endOf(other), endOf(one)))[0].id)
@@ -175,7 +185,7 @@ export class StorageTrial {
 
   /** Waits until both disks have what the members have, except for the current interval. */
   async #untilSound(): Promise<boolean> {
-    const { world } = this
+    const world = this.#world
     const isSound = () =>
       world.pair.isPaired &&
       world.pair.members.every(({ server }) => server.storage?.status.state === 'ok')
@@ -186,7 +196,7 @@ export class StorageTrial {
   }
 
   async #closeBoth(): Promise<void> {
-    const [world, dice] = [this.world, this.#dice]
+    const [world, dice] = [this.#world, this.#dice]
     if (dice.oneOf(false, true)) await world.close(dice.oneOf(...ids))
     await world.close(...ids)
     world.judge.excuses.isInDoubt = false
@@ -198,10 +208,10 @@ export class StorageTrial {
   }
 
   #checkFaults(): void {
-    const { faults, judge, settings, trail } = this.world
-    const isUnreadable = trail.some((line) => /damage|is broken/.test(line))
+    const { faults, findings, settings, trail } = this.#world
+    const isUnreadable = trail.some((line) => /^\S+ damage|is broken/.test(line))
     for (const { id, error } of faults) {
-      const { code, message, cause } = error
+      const { code, message } = error
       // A pause of the process can make a write of its record seem slow.
       if (code === 'ERR_HOTPAIR_FOLDER' && /has taken more/.test(message)) continue
       if (settings.deploys && deployCodes.includes(code)) continue
@@ -210,10 +220,7 @@ export class StorageTrial {
       if (code === 'ERR_HOTPAIR_LOAD' && (isSideBroken || isUnreadable)) continue
       if (expectedCodes.has(code) || (code === 'ERR_HOTPAIR_STORAGE_DAMAGED' && isUnreadable))
         continue
-      judge.report(
-        'invariants',
-        `${id} ${code} ${message} ${cause instanceof Error ? cause.stack : ''}`,
-      )
+      findings.reportFault(id, error)
     }
   }
 }

@@ -7,9 +7,10 @@
 
 import type { App } from '#lib/api/options.js'
 import type { SimMember } from '#lib/sim/member.js'
-import type { Promised } from '../check/violation.js'
+import { millis } from '#lib/util/branded.js'
+import { streamOf } from '../random.js'
+import type { World } from '../world.js'
 import { decode, type Inputs, idOf, isTimer, type Order, timerOf } from './order.js'
-import type { Sink } from './sink.js'
 
 /** What is sent here differs on purpose, so that forks are what must come of it. */
 export const divergingChannel = 'diverging'
@@ -63,7 +64,7 @@ const timerOutput = 20
 
 /** The log has room for one more. */
 function makeRoom(state: Pick<State, 'log' | 'frames' | 'sums'>): void {
-  const [count = 0] = state.sums
+  const count = state.sums[0]
   if (count < state.log.length) return
   const log = new Uint32Array(2 * count)
   log.set(state.log)
@@ -81,10 +82,10 @@ function compute(
   send: (channel: number, data: Uint8Array) => void,
 ): void {
   makeRoom(state)
-  const [count = 0, before = 0] = state.sums
+  const count = state.sums[0]
   state.log[count] = id
   state.frames[count] = frameNo
-  const total = (before * 31 + id) % 1_000_003
+  const total = (state.sums[1] * 31 + id) % 1_000_003
   state.sums[0] = count + 1
   state.sums[1] = total
   for (let channel = 0; channel < order.sizes.length; channel += 1) {
@@ -138,32 +139,22 @@ export function countsOf(log: Uint32Array, inputs: Inputs): readonly number[] {
   return counts
 }
 
-export interface AppParts {
-  readonly inputs: Inputs
-  readonly sink: Sink
-  readonly ballastBytes: number
-  /** Takes the time that a frame takes. */
-  readonly work: () => void
-  /** Not the same on both members: what a program must not use. */
-  readonly random: () => number
-  /** Something that must hold does not. */
-  readonly report: (promise: Promised, text: string) => void
-}
-
 /** The application of one member. */
-export function makeApp(parts: AppParts, member: SimMember<State>): App<State> {
-  const { inputs, sink, work, random, report } = parts
+export function makeApp(world: World<State>, inputs: Inputs, member: SimMember<State>): App<State> {
+  const { sink, settings, clock, findings } = world
+  const random = streamOf(settings.seed, 'divergence')
+  const report = findings.report.bind(findings)
   return {
     init: () => ({
       ...emptyState(),
       due: new Float64Array(1),
       means: new Map(),
-      ballast: new Uint8Array(parts.ballastBytes),
+      ballast: new Uint8Array(settings.ballastBytes),
       poison: undefined,
     }),
     process(state, frame, ctx) {
       const { frameNo, now } = frame
-      work()
+      clock.spend(millis(settings.workMs))
       const before = state.now[0] ?? 0
       if (now < before) report('pair time', `frame ${frameNo} is at ${now}, after ${before}`)
       state.now[0] = now
@@ -183,6 +174,7 @@ export function makeApp(parts: AppParts, member: SimMember<State>): App<State> {
       frame.data.fill(0)
       if (order.poison) state.poison = order.poison === 'in' ? () => {} : undefined
       if (order.closes === member.id) member.close()
+      if (order.hangsMs) world.pair.block(member.id, order.hangsMs)
       if (order.diverges) ctx.send(Buffer.from(`${random()}`), { channel: divergingChannel })
       if (order.timerMs !== undefined) {
         const id = timerOf(idOf(order))
@@ -192,6 +184,7 @@ export function makeApp(parts: AppParts, member: SimMember<State>): App<State> {
       if (order.throws) throw new Error('the program throws on this input')
     },
     deliver: (output) => sink.deliver(output, member),
+    wasReceived: (output) => sink.wasReceived(output, member),
   }
 }
 

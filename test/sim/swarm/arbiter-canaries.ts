@@ -5,8 +5,8 @@
 import type { ArbiterRecord } from '#lib/core/state.js'
 import type { step } from '#lib/core/step.js'
 import type { ArbiterPort } from '#lib/ports/arbiter.js'
+import type { Wraps } from '../world.js'
 import { over } from './over.js'
-import type { Wraps } from './trial.js'
 
 type StepFunction = typeof step
 

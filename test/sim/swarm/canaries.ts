@@ -13,12 +13,12 @@ import { forwardRefusedError } from '#lib/server/input/standby-buffer.js'
 import type { Server } from '#lib/server/server.js'
 import type { SimPacket } from '#lib/sim/detector.js'
 import { nextEpoch, peerOf } from '#lib/util/branded.js'
+import type { Wraps } from '../world.js'
 import type { State } from './app.js'
 import { arbiterCanaries } from './arbiter-canaries.js'
 import { early } from './early-notices.js'
 import { over } from './over.js'
 import { sharedCanaries } from './shared-canaries.js'
-import type { Wraps } from './trial.js'
 import { unitCanaries } from './unit-canaries.js'
 
 type StepFunction = typeof step

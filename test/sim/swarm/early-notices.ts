@@ -9,7 +9,7 @@ import { crc32c } from '#lib/wire/crc32c.js'
 import { type Message, type SentNotice, writeMessage } from '#lib/wire/message.js'
 import { PacketDecoder, PacketWriter } from '#lib/wire/packet.js'
 import { readMessage } from '#lib/wire/read-message.js'
-import type { Wraps } from './trial.js'
+import type { Wraps } from '../world.js'
 
 const maxPacketBytes = 16_777_216
 

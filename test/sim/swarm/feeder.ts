@@ -8,10 +8,10 @@
 import type { SimPair } from '#lib/sim/pair.js'
 import { type MemberId, millis } from '#lib/util/branded.js'
 import type { InputCheck } from '../check/inputs.js'
+import { streamOf } from '../random.js'
+import type { Settings } from '../settings.js'
 import type { State } from './app.js'
 import type { Inputs } from './order.js'
-import { streamOf } from './random.js'
-import type { Settings } from './settings.js'
 import { Source } from './source.js'
 
 /** Milliseconds between two rounds: while there is something to give, and while there is not. */
@@ -63,10 +63,6 @@ export class Feeder {
 
   deafen(id: MemberId, ms: number): void {
     this.#deafUntil.set(id, this.#pair.options.clock.now() + ms)
-  }
-
-  describe(): string {
-    return this.sources.map(({ accepted, limit }) => `${accepted}/${limit}`).join(' ')
   }
 
   #start(): void {

@@ -7,9 +7,10 @@
  * inputs and ten faults.
  */
 
-import { generator, streamOf } from './random.js'
+import { seededRandom } from '#lib/testing/simulate-pair.js'
+import { streamOf } from '../random.js'
+import { calm, differing, type Settings } from '../settings.js'
 import type { Action, Script, Step, Who } from './script.js'
-import { calm, differing, type Settings } from './settings.js'
 
 /** Virtual time of a seed, and how much of it has faults. */
 const lastsMs = 60_000
@@ -37,7 +38,7 @@ function drawOf(random: () => number): Draw {
 }
 
 export function scriptOf(seed: number): Script {
-  const draw = drawOf(generator(seed))
+  const draw = drawOf(seededRandom(seed))
   const alone = sharedOrNot(settingsOf(seed, draw))
   const units = unitsOf(alone, drawOf(streamOf(seed, 'units')))
   const arbiter = arbiterOf(drawOf(streamOf(seed, 'arbiter')))

@@ -7,17 +7,15 @@
 
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
+import { commandOf, isCaught, runSeed } from '../seeds.js'
 import { storageCanaries } from '../storage/canaries.js'
-import { StorageTrial } from '../storage/trial.js'
 import { canaries } from './canaries.js'
-import { isCaught } from './caught.js'
 import { scriptOf } from './generate.js'
-import { type Report, runSeeds } from './pool.js'
+import { minOf, type Result, runSeeds, sumOf } from './pool.js'
 import { readScenario, writeScenario } from './scenario-file.js'
-import type { Script } from './script.js'
 import { shrink } from './shrink.js'
 import { printStep } from './step-line.js'
-import { Trial, type Wraps } from './trial.js'
+import { runScripts } from './trial.js'
 
 const usage = `npm run sim -- [options]
   --seeds N        number of seeds to run (default 1000)
@@ -54,13 +52,6 @@ const { values } = parseArgs({
   },
 })
 
-interface Reported {
-  readonly seed: number
-  readonly promise: string
-  readonly text: string
-  readonly replay: string
-}
-
 const integer = (text: string, name: string) => {
   const value = Number(text)
   if (!Number.isSafeInteger(value) || value < 0)
@@ -70,14 +61,14 @@ const integer = (text: string, name: string) => {
 const count = integer(values.seeds, 'seeds')
 const first = integer(values.seed, 'seed')
 const threads = Math.max(1, Math.min(integer(values.workers, 'workers'), count))
-const { canary, deploy: deploys, hidden } = values
-const isStorage = values.storage || deploys || hidden
-const canaryNames = Object.keys(isStorage ? storageCanaries : canaries)
-const wraps = (): Wraps => (canary ? (canaries[canary]?.() ?? {}) : {})
+const { canary } = values
+const mode = ['deploy', 'hidden', 'storage'].find((flag) => values[flag]) ?? 'plain'
+const canaryNames = Object.keys(mode === 'plain' ? canaries : storageCanaries)
+const wraps = () => canaries[canary]?.()
 const print = (text: string) => process.stdout.write(`${text}\n`)
-const mode = deploys ? '--deploy ' : hidden ? '--hidden ' : isStorage ? '--storage ' : ''
 const replayOf = (seed: number) =>
-  `npm run sim -- ${mode}--seed ${seed} --seeds 1 --trace${canary ? ` --canary ${canary}` : ''}`
+  (values.replay ? `npm run sim -- --replay ${values.replay}` : commandOf(mode, seed)) +
+  (canary ? ` --canary ${canary}` : '')
 
 async function main(): Promise<number> {
   if (canary !== undefined && !canaryNames.includes(canary)) {
@@ -87,10 +78,8 @@ async function main(): Promise<number> {
   if (values.help) return say(usage)
   if (values.shrink !== undefined) return shrinkSeed(values.shrink)
   if (values.canaries) return runCanaries()
-  if (values.replay !== undefined) return runScripts(readScenario(values.replay))
-  if (count === 1 && values.trace && isStorage) return traceStorageSeed()
-  if (count === 1 && values.trace) return runScripts([scriptOf(first)])
-  return runMany()
+  const began = performance.now()
+  return report(await run(), Math.round(performance.now() - began) / 1_000)
 }
 
 function say(text: string): number {
@@ -98,96 +87,31 @@ function say(text: string): number {
   return 0
 }
 
-/** Runs the seeds on worker threads. */
-async function runMany(): Promise<number> {
-  const began = performance.now()
+async function run(): Promise<Result[]> {
+  if (values.replay !== undefined) return runScripts(readScenario(values.replay), wraps)
+  if (count === 1 && values.trace) return [{ seed: first, ...(await runSeed(mode, first, canary)) }]
   const seconds = values.seconds === undefined ? undefined : Number(values.seconds)
-  const isFirstEnough = canary !== undefined
-  const report = await runSeeds({
-    first,
-    count,
-    threads,
-    seconds,
-    canary,
-    isFirstEnough,
-    isStorage,
-    deploys,
-    hidden,
-  })
-  const took = (performance.now() - began) / 1_000
-  const reported = violationsOf(report)
-  printSums(report, took)
-  for (const { seed, promise, text, replay } of reported) {
+  return runSeeds({ mode, first, count, threads, seconds, canary })
+}
+
+function report(results: readonly Result[], seconds: number): number {
+  const line = (name: string, value: number, beside: string) =>
+    print(`${name.padEnd(14)}${Math.round(value).toLocaleString('en').padStart(14)}  ${beside}`)
+  if (values.trace) for (const { trail } of results) trail.forEach(print)
+  line('seeds', results.length, `in ${seconds.toFixed(1)} s`)
+  for (const key of Object.keys(results[0]?.counts ?? {})) {
+    line(key, sumOf(results, key), `min ${Math.round(minOf(results, key))} per seed`)
+  }
+  const violations = results.flatMap(({ seed, violations: all }) =>
+    (values.trace ? all : all.slice(0, 1)).map(({ promise, atMs, text }) => {
+      return { seed, promise, text: `at ${atMs.toFixed(1)} ms: ${text}`, replay: replayOf(seed) }
+    }),
+  )
+  for (const { seed, promise, text, replay } of violations) {
     print(`seed ${seed} violates ${promise} ${text}\n  replay with: ${replay}`)
   }
-  const { seeds, events } = report.sums
-  if (values.json) {
-    const rounded = Math.round(took * 1_000) / 1_000
-    print(JSON.stringify({ seeds, violations: reported, events, seconds: rounded }))
-  }
-  return reported.length > 0 ? 1 : 0
-}
-
-function violationsOf({ failures }: Report): readonly Reported[] {
-  return failures.flatMap(({ seed, violations }) =>
-    violations.slice(0, 1).map(({ promise, text }) => ({
-      seed,
-      promise,
-      text,
-      replay: replayOf(seed),
-    })),
-  )
-}
-
-function printSums({ sums, min }: Report, took: number): void {
-  const line = (name: string, value: string, beside = '') =>
-    print(`${name.padEnd(14)}${value.padStart(14)}  ${beside}`.trimEnd())
-  const total = (value: number) => Math.round(value).toLocaleString('en')
-  line('seeds', total(sums.seeds), `${total((sums.seeds / took) * 60)} per minute`)
-  line(
-    'virtual time',
-    `${total(sums.virtualMs / 3_600_000)} h`,
-    `min ${Math.round(min.virtualMs)} ms`,
-  )
-  line('frames', total(sums.frames), `min ${min.frames} per seed`)
-  line('faults', total(sums.faults), `min ${min.faults} per seed`)
-  line('takeovers', total(sums.takeovers))
-  line('outputs', total(sums.outputs), `${total(sums.repeats)} resent`)
-  line('samples', total(sums.looks))
-  line('events', total(sums.events))
-  line('seconds', took.toFixed(1), `${threads} threads`)
-}
-
-/** Runs the scripts on this thread, with a trace if requested. */
-async function runScripts(scripts: readonly Script[]): Promise<number> {
-  const began = performance.now()
-  let events = 0
-  const reported: Reported[] = []
-  for (const script of scripts) {
-    const outcome = await new Trial(script, wraps(), values.trace).run()
-    const seed = script.settings.seed ?? 1
-    events += outcome.counts.events
-    if (values.trace) for (const line of script.story) print(line)
-    for (const line of outcome.trail) print(line)
-    for (const { promise, atMs, text } of outcome.violations) {
-      print(`seed ${seed} violates ${promise} at ${atMs.toFixed(1)} ms: ${text}`)
-      reported.push({ seed, promise, text, replay: `npm run sim -- --replay ${values.replay}` })
-    }
-  }
-  const seconds = Math.round(performance.now() - began) / 1_000
-  print(`${scripts.length} runs, ${reported.length} violations`)
-  if (values.json) {
-    print(JSON.stringify({ seeds: scripts.length, violations: reported, events, seconds }))
-  }
-  return reported.length > 0 ? 1 : 0
-}
-
-async function traceStorageSeed(): Promise<number> {
-  const { trail, violations } = await new StorageTrial(first, canary, deploys, hidden).run()
-  for (const line of trail) print(line)
-  for (const { promise, atMs, text } of violations) {
-    print(`seed ${first} violates ${promise} at ${atMs.toFixed(1)} ms: ${text}`)
-  }
+  const events = sumOf(results, 'events')
+  if (values.json) print(JSON.stringify({ seeds: results.length, violations, events, seconds }))
   return violations.length > 0 ? 1 : 0
 }
 
@@ -195,14 +119,14 @@ async function runCanaries(): Promise<number> {
   let missed = 0
   for (const name of canaryNames) {
     const began = performance.now()
-    const work = { first, count, threads, seconds: undefined, isFirstEnough: true, isStorage }
-    const { sums, failures } = await runSeeds({ ...work, canary: name })
+    const results = await runSeeds({ mode, first, count, threads, canary: name })
+    const catches = (violation) => isCaught(mode, name, violation)
     const took = ((performance.now() - began) / 1_000).toFixed(1)
-    const found = failures.find(({ violations }) => isCaught(violations, name, isStorage))
+    const found = results.find(({ violations }) => violations.some(catches))
     if (found === undefined) missed += 1
-    const promise = found?.violations.find((each) => isCaught([each], name, isStorage))?.promise
+    const promise = found?.violations.find(catches)?.promise
     const what = found ? `found by seed ${found.seed} (${promise})` : `NOT FOUND`
-    print(`${name.padEnd(34)} ${what}, ${sums.seeds} seeds, ${took} s`)
+    print(`${name.padEnd(34)} ${what}, ${results.length} seeds, ${took} s`)
   }
   print(`${canaryNames.length - missed} passed, ${missed} failed, 0 skipped`)
   return missed > 0 ? 1 : 0

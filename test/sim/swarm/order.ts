@@ -3,8 +3,9 @@
  * both look up here what it tells `process` to do. Sources are endless.
  */
 
-import { generator } from './random.js'
-import type { Settings } from './settings.js'
+import { seededRandom } from '#lib/testing/simulate-pair.js'
+import type { Settings } from '../settings.js'
+import type { World } from '../world.js'
 
 /** What one input tells `process` to do. */
 export interface Order {
@@ -16,6 +17,8 @@ export interface Order {
   readonly copies?: number
   /** The program closes this member from inside `process`, and goes on sending. */
   readonly closes?: 'a' | 'b'
+  /** Blocks the event loop inside `process`, on each member. */
+  readonly hangsMs?: number
   /** Deterministic: throws after it has changed the state and sent something. */
   readonly throws: boolean
   /** Makes the two members differ on purpose. */
@@ -62,28 +65,26 @@ export function seqOf(id: number): { readonly source: number; readonly seq: numb
   return { source: Math.floor(id / seqSpan), seq: id % seqSpan }
 }
 
-/** Where the inputs of a run come from. */
+/** Endless inputs, each a function of the seed, its source and its number. */
 export class Inputs {
   readonly sources: number
   readonly channels: number
-  readonly #draw: (source: number, seq: number) => Order
+  readonly #settings: World['settings']
   readonly #known = new Map<number, Order>()
   readonly #bytes = new Map<number, Uint8Array>()
 
-  constructor(
-    { sources, channels }: Pick<Settings, 'sources' | 'channels'>,
-    draw: (source: number, seq: number) => Order,
-  ) {
-    this.sources = sources
-    this.channels = channels
-    this.#draw = draw
+  constructor(settings: World['settings']) {
+    this.sources = settings.sources
+    this.channels = settings.channels
+    this.#settings = settings
   }
 
   order(source: number, seq: number): Order {
     const id = idOf({ source, seq })
     const known = this.#known.get(id)
     if (known) return known
-    const order = this.#draw(source, seq)
+    const order = draw(this.#settings, source, seq)
+    Object.assign(order, this.#settings.changeOrder?.(order))
     this.#known.set(id, order)
     return order
   }
@@ -104,23 +105,20 @@ export class Inputs {
   }
 }
 
-/** Endless inputs, each a function of the seed, its source and its number. */
-export function drawn(settings: Settings): Inputs {
-  return new Inputs(settings, (source, seq) => draw(settings, source, seq))
-}
-
 /** Inputs of a burst: above the outbox, and below twice as much, which would cost the standby. */
 const burstLength = 10
 
 function draw(settings: Settings, source: number, seq: number): Order {
-  const random = generator(settings.seed * 31 + idOf({ source, seq }) * 7 + 1)
+  const random = seededRandom(settings.seed * 31 + idOf({ source, seq }) * 7 + 1)
   const { sends, throws, diverges, poisons, timers, channels, isLarge, burstBytes } = settings
   const isInBurst = burstBytes > 0 && source === 0 && seq % 256 < burstLength
-  const sizes = Array.from({ length: channels }, (_, channel) => {
-    if (isInBurst && channel === 0) return burstBytes
-    if (random() >= sends) return 0
-    return isLarge && random() < 0.1 ? 100_000 : 30
-  })
+  const sizes = Array(channels)
+    .fill(0)
+    .map((_, channel) => {
+      if (isInBurst && channel === 0) return burstBytes
+      if (random() >= sends) return 0
+      return isLarge && random() < 0.1 ? 100_000 : 30
+    })
   const isPoison = random() < poisons
   // The value is removed within eight inputs, so that state transfers can succeed again.
   const takesOut = poisons > 0 && seq % 8 === 0

@@ -6,8 +6,8 @@
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { Settings } from '../settings.js'
 import type { Script, Step } from './script.js'
-import type { Settings } from './settings.js'
 import { parseStep, printStep } from './step-line.js'
 
 interface Written {

@@ -3,7 +3,7 @@
  * reduces them, and tests replay them from files. test/scenarios/README.md has the grammar.
  */
 
-import type { Settings } from './settings.js'
+import type { Settings } from '../settings.js'
 
 /**
  * A member by name, by its current role, or as the last one stopped or blocked (`victim`) and its

@@ -13,7 +13,9 @@ import type { VirtualClock } from '#lib/sim/clock.js'
 import type { SimMember } from '#lib/sim/member.js'
 import type { SimPair } from '#lib/sim/pair.js'
 import { millis } from '#lib/util/branded.js'
-import { type AppParts, makeApp, type State } from './app.js'
+import type { World } from '../world.js'
+import { makeApp, type State } from './app.js'
+import type { Inputs } from './order.js'
 
 /** More than a seed has inputs and timers. */
 const maxFrames = 4_096
@@ -49,11 +51,15 @@ function stateOf(ballastBytes: number): SharedState<State> {
 }
 
 /** The application of one member. */
-export function makeSharedApp(parts: AppParts, member: SimMember<State>): App<State> {
-  const { init: _, ...plain } = makeApp(parts, member)
+export function makeSharedApp(
+  world: World<State>,
+  inputs: Inputs,
+  member: SimMember<State>,
+): App<State> {
+  const { init: _, ...plain } = makeApp(world, inputs, member)
   return {
     ...plain,
-    state: stateOf(parts.ballastBytes),
+    state: stateOf(world.settings.ballastBytes),
     process(state, frame, ctx) {
       const place = Math.imul(frame.frameNo, 0x9e37_79b1) >>> 0
       state.ballast[place % state.ballast.length] = frame.frameNo

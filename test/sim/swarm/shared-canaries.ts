@@ -6,7 +6,7 @@ import type { RegionPort } from '#lib/ports/region.js'
 import type { ReferenceRegion } from '#lib/sim/region.js'
 import { pageBytes } from '#lib/sim/region.js'
 import { millis } from '#lib/util/branded.js'
-import type { Wraps } from './trial.js'
+import type { Wraps } from '../world.js'
 
 /** `region` with some of what it does replaced; what is missing is its own. */
 function regionWith(

@@ -6,9 +6,10 @@
  */
 
 import type { Promised } from '../check/violation.js'
+import { calm, differing, type Settings } from '../settings.js'
+import type { Wraps } from '../world.js'
 import type { Script, Step } from './script.js'
-import { calm, differing, type Settings } from './settings.js'
-import { Trial, type Wraps } from './trial.js'
+import { runScript } from './trial.js'
 
 /** Trials of one shrinking: some minutes at most, and far less as the scenario gets shorter. */
 const maxRuns = 1_500
@@ -59,7 +60,7 @@ class Shrinker {
   async #isBetter(script: Script): Promise<boolean> {
     if (this.#runs >= maxRuns) return false
     this.#runs += 1
-    const { violations } = await new Trial(script, this.#wraps()).run()
+    const { violations } = await runScript(script, this.#wraps())
     const found = violations.find(({ promise, text }) => this.#isSame(promise, text))
     if (found === undefined) return false
     this.#promise = found.promise

@@ -5,8 +5,8 @@
 
 import type { Heartbeat } from '#lib/native/heartbeat.js'
 import type { HeartbeatPlaces, HeartbeatStart } from '#lib/unit/remote-heartbeat.js'
+import type { Wraps } from '../world.js'
 import { over } from './over.js'
-import type { Wraps } from './trial.js'
 
 /** Wraps every heartbeat place, and the state with which it starts. */
 function places(

@@ -7,23 +7,13 @@
 
 import type { Output } from '#lib/api/options.js'
 import { createReceiver } from '#lib/receiver/index.js'
-import type { VirtualClock } from '#lib/sim/clock.js'
 import type { SimMember } from '#lib/sim/member.js'
 import { millis } from '#lib/util/branded.js'
-import type { DoubtCheck } from '../check/doubts.js'
-import type { OutputCheck } from '../check/outputs.js'
-import type { Findings } from '../check/violation.js'
-import { divergingChannel, type State } from './app.js'
-import type { Settings } from './settings.js'
+import { streamOf } from './random.js'
+import { divergingChannel, type State } from './swarm/app.js'
+import type { World } from './world.js'
 
-export interface SinkParts {
-  readonly clock: VirtualClock
-  readonly random: () => number
-  readonly settings: Settings
-  readonly check: OutputCheck
-  readonly doubts: DoubtCheck
-  readonly findings: Findings
-}
+const keyOf = ({ history, channel, number }: Output) => `${history} ${channel} ${number}`
 
 export class Sink {
   /** What the helper let through, by history and channel. */
@@ -31,24 +21,39 @@ export class Sink {
   /** Channels whose receiver refuses, and whose receiver never answers. */
   readonly down = new Set<string>()
   readonly stuck = new Set<string>()
-  readonly #parts: SinkParts
+  /** Members that reach no receiver, and get no answer. */
+  readonly cutOff = new Set<string>()
+  /** Outputs that a receiver has said it has. None may be sent again. */
+  readonly reported = new Set<string>()
+  /** Every call of `deliver`. */
+  readonly begun: { readonly id: string; readonly epoch: number }[] = []
+  /** Every receiver refuses. */
+  isDown = false
+  readonly #world: World
+  readonly #random: () => number
   readonly #receiver = createReceiver()
   /** When the last output of a channel of a member arrives: one connection each, in order. */
   readonly #arrivals = new Map<string, number>()
 
-  constructor(parts: SinkParts) {
-    this.#parts = parts
+  constructor(world: World) {
+    this.#world = world
+    this.#random = streamOf(world.settings.seed, 'deliver')
   }
 
   /** `deliver` of the application. */
   deliver(output: Output, member: SimMember<State>): Promise<void> | undefined {
-    const { random, settings, check, doubts } = this.#parts
+    const { settings, outputs, doubts } = this.#world
     const by = member.name
-    check.begun(by, output)
+    outputs.begun(by, output)
     doubts.begun(output)
-    const kind = settings.throwing + settings.synchronous > 0 ? random() : 1
+    this.begun.push({ id: member.id, epoch: output.epoch })
+    if (this.reported.size > 0 && this.reported.has(keyOf(output))) {
+      this.#world.findings.report('S3', `${keyOf(output)} was resent although the receiver has it`)
+    }
+    if (this.cutOff.has(member.id)) return new Promise(() => {})
+    const kind = settings.throwing + settings.synchronous > 0 ? this.#random() : 1
     if (kind < settings.throwing) {
-      check.failed(by, output)
+      outputs.failed(by, output)
       throw new Error('thrown in the call')
     }
     if (kind < settings.throwing + settings.synchronous && !this.stuck.has(output.channel)) {
@@ -56,16 +61,25 @@ export class Sink {
         doubts.sent(by, output)
         return undefined
       }
-      check.failed(by, output)
+      outputs.failed(by, output)
       throw new Error('refused in the call')
     }
     return this.#send(output, member)
   }
 
+  /** `wasReceived` of the application. */
+  async wasReceived(output: Output, { clock }: SimMember<State>): Promise<boolean> {
+    const delay = millis(this.#world.settings.deliverMs * (0.5 + this.#random()))
+    await new Promise<void>((resolve) => clock.setTimer(delay, resolve))
+    const { length } = this.streams.get(`${output.history} ${output.channel}`) ?? []
+    if (output.number <= length) this.reported.add(keyOf(output))
+    return output.number <= length
+  }
+
   #send(output: Output, member: SimMember<State>): Promise<void> {
-    const { clock, random, settings, check, doubts } = this.#parts
+    const { clock, settings, outputs, doubts } = this.#world
     const by = member.name
-    const delay = () => settings.deliverMs * (0.5 + random())
+    const delay = () => settings.deliverMs * (0.5 + this.#random())
     const key = `${by} ${output.channel}`
     const now = clock.now()
     const arrival = Math.max(this.#arrivals.get(key) ?? 0, now + delay())
@@ -73,15 +87,15 @@ export class Sink {
     return new Promise((resolve, reject) => {
       clock.setQuietTimer(millis(arrival - now), () => {
         if (this.stuck.has(output.channel)) return
-        const isLost = !member.isAlive && random() < 0.5
-        const isTaken = !isLost && this.#take(output) && random() >= settings.lost
+        const isLost = !member.isAlive && this.#random() < 0.5
+        const isTaken = !isLost && this.#take(output) && this.#random() >= settings.lost
         clock.setTimer(millis(delay()), () =>
           member.act(() => {
             if (isTaken) {
               doubts.sent(by, output)
               return resolve()
             }
-            check.failed(by, output)
+            outputs.failed(by, output)
             reject(new Error('not confirmed'))
           }),
         )
@@ -91,10 +105,10 @@ export class Sink {
 
   /** True: confirmed. */
   #take(output: Output): boolean {
-    if (this.down.has(output.channel)) return false
+    if (this.isDown || this.down.has(output.channel)) return false
     const verdict = this.#receiver.take(output)
     if (verdict.type === 'fork' && output.channel !== divergingChannel) {
-      this.#parts.findings.report('S3', `fork at ${output.channel} ${output.number}`)
+      this.#world.findings.report('S3', `fork at ${output.channel} ${output.number}`)
     }
     if (verdict.type === 'new') {
       const key = `${output.history} ${output.channel}`

@@ -5,7 +5,8 @@
 import type { ChunkWriter, SnapshotPort } from '#lib/ports/outbox.js'
 import { cutTo, referenceSnapshot } from '#lib/sim/snapshot.js'
 import { chunkBytes } from '#lib/wire/limits.js'
-import type { Settings } from './settings.js'
+import { streamOf } from './random.js'
+import type { World } from './world.js'
 
 /** Splits `snapshot` into `count` chunks of nearly equal length, or one per byte if it is shorter. */
 function cutEvenly(snapshot: Uint8Array, count: number): ChunkWriter {
@@ -13,13 +14,15 @@ function cutEvenly(snapshot: Uint8Array, count: number): ChunkWriter {
   return cutTo(snapshot, (_, no) => Math.ceil(((no + 1) * length) / Math.min(count, length)))
 }
 
-export function snapshotOf(settings: Settings, random: () => number): SnapshotPort {
-  const { chunks, corruptChunks, failedRestores } = settings
+export function snapshotOf(world: World): SnapshotPort {
+  const { chunks, corruptChunks, failedRestores, seed } = world.settings
+  const stream = streamOf(seed, 'loads')
+  const random = () => (world.isFeeding ? stream() : 1)
   return {
-    // A snapshot's length varies by a few bytes with how V8 writes numbers. A fixed chunk count
-    // keeps the run a function of its seed.
-    cut: (snapshot) =>
-      cutEvenly(snapshot, Math.max(chunks, Math.ceil(snapshot.length / chunkBytes))),
+    cut: (snapshot) => {
+      world.snapshotsSent += 1
+      return cutEvenly(snapshot, Math.max(chunks, Math.ceil(snapshot.length / chunkBytes)))
+    },
     stage: (snapshotBytes) => {
       const reader = referenceSnapshot.stage(snapshotBytes)
       return {

@@ -5,16 +5,7 @@
  * deliveries take.
  */
 
-/** A seeded generator of numbers in [0, 1). */
-export function generator(seed: number): () => number {
-  let state = Math.imul(seed, 0x9e37_79b1)
-  return () => {
-    state = (state + 0x6d2b_79f5) | 0
-    let mixed = Math.imul(state ^ (state >>> 15), 1 | state)
-    mixed = (mixed + Math.imul(mixed ^ (mixed >>> 7), 61 | mixed)) ^ mixed
-    return ((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32
-  }
-}
+import { seededRandom } from '#lib/testing/simulate-pair.js'
 
 /** The stream for one purpose. `use` is hashed into the seed, so renaming it changes every run. */
 export function streamOf(seed: number, use: string): () => number {
@@ -22,5 +13,5 @@ export function streamOf(seed: number, use: string): () => number {
   for (let index = 0; index < use.length; index += 1) {
     mixed = Math.imul(mixed ^ use.charCodeAt(index), 0x0100_0193)
   }
-  return generator(mixed)
+  return seededRandom(mixed)
 }

@@ -1,0 +1,206 @@
+/**
+ * The chain workload: an application or service whose state is a hash chain over all frames, and its
+ * clients. `Judge` remembers every link that any member has computed, so it can list the inputs in a
+ * state without trusting that member.
+ */
+
+import type { PairError } from '#lib/api/errors.js'
+import type { App, Output, ProcessContext } from '#lib/api/options.js'
+import { sharedState } from '#lib/api/shared-state.js'
+import type { SimMember } from '#lib/sim/member.js'
+import { ClientNetwork } from '#lib/testing/client-network.js'
+import { type MemberId, millis } from '#lib/util/branded.js'
+import { streamOf } from '../random.js'
+import type { Workload } from '../workload.js'
+import type { World } from '../world.js'
+import { BrokerMessages, BrokerStream } from './broker.js'
+import { type Load, ServiceClients, Source } from './clients.js'
+import type { State } from './judge.js'
+import { Orders } from './orders.js'
+import { Quotes, quoteCommands } from './quotes.js'
+import { type ReleaseName, serviceOf } from './releases.js'
+
+const numbers = { count: 0, hash: 0, now: 0, timersSet: 0, timersFired: 0 }
+const layout = sharedState({
+  count: 'u32',
+  hash: 'u32',
+  now: 'f64',
+  timersSet: 'u32',
+  timersFired: 'u32',
+})
+
+export class ChainWorkload implements Workload<State> {
+  readonly quotes: Quotes | undefined
+  promotions = 0
+  onPromotion: (member: SimMember<State>) => void = () => {}
+  readonly #world: World<State>
+  readonly #random: () => number
+  readonly #loads: readonly Load[]
+  /** The latest primary, and the epoch in which it took the role. */
+  #primary = ''
+  #epoch = 0
+
+  constructor(world: World<State>) {
+    const { seed, kind, hasOrders, broker, hiddenInput } = world.settings
+    const effects = { charge: (id, context) => orders.provide(id, context) }
+    const create = (Class, use: string) => new Class(world, streamOf(seed, use))
+    this.#world = world
+    this.#random = streamOf(seed, 'pace')
+    world.network = new ClientNetwork(this.service('first', 'a'), { seed, effects })
+    world.network.services.b = this.service('first', 'b')
+    const isService = kind === 'service'
+    const clients = isService
+      ? [create(ServiceClients, 'clients')]
+      : [0, 1].map((index) => new Source(world, index))
+    const orders = isService && hasOrders && create(Orders, 'orders')
+    const connector =
+      broker && create(broker === 'stream' ? BrokerStream : BrokerMessages, 'broker')
+    this.quotes = hiddenInput && create(Quotes, 'quotes')
+    this.#loads = [...clients, orders, connector, this.quotes].filter(Boolean)
+    world.on('event', (member, event) => {
+      if (event.type === 'mode') this.#onMode(member, event)
+      if (event.type === 'role') this.#onRole(member, event)
+    })
+    this.#feed()
+  }
+
+  get frames(): number {
+    return this.#world.judge.acceptedCount
+  }
+
+  get isDone(): boolean {
+    const { timersFired, timersSet } = this.#world.stateOf()
+    const isDelivered = ({ server: { counts } }) => counts.unsent + counts.lag === 0
+    if (timersFired < timersSet || !this.#world.pair.members.every(isDelivered)) return false
+    return this.#loads.every((load) => load.isDone)
+  }
+
+  /** Which other errors are expected depends on the faults, so their injector checks them. */
+  isExpected({ code }: PairError): boolean {
+    return code !== 'ERR_HOTPAIR_INVARIANT'
+  }
+
+  compare(primary: State, standby: State, when: string): void {
+    this.#world.judge.compare(primary, standby, when)
+  }
+
+  async finish(): Promise<void> {
+    const world = this.#world
+    const { judge, settings, pair } = world
+    // The subscriber's last poll is answered.
+    if (settings.kind === 'service') await world.run(2_500)
+    // A repair may be due later.
+    const isRepaired = ({ server }) => server.standby.divergence.cause === undefined
+    await world.until(() => pair.isPaired && pair.members.every(isRepaired), 60_000)
+    const states = pair.members.flatMap((member) => world.stateOf(member) ?? [])
+    judge.atEnd(states, settings.kind === 'service', world.sink.streams)
+    const inputs = judge.inputsOf(states[0])
+    for (const text of this.#loads.flatMap((load) => load.check(inputs, states[0])))
+      judge.report('S2', text)
+  }
+
+  app(member: SimMember<State>): App<State> {
+    const deliver = (output: Output) => this.#deliver(output, member)
+    if (this.#world.settings.kind === 'service')
+      return { ...this.#world.network.appOf(member), deliver }
+    const common = {
+      process: (state: State, { timer, source, seq, topic }, ctx: ProcessContext) =>
+        this.#process(state, timer === undefined ? (topic ?? `${source} ${seq}`) : undefined, ctx),
+      deliver,
+    }
+    const init = () => ({ ...numbers })
+    const converted = {
+      snapshot: (state: State) => JSON.stringify(state),
+      restore: (data: unknown) => JSON.parse(String(data)),
+    }
+    const { kind } = this.#world.settings
+    if (kind === 'shared') return { ...common, state: layout }
+    return { ...common, init, ...(kind === 'converted' && converted) }
+  }
+
+  service(name: ReleaseName, id: MemberId) {
+    const { isTight, deploys: canMigrate, hasOrders } = this.#world.settings
+    const process = this.#process.bind(this)
+    return serviceOf(name, {
+      init: () => ({ ...numbers }),
+      process,
+      isTight,
+      canMigrate,
+      hasOrders,
+      moreCommands:
+        this.#world.settings.hiddenInput && quoteCommands(() => this.quotes.priceAt(id)),
+    })
+  }
+
+  /** `input` is undefined for a timer. */
+  #process(state: State, input: string | undefined, ctx: ProcessContext, salt = 0): void {
+    const { judge, clock } = this.#world
+    const before = { count: state.count, hash: state.hash }
+    if (ctx.now < state.now) judge.report('S5', 'pair time went back')
+    if (ctx.now > clock.wall() + 3_000) judge.report('S5', 'pair time jumped ahead')
+    state.count += 1
+    state.now = ctx.now
+    state.hash = (Math.imul(state.hash, 31) + ctx.random() * 2 ** 32 + ctx.now + salt) >>> 0
+    for (const letter of input ?? '')
+      state.hash = (Math.imul(state.hash, 31) + letter.charCodeAt(0)) >>> 0
+    if (input === undefined) state.timersFired += 1
+    else if (state.count % 16 === 0) {
+      state.timersSet += 1
+      ctx.setTimer(`timer ${state.count}`, state.hash % 400)
+    }
+    ctx.send(Buffer.from(judge.processed(before, state, input)), {
+      channel: `channel ${state.count % 2}`,
+    })
+  }
+
+  #feed(): void {
+    this.#world.clock.setTimer(millis(this.#world.settings.paceMs * 2 * this.#random()), () => {
+      for (const load of this.#loads) load.feed()
+      this.#noteOverflows()
+      this.#feed()
+    })
+  }
+
+  /** A burst can overflow the small queue of a working disk, which then counts as failing. */
+  #noteOverflows(): void {
+    for (const { id, server } of this.#world.pair.members) {
+      const isOverflowing = server.storage?.log.failure === 'the disk is too slow'
+      if (isOverflowing) this.#world.judge.excuses.onDiskFault(id, 0)
+    }
+  }
+
+  #deliver(output: Output, member: SimMember<State>): Promise<void> {
+    const isReplaced = output.epoch < this.#epoch && member.name !== this.#primary
+    this.#world.judge.sent(output)
+    if (isReplaced) this.#world.judge.sentByReplaced(member.name, output)
+    return this.#world.sink.deliver(output, member)
+  }
+
+  #onMode(member: SimMember<State>, { mode, epoch }): void {
+    const { id, name, state } = member
+    // A replaced primary that goes solo has taken the role back.
+    if (mode === 'solo' && name !== this.#primary && epoch > this.#epoch) {
+      this.#onRole(member, { role: 'primary', cause: 'solo', epoch, history: state.history })
+    }
+    if (name === this.#primary) this.#world.judge.holders = mode === 'solo' ? [id] : ['a', 'b']
+  }
+
+  #onRole(member: SimMember<State>, { role, cause, epoch, history }): void {
+    const { id, name } = member
+    const state = this.#world.stateOf(member)
+    if (role !== 'primary' || state === undefined) return
+    // A hand-over can reach a stalled member after its sender has taken the role back. That
+    // primary is paired, so it commits nothing before it learns of the later epoch.
+    if (cause === 'switchover' && epoch < this.#epoch) return
+    this.#epoch = epoch
+    this.#primary = name
+    this.promotions += 1
+    this.#world.lastPrimary = id
+    this.onPromotion(member)
+    this.quotes?.onPrimary(state, cause)
+    const altered = this.#loads.flatMap((load) => load.alteredIn?.(state) ?? [])
+    const isNew = this.#world.judge.becamePrimary({ name, state, history, cause, altered })
+    for (const load of this.#loads)
+      load.onPromotion(() => this.#world.judge.inputsOf(state), isNew, altered)
+  }
+}
