@@ -17,7 +17,8 @@ const roots = {
   client: 'client/index.js',
   unit: 'cli/commands/unit.js',
   status: 'cli/commands/status.js',
-  replay: 'replay/log-run.js',
+  replay: 'replay/run.js',
+  witness: 'cli/commands/witness.js',
   member: 'index.js',
   sim: 'member/warmup-simulation.js',
   service: 'service/index.js',
@@ -50,6 +51,8 @@ function chunkOf(id, { getModuleInfo }) {
       for (const each of importedBy([path])) users.set(each, [...(users.get(each) ?? []), name])
     }
     for (const each of importedBy(names.filter((name) => separate.test(name)))) users.delete(each)
+    // A root may be a program, which must not run when its chunk is imported.
+    for (const path of Object.values(roots)) users.delete(join(originals, path))
   }
   return users.get(id)?.join('-')
 }

@@ -73,12 +73,22 @@ const assignments = [
 /** These only compile or simulate, and keep a processor busy. */
 const computing = /^(package\/(?!runtimes)|tidy\/|core\/|sim\/)/
 /** These test timeouts with short windows, so they start after those. */
-const timed = /^(native\/hang|process\/(demo|faults|on-hang|retime|unit))/
+const timed = new RegExp(
+  [
+    '^process/(demo|faults|roles|unit|on-hang|leftovers|retime|unauthenticated|service)',
+    'process/(shared-state|quick-start|hotpair-doctor|hotpair-run)',
+    'member/(input|rejections|observe|switchover|certificate)',
+    'native/(hang|heartbeat|crash|teardown)',
+    'brokers/(mqtt.test|lost-broker|nats-input)',
+    'examples/(auction|brokers|replay)',
+    '(operator/page/agreement|compat/surface|nemesis/service/run)',
+  ].join('|^'),
+)
 /** Started early, so that no long job is left running alone at the end. */
-const longest = /^(compat\/|process\/(former|service|storage))/
-/** Files that start no pair. Those with the same match share a process. */
+const longest = /^(compat\/|process\/(former|storage))/
+/** Files that start no real pair. Those with the same match share a process. */
 const pure =
-  /^(core|wire|server|cli|replay|files|peer|arbiter)\/|^(?=(agree|api|calls|config|health|mqtt|nats|nemesis|receiver|storage|unit|util)\/)|^operator\/(?=text|event-log|system-stats|http\/refusals|page\/(contrast|series))/
+  /^(sim\/storage|sim|core|wire|server|cli|replay|files|peer|arbiter)\/|^(?=(agree|api|calls|config|health|mqtt|nats|nemesis|receiver|storage|unit|util)\/)|^operator\/(?=text|event-log|system-stats|http\/refusals|page\/(contrast|series))/
 /** A file that configures its root test needs a process of its own. */
 const usesRoot =
   /^(const .* = )?t\.(teardown|before|after|jobs|setTimeout|plan|capture|intercept|testdir)/m
@@ -109,7 +119,7 @@ const suiteOf = ({ name }) =>
 
 /** @type {(name: string) => number} */
 const orderOf = (name) =>
-  computing.test(name) ? 0 : timed.test(name) ? 2 : longest.test(name) ? 1 : 3
+  computing.test(name) ? 0 : timed.test(name) ? 3 : longest.test(name) ? 1 : 2
 
 /** @type {readonly Job[]} */
 const files = readdirSync(join(root, 'build-dev/test'), { recursive: true, encoding: 'utf8' })
@@ -196,7 +206,7 @@ export const suites = {
     concurrency: concurrency - 1,
     jobs: [
       command('seeds 21 to 60', `${sim} --seed 21 --seeds 40`),
-      ...sharingProcesses(filesOf('integration'), /^operator/),
+      ...sharingProcesses(filesOf('integration'), /^(operator|sim)/),
     ],
   },
   full: {
