@@ -12,10 +12,17 @@ interface State {
 }
 
 const batch = 20
-const pauseMs = Number(process.env['PAUSE_MS'] ?? 50)
 const data = Buffer.alloc(200)
 /** What frame 30 does to the process: `block` or `kill`. */
 const poison = process.env['POISON']
+
+const since = { compactions: 0, batches: 0 }
+
+/** Slows down without a compaction, whose process is given up if the log outgrows it. */
+function pauseMs(compactions = 0): number {
+  if (compactions > since.compactions) Object.assign(since, { compactions, batches: 0 })
+  return Number(process.env['PAUSE_MS'] ?? (++since.batches < 60 ? 50 : 500))
+}
 
 /** Synchronous, so that a kill loses no line. */
 function say(line: object): void {
@@ -59,7 +66,7 @@ export function feed(member: Member<State>): void {
       const { unwrittenFrames = 0, compactions } = member.status().storage ?? {}
       const accepted = count + batch
       say({ type: 'accepted', accepted, durable: accepted - unwrittenFrames, compactions })
-      await new Promise((resolve) => setTimeout(resolve, pauseMs))
+      await new Promise((resolve) => setTimeout(resolve, pauseMs(compactions)))
     }
   })
 }
