@@ -3,7 +3,7 @@
  * deaths during either (docs/PROTOCOL.md, section 24).
  */
 
-import './engine.js'
+import './scripted.js'
 import t from 'tap'
 import { type Program, type SimulatedPair, simulatePair } from '#lib/testing/index.js'
 import { seededRandom } from '#lib/testing/simulate-pair.js'

@@ -39,6 +39,8 @@ export const calm = {
   arbiterTimeoutMs: 500,
   /** Whether it tells of changes, as a witness does; who watches an etcd has to look. */
   arbiterPushes: true,
+  /** A paused member stays connected to it, and finds its notices queued when it resumes. */
+  pollsWhilePaused: true,
   /** Whether members keep their records in folders, and what one step of a disk takes. */
   hasFolder: false,
   diskMs: 0.1,
@@ -138,6 +140,7 @@ export const withStorage = {
   inFlight: 8,
   digestEvery: 50,
   chunks: 1,
+  pollsWhilePaused: false,
   wallA: -700,
   wallB: 1_300,
 } as const

@@ -307,7 +307,8 @@ export class World<State = unknown> extends EventEmitter {
         delay: this.#delay('arbiter', this.settings.arbiterMs),
         timeoutMs: this.settings.arbiterTimeoutMs,
         pushesChanges: this.settings.arbiterPushes,
-        isRunning: (id) => this.pair.member(id)?.isRunning !== false,
+        isRunning: (id) =>
+          this.settings.pollsWhilePaused || this.pair.member(id)?.isRunning !== false,
       })
     this.arbiters.set(identity, arbiter)
     return arbiter
