@@ -59,7 +59,10 @@ function tableOf(unit: Unit, rows: readonly Row[]): string {
 }
 
 /** Everything that was found, a table for each unit. Targets are plans, so the manual omits them. */
-export function findingsText({ rows, targets, skipped, notes }: Findings, { showsTargets = true } = {}): string {
+export function findingsText(
+  { rows, targets, skipped, notes }: Findings,
+  { showsTargets = true } = {},
+): string {
   const units = [...new Set(rows.map(({ unit }) => unit))]
   const parts = units.map((unit) =>
     tableOf(

@@ -62,11 +62,8 @@ export function isInstalled(path: string): boolean {
 
 /** Empty if the file cannot be read. A checkout may have changed the line ends. */
 export function readSource(path: string, encoding: 'utf8' | 'latin1'): string {
-  try {
-    return sizeOf(path) <= maxFileBytes ? readFileSync(path, encoding).replaceAll('\r\n', '\n') : ''
-  } catch {
-    return ''
-  }
+  if (sizeOf(path) > maxFileBytes) return ''
+  return attempt(() => readFileSync(path, encoding).replaceAll('\r\n', '\n')) ?? ''
 }
 
 function isCovered(path: string, specifier = ''): boolean {

@@ -27,6 +27,7 @@ import { type Config, parseMemberOptions } from '../config/index.js'
 import type { State as CoreState } from '../core/state.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import { systemClock } from '../runtime/clock.js'
+import { attempt } from '../util/attempt.js'
 import { isThenable } from '../util/thenable.js'
 import { maxSourceNameBytes } from '../wire/limits.js'
 import { maxU48 } from '../wire/packet.js'
@@ -441,13 +442,7 @@ function isSourceName(source: unknown): boolean {
 
 /** A transferred buffer has length 0 like an empty one, but copying from it throws. */
 function isDetached({ length, buffer }: Uint8Array): boolean {
-  if (length > 0) return false
-  try {
-    buffer.slice(0, 0)
-    return false
-  } catch {
-    return true
-  }
+  return length === 0 && attempt(() => buffer.slice(0, 0)) === undefined
 }
 
 /**

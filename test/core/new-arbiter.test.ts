@@ -3,7 +3,19 @@
 import t from 'tap'
 import { shouldChangeArbiter } from '#lib/core/roles/new-arbiter.js'
 import { Core, otherHistory } from './disks.js'
-import { a, baseEpoch, history, heard, starting, other, peer, presence, primary, self, standby } from './states.js'
+import {
+  a,
+  baseEpoch,
+  heard,
+  history,
+  other,
+  peer,
+  presence,
+  primary,
+  self,
+  standby,
+  starting,
+} from './states.js'
 
 const changed = { type: 'arbiter-changed' }
 const withArbiter = { ...a, hasArbiter: true }
@@ -61,7 +73,9 @@ t.test('a solo primary adopts the arbiter of a linked peer that holds no state',
 
 t.test('a starting member with an unused grant begins although it loses the draw', async (t) => {
   const rival = heard(presence({ draw: 9n, drawEcho: 7n }))
-  const core = new Core(withArbiter, starting({ kept: former, highest: baseEpoch + 4 })).apply(rival)
+  const core = new Core(withArbiter, starting({ kept: former, highest: baseEpoch + 4 })).apply(
+    rival,
+  )
   t.ok(core.grant().epoch > baseEpoch + 4)
   t.equal(core.state.role, 'primary')
 })

@@ -3,8 +3,8 @@
 import { parseArgs } from 'node:util'
 import { whyNoArbiter } from './arbiters.js'
 import { type NemesisFault, type NemesisSettings, nemesisFaults } from './run.js'
-import { isPartition, serviceFaults } from './service/faults.js'
 import type { SyncMode } from './service/cluster.js'
+import { isPartition, serviceFaults } from './service/faults.js'
 
 export interface Settings extends NemesisSettings {
   readonly json: boolean

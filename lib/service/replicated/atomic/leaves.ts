@@ -5,6 +5,7 @@
  */
 
 import { types } from 'node:util'
+import { attempt } from '../../../util/attempt.js'
 import { clampIndex, type Draft, draftKey, draftOf, rawOf, type Tracker } from './draft.js'
 import { isBinary } from './kinds.js'
 
@@ -97,12 +98,7 @@ class BytesBackup {
 
 /** Node.js 20 lacks the property `detached`. */
 function isDetached(buffer: ArrayBufferLike): boolean {
-  try {
-    new Uint8Array(buffer)
-    return false
-  } catch {
-    return true
-  }
+  return attempt(() => new Uint8Array(buffer)) === undefined
 }
 
 /** Bytes per element. */
