@@ -59,7 +59,7 @@ endif()
 
 # The addon and the test programs take longer to optimize than to run.
 if(HOTPAIR_SANITIZE MATCHES address AND NOT HOTPAIR_FUZZ)
-  add_compile_options(-Og)
+  add_compile_options(-Og $<$<CXX_COMPILER_ID:GNU>:--param=asan-instrumentation-with-call-threshold=0>)
 endif()
 
 if(CMAKE_JS_VERSION)

@@ -4,26 +4,22 @@
  * The code is copied unchanged to dist/chunks. Each merged module stays as a file that re-exports it,
  * so all paths work and every class exists once. dist/modules keeps the originals for coverage.
  */
-import { cpSync, readdirSync } from 'node:fs'
+import { cpSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { rollup } from 'rollup'
 import { root } from './command.js'
 
 const dist = join(root, 'dist')
 const originals = join(dist, 'modules')
+const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 
 /** Modules that the same roots import share a chunk, so no root loads more than it needs. */
-const roots = {
-  client: 'client/index.js',
-  unit: 'cli/commands/unit.js',
-  status: 'cli/commands/status.js',
-  replay: 'replay/run.js',
-  witness: 'cli/commands/witness.js',
-  member: 'index.js',
-  sim: 'member/warmup-simulation.js',
-  service: 'service/index.js',
-  run: 'cli/commands/run.js',
-}
+const roots = [
+  ...Object.values(exports).flatMap((entry) => entry.default?.replace('./dist/', '') ?? []),
+  ...['run', 'status', 'unit', 'witness'].map((name) => `cli/commands/${name}.js`),
+  'member/warmup-simulation.js',
+  'replay/run.js',
+]
 /** These keep their files, with all that they import: for browsers, or as code looks for their paths. */
 const separate =
   /^(web\/|operator\/(page|text)\/|native\/load\.js|runtime\/replicated-globals\.js|cli\/main\.js)/
@@ -33,30 +29,38 @@ const names = readdirSync(dist, { recursive: true, encoding: 'utf8' }).filter((n
 )
 for (const name of names) cpSync(join(dist, name), join(originals, name))
 
-/** @type {Map<string, string[]> | undefined} */
-let users
-
-/** @type {import('rollup').GetManualChunk} */
-function chunkOf(id, { getModuleInfo }) {
+/**
+ * Maps each merged module to its chunk, which is named after its largest module.
+ *
+ * @param {import('rollup').GetModuleInfo} infoOf
+ * @returns {Map<string, string>}
+ */
+function assignChunks(infoOf) {
   /** @type {(starts: string[]) => Set<string>} */
   const importedBy = (starts) => {
     const found = new Set(starts.map((name) => join(originals, name)))
-    for (const each of found)
-      for (const next of getModuleInfo(each)?.importedIds ?? []) found.add(next)
+    for (const each of found) for (const next of infoOf(each)?.importedIds ?? []) found.add(next)
     return found
   }
-  if (users === undefined) {
-    users = new Map()
-    for (const [name, path] of Object.entries(roots)) {
-      for (const each of importedBy([path])) users.set(each, [...(users.get(each) ?? []), name])
-    }
-    for (const each of importedBy(names.filter((name) => separate.test(name)))) users.delete(each)
-    // A root may be a program, which must not run when its chunk is imported.
-    for (const path of Object.values(roots)) users.delete(join(originals, path))
+  const graphs = roots.map((name) => importedBy([name]))
+  const kept = importedBy(names.filter((name) => separate.test(name)))
+  const [chunks, chunkNames] = [new Map(), new Map()]
+  const bySize = names
+    .toSorted()
+    .map((name) => ({ name, size: statSync(join(originals, name)).size }))
+  for (const { name } of bySize.sort((a, b) => b.size - a.size)) {
+    const id = join(originals, name)
+    const users = roots.filter((_, at) => graphs[at]?.has(id)).join()
+    // A root may be a program, which must not run when a chunk is imported.
+    if (users === '' || kept.has(id) || roots.includes(name)) continue
+    if (!chunkNames.has(users)) chunkNames.set(users, name.slice(0, -3).replaceAll('/', '-'))
+    chunks.set(id, chunkNames.get(users))
   }
-  return users.get(id)?.join('-')
+  return chunks
 }
 
+/** @type {Map<string, string> | undefined} */
+let chunks
 const build = await rollup({
   input: Object.fromEntries(names.map((name) => [name.slice(0, -3), join(originals, name)])),
   external: (id) => !/^[./]/.test(id),
@@ -82,7 +86,10 @@ const build = await rollup({
 await build.write({
   dir: dist,
   chunkFileNames: 'chunks/[name].js',
-  manualChunks: chunkOf,
+  manualChunks(id, { getModuleInfo }) {
+    chunks ??= assignChunks(getModuleInfo)
+    return chunks.get(id)
+  },
   onlyExplicitManualChunks: true,
   hoistTransitiveImports: false,
   minifyInternalExports: false,

@@ -1,5 +1,5 @@
 /**
- * Loaded before simulations and pure tests. tap tracks every promise to find the test that an uncaught
+ * Loaded before simulations and shared processes. tap tracks every promise to find the test that an uncaught
  * error belongs to, which is a fifth of a simulation's time. Without that, the error fails the file.
  */
 const hook = { enable: () => hook, disable: () => hook }

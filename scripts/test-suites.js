@@ -86,12 +86,32 @@ const timed = new RegExp(
 )
 /** Started early, so that no long job is left running alone at the end. */
 const longest = /^(compat\/|process\/(former|storage))/
-/** Files that start no real pair. Those with the same match share a process. */
-const pure =
-  /^(sim\/storage|sim|core|wire|server|cli|replay|files|peer|arbiter)\/|^(?=(agree|api|calls|config|health|mqtt|nats|nemesis|receiver|storage|unit|util)\/)|^operator\/(?=text|event-log|system-stats|http\/refusals|page\/(contrast|series))/
+/** Files with the same match share a process. Those with real pairs mostly wait, so their groups are small. */
+const groups = [
+  ...[
+    'sim/storage',
+    'sim',
+    'core',
+    'wire',
+    'server',
+    'cli',
+    'replay',
+    'files',
+    'peer',
+    'arbiter',
+    'web',
+  ].map((folder) => `${folder}/`),
+  '(agree|api|calls|config|health|mqtt|nats|nemesis|receiver|storage|unit|util)/',
+  'native/(any-words|crc32c|outbox|sent-marks|siphash|snapshot.test)',
+  ...['operator/http/', 'operator/([a-lp-t](?!age)|page/(contrast|series))'],
+  ...['member/[a-b]', 'member/[d-l]', 'member/[o-p]', 'member/[r-w]'],
+  ...['service/[a-c]', 'service/[d-e]', 'service/[f-l]', 'service/[o-w]'],
+]
+/** These measure the process, or need its globals unchanged. */
+const isolated =
+  /^(member\/(determinism|garbage|large-state|libraries|warmup)|service\/(app-module|fingerprint|strict|typescript))|unauthenticated/
 /** A file that configures its root test needs a process of its own. */
-const usesRoot =
-  /^(const .* = )?t\.(teardown|before|after|jobs|setTimeout|plan|capture|intercept|testdir)/m
+const usesRoot = /^(const .* = )?t\.(before|after|jobs|plan|capture|intercept|testdir)/m
 /** Tests whose coverage counts. Collecting it slows a test down, so the others run without. */
 const covering = /^(core|wire)\//
 export const coverageFolder = join(root, '.cache/coverage')
@@ -139,27 +159,38 @@ const filesOf = (suite) => files.filter((job) => suiteOf(job) === suite)
 
 /**
  * @param {readonly Job[]} jobs
- * @param {RegExp} [folders] Limits the sharing.
  * @returns {Job[]}
  */
-function sharingProcesses(jobs, folders = /./) {
+function sharingProcesses(jobs) {
   /** @type {Map<string, Job>} */
-  const groups = new Map()
+  const shared = new Map()
   for (const job of jobs) {
     const path = `build-dev/test/${job.name}`
-    const [folder] = (folders.test(job.name) && pure.exec(job.name)) || []
-    if (folder === undefined || usesRoot.test(readFileSync(join(root, path), 'utf8'))) {
-      groups.set(job.name, job)
+    const isAlone =
+      job.lane === 'timed' ||
+      isolated.test(job.name) ||
+      usesRoot.test(readFileSync(join(root, path), 'utf8'))
+    const group = isAlone ? undefined : groups.find((each) => job.name.match(`^${each}`))
+    if (group === undefined) {
+      shared.set(job.name, job)
       continue
     }
-    const { args = [...withoutAsyncHooks, 'scripts/test-group.js'] } = groups.get(folder) ?? {}
-    groups.set(folder, {
-      ...job,
-      name: folder ? `${folder}*` : 'small folders',
-      args: [...args, path],
-    })
+    const { args = [...withoutAsyncHooks, 'scripts/test-group.js'] } = shared.get(group) ?? {}
+    shared.set(group, { ...job, name: `${group}*`, args: [...args, path] })
   }
-  return [...groups.values()]
+  return [...shared.values()]
+}
+
+/**
+ * Simulations take a third less time on the current LTS. docs/TESTING.md explains the flag.
+ *
+ * @param {Job} job
+ * @returns {Job}
+ */
+function simulatingOnLts(job) {
+  const node = process.env['HOTPAIR_TEST_LTS']
+  if (!node || !/^(sim\/|seeds)/.test(job.name)) return job
+  return { ...job, node, args: ['--no-turbo-fast-api-calls', ...job.args] }
 }
 
 /** `.ci/install-tools full` puts the server there. */
@@ -206,8 +237,8 @@ export const suites = {
     concurrency: concurrency - 1,
     jobs: [
       command('seeds 21 to 60', `${sim} --seed 21 --seeds 40`),
-      ...sharingProcesses(filesOf('integration'), /^(operator|sim)/),
-    ],
+      ...sharingProcesses(filesOf('integration')),
+    ].map(simulatingOnLts),
   },
   full: {
     concurrency: 1,

@@ -27,8 +27,8 @@ t.test('a built checkout', async (t) => {
     stderr: /missing.*linux-x64-musl/,
   })
 
-  rmSync(checkout.path('dist/index.js'))
-  t.equal(await build(), 'building dist\n', 'rebuilds a damaged output')
+  rmSync(checkout.path('build-dev/examples/quick-start.js'))
+  t.equal(await build(), 'building build-dev\n', 'rebuilds a damaged output')
   appendFileSync(checkout.path('native/base/check.hpp'), '\n')
   await t.rejects(build(), { stdout: /^building linux-/ }, 'a changed header needs the compiler')
   t.notOk(existsSync(checkout.path(binary)), 'and a failed build leaves no stale binary')

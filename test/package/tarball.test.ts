@@ -57,7 +57,8 @@ for (const version of ['this', 'the current LTS of']) {
     const node =
       version === 'this'
         ? process.execPath
-        : await installTool(`${name}@26.15.1`, `${name}/bin/node`)
+        : (process.env['HOTPAIR_TEST_LTS'] ??
+          (await installTool(`${name}@26.15.1`, `${name}/bin/node`)))
     const app = new Project().withoutCompiler(node)
     await app.run('npm', 'install', tarball)
     await app.run('npm', 'ci')

@@ -24,7 +24,7 @@ let home: string | undefined
 
 /** Unpacks a release, once for each test file, and returns its `dist` folder. */
 export function installFormer(version: keyof typeof releases): string {
-  home ??= temporaryFolder(t)
+  if (home === undefined || !existsSync(home)) home = temporaryFolder(t)
   const folder = join(home, version)
   if (!existsSync(folder)) unpack(version, folder)
   return join(folder, 'node_modules/hotpair/dist')
