@@ -44,7 +44,7 @@ const importPattern = new RegExp(
   'g',
 )
 
-const ownFolder = fileURLToPath(new URL('..', import.meta.url))
+const ownFolder = (): string => fileURLToPath(new URL('..', import.meta.url))
 
 /** A module is loaded once, so a later change of its file does not change this process. */
 const modules = new Map<string, Module>()
@@ -67,7 +67,7 @@ export function readSource(path: string, encoding: 'utf8' | 'latin1'): string {
 }
 
 function isCovered(path: string, specifier = ''): boolean {
-  if (path.startsWith(ownFolder) || /^hotpair(\/|$)/.test(specifier)) return false
+  if (path.startsWith(ownFolder()) || /^hotpair(\/|$)/.test(specifier)) return false
   const cpu = isInstalled(path) && packageOf(dirname(path))?.manifest.cpu
   return !path.endsWith('.node') && !(Array.isArray(cpu) && cpu.length === 1)
 }
