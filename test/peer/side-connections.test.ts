@@ -262,6 +262,6 @@ t.test('garbage in place of a purpose is broken off', async (t) => {
   }
   t.equal(a.peer.counters().unauthenticated, 2)
   const again = await impostor(t, a, 3n, encodeAccept())
-  await eventually(() => a.peer.counters().links === 2)
+  t.equal((await a.untilUp(2)).hello.incarnation, 3n)
   again.destroy()
 })

@@ -5,7 +5,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
-import { eventually } from '../support/timing.js'
+import { eventually, timing } from '../support/timing.js'
 import type { MemberProcess } from './driver.js'
 import { openWithUnits as open, windowMs } from './unit-folder.js'
 
@@ -78,7 +78,8 @@ t.test('a unit dies and no role changes; a new one is started', async (t) => {
 })
 
 t.test('a stalled unit is killed, and its member becomes the standby', async (t) => {
-  const { driver, folder } = await open(t)
+  // The server kills its unit after six silent intervals. The window has to end before that.
+  const { driver, folder } = await open(t, { heartbeatMs: windowMs / 4 })
   const { primary, standby } = await driver.startPair()
   await driver.feedThrough(50)
   const unit = folder.unitOf(primary.member)
@@ -91,6 +92,18 @@ t.test('a stalled unit is killed, and its member becomes the standby', async (t)
   await driver.feedThrough(50)
   await driver.until(() => hasMoved(primary, 'process'), 'a new unit is running')
   t.not(folder.unitOf(primary.member), unit)
+  driver.assertStreamIntact()
+})
+
+t.test('a stalled unit that is killed within the window causes no failover', async (t) => {
+  const { driver, folder } = await open(t, { ...timing, heartbeatMs: 100 })
+  const { primary, standby } = await driver.startPair()
+  const unit = folder.unitOf(primary.member)
+  if (unit === undefined) throw new Error('the primary has no unit')
+  process.kill(unit, 'SIGSTOP')
+  await driver.until(() => hasMoved(primary, 'process'), 'a new unit is running')
+  await driver.feedThrough(50)
+  t.same([primary.mode, standby.all('verdict')], ['paired', []])
   driver.assertStreamIntact()
 })
 
