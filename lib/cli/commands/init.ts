@@ -233,7 +233,9 @@ export const service = {
 // Optional, and called once the member is open. This one adds 1 every second.
 export function feed(member, { server }) {
   member.whilePrimary((signal) => {
-    const timer = setInterval(() => server.call('add').catch(console.error), 1000)
+    // A stop may cut the last call short.
+    const report = (error) => signal.aborted || console.error(error)
+    const timer = setInterval(() => server.call('add').catch(report), 1000)
     signal.addEventListener('abort', () => clearInterval(timer))
   })
 }
