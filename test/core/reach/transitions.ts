@@ -34,6 +34,7 @@ export function memberTransitions(model: Model, bounds: Bounds): Transition[] {
   return [
     ...lifeCycle(model, bounds),
     ...heartbeats(model),
+    ...(bounds.hasNewArbiter ? [loseLastHeartbeat] : []),
     ...(bounds.isStartUpOnly ? [] : dataLink(model)),
     ...verdicts(model),
     ...timers(model, bounds),
@@ -149,6 +150,21 @@ export const replaceHeartbeat: Deferred = {
   isDue: (before, after) => before.heartbeat !== after.heartbeat,
   run: (side, world) => {
     peerOf(world, side).heartbeat = side.member.heartbeat
+  },
+}
+
+/**
+ * A primary yields to one with a higher epoch from another arbiter, and needs an operator if that
+ * one has died. Without this loss, the state before the heartbeat would count as a dead end.
+ */
+const loseLastHeartbeat: Transition = {
+  name: 'misses the only heartbeat of its dead peer',
+  when: ({ member, heartbeat }, { member: { data } }) =>
+    member.peer === undefined &&
+    heartbeat !== undefined &&
+    (data.life === 'dead' || data.incarnation !== heartbeat.incarnation),
+  run: (side) => {
+    side.heartbeat = undefined
   },
 }
 
