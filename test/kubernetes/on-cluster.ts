@@ -16,6 +16,8 @@ import { Traffic } from './traffic.js'
 const members = ['booking-0', 'booking-1']
 const witness = 'booking-witness-0'
 const upgrade = 'helm upgrade booking node_modules/hotpair/examples/kubernetes --reuse-values'
+// A kubectl that waits can mistake a pod's replacement for the pod, and then never returns.
+const remove = 'kubectl delete --wait=false'
 const rolledOut = 'kubectl rollout status statefulset/booking'
 let cluster: Cluster
 let traffic: Traffic
@@ -141,7 +143,7 @@ t.test('the chart', { timeout: 1_500_000 }, async (t) => {
 
   scenario(t, 'a deleted primary pod', async (t) => {
     const pod = await primary()
-    await sh(`kubectl delete pod ${pod.name}`)
+    await sh(`${remove} pod ${pod.name}`)
     await replaced(pod)
     t.same(pod.exitCodes, [0])
     t.not((await primary()).name, pod.name)
@@ -176,7 +178,7 @@ t.test('the chart', { timeout: 1_500_000 }, async (t) => {
       cluster.network.dnsDelayMs = 10_000
       const pod = await primary()
       const standby = peerOf(pod)
-      await sh(`kubectl delete pod ${standby.name}`)
+      await sh(`${remove} pod ${standby.name}`)
       await replaced(standby)
       await healthy()
       await cluster.network.disconnect(pod.ip)
@@ -193,7 +195,7 @@ t.test('the chart', { timeout: 1_500_000 }, async (t) => {
       const pod = role === 'primary' ? await primary() : peerOf(await primary())
       const volume = () => sh(`kubectl get pvc data-${pod.name} -o 'jsonpath={.spec.volumeName}'`)
       const before = await volume()
-      await sh(`kubectl delete pvc data-${pod.name} --wait=false; kubectl delete pod ${pod.name}`)
+      await sh(`${remove} pvc data-${pod.name}; ${remove} pod ${pod.name}`)
       await replaced(pod)
       t.not(await volume(), before)
     })
@@ -215,7 +217,7 @@ t.test('the chart', { timeout: 1_500_000 }, async (t) => {
 
   scenario(t, 'a clean stop of all pods at once', async (t) => {
     const pods = [...members, witness].map((name) => cluster.pod(name))
-    await sh('kubectl delete pod --all')
+    await sh(`${remove} pod --all`)
     await Promise.all(pods.map(replaced))
     t.same(
       pods.map(({ exitCodes }) => exitCodes.at(-1)),
@@ -225,7 +227,7 @@ t.test('the chart', { timeout: 1_500_000 }, async (t) => {
 
   scenario(t, "a replaced volume of the witness, and the page's remedy", async () => {
     const pod = cluster.pod(witness)
-    await sh(`kubectl delete pvc data-${witness} --wait=false; kubectl delete pod ${witness}`)
+    await sh(`${remove} pvc data-${witness}; ${remove} pod ${witness}`)
     await until('the status shows it', async () =>
       /^AT RISK.*record/.test(await sh('kubectl exec booking-0 -- hotpair status || true')),
     )
