@@ -29,7 +29,8 @@ import { headStartHeartbeats, Negotiation } from './negotiation.js'
 const lingerMs = millis(20)
 
 /** The settings of the core, with plain numbers for durations. */
-export interface CoreSettings extends Omit<CoreConfig, 'startWindow' | 'window' | 'headStart'> {
+export interface CoreSettings
+  extends Omit<CoreConfig, 'startWindow' | 'window' | 'headStart' | 'ackTimeout'> {
   readonly startWindowMs: number
   readonly windowMs: number
   readonly heartbeatMs: number
@@ -109,7 +110,10 @@ export class Assembly<State> implements LoopPort {
       },
       storage && ((storageOwner) => new Storage(storage, storageOwner)),
     )
-    const config = { ...coreConfigOf(core), ...(storage && { hasStorage: true }) }
+    const config = {
+      ...coreConfigOf(core, server.ackTimeoutMs),
+      ...(storage && { hasStorage: true }),
+    }
     this.runtime = new Runtime(config, this.#ports(wraps), wraps.step?.(step) ?? step)
     const parts = { clock: server.clock, runtime: this.runtime, server: this.server }
     this.handover = new Handover({ ...parts, emit: owner.emit })
@@ -242,11 +246,15 @@ export class Assembly<State> implements LoopPort {
   }
 }
 
-function coreConfigOf({ startWindowMs, windowMs, heartbeatMs, ...rest }: CoreSettings): CoreConfig {
+function coreConfigOf(
+  { startWindowMs, windowMs, heartbeatMs, ...rest }: CoreSettings,
+  ackTimeoutMs: number,
+): CoreConfig {
   return {
     ...rest,
     startWindow: millis(startWindowMs),
     window: millis(windowMs),
+    ackTimeout: millis(ackTimeoutMs),
     headStart: millis(headStartHeartbeats * heartbeatMs),
   }
 }

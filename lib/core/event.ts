@@ -159,8 +159,18 @@ export type CoreInput =
  * - `steady`: the time in sync after which earlier resyncs are forgotten.
  * - `drain`: the deadline of a switchover.
  * - `handover`: the wait for a hand-over, or for its confirmation.
+ * - `hang`: how long a primary tolerates a hung standby that has nothing to acknowledge.
+ * - `rejoin`: how long a primary refuses transfers to a follower that has blocked its pairing.
  */
-export type TimerName = 'start' | 'ask' | 'reopen' | 'steady' | 'drain' | 'handover'
+export type TimerName =
+  | 'start'
+  | 'ask'
+  | 'reopen'
+  | 'steady'
+  | 'drain'
+  | 'handover'
+  | 'hang'
+  | 'rejoin'
 
 export type Event = CoreInput & EventContext
 

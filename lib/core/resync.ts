@@ -42,6 +42,11 @@ function backOff(inARow: number, { entropy }: EventContext, { window }: CoreConf
   return millis(Math.ceil(window * windows * (0.5 + jitter / 2)))
 }
 
+/** The wait of a follower whose pairing has failed. Each attempt delays calls, so none is free. */
+export function rejoinDelay(inARow: number, context: EventContext, config: CoreConfig): Millis {
+  return backOff(resyncFaultThreshold + inARow, context, config)
+}
+
 /** How long a standby must stay in sync until its resync count is reset. */
 export function steadyDelay({ window }: CoreConfig): Millis {
   return millis(steadyWindows * window)

@@ -165,8 +165,8 @@ export type ClaimPurpose =
   | { readonly type: 'go-solo' }
   /** Bring the record up to date with the epoch in which this member already runs solo. */
   | { readonly type: 'record-solo' }
-  /** Record the follower (`mirror`) as in sync. */
-  | { readonly type: 'pair'; readonly mirror: Incarnation }
+  /** Record the follower as in sync. `mirror` is undefined once the stream that it had has ended. */
+  | { readonly type: 'pair'; readonly mirror: Incarnation | undefined }
   /** Record the peer as primary, for a switchover. */
   | { readonly type: 'hand-over' }
 
@@ -333,6 +333,12 @@ export interface PrimaryState extends ForceableState {
    * and always an incarnation whose heartbeats have been received.
    */
   readonly mirror: Incarnation | undefined
+  /** The follower whose pairing was last given up, how often in a row, and whether it must wait. */
+  readonly dropped?: {
+    readonly follower: Incarnation
+    readonly inARow: number
+    readonly isHeldOff: boolean
+  }
   /** The standby has been asked to step down from this epoch. */
   readonly hasAsked: boolean
   /** This member took over because the peer stepped down, perhaps over stuck deliveries. */
@@ -402,6 +408,8 @@ export interface CoreConfig {
   readonly startWindow: Millis
   /** How long a member may be silent before its peer suspects it. */
   readonly window: Millis
+  /** How long a primary waits for its follower's acknowledgement. */
+  readonly ackTimeout: Millis
   /** Whether a claim is needed to continue without a lost peer. Otherwise a verdict suffices. */
   readonly hasArbiter: boolean
   /** How long a standby delays its claim, so that a primary that is alive can claim first. */

@@ -305,7 +305,7 @@ transition('late acknowledgements: the standby is asked to step down', {
   to: asking,
   effects: [announce(asking, a)],
 })
-ignored('a loading member may be late', primary({ mode: 'pairing' }), { type: 'ack-timeout' }, a)
+ignored('a loading member may be late', primary({ mirror: other }), { type: 'ack-timeout' }, a)
 
 // ---- two primaries ----
 

@@ -25,6 +25,7 @@ import type {
   StoppedState,
 } from '#lib/core/state.js'
 import { step } from '#lib/core/step.js'
+import { chain, stay } from '#lib/core/transition.js'
 import {
   type Epoch,
   epochOf,
@@ -61,6 +62,7 @@ export function configOf(
     settings,
     startWindow: millis(1_000),
     window: millis(500),
+    ackTimeout: millis(2_000),
     hasArbiter: false,
     headStart: millis(0),
     onLoss,
@@ -263,6 +265,18 @@ export function decide(
   const broken = brokenInvariant(from, state, config)
   if (broken !== undefined) throw new Error(broken)
   return { state, effects }
+}
+
+/** The last state after `inputs`, and all their effects. */
+export function decideAll(
+  from: State,
+  inputs: readonly CoreInput[],
+  config: CoreConfig,
+): ReturnType<typeof decide> {
+  return inputs.reduce(
+    (before, input) => chain(before, (state) => decide(state, input, config)),
+    stay(from),
+  )
 }
 
 /** The effect that announces `state`. */

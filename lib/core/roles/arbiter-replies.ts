@@ -111,6 +111,7 @@ function useGrant(
     case 'record-solo':
       return undefined
     case 'pair':
+      if (purpose.mirror === undefined) return undefined
       if (!isPairing(state, purpose.mirror) || state.epoch !== record.epoch) return undefined
       return pair(state, purpose.mirror, config)
     case 'hand-over':

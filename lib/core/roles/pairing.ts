@@ -7,8 +7,9 @@ import { type Incarnation, peerOf } from '../../util/branded.js'
 import { claim, mayClaim, readIfUnknown } from '../claims.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event } from '../event.js'
-import type { CoreConfig, PairRecord, PrimaryState, State } from '../state.js'
-import { announce, go, recordOf, stay } from '../transition.js'
+import { rejoinDelay } from '../resync.js'
+import type { Claim, CoreConfig, PairRecord, PrimaryState, State } from '../state.js'
+import { announce, chain, go, recordOf, stay } from '../transition.js'
 
 /**
  * Pairs with a follower that has caught up. A primary that has not recovered from a stall stays
@@ -45,9 +46,32 @@ export function claimPair(
 
 /** Drops a follower that never received `in-sync`. The primary may stay solo in the same epoch. */
 export function dropFollower(state: PrimaryState): Transition<PrimaryState> {
-  const next: PrimaryState = { ...state, mode: 'solo', mirror: undefined }
+  // The follower's next stream must catch up by itself, so a pending grant may not pair it.
+  const pending: Claim | undefined =
+    state.claim?.purpose.type === 'pair'
+      ? { ...state.claim, purpose: { type: 'pair', mirror: undefined } }
+      : state.claim
+  const next: PrimaryState = { ...state, mode: 'solo', mirror: undefined, claim: pending }
   const drop: Effect = { type: 'drop-stream' }
   return state.mode === 'pairing' ? go(next, drop, { type: 'cancel-pairing' }) : go(next, drop)
+}
+
+/** Stops waiting for a follower that hangs or acknowledges too late (docs/PROTOCOL.md#6). */
+export function onFollowerLate(
+  state: PrimaryState,
+  event: Event,
+  config: CoreConfig,
+): Transition<PrimaryState> {
+  const { mode, mirror: follower, dropped } = state
+  if (mode === 'solo' || follower === undefined) return stay(state)
+  if (mode === 'paired') return go({ ...state, hasAsked: true })
+  const inARow = dropped?.follower === follower ? dropped.inARow + 1 : 1
+  return chain(dropFollower(state), (solo) =>
+    go(
+      { ...solo, dropped: { follower, inARow, isHeldOff: true } },
+      { type: 'set-timer', name: 'rejoin', delay: rejoinDelay(inARow, event, config) },
+    ),
+  )
 }
 
 export function startTransfer(state: PrimaryState, to: Incarnation): Transition<State> {
@@ -61,7 +85,8 @@ export function pair(
   config: CoreConfig,
 ): Transition<State> {
   const record = pairedRecord(state, follower, config)
-  const next: PrimaryState = { ...state, mode: 'paired', record, hasAsked: false }
+  const { dropped: _, ...rest } = state
+  const next: PrimaryState = { ...rest, mode: 'paired', record, hasAsked: false }
   return go(
     next,
     { type: 'store-record', record },

@@ -31,7 +31,7 @@ import {
   stay,
 } from '../transition.js'
 import { offeredEpoch } from './offered-epoch.js'
-import { dropFollower, emitPaired, onCovered, startTransfer } from './pairing.js'
+import { dropFollower, emitPaired, onCovered, onFollowerLate, startTransfer } from './pairing.js'
 import { enterSplitBrain, rivalOf } from './split-brain.js'
 import { beginSwitchover, cancelSwitchover, onDrained } from './switchover.js'
 
@@ -48,8 +48,7 @@ export function onPrimary(
     case 'stalled':
       return onStalled(state, event.seq, config)
     case 'timer':
-      if (event.name === 'drain') return cancelSwitchover(state)
-      return event.name === 'reopen' && state.mode !== 'paired' ? reopen(state) : stay(state)
+      return onTimer(state, event, config)
     case 'switchover-asked':
       return beginSwitchover(state, event, config)
     case 'switchover-cancelled':
@@ -71,7 +70,12 @@ export function onPrimary(
     case 'covered':
       return onCovered(state, event, config)
     case 'ack-timeout':
-      return state.mode === 'paired' ? go({ ...state, hasAsked: true }) : stay(state)
+      return onFollowerLate(state, event, config)
+    case 'hung':
+      // An idle standby owes no acknowledgement, and gets as much time as a busy one.
+      return state.mode === 'paired'
+        ? go(state, { type: 'set-timer', name: 'hang', delay: config.ackTimeout })
+        : onFollowerLate(state, event, config)
     case 'stuck':
       return maySwitchWhenStuck(state, event.hasDelivered, config)
         ? stepDownAndFence(state, config, 'deliver-stuck')
@@ -84,7 +88,6 @@ export function onPrimary(
         ? stepDownAndFence(state, config, 'renounced')
         : stay(state)
     case 'disk-changed':
-    case 'hung':
     case 'vouched':
     case 'opened':
     case 'link-up':
@@ -100,6 +103,20 @@ export function onPrimary(
     default:
       return assertNever(event)
   }
+}
+
+function onTimer(
+  state: PrimaryState,
+  event: Extract<Event, { type: 'timer' }>,
+  config: CoreConfig,
+): Transition<State> {
+  const { name } = event
+  const { dropped, peer, mode } = state
+  if (name === 'drain') return cancelSwitchover(state)
+  if (name === 'hang' && peer?.hungIn !== undefined) return onFollowerLate(state, event, config)
+  if (name === 'rejoin' && dropped)
+    return go({ ...state, dropped: { ...dropped, isHeldOff: false } })
+  return name === 'reopen' && mode !== 'paired' ? reopen(state) : stay(state)
 }
 
 function isCurrentFollower(
@@ -221,9 +238,10 @@ function onLoadAsked(
   from: Incarnation,
   config: CoreConfig,
 ): Transition<State> {
+  const isHeldOff = state.dropped?.follower === from && state.dropped.isHeldOff
   // Stream only to a peer whose heartbeats arrive: the detector could not report the loss of any
   // other.
-  if (state.distrustsBefore !== undefined || !isAlive(state, from)) {
+  if (state.distrustsBefore !== undefined || !isAlive(state, from) || isHeldOff) {
     return go(state, { type: 'postpone-transfer' })
   }
   if (state.mode === 'paired') {

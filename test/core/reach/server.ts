@@ -117,6 +117,7 @@ function decide(setup: Setup, data: MemberData, input: CoreInput): Transition<St
     settings: 1n,
     startWindow: millis(1),
     window: millis(1),
+    ackTimeout: millis(1),
     hasArbiter: setup.hasArbiter || data.arbiter === 'second',
     headStart: millis(0),
     onLoss: setup.onLoss,

@@ -312,6 +312,8 @@ function timers(model: Model, { hasArbiter, hasNewArbiter }: Bounds): Transition
     reopen: always,
     steady: always,
     drain: always,
+    hang: always,
+    rejoin: always,
   }
   return (Object.keys(mayFire) as TimerName[]).map((name) => ({
     name: `has its timer '${name}' fire`,
