@@ -449,7 +449,7 @@ export type ArbiterOption =
 export interface WitnessArbiter {
   /** `host:port`. Unless it is loopback, the pair needs a `secret`. */
   readonly address: string
-  /** The timeout of each connection attempt and request. Default 1,000, from 50 to 60,000. */
+  /** The timeout of each request and each step of connecting. Default 1,000, from 50 to 60,000. */
   readonly timeoutMs?: number
 }
 
@@ -464,7 +464,7 @@ export interface EtcdArbiter {
   readonly password?: string
   /** For `https://` endpoints. */
   readonly tls?: EtcdTls
-  /** The timeout of each attempt. Default 1,000, from 50 to 60,000. */
+  /** The timeout of each request and each step of connecting. Default 1,000, from 50 to 60,000. */
   readonly timeoutMs?: number
 }
 

@@ -1,5 +1,5 @@
 /**
- * Authenticates a new connection as a member of the pair, within one second and 16 KiB.
+ * Authenticates a new connection as a member of the pair, within 16 KiB and one second per step.
  *
  * The steps are TLS (with a secret), the hello exchange and the certificate exchange (with
  * certificates). The dialer sends first, and the listener answers only a hello with the right pair
@@ -34,8 +34,8 @@ import type { Certificates } from './certificates.js'
 import { type PacketReceiver, PacketSocket } from './packet-socket.js'
 import { type PreSharedKeys, type Secured, secureAsDialer, secureAsListener } from './tls.js'
 
-// A handshake is four one-way trips and about a millisecond of work. One second is ample across a
-// continent, and bounds how long an idle client occupies an admission slot.
+// A step is one or two round trips. Only the first is open to a client without the secret, so this
+// also bounds how long that occupies an admission slot.
 const timeoutMs = millis(1_000)
 
 /** Shared by all handshakes of one member. */
@@ -78,7 +78,7 @@ export class Handshake implements PacketReceiver {
   readonly #side: Side
   readonly #context: HandshakeContext
   readonly #done: (outcome: HandshakeOutcome) => void
-  readonly #deadline: Timer
+  #deadline: Timer | undefined
   #connection: PacketSocket | undefined
   // Set once the peer's hello has passed the compatibility check.
   #peerHello: Hello | undefined
@@ -101,7 +101,7 @@ export class Handshake implements PacketReceiver {
     this.#side = side
     this.#context = context
     this.#done = done
-    this.#deadline = context.clock.setTimer(timeoutMs, () => this.#abort('timeout'))
+    this.#beginStep()
     raw.setNoDelay(true)
     // A crashed host sends no FIN. With keepalive the kernel notices in about ten seconds.
     raw.setKeepAlive(true, 1_000)
@@ -120,6 +120,11 @@ export class Handshake implements PacketReceiver {
     this.#abort('cancelled')
   }
 
+  #beginStep(): void {
+    this.#deadline?.clear()
+    this.#deadline = this.#context.clock.setTimer(timeoutMs, () => this.#abort('timeout'))
+  }
+
   #secure(preSharedKeys: PreSharedKeys): void {
     const secureAs = this.#side === 'dialer' ? secureAsDialer : secureAsListener
     secureAs(this.#raw, preSharedKeys, (outcome) => {
@@ -132,6 +137,7 @@ export class Handshake implements PacketReceiver {
 
   #onSecured(secured: Secured): void {
     this.#secured = secured
+    this.#beginStep()
     this.#startHello(secured.socket)
   }
 
@@ -160,6 +166,7 @@ export class Handshake implements PacketReceiver {
       return
     }
     this.#peerHello = hello
+    this.#beginStep()
     if (this.#side === 'listener') this.#send(encodeHello(this.#context.localHello))
     const { certificates } = this.#context
     const outer = this.#secured?.socket
@@ -183,6 +190,7 @@ export class Handshake implements PacketReceiver {
   // The dialer now states the purpose of the connection, and the listener waits for that.
   #onAuthenticated(hello: Hello): void {
     this.#isAuthenticated = true
+    this.#beginStep()
     if (this.#side === 'listener') return
     const { requestNo } = this.#context
     this.#send(requestNo === undefined ? encodeAccept() : encodeSide(requestNo))
@@ -245,7 +253,7 @@ export class Handshake implements PacketReceiver {
   #settle(outcome: HandshakeOutcome): void {
     if (this.#isSettled) return
     this.#isSettled = true
-    this.#deadline.clear()
+    this.#deadline?.clear()
     this.#certificateExchange?.close()
     if (!this.#isReleased) {
       this.#connection?.destroy()

@@ -17,6 +17,8 @@ export class TcpProxy {
   delayMs = 0
   /** Called when bytes were dropped or a connection was cut. */
   onLoss: () => void = () => {}
+  /** Called before the first bytes of each response are passed to the client. */
+  onRoundTrip: () => void = () => {}
   readonly #server: Server
   readonly #sockets = new Set<Socket>()
 
@@ -74,7 +76,15 @@ export class TcpProxy {
       if (this.delayMs === 0) go()
       else setTimeout(go, this.delayMs)
     }
-    client.on('data', (bytes) => pass(arbiter, bytes, () => this.forth))
-    arbiter.on('data', (bytes) => pass(client, bytes, () => this.back))
+    let isAwaited = false
+    client.on('data', (bytes) => {
+      isAwaited = true
+      pass(arbiter, bytes, () => this.forth)
+    })
+    arbiter.on('data', (bytes) => {
+      if (isAwaited) this.onRoundTrip()
+      isAwaited = false
+      pass(client, bytes, () => this.back)
+    })
   }
 }

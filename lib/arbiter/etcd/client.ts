@@ -42,7 +42,7 @@ export interface EtcdOptions {
   readonly user: string | undefined
   readonly password: string | undefined
   readonly tls: GatewayOptions['tls']
-  /** For each attempt at one endpoint. */
+  /** For each step of an attempt at one endpoint. */
   readonly timeout: Millis
   readonly clock: ClockPort
 }

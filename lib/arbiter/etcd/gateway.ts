@@ -16,9 +16,12 @@ import type { Millis } from '../../util/branded.js'
 /** Generous: a record takes less than a kilobyte, and an error is one sentence. */
 const maxResponseBytes = 65_536
 
+/** The socket events that each end a round trip. */
+const connectionSteps = ['lookup', 'connect', 'secureConnect']
+
 export interface GatewayOptions {
   readonly tls: { readonly ca?: Buffer; readonly cert?: Buffer; readonly key?: Buffer } | undefined
-  /** For one request, including the time to connect. */
+  /** For each step of a request: DNS lookup, TCP, TLS and the response. */
   readonly timeout: Millis
   readonly clock: ClockPort
 }
@@ -102,10 +105,15 @@ export class Gateway {
           resolve({ status: response.statusCode ?? 0, body: parseBody(Buffer.concat(chunks)) })
         })
       })
-      const timer = clock.setTimer(timeout, () => {
+      const onTimeout = (): void => {
         closeIdle(options.agent)
         fail(new Error(`no response within ${timeout} ms`))
-      })
+      }
+      let timer = clock.setTimer(timeout, onTimeout)
+      const beginStep = (): void => {
+        timer.clear()
+        if (!isSettled) timer = clock.setTimer(timeout, onTimeout)
+      }
       const cleanUp = (): void => {
         isSettled = true
         timer.clear()
@@ -127,6 +135,7 @@ export class Gateway {
       request.on('socket', (socket) => {
         if (!socket.connecting) isUnsent = false
         else socket.once(isSecure ? 'secureConnect' : 'connect', () => (isUnsent = false))
+        if (socket.connecting) for (const step of connectionSteps) socket.once(step, beginStep)
       })
       request.end(text)
     })

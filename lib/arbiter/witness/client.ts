@@ -32,7 +32,7 @@ export interface WitnessClientOptions {
    * empty only on loopback.
    */
   readonly secrets: readonly string[]
-  /** For each connection attempt and for each request. */
+  /** For each step of a connection attempt, and for each request. */
   readonly timeout: Millis
   readonly clock: ClockPort
   /** Returns a number in [0, 1), for backoff jitter. */
@@ -126,6 +126,7 @@ export class WitnessClient implements ArbiterPort, PacketReceiver {
     if (this.#channel ?? this.#dial ?? this.#backoffTimer) return
     const key = this.#keys[this.#keyIndex]
     const options = { ...this.#options, name: this.name, key, resolver: this.#resolver }
+    this.#requests.onConnecting()
     this.#dial = new Dial(options, (result) => {
       this.#dial = undefined
       if (result instanceof PacketSocket) this.#onConnected(result)
@@ -159,7 +160,7 @@ export class WitnessClient implements ArbiterPort, PacketReceiver {
     this.#watchers.reportReachability(error)
     // A refusal is definite, but an unreachable witness may return before the requests time out.
     if (error.code === 'ERR_HOTPAIR_ARBITER_REFUSED') this.#requests.failAll(error)
-    else this.#requests.connectionError = error
+    this.#requests.onConnectionFailed(error)
     const { clock, timeout } = this.#options
     // At most half the timeout, so that a request made meanwhile gets a connection attempt.
     this.#backoffTimer = clock.setTimer(this.#backoff.next(millis(timeout / 2)), () => {

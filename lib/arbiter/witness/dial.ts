@@ -1,6 +1,7 @@
 /**
- * One attempt to connect to a witness, within one timeout: DNS lookup, TCP, TLS and the protocol
- * handshake. If the host name has several addresses, the first that accepts a connection is used.
+ * One attempt to connect to a witness: DNS lookup, TCP, TLS and the protocol handshake. Each step is a
+ * round trip with its own timeout, so a witness that answers requests in time can also be dialed.
+ * If the host name has several addresses, the first that accepts a connection is used.
  * Requests and retries are left to the client.
  */
 
@@ -9,7 +10,7 @@ import type { PairError } from '../../api/errors.js'
 import type { Resolver } from '../../peer/address.js'
 import { type PacketReceiver, PacketSocket } from '../../peer/packet-socket.js'
 import type { ClockPort, Timer } from '../../ports/clock.js'
-import { type MemberId, type Millis, millis } from '../../util/branded.js'
+import type { MemberId, Millis } from '../../util/branded.js'
 import type { Address } from '../../util/net.js'
 import {
   decodeWitnessResponse,
@@ -28,7 +29,7 @@ interface DialOptions {
   readonly member: MemberId
   /** Undefined for a plain TCP connection. */
   readonly key: PreSharedKey | undefined
-  /** For the whole attempt. */
+  /** For each step. */
   readonly timeout: Millis
   readonly clock: ClockPort
   readonly resolver: Resolver
@@ -43,9 +44,7 @@ const checkPairs = `${checkAddress} and "pairs" in the witness's configuration`
 export class Dial implements PacketReceiver {
   readonly #options: DialOptions
   readonly #done: (outcome: DialResult) => void
-  readonly #deadline: Timer
-  /** Limits the time spent on the current address. */
-  #addressTimer: Timer | undefined
+  #deadline: Timer | undefined
   #raw: Socket | undefined
   #channel: PacketSocket | undefined
   #isSettled = false
@@ -54,10 +53,10 @@ export class Dial implements PacketReceiver {
   constructor(options: DialOptions, done: (outcome: DialResult) => void) {
     this.#options = options
     this.#done = done
-    const { clock, timeout, address, resolver } = options
-    this.#deadline = clock.setTimer(timeout, () => this.#fail(`no response within ${timeout} ms`))
+    const { address, resolver } = options
+    this.#beginStep()
     resolver.resolve(address.host).then(
-      (hosts) => this.#connect(hosts, millis(timeout / Math.max(1, hosts.length))),
+      (hosts) => this.#connect(hosts),
       (error: unknown) => this.#fail(error),
     )
   }
@@ -66,28 +65,32 @@ export class Dial implements PacketReceiver {
     this.#settle(undefined)
   }
 
-  /** Connects to the first of `hosts`, and moves on after a failure or after `perHostMs`. */
-  #connect(hosts: readonly string[], perHostMs: Millis): void {
+  #beginStep(onTimeout = (reason: string) => this.#fail(reason)): void {
+    const { clock, timeout } = this.#options
+    this.#deadline?.clear()
+    this.#deadline = clock.setTimer(timeout, () => onTimeout(`no response within ${timeout} ms`))
+  }
+
+  /** Connects to the first of `hosts`, and moves on after a failure or a timeout. */
+  #connect(hosts: readonly string[]): void {
     if (this.#isSettled) return
-    const { address, clock } = this.#options
+    const { address } = this.#options
     const [host = address.host, ...others] = hosts
     const raw = connect({ host, port: address.port, noDelay: true })
     this.#raw = raw
     raw.setKeepAlive(true, 1_000)
     let isConnected = false
-    const onFailure = (error?: Error): void => {
+    const onFailure = (error: unknown): void => {
       if (isConnected || others.length === 0) return this.#fail(error)
       // Ignore a late error from an address that has already timed out.
       if (raw !== this.#raw) return
-      this.#addressTimer?.clear()
       raw.destroy()
-      this.#connect(others, perHostMs)
+      this.#connect(others)
     }
-    if (others.length > 0) this.#addressTimer = clock.setTimer(perHostMs, onFailure)
+    this.#beginStep(onFailure)
     raw.on('error', onFailure)
     raw.once('connect', () => {
       isConnected = true
-      this.#addressTimer?.clear()
       this.#secure(raw)
     })
   }
@@ -95,6 +98,7 @@ export class Dial implements PacketReceiver {
   #secure(raw: Socket): void {
     const { key } = this.#options
     if (key === undefined) return this.#sendHandshake(raw)
+    this.#beginStep()
     secureAsMember(raw, key, (outcome) => {
       if (this.#isSettled) return
       if (typeof outcome !== 'string') this.#sendHandshake(outcome)
@@ -107,6 +111,7 @@ export class Dial implements PacketReceiver {
 
   #sendHandshake(socket: Socket): void {
     const { clock, pair, member } = this.#options
+    this.#beginStep()
     this.#channel = new PacketSocket(socket, maxWitnessPacketBytes, clock, this)
     const ask = { type: 'ask', protocol: witnessProtocol, pair, member } as const
     this.#channel.write(encodeWitness(ask))
@@ -141,8 +146,7 @@ export class Dial implements PacketReceiver {
   #settle(outcome: DialResult | undefined): void {
     if (this.#isSettled) return
     this.#isSettled = true
-    this.#deadline.clear()
-    this.#addressTimer?.clear()
+    this.#deadline?.clear()
     if (!(outcome instanceof PacketSocket)) {
       this.#channel?.destroy()
       this.#raw?.destroy()

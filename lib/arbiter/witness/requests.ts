@@ -3,11 +3,14 @@
  *
  * A request ends with a response, a timeout, a lost connection or an abort. A swap that fails after
  * it was sent has an unknown outcome; one that was never sent had no effect.
+ *
+ * The timeout starts again when a request is sent. Otherwise one that has waited for a slow connection
+ * would expire at once, and close that connection.
  */
 
 import { PairError } from '../../api/errors.js'
 import type { PacketSocket } from '../../peer/packet-socket.js'
-import type { ClockPort } from '../../ports/clock.js'
+import type { ClockPort, Timer } from '../../ports/clock.js'
 import type { Millis } from '../../util/branded.js'
 import type { Refusal } from '../../wire/hello.js'
 import { encodeWitness, type WitnessRequest, type WitnessResponse } from '../../wire/witness.js'
@@ -20,11 +23,11 @@ interface Pending {
   readonly request: RecordRequest
   readonly settle: (result: Success | Error) => void
   isSent: boolean
+  /** Undefined once it has fired, while the request awaits the end of a connection attempt. */
+  timer: Timer | undefined
 }
 
 export class PendingRequests {
-  /** Why the last connection failed. Requests that time out unsent reject with it. */
-  connectionError: PairError | undefined
   readonly #name: string
   readonly #clock: ClockPort
   readonly #timeout: Millis
@@ -32,6 +35,8 @@ export class PendingRequests {
   /** By request number, oldest first. */
   readonly #pending = new Map<number, Pending>()
   #lastNumber = 0
+  #connectionError: PairError | undefined
+  #isConnecting = false
 
   /** `onTimeout` is called when a request that was sent has no response within `timeout`. */
   constructor(name: string, clock: ClockPort, timeout: Millis, onTimeout: () => void) {
@@ -53,24 +58,38 @@ export class PendingRequests {
     return new Promise((resolve, reject) => {
       // The error is a placeholder: `settle` rejects with the signal's reason.
       const onAbort = (): void => this.#settle(number, closedError())
-      const timer = this.#clock.setTimer(this.#timeout, () => this.#expire(number))
       signal?.addEventListener('abort', onAbort)
       const settle = (result: Success | Error): void => {
-        timer.clear()
         signal?.removeEventListener('abort', onAbort)
         if (signal?.aborted) reject(signal.reason)
         else if (result instanceof Error) reject(result)
         else resolve(result)
       }
-      this.#pending.set(number, { request: build(number), settle, isSent: false })
+      const timer = this.#startTimer(number)
+      this.#pending.set(number, { request: build(number), settle, isSent: false, timer })
     })
+  }
+
+  /** No request expires until this attempt has ended, whose steps have their own timeouts. */
+  onConnecting(): void {
+    this.#isConnecting = true
+  }
+
+  /** There is no connection. Requests that time out unsent reject with `error`. */
+  onConnectionFailed(error: PairError): void {
+    this.#isConnecting = false
+    this.#connectionError = error
+    for (const [number, { timer }] of this.#pending) if (!timer) this.#settle(number, error)
   }
 
   /** Sends the requests that have not been sent yet. */
   flush(channel: PacketSocket): void {
-    for (const pending of this.#pending.values()) {
+    this.#isConnecting = false
+    for (const [number, pending] of this.#pending) {
       if (pending.isSent) continue
       pending.isSent = true
+      pending.timer?.clear()
+      pending.timer = this.#startTimer(number)
       channel.write(encodeWitness(pending.request))
     }
   }
@@ -106,17 +125,24 @@ export class PendingRequests {
     }
   }
 
+  #startTimer(number: number): Timer {
+    return this.#clock.setTimer(this.#timeout, () => this.#expire(number))
+  }
+
   #expire(number: number): void {
     const pending = this.#pending.get(number)
     if (pending === undefined) return
+    pending.timer = undefined
+    if (this.#isConnecting) return
     // The client drops the connection, which settles this request through `failSent`.
     if (pending.isSent) this.#onTimeout()
-    this.#settle(number, this.connectionError ?? unreachableError(this.#name, 'no connection'))
+    this.#settle(number, this.#connectionError ?? unreachableError(this.#name, 'no connection'))
   }
 
   #settle(number: number, result: Success | Error): void {
     const pending = this.#pending.get(number)
     this.#pending.delete(number)
+    pending?.timer?.clear()
     pending?.settle(result)
   }
 }

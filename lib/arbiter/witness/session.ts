@@ -1,6 +1,5 @@
 /**
- * One client connection at a witness. It must complete its handshake within a second, and can then
- * access the record of that one pair.
+ * One client connection at a witness. After its handshake, it can access the record of one pair.
  *
  * If the witness has keys, it answers nothing before TLS has authenticated the client. Until then a
  * client holds only a handshake slot and a kilobyte of buffer. A member that has too many requests
@@ -26,8 +25,10 @@ import type { RecordKeeper } from './record-keeper.js'
 import type { RecordRequest } from './requests.js'
 import { type PairKeys, secureAsWitness } from './tls.js'
 
-/** As on the data link: enough for four network trips and a millisecond of work. */
-const handshakeTimeoutMs = millis(1_000)
+/** A member sends its first bytes without waiting for the witness. */
+const firstBytesTimeoutMs = millis(1_000)
+/** The rest takes a round trip, which may be slow. New clients evict those that linger. */
+const handshakeTimeoutMs = millis(10_000)
 
 /** Bounds memory and the disk queue. A member normally has two or three requests outstanding. */
 const maxPendingRequests = 16
@@ -53,7 +54,7 @@ export class Session implements PacketReceiver {
   member: 'a' | 'b' | undefined
   readonly #raw: Socket
   readonly #host: SessionHost
-  readonly #handshakeTimer: Timer
+  #handshakeTimer: Timer
   #channel: PacketSocket | undefined
   /** The pair that TLS authenticated; undefined without TLS. */
   #authenticatedPair: string | undefined
@@ -65,7 +66,10 @@ export class Session implements PacketReceiver {
     this.#raw = raw
     this.#host = host
     this.address = raw.remoteAddress ?? 'unknown'
-    this.#handshakeTimer = host.clock.setTimer(handshakeTimeoutMs, () => this.#end(undefined))
+    this.#handshakeTimer = host.clock.setTimer(firstBytesTimeoutMs, () => {
+      if (raw.bytesRead === 0) this.close()
+      else this.#handshakeTimer = host.clock.setTimer(handshakeTimeoutMs, () => this.close())
+    })
     raw.setNoDelay(true)
     raw.setKeepAlive(true, 1_000)
     // The channel or the TLS socket reports errors. Without a listener they would be fatal.

@@ -34,3 +34,25 @@ t.test('one timeout gives up all idle connections, and the name is looked up aga
   await t.rejects(unanswered)
   t.equal((await post()).body, current)
 })
+
+t.test('the time to connect does not count against the response', async (t) => {
+  const clock = new HandClock()
+  const server = createServer((_, response) => {
+    clock.move(900)
+    response.end('slow')
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => void server.close().closeAllConnections())
+  const gateway = new Gateway({ tls: undefined, timeout: millis(1_000), clock })
+  t.teardown(() => gateway.close(undefined))
+  const endpoint = new URL(`http://127.0.0.1:${boundAddress(server)?.port}`)
+  const posted = gateway.post({
+    endpoint,
+    path: '/',
+    body: {},
+    token: undefined,
+    signal: undefined,
+  })
+  clock.move(900)
+  t.equal((await posted).body, 'slow')
+})

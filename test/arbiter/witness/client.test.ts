@@ -5,6 +5,7 @@
 
 import t from 'tap'
 import { areSameRecords } from '#lib/wire/record.js'
+import { HandClock } from '../../peer/hand-clock.js'
 import { temporaryFolder } from '../../support/folder.js'
 import { collect } from '../contract.js'
 import { recordOf } from '../records.js'
@@ -77,11 +78,12 @@ t.test('a lost swap request is an unknown outcome too, and can be repeated', asy
   t.same(await client.swap(undefined, record), { isSwapped: true }, 'it may be asked again')
 })
 
-t.test('a slow witness is waited for', async (t) => {
-  const { port } = await openWitness(t, pairs)
+t.test('each round trip to a slow witness may take most of the timeout', async (t) => {
+  const clock = new HandClock()
+  const { port } = await openWitness(t, pairs, { clock })
   const proxy = await TcpProxy.open(t, port)
-  proxy.delayMs = 100
-  const client = clientOf(t, proxy.port, 'line-4', { secret, timeoutMs: 5_000 })
+  proxy.onRoundTrip = () => clock.move(2_900)
+  const client = clientOf(t, proxy.port, 'line-4', { secret, timeoutMs: 3_000, clock })
   t.same(await client.swap(undefined, recordOf({})), { isSwapped: true })
 })
 

@@ -1,6 +1,5 @@
 /**
- * A witness whose host name has several addresses is reached at the one on which it listens, within
- * one timeout.
+ * A witness whose host name has several addresses is reached at the one on which it listens.
  */
 
 import { once } from 'node:events'
@@ -30,7 +29,7 @@ class Several extends Resolver {
 function dial(port: number, resolver: Resolver): Promise<DialResult> {
   const address = { host: 'witness.example', port }
   const asked = { name: 'witness', address, pair: 'line-4', member: 'a', key: undefined } as const
-  const options = { ...asked, timeout: millis(3_000), clock: systemClock, resolver }
+  const options = { ...asked, timeout: millis(1_500), clock: systemClock, resolver }
   return new Promise((done) => void new Dial(options, done))
 }
 
@@ -58,7 +57,7 @@ t.test('one address refuses: the next is tried', async (t) => {
   if (reached instanceof PacketSocket) reached.destroy()
 })
 
-t.test('one address is silent: the next is tried in the same time', async (t) => {
+t.test('one address is silent: the next is tried after a timeout', async (t) => {
   const { port } = await openWitness(t, [{ name: 'line-4', secrets: [] }])
   await beSilent(t, '127.0.0.2', port)
   const reached = await dial(port, new Several('127.0.0.2', '127.0.0.1'))

@@ -6,6 +6,7 @@ import type { Test } from 'tap'
 import { WitnessClient } from '#lib/arbiter/witness/client.js'
 import { witnessFiles } from '#lib/arbiter/witness/files.js'
 import { Witness, type WitnessEvent, type WitnessPair } from '#lib/arbiter/witness/witness.js'
+import type { ClockPort } from '#lib/ports/clock.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { millis } from '#lib/util/branded.js'
 import { temporaryFolder } from '../../support/folder.js'
@@ -24,11 +25,11 @@ export interface TestWitness {
 export async function openWitness(
   t: Test,
   pairs: readonly WitnessPair[],
-  given: { readonly folder?: string; readonly port?: number } = {},
+  given: { readonly folder?: string; readonly port?: number; readonly clock?: ClockPort } = {},
 ): Promise<TestWitness> {
   const folder = given.folder ?? temporaryFolder(t)
   const events: WitnessEvent[] = []
-  const parts = { clock: systemClock, files: witnessFiles, folder, pairs }
+  const parts = { clock: given.clock ?? systemClock, files: witnessFiles, folder, pairs }
   const witness = new Witness({ ...parts, onEvent: (event) => events.push(event) })
   t.teardown(() => witness.close())
   await witness.open([{ host: '127.0.0.1', port: given.port ?? 0 }])
@@ -43,6 +44,7 @@ export function clientOf(
   given: {
     readonly secret?: string | readonly string[] | undefined
     readonly timeoutMs?: number
+    readonly clock?: ClockPort
   } = {},
 ): WitnessClient {
   const client = new WitnessClient({
@@ -51,7 +53,7 @@ export function clientOf(
     member: 'a',
     secrets: [given.secret ?? []].flat(),
     timeout: millis(given.timeoutMs ?? 5_000),
-    clock: systemClock,
+    clock: given.clock ?? systemClock,
     random: () => 0.5,
   })
   t.teardown(() => client.close())
