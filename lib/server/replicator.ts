@@ -95,6 +95,7 @@ export class Replicator<State> implements ReplicatorPort {
       isMonitored: versions.isMonitored,
       comparesByValue: versions.peerSupports('verification') && options.region === undefined,
       omitsMetadata: !versions.peerSupports('brokerMetadata'),
+      maxLagMs: options.ackTimeoutMs,
     }
     const outbound = new OutboundStream(to, stream, maxPacketBytes, {
       resultsDigest: () => (hasResults ? results.total : 0),

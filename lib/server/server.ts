@@ -64,6 +64,10 @@ import { VersionComparison } from './versions/version-comparison.js'
 /** Pair time is reported as off beyond this. Hosts with any time synchronization are far closer. */
 const maxClockOffsetMs = 5_000
 
+const tooFarBehind =
+  'the joining member stays more than ackTimeoutMs behind; ' +
+  'check its load, its disk and the network, or raise ackTimeoutMs'
+
 /** Takes what the link carries for a service's relayed calls. */
 export interface RelayListener {
   onMessage(message: RelayMessage): void
@@ -649,6 +653,7 @@ export class Server<State> implements ServerPort {
     const { clock } = this.#options
     const { isActive, outbound, digests } = this.#primary
     const transfer = (isActive ? this.sender : this.standby.receiver).failure
+    const lag = outbound?.isTooFarBehind && !this.isPeerObserver ? tooFarBehind : undefined
     const digest = isActive ? outbound && digests.failure : this.standby.divergence.failure
     const { cause } = this.standby.divergence
     const offsetMs = isActive ? this.#replica.clock.offsetFrom(clock.now(), clock.wall()) : 0
@@ -656,7 +661,7 @@ export class Server<State> implements ServerPort {
     const offset = `ctx.now is ${seconds} s ${offsetMs > 0 ? 'ahead of' : 'behind'} the wall clock`
     return {
       ...this.storage?.problems,
-      'transfer-failing': transfer && `the state transfer failed: ${transfer}`,
+      'transfer-failing': transfer ? `the state transfer failed: ${transfer}` : lag,
       'comparison-stopped': digest && `state comparison has stopped: ${digest}`,
       'results-differ': isActive ? undefined : this.standby.differenceText,
       diverged: cause && `${cause}; a failover before the resync would keep that difference`,

@@ -26,13 +26,15 @@ import { PacketWriter } from '../../wire/packet.js'
 import type { FrameResults } from '../../wire/upgrade-messages.js'
 import type { Comparison } from '../../wire/verification.js'
 import { FrameLog, type LoggedFrame } from '../replica/frame-log.js'
+import { CatchUp } from './catch-up.js'
 
 /** Bytes of frames that are collected for one socket write. */
 const writeBytes = 262_144
 /**
  * A follower is nearly caught up when its unacknowledged frames span at most this much pair time.
  * Outputs wait about that long during pairing. With half of it, a busy pair would take longer to
- * find a moment to pair; with ten times as much, receivers would notice the pause.
+ * find a moment to pair; with ten times as much, receivers would notice the pause. A follower that
+ * gets no closer pairs from further behind.
  */
 const maxPairingLagMs = 100
 /** Notices in one progress message: 64 KiB, well below the packet limit. */
@@ -67,6 +69,8 @@ export interface StreamStart {
   readonly comparesByValue?: boolean
   /** The follower cannot read the metadata of a broker's messages. */
   readonly omitsMetadata?: boolean
+  /** A follower that stays further behind than this does not pair. */
+  readonly maxLagMs?: number
 }
 
 interface OutboundHandlers {
@@ -97,6 +101,7 @@ export class OutboundStream {
   /** The follower has rebuilt its state by replay, so it is not caught up until that is verified. */
   awaitsVerification = false
   readonly #omitsMetadata: boolean
+  readonly #maxLagMs: number
   readonly #handlers: OutboundHandlers
   readonly #writer: PacketWriter
   #link: PeerLink | undefined
@@ -138,6 +143,7 @@ export class OutboundStream {
   #durable = -1
   #reportedDurable = -1
 
+  readonly #catchUp = new CatchUp()
   #isNearlyCaughtUp = false
   /** During pairing: what the follower must acknowledge to be caught up. */
   #barrier: { readonly frameNo: number; readonly progressNo: number } | undefined
@@ -156,6 +162,7 @@ export class OutboundStream {
     this.epoch = epoch
     this.isCompared = isCompared
     this.#omitsMetadata = omitsMetadata
+    this.#maxLagMs = start.maxLagMs ?? maxPairingLagMs
     this.#handlers = handlers
     this.#writer = new PacketWriter(maxPacketBytes)
     this.#acked = frameNo
@@ -216,6 +223,11 @@ export class OutboundStream {
   /** The snapshot, or the frames that piled up behind it, are still on their way. */
   get isCatchingUp(): boolean {
     return !this.#isNearlyCaughtUp && !this.#isClosed
+  }
+
+  /** The follower has stopped catching up, too far behind to pair. */
+  get isTooFarBehind(): boolean {
+    return this.isCatchingUp && (this.#catchUp.steadyLagMs ?? 0) > this.#maxLagMs
   }
 
   /** How much of the snapshot is written, from 0 to 1. */
@@ -485,13 +497,14 @@ export class OutboundStream {
       this.#writtenResults -= 1
     }
     if (hasAdvanced) this.#waitingSince = this.#isAllAcked ? undefined : now
+    if (!this.#isNearlyCaughtUp) this.#catchUp.onAcknowledged(this.#acked, this.#lastPushed, now)
     return { hasAdvanced, notices }
   }
 
   /** Calls `nearlyCaughtUp` and `caughtUp`, each once, when acknowledgements have come that far. */
   reportCatchUp(): void {
     const isCandidate = !this.#isNearlyCaughtUp && this.#snapshot === undefined
-    if (isCandidate && !this.awaitsVerification && this.#unacked.spanMs <= maxPairingLagMs) {
+    if (isCandidate && !this.awaitsVerification && this.#isCloseEnough) {
       this.#isNearlyCaughtUp = true
       this.#handlers.nearlyCaughtUp()
     }
@@ -513,6 +526,11 @@ export class OutboundStream {
     if (this.#link === undefined) return
     writeMessage(this.#writer, { type: 'in-sync', epoch, incarnation: this.follower })
     this.pump()
+  }
+
+  get #isCloseEnough(): boolean {
+    const isSteady = this.#catchUp.steadyLagMs !== undefined && !this.isTooFarBehind
+    return isSteady || this.#unacked.spanMs <= maxPairingLagMs
   }
 
   get #isAllAcked(): boolean {
