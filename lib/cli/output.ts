@@ -1,5 +1,6 @@
 /** Formats and prints the output of commands. Control characters are always escaped. */
 
+import { isInterfaceAddress } from '../util/net.js'
 import { printable, printableBlock } from '../util/printable.js'
 
 /** Prints each argument as exactly one line. */
@@ -53,5 +54,6 @@ export function alignNumbers(rows: readonly (readonly string[])[]): readonly str
 
 /** Replaces a wildcard host, to which a client cannot connect, with the loopback address. */
 export function connectableUrl(url: string): string {
-  return url.replace('//0.0.0.0:', '//127.0.0.1:').replace('//[::]:', '//[::1]:')
+  const host = url.includes('//[::]:') && isInterfaceAddress('::1') ? '[::1]' : '127.0.0.1'
+  return url.replace(/\/\/(0\.0\.0\.0|\[::\]):/, `//${host}:`)
 }

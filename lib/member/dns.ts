@@ -6,12 +6,11 @@
 
 import { lookup } from 'node:dns/promises'
 import { isIP } from 'node:net'
-import { networkInterfaces } from 'node:os'
 import { NativeError, reasonOf } from '../api/errors.js'
 import { isLoopback } from '../config/addresses.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
-import type { Address } from '../util/net.js'
+import { type Address, isInterfaceAddress } from '../util/net.js'
 import { type AddressWait, waitForOwnAddress } from './own-address.js'
 
 /** An IP version; 0 means either. */
@@ -252,7 +251,11 @@ export class PeerResolver {
       if (failure.isReported || address === undefined) continue
       failure.isReported = true
       const subject = `the peer's address ${address.host}:${address.port}`
-      owner.failed(address, `${subject} cannot be resolved: ${failure.reason}`)
+      const own = this.#self[link]?.ip
+      const need = own
+        ? ` (it needs an IPv${familyOf(own)} address, as this member uses ${own})`
+        : ''
+      owner.failed(address, `${subject} cannot be resolved: ${failure.reason}${need}`)
     }
   }
 
@@ -287,14 +290,7 @@ export function familyOf(ip: string): 4 | 6 {
 }
 
 function isLocalAddress(ip: string): boolean {
-  if (isLoopback(ip)) return true
-  try {
-    const interfaces = Object.values(networkInterfaces()).flatMap((each) => each ?? [])
-    return interfaces.some(({ address }) => address === ip)
-  } catch {
-    // Listing interfaces needs a free descriptor and AF_NETLINK, which a sandbox may deny.
-    return false
-  }
+  return isLoopback(ip) || isInterfaceAddress(ip)
 }
 
 /** Settles like `promise`, or rejects with the reason of `signal` if that aborts first. */

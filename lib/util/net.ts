@@ -1,7 +1,9 @@
 /** Addresses and listening sockets, for every server of this package. */
 
 import type { Server } from 'node:net'
+import { networkInterfaces } from 'node:os'
 import { NativeError } from '../api/errors.js'
+import { attempt } from './attempt.js'
 
 export interface Address {
   /** A host name or an IP address. */
@@ -19,6 +21,12 @@ export function hostOf(authority: string): string {
   return /^\[(.+)\](?::\d+)?$/.exec(authority)?.[1] ?? authority.replace(/:\d+$/, '')
 }
 
+/** False if unknown: listing interfaces needs a free descriptor and AF_NETLINK, which a sandbox may deny. */
+export function isInterfaceAddress(ip: string): boolean {
+  const interfaces = Object.values(attempt(networkInterfaces) ?? {}).flat()
+  return interfaces.some((each) => each?.address === ip)
+}
+
 /** With the actual port where 0 was configured. Undefined unless `server` listens on TCP. */
 export function boundAddress(server: Server): Address | undefined {
   const bound = server.address()
@@ -29,10 +37,16 @@ export function boundAddress(server: Server): Address | undefined {
 /**
  * `name` describes the address in an error. Rejects with `ERR_HOTPAIR_ADDRESS` or
  * `ERR_HOTPAIR_ADDRESS_IN_USE`. Later errors concern single failed accepts, and are ignored.
+ * The host `::` means every address of both IP versions, or of IPv4 if the kernel has no IPv6.
  */
-export function listen(server: Server, { host, port }: Address, name: string): Promise<void> {
+export function listen(server: Server, address: Address, name: string): Promise<void> {
+  let { host, port } = address
   return new Promise((resolve, reject) => {
     server.on('error', (cause: NodeJS.ErrnoException) => {
+      if (host === '::' && cause.code === 'EAFNOSUPPORT') {
+        host = '0.0.0.0'
+        return void server.listen({ host, port, exclusive: true }, resolve)
+      }
       const isInUse = cause.code === 'EADDRINUSE'
       const code = isInUse ? 'ERR_HOTPAIR_ADDRESS_IN_USE' : 'ERR_HOTPAIR_ADDRESS'
       const text = isInUse

@@ -45,6 +45,22 @@ t.test('a name that resolves later, or anew, is followed while the peer is absen
   t.equal(asked - before, 6, 'after close nobody is asked')
 })
 
+t.test('a peer without an address of the same IP version is reported as such', async (t) => {
+  const clock = new VirtualClock()
+  const names = new PeerResolver([{ host: 'control-b', port: 7400 }], async (name, family) => {
+    if (name === 'control-a') return '2001:db8::1'
+    return family === 6 ? Promise.reject(new Error('no such host')) : '10.0.0.2'
+  })
+  await names.resolveAll([{ host: 'control-a', port: 7400 }], clock)
+  const messages: string[] = []
+  names.watch(clock, {
+    isPeerAbsent: () => true,
+    changed: () => {},
+    failed: (_, message) => messages.push(message),
+  })
+  t.match(messages, [/control-b.*IPv6.*2001:db8::1/])
+})
+
 /** A resolver at 10.0.0.1 whose peer's name resolves to `world.answer`. */
 async function watched(host = 'control-b') {
   const clock = new VirtualClock()
