@@ -29,9 +29,16 @@ settings:
 # zones, or '' on a development cluster with one node.
 topologyKey: kubernetes.io/hostname
 clusterDomain: cluster.local
+# Listen on IPv6 as well as IPv4, and publish both addresses of a member. This also suits a cluster
+# without IPv6, unless the image has hotpair 0.3.0 and the pods have IPv6 disabled.
+ipv6: true
 nodeSelector: {}
 tolerations: []
 priorityClassName: ''
+# An existing ServiceAccount for all pods. hotpair itself does not use the Kubernetes API.
+serviceAccountName: ''
+automountServiceAccountToken: false
+podLabels: {}
 podAnnotations: {}
 podSecurityContext:
   runAsNonRoot: true
@@ -56,6 +63,8 @@ members:
   # The pause between the two restarts of a rollout. Keep it above the cluster's DNS cache time,
   # commonly 30 s, so that every client has found the first pod before the second stops.
   minReadySeconds: 35
+  # How long a deleted pod keeps answering, so that proxies and load balancers can remove it first.
+  stopDelaySeconds: 5
 
 witness:
   port: 7500
@@ -70,9 +79,12 @@ witness:
 # The Service for clients, named RELEASE.
 service:
   type: ClusterIP
+  # PreferDualStack gives it an address of each IP family. Default: the cluster's first family.
+  ipFamilyPolicy: ''
   annotations: {}
 
-# A PodMonitor and the alerts of hotpair.rules.yml. They need the Prometheus Operator.
+# A PodMonitor and the alerts of hotpair.rules.yml, limited to this release. They need the Prometheus
+# Operator.
 prometheus:
   enabled: false
   labels: {}

@@ -9,6 +9,9 @@ export const chart = fileURLToPath(new URL('../../../examples/kubernetes', impor
 export const skip = !fs.existsSync(tools) && 'needs .ci/install-tools full'
 export const helm = (...args: string[]) => spawnSync(`${tools}/helm`, args, { encoding: 'utf8' })
 
+export const required = ['--set', 'image=shop:1,module=shop.mjs']
+export const render = (...args: string[]) => objectsOf('shop', [...required, ...args])
+
 /** The objects of a release, by `kind/name`. */
 export function objectsOf(release: string, args: readonly string[]) {
   const input = helm('template', release, chart, ...args).stdout

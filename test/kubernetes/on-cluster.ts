@@ -144,6 +144,8 @@ t.test('the chart', { timeout: 1_500_000 }, async (t) => {
   scenario(t, 'a deleted primary pod', async (t) => {
     const pod = await primary()
     await sh(`${remove} pod ${pod.name}`)
+    await until('the pod has left the Service', () => !cluster.network.routesTo(pod.ip))
+    t.ok(await pod.passes(pod.manifest.spec.containers[0].readinessProbe), 'it still answers')
     await replaced(pod)
     t.same(pod.exitCodes, [0])
     t.not((await primary()).name, pod.name)
@@ -262,6 +264,19 @@ t.test('the chart', { timeout: 1_500_000 }, async (t) => {
     await deploy('4')
     await sh(rolledOut)
     t.same(solo.exitCodes, [0])
+  })
+
+  scenario(t, 'an upgrade while pod 0 is about to stop', async (t) => {
+    const [first, second] = members.map((name) => cluster.pod(name))
+    // Runs the hook without its timer, so that the pod is stopping for as long as Helm takes.
+    const [node, flag, script] = first.manifest.spec.containers[0].lifecycle.preStop.exec.command
+    first.container.exec([node, flag, `setTimeout = () => {}; ${script}`])
+    const probe = { httpGet: { path: '/', port: 'stopping' }, timeoutSeconds: 2 }
+    await until('the hook runs', () => first.passes(probe))
+    await t.rejects(sh(`${upgrade} --set podLabels.team=web`), /pod 0 is stopping/)
+    await sh(`${remove} pod ${first.name}`)
+    await replaced(first)
+    t.notOk(second.isTerminating)
   })
 
   scenario(t, 'a backup and its restore', async (t) => {

@@ -1,3 +1,5 @@
+{{/* `helm upgrade --reuse-values` ignores values.yaml, so a value that 0.3.0 lacks may be missing. */}}
+
 {{/* The labels of all three pods. */}}
 {{- define "hotpair.labels" -}}
 app.kubernetes.io/name: hotpair
@@ -14,6 +16,15 @@ app.kubernetes.io/component: member
 app.kubernetes.io/component: witness
 {{- end }}
 
+{{- define "hotpair.podLabels" -}}
+{{- range $key, $value := .Values.podLabels }}
+{{- if hasKey (include "hotpair.memberLabels" $ | fromYaml) $key }}
+{{- fail (printf "remove %s from podLabels: the chart selects its pods by that label" $key) }}
+{{- end }}
+{{ quote $key }}: {{ quote $value }}
+{{- end }}
+{{- end }}
+
 {{/* The name of a Secret. Takes the root and a key of `secrets`. */}}
 {{- define "hotpair.secret" -}}
 {{- $root := index . 0 }}
@@ -24,6 +35,20 @@ app.kubernetes.io/component: witness
 {{- define "hotpair.domain" -}}
 {{- $root := index . 0 }}
 {{- printf "%s-%s.%s.svc.%s" $root.Release.Name (index . 1) $root.Release.Namespace $root.Values.clusterDomain }}
+{{- end }}
+
+{{/*
+A settings file in two forms, of which `ipv6` selects one for new pods. A running pod keeps its form,
+because its container may restart with an image that cannot use the other.
+Takes the root, the file's name and its template, which gets the host to listen on as `.host`.
+*/}}
+{{- define "hotpair.settingsFiles" -}}
+{{- $root := index . 0 }}
+{{- $context := dict "Values" $root.Values "Release" $root.Release -}}
+ipv6-{{ index . 1 }}: |
+  {{- include (index . 2) (set $context "host" "[::]") | nindent 2 }}
+{{ index . 1 }}: |
+  {{- include (index . 2) (set $context "host" "0.0.0.0") | nindent 2 }}
 {{- end }}
 
 {{/* The settings file of both members. Pod 0 is member a, and pod 1 is member b. */}}
@@ -48,25 +73,40 @@ folder: /data/record
 storage:
   folder: /data/state
 service:
-  listen: 0.0.0.0:7500
-  http: 0.0.0.0:7502
+  listen: '{{ .host }}:7500'
+  http: '{{ .host }}:7502'
   tokenFile: /run/secrets/tokens/client
   tls:
     cert: /run/secrets/tls/tls.crt
     key: /run/secrets/tls/tls.key
 operator:
-  listen: 0.0.0.0:7480
+  listen: '{{ .host }}:7480'
   tokenFile: /run/secrets/tokens/operator
   peer:
     a: http://{{ $b }}:7480
     b: http://{{ $a }}:7480
 probes:
-  listen: 0.0.0.0:7481
+  listen: '{{ .host }}:7481'
+{{- end }}
+
+{{- define "hotpair.witnessSettings" -}}
+{{- $settings := include "hotpair.settings" . | fromJson -}}
+{
+  "listen": "{{ .host }}:7500",
+  "folder": "/data/witness",
+  "pairs": { {{ toJson $settings.pair }}: { "secretFile": {{ toJson $settings.secretFile }} } },
+  "probes": { "listen": "{{ .host }}:7481" }
+}
 {{- end }}
 
 {{/* The part of the spec that all pods share. */}}
 {{- define "hotpair.pod" -}}
-automountServiceAccountToken: false
+{{- with .Values.serviceAccountName -}}
+serviceAccountName: {{ quote . }}
+# Unless Helm also manages this alias, Kubernetes restores a removed name from it.
+serviceAccount: {{ quote . }}
+{{ end -}}
+automountServiceAccountToken: {{ .Values.automountServiceAccountToken | default false }}
 enableServiceLinks: false
 securityContext: {{ toJson .Values.podSecurityContext }}
 imagePullSecrets: {{ toJson .Values.imagePullSecrets }}

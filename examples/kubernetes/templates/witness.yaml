@@ -1,4 +1,3 @@
-{{- $settings := include "hotpair.settings" . | fromJson }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -6,13 +5,7 @@ metadata:
   labels:
     {{- include "hotpair.witnessLabels" . | nindent 4 }}
 data:
-  witness.json: |
-    {
-      "listen": "0.0.0.0:7500",
-      "folder": "/data/witness",
-      "pairs": { {{ toJson $settings.pair }}: { "secretFile": {{ toJson $settings.secretFile }} } },
-      "probes": { "listen": "0.0.0.0:7481" }
-    }
+  {{- include "hotpair.settingsFiles" (list . "witness.json" "hotpair.witnessSettings") | nindent 2 }}
 ---
 # Its cluster IP stays when the pod is replaced, so the members do not wait for DNS.
 apiVersion: v1
@@ -47,6 +40,7 @@ spec:
     metadata:
       labels:
         {{- include "hotpair.witnessLabels" . | nindent 8 }}
+        {{- include "hotpair.podLabels" . | indent 8 }}
       {{- with .Values.podAnnotations }}
       annotations: {{ toJson . }}
       {{- end }}
@@ -69,7 +63,9 @@ spec:
             - { name: pair, mountPath: /run/secrets/pair, readOnly: true }
       volumes:
         - name: settings
-          configMap: { name: {{ .Release.Name }}-witness }
+          configMap:
+            name: {{ .Release.Name }}-witness
+            items: [{ key: {{ if .Values.ipv6 }}ipv6-{{ end }}witness.json, path: witness.json }]
         - name: pair
           secret: { secretName: {{ include "hotpair.secret" (list . "pair") }}, defaultMode: 288 } # 0440
   {{- include "hotpair.claims" .Values.witness.volume | nindent 2 }}

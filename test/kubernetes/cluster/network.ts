@@ -77,6 +77,10 @@ export class Network {
     return this.#history.findLast(({ at }) => at <= then)?.records.get(name)
   }
 
+  routesTo(ip: string): boolean {
+    return this.#rules.includes(`dnat to ${ip}:`)
+  }
+
   /** Replaces all routes. Established connections keep their target. */
   async route(routes: readonly Route[]): Promise<void> {
     const rules = routes

@@ -1,5 +1,6 @@
 /** What a kubelet does for one pod with one container: run, probe, restart, report and stop it. */
 
+import { once } from 'node:events'
 import fs from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -40,7 +41,15 @@ export class Pod {
   terminate(): void {
     if (this.isTerminating) return
     this.isTerminating = true
-    void this.container?.stop(1_000 * this.manifest.spec.terminationGracePeriodSeconds)
+    if (this.container?.hasExited === false) void this.#stop(this.container)
+  }
+
+  async #stop(container: Container): Promise<void> {
+    const { containers, terminationGracePeriodSeconds } = this.manifest.spec
+    const deadline = Date.now() + 1_000 * terminationGracePeriodSeconds
+    const hook = containers[0].lifecycle?.preStop.exec.command
+    if (hook) await once(container.exec(hook), 'exit')
+    await container.stop(deadline - Date.now())
   }
 
   async #run(): Promise<void> {
@@ -108,7 +117,8 @@ export class Pod {
         secret ? `secrets/${secret.secretName}` : `configmaps/${configMap.name}`,
       )
       fs.mkdirSync(join(source, '..data'))
-      for (const [key, value] of Object.entries(data)) {
+      const items = configMap?.items?.map(({ key, path }) => [path, data[key]])
+      for (const [key, value] of items ?? Object.entries(data)) {
         const options = { encoding: secret && 'base64', mode: (secret ?? configMap).defaultMode }
         fs.writeFileSync(join(source, '..data', key), value, options)
         fs.symlinkSync(join('..data', key), join(source, key))
