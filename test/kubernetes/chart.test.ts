@@ -19,6 +19,8 @@ t.test('a mistake is refused by its name', { skip }, async (t) => {
     ['release name', 'shop.v1', chart, ...required],
     ['podLabels', 'shop', chart, ...required, '--set', 'podLabels.app\\.kubernetes\\.io/name=x'],
     ['podLabels', 'shop', chart, ...required, '--set', 'podLabels.version=1'],
+    ['registry', 'shop', chart, ...required, '--set', 'image=/shop:1'],
+    ['serviceAccountName', 'shop', chart, ...required, '--set', 'serviceAccountName=My Shop'],
     ['storage', 'shop', chart, ...required, '--set', 'settings.storage=false'],
   ]) {
     t.match(helm('template', ...args), { status: 1, stderr: name })

@@ -130,6 +130,9 @@ affinity:
 {{- end }}
 
 {{- define "hotpair.container" -}}
+{{- if regexMatch "^/|:$" (toString .Values.image) }}
+{{- fail (printf "image %q has an empty registry or tag; is a shell variable unset?" .Values.image) }}
+{{- end -}}
 image: {{ required "set image to an image with your service" .Values.image | quote }}
 securityContext:
   allowPrivilegeEscalation: false
