@@ -85,9 +85,11 @@ export type {
   MixedStatus,
   PathStatistics,
   RecoveryProgress,
+  ResourceStatus,
   ServerCounts,
   SharedStatus,
   StorageStatus,
+  Usage,
 } from './api/status.js'
 export { openMember } from './member/member.js'
 export type { MemberId } from './util/branded.js'

@@ -101,7 +101,7 @@ const groups = [
     'arbiter',
     'web',
   ].map((folder) => `${folder}/`),
-  '(agree|api|calls|config|health|mqtt|nats|nemesis|receiver|storage|unit|util)/',
+  '(agree|api|calls|config|health|memory|mqtt|nats|nemesis|receiver|storage|unit|util)/',
   'native/(any-words|crc32c|outbox|sent-marks|siphash|snapshot.test)',
   ...['operator/http/', 'operator/([a-lp-t](?!age)|page/(contrast|series))'],
   ...['member/[a-b]', 'member/[d-l]', 'member/[o-p]', 'member/[r-w]'],

@@ -14,6 +14,7 @@ import type {
   KeeperStatus,
   MixedStatus,
   Readiness,
+  ResourceStatus,
   ServerCounts,
   SharedStatus,
   StorageStatus,
@@ -294,6 +295,8 @@ export interface Status {
    * without a journal.
    */
   readonly journal: { readonly path: string | undefined; readonly hasEnded: boolean } | undefined
+  /** Memory, timers and stalls. Memory is sampled once a second. */
+  readonly resources: ResourceStatus
   /** Undefined without the option `storage`. */
   readonly storage: StorageStatus | undefined
   /** Absent unless the member was opened by `openService`. */

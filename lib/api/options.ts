@@ -150,6 +150,11 @@ export interface MemberOptions<State> {
    */
   readonly stateCheckMs?: number
   /**
+   * The memory that this process and its compaction process may use together. hotpair plans and
+   * warns by it, but does not enforce it (docs/MEMORY.md). From 64 MiB; a cgroup's limit applies too.
+   */
+  readonly memoryLimitBytes?: number
+  /**
    * Also runs `restore` on a copy of the live state, to report lost data before a transfer or restart
    * loses it. `restore` must then have no side effects. Default `false`.
    */

@@ -28,6 +28,10 @@ export const problemKinds = [
   'service-certificate-invalid',
   'many-viewers',
   'diverged',
+  'heap-high',
+  'memory-high',
+  'many-timers',
+  'loop-stalls',
 ] as const
 
 /** The kind of a problem. docs/MONITORING.md#problems gives the cause and the remedy of each. */

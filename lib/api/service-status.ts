@@ -1,6 +1,8 @@
 /** What `status().service` reports (docs/MONITORING.md#services). Types only. */
 
-import type { CertificateStatus } from './status.js'
+import type { CertificateStatus, Usage } from './status.js'
+
+export type { Usage }
 
 /** The calls of one command or query that this member has answered since it was opened. */
 export interface CallStatus {
@@ -14,12 +16,6 @@ export interface CallStatus {
   readonly totalMs: number
   /** For each of `latencyBoundsMs`, the calls that took at most that long. */
   readonly latencyCounts: readonly number[]
-}
-
-/** How much of a bounded resource is in use. */
-export interface Usage {
-  readonly used: number
-  readonly limit: number
 }
 
 /** The name of a table's limit in `ServiceLimits`. `answerBytes` is bounded by `replyBytes`. */

@@ -51,6 +51,24 @@ export interface ServerCounts {
   readonly repeated: number
 }
 
+/** The use of what ends a member, or fails its calls, at a limit (docs/MEMORY.md). */
+export interface ResourceStatus {
+  /** The JavaScript heap after the last full garbage collection, of `--max-old-space-size`. */
+  readonly heapBytes: Usage
+  /** Memory without the page cache, of the cgroup's limit, `memoryLimitBytes` or the host's memory. */
+  readonly memoryBytes: Usage
+  /** Of `limits.timers`. */
+  readonly timers: Usage
+  /** The longest unannounced stall of the event loop in the last ten minutes, of `hangAfterMs`. */
+  readonly stallMs: Usage
+}
+
+/** How much of a bounded resource is in use. */
+export interface Usage {
+  readonly used: number
+  readonly limit: number
+}
+
 /** The memory region of a shared state (docs/SHARED-STATE.md). */
 export interface SharedStatus {
   /** The size of the state. The staging area needs as much again, and so does a shadow copy. */

@@ -197,6 +197,10 @@ export class Assembly<State> implements LoopPort {
     this.guard?.markFrame(frameNo)
   }
 
+  get announcedMs(): number {
+    return this.#blocks.totalMs
+  }
+
   announceBlock(maxMs: number): () => void {
     return this.#blocks.announce(maxMs)
   }

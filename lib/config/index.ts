@@ -62,6 +62,7 @@ export interface Config<State> extends Policies, UnitConfig {
   readonly trap: 'off' | 'report' | 'throw'
   readonly digestEvery: number
   readonly stateCheckMs: number
+  readonly memoryLimitBytes: number | undefined
   readonly closeTimeoutMs: number
   readonly addressWaitMs: number
   readonly onAddressWait: ((message: string) => void) | undefined
@@ -149,6 +150,7 @@ export const optionKeys: ReadonlySet<string> = new Set([
   'journal',
   'storage',
   'limits',
+  'memoryLimitBytes',
   'trap',
   'warmup',
   'checkRestore',
@@ -202,6 +204,7 @@ export function parseMemberOptions<State>(options: MemberOptions<State>): Config
     inFlight: parseNumber(options, 'inFlight'),
     digestEvery: parseNumber(options, 'digestEvery'),
     stateCheckMs: parseNumber(options, 'stateCheckMs'),
+    memoryLimitBytes: parseMemoryLimit(options.memoryLimitBytes),
     closeTimeoutMs: parseNumber(options, 'closeTimeoutMs'),
     addressWaitMs: parseNumber(options, 'addressWaitMs'),
     onAddressWait: checkOnAddressWait(options.onAddressWait),
@@ -213,6 +216,14 @@ export function parseMemberOptions<State>(options: MemberOptions<State>): Config
     signal: checkSignal(options.signal),
   } as const
   return { ...config, settings: handshakeSettings(config) }
+}
+
+/** The minimum catches a figure that was meant as megabytes or kilobytes. */
+function parseMemoryLimit(value: unknown): number | undefined {
+  if (value === undefined) return undefined
+  if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 64 * MiB) return value
+  const rule = `must be a whole number of bytes from ${64 * MiB}, such as ${512 * MiB} for 512 MiB`
+  throw invalidValue('memoryLimitBytes', rule, value)
 }
 
 function batchHookOf(app: object): DeliverBatch {

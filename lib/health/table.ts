@@ -54,6 +54,10 @@ const table: Readonly<Record<ProblemKind, Row>> = {
   'deliveries-overdue': {},
   'effects-overdue': {},
   'many-viewers': {},
+  'heap-high': {},
+  'memory-high': {},
+  'many-timers': {},
+  'loop-stalls': {},
 }
 
 /** Without any of these, a pair is not ready. */

@@ -23,6 +23,7 @@ interface HealthOwner<State> {
   readonly server: Server<State>
   readonly state: CoreState
   readonly arbitration: { readonly problems: ProblemMessages }
+  readonly resources: { readonly problems: ProblemMessages }
   readonly settingDifferences: string | undefined
   announceBlock(atMostMs: number): () => void
   fault(error: PairError): void
@@ -78,12 +79,13 @@ export class Health<State> {
   }
 
   get #ownProblems(): ProblemMessages {
-    const { server, arbitration } = this.#owner
+    const { server, arbitration, resources } = this.#owner
     const ofService = this.#config.serviceProblems?.()
     return {
       ...server.causes,
       ...ofService,
       ...arbitration.problems,
+      ...resources.problems,
       ...this.connectorProblems,
       ...this.#stateCheck?.problems,
       'peer-refused': this.#refusal,

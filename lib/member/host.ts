@@ -23,6 +23,7 @@ import { systemDisk } from '../files/disk.js'
 import { Journal } from '../files/journal.js'
 import { coldStartReason } from '../health/readiness.js'
 import { preventedBy } from '../health/table.js'
+import { SystemMemory } from '../memory/system.js'
 import type { Heartbeat } from '../native/heartbeat.js'
 import { noStatistics } from '../native/heartbeat-statistics.js'
 import { loadBinding } from '../native/load.js'
@@ -65,6 +66,7 @@ import { forwardMarks, openMemberHeartbeat } from './heartbeat.js'
 import { Keeper } from './keeper.js'
 import { OrphanReporter } from './orphans.js'
 import { RejectionReporter } from './rejections.js'
+import { Resources } from './resources.js'
 import { Secrets } from './secrets.js'
 import { hasBegunToWait, StateLoss } from './state-loss.js'
 import { Warmup } from './warmup.js'
@@ -85,6 +87,7 @@ export class Host<State> {
   // The environment.
   readonly journal: Journal | undefined
   readonly arbitration: Arbitration<State>
+  readonly #memory: SystemMemory
   readonly #peer: Peer
   readonly #resolver: PeerResolver
   /** Undefined until `open()` has started it. */
@@ -101,6 +104,7 @@ export class Host<State> {
   readonly health: Health<State>
   readonly orphans: OrphanReporter
   readonly rejections: RejectionReporter
+  readonly resources: Resources
   readonly secrets: Secrets
   readonly stateLoss: StateLoss = new StateLoss()
   readonly #detection = new DetectionTimes(systemClock)
@@ -134,6 +138,7 @@ export class Host<State> {
     const receivedPerLink = () =>
       this.beatStatistics().links.map(({ udp, tcp }) => udp.heard + tcp.heard)
 
+    this.#memory = new SystemMemory(config.memoryLimitBytes)
     this.health = new Health(config, this)
     const isWarmupWanted = () => this.state.role !== 'primary'
     this.#warmup = new Warmup(systemClock, isWarmupWanted, {
@@ -152,6 +157,15 @@ export class Host<State> {
     this.orphans = new OrphanReporter(config, { emit, fault })
     this.arbitration = new Arbitration(config, this.#assembly, { emit, fault })
     this.rejections = new RejectionReporter({ clock: systemClock, peer, heartbeat, emit })
+    this.resources = new Resources({
+      clock: systemClock,
+      memory: () => this.#memory.sample(),
+      stateBytes: () => this.server.stateBytes,
+      timers: () => this.server.timers,
+      hangAfterMs: () => this.server.agreement.hangAfterMs,
+      isInSync: () => this.state.role === 'primary' || this.state.role === 'standby',
+      announcedMs: () => this.#assembly.announcedMs,
+    })
     this.secrets = new Secrets(config, { region, peer, heartbeat })
   }
 
@@ -297,6 +311,7 @@ export class Host<State> {
           configured: agreementOf(config),
           region,
           journal: this.journal,
+          memory: this.#memory,
           storage: storageOptionsOf(config, this.incarnation),
           openOutbox: () => openOutbox(outboxCapacity(config.limits.outboxBytes)),
           snapshot: nativeSnapshot,
@@ -393,6 +408,8 @@ export class Host<State> {
     this.arbitration.start()
     if (this.#config.warmup) this.#warmup.start()
     this.rejections.start()
+    this.#memory.start()
+    this.resources.start()
     this.health.start()
     this.#watchPeerNames()
   }
@@ -447,6 +464,8 @@ export class Host<State> {
     this.#resolver.close()
     this.rejections.close()
     this.health.close()
+    this.resources.close()
+    this.#memory.close()
     this.server.close()
     await this.server.closeStorage(false)
     await this.#storageLock?.close()

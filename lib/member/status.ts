@@ -69,6 +69,7 @@ export function statusOf<State>(
     refused: host.rejections.status,
     ...arbitration.status,
     journal: host.journal?.status,
+    resources: host.resources.status,
     storage: server.storage?.status,
     ...(config.serviceStatus && { service: config.serviceStatus() }),
     orphanedFrames: host.orphans.frameCount,

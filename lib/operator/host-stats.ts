@@ -3,11 +3,10 @@
  * come from Linux's /proc and are undefined where the system or a container hides them.
  */
 
-import { existsSync, readFileSync } from 'node:fs'
-import { availableParallelism, totalmem } from 'node:os'
-import { join } from 'node:path'
+import { availableParallelism } from 'node:os'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import type { Histogram, PathStatistics } from '../api/status.js'
+import { memoryLimit, readText } from '../memory/limits.js'
 import type { ClockPort } from '../ports/clock.js'
 import { attempt } from '../util/attempt.js'
 import { elapsed, type MemberId, type Millis } from '../util/branded.js'
@@ -68,7 +67,7 @@ export interface HostStatus {
   readonly waited: Readonly<Record<'cpu' | 'memory' | 'io', number | undefined>>
   readonly memory: {
     readonly usedBytes: number
-    /** The cgroup's limit, or else the host's memory. */
+    /** The cgroup's limit or `memoryLimitBytes`, or else the host's memory. */
     readonly mostBytes: number
     readonly swappedBytes: number | undefined
   }
@@ -125,7 +124,7 @@ export async function measureHost(
     ...systemUsage(before.system, readSystemCounters(), tookMs),
     memory: {
       usedBytes: residentBytes(),
-      mostBytes: memoryLimit(),
+      mostBytes: Math.min(memoryLimit(), status.resources?.memoryBytes.limit ?? Infinity),
       swappedBytes: swappedKb === undefined ? undefined : swappedKb * 1_024,
     },
     node: process.versions.node,
@@ -189,45 +188,8 @@ function residentBytes(): number {
   return attempt(() => process.memoryUsage.rss()) ?? process.resourceUsage().maxRSS * 1_024
 }
 
-/**
- * Bytes that this process may use: the host's memory, or the lowest limit of its cgroup (v1 or v2)
- * and its ancestors, which `process.constrainedMemory()` ignores.
- */
-export function memoryLimit(
-  root: string = '/sys/fs/cgroup',
-  membership: string = readText('/proc/self/cgroup'),
-): number {
-  const v1 = cgroupFolders(
-    join(root, 'memory'),
-    /^\d+:[^:]*\bmemory\b[^:]*:(.*)/m.exec(membership)?.[1],
-  )
-  const v2 = cgroupFolders(root, /^0::(.*)/m.exec(membership)?.[1])
-  const limits = [
-    process.constrainedMemory(),
-    ...v1.map((folder) => readNumber(join(folder, 'memory.limit_in_bytes'), /^(\d+)/)),
-    ...v1.map((folder) =>
-      readNumber(join(folder, 'memory.stat'), /^hierarchical_memory_limit (\d+)/m),
-    ),
-    ...v2.map((folder) => readNumber(join(folder, 'memory.max'), /^(\d+)/)),
-  ]
-  return Math.min(totalmem(), ...limits.map((limit) => limit || Infinity))
-}
-
-/** The folders of a cgroup and its ancestors, as in native/base/free_memory_linux.cpp. */
-function cgroupFolders(mount: string, path: string | undefined): readonly string[] {
-  if (path === undefined) return []
-  const names = path.split('/').filter(Boolean)
-  // A container without a cgroup namespace is shown the host's path, but mounts only a subtree.
-  while (names.length > 0 && !existsSync(join(mount, ...names))) names.shift()
-  return [mount, ...names.map((_, index) => join(mount, ...names.slice(0, index + 1)))]
-}
-
 /** The first capture group of `pattern` in a file; undefined if there is no match. */
 function readNumber(path: string, pattern: RegExp): number | undefined {
   const digits = pattern.exec(readText(path))?.[1]
   return digits === undefined ? undefined : Number(digits)
-}
-
-function readText(path: string): string {
-  return attempt(() => readFileSync(path, 'utf8')) ?? ''
 }

@@ -168,6 +168,13 @@ const gauges: readonly Metric[] = [
     'Whether this member began a new history because the last inputs may be lost',
     ({ storage }) => storage && Number(storage.loss !== undefined),
   ],
+  [
+    'resource_used',
+    'Use of memory and timers, and the longest stall',
+    resourceOf('used'),
+    'resource',
+  ],
+  ['resource_limit', 'Limit of memory, timers and stalls', resourceOf('limit'), 'resource'],
   ['service_used', 'Use of a bounded resource of the service', usageOf('used'), 'resource'],
   ['service_limit', 'Limit of a bounded resource of the service', usageOf('limit'), 'resource'],
   [
@@ -355,6 +362,11 @@ export class Metrics {
       })
     }
   }
+}
+
+function resourceOf(field: keyof Usage): Metric[2] {
+  return ({ resources }) =>
+    resources && Object.entries(resources).map(([name, usage]) => [name, usage[field]])
 }
 
 function usageOf(field: keyof Usage): Metric[2] {

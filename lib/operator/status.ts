@@ -85,6 +85,8 @@ export interface MemberStatus {
   readonly keeper?: Status['keeper']
   readonly arbiter: Status['arbiter']
   readonly record: Status['record']
+  /** Absent for a member before 0.4.0. */
+  readonly resources?: Status['resources']
   readonly storage?: Status['storage']
   /** Absent without a service, and for a member before 0.3.0. */
   readonly service?: Status['service']
@@ -175,6 +177,7 @@ export function memberStatusOf(
     keeper: status.keeper,
     arbiter: status.arbiter,
     record: status.record,
+    resources: status.resources,
     storage: status.storage,
     service: status.service,
     secrets: status.secrets,

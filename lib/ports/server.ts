@@ -20,6 +20,7 @@ import type { Epoch, HistoryId, Incarnation, Instant } from '../util/branded.js'
 import type { ClockPort } from './clock.js'
 import type { MarksPort } from './heartbeat.js'
 import type { JournalPort } from './journal.js'
+import type { MemoryPort } from './memory.js'
 import type { OutboxPort, SnapshotPort } from './outbox.js'
 import type { RegionPort } from './region.js'
 import type { StorageOptions } from './storage.js'
@@ -74,6 +75,8 @@ export interface ServerOptions<State> {
   readonly marks?: MarksPort | undefined
   /** Records every frame and its results; undefined if the journal is off. */
   readonly journal?: JournalPort | undefined
+  /** Without it, everything is assumed to fit. */
+  readonly memory?: MemoryPort | undefined
   /** Undefined if the state is kept in memory only. */
   readonly storage?: StorageOptions | undefined
 }

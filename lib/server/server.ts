@@ -29,6 +29,7 @@ import type {
   ServerCounts,
   SharedStatus,
   StorageStatus,
+  Usage,
 } from '../api/status.js'
 import type { HistoryStart } from '../core/effect.js'
 import { preventedAsPrimary } from '../health/table.js'
@@ -677,6 +678,17 @@ export class Server<State> implements ServerPort {
     if (json === this.#sentCauses || !supports(this.peer.link?.hello, 'problems')) return
     this.#sentCauses = json
     this.peer.send({ type: 'problems', causes })
+  }
+
+  get timers(): Usage {
+    const { size, maxTimers } = this.#replica.timers
+    return { used: size, limit: maxTimers }
+  }
+
+  /** The primary's estimate of the serialized state, or 0. */
+  get stateBytes(): number {
+    const { stateBytes } = this.#primary.digests
+    return this.isPrimary && Number.isFinite(stateBytes) ? stateBytes : 0
   }
 
   /** Takes a new estimate of the state's size, from which the cost of a digest is predicted. */

@@ -13,10 +13,19 @@ export class AnnouncedBlocks {
   /** Receives the milliseconds until the last block ends, or 0 if there is none. */
   readonly #report: (ms: number) => void
   readonly #deadlines = new Set<{ readonly at: number }>()
+  #totalMs = 0
+  /** The span that is announced and not yet in `#totalMs`. */
+  #from = 0
+  #until = 0
 
   constructor(clock: ClockPort, report: (ms: number) => void) {
     this.#clock = clock
     this.#report = report
+  }
+
+  /** For how long blocks have been announced, in total. */
+  get totalMs(): number {
+    return this.#totalMs + Math.min(this.#clock.now(), this.#until) - this.#from
   }
 
   /** Announces a block of at most `maxMs`. Returns an idempotent function that ends it early. */
@@ -37,6 +46,9 @@ export class AnnouncedBlocks {
       if (deadline.at <= now) this.#deadlines.delete(deadline)
       else last = Math.max(last, deadline.at)
     }
+    this.#totalMs += Math.min(now, this.#until) - this.#from
+    this.#from = now
+    this.#until = last
     this.#report(last - now)
   }
 }

@@ -127,7 +127,7 @@ t.test('calls are interrupted while a member waits for its peer or the arbiter',
 
 t.test('an interruption is overdue only if it lasts, and only while it does', async (t) => {
   const server = { agreement: { windowMs: 0 }, isPrimary: true, peerCauses: {}, shareProblems() {} }
-  const owner = { server, state: bereft, arbitration: {} }
+  const owner = { server, state: bereft, arbitration: {}, resources: {} }
   const health: Health<unknown> = Reflect.construct(Health, [{ app: {}, stateCheckMs: 0 }, owner])
   health.start()
   t.teardown(() => health.close())

@@ -68,7 +68,7 @@ export function optionsOf<State>(
 export async function open<State>(t: Test, options: MemberOptions<State>): Promise<Member<State>> {
   const member = await openMember(options)
   t.teardown(() => {
-    if (!t.passing()) t.comment(JSON.stringify(member.status()))
+    if (!t.passing()) t.comment(JSON.stringify({ ...member.status(), incarnation: undefined }))
     return member.close()
   })
   return member

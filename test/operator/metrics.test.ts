@@ -80,6 +80,8 @@ const provoked: readonly (readonly [changes: Changes, line: string])[] = [
   [{ storage: { recovery: { bytes: 1, totalBytes: 4 } } }, 'storage_recovered_ratio 0.25'],
   [{ storage: { loss: { at: 1 } } }, 'storage_loss 1'],
   [{ storage: { compactions: 15 } }, 'storage_compactions_total 15'],
+  [{ resources: { timers: { used: 7, limit: 9 } } }, 'resource_used{resource="timers"} 7'],
+  [{ resources: { timers: { used: 7, limit: 9 } } }, 'resource_limit{resource="timers"} 9'],
   [{ orphanedFrames: 11 }, 'orphaned_frames_total 11'],
   [{ refused: { beats: 5, connections: 0, links: 0 } }, 'refused_total{what="beats"} 5'],
   [{ service }, 'service_used{resource="viewers"} 90'],

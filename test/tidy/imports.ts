@@ -78,10 +78,11 @@ const table: Readonly<Record<string, Allowed>> = {
     packages: anyOfNode,
   },
   files: { values: ['native', 'wire'], types: ['core', 'ports'], packages: anyOfNode },
+  memory: { values: ['server/inspect/heap-guard'], types: ['ports'], packages: anyOfNode },
   // The last two are for the entry point of the compaction process.
   storage: {
     values: ['files', 'native', 'runtime', 'server', 'wire', 'replay/player', 'service/app-module'],
-    types: ['config', 'core', 'ports'],
+    types: ['config', 'core', 'memory', 'ports'],
     packages: anyOfNode,
   },
   arbiter: {
@@ -222,6 +223,7 @@ const table: Readonly<Record<string, Allowed>> = {
   // `cli/main` is started as the unit process; the warm-up runs `sim`.
   member: {
     values: [
+      'memory',
       'arbiter',
       'assembly',
       'cli/main',
@@ -242,7 +244,7 @@ const table: Readonly<Record<string, Allowed>> = {
     packages: anyOfNode,
   },
   operator: {
-    values: ['config', 'health', 'runtime/clock', 'files/own-folder'],
+    values: ['memory/limits', 'config', 'health', 'runtime/clock', 'files/own-folder'],
     types: ['ports'],
     packages: /./,
   },

@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { styleText } from 'node:util'
 import type { Problem } from '../../api/problems.js'
+import type { ResourceStatus } from '../../api/status.js'
 import type { OperatorClient } from '../../operator/client.js'
 import {
   isSeen,
@@ -18,7 +19,7 @@ import {
   size,
   storageText,
 } from '../../operator/text/format.js'
-import { summarizeService } from '../../operator/text/service.js'
+import { summarizeService, usageText } from '../../operator/text/service.js'
 import { peerOf } from '../../util/branded.js'
 import { printable, printableData } from '../../util/printable.js'
 import { parseFlags, parseOrExit } from '../args.js'
@@ -103,6 +104,17 @@ const rows: readonly Row[] = [
   ['arbiter', arbiterCell],
   ['pid', ({ unit }) => (unit.place === 'embedded' ? `${unit.pid}` : `unit ${unit.pid}`)],
 ]
+
+const resourceRows = [
+  resourceRow('heap', 'heapBytes', size),
+  resourceRow('memory', 'memoryBytes', size),
+  resourceRow('timers', 'timers', count),
+  resourceRow('longest stall', 'stallMs', duration),
+]
+
+function resourceRow(label: string, name: keyof ResourceStatus, format: typeof size): Row {
+  return [label, ({ resources }) => (resources ? usageText(resources[name], format) : 'unknown')]
+}
 
 /** With `--watch`, resolves only if a member rejects the token. */
 export async function statusCommand(args: readonly string[]): Promise<void> {
@@ -208,10 +220,10 @@ function table({ members: { a, b } }: PairStatus): readonly string[] {
   })
   const hasStorage = [a, b].some((status) => isSeen(status) && status.storage !== undefined)
   const storageRows: Row[] = hasStorage ? [['storage', ({ storage }) => storageText(storage)]] : []
-  const body = [...rows, ...storageRows, ...linkRows].map(([label, cell]) => [
-    label,
-    ...[a, b].map((status) => (isSeen(status) ? cell(status) : '?')),
-  ])
+  const hasResources = [a, b].some((status) => isSeen(status) && status.resources !== undefined)
+  const body = [...rows, ...storageRows, ...(hasResources ? resourceRows : []), ...linkRows].map(
+    ([label, cell]) => [label, ...[a, b].map((status) => (isSeen(status) ? cell(status) : '?'))],
+  )
   return alignColumns([['', 'a', 'b'], ...body])
 }
 

@@ -76,7 +76,7 @@ export function isScarce(name: string, { used, limit }: Usage): boolean {
   return used > highUsage * limit && !evictingTables.includes(name)
 }
 
-function usageText({ used, limit }: Usage, format: (amount: number) => string): string {
+export function usageText({ used, limit }: Usage, format: (amount: number) => string): string {
   return `${format(used)} of ${format(limit)}`
 }
 

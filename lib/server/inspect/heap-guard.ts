@@ -9,8 +9,8 @@ import { PairError } from '../../api/errors.js'
 const MiB = 1_048_576
 /** Above this share of its limit, V8 gives up after a few ineffective collections. */
 const usableShare = 0.8
-/** The largest default young generation of the supported Node.js versions. */
-const maxYoungBytes = 192 * MiB
+/** The largest default young generation of this version of Node.js. */
+const maxYoungBytes = (Number.parseInt(process.versions.node, 10) < 23 ? 48 : 192) * MiB
 
 /** Throws `ERR_HOTPAIR_NO_MEMORY` unless `bytes` fit. Garbage counts as used. */
 export function requireHeap(bytes: number, purpose: string): void {
@@ -25,7 +25,7 @@ export function requireHeap(bytes: number, purpose: string): void {
 }
 
 /** V8 reports only the sum of both generations. */
-function oldGenerationLimit(total: number): number {
+export function oldGenerationLimit(total: number): number {
   const flags = `${process.env['NODE_OPTIONS']} ${process.execArgv.join(' ')}`
   const given = Number([...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1])
   return given > 0 ? Math.min(total, given * MiB) : total - Math.min(maxYoungBytes, total / 3)

@@ -1,18 +1,20 @@
-/** The memory limit that `GET /host` reports under each cgroup layout. */
+/** Memory limits and their use under each cgroup layout. */
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t from 'tap'
-import { memoryLimit } from '#lib/operator/host-stats.js'
+import { cgroupUsages, memoryLimit } from '#lib/memory/limits.js'
 import { temporaryFolder } from '../support/folder.js'
 
 t.test('the lowest limit of a cgroup and its ancestors applies', async (t) => {
   const root = temporaryFolder(t)
   for (const [name, text] of Object.entries({
-    'memory/memory.stat': 'cache 1\nhierarchical_memory_limit 3000\n',
+    'memory/memory.stat':
+      'total_cache 900\ntotal_rss 20\ntotal_rss_huge 8\ntotal_shmem 3\nhierarchical_memory_limit 3000\n',
     'memory/slice/memory.limit_in_bytes': '1000\n',
     'memory/slice/app/memory.limit_in_bytes': '9223372036854771712\n',
     'slice/memory.max': '2000\n',
+    'slice/memory.stat': 'anon 40\nanon_thp 8\ninactive_anon 8\nfile 900\nshmem 5\n',
     'slice/app/memory.max': 'max\n',
   })) {
     mkdirSync(dirname(join(root, name)), { recursive: true })
@@ -23,4 +25,6 @@ t.test('the lowest limit of a cgroup and its ancestors applies', async (t) => {
   t.equal(memoryLimit(root, '4:cpu,memory:/docker/1f/slice/app\n'), 1000, 'nested in a container')
   t.equal(memoryLimit(root, '0::/slice/app\n'), 2000, 'v2')
   t.ok(memoryLimit(root, '') > 3000, 'no /proc')
+  t.same(cgroupUsages(root, '4:memory:/\n'), [{ used: 23, limit: 3000 }], 'no page cache in v1')
+  t.same(cgroupUsages(root, '0::/slice/app\n'), [{ used: 45, limit: 2000 }], 'nor in v2')
 })

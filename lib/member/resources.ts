@@ -1,0 +1,121 @@
+/** Warns before a member runs out of memory or timers, or stalls for so long that it counts as hung. */
+
+import type { ProblemMessages } from '../api/problems.js'
+import type { ResourceStatus } from '../api/status.js'
+import { highHeapShare, type MemorySample } from '../memory/system.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
+import { millis } from '../util/branded.js'
+
+const sampleEveryMs = 1_000
+const highShare = 0.8
+/** V8 may not know the limit, so from here on garbage is a danger too. */
+const criticalShare = 0.9
+/** A snapshot or a transfer raises the use for a moment. */
+const minHighSamples = 3
+
+/** A stall is measured up to one tick too short. */
+const ticksPerHang = 10
+const minTickMs = 20
+const stallWindowMs = 600_000
+const longStallShare = 0.5
+/** A busy host causes a single long stall now and then. */
+const minLongStalls = 3
+
+interface ResourceSources {
+  readonly clock: ClockPort
+  memory(): MemorySample
+  /** An estimate of the serialized state, or 0. */
+  stateBytes(): number
+  timers(): ResourceStatus['timers']
+  hangAfterMs(): number
+  /** Whether a hang would cost this member its role. */
+  isInSync(): boolean
+  /** The total time of the announced blocks, which do not count as stalls. */
+  announcedMs(): number
+}
+
+export class Resources {
+  readonly #sources: ResourceSources
+  #timer: Timer | undefined
+  #sample: MemorySample
+  #sampleAt = 0
+  #highSamples = 0
+  /** Within the window, each stall that is longer than all later ones. */
+  #peaks: readonly { readonly at: number; readonly ms: number }[] = []
+  /** When the last long stalls within the window ended. */
+  #longStalls: readonly number[] = []
+
+  constructor(sources: ResourceSources) {
+    this.#sources = sources
+    this.#sample = sources.memory()
+  }
+
+  get status(): ResourceStatus {
+    return {
+      heapBytes: { ...this.#sample.heap },
+      memoryBytes: { ...this.#sample.total },
+      timers: this.#sources.timers(),
+      stallMs: { used: this.#peaks[0]?.ms ?? 0, limit: this.#sources.hangAfterMs() },
+    }
+  }
+
+  get problems(): ProblemMessages {
+    const { heapBytes, memoryBytes, timers, stallMs } = this.status
+    return {
+      ...(heapBytes.used > highHeapShare * heapBytes.limit && {
+        'heap-high': `the heap holds ${megabytes(heapBytes)}, and the process ends when it is full; raise --max-old-space-size or shrink the state`,
+      }),
+      ...(this.#highSamples >= minHighSamples && {
+        'memory-high': `${megabytes(memoryBytes)} of memory are in use, which leaves little room for a snapshot; raise the memory limit or shrink the state`,
+      }),
+      ...(timers.used > highShare * timers.limit && {
+        'many-timers': `${timers.used} of ${timers.limit} timers are set, and setTimer fails beyond that; raise limits.timers`,
+      }),
+      ...(this.#longStalls.length >= minLongStalls && {
+        'loop-stalls': `the event loop has repeatedly stalled for up to ${stallMs.used} ms, and counts as hung after ${stallMs.limit} ms; shorten the work or raise hangAfterMs`,
+      }),
+    }
+  }
+
+  start(): void {
+    const { clock, hangAfterMs, announcedMs, isInSync } = this.#sources
+    const tickMs = Math.min(sampleEveryMs / 4, Math.max(minTickMs, hangAfterMs() / ticksPerHang))
+    const [dueAt, announced, wasInSync] = [clock.now() + tickMs, announcedMs(), isInSync()]
+    this.#timer = clock.setTimer(millis(tickMs), () => {
+      const now = clock.now()
+      const stalledMs = wasInSync ? now - dueAt - (announcedMs() - announced) : 0
+      this.#addStall(now, Math.max(0, Math.round(stalledMs)))
+      if (now >= this.#sampleAt) this.#sampleMemory(now)
+      this.start()
+    })
+  }
+
+  close(): void {
+    this.#timer?.clear()
+  }
+
+  #addStall(now: number, ms: number): void {
+    const isRecent = (at: number) => now - at < stallWindowMs
+    const longer = this.#peaks.filter((peak) => peak.ms > ms && isRecent(peak.at))
+    this.#peaks = [...longer, { at: now, ms }]
+    const added = ms > longStallShare * this.#sources.hangAfterMs() ? [now] : []
+    this.#longStalls = [...this.#longStalls.filter(isRecent), ...added].slice(-minLongStalls)
+  }
+
+  #sampleMemory(now: number): void {
+    this.#sample = this.#sources.memory()
+    this.#sampleAt = now + sampleEveryMs
+    const { total, dataBytes, liveBytes } = this.#sample
+    const snapshotBytes = Math.min(dataBytes, this.#sources.stateBytes())
+    // The state may have grown a lot since the last collection.
+    const garbageBytes = dataBytes - Math.max(liveBytes, snapshotBytes)
+    const isHigh =
+      total.used - garbageBytes + snapshotBytes > highShare * total.limit ||
+      total.used > criticalShare * total.limit
+    this.#highSamples = isHigh ? this.#highSamples + 1 : 0
+  }
+}
+
+function megabytes({ used, limit }: ResourceStatus['heapBytes']): string {
+  return `${Math.round(used / 1e6)} of ${Math.round(limit / 1e6)} MB`
+}
