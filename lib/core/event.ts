@@ -31,6 +31,8 @@ export type CoreInput =
   | { readonly type: 'recovered'; readonly stored: StoredState }
   /** A newer state than the recovered one has appeared on the disk, as when a volume is mounted. */
   | { readonly type: 'disk-changed' }
+  /** A loading member has dropped its state from memory, to make room for the primary's. */
+  | { readonly type: 'state-released' }
   /** `epoch` has reached this member's disk. */
   | { readonly type: 'stored'; readonly epoch: Epoch }
   /** This primary's disk blocks all input, and the standby's disk works. */
@@ -180,6 +182,6 @@ export type ArbiterEvent = Extract<Event, { type: 'kept' | 'granted' | 'refused'
 export type RoleEvent = Exclude<
   Event,
   | ArbiterEvent
-  | { type: 'close-asked' | 'broken' }
+  | { type: 'close-asked' | 'broken' | 'state-released' }
   | { type: 'force-asked' | 'force-cancelled' | 'recovered' | 'stored' | 'arbiter-changed' }
 >

@@ -24,6 +24,8 @@ export function isFromObserver({ draw }: Presence): boolean {
 export function armedEpoch(state: State): Epoch {
   // A pending claim is given up along with the epoch: see `extendStepDownToClaim`.
   if (state.role === 'standby') return state.epoch
+  // The primary may be paired already, with `in-sync` still unread.
+  if (state.role === 'loading') return state.phase === 'catching-up' ? state.epoch : none
   return state.role === 'primary' && state.mode === 'paired' ? state.epoch : none
 }
 

@@ -87,6 +87,9 @@ function decide(state: State, event: LiveEvent, config: CoreConfig): Transition<
   if (event.type === 'stored') {
     return stay(state.role === 'stopped' ? state : { ...state, diskEpoch: event.epoch })
   }
+  if (event.type === 'state-released') {
+    return stay(state.role === 'loading' ? { ...state, hasState: false } : state)
+  }
   if (event.type === 'recovered') {
     return chain(onRecovered(state, event, config), (next) => resumeForce(next, event, config))
   }

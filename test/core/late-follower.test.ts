@@ -2,12 +2,15 @@
 
 import t from 'tap'
 import type { CoreInput } from '#lib/core/event.js'
+import { armedEpoch } from '#lib/core/presence.js'
 import {
   a,
+  b,
   baseEpoch,
   decide,
   decideAll,
   heard,
+  loading,
   newborn,
   other,
   presence,
@@ -63,5 +66,19 @@ t.test('the standby of an idle pair is asked to step down if it keeps hanging', 
   t.match(decide(state, timer, a).state, { hasAsked: true })
   t.match(decideAll(state, [{ type: 'vouched', incarnation: other }, timer], a).state, {
     hasAsked: false,
+  })
+})
+
+t.test('a follower that hangs before it reads in-sync can step down', async (t) => {
+  const from = loading({ phase: 'catching-up', hasState: true })
+  t.equal(armedEpoch(from), baseEpoch)
+  const inputs: CoreInput[] = [
+    { type: 'fenced', epoch: baseEpoch },
+    { type: 'told-in-sync', incarnation: other, epoch: baseEpoch },
+  ]
+  t.match(decideAll(from, inputs, b).state, {
+    role: 'loading',
+    phase: 'asking',
+    renounced: baseEpoch,
   })
 })

@@ -302,3 +302,12 @@ transition('told that it is in sync, it reads an arbiter again that had lost its
     { type: 'read-arbiter' },
   ],
 })
+
+transition('it counts as empty once it has released its state', {
+  from: loading({ hasState: true }),
+  event: { type: 'state-released' },
+  as: b,
+  to: loading(),
+  effects: [announce(loading(), b)],
+})
+ignored('no other role releases its state', standby(), { type: 'state-released' }, b)

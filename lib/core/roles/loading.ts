@@ -53,6 +53,10 @@ export function onLoading(
       return event.reason === 'lag' ? stay(state) : retryLater(state)
     case 'load-failed':
       return retryLater(state, event.isLasting)
+    case 'fenced':
+      return event.epoch === state.epoch && state.phase === 'catching-up'
+        ? retryLater({ ...state, renounced: state.epoch })
+        : stay(state)
     case 'resume-refused':
       return retryLater(state)
     case 'timer':
@@ -81,7 +85,6 @@ export function onLoading(
     case 'disk-failed':
     case 'broker-lost':
     case 'disk-changed':
-    case 'fenced':
     case 'switchover-cancelled':
     case 'drained':
     case 'weighed':
