@@ -4,7 +4,8 @@
  *
  * `ReferenceArbiter` holds the record. Requests and replies travel separately, and a client without
  * a reply after `timeoutMs` reports an unknown outcome. Watchers poll every half timeout, like the
- * clients in `lib/arbiter`. A witness also pushes changes; etcd does not.
+ * clients in `lib/arbiter`. A witness also pushes changes; etcd does not. A watcher reports the
+ * arbiter as unreachable once its connection has ended or a poll has timed out.
  */
 
 import { ClosedError, PairError } from '#lib/api/errors.js'
@@ -56,6 +57,15 @@ export class SimArbiter {
 
   constructor(options: SimArbiterOptions) {
     this.#options = options
+  }
+
+  get record(): ArbiterRecord | undefined {
+    return this.#reference.read()
+  }
+
+  /** Whether the requests of `id` are neither lost nor delayed. */
+  serves(id: MemberId): boolean {
+    return !this.#ways[id].isCut && this.#ways[id].heldMs === 0
   }
 
   /** Whether the member `id` reaches it. */
@@ -136,6 +146,24 @@ export class SimArbiter {
     })
   }
 
+  /** Returns the function to call at each poll. */
+  #reachCheck(way: Way, listener: (notice: ArbiterNotice) => unknown): () => void {
+    const { clock, timeoutMs } = this.#options
+    let reported: boolean | undefined
+    let failedPolls = 0
+    return () => {
+      failedPolls = way.isCut || way.heldMs > timeoutMs ? failedPolls + 1 : 0
+      const isReachable = failedPolls === 0
+      const isKnown = isReachable || failedPolls > 2 || !way.isConnected
+      if (!isKnown || reported === isReachable) return
+      reported = isReachable
+      const error = isReachable
+        ? undefined
+        : new PairError('ERR_HOTPAIR_ARBITER_UNREACHABLE', 'the simulated arbiter is unreachable')
+      clock.nextTurn(() => listener({ kind: 'reach', isReachable, since: clock.now(), error }))
+    }
+  }
+
   #watch(id: MemberId, listener: (notice: ArbiterNotice) => void): () => void {
     const { clock, delay, timeoutMs, pushesChanges, isRunning } = this.#options
     const way = this.#ways[id]
@@ -151,10 +179,12 @@ export class SimArbiter {
       const record = this.#reference.read()
       clock.setTimer(delay(), () => notify(record))
     }
+    const checkReach = this.#reachCheck(way, (notice) => isOver || listener(notice))
     const lookAround = () => {
       if (isOver) return
       if (isRunning?.(id) !== false) {
         way.isConnected ||= !way.isCut
+        checkReach()
         poll()
       }
       clock.setTimer(millis(timeoutMs / 2), lookAround)
