@@ -8,11 +8,15 @@ import { type Millis, millis } from '../util/branded.js'
 
 export const diskTimeoutMs: Millis = millis(1_000)
 
-/** Whether `work` finishes within the disk timeout. Rejects if `work` rejects first. */
-export async function waitForDisk(work: Promise<unknown>, clock: ClockPort): Promise<boolean> {
+/** Whether `work` finishes in time. Rejects if `work` rejects first. */
+export async function waitForDisk(
+  work: Promise<unknown>,
+  clock: ClockPort,
+  timeout: Millis = diskTimeoutMs,
+): Promise<boolean> {
   let timer: Timer | undefined
   const timedOut = new Promise<false>((resolve) => {
-    timer = clock.setTimer(diskTimeoutMs, () => resolve(false))
+    timer = clock.setTimer(timeout, () => resolve(false))
   })
   try {
     return await Promise.race([work.then(() => true), timedOut])

@@ -9,8 +9,10 @@ import { getSystemErrorName } from 'node:util'
 import { PairError } from '../api/errors.js'
 import { systemDisk } from '../files/disk.js'
 import { ensureDurableFolder } from '../files/own-folder.js'
+import { waitForDisk } from '../files/timeout.js'
 import { loadBinding } from '../native/load.js'
 import type { StorageLock } from '../ports/storage.js'
+import { systemClock } from '../runtime/clock.js'
 
 export class SystemStorageLock implements StorageLock {
   readonly #folder: string
@@ -43,9 +45,9 @@ export class SystemStorageLock implements StorageLock {
     }
   }
 
-  close(): Promise<void> {
+  async close(): Promise<void> {
     this.#isClosed = true
-    return this.#release()
+    await waitForDisk(this.#release(), systemClock)
   }
 
   #lock({ fd }: FileHandle): void {

@@ -4,9 +4,11 @@
  */
 
 import { reasonOf } from '../api/errors.js'
+import { waitForDisk } from '../files/timeout.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { OutboundStream } from '../server/replication/outbound.js'
 import type { Transfer, TransferMethod } from '../server/transfer/method.js'
+import { millis } from '../util/branded.js'
 import { type Message, writeMessage } from '../wire/message.js'
 import { PacketWriter, slabBytes } from '../wire/packet.js'
 import { storageStart } from '../wire/storage-entries.js'
@@ -19,6 +21,8 @@ const messageBytes = slabBytes - 64
 const windowMessages = 8
 /** With less than this left to send, new frames queue for the follower instead of being read back. */
 const lastRoundBytes = 1_048_576
+/** Generous, because the next transfer is a snapshot, which pauses the primary. */
+const readTimeoutMs = millis(5_000)
 
 export interface StoredFiles {
   readonly folder: StorageFolder
@@ -133,18 +137,29 @@ export class LogFeed implements TransferMethod {
     onSent?: (at: number) => void,
   ): Promise<void> {
     const ask = this.#transfer?.requestNo ?? 0
-    const reader = await this.#source.folder.place.disk.open(path)
+    const opening = this.#source.folder.place.disk.open(path)
+    let reading: Promise<Uint8Array> | undefined
     try {
+      const reader = await this.#inTime(opening)
       for (let at = Math.max(storageStart.length, from); at < to; ) {
-        const bytes = await reader.read(at, Math.min(messageBytes, to - at), this.#readBuffer)
+        reading = reader.read(at, Math.min(messageBytes, to - at), this.#readBuffer)
+        const bytes = await this.#inTime(reading)
         if (bytes.length === 0) throw new Error(`${path} is truncated`)
         at += bytes.length
         await this.#send(() => ({ type: 'log', ask, bytes }))
         onSent?.(at)
       }
     } finally {
-      await reader.close()
+      // A stalled call may return at any time, and needs the descriptor until then.
+      Promise.allSettled([reading])
+        .then(async () => (await opening).close())
+        .catch(() => {})
     }
+  }
+
+  async #inTime<Result>(call: Promise<Result>): Promise<Result> {
+    if (await waitForDisk(call, this.#source.clock, readTimeoutMs)) return call
+    throw new Error('the disk is stalled')
   }
 
   async #run(transfer: Transfer): Promise<void> {

@@ -9,6 +9,7 @@
 
 import { reasonOf } from '../api/errors.js'
 import { bodyOf, EntryBuffer, type LogFile } from '../files/log-file.js'
+import { waitForDisk } from '../files/timeout.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { StorageOptions } from '../ports/storage.js'
 import type { LoggedFrame } from '../wire/message.js'
@@ -26,6 +27,8 @@ import { blocksOf, type StateSnapshot, writeSnapshotFile } from './snapshot-file
 /** Ticks that an entry may wait before the disk counts as stalled, and between two retries. */
 const stalledTicks = 10
 const retryTicks = 5
+/** An idle log writes a mark this often, because only a write shows that the disk still works. */
+const probeTicks = 50
 /** So much is written without waiting for a tick, which keeps each write's checksums short. */
 const earlyWriteBytes = 1_048_576
 
@@ -108,6 +111,7 @@ export class StorageLog {
   #error: string | undefined
   #ticks = 0
   #retryAt = 0
+  #writtenAt = 0
   /** No unwritten entry is older than this tick. */
   #behindSince = 0
 
@@ -196,7 +200,9 @@ export class StorageLog {
   /** Call at the interval of the writes. */
   tick(): void {
     this.#ticks += 1
-    if (this.#isUnsealed && !this.#isWriting && this.#error === undefined) this.#seal()
+    const isProbeDue = this.hasWritten && this.#ticks - this.#writtenAt >= probeTicks
+    const needsMark = this.#isUnsealed || isProbeDue
+    if (needsMark && !this.#isWriting && this.#error === undefined) this.#seal()
     this.flushProof()
     if (this.failure !== undefined) this.#onFailure()
   }
@@ -247,7 +253,7 @@ export class StorageLog {
   async close(): Promise<void> {
     this.#isAbandoned = true
     this.#dropQueue()
-    if (!this.#isWriting) await this.#closeFile()
+    if (!this.#isWriting) await waitForDisk(this.#closeFile(), this.#clock)
   }
 
   #moveTo({ epoch, frameEpoch, frames }: LogPosition): void {
@@ -433,6 +439,7 @@ export class StorageLog {
     this.#owner.flags.onWritten(flags)
     this.writes += 1
     this.hasWritten = true
+    this.#writtenAt = this.#ticks
     this.#error = undefined
   }
 
