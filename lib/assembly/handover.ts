@@ -13,6 +13,7 @@
 import type { SwitchoverOutcome } from '../api/events.js'
 import { isPeerJoining } from '../core/last-copy.js'
 import { noEpoch } from '../core/transition.js'
+import { preventedAsPrimary } from '../health/table.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import type { Runtime } from '../runtime/runtime.js'
@@ -27,8 +28,8 @@ const maxFailures = 2
 /** The part of the deadline that the comparison of a large state may use. */
 const comparisonShare = 0.5
 const offerEveryMs = 20
-/** Without a data link nothing can be verified. After this long, a closing primary steps down anyway. */
-const maxUnlinkedMs = 2_000
+/** How long an attempt waits for a peer that is cut off, hangs or cannot write. */
+const maxUnfitMs = 2_000
 
 type SwitchoverEvent = Extract<UntimedEvent, { type: 'switchover' }>
 
@@ -64,7 +65,8 @@ interface Attempt {
   /** The member closes, and an equal peer takes over from its step-down without a switchover. */
   readonly stepsDown: boolean
   offeredAt: number
-  linkedAt: number
+  /** When the peer was last able to get in sync. */
+  fitAt: number
 }
 
 export class Handover<State> {
@@ -212,7 +214,7 @@ export class Handover<State> {
     const { clock, server } = this.#parts
     const startedAt = clock.now()
     const attempt: Attempt = {
-      ...{ startedAt, deadline: startedAt + timeoutMs, preparedMs: 0, linkedAt: startedAt },
+      ...{ startedAt, deadline: startedAt + timeoutMs, preparedMs: 0, fitAt: startedAt },
       offeredAt: Number.NEGATIVE_INFINITY,
       failuresBefore: server.sender.failureCount,
       startFrameNo: server.current?.frameNo ?? 0,
@@ -227,13 +229,13 @@ export class Handover<State> {
 
   #prepare(attempt: Attempt): void {
     const { clock, runtime, server } = this.#parts
-    const { role, peer, link } = runtime.state
+    const { role, peer } = runtime.state
     const now = clock.now()
     const remainingMs = attempt.deadline - now
     attempt.timer?.clear()
     attempt.timer = undefined
     attempt.preparedMs = now - attempt.startedAt
-    if (link !== undefined) attempt.linkedAt = now
+    if (!this.#isPeerUnfit(attempt)) attempt.fitAt = now
     if (role !== 'primary') return this.#fail(role === 'stopped' ? 'closed' : 'unknown')
     if (attempt.phase === 'comparing') this.#compare(attempt)
     if (attempt.phase === 'delivering') this.#awaitDeliveries(attempt)
@@ -243,13 +245,22 @@ export class Handover<State> {
       return runtime.post({ type: 'switchover-asked', deadline })
     }
     const hasFailed = server.sender.failureCount - attempt.failuresBefore >= maxFailures
-    const isCutOff = attempt.stepsDown && now - attempt.linkedAt > maxUnlinkedMs
-    const isLost = peer?.condition !== 'alive' || peer.presence.role === 'stopped' || isCutOff
+    const isUnfit = now - attempt.fitAt > maxUnfitMs
+    const isLost = peer?.condition !== 'alive' || peer.presence.role === 'stopped' || isUnfit
     if (isLost || hasFailed || (!this.#isPaired && server.versions.migrationError)) {
       return this.#fail('standby-lost')
     }
     if (remainingMs <= 0) return this.#fail('timeout')
     attempt.timer = clock.setTimer(preparePollMs, () => this.#prepare(attempt))
+  }
+
+  /** A closing primary answers no calls anyway. It gives up only a verification without a link. */
+  #isPeerUnfit({ stepsDown }: Attempt): boolean {
+    const { runtime, server } = this.#parts
+    const { peer, link } = runtime.state
+    if (this.isClosing) return stepsDown && link === undefined
+    if (link === undefined || peer?.hungIn !== undefined) return true
+    return !this.#isPaired && preventedAsPrimary(server.peerCauses)('calls')
   }
 
   /** Compares the states while calls are still answered. */

@@ -52,7 +52,7 @@ export class PageSender implements TransferMethod {
   start(transfer: Transfer): void {
     const { requestNo } = transfer
     transfer.send({ type: 'begin-pages', ask: requestNo })
-    this.#source.throttle?.beginPages(this.#source.replica.frameNo)
+    this.#source.throttle?.beginPages(this.#source.replica.frameNo, () => this.progress?.bytes ?? 0)
     this.#cancelSide = transfer.link.openSide({
       requestNo,
       end: 'sender',

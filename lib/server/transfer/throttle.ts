@@ -14,13 +14,22 @@ interface ThrottleOptions {
   readonly ackTimeoutMs: number
 }
 
+interface PageTransfer {
+  /** When, and at which frame, it began. */
+  readonly since: number
+  readonly frameNo: number
+  readonly sentBytes: () => number
+  /** The last result of `sentBytes`, and when it was first seen. */
+  progress: { readonly bytes: number; readonly at: number }
+}
+
 /**
  * Frames pile up behind a snapshot. They may fill a quarter of `unacknowledgedBytes` at once and
  * another half as the snapshot leaves; after that, one byte is admitted for every two acknowledged.
  * A peer that makes no progress stops slowing the primary, and its transfer overflows instead.
  *
  * The pages of a shared state are sent while they are written. Each attempt that the writes outrun
- * cuts the frame rate of the next to a quarter.
+ * cuts the frame rate of the next to a quarter, for as long as that makes progress.
  */
 export class TransferThrottle {
   readonly #options: ThrottleOptions
@@ -30,8 +39,7 @@ export class TransferThrottle {
   #allowedBytes = 0
   /** When `#allowedBytes` last changed, which shows that the follower is making progress. */
   #progressAt = 0
-  /** When, and at which frame, the current page transfer began. */
-  #pages: { readonly since: number; readonly frameNo: number } | undefined
+  #pages: PageTransfer | undefined
   #framesPerMs = Number.POSITIVE_INFINITY
 
   constructor(options: ThrottleOptions) {
@@ -45,10 +53,7 @@ export class TransferThrottle {
   /** Whether inputs must wait; `frameNo` is the last frame numbered. */
   isThrottled(frameNo: number): boolean {
     const { clock, unacknowledgedBytes, ackTimeoutMs } = this.#options
-    const pages = this.#pages
-    if (pages && frameNo - pages.frameNo > (clock.now() - pages.since) * this.#framesPerMs) {
-      return true
-    }
+    if (this.#pages && this.#outrunsPages(this.#pages, frameNo)) return true
     const outbound = this.#outbound
     if (!outbound?.isCatchingUp) return false
     const allowed =
@@ -58,6 +63,18 @@ export class TransferThrottle {
     if (outbound.unacknowledgedBytes <= Math.max(0, allowed)) return false
     const stallMs = (ackTimeoutMs + installFactor * this.#snapshotMs) * 2 ** this.#overflows
     return clock.now() - this.#progressAt < Math.min(maxStallMs, stallMs)
+  }
+
+  #outrunsPages(pages: PageTransfer, frameNo: number): boolean {
+    const now = this.#options.clock.now()
+    const isAhead = frameNo - pages.frameNo > (now - pages.since) * this.#framesPerMs
+    if (!isAhead) return false
+    const bytes = pages.sentBytes()
+    if (bytes !== pages.progress.bytes) pages.progress = { bytes, at: now }
+    if (now - pages.progress.at < this.#options.ackTimeoutMs) return true
+    // These frames must not be made up for by a pause if the follower continues.
+    this.#pages = { ...pages, since: now, frameNo }
+    return false
   }
 
   beginSnapshot(outbound: OutboundStream, snapshotMs: number): void {
@@ -71,8 +88,9 @@ export class TransferThrottle {
     this.#overflows += 1
   }
 
-  beginPages(frameNo: number): void {
-    this.#pages = { since: this.#options.clock.now(), frameNo }
+  beginPages(frameNo: number, sentBytes: () => number): void {
+    const since = this.#options.clock.now()
+    this.#pages = { since, frameNo, sentBytes, progress: { bytes: 0, at: since } }
   }
 
   pagesOutrun(frameNo: number): void {
