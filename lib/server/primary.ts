@@ -477,6 +477,7 @@ export class Primary<State> {
       isOutboxFull: this.#replica.ledger.isFull,
       isSolo: this.isSolo,
       areOutputsHeld: this.areOutputsHeld,
+      isInputHeld: this.isHeld,
     }
   }
 }
@@ -490,6 +491,7 @@ interface DrainState {
   readonly isOutboxFull: boolean
   readonly isSolo: boolean
   readonly areOutputsHeld: boolean
+  readonly isInputHeld: boolean
 }
 
 /**
@@ -556,10 +558,12 @@ class DrainTracker {
   }
 
   get #isSettled(): boolean {
-    const { isGateOpen, isSolo, isOutboxFull, areNoticesAcked } = this.#getState()
+    const { isGateOpen, isSolo, isOutboxFull, areNoticesAcked, isInputHeld } = this.#getState()
     // Nothing is answered or delivered behind a closed gate, so waiting would not help.
     if (!isGateOpen) return true
-    if (isOutboxFull || !this.#queue.isEmpty || this.#delivery.count('pending') > 0) return false
+    // A closing member never releases held inputs.
+    const hasInput = isInputHeld ? this.#queue.hasUncommitted : !this.#queue.isEmpty
+    if (isOutboxFull || hasInput || this.#delivery.count('pending') > 0) return false
     // The follower of a solo primary cannot take over, so it needs no notices.
     return isSolo || areNoticesAcked
   }
