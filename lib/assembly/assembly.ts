@@ -8,6 +8,7 @@ import type { Orphans } from '../api/events.js'
 import type { CoreInput } from '../core/event.js'
 import type { CoreConfig } from '../core/state.js'
 import { step } from '../core/step.js'
+import type { PermitStore } from '../files/permit-store.js'
 import type { RecordStore } from '../files/record-store.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { HeartbeatPort } from '../ports/heartbeat.js'
@@ -27,6 +28,8 @@ import { headStartHeartbeats, Negotiation } from './negotiation.js'
 
 /** How long a stopped member keeps its sockets open so that its last heartbeat can leave. */
 const lingerMs = millis(20)
+/** How many times as long it waits at most for the removal of its permit. */
+const maxLingers = 50
 
 /** The settings of the core, with plain numbers for durations. */
 export interface CoreSettings
@@ -75,6 +78,7 @@ export class Assembly<State> implements LoopPort {
   readonly negotiation: Negotiation<State>
   /** Persists the member's record. Without it the record ends with the process. */
   store: RecordStore | undefined
+  permits: PermitStore | undefined
   /** The determinism guard, which is active only while a frame is processed. */
   guard: Pick<LoopPort, 'markFrame'> | undefined
   readonly #owner: AssemblyOwner
@@ -169,7 +173,10 @@ export class Assembly<State> implements LoopPort {
     this.#isBegun = true
     this.#claims?.open()
     const remembered = this.store?.remembered
-    this.post(remembered === undefined ? { type: 'opened' } : { type: 'opened', remembered })
+    const isAlways = this.server.storage?.status.sync === 'always'
+    if (this.permits) this.runtime.reconfigure({ permitKind: isAlways ? 'claim' : 'consent' })
+    const permit = this.permits?.inherited
+    this.post({ type: 'opened', ...(remembered && { remembered }), ...(permit && { permit }) })
     this.#unit?.poll()
   }
 
@@ -205,6 +212,12 @@ export class Assembly<State> implements LoopPort {
     return this.#blocks.announce(maxMs)
   }
 
+  /** The peer can continue without the arbiter only after a heartbeat without the permit. */
+  #linger(left: number, then: () => void): void {
+    const isLast = left === 1 || this.runtime.state.permit?.kind !== 'claim'
+    this.#clock.setTimer(lingerMs, isLast ? then : () => this.#linger(left - 1, then))
+  }
+
   #ports(wraps: AssemblyWraps<State>): RuntimePorts {
     const { emit, trace, entropy, fault, ended } = this.#owner
     const store: StorePort = {
@@ -220,6 +233,10 @@ export class Assembly<State> implements LoopPort {
       },
       entropy,
       store: wraps.store?.(store) ?? store,
+      permits: {
+        store: (permit) => this.permits?.store(permit),
+        remove: (onRemoved) => this.permits?.remove(onRemoved),
+      },
       server: wraps.server?.(this.server) ?? this.server,
       unit: {
         announce: (presence) => this.#unit?.announce(presence),
@@ -237,7 +254,7 @@ export class Assembly<State> implements LoopPort {
       },
       stopped: () => {
         this.server.close()
-        this.#clock.setTimer(lingerMs, () => {
+        this.#linger(maxLingers, () => {
           if (this.server.storage === undefined) return ended()
           void this.server.closeStorage(!this.#hasFailed).then(() => this.#clock.defer(ended))
         })

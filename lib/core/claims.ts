@@ -18,7 +18,9 @@ import type {
   CoreConfig,
   PairRecord,
   PeerView,
+  Presence,
   PrimaryState,
+  StandbyState,
   State,
 } from './state.js'
 
@@ -74,9 +76,33 @@ export function arbiterRecord({ kept }: State): ArbiterRecord | undefined {
  */
 export function mayClaim(state: State, config: CoreConfig): boolean {
   const kept = arbiterRecord(state)
-  if (kept === undefined || state.claim !== undefined) return false
+  if (kept === undefined || state.claim !== undefined || isBoundByPermit(state)) return false
   if (!('history' in state) || state.history !== kept.history) return false
   return isUnpairedPrimary(state) || namesSelf(kept, config) || isAbandoned(kept, state.peer)
+}
+
+/** Whether this member's next process might tell the peer that this one has claimed nothing. */
+export function isBoundByPermit(state: State): state is PrimaryState | StandbyState {
+  return isInSync(state) && state.permit?.kind === 'consent' && state.permit.epoch === state.epoch
+}
+
+/** Whether the member is a standby or a paired primary. */
+export function isInSync(
+  state: State,
+): state is StandbyState | (PrimaryState & { mode: 'paired' }) {
+  return state.role === 'standby' || (state.role === 'primary' && state.mode === 'paired')
+}
+
+/** The peer's presence, if it is alive and both are in sync with each other in the same epoch. */
+export function partnerOf(state: State): Presence | undefined {
+  const { peer } = state
+  if (!isInSync(state) || peer?.condition !== 'alive') return undefined
+  const { presence, incarnation } = peer
+  const isPartner =
+    state.role === 'primary'
+      ? incarnation === state.mirror && presence.role === 'standby'
+      : incarnation === state.primary && presence.mode === 'paired'
+  return isPartner && presence.epoch === state.epoch ? presence : undefined
 }
 
 /** Whether the record shows a later epoch without this member, whose state may thus be outdated. */

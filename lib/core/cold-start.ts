@@ -16,6 +16,7 @@ import { arbiterRecord, isAbandoned } from './claims.js'
 import { isFromObserver } from './presence.js'
 import type {
   CoreConfig,
+  InSyncMember,
   PairRecord,
   RecoveredState,
   StartingState,
@@ -191,7 +192,28 @@ export function mayResumeAlone(
   config: CoreConfig,
 ): boolean {
   if (!config.hasArbiter && config.onLoss === 'go') return true
-  return isProvenAlone(state, own, config)
+  return isProvenAlone(state, own, config) || isPermitted(state, own, config)
+}
+
+/**
+ * Whether the former process was in sync until its end, so that this one may claim in its place. Its
+ * permit has kept the peer from continuing without a claim, which the arbiter's record would show.
+ */
+export function isPermitted(
+  state: StartingState,
+  own: RecoveredState,
+  { self }: CoreConfig,
+): boolean {
+  const { permit } = state
+  const record = arbiterRecord(state)
+  if (permit?.kind !== 'claim' || permit.isRevoked || permit.epoch !== own.epoch) return false
+  // A joiner may acknowledge ahead of its disk, so a standby's log must say that it was in sync.
+  const isWhole = own.isComplete && !own.isRestored && (own.areAccepted || wasPrimary(own, self))
+  if (!isWhole || record?.history !== own.history || areDisksBehindRecords(state)) return false
+  if (record.epoch < own.epoch || (state.peer?.presence.epoch ?? 0) > own.epoch) return false
+  // A later epoch can only be a grant to this member, in which the log shows nothing accepted.
+  const isOwn = ({ member }: InSyncMember) => member === self
+  return record.epoch === own.epoch ? record.inSync.some(isOwn) : record.inSync.every(isOwn)
 }
 
 /**
@@ -237,7 +259,7 @@ export function hasEverything(
 ): boolean {
   const other = storedOfPeer(state)
   if (!own.isComplete || (other.kind === 'recovered' && other.isSolo)) return false
-  if (isProvenAlone(state, own, config)) return true
+  if (isProvenAlone(state, own, config) || isPermitted(state, own, config)) return true
   // A peer that was closed before an epoch in which it was primary is an old copy.
   const isEarlier = other.kind === 'recovered' && other.isClosed && other.epoch < own.epoch
   const isOld = isEarlier && !wasPrimary(own, config.self)

@@ -18,7 +18,7 @@ import type {
 } from '../api/events.js'
 import type { Epoch, HistoryId, Incarnation, MemberId, Millis } from '../util/branded.js'
 import type { TimerName } from './event.js'
-import type { ArbiterRecord, PairRecord, Presence } from './state.js'
+import type { ArbiterRecord, PairRecord, Permit, Presence } from './state.js'
 
 /** An asynchronous effect. Later effects wait for its promise. */
 export type BarrierEffect =
@@ -39,6 +39,8 @@ export interface HistoryStart {
   readonly wasLastPrimary?: boolean
   /** With `stored`: an operator or a policy has chosen this state, whatever the peer holds. */
   readonly isOverriding?: true
+  /** With `stored`: the absent peer was in sync too, and may have frames that nobody accepted. */
+  readonly isPermitted?: true
   /** A buffered frame to skip. */
   readonly skip?: number
 }
@@ -69,6 +71,10 @@ export type InstantEffect =
    * applied. Otherwise it runs to completion.
    */
   | { readonly type: 'withdraw-claim' }
+  /** Write `permit` to the disk in the background. */
+  | { readonly type: 'store-permit'; readonly permit: Permit }
+  /** Report `permit-removed` once no restart can find a permit. */
+  | { readonly type: 'remove-permit' }
   | ({ readonly type: 'begin-history' } & HistoryStart)
   /**
    * Read the disk unless that is done, process the buffered frames except `skip`, and report

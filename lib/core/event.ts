@@ -10,7 +10,7 @@
 
 import type { SplitBrainWork } from '../api/events.js'
 import type { Epoch, HistoryId, Incarnation, Instant, Millis } from '../util/branded.js'
-import type { ArbiterRecord, PersistedState, Presence, StoredState } from './state.js'
+import type { ArbiterRecord, Permit, PersistedState, Presence, StoredState } from './state.js'
 
 /** What the runtime adds to every input. */
 export interface EventContext {
@@ -26,7 +26,7 @@ export type SyncLossReason = 'gap' | 'divergence' | 'overflow' | 'lag' | 'state'
 
 export type CoreInput =
   /** The member's ports are open. `remembered` comes from its folder, if it has one. */
-  | { readonly type: 'opened'; readonly remembered?: PersistedState }
+  | { readonly type: 'opened'; readonly remembered?: PersistedState; readonly permit?: Permit }
   /** The answer to the effect `recover`. */
   | { readonly type: 'recovered'; readonly stored: StoredState }
   /** A newer state than the recovered one has appeared on the disk, as when a volume is mounted. */
@@ -148,6 +148,16 @@ export type CoreInput =
     }
   /** `claim` never reached the arbiter, and never will. */
   | { readonly type: 'withdrawn'; readonly claim: bigint }
+  /** The arbiter has stopped or begun to answer. */
+  | { readonly type: 'arbiter-reach'; readonly isReachable: boolean }
+  /** A linearizable read has returned `found`, although the arbiter once held `newest`. Repeated. */
+  | {
+      readonly type: 'record-lost'
+      readonly found: ArbiterRecord | undefined
+      readonly newest: ArbiterRecord
+    }
+  /** The answer to the effect `remove-permit`. It never comes while the disk fails. */
+  | { readonly type: 'permit-removed' }
   /** A solo primary now uses another arbiter, or none, as `CoreConfig.hasArbiter` says. */
   | { readonly type: 'arbiter-changed' }
   | { readonly type: 'close-asked' }
@@ -163,6 +173,10 @@ export type CoreInput =
  * - `handover`: the wait for a hand-over, or for its confirmation.
  * - `hang`: how long a primary tolerates a hung standby that has nothing to acknowledge.
  * - `rejoin`: how long a primary refuses transfers to a follower that has blocked its pairing.
+ * - `step-down`: how long a primary with an arbiter waits for a step-down before it claims.
+ * - `outage`: how long the arbiter is unreachable before the members do without it.
+ * - `permit`: the wait for the removal of a permit.
+ * - `recovery`: how long a member that may start alone waits for its peer to read its disk.
  */
 export type TimerName =
   | 'start'
@@ -173,6 +187,10 @@ export type TimerName =
   | 'handover'
   | 'hang'
   | 'rejoin'
+  | 'outage'
+  | 'permit'
+  | 'recovery'
+  | 'step-down'
 
 export type Event = CoreInput & EventContext
 
@@ -182,6 +200,7 @@ export type ArbiterEvent = Extract<Event, { type: 'kept' | 'granted' | 'refused'
 export type RoleEvent = Exclude<
   Event,
   | ArbiterEvent
+  | { type: 'arbiter-reach' | 'record-lost' | 'permit-removed' }
   | { type: 'close-asked' | 'broken' | 'state-released' }
   | { type: 'force-asked' | 'force-cancelled' | 'recovered' | 'stored' | 'arbiter-changed' }
 >

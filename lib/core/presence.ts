@@ -1,7 +1,7 @@
 /** Derives the content of a member's heartbeats from its state, so that the two cannot disagree. */
 
 import { type Epoch, epochOf } from '../util/branded.js'
-import { claimedEpoch } from './claims.js'
+import { claimedEpoch, partnerOf } from './claims.js'
 import type { Event } from './event.js'
 import type { CoreConfig, Presence, StandbyState, StartingState, State } from './state.js'
 
@@ -79,6 +79,20 @@ function storedPresence(state: StartingState, config: CoreConfig): Partial<Prese
   }
 }
 
+/** What lets two of the three parties continue without the third (docs/PROTOCOL.md#30). */
+function quorumPresence(state: State, config: CoreConfig): Partial<Presence> {
+  const partner = config.hasArbiter ? partnerOf(state) : undefined
+  // A pending claim may have been granted before the record was lost.
+  const echo = state.claim === undefined ? partner?.repairNonce : undefined
+  const repairNonce = state.role === 'primary' ? state.repair?.nonce : echo
+  return {
+    ...(state.permit?.kind === 'claim' && { hasClaimPermit: true }),
+    ...(partner && config.permitKind && { honoursPermit: true }),
+    ...(repairNonce && { repairNonce }),
+    ...('consent' in state && { consent: state.consent }),
+  }
+}
+
 /** The content of the heartbeats of a member in `state`. */
 export function presenceOf(state: State, config: CoreConfig): Presence {
   const base = {
@@ -96,6 +110,7 @@ export function presenceOf(state: State, config: CoreConfig): Presence {
     lost: undefined,
     weight: undefined,
     settings: config.settings,
+    ...quorumPresence(state, config),
   } satisfies Presence
   switch (state.role) {
     case 'starting':

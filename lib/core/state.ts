@@ -53,6 +53,39 @@ export interface Presence {
   readonly settings: bigint
   /** Set only by a starting member with `storage`. */
   readonly stored?: StoredState
+  /** The member may have a `claim` permit on disk, so its step-down does not replace a claim. */
+  readonly hasClaimPermit?: true
+  /** The member has heard its peer in sync in `epoch`, and honours `hasClaimPermit`. */
+  readonly honoursPermit?: true
+  /** A primary's `Repair.nonce`, or its standby's echo. */
+  readonly repairNonce?: number
+  readonly consent?: Consent
+}
+
+/** A starting member lets its peer continue from `epoch` without a claim (docs/PROTOCOL.md#30). */
+export interface Consent {
+  readonly epoch: Epoch
+  /** No process of this member has claimed an epoch above this one. */
+  readonly highest: Epoch
+}
+
+/**
+ * What the next process of a member that is in sync in `epoch` may do in its place: claim without
+ * the peer, or give its `Consent` without a complete log.
+ */
+export interface Permit {
+  readonly kind: 'claim' | 'consent'
+  readonly epoch: Epoch
+}
+
+/** A paired primary waits for its standby's echo of `nonce` to restore the arbiter's record. */
+export interface Repair {
+  /** 32 bits, never 0. */
+  readonly nonce: number
+  /** What the arbiter holds instead. */
+  readonly found: ArbiterRecord | undefined
+  /** The epoch of the lost record. */
+  readonly epoch: Epoch
 }
 
 /** What a starting member has on its disk (docs/PROTOCOL.md#26). */
@@ -223,6 +256,10 @@ export interface CommonState {
   readonly claim: Claim | undefined
   /** The last epoch that this member's storage is known to have held, also before a restart. */
   readonly diskEpoch?: Epoch
+  /** The permit that the disk may hold. A revoked one binds this member until it is removed. */
+  readonly permit?: Permit & { readonly isRevoked?: true }
+  /** Set while the arbiter is unreachable. It is `lasting` once the timer `outage` has fired. */
+  readonly outage?: 'new' | 'lasting'
 }
 
 /** The fields of the roles to which `force()` can apply. */
@@ -248,6 +285,7 @@ export interface StartingState extends ForceableState {
   readonly outdated?: RecoveredState
   /** The epoch from which a member with `storage` stepped down before it returned to this role. */
   readonly renounced?: Epoch
+  readonly consent?: Consent
 }
 
 /** A member that receives a state transfer. It never becomes primary from this role. */
@@ -350,6 +388,7 @@ export interface PrimaryState extends ForceableState {
   readonly followed?: Epoch
   /** This member has changed its arbiter, which has no record of this history yet. */
   readonly hasNewArbiter?: true
+  readonly repair?: Repair
   /** When the running switchover began. Input is paused while it is set. Only in `paired`. */
   readonly switchingSince: Instant | undefined
   /**
@@ -402,6 +441,8 @@ export interface CoreConfig {
   readonly isObserver?: boolean
   /** The member keeps its state on disk. */
   readonly hasStorage?: boolean
+  /** The permit that the member can store: none without a disk, `claim` with `sync: 'always'`. */
+  readonly permitKind?: Permit['kind'] | undefined
   /** Digest of the settings that must match. */
   readonly settings: bigint
   /** How long a starting member listens for its peer before it may begin a history. */

@@ -9,14 +9,23 @@
 import { type Epoch, epochOf, type Incarnation, peerOf } from '../util/branded.js'
 import { claimedEpoch, isForLostPeer } from './claims.js'
 import type { Effect, Transition } from './effect.js'
-import type { ArbiterEvent, Event } from './event.js'
+import type { ArbiterEvent, Event, RoleEvent, TimerName } from './event.js'
+import { updatePermit } from './permits.js'
 import { extendStepDownToClaim, presenceOf } from './presence.js'
 import { emitResync, newResync } from './resync.js'
-import { onArbiterEvent } from './roles/arbiter-replies.js'
+import { onArbiterEvent, onPermitRemoved } from './roles/arbiter-replies.js'
 import { compareIfPeerRestarted, onFenced } from './roles/fenced.js'
 import { cancelForce, onForceAsked, resumeForce } from './roles/force.js'
 import { onLoading } from './roles/loading.js'
+import { onRecordLost, repairRecord } from './roles/lost-record.js'
 import { onArbiterChanged, recordAtNewArbiter } from './roles/new-arbiter.js'
+import {
+  giveConsent,
+  onArbiterReach,
+  onOutageLasting,
+  onPermitOverdue,
+  useConsent,
+} from './roles/outage.js'
 import { onPrimary, recordSolo } from './roles/primary.js'
 import { onStandby } from './roles/standby.js'
 import { onRecovered, onStarting } from './roles/starting.js'
@@ -63,17 +72,20 @@ export function step(state: State, received: Event, config: CoreConfig): Transit
   const observed = updatePeer(state, event, config)
   if (observed === undefined) return stay(state)
   const decided = chain(observed, (updated) => decide(updated, event, config))
-  const settled = chain(decided, (next) => followUp(next, event, config))
+  const released = chain(decided, (next) => useConsent(next, config))
+  const followed = chain(released, (next) => followUp(next, event, config))
+  const settled = chain(followed, (next) => updatePermit(next, config))
   return announceChanges(state, endSwitchover(state, settled, event), config)
 }
 
 /** Actions that depend only on the state, whichever event has led to it. */
 function followUp(state: State, event: Event, config: CoreConfig): Transition<State> {
   if (state.role === 'primary') {
-    return chain(recordAtNewArbiter(state, event, config), (next) =>
-      recordSolo(next, event, config),
-    )
+    const repaired = repairRecord(state, event, config)
+    const recorded = chain(repaired, (next) => recordAtNewArbiter(next, event, config))
+    return chain(recorded, (next) => recordSolo(next, event, config))
   }
+  if (state.role === 'starting') return giveConsent(state, config)
   return state.role === 'fenced' ? compareIfPeerRestarted(state, event, config) : stay(state)
 }
 
@@ -84,6 +96,11 @@ function decide(state: State, event: LiveEvent, config: CoreConfig): Transition<
   if (event.type === 'force-asked') return onForceAsked(state, event, config)
   if (event.type === 'force-cancelled') return cancelForce(state)
   if (event.type === 'arbiter-changed') return onArbiterChanged(state, config)
+  if (event.type === 'arbiter-reach') return onArbiterReach(state, event.isReachable, config)
+  if (event.type === 'record-lost') return onRecordLost(state, event, config)
+  if (event.type === 'permit-removed') return onPermitRemoved(state, event, config)
+  if (isTimer(event, 'outage')) return onOutageLasting(state, event, config)
+  if (isTimer(event, 'permit')) return onPermitOverdue(state, event, config)
   if (event.type === 'stored') {
     return stay(state.role === 'stopped' ? state : { ...state, diskEpoch: event.epoch })
   }
@@ -93,6 +110,10 @@ function decide(state: State, event: LiveEvent, config: CoreConfig): Transition<
   if (event.type === 'recovered') {
     return chain(onRecovered(state, event, config), (next) => resumeForce(next, event, config))
   }
+  return decideInRole(state, event, config)
+}
+
+function decideInRole(state: State, event: RoleEvent, config: CoreConfig): Transition<State> {
   switch (state.role) {
     case 'starting':
       return onStarting(state, event, config)
@@ -107,6 +128,10 @@ function decide(state: State, event: LiveEvent, config: CoreConfig): Transition<
     case 'stopped':
       return stay(state)
   }
+}
+
+function isTimer(event: Event, name: TimerName): boolean {
+  return event.type === 'timer' && event.name === name
 }
 
 function isArbiterEvent(event: Event): event is ArbiterEvent {
@@ -242,7 +267,11 @@ function isSamePresence(one: Presence, other: Presence): boolean {
     one.askRenounce === other.askRenounce &&
     one.lost === other.lost &&
     one.weight === other.weight &&
-    one.stored === other.stored
+    one.stored === other.stored &&
+    one.hasClaimPermit === other.hasClaimPermit &&
+    one.honoursPermit === other.honoursPermit &&
+    one.repairNonce === other.repairNonce &&
+    one.consent === other.consent
   )
 }
 
@@ -263,13 +292,16 @@ function stop(
   config: CoreConfig,
 ): Transition<State> {
   if (state.role === 'stopped') return stay(state)
-  const next: StoppedState = {
-    ...commonFields(state),
-    role: 'stopped',
-    epoch: 'epoch' in state ? state.epoch : noEpoch,
-    renounced: finalStepDown(state),
-  }
-  const effects: Effect[] = [{ type: 'stop-input' }]
+  const { state: next, effects: removal } = updatePermit<StoppedState>(
+    {
+      ...commonFields(state),
+      role: 'stopped',
+      epoch: 'epoch' in state ? state.epoch : noEpoch,
+      renounced: finalStepDown(state),
+    },
+    config,
+  )
+  const effects: Effect[] = [{ type: 'stop-input' }, ...removal]
   if (state.role === 'primary' && trigger === 'close-asked') effects.push({ type: 'settle' })
   effects.push({ type: 'close-gate' })
   if (state.role === 'primary') effects.push({ type: 'demote' })

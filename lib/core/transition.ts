@@ -88,8 +88,14 @@ export function newHistory(context: EventContext): HistoryId {
 
 /** The fields that carry over into any new role. */
 export function commonFields(state: State): CommonState {
-  const { peer, link, record, highest, highestAtAsk, kept, claim, diskEpoch } = state
-  return { peer, link, record, highest, highestAtAsk, kept, claim, ...(diskEpoch && { diskEpoch }) }
+  const { peer, link, record, highest, highestAtAsk, kept, claim, diskEpoch, permit, outage } =
+    state
+  const optional = {
+    ...(diskEpoch && { diskEpoch }),
+    ...(permit && { permit }),
+    ...(outage && { outage }),
+  }
+  return { peer, link, record, highest, highestAtAsk, kept, claim, ...optional }
 }
 
 /**
@@ -220,11 +226,12 @@ export function hasSteppedDown({ epoch: own, renounced }: Presence, epoch: Epoch
 }
 
 /**
- * Whether the sender of a presence gave up a claimed epoch above `epoch`. The arbiter's record may
- * name only the sender, now or later, so its successor must claim despite the step-down.
+ * Whether the successor of a presence's sender must claim despite a step-down from `epoch`. The
+ * arbiter's record may name only the sender, now or later: it has given up a claimed epoch, or its
+ * next process may claim.
  */
-export function hasAbandonedClaim({ epoch: own, renounced }: Presence, epoch: Epoch): boolean {
-  return renounced > Math.max(own, epoch)
+export function requiresClaim(presence: Presence, epoch: Epoch): boolean {
+  return presence.renounced > Math.max(presence.epoch, epoch) || presence.hasClaimPermit === true
 }
 
 /** Whether `incarnation` is the current peer and no verdict stands against it. */

@@ -7,7 +7,6 @@ import { PairError, reasonOf } from '../api/errors.js'
 import type { Status } from '../api/member.js'
 import type { ProblemMessages } from '../api/problems.js'
 import { openArbiter, openWitness } from '../arbiter/open.js'
-import { RecordAudit } from '../arbiter/record-audit.js'
 import { WriteCheck } from '../arbiter/write-check.js'
 import type { Assembly } from '../assembly/assembly.js'
 import { witnessNamed } from '../config/arbiter.js'
@@ -16,6 +15,7 @@ import { arbiterRecord } from '../core/claims.js'
 import type { State as CoreState } from '../core/state.js'
 import { memberFiles } from '../files/disk.js'
 import { ensureDurableFolder } from '../files/own-folder.js'
+import { PermitStore } from '../files/permit-store.js'
 import { RecordStore } from '../files/record-store.js'
 import type { ArbiterPort } from '../ports/arbiter.js'
 import type { Timer } from '../ports/clock.js'
@@ -38,7 +38,6 @@ export class Arbitration<State> {
   readonly #owner: ArbitrationOwner
   #arbiter: ArbiterPort | undefined
   #claims: ArbiterClaims | undefined
-  #audit: RecordAudit | undefined
   #writeCheck: WriteCheck | undefined
   #verifyTimer: Timer | undefined
   #isClosed = false
@@ -61,7 +60,7 @@ export class Arbitration<State> {
     return this.#arbiter !== undefined && !this.#isReachable
   }
 
-  /** The arbiter's record is missing or outdated, so no claim is made until a member is forced. */
+  /** The arbiter's record is missing or outdated, until the primary restores it. */
   get isRecordLost(): boolean {
     return this.#isLostFor.core || this.#isLostFor.audit
   }
@@ -103,6 +102,14 @@ export class Arbitration<State> {
     this.#attach(await openArbiter(arbiter, this.#context))
   }
 
+  /** Call once the storage folder is locked. It has the permit of a member without a `folder`. */
+  async openPermits(): Promise<void> {
+    const { pair, member, storage, folder = storage?.folder } = this.#config
+    if (folder === undefined) return
+    const place = { files: memberFiles, clock: systemClock, folder, pair, member }
+    this.#assembly.permits = await PermitStore.open(place)
+  }
+
   /** Starts the background checks of the record file and the arbiter. */
   start(): void {
     this.#verifyLater()
@@ -135,25 +142,17 @@ export class Arbitration<State> {
         post: this.#assembly.post,
         reach: ({ isReachable, error }) => this.#setReachable(isReachable, error?.message),
         claimed: (error) => this.#writeCheck?.onClaimResult(error),
+        audited: (isLost) => this.#setRecordLost('audit', isLost),
       })
   }
 
   #startChecks(): void {
     const arbiter = this.#arbiter
-    this.#audit =
-      arbiter &&
-      new RecordAudit({
-        arbiter,
-        clock: systemClock,
-        knownEpoch: () => this.#highestEpoch,
-        onResult: (isLost) => this.#setRecordLost('audit', isLost),
-      })
     this.#writeCheck = arbiter && new WriteCheck(arbiter, systemClock)
   }
 
   async #detach(): Promise<void> {
     this.#claims?.close()
-    this.#audit?.close()
     this.#writeCheck?.close()
     await this.#arbiter?.close()
   }
@@ -194,9 +193,8 @@ export class Arbitration<State> {
     if (!isNewlyLost) return
     const message =
       `the arbiter ${this.#arbiter?.name} has lost its record (last seen with epoch ` +
-      `${this.#highestEpoch}); a healthy pair keeps working but cannot fail over: restore the ` +
-      'record, or restart the standby and force the primary; if one member has died and its peer ' +
-      'is waiting, force the peer'
+      `${this.#highestEpoch}); the pair cannot fail over until its primary has restored it; if ` +
+      'one member has died and its peer is waiting, force the peer'
     this.#owner.fault(new PairError('ERR_HOTPAIR_ARBITER_RECORD', message))
   }
 

@@ -6,7 +6,9 @@
 import { PairError } from '../api/errors.js'
 import type { ForceOptions } from '../api/member.js'
 import { isDiskInTheWay, isWaiting, mayBeForced } from '../core/roles/force.js'
+import { awaitsConsent } from '../core/roles/outage.js'
 import type { State as CoreState } from '../core/state.js'
+import { isInterrupted } from '../health/readiness.js'
 import type { Host } from './host.js'
 
 interface ForceTarget<State> {
@@ -28,7 +30,7 @@ export async function force<State>(
     const message = 'this member only observes (`observe: true`) and never becomes primary'
     throw new PairError('ERR_HOTPAIR_FORCE', message)
   }
-  if (!mayBeForced(host.state)) {
+  if (!mayBeForced(host.state) && !awaitsConsent(host.state)) {
     throw refusal(host.state, refusalReason(host.state, host.arbitration.isRecordLost))
   }
   if (isDryRun) return
@@ -71,6 +73,9 @@ function refusal({ role }: CoreState, reason: string): PairError {
 
 function refusalReason(state: CoreState, isRecordLost: boolean): string {
   const isStranded = isRecordLost && (state.role === 'primary' || state.role === 'standby')
+  if (state.outage && isInterrupted(state, {})) {
+    return 'it needs its peer or the arbiter, which is unreachable; start or restart one of them'
+  }
   if (!isWaiting(state) && !isStranded) {
     return 'only a waiting member can be forced; use a switchover to change roles in a working pair'
   }
@@ -79,7 +84,7 @@ function refusalReason(state: CoreState, isRecordLost: boolean): string {
   }
   if (state.claim !== undefined) return 'it is waiting for an answer from the arbiter'
   if (isStranded) {
-    return 'it does not need the arbiter yet; restart the standby, then force the primary'
+    return 'it does not need the arbiter yet; the primary restores the record, at the latest when the standby is stopped'
   }
   if (state.peer?.presence.stored?.kind === 'recovered') {
     return 'its peer has a better stored state; force that member, or stop it and move its files away'

@@ -228,6 +228,7 @@ export class Host<State> {
       await this.journal?.open()
       const { storage } = this.server
       if (storage) this.#storageLock = await openStorage(storage.place, () => storage.open())
+      await this.arbitration.openPermits()
       await this.#openDataLink(hosts)
       signal?.throwIfAborted()
     } catch (error) {
@@ -468,6 +469,7 @@ export class Host<State> {
     this.#memory.close()
     this.server.close()
     await this.server.closeStorage(false)
+    await this.#assembly.permits?.close()
     await this.#storageLock?.close()
     this.#guard?.close()
     this.#keeper?.release()

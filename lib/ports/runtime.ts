@@ -2,7 +2,7 @@
 
 import type { PairEvent } from '../api/events.js'
 import type { CoreInput } from '../core/event.js'
-import type { ArbiterRecord, PairRecord, Presence, State } from '../core/state.js'
+import type { ArbiterRecord, PairRecord, Permit, Presence, State } from '../core/state.js'
 import type { Epoch, Millis } from '../util/branded.js'
 import type { ClockPort } from './clock.js'
 import type { ServerPort } from './server.js'
@@ -35,6 +35,14 @@ export interface StorePort {
   note(record: PairRecord | undefined, highest: Epoch, diskEpoch?: Epoch): void
 }
 
+/** Persists a member's permit (docs/PROTOCOL.md#30). */
+export interface PermitPort {
+  /** Stores `permit` in the background. */
+  store(permit: Permit): void
+  /** Calls `onRemoved` once the disk certainly has no permit. */
+  remove(onRemoved: () => void): void
+}
+
 /** A `PairEvent` without its timestamp. */
 export type UntimedEvent = PairEvent extends infer One
   ? One extends PairEvent
@@ -56,6 +64,8 @@ export interface RuntimePorts {
   readonly entropy: () => bigint
   readonly unit: UnitPort
   readonly store: StorePort
+  /** Needed only with `CoreConfig.permitKind`. */
+  readonly permits?: PermitPort
   readonly server: ServerPort
   /** Undefined without an arbiter, in which case the core makes no requests. */
   readonly arbiter: ArbiterRequestsPort | undefined

@@ -13,6 +13,7 @@ import type { ArbiterRecord } from '../core/state.js'
 import type { ArbiterNotice, ArbiterPort } from '../ports/arbiter.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Millis, millis } from '../util/branded.js'
+import { RecordAudit } from './record-audit.js'
 
 /** Bounds of the exponential back-off between attempts. */
 const minBackOffMs = 20
@@ -26,6 +27,8 @@ export interface ArbiterClaimsOptions {
   readonly reach: (notice: Extract<ArbiterNotice, { kind: 'reach' }>) => void
   /** Called after a swap that succeeded, or with the `error` of one that failed. */
   readonly claimed?: (error?: unknown) => void
+  /** Called with each result of the audit. */
+  readonly audited?: (isRecordLost: boolean) => void
 }
 
 interface PendingClaim {
@@ -39,20 +42,30 @@ export class ArbiterClaims {
   readonly #options: ArbiterClaimsOptions
   readonly #closing = new AbortController()
   readonly #timers = new Set<Timer>()
+  readonly #audit: RecordAudit
   #unwatch: (() => void) | undefined
   #isReading = false
   #lastClaim: PendingClaim | undefined
 
   constructor(options: ArbiterClaimsOptions) {
     this.#options = options
+    this.#audit = new RecordAudit({
+      ...options,
+      onResult: (found, newest) => {
+        options.audited?.(newest !== undefined)
+        if (newest) options.post({ type: 'record-lost', found, newest })
+      },
+    })
   }
 
   /** Starts watching the arbiter and posting changes of its record. */
   open(): void {
     const { arbiter, post, reach } = this.#options
     this.#unwatch = arbiter.watch((notice) => {
-      if (notice.kind === 'reach') reach(notice)
-      else post({ type: 'kept', kept: notice.record })
+      this.#audit.onNotice(notice)
+      if (notice.kind === 'record') return post({ type: 'kept', kept: notice.record })
+      reach(notice)
+      post({ type: 'arbiter-reach', isReachable: notice.isReachable })
     })
   }
 
@@ -61,6 +74,7 @@ export class ArbiterClaims {
     this.#unwatch?.()
     this.#unwatch = undefined
     this.#closing.abort()
+    this.#audit.close()
     for (const timer of this.#timers) timer.clear()
     this.#timers.clear()
   }
@@ -72,6 +86,7 @@ export class ArbiterClaims {
       (signal) => this.#options.arbiter.read(signal),
       (kept) => {
         this.#isReading = false
+        this.#audit.onRecord(kept)
         this.#options.post({ type: 'kept', kept })
       },
     )
@@ -101,6 +116,7 @@ export class ArbiterClaims {
       this.#retry(swap, (outcome) => {
         if (outcome === undefined) return post({ type: 'withdrawn', claim })
         const isOurs = outcome.isSwapped || outcome.found?.claim === claim
+        this.#audit.onRecord(isOurs ? next : outcome.found)
         if (isOurs) post({ type: 'granted', claim })
         else post({ type: 'refused', claim, found: outcome.found })
       })

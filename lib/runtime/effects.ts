@@ -32,6 +32,8 @@ type RuntimeEffectType =
   | 'read-arbiter'
   | 'claim'
   | 'withdraw-claim'
+  | 'store-permit'
+  | 'remove-permit'
   | 'emit-role'
   | 'emit-mode'
   | 'emit-resync'

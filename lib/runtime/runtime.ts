@@ -195,6 +195,10 @@ export class Runtime {
       case 'close-gate':
         unit.closeGate()
         return server.closeGate()
+      case 'store-permit':
+        return this.#ports.permits?.store(effect.permit)
+      case 'remove-permit':
+        return this.#ports.permits?.remove(() => this.post({ type: 'permit-removed' }))
       case 'read-arbiter':
         return this.#ports.arbiter?.read()
       case 'claim':

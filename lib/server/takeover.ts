@@ -122,7 +122,10 @@ export class Takeover<State> {
     }
     this.#standby.divergence.onPromotion()
     if (this.#primary.applyLimits()) durability.mark('altered')
-    this.#becomePrimary(epoch, over === 'state' || start.isOverriding ? 'override' : undefined)
+    // Only a snapshot keeps the epoch's cause, which the peer needs however late it returns.
+    if (start.isPermitted) durability.mark('altered')
+    const isChosen = over === 'state' || start.isOverriding || start.isPermitted
+    this.#becomePrimary(epoch, isChosen ? 'override' : undefined)
   }
 
   /**

@@ -11,6 +11,7 @@ import { programOf as serviceProgramOf } from '../api/program.js'
 import type { Agreement } from '../api/status.js'
 import { Assembly, type AssemblyOptions, type CoreSettings } from '../assembly/assembly.js'
 import type { State } from '../core/state.js'
+import { PermitStore } from '../files/permit-store.js'
 import { RecordStore } from '../files/record-store.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { HeartbeatPort } from '../ports/heartbeat.js'
@@ -200,8 +201,9 @@ export class SimMember<App> implements SimEndOwner {
     const place = { files: disk.filesOf(clock), clock, folder: '/kept', pair: 'simulated' }
     const failed = (error: unknown) => this.fault(error)
     RecordStore.open({ ...place, member: id, onError: failed }).then(
-      (store) => {
+      async (store) => {
         this.#assembly.store = store
+        this.#assembly.permits = await PermitStore.open({ ...place, member: id })
         this.act(() => this.#assembly.begin())
       },
       // Equivalent to an exit and a restart, because no peer knows this incarnation yet.

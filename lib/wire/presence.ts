@@ -21,6 +21,12 @@
  *      48 u48 lost epoch, if the disk is empty and flag 1 is set
  *      16 u48 epoch of the last frame, if the state is unusable
  *
+ * Version 1 of the quorum fields (docs/PROTOCOL.md#30) uses bytes that 0.3.0 ignores in each role:
+ *
+ *     starting:  88 u48 epoch of the consent   96 u48 highest epoch   104 u8 version
+ *                flag 32 at 55: claim permit
+ *     others:    40 u8 version   41 u8 flags (1: claim permit, 2: honours it)   44 u32 repair nonce
+ *
  * Little-endian. Reserved bytes must be zero, so that a later version can use them.
  */
 
@@ -49,6 +55,8 @@ const reasons: readonly (ResyncReason | undefined)[] = [
   'refused',
 ]
 const emptyFlag = 1
+const quorumVersion = 1
+const startingPermitFlag = 32
 const storedKinds = [undefined, 'recovering', 'empty', 'recovered', 'unusable'] as const
 
 export function encodePresence(presence: Presence): Uint8Array {
@@ -81,7 +89,39 @@ export function encodePresence(presence: Presence): Uint8Array {
     view.setBigUint64(112, BigInt(weight.whole), true)
   }
   if (presence.stored) writeStored(Buffer.from(bytes.buffer), presence.stored)
+  writeQuorum(Buffer.from(bytes.buffer), presence)
   return bytes
+}
+
+function writeQuorum(bytes: Buffer, presence: Presence): void {
+  const { role, stored, consent, hasClaimPermit, honoursPermit, repairNonce = 0 } = presence
+  if (role !== 'starting') {
+    const flags = bitsOf([hasClaimPermit, honoursPermit])
+    if (flags === 0 && repairNonce === 0) return
+    bytes.set([quorumVersion, flags], 40)
+    bytes.writeUInt32LE(repairNonce, 44)
+  } else if (consent && consent.highest <= maxU48) {
+    bytes.writeUIntLE(consent.epoch, 88, 6)
+    bytes.writeUIntLE(consent.highest, 96, 6)
+    bytes.writeUInt8(quorumVersion, 104)
+  } else if (hasClaimPermit && stored)
+    bytes.writeUInt8(bytes.readUInt8(55) | startingPermitFlag, 55)
+}
+
+function quorumAt(bytes: Buffer, role: Role): Partial<Presence> {
+  if (role === 'starting') {
+    const [epoch, highest] = [epochOf(bytes.readUIntLE(88, 6)), epochOf(bytes.readUIntLE(96, 6))]
+    if (bytes[104] === quorumVersion) return { weight: undefined, consent: { epoch, highest } }
+    return bytes.readUInt8(55) & startingPermitFlag ? { hasClaimPermit: true } : {}
+  }
+  if (bytes[40] !== quorumVersion) return {}
+  const [flags, repairNonce] = [bytes.readUInt8(41), bytes.readUInt32LE(44)]
+  return {
+    drawEcho: 0n,
+    ...(flags & 1 && { hasClaimPermit: true }),
+    ...(flags & 2 && { honoursPermit: true }),
+    ...(repairNonce && { repairNonce }),
+  }
 }
 
 function writeStored(bytes: Buffer, stored: StoredState): void {
@@ -162,6 +202,7 @@ export function decodePresence(bytes: Uint8Array): Presence | undefined {
     weight,
     settings: view.getBigUint64(72, true),
     ...(role === 'starting' && storedAt(Buffer.from(bytes), epoch)),
+    ...quorumAt(Buffer.from(bytes), role),
   }
 }
 

@@ -13,11 +13,12 @@ import { maxPairNameBytes } from './limits.js'
 
 const version = 1
 
-type FileOwner = 'witness' | 'member'
+type FileOwner = 'witness' | 'member' | 'permit'
 
 const magics: Readonly<Record<FileOwner, Buffer>> = {
   witness: Buffer.from('hotpair\n'),
   member: Buffer.from('hotpairm'),
+  permit: Buffer.from('hotpairp'),
 }
 
 export function encodeRecordFile(owner: FileOwner, pair: string, content: Uint8Array): Uint8Array {

@@ -310,7 +310,7 @@ t.test('an unknown or unclaimable record is left alone', async (t) => {
   t.strictSame(back.state.kept, theirs, 'what was lost is there again')
   const elsewhere = { ...theirs, history: historyId('f'.repeat(32)) }
   t.strictSame(decide(standby({ kept: elsewhere }), gone, asB).effects, [])
-  const empty = decide(primary({ mode: 'solo' }), { type: 'kept', kept: undefined }, asA)
+  const empty = decide(primary({ mode: 'paired' }), { type: 'kept', kept: undefined }, asA)
   t.match(empty, { state: { role: 'primary', kept: 'nothing' }, effects: { length: 0 } })
   const { effects } = decide(primary({ mode: 'paired' }), gone, asA)
   t.strictSame(effects, [{ type: 'read-arbiter' }])

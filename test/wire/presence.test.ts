@@ -75,9 +75,11 @@ const anyFields: fc.Arbitrary<Presence> = fc.record(
   plainObject,
 )
 
-/** Only a primary names a member as in sync. A starting member uses those bytes for its disk. */
+/** Only a primary names a member as in sync. Only a starting member draws, and it has no work. */
 const presence = anyFields.map((said) =>
-  said.role === 'starting' ? { ...said, inSync: undefined } : said,
+  said.role === 'starting'
+    ? { ...said, inSync: undefined, weight: undefined }
+    : { ...said, drawEcho: 0n },
 )
 
 const logEnd = { epoch, frames: u48, isComplete: fc.boolean() }
@@ -307,4 +309,23 @@ t.test('arbitrary bytes never make the reader throw', (t) => {
   )
   t.pass('1,000 blobs')
   t.end()
+})
+
+t.test('the quorum fields round-trip', async (t) => {
+  const starting = startingWith({ kind: 'empty', lostEpoch: epochOf(3) })
+  const consent = { epoch: epochOf(5), highest: epochOf(1_005) }
+  const all: Presence[] = [
+    { ...some, drawEcho: 0n, hasClaimPermit: true },
+    { ...some, drawEcho: 0n, honoursPermit: true, repairNonce: 2 ** 32 - 1 },
+    { ...some, drawEcho: 0n, repairNonce: 1 },
+    { ...starting, hasClaimPermit: true },
+    { ...starting, consent },
+  ]
+  for (const each of all) t.strictSame(decodePresence(encodePresence(each)), each)
+  const huge = { ...starting, consent: { ...consent, highest: epochOf(2 ** 48) } }
+  t.strictSame(
+    decodePresence(encodePresence(huge)),
+    starting,
+    'a consent that does not fit is omitted',
+  )
 })

@@ -31,7 +31,7 @@ down. The request may be sent to either member.
 
 If there is no primary and the failed member will not return, --force promotes the survivor and
 starts a new history from its state. Data that only the failed member had is lost. If the arbiter
-has lost its record, --force makes an in-sync member rewrite the record and keep its history.
+has lost its record, or is down while the peer restarts, an in-sync member keeps its history.
 
 options:
 ${queryUsage}
@@ -50,7 +50,7 @@ examples:
   hotpair switchover control-b --to b --force --reason "control-a is destroyed"
 
 exit codes:
-  0  the member is primary, or the dry run succeeded
+  0  the member is primary (with --force: and answers calls), or the dry run succeeded
   1  the switchover was refused or failed
   2  invalid arguments
   3  no member is reachable`
@@ -174,7 +174,7 @@ async function confirmForce(
   shown: PairStatus,
   to: MemberId,
 ): Promise<void> {
-  const action = keepsHistory(roleOf(shown, to)) ? 'rewrite the record' : 'begin a new history'
+  const action = keepsHistory(roleOf(shown, to)) ? 'continue alone' : 'begin a new history'
   const typed = await prompt(`Type ${to} to have member ${to} ${action}: `)
   if (typed !== to) throw new Error(`cancelled: the confirmation was not ${to}`)
   const { pair } = await queryPair(clients)

@@ -8,13 +8,14 @@ import {
   applyRead,
   applyRefusal,
   arbiterRecord,
+  isBoundByPermit,
   isOutranked,
   isSuperseded,
   mayClaim,
   startsEpoch,
 } from '../claims.js'
 import type { Transition } from '../effect.js'
-import type { ArbiterEvent } from '../event.js'
+import type { ArbiterEvent, Event } from '../event.js'
 import type { Claim, CoreConfig, PrimaryState, StandbyState, State } from '../state.js'
 import { chain, drawFrom, go, hasSteppedDown, stay } from '../transition.js'
 import { beginFromState, mayBeginOnLoss, mayResume, resume } from './fenced.js'
@@ -62,7 +63,19 @@ export function onArbiterEvent(
   const next = isHandingOver
     ? onDrained(refused, event, config)
     : stay(drawAgain(state, refused, event, config))
-  return chain(next, (current) => reconsider(current, event, config))
+  const decided = chain(next, (current) => reconsider(current, event, config))
+  // The primary may have restored the record while the refusal was in transit.
+  const mayBeRestored = refused.kept === 'lost' && refused.role === 'standby'
+  return mayBeRestored ? go(decided.state, ...decided.effects, { type: 'read-arbiter' }) : decided
+}
+
+/** Makes the claim that the permit has held back. */
+export function onPermitRemoved(from: State, event: Event, config: CoreConfig): Transition<State> {
+  const { permit: _, ...state } = from
+  if (!isBoundByPermit(from)) return stay(state)
+  return chain(go(state, { type: 'clear-timer', name: 'permit' }), (next) =>
+    reconsider(next, event, config),
+  )
 }
 
 /**
@@ -144,7 +157,7 @@ function isPairing(state: State, follower: Incarnation): state is PrimaryState {
 }
 
 /** Decides again whether to claim, now that the record has changed or no claim is pending. */
-function reconsider(state: State, event: ArbiterEvent, config: CoreConfig): Transition<State> {
+function reconsider(state: State, event: Event, config: CoreConfig): Transition<State> {
   if ('isForced' in state && state.isForced && !isDiskInTheWay(state)) {
     const forced = claimForced(state, event, config)
     const isOver = forced.state.claim === undefined && !isWaiting(forced.state)
@@ -172,7 +185,7 @@ function reconsider(state: State, event: ArbiterEvent, config: CoreConfig): Tran
 
 function reconsiderAsStandby(
   state: StandbyState,
-  event: ArbiterEvent,
+  event: Event,
   config: CoreConfig,
 ): Transition<State> {
   const { peer, primary, handover } = state
@@ -203,7 +216,7 @@ function isGrantUnused(state: StandbyState, config: CoreConfig): boolean {
 
 function reconsiderAsPrimary(
   state: PrimaryState,
-  event: ArbiterEvent,
+  event: Event,
   config: CoreConfig,
 ): Transition<State> {
   if (hasForeignRecord(state)) return stay(state)

@@ -4,7 +4,8 @@
  *
  * A starting or fenced member begins a new history, regardless of `onLoss` and the record. A
  * standby or primary that is blocked only because the arbiter lost its record and the peer is gone
- * takes over or goes solo as usual.
+ * takes over or goes solo as usual. So does one whose restarted peer cannot give its consent while
+ * the arbiter is unreachable.
  *
  * The core refuses if it sees a live peer that is or may become primary. With an arbiter, the
  * member first replaces whatever record the arbiter holds.
@@ -26,12 +27,14 @@ import type {
 } from '../state.js'
 import { go, newHistory, nextOwnEpoch, recordOf, stay } from '../transition.js'
 import { beginFromState } from './fenced.js'
+import { awaitsConsent, continueUnclaimed } from './outage.js'
 import { beginAsFirst, recovering } from './starting.js'
 
 type Waiting = StartingState | FencedState
 type InSync = StandbyState | PrimaryState
 
 export function onForceAsked(state: State, event: Event, config: CoreConfig): Transition<State> {
+  if (awaitsConsent(state)) return continueUnclaimed(state, config)
   if (!mayBeForced(state) || isPeerWinning(state, config)) return stay(state)
   if (state.role === 'starting' && state.stored?.kind === 'unusable') {
     const next: StartingState = { ...state, stored: recovering, isForced: true }

@@ -35,7 +35,7 @@ export function shouldChangeArbiter(
 /** A claim at the former arbiter names no other live member, so it may still be applied there. */
 export function onArbiterChanged(state: State, config: CoreConfig): Transition<State> {
   if (state.role !== 'primary' || state.mode !== 'solo') return stay(state)
-  const { hasNewArbiter: _, ...rest } = state
+  const { hasNewArbiter: _, outage: __, ...rest } = state
   const next: PrimaryState = { ...rest, kept: undefined, claim: undefined }
   if (!config.hasArbiter) return go(next)
   return go({ ...next, hasNewArbiter: true }, { type: 'read-arbiter' })
@@ -46,6 +46,12 @@ export function hasForeignRecord(state: PrimaryState): boolean {
   return state.hasNewArbiter === true && arbiterRecord(state)?.history !== state.history
 }
 
+/** Whether this primary began its history with its peer's consent, and the arbiter is back. */
+function isHistoryUnrecorded({ kept, mode, history, epoch }: PrimaryState): boolean {
+  if (mode === 'paired' || kept === undefined || kept === 'lost') return false
+  return kept === 'nothing' || (kept.history !== history && kept.epoch < epoch)
+}
+
 /** Call after every event. */
 export function recordAtNewArbiter(
   state: PrimaryState,
@@ -53,8 +59,8 @@ export function recordAtNewArbiter(
   config: CoreConfig,
 ): Transition<PrimaryState> {
   const { hasNewArbiter, ...recorded } = state
-  if (!hasNewArbiter) return stay(state)
-  if (!hasForeignRecord(state)) return stay(recorded)
+  if (!hasNewArbiter && !isHistoryUnrecorded(state)) return stay(state)
+  if (hasNewArbiter && !hasForeignRecord(state)) return stay(recorded)
   const { history, epoch } = state
   // A record's epoch never decreases.
   return (arbiterRecord(state)?.epoch ?? 0) < epoch

@@ -64,7 +64,10 @@ export function onFollowerLate(
 ): Transition<PrimaryState> {
   const { mode, mirror: follower, dropped } = state
   if (mode === 'solo' || follower === undefined) return stay(state)
-  if (mode === 'paired') return go({ ...state, hasAsked: true })
+  if (mode === 'paired') {
+    const timer = config.hasArbiter && !state.hasAsked ? [stepDownTimer(config)] : []
+    return go({ ...state, hasAsked: true }, ...timer)
+  }
   const inARow = dropped?.follower === follower ? dropped.inARow + 1 : 1
   return chain(dropFollower(state), (solo) =>
     go(
@@ -72,6 +75,10 @@ export function onFollowerLate(
       { type: 'set-timer', name: 'rejoin', delay: rejoinDelay(inARow, event, config) },
     ),
   )
+}
+
+export function stepDownTimer({ window }: CoreConfig): Effect {
+  return { type: 'set-timer', name: 'step-down', delay: window }
 }
 
 export function startTransfer(state: PrimaryState, to: Incarnation): Transition<State> {
@@ -97,7 +104,7 @@ export function pair(
 }
 
 /** The record of the current epoch with both members in sync. */
-function pairedRecord(
+export function pairedRecord(
   { history, epoch }: PrimaryState,
   follower: Incarnation,
   config: CoreConfig,

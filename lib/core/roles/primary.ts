@@ -20,7 +20,6 @@ import {
   demotion,
   fence,
   go,
-  hasAbandonedClaim,
   hasSteppedDown,
   isAlive,
   isFresh,
@@ -28,10 +27,18 @@ import {
   nextOwnEpoch,
   primaryPeer,
   recordOf,
+  requiresClaim,
   stay,
 } from '../transition.js'
 import { offeredEpoch } from './offered-epoch.js'
-import { dropFollower, emitPaired, onCovered, onFollowerLate, startTransfer } from './pairing.js'
+import {
+  dropFollower,
+  emitPaired,
+  onCovered,
+  onFollowerLate,
+  startTransfer,
+  stepDownTimer,
+} from './pairing.js'
 import { enterSplitBrain, rivalOf } from './split-brain.js'
 import { beginSwitchover, cancelSwitchover, onDrained } from './switchover.js'
 
@@ -114,6 +121,10 @@ function onTimer(
   const { dropped, peer, mode } = state
   if (name === 'drain') return cancelSwitchover(state)
   if (name === 'hang' && peer?.hungIn !== undefined) return onFollowerLate(state, event, config)
+  // The request may not reach a standby whose heartbeats still arrive.
+  if (name === 'step-down' && state.hasAsked && config.hasArbiter) {
+    return chain(go(state, stepDownTimer(config)), (next) => onStandbyLost(next, event, config))
+  }
   if (name === 'rejoin' && dropped)
     return go({ ...state, dropped: { ...dropped, isHeldOff: false } })
   return name === 'reopen' && mode !== 'paired' ? reopen(state) : stay(state)
@@ -149,7 +160,7 @@ function onHeard(
   if (hasUnusedOffer && state.mode !== 'paired') return goSolo(state, config)
   const isFollower = incarnation === state.mirror
   if (state.mode === 'paired' && isFollower && hasSteppedDown(presence, state.epoch)) {
-    if (config.hasArbiter && hasAbandonedClaim(presence, state.epoch))
+    if (config.hasArbiter && requiresClaim(presence, state.epoch))
       return onStandbyLost(state, event, config)
     // The standby stepped down from this epoch for good, so it cannot have taken over. That also
     // makes it safe to reopen the gate after a stall.
@@ -261,7 +272,7 @@ function onLoadAsked(
  */
 function isClaimKnown({ peer, epoch }: PrimaryState, { hasArbiter }: CoreConfig): boolean {
   if (!hasArbiter) return true
-  return peer?.presence.role === 'loading' && !hasAbandonedClaim(peer.presence, epoch)
+  return peer?.presence.role === 'loading' && !requiresClaim(peer.presence, epoch)
 }
 
 /**

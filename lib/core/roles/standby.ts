@@ -22,13 +22,13 @@ import {
   emitRole,
   fence,
   go,
-  hasAbandonedClaim,
   hasSteppedDown,
   isFresh,
   loadFrom,
   nextOwnEpoch,
   primaryPeer,
   recordOf,
+  requiresClaim,
   stay,
 } from '../transition.js'
 import { isOffer, offeredEpoch } from './offered-epoch.js'
@@ -135,8 +135,7 @@ export function takeOverAfterStepDown(
   const { peer, epoch } = state
   if (!isFresh(state)) return stay(state)
   const verdict = peer?.hungIn === undefined ? 'renounced' : 'hung'
-  const isClaimed =
-    config.hasArbiter && peer !== undefined && hasAbandonedClaim(peer.presence, epoch)
+  const isClaimed = config.hasArbiter && peer !== undefined && requiresClaim(peer.presence, epoch)
   return isClaimed ? claimTakeover(state, verdict, event, config) : takeOver(state, verdict, config)
 }
 
@@ -248,7 +247,7 @@ function fenceOutdated(
 }
 
 /** Steps down from this epoch and requests a new transfer, at once or after the back-off. */
-function stepDownAndResync(
+export function stepDownAndResync(
   state: StandbyState,
   reason: ResyncReason,
   event: Event,

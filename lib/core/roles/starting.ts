@@ -10,7 +10,7 @@
  * A member with `storage` first recovers its state, and `../cold-start.ts` has the last word.
  */
 
-import { epochOf, nextEpoch } from '../../util/branded.js'
+import { epochOf, millis, nextEpoch } from '../../util/branded.js'
 import { arbiterRecord, claim, readIfUnknown } from '../claims.js'
 import {
   checkAgainstFolder,
@@ -18,6 +18,7 @@ import {
   hasEverything,
   isOverriding,
   isPeerGranted,
+  isPermitted,
   mayBeginEmpty,
   mayResumeAlone,
   wasLastPrimary,
@@ -26,6 +27,7 @@ import type { Effect, HistoryStart, Transition } from '../effect.js'
 import type { Event, RoleEvent } from '../event.js'
 import { isFromObserver } from '../presence.js'
 import type {
+  Consent,
   CoreConfig,
   FencedState,
   LoadingState,
@@ -62,7 +64,10 @@ export function onStarting(
 ): Transition<State> {
   switch (event.type) {
     case 'opened':
-      return opened({ ...state, ...event.remembered }, config)
+      return opened(
+        { ...state, ...event.remembered, ...(event.permit && { permit: event.permit }) },
+        config,
+      )
     case 'heard':
       return decideFromPeer(state, event, config)
     case 'found':
@@ -72,6 +77,7 @@ export function onStarting(
       // Draw again: an echo from before the stall must not decide the draw.
       return go({ ...state, draw: drawFrom(event, config) })
     case 'timer':
+      if (event.name === 'recovery') return onPeerSlow(state, event, config)
       return event.name === 'start' ? onStartWindow(state, event, config) : stay(state)
     case 'disk-changed':
       return recoverAgain(state)
@@ -151,7 +157,25 @@ export function onRecovered(
     { ...state, ...checkAgainstFolder(state, stored, config), highest },
     config,
   )
-  return chain(listening, (next) => decideFromPeer(next, event, config))
+  const timer = config.hasArbiter ? [recoveryTimer(config)] : []
+  return chain(go(listening.state, ...listening.effects, ...timer), (next) =>
+    decideFromPeer(next, event, config),
+  )
+}
+
+/** A comparison of both disks is worth some patience, because it reveals an old copy. */
+function recoveryTimer({ startWindow }: CoreConfig): Effect {
+  return { type: 'set-timer', name: 'recovery', delay: millis(5 * startWindow) }
+}
+
+/** A peer that hangs or is still reading its disk counts as absent. The claim makes that safe. */
+function onPeerSlow(state: StartingState, event: Event, config: CoreConfig): Transition<State> {
+  const { peer, stored } = state
+  const waiting = go(state, recoveryTimer(config))
+  const isSlow = peer?.hungIn !== undefined || peer?.presence.stored?.kind === 'recovering'
+  if (!isSlow || config.isObserver || stored?.kind !== 'recovered') return waiting
+  if (!mayResumeAlone(state, stored, config)) return waiting
+  return chain(waiting, (next) => tryResume(next, stored, event, config))
 }
 
 export function startTimer({ startWindow }: CoreConfig): Effect {
@@ -173,10 +197,17 @@ export function decideFromPeer(
 ): Transition<State> {
   const { peer, stored } = state
   // A pending claim may still be granted, so its outcome comes first.
+  if (hasConsent(state) && state.claim !== undefined) return go(state, { type: 'withdraw-claim' })
   if (peer?.condition !== 'alive' || state.claim !== undefined) return stay(state)
   if (stored?.kind === 'recovering') return stay(state)
   const livePrimary = primaryPeer(state, config)
-  if (livePrimary) return loadFrom(state, livePrimary, config, 'heard-primary', noEpoch)
+  // A primary that is still paired with the former process may need this one's consent first.
+  const isBlocked =
+    config.hasArbiter &&
+    peer.presence.mode === 'paired' &&
+    peer.presence.inSync !== config.incarnation
+  if (livePrimary && !isBlocked)
+    return loadFrom(state, livePrimary, config, 'heard-primary', noEpoch)
   const { role, settings, draw, drawEcho } = peer.presence
   // The observer's new incarnation may prove that the member being waited for is gone.
   if (isFromObserver(peer.presence))
@@ -186,7 +217,7 @@ export function decideFromPeer(
   if (draw === 0n || drawEcho !== state.draw) return go({ ...state, phase: 'drawing' })
   const comparison = compareStored(state, config)
   if (comparison === 'wins' && stored?.kind === 'recovered' && !config.isObserver) {
-    return isPeerGranted(state) ? wait(state) : tryResume(state, stored, event, config)
+    return onWin(state, stored, event, config)
   }
   if (comparison !== 'tie') return wait(state)
   // After an unused grant the record names only this member, so the peer could not begin.
@@ -195,6 +226,30 @@ export function decideFromPeer(
   if (state.draw > draw || isGranted) return tryBeginHistory(state, event, config, 'draw-won')
   if (state.draw < draw) return wait(state)
   return go({ ...state, phase: 'drawing', draw: drawFrom(event, config) })
+}
+
+function onWin(
+  state: StartingState,
+  stored: RecoveredState,
+  event: Event,
+  config: CoreConfig,
+): Transition<State> {
+  if (isPeerGranted(state)) return wait(state)
+  if (!hasConsent(state)) return tryResume(state, stored, event, config)
+  const next = {
+    ...state,
+    highest: epochOf(Math.max(state.highest, state.peer.presence.consent.highest)),
+  }
+  return beginAsFirst(next, resumedRecord(next, stored, event, config), config, 'recovered')
+}
+
+/** Whether the peer's consent replaces the claim, because the arbiter stays unreachable. */
+function hasConsent(
+  state: StartingState,
+): state is StartingState & { peer: { presence: { consent: Consent } } } {
+  const { outage, peer, stored } = state
+  if (outage !== 'lasting' || stored?.kind !== 'recovered') return false
+  return peer?.presence.consent?.epoch === stored.epoch
 }
 
 function listen(state: StartingState, config: CoreConfig): Transition<StartingState> {
@@ -222,17 +277,24 @@ function onStartWindow(state: StartingState, event: Event, config: CoreConfig): 
   return mayBeFirst ? tryBeginHistory(state, event, config, 'first-up') : wait(state)
 }
 
-/** Continues from the recovered state, in its history if nothing can be missing from it. */
+/** The recovered state keeps its history if nothing can be missing from it. */
+function resumedRecord(
+  state: StartingState,
+  stored: RecoveredState,
+  event: Event,
+  config: CoreConfig,
+): PairRecord {
+  const fresh = newHistoryRecord(state, event, config)
+  return hasEverything(state, stored, config) ? { ...fresh, history: stored.history } : fresh
+}
+
 function tryResume(
   state: StartingState,
   stored: RecoveredState,
   event: Event,
   config: CoreConfig,
 ): Transition<State> {
-  const fresh = newHistoryRecord(state, event, config)
-  const record = hasEverything(state, stored, config)
-    ? { ...fresh, history: stored.history }
-    : fresh
+  const record = resumedRecord(state, stored, event, config)
   if (!config.hasArbiter) return beginAsFirst(state, record, config, 'recovered')
   if (state.kept === undefined) return go(state, startTimer(config))
   return claim(state, { type: 'begin', cause: 'recovered' }, record, event)
@@ -312,6 +374,13 @@ function newHistoryRecord(state: StartingState, event: Event, config: CoreConfig
   return recordOf(newHistory(event), nextEpoch(above, config.self), config)
 }
 
+/** Whether only its permit lets this member continue, and no comparison with the peer's disk. */
+function isUncompared(state: StartingState, config: CoreConfig): boolean {
+  const { stored, peer } = state
+  if (stored?.kind !== 'recovered' || !isPermitted(state, stored, config)) return false
+  return peer?.presence.stored === undefined || compareStored(state, config) !== 'wins'
+}
+
 /** Becomes solo primary, starting from the recovered state or else from `init()`. */
 export function beginAsFirst(
   state: StartingState,
@@ -323,9 +392,15 @@ export function beginAsFirst(
   const stored = state.outdated ?? state.stored
   const override =
     cause === 'forced' || isOverriding(state, config) ? ({ isOverriding: true } as const) : {}
-  const origin: Pick<HistoryStart, 'over' | 'wasLastPrimary' | 'isOverriding'> =
+  const permitted = isUncompared(state, config) && ({ isPermitted: true } as const)
+  const origin: Omit<HistoryStart, 'history' | 'epoch'> =
     stored?.kind === 'recovered'
-      ? { over: 'stored', wasLastPrimary: wasLastPrimary(state, stored, config), ...override }
+      ? {
+          over: 'stored',
+          wasLastPrimary: wasLastPrimary(state, stored, config),
+          ...override,
+          ...permitted,
+        }
       : { over: 'nothing' }
   const next = soloPrimary(state, history, epoch, config)
   return go(

@@ -1,6 +1,6 @@
 /**
  * Forced promotion over HTTP, for a pair that has no primary and will not get one by itself. The
- * named member starts a new history, or keeps its own if the arbiter has lost its record
+ * named member starts a new history, or keeps its own if it was in sync
  * (docs/PROTOCOL.md#23).
  *
  * The member itself refuses if the peer's heartbeats show that it is, or may become, primary.
@@ -9,6 +9,7 @@
 
 import { PairError, reasonOf } from '../../api/errors.js'
 import type { Role } from '../../api/events.js'
+import { judge } from '../../health/verdict.js'
 import type { ClockPort } from '../../ports/clock.js'
 import { elapsed, type MemberId, millis, peerOf } from '../../util/branded.js'
 import {
@@ -34,12 +35,11 @@ interface ForceRequest extends SwitchoverRequest {
   readonly deadlineMs: number
 }
 
-/** Whether forcing would change nothing. A primary whose arbiter lost the record may be stuck. */
-export function isAlreadyPrimary({
-  role,
-  arbiter,
-}: Pick<MemberStatus, 'role' | 'arbiter'>): boolean {
-  return role === 'primary' && arbiter?.isRecordLost !== true
+/** Whether the member is primary and answers calls, so that forcing it has nothing to achieve. */
+export function isAlreadyPrimary(status: Parameters<typeof judge>[0][number]): boolean {
+  const { role, mode, arbiter, peer } = status
+  if (role !== 'primary' || mode === 'waiting' || arbiter?.isRecordLost) return false
+  return judge([status]).state !== 'down' && (mode !== 'paired' || peer?.condition === 'alive')
 }
 
 /** Whether a member that is forced in `role` keeps its history. */
@@ -81,7 +81,7 @@ export async function forceSelf(
   const isEmpty = role === 'starting' && (storage === undefined || storage.state === 'empty')
   const state = isEmpty ? 'empty state' : `a state of ${heldFrames({ counts, storage })} frames`
   const [planned, done] = keepsHistory(role)
-    ? ['rewrite the record and keep its history', 'rewritten the record']
+    ? ['continue alone and keep its history', 'kept its history']
     : [`start a new history from ${state}`, `started a new history from ${state}`]
   const answer = { from: undefined, to }
   if (isDryRun === true) {

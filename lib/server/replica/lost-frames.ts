@@ -49,7 +49,9 @@ export function findLostFrames(own: HeldFrames, primary: FrameLine): LostFrames 
   const isTail = !own.areAccepted && isLastKnown
   // A paired primary accepts only what its standby has, and a cold start keeps the history only then.
   const wasPrimary = nextEpoch(epochOf(last.epoch), own.member) === last.epoch + 2
-  if (isTail && wasPrimary && (isFailover || own.history === primary.history)) return undefined
+  // A disk that was not compared with this one may be an old copy, so the frames become orphans.
+  const wasCompared = own.history === primary.history && since[0]?.cause !== 'override'
+  if (isTail && wasPrimary && (isFailover || wasCompared)) return undefined
   const isChosen = isFailover || since.some(({ cause }) => cause === 'override')
   return { count, needsOperator: !isTail && !isChosen }
 }

@@ -1,12 +1,14 @@
 /**
- * The modelled arbiter: one record with compare-and-swap. It never loses the record.
+ * The modelled arbiter: one record with compare-and-swap.
  *
  * A claim is sent, applied and answered in three separate transitions, and may be applied after its
  * sender has died or stopped. A member may learn the current record at any time, or an earlier one
  * that was still in transit. Any delay stands for an arbiter that is unreachable or restarts.
  */
 
+import { arbiterRecord } from '#lib/core/claims.js'
 import { shouldChangeArbiter } from '#lib/core/roles/new-arbiter.js'
+import type { PairRecord } from '#lib/core/state.js'
 import { intern, memoize } from './intern.js'
 import type { Member } from './member.js'
 import {
@@ -19,7 +21,14 @@ import {
 } from './model.js'
 import { checkSwap } from './properties.js'
 import type { Swap } from './server.js'
-import { type Bounds, type Side, type Stored, storedFor, type World } from './world.js'
+import {
+  type Bounds,
+  isRecordLost,
+  type Side,
+  type Stored,
+  storedFor,
+  type World,
+} from './world.js'
 
 const storedOf = memoize(({ next }: Swap): Stored => intern({ record: next }))
 const granted = memoize(({ next }: Swap) => coreInput({ type: 'granted', claim: next.claim }))
@@ -32,7 +41,36 @@ const kept = memoize(({ record }: Stored) => coreInput({ type: 'kept', kept: rec
 export function arbiterTransitions(model: Model, bounds: Bounds): Transition[] {
   const ends = (bounds.deaths ?? 0) + (bounds.closes ?? 0)
   const orphans = Array.from({ length: ends }, (_, index) => orphan(index))
-  return [...claims(model), ...orphans, ...notifications(model, bounds), adoption(model)]
+  return [
+    ...claims(model),
+    ...orphans,
+    ...notifications(model, bounds),
+    adoption(model),
+    ...repairs(model),
+  ]
+}
+
+function repairs(model: Model): Transition[] {
+  const lost = memoize((newest: PairRecord) =>
+    coreInput({ type: 'record-lost', found: undefined, newest: { claim: 0n, ...newest } }),
+  )
+  return [
+    {
+      name: 'reaches the arbiter again',
+      when: ({ member }) => member.isRunning && member.data.state.outage !== undefined,
+      run: model.applying({ type: 'core', input: { type: 'arbiter-reach', isReachable: true } }),
+    },
+    {
+      name: 'finds the record lost',
+      when: ({ member }, _, world) =>
+        member.role === 'primary' && member.isRunning && isRecordLost(world),
+      run: (side, world) => {
+        const { state } = side.member.data
+        const newest = arbiterRecord(state) ?? state.record
+        if (newest) model.apply(side, world, lost(newest))
+      },
+    },
+  ]
 }
 
 function adoption(model: Model): Transition {
@@ -129,6 +167,7 @@ function orphan(index: number): Transition {
 export function isNews({ member }: Side, world: World): boolean {
   const { knownClaim, data } = member
   const stored = storedFor(member, world)
+  if (data.state.kept === 'lost') return stored.record !== undefined
   return knownClaim === undefined ? data.isReading : knownClaim !== (stored.record?.claim ?? 0n)
 }
 

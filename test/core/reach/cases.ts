@@ -2,8 +2,9 @@
 
 import { type Bounds, type Fault, faults } from './world.js'
 
+const common = faults.filter((fault) => fault !== 'outages' && fault !== 'losses')
 /** Without an arbiter, a partition ends in a split brain by design. */
-const accurate = faults.filter((fault) => fault !== 'partitions')
+const accurate = common.filter((fault) => fault !== 'partitions')
 const arbiter = { hasArbiter: true }
 const established = { isEstablished: true }
 const moving = { ...established, hasNewArbiter: true }
@@ -57,7 +58,7 @@ export const cases: Readonly<Record<string, Bounds>> = Object.fromEntries([
   ...pairsWithArbiter.map((pair) =>
     entry(pair, { ...arbiter, ...established, restartsLate: true }),
   ),
-  ...faults.map((fault) => entry([fault], { ...arbiter, ...established, requests: 3 })),
+  ...common.map((fault) => entry([fault], { ...arbiter, ...established, requests: 3 })),
   ...(['cuts', 'hangs', 'stepDowns'] as const).map((fault) => entry([fault], arbiter)),
   ...[{}, arbiter].flatMap((former) => [
     entry(['closes'], { ...former, ...moving }),

@@ -2,6 +2,7 @@
 
 import type { CoreInput } from '#lib/core/event.js'
 import { millis } from '#lib/util/branded.js'
+import { intern } from './intern.js'
 import { Queue } from './link.js'
 import type { Member } from './member.js'
 import type { Model, Transition } from './model.js'
@@ -9,7 +10,7 @@ import { endings, finding } from './transitions.js'
 import { breakLink, type Side } from './world.js'
 
 export function faultTransitions(model: Model): Transition[] {
-  return [...memberFaults(model), ...cuts, partition(model)]
+  return [...memberFaults(model), ...cuts, partition(model), loss]
 }
 
 function memberFaults(model: Model): Transition[] {
@@ -23,8 +24,8 @@ function memberFaults(model: Model): Transition[] {
     {
       name: 'hangs',
       fault: 'hangs',
-      when: ({ member: { isRunning, role } }) =>
-        isRunning && (role === 'primary' || role === 'standby'),
+      when: ({ member: { isRunning, role, armed } }) =>
+        isRunning && (role === 'primary' || role === 'standby' || armed !== 0),
       run: model.applying({ type: 'hang' }),
     },
     {
@@ -36,8 +37,14 @@ function memberFaults(model: Model): Transition[] {
     {
       name: 'misses an acknowledgement',
       fault: 'stepDowns',
-      when: ({ member }) => member.isRunning && member.isPaired,
+      when: ({ member }) => member.isRunning && member.data.release === 'acknowledged',
       run: posting({ type: 'ack-timeout' }),
+    },
+    {
+      name: 'finds the arbiter unreachable',
+      fault: 'outages',
+      when: ({ member }) => member.isRunning && !member.data.state.outage,
+      run: posting({ type: 'arbiter-reach', isReachable: false }),
     },
     {
       name: 'loses sync',
@@ -52,6 +59,17 @@ function memberFaults(model: Model): Transition[] {
 function isFollowing({ data: { state } }: Member, peer: Member): boolean {
   if (state.role !== 'standby') return state.role === 'loading'
   return state.handover === undefined || peer.role === 'primary'
+}
+
+const loss: Transition = {
+  name: 'the arbiter loses its record',
+  isGlobal: true,
+  fault: 'losses',
+  when: (_a, _b, world) => world.first.record !== undefined,
+  run: (_, world) => {
+    world.first = intern({ record: undefined })
+    world.orphans = undefined
+  },
 }
 
 const cuts: readonly Transition[] = [

@@ -3,10 +3,10 @@
 export type Interned<Value> = Readonly<Value> & { readonly id: number }
 
 /**
- * Fields of the core's state that cannot affect this model: `failures` only sets a delay,
+ * Fields of the core's state that cannot affect this model: `failures` and `inARow` only set delays,
  * `isGiven` only matters for stuck deliveries, and the `reason` of a resync is only reported.
  */
-const ignored: ReadonlySet<string> = new Set(['failures', 'isGiven', 'reason'])
+const ignored: ReadonlySet<string> = new Set(['failures', 'inARow', 'isGiven', 'reason'])
 
 const numbers = new WeakMap<object, number>()
 const numbersByText = new Map<string, number>()

@@ -2,7 +2,7 @@
 
 import type { TimerName } from '#lib/core/event.js'
 import { armedEpoch } from '#lib/core/presence.js'
-import type { Presence, State } from '#lib/core/state.js'
+import type { Permit, Presence, RecoveredState, State } from '#lib/core/state.js'
 import { initialState } from '#lib/core/step.js'
 import { epochOf, type Incarnation, type MemberId } from '#lib/util/branded.js'
 import { type Interned, intern, numberOf } from './intern.js'
@@ -66,6 +66,10 @@ export interface MemberData {
   link: Incarnation | undefined
   /** It has asked for the arbiter's record, and does not know one yet. */
   isReading: boolean
+  /** With storage: the flags of `log`, which is always on the disk. It outlasts the process. */
+  disk: Omit<RecoveredState, 'kind' | 'frames' | 'isComplete'> | undefined
+  /** What the former process has left. A revoked permit is there until its removal is reported. */
+  inherited: Permit | undefined
   arbiter: Arbiter
 }
 
@@ -91,6 +95,18 @@ export interface Member {
   readonly askedToStepDown: number
   /** The claim ID in the arbiter's record as it knows it; 0 for no record. */
   readonly knownClaim: bigint | undefined
+}
+
+/** What outlasts a process. */
+export function remainsOf({
+  self,
+  incarnation,
+  disk,
+  log,
+  state: { permit },
+}: MemberData): MemberData {
+  const inherited = permit && { kind: permit.kind, epoch: permit.epoch }
+  return { ...deadMember(self, incarnation), disk, log: disk ? log : '', inherited }
 }
 
 export function deadMember(self: MemberId, incarnation: Incarnation): MemberData {
@@ -119,6 +135,8 @@ export function deadMember(self: MemberId, incarnation: Incarnation): MemberData
     askedBy: 0,
     link: undefined,
     isReading: false,
+    disk: undefined,
+    inherited: undefined,
     arbiter: 'first',
   }
 }
@@ -135,12 +153,19 @@ export function memberOf(given: MemberData): Member {
   return member
 }
 
-/** A stopped member ignores every input, so only its heartbeats still matter. */
+/** A stopped member only removes its permit, so little but its heartbeats still matters. */
 function stoppedMember(data: MemberData): MemberData {
-  const { self, incarnation, life, presence, seq, heard, arbiter } = data
-  const none = epochOf(0)
-  const state: State = { ...initialState(1n), role: 'stopped', epoch: none, renounced: none }
-  return { ...deadMember(self, incarnation), life, state, presence, seq, heard, arbiter }
+  const { life, presence, seq, heard, arbiter } = data
+  const { permit } = data.state
+  const { epoch, renounced } = (permit && presence) || { epoch: epochOf(0), renounced: epochOf(0) }
+  const state: State = {
+    ...initialState(1n),
+    role: 'stopped',
+    epoch,
+    renounced,
+    ...(permit && { permit }),
+  }
+  return { ...remainsOf(data), life, state, presence, seq, heard, arbiter }
 }
 
 function describe(data: MemberData, id: number): Member {
@@ -148,7 +173,7 @@ function describe(data: MemberData, id: number): Member {
   const { role, kept, peer } = state
   const isLive = life !== 'dead' && role !== 'stopped'
   // A primary's heartbeat thread steps down only while its event loop hangs (docs/PROTOCOL.md#8).
-  const isArmed = life !== 'stalled' && steppedDown === 0 && (role === 'standby' || isHung)
+  const isArmed = life !== 'stalled' && steppedDown === 0 && (role !== 'primary' || isHung)
   return {
     id,
     data,

@@ -22,8 +22,14 @@ export interface Move extends Pick<Transition, 'name' | 'when' | 'run'> {
 
 /** `all` includes the variants, and is indexed by `id`. */
 export function movesOf(bounds: Bounds, decide: typeof step): { basic: Move[]; all: Move[] } {
-  const { hasArbiter = false, onLoss = 'wait', switchovers = 0 } = bounds
-  const model = new Model({ decide, hasArbiter, onLoss, hasSwitchovers: switchovers > 0 })
+  const { hasArbiter = false, onLoss = 'wait', switchovers = 0, permitKind } = bounds
+  const model = new Model({
+    decide,
+    hasArbiter,
+    onLoss,
+    permitKind,
+    hasSwitchovers: switchovers > 0,
+  })
   const usesArbiter = hasArbiter || bounds.hasNewArbiter
   const transitions = [
     ...memberTransitions(model, bounds),

@@ -2,7 +2,7 @@
 
 import type { Member } from './member.js'
 import { type Log, type Swap, Violation } from './server.js'
-import { countOf, storedFor, unitOf, type World } from './world.js'
+import { countOf, isRecordLost, storedFor, unitOf, type World } from './world.js'
 
 /** Checks what must hold in every state. */
 export function checkWorld(world: World): void {
@@ -51,6 +51,7 @@ function isRecorded(member: Member, world: World): boolean {
  * because it commits only what its standby acknowledges, and `commit` checks that.
  */
 function isDeposed(member: Member, world: World): boolean {
+  if (isRecordLost(world)) return member.isPaired
   return (
     member.isPaired && storedFor(member, world).record !== undefined && !isRecorded(member, world)
   )
@@ -58,6 +59,7 @@ function isDeposed(member: Member, world: World): boolean {
 
 /** With an arbiter the record decides, even after a stall. */
 function mayTakeOver(standby: Member, world: World): boolean {
+  if (isRecordLost(world)) return false
   return storedFor(standby, world).record === undefined
     ? !standby.isInDoubt
     : isRecorded(standby, world)
@@ -120,7 +122,7 @@ export function isRecovered(world: World): boolean {
   if (!primary.isPaired || !primary.isRunning || !primary.data.isGateOpen) return false
   const { state } = standby.data
   if (!standby.isRunning || state.role !== 'standby') return false
-  if (state.epoch !== primary.data.primaryEpoch) return false
+  if (state.epoch !== primary.data.primaryEpoch || isRecordLost(world)) return false
   return (
     storedFor(primary, world).record === undefined ||
     (isRecorded(primary, world) && isRecorded(standby, world))
@@ -138,6 +140,7 @@ export function mustRecover(world: World): boolean {
   if (countOf(world, deaths) + countOf(world, closes) === 0) return true
   const a = world.a.member
   const b = world.b.member
+  if (a.data.disk && b.data.disk) return true
   const isEmpty = ({ isLive, role }: Member) => !isLive || role === 'starting'
   return (isEmpty(a) && isEmpty(b)) || mayContinue(a, world) || mayContinue(b, world)
 }

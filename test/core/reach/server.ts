@@ -22,11 +22,11 @@ import { type Interned, intern, numberOf } from './intern.js'
 import type { Packet, Queue } from './link.js'
 import {
   type Arbiter,
-  deadMember,
   type Heartbeat,
   type Member,
   type MemberData,
   memberOf,
+  remainsOf,
 } from './member.js'
 
 /** A safety property does not hold. */
@@ -69,6 +69,7 @@ export interface Setup {
   readonly decide: typeof step
   readonly hasArbiter: boolean
   readonly hasSwitchovers: boolean
+  readonly permitKind: CoreConfig['permitKind']
   readonly onLoss: CoreConfig['onLoss']
 }
 
@@ -90,7 +91,10 @@ export class Reactions {
     for (const reaction of known) {
       if (reaction.readOut === undefined || reaction.readOut === inbound) return reaction
     }
-    const server = new Server(member, inbound, (data, input) => this.#step(data, input))
+    const server = new Server(member, inbound, {
+      step: (data, input) => this.#step(data, input),
+      hasStorage: this.#setup.permitKind === 'claim',
+    })
     const reaction = server.react(stimulus)
     byStimulus?.set(stimulus.id, [...known, reaction])
     return reaction
@@ -120,6 +124,8 @@ function decide(setup: Setup, data: MemberData, input: CoreInput): Transition<St
     ackTimeout: millis(1),
     hasArbiter: setup.hasArbiter || data.arbiter === 'second',
     headStart: millis(0),
+    permitKind: setup.permitKind,
+    hasStorage: setup.permitKind === 'claim',
     onLoss: setup.onLoss,
     onSuspect: 'retry',
     onStuckDeliver: 'retry',
@@ -129,8 +135,12 @@ function decide(setup: Setup, data: MemberData, input: CoreInput): Transition<St
   const run = (entropy: bigint) =>
     setup.decide(state, { ...input, now: instant(0), wall: 0, entropy }, config)
   const first = run(draw)
-  const id = first.effects.map(idOf).findLast((each) => each !== undefined)
-  const transition = id === undefined ? first : run((id << 64n) | (incarnation * 16n))
+  // With storage, only the low 48 bits of a claim's ID are random.
+  const shift = config.hasStorage ? 32n : 64n
+  const id = first.effects
+    .map((effect) => idOf(effect, shift))
+    .findLast((each) => each !== undefined)
+  const transition = id === undefined ? first : run((id << shift) | (incarnation * 16n))
   const broken = brokenInvariant(state, transition.state, config)
   if (broken) throw new Violation(`${self}: ${broken}`)
   return { state: simplify(transition.state, setup), effects: transition.effects }
@@ -147,11 +157,22 @@ function simplify(state: State, { hasSwitchovers }: Setup): State {
  * The epoch, and in the low byte the number of earlier records of that epoch. No two records that
  * the arbiter stores get the same ID. A member reuses one only after its claim has failed for good.
  */
-function idOf(effect: Effect): bigint | undefined {
+function idOf(effect: Effect, shift: bigint): bigint | undefined {
   if (effect.type === 'begin-history') return BigInt(effect.epoch) << 8n
   if (effect.type !== 'claim') return undefined
   const { expected, next } = effect
-  return expected?.epoch === next.epoch ? (expected.claim >> 64n) + 1n : BigInt(next.epoch) << 8n
+  if (expected?.epoch === next.epoch) return BigInt.asUintN(16, expected.claim >> shift) + 1n
+  // A restored record differs from the lost one.
+  return (BigInt(next.epoch) << 8n) + (expected ? 0n : 128n * BigInt(next.inSync.length - 1))
+}
+
+/** Whether the timer does nothing until it is set again. */
+function isIdle(name: TimerName, state: State): boolean {
+  const primary = state.role === 'primary' ? state : undefined
+  if (name === 'step-down') return !primary?.hasAsked
+  if (name === 'hang') return !primary || state.peer?.hungIn === undefined
+  if (name === 'rejoin') return !primary?.dropped
+  return name === 'recovery' || (name === 'permit' && !state.permit)
 }
 
 function drawOf({ incarnation, draws }: MemberData): bigint {
@@ -163,6 +184,7 @@ class Server {
   #data: MemberData
   readonly #inbound: Queue
   readonly #step: (data: MemberData, input: CoreInput) => Transition<State>
+  readonly #hasStorage: boolean
   readonly #outputs: Output[] = []
   #hasReadOut = false
   /** From the `ask-resume` or `hand-over` that is being handled. */
@@ -172,8 +194,12 @@ class Server {
   constructor(
     member: Member,
     inbound: Queue,
-    step: (data: MemberData, input: CoreInput) => Transition<State>,
+    {
+      step,
+      hasStorage,
+    }: { step: (data: MemberData, input: CoreInput) => Transition<State>; hasStorage: boolean },
   ) {
+    this.#hasStorage = hasStorage
     this.#data = { ...member.data }
     this.#inbound = inbound
     this.#step = step
@@ -186,6 +212,7 @@ class Server {
     if (data.timers.includes('steady')) this.#handle({ type: 'timer', name: 'steady' })
     if (data.state.peer?.condition !== 'alive') data.lastHeard = undefined
     if (data.state.kept !== undefined) data.isReading = false
+    data.timers = data.timers.filter((name) => !isIdle(name, data.state))
     const readOut = this.#hasReadOut ? this.#inbound : undefined
     return { member: memberOf(data), outputs: this.#outputs, readOut }
   }
@@ -216,9 +243,11 @@ class Server {
         data.incarnation = incarnationOf(data.incarnation + 1n)
         data.life = 'up'
         data.state = initialState(drawOf(data))
-        return this.#post({ type: 'opened' })
+        this.#post({ type: 'opened', ...(data.inherited && { permit: data.inherited }) })
+        data.inherited = undefined
+        return
       case 'die':
-        this.#data = deadMember(data.self, data.incarnation)
+        this.#data = remainsOf(data)
         return
       case 'stall':
       case 'wake':
@@ -261,9 +290,27 @@ class Server {
     data.steppedDown = 0
     if (steppedDown !== 0) this.#post({ type: 'fenced', epoch: epochOf(steppedDown) })
     const { state, effects } = this.#step(data, input)
-    if (state.role === 'starting' && state.draw !== drawOf(data)) data.draws += 1n
+    if (state.role === 'starting' && BigInt.asUintN(32, state.draw) !== drawOf(data))
+      data.draws += 1n
     data.state = state
     for (const effect of effects) this.#execute(effect)
+    if (this.#hasStorage) this.#updateDisk()
+    if (!effects.some(({ type }) => type === 'recover')) return
+    const end = { frames: data.log.length, isComplete: true }
+    this.#post({
+      type: 'recovered',
+      stored: data.disk ? { kind: 'recovered', ...data.disk, ...end } : { kind: 'empty' },
+    })
+  }
+
+  #updateDisk(): void {
+    const { state, follow, release } = this.#data
+    const { role } = state
+    if (role !== 'primary' && role !== 'standby' && role !== 'loading') return
+    if (role === 'loading' && follow?.epoch !== state.epoch) return
+    const isSolo = role === 'primary' && release === 'all'
+    const accepted = (isSolo || role === 'standby') && ({ areAccepted: true } as const)
+    this.#data.disk = { history: state.history, epoch: state.epoch, isSolo, ...accepted }
   }
 
   #execute(effect: Effect): void {
@@ -295,6 +342,9 @@ class Server {
       case 'withdraw-claim':
         return this.#output({ type: 'withdraw-claim' })
       case 'store-record':
+      case 'store-permit':
+      case 'remove-permit':
+      case 'recover':
       case 'settle':
       case 'stop-input':
       case 'stop':
@@ -309,7 +359,8 @@ class Server {
     switch (effect.type) {
       case 'begin-history':
         if (effect.over === 'nothing') data.log = ''
-        this.#output({ type: 'begin', log: this.#log(0) })
+        // A complete log keeps its history, which `promote` checks.
+        if (effect.over !== 'stored') this.#output({ type: 'begin', log: this.#log(0) })
         return this.#promote(effect.epoch, 'all')
       case 'take-over':
       case 'go-solo':

@@ -74,6 +74,12 @@ function lifeCycle(model: Model, { restartsLate, hasNewArbiter }: Bounds): Trans
       run: model.applying({ type: 'notice-stall' }),
     },
     {
+      name: 'has removed its permit',
+      when: ({ member: { data } }) =>
+        data.life === 'up' && !data.isHung && data.state.permit?.isRevoked === true,
+      run: model.applying({ type: 'core', input: { type: 'permit-removed' } }),
+    },
+    {
       name: 'stops hanging',
       when: ({ member }) => member.data.isHung,
       run: model.applying({ type: 'unhang' }),
@@ -314,6 +320,11 @@ function timers(model: Model, { hasArbiter, hasNewArbiter }: Bounds): Transition
     drain: always,
     hang: always,
     rejoin: always,
+    outage: always,
+    permit: always,
+    // A recovery takes no time here, and a starting member does not hang.
+    recovery: () => false,
+    'step-down': (side) => side.member.isPaired,
   }
   return (Object.keys(mayFire) as TimerName[]).map((name) => ({
     name: `has its timer '${name}' fire`,

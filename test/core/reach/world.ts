@@ -19,6 +19,8 @@ export const faults = [
   'stepDowns',
   'switchovers',
   'partitions',
+  'outages',
+  'losses',
 ] as const
 
 export type Fault = (typeof faults)[number]
@@ -28,6 +30,8 @@ export interface Bounds extends Readonly<Partial<Record<Fault, number>>> {
   readonly hasArbiter?: boolean
   /** A member that restarts uses a second, empty arbiter (docs/PROTOCOL.md#changing-the-arbiter). */
   readonly hasNewArbiter?: boolean
+  /** `claim`: both members have a log with `sync: 'always'`. `consent`: only a folder. */
+  readonly permitKind?: 'claim' | 'consent'
   /** Start from an idle pair in sync, instead of two members that are down. */
   readonly isEstablished?: boolean
   /** A member that has ended restarts only once its peer has finished reacting to that. */
@@ -129,6 +133,12 @@ export function unitOf(fault: Fault): number {
 
 export function countOf(world: World, unit: number): number {
   return (world.faults / unit) & 7
+}
+
+const losses = unitOf('losses')
+
+export function isRecordLost(world: World): boolean {
+  return world.first.record === undefined && countOf(world, losses) > 0
 }
 
 export function breakLink(world: World, contents: 'kept' | 'lost'): void {

@@ -3,8 +3,8 @@
  */
 
 import t from 'tap'
-import { RecordAudit } from '#lib/arbiter/record-audit.js'
-import type { ArbiterNotice, ArbiterRecord } from '#lib/ports/arbiter.js'
+import type { ArbiterRecord } from '#lib/ports/arbiter.js'
+import { RecordAudit } from '#lib/runtime/record-audit.js'
 import { VirtualClock } from '#lib/sim/clock.js'
 import { epochOf } from '#lib/util/branded.js'
 import { recordOf } from '../core/states.js'
@@ -19,31 +19,26 @@ function open() {
   const clock = new VirtualClock()
   const reads: ((answer: number | Error) => void)[] = []
   const results: boolean[] = []
-  const known = { epoch: 5 }
-  let notify: (notice: ArbiterNotice) => void
   const audit = new RecordAudit({
     arbiter: {
       read: () =>
         new Promise((resolve, reject) => {
           reads.push((answer) => (answer instanceof Error ? reject(answer) : resolve(kept(answer))))
         }),
-      watch: (listener) => {
-        notify = listener
-        return () => {}
-      },
     },
     clock,
-    knownEpoch: () => known.epoch,
-    onResult: (isLost) => void results.push(isLost),
+    onResult: (_, lost) => void results.push(lost !== undefined),
   })
-  const show = (epoch: number) => notify({ kind: 'record', record: kept(epoch) })
+  const show = (epoch: number) => audit.onNotice({ kind: 'record', record: kept(epoch) })
+  show(5)
+  results.length = 0
   const reach = () =>
-    notify({ kind: 'reach', isReachable: true, since: clock.now(), error: undefined })
+    audit.onNotice({ kind: 'reach', isReachable: true, since: clock.now(), error: undefined })
   const answer = (given: number | Error) => {
     reads.shift()?.(given)
     return clock.run(clock.now() + 5_000)
   }
-  return { audit, reads, results, known, show, reach, answer }
+  return { audit, reads, results, show, reach, answer }
 }
 
 t.test('a missing or older record is reported once a read confirms it', async (t) => {
@@ -57,11 +52,13 @@ t.test('a missing or older record is reported once a read confirms it', async (t
 })
 
 t.test('a lagging watch, or a read overtaken by a grant, is not a loss', async (t) => {
-  const { results, known, show, answer } = open()
+  const { results, audit, show, answer } = open()
   show(3)
-  known.epoch = 7
   await answer(5)
-  t.strictSame(results, [false])
+  show(3)
+  audit.onRecord(kept(7))
+  await answer(5)
+  t.strictSame(results, [false, false])
 })
 
 t.test('a later notice overrides a pending read', async (t) => {
@@ -86,4 +83,12 @@ t.test('a closed audit does not retry', async (t) => {
   audit.close()
   await answer(new Error('closed'))
   t.equal(reads.length, 0)
+})
+
+t.test('a record that has lost its standby is reported until it is restored', async (t) => {
+  const { audit, results, show, answer } = open()
+  audit.onRecord({ ...recordOf('a', epochOf(5), true), claim: 2n })
+  show(5)
+  for (const epoch of [5, 5, 7]) await answer(epoch)
+  t.strictSame(results, [false, true, true, false])
 })

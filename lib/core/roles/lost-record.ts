@@ -1,0 +1,62 @@
+/**
+ * A primary restores the record that its arbiter has lost (docs/PROTOCOL.md#30).
+ *
+ * The lost record may have made the standby primary. A paired primary therefore first needs a
+ * heartbeat from after the loss, in which the standby is still in sync and has no claim pending.
+ */
+
+import { epochOf } from '../../util/branded.js'
+import { claim, isSuperseded, partnerOf } from '../claims.js'
+import type { Transition } from '../effect.js'
+import type { Event } from '../event.js'
+import type { ArbiterRecord, Claim, CoreConfig, PairRecord, PrimaryState, State } from '../state.js'
+import { nextOwnEpoch, recordOf, stay } from '../transition.js'
+import { pairedRecord } from './pairing.js'
+
+export function onRecordLost(
+  state: State,
+  event: Extract<Event, { type: 'record-lost' }>,
+  config: CoreConfig,
+): Transition<State> {
+  const { found, newest } = event
+  if (state.role !== 'primary' || state.claim !== undefined) return stay(state)
+  if (isSuperseded({ ...state, kept: newest }, config)) return stay(state)
+  if (state.mode === 'paired') {
+    const nonce = state.repair?.nonce ?? Number(BigInt.asUintN(32, event.entropy) | 1n)
+    return stay({ ...state, repair: { nonce, found, epoch: newest.epoch } })
+  }
+  // A new epoch, because the lost record may have named a follower in this one.
+  const highest = epochOf(Math.max(state.highest, newest.epoch))
+  const record = recordOf(state.history, nextOwnEpoch({ ...state, highest }, config), config)
+  return replace(state, { found, record, purpose: { type: 'go-solo' } }, event)
+}
+
+/** Call after every event. */
+export function repairRecord(
+  from: PrimaryState,
+  event: Event,
+  config: CoreConfig,
+): Transition<PrimaryState> {
+  const { repair, ...state } = from
+  if (repair === undefined) return stay(from)
+  if (state.mode !== 'paired' || state.mirror === undefined) return stay(state)
+  if (partnerOf(state)?.repairNonce !== repair.nonce) return stay(from)
+  // A cancelled hand-over leaves a later epoch in the record, and that never decreases.
+  const epoch = epochOf(Math.max(state.epoch, repair.epoch))
+  const record = { ...pairedRecord(state, state.mirror, config), epoch }
+  return replace(state, { ...repair, record, purpose: { type: 'pair', mirror: undefined } }, event)
+}
+
+/** No other claim may be based on `found`, so it does not become the known record. */
+function replace(
+  state: PrimaryState,
+  {
+    found,
+    record,
+    purpose,
+  }: { found: ArbiterRecord | undefined; record: PairRecord; purpose: Claim['purpose'] },
+  event: Event,
+): Transition<PrimaryState> {
+  const next = claim<PrimaryState>({ ...state, kept: found ?? 'nothing' }, purpose, record, event)
+  return { ...next, state: { ...next.state, kept: state.kept } }
+}

@@ -1,0 +1,120 @@
+/**
+ * How two members continue while their arbiter is unreachable (docs/PROTOCOL.md#30).
+ *
+ * A claim proves that the peer has not continued alone. A restarted peer can prove the same from its
+ * disk, and gives its consent in its heartbeats once it can no longer claim by itself.
+ */
+
+import { type Epoch, epochOf } from '../../util/branded.js'
+import { arbiterRecord, isBoundByPermit, isInSync, partnerOf } from '../claims.js'
+import { compareStored } from '../cold-start.js'
+import type { Transition } from '../effect.js'
+import type { Event } from '../event.js'
+import { outageDelay, permitTimer, revokePermit } from '../permits.js'
+import type {
+  CoreConfig,
+  Presence,
+  PrimaryState,
+  StandbyState,
+  StartingState,
+  State,
+} from '../state.js'
+import { chain, go, stay } from '../transition.js'
+import { goSolo, reopen } from './primary.js'
+import { stepDownAndResync } from './standby.js'
+import { decideFromPeer } from './starting.js'
+import { takeOver } from './takeover.js'
+
+export function onArbiterReach(
+  state: State,
+  isReachable: boolean,
+  config: CoreConfig,
+): Transition<State> {
+  const { outage, ...reached } = state
+  if (isReachable === (outage === undefined) || state.role === 'stopped') return stay(state)
+  if (isReachable) return go(reached, { type: 'clear-timer', name: 'outage' })
+  return go(
+    { ...state, outage: 'new' },
+    { type: 'set-timer', name: 'outage', delay: outageDelay(config) },
+  )
+}
+
+export function onOutageLasting(state: State, event: Event, config: CoreConfig): Transition<State> {
+  if (state.outage === undefined) return stay(state)
+  const next: State = { ...state, outage: 'lasting' }
+  return next.role === 'starting' ? decideFromPeer(next, event, config) : stay(next)
+}
+
+/** A permit that cannot be removed would prevent a failover. It lapses with its epoch, so end that. */
+export function onPermitOverdue(state: State, event: Event, config: CoreConfig): Transition<State> {
+  if (!isBoundByPermit(state)) return stay(state)
+  if (!partnerOf(state) || state.outage) return go(state, permitTimer(config))
+  if (state.role === 'standby') return stepDownAndResync(state, 'dropped', event, config)
+  return go({ ...state, hasAsked: true })
+}
+
+/** Call after every event. */
+export function giveConsent(from: StartingState, config: CoreConfig): Transition<State> {
+  const { consent, ...state } = from
+  const epoch = consentEpoch(state, config)
+  if (epoch === consent?.epoch) return stay(from)
+  if (epoch === undefined) return stay(state)
+  // A pending claim, or the permit for one, could make this member primary too.
+  if (state.claim !== undefined)
+    return state.outage ? go(from, { type: 'withdraw-claim' }) : stay(from)
+  if (state.permit?.kind === 'claim') return revokePermit(from, config)
+  return stay({ ...state, consent: { epoch, highest: state.highest } })
+}
+
+/** The peer's epoch, if the peer has everything that this member has or had. */
+function consentEpoch(state: StartingState, config: CoreConfig): Epoch | undefined {
+  const { peer, stored } = state
+  if (!config.hasArbiter || config.isObserver || peer?.condition !== 'alive') return undefined
+  // A solo log lets its member claim at any time.
+  if (stored?.kind === 'recovered' && stored.isSolo) return undefined
+  const { role, mode, epoch } = peer.presence
+  if (role === 'standby' || mode === 'paired')
+    return hasStayedIn(state, peer.presence) ? epoch : undefined
+  // Only the arbiter can tell what an empty or unusable disk has held.
+  const isBehind = stored?.kind === 'recovered' && compareStored(state, config) === 'loses'
+  return isBehind ? epoch : undefined
+}
+
+/** Whether the former process was in the peer's epoch, and has accepted nothing in a later one. */
+function hasStayedIn(state: StartingState, { epoch, history }: Presence): boolean {
+  const { stored, permit } = state
+  const kept = arbiterRecord(state)
+  if (kept !== undefined && kept.epoch > epoch && kept.inSync.length === 1) return false
+  if (permit?.kind === 'consent' && permit.epoch === epoch) return true
+  if (stored?.kind !== 'recovered' || !stored.isComplete || stored.isRestored) return false
+  return stored.epoch === epoch && stored.history === history
+}
+
+/** Call after every event. An arbiter that can decide is preferred: it also recognizes an old disk. */
+export function useConsent(state: State, config: CoreConfig): Transition<State> {
+  const consent = state.peer?.presence.consent
+  if (!isInSync(state) || consent?.epoch !== state.epoch) return stay(state)
+  if (state.outage === undefined && state.kept !== 'lost') return stay(state)
+  return continueUnclaimed(
+    { ...state, highest: epochOf(Math.max(state.highest, consent.highest)) },
+    config,
+  )
+}
+
+/** Whether only the outage blocks this member, and its restarted peer has shown no later epoch. */
+export function awaitsConsent(state: State): state is PrimaryState | StandbyState {
+  const { peer, outage } = state
+  if (!isInSync(state) || outage === undefined || peer?.condition !== 'alive') return false
+  const { role, epoch, claimed, stored, hasClaimPermit } = peer.presence
+  if (role !== 'starting' || stored?.kind === 'recovering') return false
+  return epoch <= state.epoch && claimed === 0 && !hasClaimPermit
+}
+
+/** `recordSolo` tells the arbiter when it is back. */
+export function continueUnclaimed(
+  state: PrimaryState | StandbyState,
+  config: CoreConfig,
+): Transition<State> {
+  if (state.role === 'standby') return takeOver(state, 'process-gone', config)
+  return chain(goSolo(state, config), reopen)
+}
