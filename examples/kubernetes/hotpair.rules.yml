@@ -53,11 +53,23 @@ groups:
         annotations:
           summary: 'Pair {{ $labels.pair }}: member {{ $labels.member }} reported {{ $labels.code }}'
       - alert: HotpairProblem
-        expr: hotpair_problem == 1
+        expr: hotpair_problem{kind!~"heap-high|memory-high"} == 1
         for: 30s
         labels: { severity: ticket }
         annotations:
           summary: 'Pair {{ $labels.pair }}: member {{ $labels.member }} reports {{ $labels.kind }}'
+      # Both members hold the same state, so they run out of memory together.
+      - alert: HotpairMemoryHigh
+        expr: hotpair_problem{kind=~"heap-high|memory-high"} == 1
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: 'Pair {{ $labels.pair }}: member {{ $labels.member }} is running out of memory ({{ $labels.kind }})'
+      - alert: HotpairStallNearLimit
+        expr: hotpair_resource_used{resource="stallMs"} / hotpair_resource_limit > 0.7
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Pair {{ $labels.pair }}: the event loop of member {{ $labels.member }} stalled for most of hangAfterMs'
       - alert: HotpairStateLost
         expr: hotpair_state_lost == 1 unless hotpair_state_lost offset 10m == 1
         labels: { severity: page }

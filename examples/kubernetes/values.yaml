@@ -52,7 +52,8 @@ members:
   volume:
     size: 10Gi
     storageClassName: ''
-  # Compaction needs memory for a second copy of the state. A CPU limit pauses the heartbeats.
+  # Members read their memory limit, and compact with a pause if a second copy of the state does not
+  # fit (docs/MEMORY.md). A CPU limit pauses the heartbeats.
   resources:
     requests:
       cpu: 500m

@@ -217,6 +217,8 @@ const healthy = {
   'hotpair_service_call_errors_total{name="add",pair="x"}': '0+1x120',
   'hotpair_service_calls_total{pair="x"}': '0+10x120',
   'hotpair_service_call_errors_total{pair="x"}': '0+10x120',
+  'hotpair_resource_used{resource="stallMs",pair="x"}': '100+0x120',
+  'hotpair_resource_limit{resource="stallMs",pair="x"}': '1000+0x120',
   // The test's clock begins in 1970.
   'hotpair_certificate_expiry_timestamp_seconds{pair="x",member="a"}': '10000000+0x120',
   'up{job="hotpair",instance="a:7480"}': '1+0x120',
@@ -237,6 +239,8 @@ const alarms: Readonly<Record<string, readonly [series: keyof typeof healthy, va
     '0x100 1x20',
   ],
   HotpairProblem: ['hotpair_problem{kind="clock-offset",pair="x",member="a"}', '1+0x120'],
+  HotpairMemoryHigh: ['hotpair_problem{kind="heap-high",pair="x",member="a"}', '1+0x120'],
+  HotpairStallNearLimit: ['hotpair_resource_used{resource="stallMs",pair="x"}', '800+0x120'],
   HotpairStateLost: ['hotpair_state_lost{pair="x",member="a"}', '_x100 1x20'],
   HotpairBoundNear: ['hotpair_queue_used_ratio{queue="outbox",pair="x",member="a"}', '0.9+0x120'],
   HotpairArbiterGone: ['hotpair_arbiter_reachable{pair="x",member="a"}', '0+0x120'],
