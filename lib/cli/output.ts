@@ -1,6 +1,6 @@
 /** Formats and prints the output of commands. Control characters are always escaped. */
 
-import { isInterfaceAddress } from '../util/net.js'
+import { isInterfaceAddress } from '../member/own-address.js'
 import { printable, printableBlock } from '../util/printable.js'
 
 /** Prints each argument as exactly one line. */

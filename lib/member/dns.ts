@@ -10,8 +10,8 @@ import { NativeError, reasonOf } from '../api/errors.js'
 import { isLoopback } from '../config/addresses.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
-import { type Address, isInterfaceAddress } from '../util/net.js'
-import { type AddressWait, waitForOwnAddress } from './own-address.js'
+import type { Address } from '../util/net.js'
+import { type AddressWait, isInterfaceAddress, waitForOwnAddress } from './own-address.js'
 
 /** An IP version; 0 means either. */
 type Family = 0 | 4 | 6

@@ -2,8 +2,10 @@
 
 import { createSocket } from 'node:dgram'
 import { lookup } from 'node:dns/promises'
+import { networkInterfaces } from 'node:os'
 import { NativeError, reasonOf } from '../api/errors.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
+import { attempt } from '../util/attempt.js'
 import { millis } from '../util/branded.js'
 import { type Address, formatAddress } from '../util/net.js'
 
@@ -46,21 +48,27 @@ export async function waitForOwnAddress(
       const message = `the address ${text} (waited ${addressWaitMs} ms)`
       reject(new NativeError('ERR_HOTPAIR_ADDRESS', message))
     })
-    const attempt = async (): Promise<void> => {
+    const look = async (): Promise<void> => {
       const found = await findLocal(address.host)
       if (ended.signal.aborted) return
       if ('ip' in found) return resolve({ host: found.ip, port: address.port })
       const limit = `${addressWaitMs / 1_000} s`
       if (!problem) onAddressWait?.(`waiting up to ${limit} for ${name}, which ${found.problem}`)
       problem = found.problem
-      retry = clock.setTimer(retryMs, () => void attempt().catch(reject))
+      retry = clock.setTimer(retryMs, () => void look().catch(reject))
     }
-    attempt().catch(reject)
+    look().catch(reject)
   }).finally(() => {
     ended.abort()
     retry?.clear()
     deadline?.clear()
   })
+}
+
+/** False if unknown: listing interfaces needs a free descriptor and AF_NETLINK, which a sandbox may deny. */
+export function isInterfaceAddress(ip: string): boolean {
+  const interfaces = Object.values(attempt(networkInterfaces) ?? {}).flat()
+  return interfaces.some((each) => each?.address === ip)
 }
 
 async function findLocal(host: string): Promise<{ ip: string } | { problem: string }> {

@@ -1,9 +1,7 @@
 /** Addresses and listening sockets, for every server of this package. */
 
 import type { Server } from 'node:net'
-import { networkInterfaces } from 'node:os'
 import { NativeError } from '../api/errors.js'
-import { attempt } from './attempt.js'
 
 export interface Address {
   /** A host name or an IP address. */
@@ -19,12 +17,6 @@ export function formatAddress({ host, port }: Address): string {
 /** Strips the port, and the brackets of an IPv6 address. */
 export function hostOf(authority: string): string {
   return /^\[(.+)\](?::\d+)?$/.exec(authority)?.[1] ?? authority.replace(/:\d+$/, '')
-}
-
-/** False if unknown: listing interfaces needs a free descriptor and AF_NETLINK, which a sandbox may deny. */
-export function isInterfaceAddress(ip: string): boolean {
-  const interfaces = Object.values(attempt(networkInterfaces) ?? {}).flat()
-  return interfaces.some((each) => each?.address === ip)
 }
 
 /** With the actual port where 0 was configured. Undefined unless `server` listens on TCP. */
