@@ -13,7 +13,6 @@
 import type { SwitchoverOutcome } from '../api/events.js'
 import { isPeerJoining } from '../core/last-copy.js'
 import { noEpoch } from '../core/transition.js'
-import { preventedAsPrimary } from '../health/table.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import type { Runtime } from '../runtime/runtime.js'
@@ -260,7 +259,7 @@ export class Handover<State> {
     const { peer, link } = runtime.state
     if (this.isClosing) return stepsDown && link === undefined
     if (link === undefined || peer?.hungIn !== undefined) return true
-    return !this.#isPaired && preventedAsPrimary(server.peerCauses)('calls')
+    return !this.#isPaired && server.peerCauses['storage-blocking'] !== undefined
   }
 
   /** Compares the states while calls are still answered. */
