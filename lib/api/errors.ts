@@ -14,7 +14,7 @@ export const errorCodes = {
   ERR_HOTPAIR_NATIVE: 'the addon cannot be loaded, this is not Node.js, or a system call failed',
   ERR_HOTPAIR_ADDRESS: 'an address cannot be resolved or used on this host',
   ERR_HOTPAIR_ADDRESS_IN_USE: "this member's port or socket is taken",
-  ERR_HOTPAIR_NO_MEMORY: 'allocation failed, or the heap is too full for a transfer to 0.1.0',
+  ERR_HOTPAIR_NO_MEMORY: 'allocation failed, or there is too little memory for a state transfer',
   ERR_HOTPAIR_SHARED_MEMORY: 'shared memory cannot be allocated or mapped',
   ERR_HOTPAIR_FOLDER:
     'the folder is unusable, or its record is damaged, too new or foreign; a running pair goes on',

@@ -28,6 +28,7 @@ export function coreInputsFromServer(
     recovered: (stored) => post({ type: 'recovered', stored }),
     stored: (epoch) => post({ type: 'stored', epoch }),
     diskChanged: () => post({ type: 'disk-changed' }),
+    stateReleased: () => post({ type: 'state-released' }),
     brokerLost: () => post({ type: 'broker-lost' }),
     diskFailed: () => post({ type: 'disk-failed' }),
     drained: () => post({ type: 'drained' }),

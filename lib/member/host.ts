@@ -313,7 +313,7 @@ export class Host<State> {
           region,
           journal: this.journal,
           memory: this.#memory,
-          storage: storageOptionsOf(config, this.incarnation),
+          storage: storageOptionsOf(config, this.incarnation, this.#memory),
           openOutbox: () => openOutbox(outboxCapacity(config.limits.outboxBytes)),
           snapshot: nativeSnapshot,
           clock: systemClock,

@@ -113,6 +113,8 @@ export interface ServerEvents {
   recovered(stored: StoredState): void
   /** A newer state has appeared in the folder of a member that has only recovered so far. */
   diskChanged(): void
+  /** A follower has dropped its state from memory, to make room for the primary's. */
+  stateReleased(): void
   /** `epoch` has reached the disk. */
   stored(epoch: Epoch): void
   /** This primary's disk has blocked input for some time, and the standby's disk works. */

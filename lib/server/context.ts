@@ -11,6 +11,7 @@ import { PacketWriter } from '../wire/packet.js'
 import type { RenumberEntry } from '../wire/storage-entries.js'
 import type { Durability } from './durability.js'
 import type { Replica } from './replica/replica.js'
+import type { Room } from './replica/room.js'
 import type { SoloLog } from './replica/solo-log.js'
 import type { VersionComparison } from './versions/version-comparison.js'
 
@@ -21,6 +22,7 @@ export interface ServerContext<State> {
   readonly replica: Replica<State>
   /** The frames that only this member holds, kept in case they are orphaned. */
   readonly soloLog: SoloLog
+  readonly room: Room
   readonly versions: VersionComparison
   /** The values agreed with the most recent peer, or else the configured ones. */
   readonly agreed: { readonly current: Agreement }

@@ -27,6 +27,8 @@ export interface Durability {
   /** Call on the primary before and after it processes a batch. One of them flushes. */
   beforeBatch(): void
   afterBatch(): void
+  /** Logged frames have taken this long to process, as they would in a replay. */
+  addWork(ms: number): void
   /** The replica has begun an epoch. `match` describes the program of the primary it follows. */
   beginEpoch(as: 'solo' | 'paired' | 'follower', match?: ProgramMatch): void
   /** Whether this member may start alone after a stop. Only a solo primary may set it. */
@@ -57,6 +59,7 @@ export const memoryOnly: Durability = {
   flush() {},
   beforeBatch() {},
   afterBatch() {},
+  addWork() {},
   beginEpoch() {},
   setSolo() {},
   mark() {},

@@ -377,6 +377,7 @@ export class Primary<State> {
     }
     this.flushOutputs()
     const endedAt = this.#options.clock.now()
+    this.#durability.addWork(endedAt - startedAt)
     this.#flowControl.recordBatch(
       frames.length,
       ledger.addedBytes - addedBytes,

@@ -42,6 +42,7 @@ import { type Epoch, type Incarnation, millis } from '../util/branded.js'
 import { supports } from '../wire/capabilities.js'
 import type { Message } from '../wire/message.js'
 import { readMessage } from '../wire/read-message.js'
+import type { TurnMessage } from '../wire/storage-messages.js'
 import { maxNames, type RelayMessage } from '../wire/upgrade-messages.js'
 import { PeerConnection, type ServerContext } from './context.js'
 import { type Durability, memoryOnly } from './durability.js'
@@ -51,6 +52,7 @@ import { Primary } from './primary.js'
 import type { DedupTable } from './replica/dedup.js'
 import type { LoggedFrame } from './replica/frame-log.js'
 import { Replica } from './replica/replica.js'
+import { Room } from './replica/room.js'
 import { SoloLog } from './replica/solo-log.js'
 import { createStateStore, type StateStore } from './replica/state-store.js'
 import { Replicator } from './replicator.js'
@@ -79,6 +81,7 @@ export interface RelayListener {
 /** A member's `storage`, with what only the server needs of it. */
 export interface StoragePort<State> extends Durability, TransferStorage<State> {
   readonly place: StoragePlace
+  readonly turns: { onMessage(message: TurnMessage): void }
   readonly status: StorageStatus
   readonly problems: ProblemMessages
   /** The disk has failed, and no frame can be accepted without it. */
@@ -106,7 +109,10 @@ export interface SpareReplica<State> {
 
 /** What a storage needs of its server. */
 export interface StorageOwner<State>
-  extends Pick<ServerContext<State>, 'options' | 'events' | 'replica' | 'soloLog'> {
+  extends Pick<
+    ServerContext<State>,
+    'options' | 'events' | 'replica' | 'soloLog' | 'room' | 'peer'
+  > {
   /** The frames that are logged but not processed. */
   backlog(): Iterable<LoggedFrame>
   /** The last frame whose results have matched the primary's. Infinite if none was compared. */
@@ -170,6 +176,7 @@ export class Server<State> implements ServerPort {
     }
     const replicaEvents = { fault: events.fault, skipped }
     const replica = new Replica(app, outbox, limits, loop, replicaEvents, stateStore, journal)
+    const room = new Room(replica, options)
     const soloLog = new SoloLog(limits.orphanBytes)
     const versions = new VersionComparison(options.settings ?? {}, !app.state && !!app.migrate)
     const agreed = { current: options.configured }
@@ -183,14 +190,14 @@ export class Server<State> implements ServerPort {
     this.versions = versions
 
     const storage = createStorage?.({
-      ...{ options, events, replica, soloLog },
+      ...{ options, events, replica, soloLog, room, peer: this.peer },
       backlog: () => this.standby.backlog,
       matched: () => this.standby.resultCheck.matched,
       finishBacklog: () => this.standby.finishAfterClose(),
       createSpare: () => this.createSpare(),
       changed: () => this.#onStorageChange(),
     })
-    const parts = { options, events, replica, soloLog, versions, agreed, peer: this.peer }
+    const parts = { options, events, replica, soloLog, room, versions, agreed, peer: this.peer }
     const context = {
       ...parts,
       durability: storage ?? memoryOnly,
@@ -347,6 +354,9 @@ export class Server<State> implements ServerPort {
       case 'durable':
         if (this.isPrimary) this.replicator.onFollowerDurable(message.epoch)
         else this.standby.onPrimaryDurable(message)
+        return true
+      case 'turn':
+        this.storage?.turns.onMessage(message)
         return true
       case 'numbers':
         this.switchover.onNumbers(message)

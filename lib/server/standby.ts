@@ -101,6 +101,9 @@ export class Standby<State> implements StandbyPort {
     this.receiver = new TransferReceiver(context, storage, {
       installed: (installed) => this.#onInstalled(installed),
       failed: () => this.abandonTransfer(),
+      released: () => {
+        this.#discarded = []
+      },
       differed: (difference, frameNo) => {
         this.resultCheck.difference = difference
         this.#reportDifference(frameNo)
@@ -374,10 +377,12 @@ export class Standby<State> implements StandbyPort {
     this.#turnBudget.begin()
     this.#isScheduled = false
     this.#acknowledge()
+    const isLoggedWork = this.#durability.isPersistent && this.#inbound.hasFrameDue
     if (this.#processFrames(this.#turnBudget)) {
       this.#acknowledge()
       if (this.#inbound.hasFrameDue) this.#schedule(true)
     }
+    if (isLoggedWork) this.#durability.addWork(this.#turnBudget.spentMs)
     this.#replica.sources.computeChecksums()
     if (this.resultCheck.isActive) this.#deferred.release(this.#durableFrameNo)
   }

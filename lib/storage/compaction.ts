@@ -1,12 +1,15 @@
 /**
- * Bounds the size of a storage folder: once the log is large enough, a snapshot replaces it. The log
- * continues in a new file meanwhile, so nothing waits for the snapshot to be written.
+ * Bounds the size of a storage folder and the time of its replay: once the log is long enough, a
+ * snapshot replaces it. The log continues in a new file meanwhile, so nothing waits for the snapshot
+ * to be written.
  */
 
 import { isPairError, PairError, reasonOf } from '../api/errors.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { SnapshotJob, StorageOptions, StoragePlace } from '../ports/storage.js'
 import type { Replica } from '../server/replica/replica.js'
+import type { Room } from '../server/replica/room.js'
+import type { CompactionTurns } from './compaction-turns.js'
 import { StorageFolder, sizeOf } from './folder.js'
 import type { StorageLog } from './log.js'
 import { type StateRecorder, StateVerifier } from './logged-states.js'
@@ -28,11 +31,34 @@ const maxReplayOvergrowth = 8
 /** How many times the usual amount of old logs is kept for a transfer that is still reading them. */
 const keptForReaders = 4
 
+/** The handlers' time that makes a compaction due. A larger `compactBytes` raises it in proportion. */
+const maxWorkMs = 10_000
+const maxWorkAtBytes = 64 * 1_048_576
+/** A low estimate of how fast files are loaded. */
+const bytesPerMs = 10_000
+/** A replay is given up after this, plus a multiple of its expected time, as it has a low priority. */
+const minDeadlineMs = 60_000
+const deadlineFactor = 20
+const noRoomRetryMs = 30_000
+
 const tooSlow = 'it hangs, or is slower than the log grows'
+const tooLarge = 'it was stopped near the memory limit'
+
+/** By another process, or on the event loop. */
+type Way = 'replay' | 'snapshot'
+
+interface Attempt {
+  readonly abort: AbortController
+  way: Way
+  /** Set while the other process runs. */
+  deadline?: number | undefined
+}
 
 type CompactionOptions = StorageOptions & {
   readonly clock: ClockPort
   readonly states: StateRecorder
+  readonly room: Room
+  readonly turns: CompactionTurns
 }
 
 export class Compaction {
@@ -44,14 +70,18 @@ export class Compaction {
   writes = 0
   /** The transfers that are reading the logs. */
   readers = 0
+  /** How long the frames since the snapshot took to process, and so would take to replay. */
+  workMs = 0
   readonly #folder: StorageFolder
   readonly #log: StorageLog
   readonly #options: CompactionOptions
   /** Returns undefined while the replica and the log do not match. May throw. */
   readonly #capture: () => StateSnapshot | undefined
-  #running: { readonly done: Promise<void>; readonly abort: AbortController } | undefined
-  /** After a failure, the size of the log at which to try again. */
-  #retryAtBytes = 0
+  #running: { readonly done: Promise<void>; readonly attempt: Attempt } | undefined
+  /** After a failure, the length of the log at which to try again. */
+  #retryAt = { bytes: 0, workMs: 0 }
+  /** Set if the last attempt found no room. */
+  #postponedUntil: number | undefined
   #hasReplayFailed = false
   /** The files do not lead to the live state, so a snapshot of that is due at once. */
   #isUrgent = false
@@ -69,44 +99,83 @@ export class Compaction {
     this.#capture = capture
   }
 
+  /** A shorter log would not repay the cost of a snapshot. */
+  get #minBytes(): number {
+    return (this.#usesReplay ? growthByReplay : growthInline) * (this.#folder.snapshot?.bytes ?? 0)
+  }
+
   get #limitBytes(): number {
-    const growth = this.#usesReplay ? growthByReplay : growthInline
-    return Math.max(this.#options.compactBytes, growth * (this.#folder.snapshot?.bytes ?? 0))
+    return Math.max(this.#options.compactBytes, this.#minBytes)
+  }
+
+  get #limitMs(): number {
+    const scale = Math.max(1, this.#options.compactBytes / maxWorkAtBytes)
+    return Math.max(scale * maxWorkMs, this.#minBytes / bytesPerMs)
+  }
+
+  get #expectedMs(): number {
+    const { chain, snapshot } = this.#folder
+    return this.workMs + (sizeOf(chain) + (snapshot?.bytes ?? 0)) / bytesPerMs
   }
 
   get #usesReplay(): boolean {
     return this.#options.buildSnapshot !== undefined && !this.#hasReplayFailed
   }
 
-  /** Starts a compaction if one is due. Call it between frames. */
+  /** Starts a compaction if one is due, and watches a running one. Call it between frames. */
   check(): void {
+    const { turns } = this.#options
     const logBytes = sizeOf(this.#folder.chain)
-    if (this.#usesReplay && logBytes > maxReplayOvergrowth * this.#limitBytes) {
-      this.#running?.abort.abort(tooSlow)
-    }
-    if (this.#running || !this.#log.hasWritten || this.#log.failure !== undefined) return
-    const overgrowth = this.#options.clock.now() < this.#restUntil ? maxOvergrowth : 1
-    const dueBytes = Math.max(overgrowth * this.#limitBytes, this.#retryAtBytes)
-    if (logBytes >= dueBytes || this.#isUrgent) void this.run(this.#usesReplay)
+    if (this.#running) return this.#watch(this.#running.attempt, logBytes)
+    const load = Math.max(logBytes / this.#limitBytes, this.workMs / this.#limitMs)
+    if (!this.#isDue(load, logBytes)) turns.endWait()
+    else if (this.#isUrgent || turns.mayBegin(load, this.#expectedMs)) return void this.#run(false)
+    turns.grant()
   }
 
-  /** Never rejects. */
-  run(byReplay: boolean): Promise<void> {
-    const abort = new AbortController()
-    const done = this.#compact(byReplay, abort.signal)
+  #isDue(load: number, logBytes: number): boolean {
+    const now = this.#options.clock.now()
+    if (!this.#log.hasWritten || this.#log.failure !== undefined) return false
+    if (this.#postponedUntil !== undefined) return now >= this.#postponedUntil
+    const mayRetry = logBytes >= this.#retryAt.bytes || this.workMs >= this.#retryAt.workMs
+    return this.#isUrgent || (mayRetry && load >= (now < this.#restUntil ? maxOvergrowth : 1))
+  }
+
+  #watch({ way, abort, deadline }: Attempt, logBytes: number): void {
+    const { clock, room } = this.#options
+    if (way === 'replay' && logBytes > maxReplayOvergrowth * this.#limitBytes) abort.abort(tooSlow)
+    if (deadline === undefined) return
+    if (clock.now() > deadline) abort.abort(tooSlow)
+    if (room.isExhausted) abort.abort(tooLarge)
+  }
+
+  /** Writes the live state of a closing member, whatever the room. Never rejects. */
+  runLast(): Promise<void> {
+    this.#options.room.prepareSnapshot(Infinity)
+    return this.#run(true)
+  }
+
+  #run(isLast: boolean): Promise<void> {
+    const attempt: Attempt = { abort: new AbortController(), way: 'snapshot' }
+    this.#options.turns.endWait()
+    this.#postponedUntil = undefined
+    const done = (isLast ? this.#compact(attempt) : this.#compactIfRoom(attempt))
       .catch((error: unknown) => {
-        const { aborted, reason = error } = abort.signal
-        if (aborted && reason !== tooSlow) return
-        this.failure = `${byReplay ? 'the replay' : 'the snapshot'} failed: ${reasonOf(reason)}`
+        const { aborted, reason = error } = attempt.abort.signal
+        if (aborted && reason !== tooSlow && reason !== tooLarge) return
+        this.failure = `the ${attempt.way} failed: ${reasonOf(reason)}`
         // The log must not grow without limit, so the next attempt accepts the pause.
-        this.#hasReplayFailed = byReplay
+        this.#hasReplayFailed = attempt.way === 'replay'
         this.#isUrgent = hasReplayDiffered(reason)
-        this.#retryAtBytes = sizeOf(this.#folder.chain) + this.#limitBytes / 4
+        this.#retryAt = {
+          bytes: sizeOf(this.#folder.chain) + this.#limitBytes / 4,
+          workMs: this.workMs + this.#limitMs / 4,
+        }
       })
       .finally(() => {
         this.#running = undefined
       })
-    this.#running = { done, abort }
+    this.#running = { done, attempt }
     return done
   }
 
@@ -114,7 +183,7 @@ export class Compaction {
     return this.#usesReplay
   }
 
-  /** Builds a snapshot of a point after this call, without a pause. `act` may reject to prevent that. */
+  /** Builds a snapshot of a point after this call, if there is room. `act` may reject to prevent that. */
   async refresh(act: (start: () => Promise<void> | undefined) => Promise<unknown>): Promise<void> {
     let count: number | undefined
     while (count === undefined) {
@@ -122,19 +191,37 @@ export class Compaction {
       await act(() => {
         if (this.#running) return undefined
         count = this.count
-        return this.run(true)
+        return this.#run(false)
       })
     }
-    if (this.count === count) throw new Error(this.failure ?? 'its compaction was cancelled')
+    if (this.count === count && this.#postponedUntil === undefined)
+      throw new Error(this.failure ?? 'its compaction was cancelled')
   }
 
   /** Call when the state is replaced or the member closes. Resolves once nothing is running. */
   async cancel(): Promise<void> {
-    this.#running?.abort.abort()
+    this.#running?.attempt.abort.abort()
     await this.#running?.done
   }
 
-  async #compact(byReplay: boolean, signal: AbortSignal): Promise<void> {
+  async #compactIfRoom(attempt: Attempt): Promise<void> {
+    const { room, clock } = this.#options
+    const { signal } = attempt.abort
+    const storedBytes = this.#folder.snapshot?.bytes ?? 0
+    const isAmple = this.#usesReplay
+      ? room.fitsReplay(Infinity, storedBytes)
+      : room.fitsSnapshot(Infinity)
+    const scannedBytes = isAmple ? Infinity : await room.scan(signal)
+    signal.throwIfAborted()
+    if (this.#usesReplay && room.fitsReplay(scannedBytes, storedBytes)) attempt.way = 'replay'
+    const lack = attempt.way === 'replay' ? undefined : room.prepareSnapshot(scannedBytes)
+    if (lack === undefined) return this.#compact(attempt)
+    this.failure = lack.message
+    this.#postponedUntil = clock.now() + noRoomRetryMs
+  }
+
+  async #compact(attempt: Attempt): Promise<void> {
+    const [byReplay, { signal }, { workMs }] = [attempt.way === 'replay', attempt.abort, this]
     const { place } = this.#folder
     const { clock } = this.#options
     const startedAt = clock.now()
@@ -155,14 +242,16 @@ export class Compaction {
     }
     await this.#folder.addSnapshot(start.no, async (path) => {
       signal.throwIfAborted()
-      if (snapshot) await writeSnapshotFile(place, path, blocksOf(place, snapshot), { onProgress })
-      else
-        await this.#options.buildSnapshot?.({ no: start.no, path, slices, endNo: end.no }, signal)
+      if (snapshot) return writeSnapshotFile(place, path, blocksOf(place, snapshot), { onProgress })
+      attempt.deadline = clock.now() + minDeadlineMs + deadlineFactor * this.#expectedMs
+      await this.#options.buildSnapshot?.({ no: start.no, path, slices, endNo: end.no }, signal)
+      attempt.deadline = undefined
     })
+    this.workMs = Math.max(0, this.workMs - workMs)
     if (!signal.aborted)
       await this.#folder.prune((this.readers > 0 ? keptForReaders : 1) * this.#limitBytes)
     this.count += 1
-    this.#retryAtBytes = 0
+    this.#retryAt = { bytes: 0, workMs: 0 }
     this.#isUrgent = false
     // A failed replay stays reported until one succeeds.
     if (!this.#hasReplayFailed) this.failure = undefined

@@ -3,7 +3,7 @@
  * serializes its own (docs/PROTOCOL.md#26).
  *
  * That snapshot is old, perhaps older than the follower's state. The follower therefore builds a
- * second replica, and keeps its own state and files until that one has caught up. If only the end of
+ * second replica, and keeps its own files until that one has caught up. If only the end of
  * its log differs from the primary's, the second replica starts from its own files, without that end.
  */
 
@@ -126,12 +126,15 @@ export class FileReceiver<State> implements IncomingFiles<State> {
     return false
   }
 
-  push(bytes: Uint8Array): void {
+  push(bytes: Uint8Array, beforeSnapshot: (snapshotBytes: number) => void): void {
     const [blocks, player] = [this.#blocks, this.#player]
     blocks.push(new Uint8Array(bytes))
     this.#inOneBlock(() => {
       for (let block = blocks.next(); block; block = blocks.next()) {
-        for (const entry of block.entries) this.#apply(entry)
+        for (const entry of block.entries) {
+          this.#apply(entry)
+          if (entry.type === 'begin') beforeSnapshot(entry.snapshotBytes)
+        }
       }
     })
     if (blocks.isDamaged) throw rejected('it is damaged')

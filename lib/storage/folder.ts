@@ -226,6 +226,11 @@ export class StorageFolder {
     segment.bytes = end
   }
 
+  /** Forgets what an earlier recovery has found. */
+  beginRecovery(): void {
+    this.#tail = undefined
+  }
+
   /** Call with each block that a recovery takes from `read`, so that the next log can continue it. */
   onRecovered(block: FileBlock): void {
     const last = this.segments.at(-1)

@@ -12,6 +12,7 @@ import { bodyOf, EntryBuffer, type LogFile } from '../files/log-file.js'
 import { waitForDisk } from '../files/timeout.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { StorageOptions } from '../ports/storage.js'
+import { millis } from '../util/branded.js'
 import type { LoggedFrame } from '../wire/message.js'
 import {
   type LogFlags,
@@ -31,6 +32,8 @@ const retryTicks = 5
 const probeTicks = 50
 /** So much is written without waiting for a tick, which keeps each write's checksums short. */
 const earlyWriteBytes = 1_048_576
+
+const stopPollMs = millis(10)
 
 const nowhere: LogPosition = { epoch: 0, frameEpoch: 0, frames: 0 }
 
@@ -149,6 +152,19 @@ export class StorageLog {
     this.resume(nowhere)
     this.hasGap = false
     this.#error = undefined
+  }
+
+  /** As `reset`, for a log that may have been written to. What is unwritten is dropped. */
+  async stop(): Promise<void> {
+    this.openGap('its files are being read again')
+    while (this.#isWriting) {
+      await new Promise<void>((resolve) => this.#clock.setTimer(stopPollMs, resolve))
+      if (this.#isAbandoned) return
+    }
+    await this.#closeFile()
+    this.#isFlushWanted = false
+    this.retryNow()
+    this.reset()
   }
 
   /** Continues the recovered log. */

@@ -47,6 +47,8 @@ export class Recovery<State> {
   flags: LogFlags = noFlags
   /** Part of the log was given up. */
   isSalvaged = false
+  /** How long the frames took to replay. */
+  workMs = 0
   readonly #folder: StorageFolder
   readonly #replica: Replica<State>
   readonly #player: LogPlayer<State>
@@ -108,6 +110,7 @@ export class Recovery<State> {
   /** The replica is not touched afterwards. */
   cancel(): void {
     this.#isCancelled = true
+    this.#states = undefined
   }
 
   async #block(error: PairError, isSalvageable: boolean): Promise<void> {
@@ -128,9 +131,11 @@ export class Recovery<State> {
       }
       if (this.#isCancelled) return
       this.#folder.onRecovered(block)
+      const [startedAt, frames] = [clock.now(), this.#frames]
       await this.#play(block).catch((error: unknown) => {
         throw placed(error, block)
       })
+      if (this.#frames > frames) this.workMs += clock.now() - startedAt
       this.#readBytes += blockHeaderBytes + block.body.length
     }
   }

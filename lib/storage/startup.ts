@@ -1,6 +1,7 @@
 /**
  * A member's storage until it becomes primary or follows one: runs the `Recovery` and tells the core
- * what the disk holds. It starts over if an operator puts a newer state into the folder meanwhile.
+ * what the disk holds. It starts over if an operator puts a newer state into the folder meanwhile,
+ * or if the member has released its state for a transfer and then lost the primary.
  */
 
 import { PairError } from '../api/errors.js'
@@ -98,6 +99,37 @@ export class Startup<State> {
     this.blocked = undefined
   }
 
+  /** A blocked recovery cannot continue, but still knows the end of the files. */
+  onReleased(): void {
+    this.#recovery?.cancel()
+  }
+
+  /** Reads the files as a restarted process would, once `stopLogging` has resolved. */
+  async recoverReleased(stopLogging: () => Promise<void>): Promise<void> {
+    const { context, folder, flags } = this.#parts
+    this.cancel()
+    this.hasRecovered = false
+    this.#isReopening = true
+    await stopLogging()
+    const isChanged = (folder.hasLoss || folder.isEmpty) && !flags.isClosing
+    // A folder that cannot be opened is unusable, and not empty.
+    const isEmpty = isChanged && (await this.#reopen()) && folder.isEmpty
+    context.options.clock.defer(() => {
+      this.#isReopening = false
+      if (flags.isClosing) return
+      context.replica.clearPosition()
+      if (isEmpty) this.#report()
+      else this.#start()
+    })
+  }
+
+  #reopen(): Promise<boolean> {
+    return this.#parts.folder.reopen().then(
+      () => true,
+      () => false,
+    )
+  }
+
   #start(): void {
     const { context, options, folder } = this.#parts
     const { clock, region } = context.options
@@ -110,6 +142,7 @@ export class Startup<State> {
       onBlocked: (error, isSalvageable) => this.#block(error, isSalvageable),
     })
     this.#recovery = recovery
+    folder.beginRecovery()
     void recovery.run().then((isDone) => {
       if (isDone) clock.defer(() => this.#onRecovered(recovery, player))
     })
@@ -205,14 +238,11 @@ export class Startup<State> {
 
   /** If the new files cannot be opened, the member keeps the state that it has. */
   async #recoverAgain(): Promise<void> {
-    const { context, folder, log, flags } = this.#parts
+    const { context, log, flags } = this.#parts
     const { clock, region } = context.options
     this.#newerBytes = undefined
     this.#isReopening = true
-    const isOpen = await folder.reopen().then(
-      () => true,
-      () => false,
-    )
+    const isOpen = await this.#reopen()
     clock.defer(() => {
       this.#isReopening = false
       if (flags.isClosing) return

@@ -29,6 +29,7 @@ import { codeKey } from '../wire/settings.js'
 import type { LogPosition, RenumberEntry, SentMark } from '../wire/storage-entries.js'
 import type { BeginFilesMessage, PositionMessage } from '../wire/storage-messages.js'
 import { Compaction } from './compaction.js'
+import { CompactionTurns } from './compaction-turns.js'
 import { FileReceiver, fileSender, type ReceivedFiles } from './file-transfer.js'
 import { Flags } from './flags.js'
 import { StorageFolder } from './folder.js'
@@ -57,6 +58,7 @@ export class Storage<State> implements StoragePort<State> {
   readonly isPersistent = true
   readonly folder: StorageFolder
   readonly log: StorageLog
+  readonly turns: CompactionTurns
   readonly #options: StorageOptions
   readonly #server: ServerOptions<State>
   readonly #events: ServerEvents
@@ -125,9 +127,9 @@ export class Storage<State> implements StoragePort<State> {
       append: (bytes) => log.append({ type: 'part', bytes }),
     })
     this.#states = states
-    this.#compaction = new Compaction(folder, log, { ...options, clock, states }, () =>
-      this.#capture(),
-    )
+    this.turns = new CompactionTurns(options.head.member, owner.peer, clock)
+    const parts = { ...options, clock, states, room: owner.room, turns: this.turns }
+    this.#compaction = new Compaction(folder, log, parts, () => this.#capture())
     this.#startup = new Startup({
       ...{ context: owner, options, folder, log, flags },
       isLogging: () => this.#timer !== undefined,
@@ -157,7 +159,18 @@ export class Storage<State> implements StoragePort<State> {
   }
 
   recover(isSalvaging: boolean): void {
-    this.#startup.recover(isSalvaging)
+    if (this.#replica.isReleased) void this.#startup.recoverReleased(() => this.#stopLogging())
+    else this.#startup.recover(isSalvaging)
+  }
+
+  async #stopLogging(): Promise<void> {
+    await this.#compaction.cancel()
+    if (this.#timer) await this.log.checkpoint()
+    if (this.#flags.isClosing) return
+    this.#timer?.clear()
+    this.#timer = undefined
+    this.#results.clear()
+    await this.log.stop()
   }
 
   #onRecovered(recovery: Recovery<State>, player: LogPlayer<State>): void {
@@ -166,6 +179,7 @@ export class Storage<State> implements StoragePort<State> {
     this.#forgetDeliveries()
     if (!this.#isAltered) this.#unloggedResults = player.results.unverified
     this.#snapshotFrames = this.#replica.frames - recovery.progress.frames
+    this.#compaction.workMs = recovery.workMs
     this.#recoveredMatches = player.results.matchedFrames
   }
 
@@ -184,9 +198,9 @@ export class Storage<State> implements StoragePort<State> {
   // State transfers
 
   get held(): HeldFrames | undefined {
-    const { current, epochHistory } = this.#replica
+    const { heldHistory: history, epochHistory } = this.#replica
     const { epochs } = epochHistory
-    const own = { member: this.#options.head.member, history: current && this.#replica.history }
+    const own = { member: this.#options.head.member, history }
     const mark = this.#startup.blocked?.mark
     if (mark) {
       const { frameEpoch: epoch, frames, isSolo, areAccepted = false } = mark
@@ -194,7 +208,7 @@ export class Storage<State> implements StoragePort<State> {
       const end = { epochs: [...epochs, ...unread], frames, isUnread: true }
       return { ...own, ...end, areAccepted: isSolo || areAccepted }
     }
-    if (current === undefined) return undefined
+    if (history === undefined) return undefined
     const committed = this.#committedFrames
     const frames = committed ?? Math.max(epochHistory.frames, this.log.frames)
     const { isSolo, areAccepted = false } = this.#flags.current
@@ -284,6 +298,17 @@ export class Storage<State> implements StoragePort<State> {
     this.#logRecoveredResults()
     this.setSolo(false)
     return receiver
+  }
+
+  prepareRelease(): void {
+    const { failure } = this.log
+    if (failure !== undefined) {
+      const text = `there is no memory for a second state, and the disk cannot keep the first: ${failure}`
+      throw new PairError('ERR_HOTPAIR_NO_MEMORY', text)
+    }
+    void this.#compaction.cancel()
+    this.#states.cancel()
+    this.#startup.onReleased()
   }
 
   replaceLog(): void {
@@ -382,6 +407,10 @@ export class Storage<State> implements StoragePort<State> {
     if (!this.#awaitsProof) this.flush()
   }
 
+  addWork(ms: number): void {
+    this.#compaction.workMs += ms
+  }
+
   #logState(isCallWaiting: boolean): void {
     if (!this.#isService || this.#flags.isClosing) return
     if (this.#replica.frames > this.#snapshotFrames) this.#states.log({ isCallWaiting })
@@ -444,6 +473,7 @@ export class Storage<State> implements StoragePort<State> {
   #rebase(received?: Uint8Array | ReceivedFiles): void {
     const { epoch, frameEpoch, frames } = this.#replica
     void this.#compaction.cancel()
+    this.#compaction.workMs = 0
     this.#isAltered = false
     this.#snapshotFrames = frames
     this.#unloggedResults = []
@@ -476,6 +506,7 @@ export class Storage<State> implements StoragePort<State> {
       const position = replica.formerFrames + frame.frameNo
       return { ...frame, type: 'input', position, isMixed: this.#isMixed } as const
     })
+    if (replica.isReleased) return undefined
     if (this.#isAltered || replica.frames + after.length !== this.log.frames) return undefined
     return { ...captureSnapshot(replica, this.#server.region?.buffer), after }
   }
@@ -506,7 +537,7 @@ export class Storage<State> implements StoragePort<State> {
       this.#logState(false)
       this.#results.flush()
       this.log.tick()
-      if (this.#flags.isClosing) return
+      if (this.#flags.isClosing || this.#replica.isReleased) return
       if (this.log.hasGap) this.#tryToCloseGap()
       else this.#compaction.check()
     })
@@ -595,7 +626,7 @@ export class Storage<State> implements StoragePort<State> {
   get #state(): StorageStatus['state'] {
     if (this.#startup.blocked) return 'unusable'
     if (!this.#startup.hasRecovered && !this.folder.isEmpty) return 'recovering'
-    if (this.#replica.current === undefined) return 'empty'
+    if (this.#replica.heldHistory === undefined) return 'empty'
     return this.log.failure === undefined ? 'ok' : 'failing'
   }
 
@@ -663,7 +694,7 @@ export class Storage<State> implements StoragePort<State> {
     if ((await this.log.checkpoint()) === undefined) return
     // Only now, because a frame may crash the process.
     if (isClean) this.#owner.finishBacklog()
-    if (isClean && this.log.frames > this.#snapshotFrames) await this.#compaction.run(false)
+    if (isClean && this.log.frames > this.#snapshotFrames) await this.#compaction.runLast()
     this.#logMatchedFrames()
     await this.log.checkpoint()
   }

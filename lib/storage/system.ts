@@ -5,10 +5,12 @@ import { fileURLToPath } from 'node:url'
 import { PairError, reasonOf } from '../api/errors.js'
 import type { Config } from '../config/index.js'
 import { systemDisk } from '../files/disk.js'
+import type { SystemMemory } from '../memory/system.js'
 import { loadBinding } from '../native/load.js'
+import type { Timer } from '../ports/clock.js'
 import type { SnapshotJob, StorageOptions, StoragePlace } from '../ports/storage.js'
 import { systemClock } from '../runtime/clock.js'
-import type { Incarnation } from '../util/branded.js'
+import { type Incarnation, millis } from '../util/branded.js'
 import { type CodeOrigin, codeOriginOf } from './code-changes.js'
 import { replayDiffers } from './compaction.js'
 import { SystemStorageLock } from './lock.js'
@@ -20,6 +22,9 @@ const maxSegmentBytes = 8 * MiB
 
 /** Serializing this much pauses the primary for a few milliseconds. */
 const inlineStateBytes = MiB / 4
+
+/** A process that waits for a dead disk outlives SIGKILL. */
+const killWaitMs = millis(2_000)
 
 /** What the compaction process is told (`storage/compaction-process.ts`). */
 export interface CompactionJob extends SnapshotJob, Pick<StoragePlace, 'folder' | 'head'> {
@@ -41,6 +46,7 @@ export interface FolderLock {
 export function storageOptionsOf<State>(
   config: Config<State>,
   incarnation: Incarnation,
+  memory?: SystemMemory,
 ): StorageOptions | undefined {
   const { storage, pair, member, settings, limits, trap } = config
   if (storage === undefined) return undefined
@@ -62,7 +68,8 @@ export function storageOptionsOf<State>(
     maxQueuedBytes: Math.max(64 * MiB, limits.unacknowledgedBytes) + 2 * limits.inputBytes,
     inlineStateBytes,
     buildSnapshot:
-      code && ((job, signal) => compact({ ...job, folder, head, code, limits, trap }, signal)),
+      code &&
+      ((job, signal) => compact({ ...job, folder, head, code, limits, trap }, signal, memory)),
   }
 }
 
@@ -89,8 +96,8 @@ function isInherited(flag: string, index: number, flags: readonly string[]): boo
   return !isScript && !/^(-e$|-p$|--(inspect|watch|eval|print|input-type|test))/.test(flag)
 }
 
-/** A process rather than a thread, so that running out of memory cannot take the member along. */
-function compact(job: CompactionJob, signal: AbortSignal): Promise<void> {
+/** A process rather than a thread, so that a full heap cannot take the member along. */
+function compact(job: CompactionJob, signal: AbortSignal, memory?: SystemMemory): Promise<void> {
   return new Promise((resolve, reject) => {
     const program = fileURLToPath(new URL('./compaction-process.js', import.meta.url))
     const child = fork(program, {
@@ -103,12 +110,18 @@ function compact(job: CompactionJob, signal: AbortSignal): Promise<void> {
       signal,
       killSignal: 'SIGKILL',
     })
+    memory?.addChild(child)
+    let giveUp: Timer | undefined
     let result: CompactionResult | undefined
     child.on('message', (message: CompactionResult) => {
       result = message
     })
-    child.on('error', (error) => child.pid === undefined && reject(error))
+    child.on('error', (error) => {
+      if (child.pid === undefined) reject(error)
+      else if (signal.aborted) giveUp ??= systemClock.setTimer(killWaitMs, () => reject(error))
+    })
     child.on('close', (code, killedBy) => {
+      giveUp?.clear()
       const ending = `its process ended with ${killedBy ?? `exit code ${code}`}`
       const { failure, hasDiffered }: CompactionResult = result ?? { failure: ending }
       if (failure === undefined) resolve()

@@ -17,6 +17,7 @@ const firstVersions = {
   /** Results and states are compared by value, and verified before a handover. */
   verification: 4,
   announcements: 4,
+  compactionTurns: 4,
 } as const
 
 export type Capability = keyof typeof firstVersions

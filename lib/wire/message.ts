@@ -21,7 +21,7 @@ import {
 } from './verification.js'
 
 /**
- * Type bytes, from `firstLinkType` on; `storage-messages.ts` has 36 to 40, 46 and 47, and `upgrade-messages.ts`
+ * Type bytes, from `firstLinkType` on; `storage-messages.ts` has 36 to 40, 46, 47 and 52, and `upgrade-messages.ts`
  * 41 to 45. Append only: a number never changes its meaning.
  */
 export const messageType = {

@@ -1,4 +1,4 @@
-/** The data link's messages about `storage` (docs/PROTOCOL.md#26). All need protocol version 2, and those about files version 3. */
+/** The data link's messages about `storage` (docs/PROTOCOL.md#26). All need protocol version 2, those about files 3, and `turn` 4. */
 
 import { type Epoch, epochOf, type HistoryId } from '../util/branded.js'
 import type { BodyReader } from './body.js'
@@ -13,6 +13,7 @@ const messageType = {
   'end-log': 40,
   'begin-files': 46,
   files: 47,
+  turn: 52,
 } as const
 
 /**
@@ -61,6 +62,13 @@ export interface BeginFilesMessage {
   }[]
 }
 
+/** Asks the peer for the turn to compact, or grants its request. */
+export interface TurnMessage {
+  readonly type: 'turn'
+  readonly ask: number
+  readonly isGrant: boolean
+}
+
 export type StorageMessage =
   /**
    * From a primary with `sync: 'always'`: its disk has the frames up to `frameNo`. From a follower,
@@ -74,6 +82,7 @@ export type StorageMessage =
   | { readonly type: 'log-read'; readonly ask: number }
   | EndLogMessage
   | BeginFilesMessage
+  | TurnMessage
   | { readonly type: 'files'; readonly ask: number; readonly step: (typeof fileSteps)[number] }
 
 export function writeStorageMessage(writer: PacketWriter, message: StorageMessage): void {
@@ -86,6 +95,7 @@ export function writeStorageMessage(writer: PacketWriter, message: StorageMessag
   }
   if (message.type === 'log') writer.raw(message.bytes)
   if (message.type === 'end-log') writer.u48(message.epoch).u48(message.frameNo).u48(message.stamp)
+  if (message.type === 'turn') writer.u8(Number(message.isGrant))
   if (message.type === 'files') writer.u8(fileSteps.indexOf(message.step))
   if (message.type === 'begin-files') {
     writer.u48(message.cut ?? maxU48).u8(message.epochs.length)
@@ -115,6 +125,10 @@ export function readStorageMessage(type: number, reader: BodyReader): StorageMes
     case messageType.files: {
       const step = fileSteps[reader.u8()]
       return step && { type: 'files', ask: first, step }
+    }
+    case messageType.turn: {
+      const isGrant = [false, true][reader.u8()]
+      return isGrant === undefined ? undefined : { type: 'turn', ask: first, isGrant }
     }
     default:
       return undefined

@@ -35,6 +35,12 @@ const mistakes: readonly Mistake[] = [
     mentions: ['1 to 64', 'xxx'],
   },
   {
+    what: 'a memory limit in megabytes',
+    change: () => ({ memoryLimitBytes: 512 }),
+    key: 'memoryLimitBytes',
+    mentions: ['bytes', '536870912'],
+  },
+  {
     what: 'a third member',
     change: () => ({ member: 'c' }),
     key: 'member',

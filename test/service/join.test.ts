@@ -44,3 +44,30 @@ t.test('an empty disk and a new version join while the primary takes no snapshot
   await primary.close()
   t.equal(await servers[joiner].call('add'), count + 1)
 })
+
+t.test(
+  'a joiner without memory for two states has freed its own before it builds the next',
+  async (t) => {
+    const [root, ports] = [t.testdir(), await portsOfPair()]
+    const start = (member: string, changes = {}, options = {}) =>
+      openServer(t, { ...service, version: '1', ...changes }, [member, ports], {
+        storage: { folder: join(root, member), module },
+        ...options,
+      })
+    const [a, b] = [await start('a'), await start('b')]
+    await Promise.all([a.member.until('paired'), b.member.until('paired')])
+    await a.call('add')
+    await b.close()
+    await a.member.until('primary')
+    const states: WeakRef<object>[] = []
+    const heldCounts: number[] = []
+    const migrate = (state) => {
+      heldCounts.push(states.filter((each) => each.deref()).length)
+      states.push(new WeakRef(state))
+      return state
+    }
+    const next = await start('b', { version: '2', migrate }, { memoryLimitBytes: 64 * 1_048_576 })
+    await next.member.until('paired')
+    t.same([heldCounts, await next.call('add')], [[0, 0], 2])
+  },
+)

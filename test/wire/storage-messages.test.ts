@@ -42,6 +42,7 @@ const golden: readonly (readonly [StorageMessage, string])[] = [
     '2e 010000000000 020000000000 02 030000000000 040000000000 00 050000000000 060000000000 01',
   ],
   [{ type: 'files', ask: 1, step: 'save' }, '2f 010000000000 02'],
+  [{ type: 'turn', ask: 1, isGrant: true }, '34 010000000000 01'],
 ]
 
 function bodyOf(message: StorageMessage): Uint8Array {
@@ -65,6 +66,10 @@ for (const [message, hex] of golden) {
     if (message.type !== 'log') t.equal(readMessage(Uint8Array.of(...body, 0)), undefined)
   })
 }
+
+t.test('a turn that neither asks nor grants is rejected', async (t) => {
+  t.equal(readMessage(bodyOf({ type: 'turn', ask: 1, isGrant: false }).fill(2, 7)), undefined)
+})
 
 t.test('a position without a history or a series is rejected', async (t) => {
   t.equal(readMessage(bodyOf(position).fill(0, 7, 23)), undefined)

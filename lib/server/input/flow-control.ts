@@ -157,6 +157,10 @@ export class TurnBudget {
     this.#framesUntilRead = 0
   }
 
+  get spentMs(): number {
+    return this.#clock.now() - this.#startedAt
+  }
+
   /** Call once after each frame. */
   isSpent(): boolean {
     if (this.#framesUntilRead > 0) {

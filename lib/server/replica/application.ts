@@ -118,6 +118,10 @@ export class Application<State> {
     return this.#history
   }
 
+  release(): void {
+    this.#current = undefined
+  }
+
   begin(history: HistoryId, state: State): void {
     this.#current = { state }
     this.#history = history

@@ -208,6 +208,21 @@ export class Replica<State> {
     return this.#application.current
   }
 
+  /** Unlike `current`, this leaves no reference on the caller's stack for a collection to find. */
+  get hasState(): boolean {
+    return this.current !== undefined
+  }
+
+  /** The application's state was dropped, and the other parts still say where it was. */
+  get isReleased(): boolean {
+    return this.current === undefined && this.#epochs.length > 0
+  }
+
+  /** Undefined while the member is empty, but not after `release`. */
+  get heldHistory(): HistoryId | undefined {
+    return this.current || this.isReleased ? this.history : undefined
+  }
+
   /** The state as a snapshot holds it. Throws `ERR_HOTPAIR_STATE` if `app.snapshot` fails. */
   stateData(): unknown {
     const { current } = this
@@ -257,9 +272,7 @@ export class Replica<State> {
     const state = isQuick ? init() : this.runBlocking(init)
     this.#application.begin(history, state)
     this.digests.cancelPass()
-    this.#frameNo = 0
-    this.#formerFrames = 0
-    this.#epochs = []
+    this.clearPosition()
     this.#origin = history
     this.#formerOutputs.clear()
     this.#skipped = []
@@ -271,6 +284,19 @@ export class Replica<State> {
     // `init()` may read a clock or a file, so a replay uses its result wherever that can be stored.
     const journal = this.#journal
     if (journal) this.#beginSegment(journal, this.#stateStore.isInSnapshot ? 'image' : 'init')
+  }
+
+  /** Frees the application's state. A replacement is still checked against its position. */
+  release(): void {
+    this.#application.release()
+    this.digests.cancelPass()
+  }
+
+  /** After `release`, this makes the replica an empty one. */
+  clearPosition(): void {
+    this.#frameNo = 0
+    this.#formerFrames = 0
+    this.#epochs = []
   }
 
   /** Starts a history or a series of output numbers, or adopts the numbers of a switchover. */

@@ -173,7 +173,7 @@ export function replaceState<State>(
   held?: HeldFrames,
 ): Orphans | undefined {
   const former = held ?? replica.epochHistory
-  const history = replica.current && replica.history
+  const history = replica.heldHistory
   const sent = new Map(
     Array.from(replica.ledger.channels, ({ name, sent }) => [name, sent] as const),
   )

@@ -56,7 +56,7 @@ export interface IncomingFiles<State> {
   /** Resolves with whether the follower's own files have replaced the primary's snapshot. */
   readOwnFiles(): Promise<boolean>
   /** Copies `bytes`. Throws `ResultsDiffer` if other code gives other results. */
-  push(bytes: Uint8Array): void
+  push(bytes: Uint8Array, beforeSnapshot: (snapshotBytes: number) => void): void
   /** Serializes the second replica, for `store`. */
   save(): void
   /** Returns it, or throws unless it is where the primary's stream begins. */
@@ -98,6 +98,8 @@ export interface TransferStorage<State> {
   /** Undefined if the files cannot serve, or the state is so small that a snapshot is cheaper. */
   sendFiles(request: FilesRequest): TransferMethod | undefined
   receiveFiles(begin: BeginFilesMessage, match: ProgramMatch): IncomingFiles<State>
+  /** The state is about to leave memory. Throws `ERR_HOTPAIR_NO_MEMORY` if the disk cannot keep it. */
+  prepareRelease(): void
   /** Writes a snapshot now, because the log cannot record a change of the replica's limits. */
   replaceLog(): void
   /** A transfer has replaced the replica. `snapshot` is given if it can be stored as it is. */

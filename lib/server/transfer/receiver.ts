@@ -1,7 +1,8 @@
 /**
  * The follower's side of a state transfer, which starts a replication stream (docs/PROTOCOL.md#4).
  * A snapshot, the primary's files and the pages of a shared state are assembled beside the current state. The
- * replica is not touched until they are complete, so a cancelled transfer leaves it intact.
+ * replica is not touched until they are complete, so a cancelled transfer leaves it intact, unless
+ * both do not fit into memory (docs/MEMORY.md#joins).
  *
  * Only the answer to the latest request is taken: an unrequested snapshot could overwrite a primary's
  * state, and one for an earlier request belongs to a pairing that the later request has cancelled.
@@ -47,6 +48,8 @@ interface ReceiverOwner {
   installed(installed: Installed): void
   /** Called before the failure is reported to the core. */
   failed(): void
+  /** No frame may be processed until the state is replaced. */
+  released(): void
   /** A frame in the primary's files has given other results here. */
   differed(difference: string, frameNo: number): void
 }
@@ -184,16 +187,32 @@ export class TransferReceiver<State> {
         `(${limits.stateBytes}); raise the limit or shrink the state`
       throw new PairError('ERR_HOTPAIR_LOAD', text, { cause: new RangeError(text) })
     }
+    if (this.#storage) this.#makeRoom(snapshotBytes)
     const header = { epoch, history, frameNo }
     this.#current = { type: 'snapshot', reader: snapshot.stage(snapshotBytes), header }
   }
 
-  /** Replaces the state. Throws, and changes nothing, if the snapshot cannot be used. */
+  /** Drops the state from memory if another does not fit beside it. Throws if it must be kept. */
+  #makeRoom(snapshotBytes?: number): void {
+    const { replica, room, events, options } = this.#context
+    if (options.region || room.fitsSecondState(snapshotBytes)) return
+    room.collect()
+    if (!replica.hasState || room.fitsSecondState(snapshotBytes)) return
+    this.#storage?.prepareRelease()
+    replica.release()
+    this.#owner.released()
+    events.stateReleased()
+    room.collect()
+  }
+
+  /** Replaces the state. Throws if the snapshot cannot be used. */
   #install(snapshot: Uint8Array, header: Installed): Installed {
     const { replica, soloLog, versions, events, options } = this.#context
     const startedAt = options.clock.now()
     const pages = this.#pages?.arrivalFor(this.#requestNo)
     const { peerProgram, match } = versions
+    // No file keeps the state, so it stays until nothing is likely to fail.
+    if (!this.#storage && match === 'equal') this.#makeRoom(snapshot.length)
     const restore = () => replica.restore(snapshot, header, startedAt, pages, peerProgram)
     const orphans = replaceState(replica, soloLog, restore, this.#storage?.held)
     const isUnchanged = pages === undefined && peerProgram.version === undefined
@@ -207,13 +226,15 @@ export class TransferReceiver<State> {
   }
 
   #takeLog(message: Extract<Message, { type: 'log' | 'end-log' }>): Installed | undefined {
-    const { durability, peer } = this.#context
+    const { durability, peer, options } = this.#context
+    const startedAt = options.clock.now()
     try {
       const log = this.#current?.type === 'log' ? this.#current.log : this.#storage?.receiveLog()
       if (log === undefined) return undefined
       this.#current = { type: 'log', log }
       if (message.type === 'log') log.push(message.bytes)
       else log.end(message)
+      durability.addWork(options.clock.now() - startedAt)
     } catch (error) {
       durability.mark('altered')
       throw error
@@ -224,6 +245,7 @@ export class TransferReceiver<State> {
 
   #beginFiles(message: Extract<Message, { type: 'begin-files' }>): undefined {
     const { peer, versions, options } = this.#context
+    if (this.#storage) this.#makeRoom()
     const files = this.#storage?.receiveFiles(message, versions.match)
     if (files === undefined) return
     const [current, { ask }] = [{ type: 'files', files } as const, message]
@@ -236,9 +258,14 @@ export class TransferReceiver<State> {
   }
 
   #takeFiles(message: TransferMessage, files: IncomingFiles<State>): Installed | undefined {
-    const { replica, soloLog, peer, events, options } = this.#context
-    if (message.type === 'log') files.push(message.bytes)
-    else if (message.type === 'files') files.save()
+    const { replica, soloLog, room, peer, events, options } = this.#context
+    // The primary's log may make the new state much larger than the own.
+    if (replica.hasState && room.isHeapOrMemoryShort) this.#makeRoom()
+    if (message.type === 'log') files.push(message.bytes, (bytes) => this.#makeRoom(bytes))
+    else if (message.type === 'files') {
+      if (!room.fitsSnapshot(Infinity)) room.collect()
+      files.save()
+    }
     if (message.type !== 'end-log')
       return void peer.send({ type: 'log-read', ask: this.#requestNo })
     const built = files.end(message)

@@ -128,8 +128,16 @@ export class TransferSender<State> implements SenderPort {
     if (primary.applyLimits()) this.#storage?.replaceLog()
     const method = this.#chooseMethod(requestNo, preface?.type === 'position' ? preface : undefined)
     if (method === undefined) return this.#refuse(requestNo, postponedReason)
+    const lack = method instanceof SnapshotSender ? this.#prepareSnapshot() : undefined
+    if (lack) return this.#fail(requestNo, lack)
     this.#current = { type: 'running', requestNo, method }
     method.start(this.#transferFor({ requestNo, link }))
+  }
+
+  /** Without an estimate, the state may be a tiny part of the heap, and a refusal would last. */
+  #prepareSnapshot(): PairError | undefined {
+    const { stateBytes } = this.#primary.digests
+    return Number.isFinite(stateBytes) ? this.#context.room.prepareSnapshot(stateBytes) : undefined
   }
 
   /** Call once input is held: no result can differ now. */

@@ -1,0 +1,105 @@
+/** Estimates whether a copy of the state fits into memory, before it is made (docs/MEMORY.md). */
+
+import { PairError } from '../../api/errors.js'
+import type { ServerOptions } from '../../ports/server.js'
+import { millis } from '../../util/branded.js'
+import { StateScan } from '../inspect/state-scan.js'
+import type { Replica } from './replica.js'
+
+const MiB = 1_048_576
+/** Less than this is lost among the other allocations, so refusing it would save nothing. */
+const negligibleBytes = 4 * MiB
+/** Node.js with an application's modules. */
+const processBytes = 64 * MiB
+/** A scan counts one byte for a character that may take two, and nothing for the serializer's tables. */
+const snapshotPerScannedByte = 2
+/** Small objects take up to this many times their serialized size. */
+const heapPerSnapshotByte = 8
+/** About half a millisecond of a scan. */
+const valuesPerSlice = 4_096
+const sliceRestMs = millis(1)
+/** Collections that may not help take at most 1 % of the time. */
+const collectionRestFactor = 100
+
+const unlimited = { freeBytes: Infinity, freeHeapBytes: Infinity, heapBytes: 0, dataBytes: 0 }
+
+type RoomOptions = Pick<ServerOptions<unknown>, 'memory' | 'clock' | 'region'>
+
+/** `scannedBytes` is the size of the state according to a `StateScan`, or infinite if unknown. */
+export class Room {
+  readonly #replica: Replica<unknown>
+  readonly #options: RoomOptions
+  #collectAt = 0
+
+  constructor(replica: Replica<unknown>, options: RoomOptions) {
+    this.#replica = replica
+    this.#options = options
+  }
+
+  get #now(): typeof unlimited {
+    return this.#options.memory?.room() ?? unlimited
+  }
+
+  get isExhausted(): boolean {
+    return this.#now.freeBytes < 0
+  }
+
+  get isHeapOrMemoryShort(): boolean {
+    const { freeBytes, freeHeapBytes } = this.#now
+    return Math.min(freeBytes, freeHeapBytes) < 0
+  }
+
+  /** Whether another process can load a snapshot of `storedBytes`, reach this state and serialize it. */
+  fitsReplay(scannedBytes: number, storedBytes: number): boolean {
+    const { freeBytes, dataBytes } = this.#now
+    const stateBytes = Math.min(dataBytes, heapPerSnapshotByte * scannedBytes)
+    const snapshotBytes = Math.min(dataBytes, snapshotPerScannedByte * scannedBytes)
+    return processBytes + storedBytes + stateBytes + snapshotBytes <= freeBytes
+  }
+
+  fitsSnapshot(scannedBytes: number): boolean {
+    const { freeBytes, dataBytes } = this.#now
+    const bytes = Math.min(dataBytes, snapshotPerScannedByte * scannedBytes)
+    return bytes <= Math.max(negligibleBytes, freeBytes)
+  }
+
+  /** Collects garbage if a snapshot does not fit, and returns an error if it still does not. */
+  prepareSnapshot(scannedBytes: number): PairError | undefined {
+    if (this.fitsSnapshot(scannedBytes)) return undefined
+    if (this.#options.clock.now() >= this.#collectAt) this.collect()
+    if (this.fitsSnapshot(scannedBytes)) return undefined
+    const megabytes = Math.max(0, Math.round(this.#now.freeBytes / 1e6))
+    const text = `a snapshot may not fit into the ${megabytes} MB of memory that are left; raise the memory limit or shrink the state`
+    return new PairError('ERR_HOTPAIR_NO_MEMORY', text)
+  }
+
+  /** Whether another state and its snapshot fit. Without `snapshotBytes`, it is taken to be like this one. */
+  fitsSecondState(snapshotBytes?: number): boolean {
+    const { freeBytes, freeHeapBytes, heapBytes, dataBytes } = this.#now
+    const mostBytes = heapPerSnapshotByte * (snapshotBytes ?? Infinity)
+    if (mostBytes <= negligibleBytes) return true
+    const like = (ownBytes: number) => Math.min(mostBytes, Math.max(ownBytes, snapshotBytes ?? 0))
+    return like(heapBytes) <= freeHeapBytes && 2 * like(dataBytes) <= freeBytes
+  }
+
+  /** V8 does not know the memory limit, and may keep garbage beyond it. */
+  collect(): void {
+    const { clock, memory } = this.#options
+    const startedAt = clock.now()
+    this.#replica.runBlocking(() => memory?.collect())
+    this.#collectAt = startedAt + collectionRestFactor * (clock.now() - startedAt)
+  }
+
+  /** Resolves with `scannedBytes`, without a pause. Rejects if `app.snapshot` fails. */
+  async scan(signal: AbortSignal): Promise<number> {
+    const { clock, region } = this.#options
+    if (region) return region.buffer.byteLength / snapshotPerScannedByte
+    const replica = this.#replica
+    const scan = replica.runBlocking(() => new StateScan(replica.stateData()))
+    while (!replica.runBlocking(() => scan.advance(valuesPerSlice))) {
+      await new Promise<void>((resolve) => clock.setTimer(sliceRestMs, resolve))
+      signal.throwIfAborted()
+    }
+    return scan.bytes
+  }
+}
