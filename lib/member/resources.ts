@@ -105,10 +105,11 @@ export class Resources {
   #sampleMemory(now: number): void {
     this.#sample = this.#sources.memory()
     this.#sampleAt = now + sampleEveryMs
-    const { total, dataBytes, liveBytes } = this.#sample
+    const { total, heap, dataBytes } = this.#sample
     const snapshotBytes = Math.min(dataBytes, this.#sources.stateBytes())
-    // The state may have grown a lot since the last collection.
-    const garbageBytes = dataBytes - Math.max(liveBytes, snapshotBytes)
+    // The estimate stands for the state's buffers, and for its growth since the last collection.
+    // Other buffers count as garbage, because that of a snapshot outlives the collection it causes.
+    const garbageBytes = dataBytes - Math.max(heap.used, snapshotBytes)
     const isHigh =
       total.used - garbageBytes + snapshotBytes > highShare * total.limit ||
       total.used > criticalShare * total.limit

@@ -22,9 +22,8 @@ export interface MemorySample {
   readonly heap: Usage
   /** Under the limit that leaves the least room, without the compaction process. */
   readonly total: Usage
-  /** The heap and all buffers: now, and after the last full garbage collection. */
+  /** The heap and all buffers, including garbage. */
   readonly dataBytes: number
-  readonly liveBytes: number
 }
 
 export class SystemMemory implements MemoryPort {
@@ -33,9 +32,10 @@ export class SystemMemory implements MemoryPort {
   readonly #children = new Set<number>()
   readonly #collections = new PerformanceObserver((list) => {
     const kinds = list.getEntries().map((entry) => Object(Reflect.get(entry, 'detail')).kind)
-    if (kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) this.#live = measureData()
+    if (kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR))
+      this.#liveHeapBytes = measureData().heapBytes
   })
-  #live = measureData()
+  #liveHeapBytes = measureData().heapBytes
 
   /** `limitBytes` applies in addition to the limits of the cgroup. */
   constructor(limitBytes: number | undefined) {
@@ -76,10 +76,9 @@ export class SystemMemory implements MemoryPort {
     const childBytes = this.#childBytes
     const { used, limit } = this.#tightest(childBytes)
     return {
-      heap: { used: Math.min(heapBytes, this.#live.heapBytes), limit: Math.round(this.#heapLimit) },
+      heap: { used: Math.min(heapBytes, this.#liveHeapBytes), limit: Math.round(this.#heapLimit) },
       total: { used: used - childBytes, limit },
       dataBytes,
-      liveBytes: Math.min(dataBytes, this.#live.dataBytes),
     }
   }
 
@@ -88,7 +87,7 @@ export class SystemMemory implements MemoryPort {
     collector?.()
     // Buffers are freed in the background, which the next collection waits for.
     collector?.({ type: 'minor' })
-    this.#live = measureData()
+    this.#liveHeapBytes = measureData().heapBytes
   }
 
   get #childBytes(): number {

@@ -10,7 +10,6 @@ function watch(changes = {}) {
     heap: 0,
     total: 0,
     data: 0,
-    live: 0,
     state: 0,
     timers: 0,
     isInSync: true,
@@ -27,7 +26,7 @@ function watch(changes = {}) {
     clock,
     memory: () => ({
       ...{ heap: usage(given.heap), total: usage(given.total) },
-      ...{ dataBytes: given.data, liveBytes: given.live },
+      dataBytes: given.data,
     }),
     stateBytes: () => given.state,
     timers: () => usage(given.timers),
@@ -53,11 +52,11 @@ for (const [name, given, kinds] of [
   ['a heap at three quarters', { heap: 750 }, ['heap-high']],
   ['timers at 80 %', { timers: 800 }, []],
   ['more timers', { timers: 801 }, ['many-timers']],
-  ['garbage', { total: 850, data: 750, live: 100, state: 50 }, []],
-  ['garbage at the very limit', { total: 950, data: 850, live: 100 }, ['memory-high']],
-  ['a state with a small snapshot', { total: 600, data: 500, live: 500, state: 100 }, []],
+  ['garbage', { total: 850, data: 750, heap: 100, state: 50 }, []],
+  ['garbage at the very limit', { total: 950, data: 850, heap: 100 }, ['memory-high']],
+  ['a state with a small snapshot', { total: 600, data: 500, heap: 500, state: 100 }, []],
   ['a state that grew since a collection', { total: 500, data: 400, state: 400 }, ['memory-high']],
-  ['an estimate above the whole heap', { total: 300, data: 200, live: 200, state: 900 }, []],
+  ['an estimate above the whole heap', { total: 300, data: 200, heap: 200, state: 900 }, []],
 ] as const) {
   t.test(`${name}: ${kinds[0] ?? 'no warning'}`, async (t) =>
     t.same(watch(given).run(4_000), kinds),

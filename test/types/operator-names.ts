@@ -36,6 +36,7 @@ export const keys: Readonly<Record<keyof MemberStatus, true>> = {
   keeper: true,
   arbiter: true,
   record: true,
+  resources: true,
   storage: true,
   service: true,
   secrets: true,
