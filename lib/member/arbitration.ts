@@ -33,6 +33,8 @@ interface ArbitrationOwner {
 }
 
 export class Arbitration<State> {
+  /** The record has been lost at some time since the last `force()`. */
+  wasRecordLost = false
   readonly #config: Config<State>
   readonly #assembly: Assembly<State>
   readonly #owner: ArbitrationOwner
@@ -191,6 +193,7 @@ export class Arbitration<State> {
     const isNewlyLost = isLost && !this.isRecordLost
     this.#isLostFor[check] = isLost
     if (!isNewlyLost) return
+    this.wasRecordLost = true
     const message =
       `the arbiter ${this.#arbiter?.name} has lost its record (last seen with epoch ` +
       `${this.#highestEpoch}); the pair cannot fail over until its primary has restored it; if ` +

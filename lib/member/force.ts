@@ -9,6 +9,8 @@ import { isDiskInTheWay, isWaiting, mayBeForced } from '../core/roles/force.js'
 import { awaitsConsent } from '../core/roles/outage.js'
 import type { State as CoreState } from '../core/state.js'
 import { isInterrupted } from '../health/readiness.js'
+import { systemClock } from '../runtime/clock.js'
+import { millis } from '../util/branded.js'
 import type { Host } from './host.js'
 
 interface ForceTarget<State> {
@@ -17,6 +19,8 @@ interface ForceTarget<State> {
   /** Resolves when the member is an active primary in an epoch above `epoch`. */
   readonly untilPrimaryAbove: (epoch: number, signal: AbortSignal) => Promise<void>
 }
+
+const pollMs = millis(10)
 
 const overtaken =
   'while the arbiter was being asked, the peer appeared, the record changed or the request was ' +
@@ -30,6 +34,14 @@ export async function force<State>(
     const message = 'this member only observes (`observe: true`) and never becomes primary'
     throw new PairError('ERR_HOTPAIR_FORCE', message)
   }
+  const { arbitration } = host
+  // Programs for 0.3.0 force the primary after a lost record, which it now restores by itself.
+  const isRestoring =
+    host.state.role === 'primary' &&
+    arbitration.wasRecordLost &&
+    !isInterrupted(host.state, {}) &&
+    (!arbitration.isRecordLost || host.state.mode !== 'paired')
+  if (isRestoring) return isDryRun ? undefined : untilRestored(host, signal)
   if (!mayBeForced(host.state) && !awaitsConsent(host.state)) {
     throw refusal(host.state, refusalReason(host.state, host.arbitration.isRecordLost))
   }
@@ -51,6 +63,7 @@ export async function force<State>(
   check()
   try {
     await promoted
+    arbitration.wasRecordLost = false
   } catch (reason) {
     host.request({ type: 'force-cancelled' })
     throw reason
@@ -58,6 +71,18 @@ export async function force<State>(
     unwatch()
     signal?.removeEventListener('abort', abort)
   }
+}
+
+async function untilRestored<State>(
+  host: Host<State>,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  while (host.arbitration.isRecordLost) {
+    signal?.throwIfAborted()
+    if (host.state.role !== 'primary') throw refusal(host.state, overtaken)
+    await new Promise<void>((resolve) => systemClock.setTimer(pollMs, resolve))
+  }
+  host.arbitration.wasRecordLost = false
 }
 
 /** The request has failed and is no longer pending. A stopped member rejects with ClosedError. */

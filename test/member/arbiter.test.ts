@@ -85,66 +85,35 @@ t.test('a pair that is whole needs no arbiter', async (t) => {
   await eventually(() => outputs.length === 2, 'it is sent')
 })
 
-t.test('an arbiter that has lost its record grants no claim', async (t) => {
+t.test('a solo primary restores a lost record, and may still be forced once', async (t) => {
   const witness = await witnessOf(t)
   const { ports, first, second, outputs } = await openPair(t, echo, by(witness))
-  const faults = collect(first, 'fault')
-  await eventually(() => first.status().arbiter?.isReachable === true, 'it is reached')
+  const fault = nextEvent(first, 'fault')
   await witness.close()
-  const folder = temporaryFolder(t)
-  const empty = await witnessOf(t, { port: witness.port, folder })
   await second.close()
-  await eventually(() => first.mode === 'solo', 'by renunciation it goes on alone')
-  // It stays primary. To have a standby it would have to claim that, and finds out.
+  await eventually(() => first.mode === 'solo', 'it continues after the step-down')
   const again = await open(t, optionsOf('b', ports, echo(outputs), by(witness)))
-  await eventually(() => faults.length > 0, 'it is told')
-  t.match(faults[0]?.error, {
-    code: 'ERR_HOTPAIR_ARBITER_RECORD',
-    message: /has lost its record/,
-  })
-  t.equal(first.mode === 'paired', false, 'what cannot be recorded is not told')
-  t.not(again.role, 'standby')
-  await first.receive(Buffer.from('one'))
-  await eventually(() => outputs.length === 1, 'it is sent')
-  // The way out is an operator's word, which has done nothing while the witness is away.
-  const isRefused = () =>
-    first.force({ isDryRun: true }).then(
-      () => false,
-      () => true,
-    )
-  await eventually(async () => !(await isRefused()))
-  await empty.close()
-  const { epoch } = first
-  const late = new Error('not wished any more')
-  await t.rejects(first.force({ signal: abortedIn(300, late) }), late)
-  await witnessOf(t, { port: witness.port, folder })
-  await eventually(() => first.status().arbiter?.isReachable === true, 'it is reached')
-  t.equal(first.epoch, epoch, 'nor does it later')
-  await soon(first.force(), 'it is recorded')
-  t.ok(first.epoch > epoch)
-  await soon(again.until('paired'), 'the pair is whole')
+  await witnessOf(t, { port: witness.port, folder: temporaryFolder(t) })
+  t.equal((await fault).error.code, 'ERR_HOTPAIR_ARBITER_RECORD')
+  await soon(first.force(), 'the remedy of 0.3.0 succeeds')
+  t.equal(first.status().arbiter?.isRecordLost, false)
+  await t.rejects(first.force(), { code: 'ERR_HOTPAIR_FORCE' })
+  await soon(again.until('paired'), 'the members pair')
 })
 
-t.test('a healthy pair reports a lost record at once, and sees it come back', async (t) => {
+t.test('a healthy pair reports a lost record, and restores it without a resync', async (t) => {
   const witness = await witnessOf(t)
   const { first, second } = await openPair(t, echo, by(witness))
-  const faults = [first, second].map((member) => collect(member, 'fault'))
-  const bothSay = (isLost: boolean) => () =>
-    [first, second].every((member) => {
-      const { arbiter, readiness } = member.status()
-      return arbiter?.isReachable && arbiter.isRecordLost === isLost && readiness.isReady !== isLost
-    })
-  await eventually(bothSay(false), 'all is well')
+  const [faults, roles] = [collect(first, 'fault'), collect(second, 'role')]
   await witness.close()
-  const empty = await witnessOf(t, { port: witness.port })
-  await eventually(bothSay(true), 'a death would not be survived')
-  t.equal(first.mode, 'paired')
-  await t.rejects(first.force(), { message: /restart the standby, then force the primary/ })
-  await empty.close()
-  await witnessOf(t, witness)
-  await eventually(bothSay(false), 'its disk is mounted again')
-  const codes = faults.map((told) => told.map(({ error }) => error.code))
-  t.strictSame(codes, [['ERR_HOTPAIR_ARBITER_RECORD'], ['ERR_HOTPAIR_ARBITER_RECORD']])
+  await witnessOf(t, { port: witness.port })
+  await eventually(() => faults.length > 0, 'the loss is reported')
+  await eventually(() => [first, second].every((each) => each.status().readiness.isReady))
+  t.strictSame(roles, [])
+  t.strictSame(
+    faults.map(({ error }) => error.code),
+    ['ERR_HOTPAIR_ARBITER_RECORD'],
+  )
   await soon(first.switchover(), 'it grants as before')
 })
 
@@ -161,9 +130,3 @@ t.test('a member that is forced and then hears a primary says that it was not', 
     message: /is loading and was not forced: while the arbiter was being asked/,
   })
 })
-
-function abortedIn(ms: number, reason: Error): AbortSignal {
-  const aborter = new AbortController()
-  setTimeout(() => aborter.abort(reason), ms)
-  return aborter.signal
-}

@@ -1,7 +1,7 @@
 /**
  * An arbiter that has lost its record, such as a witness whose disk was not mounted. A healthy pair
- * keeps working, no claim is granted and no state is lost. An operator recovers with `force`
- * (docs/PROTOCOL.md, section 21).
+ * restores it. If a member fails first, no claim is granted, no state is lost, and an operator
+ * recovers with `force` (docs/PROTOCOL.md, sections 21 and 30).
  */
 
 import t from 'tap'
@@ -26,7 +26,6 @@ async function setUp(hasFolder = false) {
   await world.pairUp()
   await work(world)
   world.arbiter.forget()
-  await work(world)
   const { primary } = world.pair
   if (primary === undefined) throw new Error('there is no primary')
   return { world, former: primary.id }
@@ -43,12 +42,22 @@ function lost(world: World<State>): readonly number[] {
   return [...world.workload.accepted].filter((input) => !taken.has(input))
 }
 
-t.test('a healthy pair keeps working', async (t) => {
-  const { world } = await setUp()
-  t.ok(world.pair.isPaired)
-  t.equal(world.workload.accepted.size, 100)
-  t.strictSame(lost(world), [])
-})
+for (const victim of ['a', 'b'] as const) {
+  t.test(
+    `a healthy pair restores the record, and then survives the death of ${victim}`,
+    async (t) => {
+      const { world } = await setUp()
+      await work(world)
+      await world.run(2 * windowMs)
+      t.ok(world.pair.isPaired)
+      world.pair.kill(victim)
+      await world.run(2 * windowMs)
+      await work(world)
+      t.equal(world.workload.accepted.size, 150)
+      t.strictSame(lost(world), [])
+    },
+  )
+}
 
 t.test('the standby of a dead primary waits until it is forced', async (t) => {
   const { world, former } = await setUp()

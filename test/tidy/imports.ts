@@ -98,6 +98,7 @@ const table: Readonly<Record<string, Allowed>> = {
       'assembly',
       'server',
       'wire',
+      'files/permit-store',
       'files/record-store',
       'unit',
       'native/heartbeat-statistics',

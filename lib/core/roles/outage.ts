@@ -57,6 +57,8 @@ export function onPermitOverdue(state: State, event: Event, config: CoreConfig):
 export function giveConsent(from: StartingState, config: CoreConfig): Transition<State> {
   const { consent, ...state } = from
   const epoch = consentEpoch(state, config)
+  // A permit that its log cannot use would still prevent `force()` on the peer.
+  if (epoch === undefined && isPermitUseless(state)) return revokePermit(state, config)
   if (epoch === consent?.epoch) return stay(from)
   if (epoch === undefined) return stay(state)
   // A pending claim, or the permit for one, could make this member primary too.
@@ -66,18 +68,26 @@ export function giveConsent(from: StartingState, config: CoreConfig): Transition
   return stay({ ...state, consent: { epoch, highest: state.highest } })
 }
 
+function isPermitUseless({ permit, stored, peer, kept }: StartingState): boolean {
+  if (permit?.kind !== 'claim' || stored?.kind === 'recovering') return false
+  return kept === undefined && peer?.condition === 'alive' && isPaired(peer.presence)
+}
+
 /** The peer's epoch, if the peer has everything that this member has or had. */
 function consentEpoch(state: StartingState, config: CoreConfig): Epoch | undefined {
   const { peer, stored } = state
   if (!config.hasArbiter || config.isObserver || peer?.condition !== 'alive') return undefined
   // A solo log lets its member claim at any time.
   if (stored?.kind === 'recovered' && stored.isSolo) return undefined
-  const { role, mode, epoch } = peer.presence
-  if (role === 'standby' || mode === 'paired')
-    return hasStayedIn(state, peer.presence) ? epoch : undefined
+  const { epoch } = peer.presence
+  if (isPaired(peer.presence)) return hasStayedIn(state, peer.presence) ? epoch : undefined
   // Only the arbiter can tell what an empty or unusable disk has held.
   const isBehind = stored?.kind === 'recovered' && compareStored(state, config) === 'loses'
   return isBehind ? epoch : undefined
+}
+
+function isPaired({ role, mode }: Presence): boolean {
+  return role === 'standby' || mode === 'paired'
 }
 
 /** Whether the former process was in the peer's epoch, and has accepted nothing in a later one. */

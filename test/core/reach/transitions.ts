@@ -309,7 +309,10 @@ function verdicts(model: Model): Transition[] {
   ]
 }
 
-function timers(model: Model, { hasArbiter, hasNewArbiter }: Bounds): Transition[] {
+function timers(
+  model: Model,
+  { hasArbiter, hasNewArbiter, hasDeadlines = false }: Bounds,
+): Transition[] {
   const always = () => true
   const mayFire: Record<TimerName, (side: Side, peer: Side) => boolean> = {
     start: hasArbiter && !hasNewArbiter ? always : mayStartWindowEnd,
@@ -318,13 +321,13 @@ function timers(model: Model, { hasArbiter, hasNewArbiter }: Bounds): Transition
     reopen: always,
     steady: always,
     drain: always,
-    hang: always,
+    hang: () => hasDeadlines,
     rejoin: always,
     outage: always,
-    permit: always,
+    permit: () => hasDeadlines,
     // A recovery takes no time here, and a starting member does not hang.
     recovery: () => false,
-    'step-down': (side) => side.member.isPaired,
+    'step-down': () => hasDeadlines,
   }
   return (Object.keys(mayFire) as TimerName[]).map((name) => ({
     name: `has its timer '${name}' fire`,

@@ -43,6 +43,7 @@ class Walker {
   readonly #movesById: readonly Move[]
   readonly #maxRequests: number
   readonly #isStartUpOnly: boolean
+  readonly #endsAtTransfer: boolean
   readonly #first: World
   readonly #graph = new Graph()
   readonly #recovered: number[] = []
@@ -57,6 +58,7 @@ class Walker {
     const { basic, all } = movesOf(bounds, decide)
     this.#moves = basic
     this.#isStartUpOnly = bounds.isStartUpOnly ?? false
+    this.#endsAtTransfer = bounds.endsAtTransfer ?? false
     this.#maxRequests = bounds.requests ?? 2
     this.#movesById = all
     this.#first = bounds.isEstablished ? establish(this.#moves) : firstWorld()
@@ -112,6 +114,7 @@ class Walker {
   }
 
   #isLast({ a, b }: World): boolean {
+    if (this.#endsAtTransfer) return [a, b].some(({ member }) => member.data.feed?.isNear === false)
     return this.#isStartUpOnly && (a.member.role === 'loading' || b.member.role === 'loading')
   }
 

@@ -38,6 +38,10 @@ export interface Bounds extends Readonly<Partial<Record<Fault, number>>> {
   readonly restartsLate?: boolean
   /** There is no data link, and the search ends as soon as a member follows the other. */
   readonly isStartUpOnly?: boolean
+  /** The search ends when a state transfer begins, which leaves room for more faults before it. */
+  readonly endsAtTransfer?: boolean
+  /** The timers `hang`, `step-down` and `permit` may fire. Each is as costly as another fault. */
+  readonly hasDeadlines?: boolean
   /** The longest log. Default: 1. */
   readonly frames?: number
   /** Transfer requests in a row on one link, counting the one that paired. Default: 2. */
