@@ -59,7 +59,8 @@ function compareDisks(state: StartingState, config: CoreConfig): Comparison {
   const [own, other] = [state.stored ?? empty, state.peer?.presence.stored ?? empty]
   if (own.kind === 'recovering' || other.kind === 'recovering') return 'pending'
   if (own.kind === 'recovered' && other.kind === 'recovered') {
-    return compareRecovered(own, other, config)
+    const isSuccessor = own.isSolo && own.epoch > other.epoch && outdates(state, own, other, config)
+    return isSuccessor ? 'wins' : compareRecovered(own, other, config)
   }
   if (own.kind === 'recovered') return covers(own, other) ? 'wins' : 'stuck'
   if (other.kind === 'recovered') return covers(other, own) ? 'loses' : 'stuck'
@@ -156,6 +157,23 @@ function isOldCopy(one: RecoveredState, standby: RecoveredState): boolean {
   return isRefuted && one.areAccepted === true && standby.areAccepted === true
 }
 
+/** Whether the solo flag of `other` is one that its disk failed to withdraw before `own` joined. */
+function outdates(
+  state: StartingState,
+  own: RecoveredState,
+  other: RecoveredState,
+  config: CoreConfig,
+): boolean {
+  const record = arbiterRecord(state)
+  if (record === undefined || own.history !== other.history || own.frames < other.frames)
+    return false
+  if (own.isSolo) return isProvenAlone(state, own, config)
+  // An old copy looks the same, and its member may have run alone since, as after a close of `own`.
+  if (!other.isComplete || own.isClosed || record.epoch < own.epoch) return false
+  if (record.inSync.every(({ member }) => member === config.self)) return true
+  return record.epoch === own.epoch && (diskEpochOf(record.claim) ?? 0) <= other.epoch
+}
+
 function isSplitBrain(own: RecoveredState, other: RecoveredState): boolean {
   return own.isSolo && other.isSolo && own.history === other.history
 }
@@ -192,6 +210,9 @@ export function mayResumeAlone(
   config: CoreConfig,
 ): boolean {
   if (!config.hasArbiter && config.onLoss === 'go') return true
+  const isRecordLost = state.kept !== undefined && arbiterRecord(state) === undefined
+  // Only the record would show that the peer has taken over from a disk that still says solo.
+  if (isRecordLost && own.isComplete) return false
   return isProvenAlone(state, own, config) || isPermitted(state, own, config)
 }
 
@@ -258,7 +279,8 @@ export function hasEverything(
   config: CoreConfig,
 ): boolean {
   const other = storedOfPeer(state)
-  if (!own.isComplete || (other.kind === 'recovered' && other.isSolo)) return false
+  if (!own.isComplete) return false
+  if (other.kind === 'recovered' && other.isSolo) return outdates(state, own, other, config)
   if (isProvenAlone(state, own, config) || isPermitted(state, own, config)) return true
   // A peer that was closed before an epoch in which it was primary is an old copy.
   const isEarlier = other.kind === 'recovered' && other.isClosed && other.epoch < own.epoch

@@ -30,6 +30,8 @@ export interface ServerContext<State> {
   readonly peer: PeerConnection
   /** Whether a standby that resynchronized now could expect to be in sync again. */
   canRejoin(): boolean
+  /** Whether a primary that its disk blocks may pair, in order to step down, whatever that disk says. */
+  mayAbandonDisk(): boolean
 }
 
 /** The data link, whichever one is up. */

@@ -356,6 +356,8 @@ export class Primary<State> {
   /** Whether inputs must wait: for a state transfer, a switchover, the disk or room in a queue. */
   #isThrottled(): boolean {
     if (this.isHeld || this.#durability.isCongested) return true
+    // With more frames than the successor's, a log that still says solo would win a cold start.
+    if (!this.isSolo && this.#durability.isSoloOnDisk) return true
     if (this.isSolo && this.throttle.isThrottled(this.#lastNumbered)) return true
     return this.drain.isInputPaused || this.#flowControl.isThrottled(this.#outbound, !this.isSolo)
   }

@@ -82,7 +82,7 @@ export class Replicator<State> implements ReplicatorPort {
 
   /** Starts replicating all frames after `start.frameNo`. They queue until it is given a link. */
   #openStream(to: Incarnation, start: StreamStart): OutboundStream {
-    const { replica, versions, options, events, durability } = this.#context
+    const { replica, versions, options, events } = this.#context
     const { ledger, results, limits } = replica
     const { match, peerNames } = versions
     const hasResults = versions.peerSupports('results')
@@ -105,7 +105,6 @@ export class Replicator<State> implements ReplicatorPort {
         // An observer is never paired, so nothing waits for it.
         if (versions.isPeerObserver) return
         this.#awaited.catchUp = false
-        durability.setSolo(false)
         this.beginPairingIfStored()
       },
       caughtUp: () => events.caughtUp(to),
@@ -153,9 +152,12 @@ export class Replicator<State> implements ReplicatorPort {
   /** Pairing waits until neither disk says that its member may start alone. */
   beginPairingIfStored(): void {
     const { outbound } = this.#primary
+    const { durability } = this.#context
     const { catchUp, followerDisk, isDone } = this.#awaited
     if (outbound === undefined || catchUp || followerDisk || isDone) return
-    if (this.#context.durability.isSoloOnDisk) return
+    // Only now, or a follower with a failed disk would keep this member from restarting alone.
+    durability.setSolo(false)
+    if (durability.isSoloOnDisk && !this.#context.mayAbandonDisk()) return
     this.#awaited.isDone = true
     this.#context.events.nearlyCaughtUp(outbound.follower)
   }

@@ -202,6 +202,7 @@ export class Server<State> implements ServerPort {
       ...parts,
       durability: storage ?? memoryOnly,
       canRejoin: () => this.#canRejoin,
+      mayAbandonDisk: () => this.#mayAbandonDisk,
     }
     this.storage = storage
     this.#primary = new Primary(context, () => this.sender.onOverflow())
@@ -381,6 +382,14 @@ export class Server<State> implements ServerPort {
   get #canRejoin(): boolean {
     const prevented = [this.#sharedCauses, this.peerCauses].map(preventedAsPrimary)
     return this.peer.link !== undefined && !prevented.some((prevents) => prevents('resync'))
+  }
+
+  /** The record of the configured arbiter, which a restart asks, outdates the disk (docs/PROTOCOL.md#26). */
+  get #mayAbandonDisk(): boolean {
+    if (!this.storage?.isBlocked || !this.versions.peerSupports('staleSoloFlags')) return false
+    const { arbiter = 'none' } = this.#options.settings ?? {}
+    const isShared = arbiter !== 'none' && arbiter === this.peerHello?.settings['arbiter']
+    return isShared && this.versions.reportsDurableFrames && this.#canRejoin
   }
 
   #onStorageChange(): void {

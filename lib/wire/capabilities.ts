@@ -16,6 +16,8 @@ const firstVersions = {
   unawaitedProgress: 3,
   /** Results and states are compared by value, and verified before a handover. */
   verification: 4,
+  /** A cold start allows for a solo flag that a failed disk could not withdraw. */
+  staleSoloFlags: 4,
   announcements: 4,
   compactionTurns: 4,
 } as const

@@ -4,6 +4,7 @@ import t from 'tap'
 import type { CoreInput } from '#lib/core/event.js'
 import type { ArbiterRecord, StoredState } from '#lib/core/state.js'
 import { epochOf, type MemberId } from '#lib/util/branded.js'
+import { claimId } from '#lib/util/claim-id.js'
 import {
   Core,
   empty,
@@ -48,10 +49,47 @@ t.test("without its peer, a member claims only with proof, even with onLoss 'go'
   t.ok(claims(solo, ofA), 'the log and the record agree')
   t.notOk(claims(solo, soloRecord('b', 102)), 'the peer was primary later')
   t.notOk(claims(solo, paired), 'the peer was in sync')
+  t.notOk(claims(solo, undefined), 'the lost record may have named the peer')
+  t.ok(claims({ ...solo, isComplete: false }, undefined), 'it reports a possible loss anyway')
   t.notOk(claims(recovered(), paired), 'it was paired')
   t.ok(claims(empty, undefined), 'the pair has never run')
   t.notOk(claims(empty, ofA), 'its disk was replaced')
 })
+
+t.test('a solo flag that the record outdates is no split brain', async (t) => {
+  const claimOfB = (frames: number, kept: ArbiterRecord | undefined) => {
+    const later = recovered({ isSolo: true, epoch: epochOf(104), frames })
+    const { a, b } = meet([solo, later], { hasArbiter, reunion: 'halt' })
+    exchange(a.apply(read(kept)), b.apply(read(kept)))
+    t.equal(a.state.claim, undefined)
+    return b.state.claim?.record
+  }
+  t.equal(claimOfB(50, paired)?.history, history)
+  t.equal(claimOfB(49, paired), undefined, 'the earlier log has more frames')
+  t.equal(claimOfB(50, undefined), undefined, 'the record is lost')
+})
+
+t.test(
+  "a follower keeps the history unless its primary's solo log may be an old copy",
+  async (t) => {
+    const epoch = epochOf(103)
+    const record = { ...paired, epoch }
+    const keepsHistory = (kept: ArbiterRecord, own = {}, ofPrimary = {}) => {
+      const { a, b } = meet([{ ...solo, ...ofPrimary }, recovered({ epoch, ...own })], {
+        hasArbiter,
+      })
+      exchange(a.apply(read(kept)), b.apply(read(kept)))
+      return b.grant().history === history
+    }
+    t.ok(keepsHistory(record), "the primary's disk never had this epoch")
+    t.ok(keepsHistory(soloRecord('b', 104)), 'the follower was taking over')
+    t.notOk(keepsHistory({ ...record, claim: claimId(9n, epoch) }), 'the disk once had this epoch')
+    t.notOk(keepsHistory(soloRecord('a', 105)), 'the primary went solo again')
+    t.notOk(keepsHistory(ofA), 'the arbiter has missed this epoch')
+    t.notOk(keepsHistory(record, { isClosed: true }), 'the primary needed no claim to go solo')
+    t.notOk(keepsHistory(record, {}, { isComplete: false }), 'its log may lack inputs')
+  },
+)
 
 t.test('an empty disk waits if the folder has a record that the arbiter lacks', async (t) => {
   const a = new Core(withStorage('a', { hasArbiter }), starting({ record: ofA }))

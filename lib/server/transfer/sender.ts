@@ -160,7 +160,7 @@ export class TransferSender<State> implements SenderPort {
     const { replica, versions, options } = this.#context
     const { region, clock } = options
     const snapshots = this.#snapshots
-    if (this.#storage?.isResuming) return undefined
+    if (this.#storage?.isResuming && !this.#context.mayAbandonDisk()) return undefined
     // Release 0.2.0 cannot read the metadata that the log has with a stream's messages.
     const isReadable =
       versions.peerSupports('brokerMetadata') || replica.sources.streams().length === 0
