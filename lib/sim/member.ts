@@ -197,13 +197,14 @@ export class SimMember<App> implements SimEndOwner {
   #openRecord(): void {
     const { id, clock } = this
     const disk = this.#pair.diskOf(id)
-    if (disk === undefined) return this.#assembly.begin()
-    const place = { files: disk.filesOf(clock), clock, folder: '/kept', pair: 'simulated' }
+    const files = (disk ?? this.#pair.options.storage?.(id)?.disk.permits)?.filesOf(clock)
+    if (files === undefined) return this.#assembly.begin()
+    const place = { files, clock, folder: '/kept', pair: 'simulated', member: id }
     const failed = (error: unknown) => this.fault(error)
-    RecordStore.open({ ...place, member: id, onError: failed }).then(
+    Promise.resolve(disk && RecordStore.open({ ...place, onError: failed })).then(
       async (store) => {
         this.#assembly.store = store
-        this.#assembly.permits = await PermitStore.open({ ...place, member: id })
+        this.#assembly.permits = await PermitStore.open(place)
         this.act(() => this.#assembly.begin())
       },
       // Equivalent to an exit and a restart, because no peer knows this incarnation yet.

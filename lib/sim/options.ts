@@ -34,7 +34,11 @@ export interface SimDisk {
 export interface SimStorage
   extends Pick<StorageOptions, 'sync' | 'compactBytes' | 'segmentBytes' | 'maxQueuedBytes'>,
     Pick<StorageOptions, 'inlineStateBytes' | 'buildSnapshot'> {
-  readonly disk: { diskOf(clock: ClockPort): StorageDisk }
+  readonly disk: {
+    diskOf(clock: ClockPort): StorageDisk
+    /** Holds the permit of a member that has no disk for its record. */
+    readonly permits: SimDisk
+  }
 }
 
 /** What one member may have configured differently. */

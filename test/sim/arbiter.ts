@@ -52,6 +52,8 @@ export class SimArbiter {
     a: { isCut: false, cutAt: instant(0), heldMs: 0, isConnected: true },
     b: { isCut: false, cutAt: instant(0), heldMs: 0, isConnected: true },
   }
+  /** The claims of which an attempt has ended with an unknown outcome. */
+  readonly #inDoubt = new Set<bigint>()
   /** Changes that were done. */
   swaps = 0
 
@@ -61,6 +63,11 @@ export class SimArbiter {
 
   get record(): ArbiterRecord | undefined {
     return this.#reference.read()
+  }
+
+  /** Whether the claimant cannot tell that `record` was not stored. */
+  mayApply(record: ArbiterRecord | undefined): boolean {
+    return this.#inDoubt.has(record?.claim)
   }
 
   /** Whether the requests of `id` are neither lost nor delayed. */
@@ -106,6 +113,9 @@ export class SimArbiter {
           const outcome = reference.swap(expected, next)
           if (outcome.isSwapped) this.swaps += 1
           return outcome
+        }).catch((error) => {
+          if (error.code === 'ERR_HOTPAIR_ARBITER_UNKNOWN') this.#inDoubt.add(next.claim)
+          throw error
         }),
       watch: (listener) => this.#watch(id, listener),
       close: async () => {},

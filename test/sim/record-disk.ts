@@ -7,7 +7,6 @@
 
 import type { Files, FileWriter } from '#lib/files/atomic-file.js'
 import type { ClockPort } from '#lib/ports/clock.js'
-import type { Millis } from '#lib/util/branded.js'
 
 interface Content {
   cached: Uint8Array
@@ -18,13 +17,22 @@ const nothing = new Uint8Array(0)
 
 export class SimDisk {
   isFailing = false
-  readonly #latency: () => Millis
+  readonly #wait: (clock: ClockPort) => Promise<void>
   #names = new Map<string, Content>()
   #durableNames = new Map<string, Content>()
 
-  /** `latency` returns the duration of the next I/O step. */
-  constructor(latency: () => Millis) {
-    this.#latency = latency
+  /** `wait` takes as long as one I/O step. */
+  constructor(wait: (clock: ClockPort) => Promise<void>) {
+    this.#wait = wait
+  }
+
+  /** Returns a function that puts the present files back. */
+  copy(): () => void {
+    const files = [...this.#names].map(([name, { cached }]) => [name, { cached, durable: cached }])
+    return () => {
+      this.#durableNames = new Map(files)
+      this.cutPower()
+    }
   }
 
   /** Discards everything that was not synced. */
@@ -43,7 +51,7 @@ export class SimDisk {
   /** The file system as seen by the process that owns `clock`. */
   filesOf(clock: ClockPort): Files {
     const step = async (): Promise<void> => {
-      await new Promise<void>((resolve) => clock.setTimer(this.#latency(), resolve))
+      await this.#wait(clock)
       if (this.isFailing) throw new Error('EIO: simulated disk failure')
     }
     return {

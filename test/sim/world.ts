@@ -19,6 +19,7 @@ import { buildSnapshot } from '#lib/storage/compaction.js'
 import type { ClientNetwork } from '#lib/testing/client-network.js'
 import { type MemberId, type Millis, millis, peerOf } from '#lib/util/branded.js'
 import { SimArbiter } from './arbiter.js'
+import { AvailabilityCheck, restoreMsOf } from './check/availability.js'
 import { BoundCheck } from './check/bounds.js'
 import { DoubtCheck } from './check/doubts.js'
 import { OutputCheck } from './check/outputs.js'
@@ -36,6 +37,7 @@ import { Judge } from './storage/judge.js'
 import { type ReleaseName, releases } from './storage/releases.js'
 import { ChainWorkload } from './storage/workload.js'
 import type { Order } from './swarm/order.js'
+import type { Action } from './swarm/script.js'
 import { LogWorkload } from './swarm/workload.js'
 import { CustomWorkload, type Workload } from './workload.js'
 
@@ -81,6 +83,7 @@ export class World<State = unknown> extends EventEmitter {
   readonly outputs = new OutputCheck(this)
   readonly doubts = new DoubtCheck(this.findings)
   readonly roles = new RoleCheck(this)
+  readonly availability = new AvailabilityCheck(this)
   readonly judge: Judge
   readonly #bounds: BoundCheck
   readonly #replays: ReplayCheck<State>
@@ -145,6 +148,7 @@ export class World<State = unknown> extends EventEmitter {
       replays: this.#replays.count,
       samples: this.#bounds.samples + doubts.met,
       events: clock.count,
+      ...this.availability.counts,
     }
     return { violations: this.findings.violations, counts, trail: this.trail }
   }
@@ -195,10 +199,16 @@ export class World<State = unknown> extends EventEmitter {
     this.versions[id] = releases[name].version ?? ''
   }
 
+  /** Tells the checkers of a fault that is about to be injected. */
+  onFault(action: Action, who?: MemberId): void {
+    this.roles.onFault(action, who)
+    this.availability.onFault(action, who)
+  }
+
   /** Without `downMs`, the member stays down. */
   kill(id: MemberId, downMs?: number): void {
     this.note(`kill ${id}`)
-    this.roles.onFault({ do: 'kill' }, id)
+    this.onFault({ do: 'kill' }, id)
     this.#isKilling = true
     this.pair.kill(id)
     this.#isKilling = false
@@ -209,7 +219,7 @@ export class World<State = unknown> extends EventEmitter {
   pause(id: MemberId, ms: number, how: 'stall' | 'block' = 'stall'): void {
     this.note(`${how} ${id} for ${ms.toFixed(0)} ms`)
     this.judge.excuses.onStall(id, ms)
-    this.roles.onFault({ do: how === 'stall' ? 'stop' : how, forMs: ms }, id)
+    this.onFault({ do: how === 'stall' ? 'stop' : how, forMs: ms }, id)
     this.pair[how](id, ms)
   }
 
@@ -221,6 +231,12 @@ export class World<State = unknown> extends EventEmitter {
     this.roles.onUnsteady(ms + diskRecoveryMs)
   }
 
+  /** The disk was wiped, damaged or replaced by an old copy. */
+  onDiskLost(id: MemberId, isRecorded = false): void {
+    this.judge.excuses.onDiskLost(id, isRecorded)
+    this.availability.onDiskLost(id)
+  }
+
   cutPower(id: MemberId): void {
     this.kill(id)
     this.note(`cut the power of ${id}`)
@@ -228,10 +244,16 @@ export class World<State = unknown> extends EventEmitter {
     this.pair.diskOf(id)?.cutPower()
   }
 
+  loseRecord(): void {
+    this.note('the arbiter loses its record')
+    this.roles.onUnsteady(restoreMsOf(this.largest))
+    for (const arbiter of this.arbiters.values()) arbiter.forget()
+  }
+
   beginClose(id: MemberId): void {
     const member = this.pair.member(id)
     this.note(`close ${id}`)
-    this.roles.onFault({ do: 'close' }, id)
+    this.onFault({ do: 'close' }, id)
     if (!member?.isBegun) return this.pair.kill(id)
     member.act(() => member.close(() => this.network?.onClosing(id)))
   }
@@ -244,7 +266,7 @@ export class World<State = unknown> extends EventEmitter {
 
   switchover(withinMs: number): void {
     this.note('switchover')
-    this.roles.onFault({ do: 'switchover', withinMs })
+    this.onFault({ do: 'switchover', withinMs })
     this.pair.primary?.switchover(withinMs)
   }
 
@@ -350,7 +372,10 @@ export class World<State = unknown> extends EventEmitter {
     const { settings } = this
     const { ipcMs, joinMs, unitStartMs: startMs, portsMs, lingerMs, killsHung } = settings
     const unit = { deathMs: ipcMs, ipcMs, joinMs, startMs, portsMs, lingerMs, killsHung }
-    const disk = (id: MemberId) => new SimDisk(this.#delay(`disk of ${id}`, settings.diskMs))
+    const disk = (id: MemberId) => {
+      const latency = this.#delay(`disk of ${id}`, settings.diskMs)
+      return new SimDisk((clock) => new Promise((resolve) => clock.setTimer(latency(), resolve)))
+    }
     return {
       onStuckDeliver: 'retry',
       reunion: 'more-work',
@@ -409,6 +434,7 @@ export class World<State = unknown> extends EventEmitter {
       },
       onExit: (id) => {
         this.judge.excuses.onExit(id, !this.#isKilling)
+        this.availability.onExit(id)
         this.network?.onExit(id)
       },
     }

@@ -5,6 +5,7 @@
  */
 
 import { describeInput, type Inputs, idOf, isTimer, type Order, seqOf } from '../swarm/order.js'
+import type { World } from '../world.js'
 import type { Findings } from './violation.js'
 
 /** The primary's view of one history: every processed input and its frame. */
@@ -18,6 +19,7 @@ export interface Line {
 
 export class InputCheck {
   readonly #findings: Findings
+  readonly #availability: World['availability']
   /** What was accepted in each history, and the frame of it, where that was told. */
   readonly #histories = new Map<string, Map<number, number | undefined>>()
   readonly accepted = new Set<number>()
@@ -28,7 +30,8 @@ export class InputCheck {
   /** Questions without an answer, by the name of the incarnation that was asked. */
   readonly #open = new Map<string, number>()
 
-  constructor(findings: Findings) {
+  constructor({ findings, availability }: World) {
+    this.#availability = availability
     this.#findings = findings
   }
 
@@ -36,7 +39,8 @@ export class InputCheck {
     this.#mayBeginLate = true
   }
 
-  asked(of: string): void {
+  asked(of: string, order: Order): void {
+    if (!this.accepted.has(idOf(order))) this.#availability.onCall(idOf(order))
     this.#open.set(of, (this.#open.get(of) ?? 0) + 1)
   }
 
@@ -67,6 +71,7 @@ export class InputCheck {
   took(order: Order, frameNo: number | undefined, by: string, history: string): void {
     const id = idOf(order)
     this.accepted.add(id)
+    this.#availability.onAnswer(id)
     const frames = this.#histories.get(history) ?? new Map<number, number | undefined>()
     this.#histories.set(history, frames)
     const before = frames.get(id)

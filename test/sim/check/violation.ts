@@ -7,7 +7,7 @@
 
 import type { PairError } from '#lib/api/errors.js'
 
-/** The checked properties. docs/TESTING.md defines S1 to S8. */
+/** The checked properties. docs/TESTING.md defines S1 to S9. */
 export type Promised =
   | 'S1'
   | 'S2'
@@ -17,6 +17,7 @@ export type Promised =
   | 'S6'
   | 'S7'
   | 'S8'
+  | 'S9'
   | 'order'
   | 'pair time'
   | 'timers'

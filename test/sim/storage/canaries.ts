@@ -8,6 +8,7 @@ import { epochOf, millis } from '#lib/util/branded.js'
 import { messageSourcePrefix, streamSourcePrefix } from '#lib/wire/broker-input.js'
 import type { Promised } from '../check/violation.js'
 import type { Mode } from '../seeds.js'
+import { changing, withoutHeard } from '../swarm/availability-canaries.js'
 import { canaries } from '../swarm/canaries.js'
 import { over } from '../swarm/over.js'
 import { ids, type World } from '../world.js'
@@ -197,4 +198,7 @@ export const storageCanaries: Readonly<Record<string, Canary>> = {
     },
   },
   'outbox-leaks': { breaks: 'S8', plant: leakOutbox },
+  'hung-joiner-kept': { breaks: 'S9', wraps: canaries['hung-joiner-kept']() },
+  'consent-ignored': { breaks: 'S9', wraps: withoutHeard('consent') },
+  'permit-not-read': { breaks: 'S9', wraps: changing(({ permit: _, ...event }) => event) },
 }

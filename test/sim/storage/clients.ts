@@ -72,11 +72,15 @@ export class Source implements Load {
   }
 
   #send(member: SimMember<State>, seq: number): void {
-    const { judge } = this.#world
-    judge.offered(`${this.#name} ${seq}`)
+    const { judge, availability } = this.#world
+    const input = `${this.#name} ${seq}`
+    judge.offered(input)
+    // Source 1 stays with a standby that has failed.
+    if (this.#index === 0 && !judge.isAccepted(input)) availability.onCall(input)
     member.receive(new Uint8Array(seq % 200), this.#name, seq, this.#index === 1).then(
       () => {
-        judge.accepted(`${this.#name} ${seq}`)
+        judge.accepted(input)
+        availability.onAnswer(input)
         this.#advance()
       },
       (error: unknown) => {
@@ -179,17 +183,19 @@ export class ServiceClients implements Load {
   }
 
   async #call(client, isQuery: boolean, timeoutMs: number | undefined, hasKey: boolean) {
-    const { judge } = this.#world
+    const { judge, availability } = this.#world
     const { operations } = this.#records
     const [at, id] = [operations.length, `call ${operations.length}`]
     const options = { timeoutMs, idempotencyKey: hasKey ? id : undefined }
     this.#unanswered += 1
+    availability.onCall(id)
     if (!isQuery) judge.offered(id)
     await (isQuery
       ? this.#records.query(client)
       : this.#records.append(this.#callerOf(client), id, options))
     if (!isQuery && operations[at].value !== undefined) judge.accepted(id)
     this.#unanswered -= 1
+    availability.onAnswer(id)
   }
 
   /** Takes the fee out of each reply. */

@@ -74,7 +74,7 @@ export class DiskLoss {
     const at = 12 + Math.floor(this.#dice.upTo(100))
     world.note(`damage ${path} of ${id} at ${at}`)
     bytes[at] ^= 16
-    world.judge.excuses.onDiskLost(id)
+    world.onDiskLost(id)
     await this.#startBoth()
     if (await this.#waits()) await this.#force(peerOf(id))
   }
@@ -90,7 +90,7 @@ export class DiskLoss {
       world.note(`the disk of ${id} is ${how}`)
       if (how === 'outdated') disks[id].revert(this.#images[id])
       else disks[id].wipe()
-      judge.excuses.onDiskLost(id, this.#hasRecord)
+      world.onDiskLost(id, this.#hasRecord)
     }
     const { lostWithDisk } = judge
     await this.#startBoth()
@@ -105,7 +105,7 @@ export class DiskLoss {
       world.note(`the volume of ${id} is back`)
       disks[id].revert(volumes[index])
       // It had joined with the other disk, which the pair may have relied on.
-      if (!isWaiting) judge.excuses.onDiskLost(id)
+      if (!isWaiting) world.onDiskLost(id)
     }
     world.start(...which)
     if (!isWaiting) await this.#rejoin([which[0]], isOlderServed)
@@ -125,7 +125,7 @@ export class DiskLoss {
       return
     }
     await world.close(peerOf(id))
-    world.judge.excuses.onDiskLost(peerOf(id))
+    world.onDiskLost(peerOf(id))
     await this.#force(id)
     world.start(peerOf(id))
   }

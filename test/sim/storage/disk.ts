@@ -9,6 +9,7 @@
 import type { ClockPort } from '#lib/ports/clock.js'
 import type { JournalWriter, StorageDisk } from '#lib/ports/storage.js'
 import { type Millis, millis } from '#lib/util/branded.js'
+import { SimDisk } from '../record-disk.js'
 
 interface Content {
   readonly id: string
@@ -32,10 +33,20 @@ export class SimStorageDisk {
   /**
    * `full` fails writes part-way, `broken` fails everything, and `stalled` delays everything.
    * `writeback` fails writes as Linux does: they stay readable, and no later sync stores them.
+   * `slow` adds `slowMs` to every step.
    */
-  fault: 'full' | 'broken' | 'stalled' | 'writeback' | undefined
+  fault: 'full' | 'broken' | 'stalled' | 'writeback' | 'slow' | undefined
+  slowMs = 0
   /** A planted bug: appends after a file's first resolve without reaching the disk. */
   skipsSync = false
+  /** The permit file of a member without a record folder, which shares this disk's faults. */
+  readonly permits = new SimDisk((clock) =>
+    this.#step(clock, () => {
+      if (this.fault === 'full' || this.fault === 'writeback') throw new Error('EIO: not written')
+    }),
+  )
+  readonly #wipePermits = this.permits.copy()
+  readonly #revertPermits = new WeakMap<DiskImage, () => void>()
   readonly #latency: () => Millis
   readonly #random: () => number
   #names: Names = new Map()
@@ -58,6 +69,7 @@ export class SimStorageDisk {
 
   /** Call after the process has died. */
   cutPower(): void {
+    this.permits.cutPower()
     const below = (count: number) => Math.floor(this.#random() * count)
     this.#names = new Map(this.#unsyncedNames[below(this.#unsyncedNames.length)])
     this.#unsyncedNames = [new Map(this.#names)]
@@ -85,24 +97,22 @@ export class SimStorageDisk {
 
   /** Copies the files as a process would read them now. */
   image(): DiskImage {
-    return new Map([...this.files].map(([path, bytes]) => [path, new Uint8Array(bytes)]))
+    const image = new Map([...this.files].map(([path, bytes]) => [path, new Uint8Array(bytes)]))
+    this.#revertPermits.set(image, this.permits.copy())
+    return image
   }
 
   /** Replaces all files with synced copies of those in `image`. */
   revert(image: DiskImage): void {
+    const revertPermits = this.#revertPermits.get(image) ?? this.#wipePermits
+    revertPermits()
     this.#names = new Map([...image].map(([path, bytes]) => [path, this.#contentOf(bytes)]))
     this.#unsyncedNames = [new Map(this.#names)]
   }
 
   /** The file system as seen by the process that owns `clock`. */
   diskOf(clock: ClockPort): StorageDisk {
-    const wait = (ms: Millis) => new Promise<void>((resolve) => clock.setTimer(ms, resolve))
-    const step = async <Result>(run: () => Result): Promise<Result> => {
-      await wait(this.#latency())
-      while (this.fault === 'stalled') await wait(stallPollMs)
-      if (this.fault === 'broken') throw new Error('EIO: simulated disk failure')
-      return run()
-    }
+    const step = <Result>(run: () => Result) => this.#step(clock, run)
     return {
       list: (folder) =>
         step(() => [...this.#names.keys()].map((path) => path.slice(folder.length + 1))),
@@ -140,6 +150,16 @@ export class SimStorageDisk {
           return { id: file.id, size: file.length, read, close: async () => {} }
         }),
     }
+  }
+
+  async #step<Result>(clock: ClockPort, run: () => Result): Promise<Result> {
+    const wait = (ms: Millis) => new Promise<void>((resolve) => clock.setTimer(ms, resolve))
+    await wait(this.#latency())
+    for (let ms = 0; this.fault === 'slow' && ms < this.slowMs; ms += stallPollMs)
+      await wait(stallPollMs)
+    while (this.fault === 'stalled') await wait(stallPollMs)
+    if (this.fault === 'broken') throw new Error('EIO: simulated disk failure')
+    return run()
   }
 
   #writerOf(file: Content, step: (run: () => void) => Promise<void>): JournalWriter {

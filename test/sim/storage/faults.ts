@@ -62,6 +62,13 @@ export class Faults {
     this.#after(this.#dice.upTo(5, 100), () => fault(this.#victim(), ms))
   }
 
+  /** An operator restarts a member that could not read its disk. */
+  restartIfUnusable(id: MemberId): void {
+    const world = this.#world
+    if (world.pair.member(id)?.server.storage?.status.state === 'unusable') world.kill(id)
+    world.start(id)
+  }
+
   #victim(): MemberId {
     const { lastPrimary } = this.#world
     return this.#dice.oneOf(lastPrimary, lastPrimary, peerOf(lastPrimary))
@@ -144,24 +151,19 @@ export class Faults {
     const fault = this.#dice.oneOf('full', 'full', 'stalled', 'broken', 'writeback')
     world.failDisk(id, fault, ms)
     this.#after(ms, () => world.failDisk(id, undefined))
-    // An operator restarts a member that could not read its disk.
-    this.#after(ms + 110, () => {
-      const state = world.pair.member(id)?.server.storage?.status.state
-      if (fault === 'broken' && state === 'unusable') world.kill(id)
-      if (fault === 'broken') world.start(id)
-    })
+    this.#after(ms + 110, () => fault === 'broken' && this.restartIfUnusable(id))
   }
 
   #breakLinks(id: MemberId): void {
     this.#world.note('break the links')
-    this.#world.roles.disturbed()
+    this.#world.onFault({ do: 'break' })
     this.#world.pair.breakLink()
     this.#world.network.disconnect(id)
   }
 
   #toggle(what: string, action: Action, set: (isOn: boolean) => unknown): void {
     this.#world.note(`${what} for ${action.forMs.toFixed(0)} ms`)
-    if (action.do !== 'receiver') this.#world.roles.onFault(action)
+    if (action.do !== 'receiver') this.#world.onFault(action)
     set(true)
     this.#after(action.forMs, () => set(false))
   }

@@ -3,7 +3,7 @@
  * arbiter, goes through rounds of overlapping faults under load. A round may begin before the pair
  * has recovered from the one before, so many faults hit a recovery, a transfer or a compaction.
  * With `--deploy`, most rounds are deployments. With `--hidden`, the service is not deterministic, and
- * half of the rounds are planned handovers.
+ * half of the rounds are planned handovers. Every seed ends with long outages.
  */
 
 import { streamOf } from '../random.js'
@@ -15,8 +15,9 @@ import { Deployments } from './deployments.js'
 import { Dice } from './dice.js'
 import { DiskLoss } from './disk-loss.js'
 import { Faults } from './faults.js'
+import { Outages } from './outages.js'
 
-const roundsPerSeed = 8
+const roundsPerSeed = 7
 const roundsWithDeployments = 4
 
 /** Faults that the injected ones cause. */
@@ -94,6 +95,7 @@ class Rounds {
     this.#diskLoss = new DiskLoss(world, this.#dice, this.#faults)
     this.#deployments = new Deployments(world, this.#dice, this.#faults)
     world.roles.isActive = true
+    world.availability.start()
   }
 
   async run(): Promise<void> {
@@ -111,8 +113,23 @@ class Rounds {
       world.start(...ids)
       if (this.#dice.oneOf(false, true, true)) await world.until(() => pair.isPaired, 3_000)
     }
+    await this.#injectOutages()
     if (findings.violations.length === 0) await world.finish()
     this.#checkFaults()
+  }
+
+  async #injectOutages(): Promise<void> {
+    const world = this.#world
+    const { quotes } = world.workload
+    const outages = new Outages(world)
+    // Most kinds need an arbiter.
+    for (let left = world.arbiter && !world.settings.deploys ? 2 : 1; left > 0; left -= 1) {
+      if (world.findings.violations.length > 0 || !(await this.#untilSound())) return
+      if (quotes) quotes.isPlanned = false
+      await outages.inject()
+      world.injectedFaults += 1
+      if (quotes) await this.#forceIfBlocked()
+    }
   }
 
   /** Resolves with the number of faults. */

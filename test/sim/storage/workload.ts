@@ -7,6 +7,7 @@
 import type { PairError } from '#lib/api/errors.js'
 import type { App, Output, ProcessContext } from '#lib/api/options.js'
 import { sharedState } from '#lib/api/shared-state.js'
+import type { Timer } from '#lib/ports/clock.js'
 import type { SimMember } from '#lib/sim/member.js'
 import { ClientNetwork } from '#lib/testing/client-network.js'
 import { type MemberId, millis } from '#lib/util/branded.js'
@@ -39,6 +40,8 @@ export class ChainWorkload implements Workload<State> {
   /** The latest primary, and the epoch in which it took the role. */
   #primary = ''
   #epoch = 0
+  #paceMs: number
+  #feedTimer: Timer
 
   constructor(world: World<State>) {
     const { seed, kind, hasOrders, broker, hiddenInput } = world.settings
@@ -61,6 +64,13 @@ export class ChainWorkload implements Workload<State> {
       if (event.type === 'mode') this.#onMode(member, event)
       if (event.type === 'role') this.#onRole(member, event)
     })
+    this.paceMs = world.settings.paceMs
+  }
+
+  /** The mean time between two inputs of a source, from now on. */
+  set paceMs(ms: number) {
+    this.#paceMs = ms
+    this.#feedTimer?.clear()
     this.#feed()
   }
 
@@ -154,7 +164,7 @@ export class ChainWorkload implements Workload<State> {
   }
 
   #feed(): void {
-    this.#world.clock.setTimer(millis(this.#world.settings.paceMs * 2 * this.#random()), () => {
+    this.#feedTimer = this.#world.clock.setTimer(millis(this.#paceMs * 2 * this.#random()), () => {
       for (const load of this.#loads) load.feed()
       this.#noteOverflows()
       this.#feed()

@@ -16,6 +16,7 @@ import { nextEpoch, peerOf } from '#lib/util/branded.js'
 import type { Wraps } from '../world.js'
 import type { State } from './app.js'
 import { arbiterCanaries } from './arbiter-canaries.js'
+import { availabilityCanaries } from './availability-canaries.js'
 import { early } from './early-notices.js'
 import { over } from './over.js'
 import { sharedCanaries } from './shared-canaries.js'
@@ -51,6 +52,7 @@ export const canaries: Readonly<Record<string, () => Wraps>> = {
   ...unitCanaries,
 
   ...arbiterCanaries,
+  ...availabilityCanaries,
 
   /** A member whose gate has shut goes on sending. */
   'gate-not-checked': () => ({

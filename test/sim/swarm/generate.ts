@@ -10,6 +10,7 @@
 import { seededRandom } from '#lib/testing/simulate-pair.js'
 import { streamOf } from '../random.js'
 import { calm, differing, type Settings } from '../settings.js'
+import { outagesOf } from './outages.js'
 import type { Action, Script, Step, Who } from './script.js'
 
 /** Virtual time of a seed, and how much of it has faults. */
@@ -272,6 +273,7 @@ class Episodes {
     this.#at(lastFaultMs + 1_000, { do: 'feed', count: Math.max(1, inputCount - this.#inputs) })
     this.#steps.sort((one, other) => one.ms - other.ms)
     this.#at(lastFaultMs + 1_500, { do: 'heal' })
+    this.#steps.push(...outagesOf(this.#settings))
     const hasSplits = this.#kinds.includes('split') || this.#kinds.includes('reject')
     if (!hasSplits && this.#settings.diverges === 0 && chance(0.3)) this.#end()
     return this.#steps

@@ -96,7 +96,7 @@ async function run(): Promise<Result[]> {
 
 function report(results: readonly Result[], seconds: number): number {
   const line = (name: string, value: number, beside: string) =>
-    print(`${name.padEnd(14)}${Math.round(value).toLocaleString('en').padStart(14)}  ${beside}`)
+    print(`${name.padEnd(26)}${Math.round(value).toLocaleString('en').padStart(14)}  ${beside}`)
   if (values.trace) for (const { trail } of results) trail.forEach(print)
   line('seeds', results.length, `in ${seconds.toFixed(1)} s`)
   for (const key of Object.keys(results[0]?.counts ?? {})) {

@@ -11,10 +11,11 @@ import type { Settings } from '../settings.js'
  */
 export type Who = 'a' | 'b' | 'primary' | 'standby' | 'victim' | 'other'
 
-/** `solo` and `paired` are modes of a primary; the others are roles. */
+/** `solo`, `pairing` and `paired` are modes of a primary; the others are roles. */
 export type What =
   | 'primary'
   | 'solo'
+  | 'pairing'
   | 'paired'
   | 'starting'
   | 'loading'
@@ -68,6 +69,8 @@ export type Action =
   /** Every step of a disk fails. */
   | { readonly do: 'disk-down'; readonly from: Who | 'both'; readonly forMs: number }
   | { readonly do: 'break' }
+  /** The arbiter loses its record. */
+  | { readonly do: 'arbiter-forgets' }
   | { readonly do: 'cut'; readonly from: Who | 'both'; readonly forMs: number }
   /** A cut in both directions, during which `from` has its connections reset and refused. */
   | { readonly do: 'reject'; readonly from: Who | 'both'; readonly forMs: number }

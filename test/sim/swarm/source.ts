@@ -93,7 +93,7 @@ export class Source {
     const order = this.#inputs.order(this.index, seq)
     const { name } = member
     const doneBefore = this.#done
-    this.#check.asked(name)
+    this.#check.asked(name, order)
     const payload = this.#inputs.bytesOf(order)
     const data = this.#isStream
       ? packMessage({ topic: 'in', payload }, 8_192, { time: seq, previousTime: seq - 1 })

@@ -9,6 +9,7 @@ const members: readonly Who[] = ['a', 'b', 'primary', 'standby', 'victim', 'othe
 const roles: readonly What[] = [
   'primary',
   'solo',
+  'pairing',
   'paired',
   'starting',
   'loading',
@@ -51,6 +52,7 @@ function printAction(action: Action): string {
     case 'slow':
       return `slow ${action.who} ${round(action.eachMs)} for ${round(action.forMs)}`
     case 'break':
+    case 'arbiter-forgets':
     case 'heal':
     case 'rest':
       return action.do
@@ -123,6 +125,7 @@ function parseAction(words: Words): Action {
       return { do: verb, who, eachMs: words.number(), forMs: words.forMs() }
     }
     case 'break':
+    case 'arbiter-forgets':
     case 'heal':
     case 'rest':
       return { do: verb }

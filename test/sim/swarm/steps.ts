@@ -60,8 +60,10 @@ export class StepRunner {
       ('ifSpare' in step && step.ifSpare && !(who && this.#isSpare(who)))
     if (isLeftOut) return
     this.#world.note(`> ${printStep(step)}${who ? ` (${who})` : ''}`)
-    if (step.do !== 'feed' && step.do !== 'start' && step.do !== 'wall')
+    if (step.do !== 'feed' && step.do !== 'start' && step.do !== 'wall') {
       this.#world.injectedFaults += 1
+      this.#world.availability.onFault(step, who)
+    }
     if ('forMs' in step && step.forMs !== undefined) this.#lasts(step.forMs)
     if (who && (step.do === 'stop' || step.do === 'block')) this.#victim = who
     const losesUnit = step.do === 'unit-kill' || step.do === 'unit-cut' || step.do === 'both-kill'
@@ -157,6 +159,8 @@ export class StepRunner {
         clock.setTimer(millis(action.forMs), () => sink[action.how].delete(channel))
         return
       }
+      case 'arbiter-forgets':
+        return this.#world.loseRecord()
       case 'wall':
         return pair.timeOf(who).stepWallClock(action.byMs)
       case 'unit-kill':
@@ -262,7 +266,7 @@ export class StepRunner {
     }
   }
 
-  #disturbArbiter({ do: how, from, forMs }: Extract<Fault, { do: `arbiter-${string}` }>): void {
+  #disturbArbiter({ do: how, from, forMs }: Extract<Fault, { from: unknown }>): void {
     const { arbiter, clock } = this.#world
     const ways = this.#findAll(from)
     const isGone = how === 'arbiter-gone'

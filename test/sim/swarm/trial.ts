@@ -40,6 +40,7 @@ class ScriptRunner {
     this.#world = world
     this.#stepRunner = new StepRunner(world)
     world.roles.isActive = true
+    world.availability.start()
     world.on('event', (_, { type, waitMs }) => {
       if (type === 'resync') this.#resyncAt = Math.max(this.#resyncAt, world.clock.now() + waitMs)
     })

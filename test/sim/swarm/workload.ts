@@ -29,7 +29,7 @@ export class LogWorkload implements Workload<State> {
     const { settings, pair, clock } = world
     const sides = streamOf(settings.seed, 'sides')
     this.#world = world
-    this.#check = new InputCheck(world.findings)
+    this.#check = new InputCheck(world)
     this.inputs = new Inputs(settings)
     this.feeder = new Feeder(pair, settings, this.inputs, this.#check)
     world.on('takeover', (member) => this.#checkTakeover(member))

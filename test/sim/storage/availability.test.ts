@@ -1,0 +1,16 @@
+/** Faults that the availability check (S9) has found. */
+
+import t from 'tap'
+import { assertNothingLost, storedPair } from '../scripted.js'
+
+t.test('a closing primary does not wait for the inputs that it holds back', async (t) => {
+  const options = { kind: 'service', sync: 'always', hasArbiter: true, paceMs: 2, deliverMs: 3 }
+  const world = await storedPair(options, 50)
+  // Without the arbiter it does not switch over, so its standby forwards calls while outputs drain.
+  world.arbiter.restart(300)
+  await world.run(260)
+  world.beginClose('a')
+  t.ok(await world.until(() => world.pair.primary?.id === 'b', 500), 'the standby takes over')
+  await world.close('a')
+  await assertNothingLost(t, world)
+})

@@ -1,0 +1,211 @@
+/**
+ * Faults that outlast the bound of S9, and leave enough parties to serve. Each begins in a sound
+ * pair. The load is light while they last, which keeps them cheap.
+ */
+
+import { type MemberId, peerOf } from '#lib/util/branded.js'
+import { restoreMsOf } from '../check/availability.js'
+import { streamOf } from '../random.js'
+import { ids, type World } from '../world.js'
+import { Dice } from './dice.js'
+import { Faults } from './faults.js'
+
+/** Longer than any outage. */
+const maxMs = 10_000
+const lightPaceMs = 250
+
+export class Outages {
+  readonly #world: World
+  readonly #dice: Dice
+  readonly #faults: Faults
+  /** Each ends one fault. */
+  readonly #repairs: (() => unknown)[] = []
+
+  constructor(world: World) {
+    this.#world = world
+    this.#dice = new Dice(streamOf(world.settings.seed, 'outages'))
+    this.#faults = new Faults(world, this.#dice)
+  }
+
+  async inject(): Promise<void> {
+    const world = this.#world
+    const kinds = { 'sick joiner': this.#harmJoiner }
+    if (world.arbiter) {
+      kinds['one party'] = this.#harmOne
+      kinds['restart without the arbiter'] = this.#restartWithoutArbiter
+      kinds['lost record'] = this.#loseRecord
+      kinds['power cut'] = this.#cutPower
+      if (world.settings.sync === 'always') kinds['power cut in a failover'] = this.#cutInFailover
+    }
+    const kind = this.#dice.oneOf(...Object.keys(kinds))
+    world.note(`outage: ${kind}`)
+    await kinds[kind].call(this)
+    await this.#outlastBound()
+    world.note('the outage ends')
+    for (const repair of this.#repairs.splice(0)) repair()
+    world.roles.disturbed()
+    await world.run(110)
+    for (const id of ids) this.#faults.restartIfUnusable(id)
+  }
+
+  async #outlastBound(): Promise<void> {
+    const { workload, clock, availability, settings } = this.#world
+    await this.#world.run(2 * settings.windowMs)
+    workload.paceMs = lightPaceMs
+    await this.#world.until(() => !ids.some((id) => availability.health.isReplaying(id)))
+    await clock.run(availability.deadline + this.#dice.upTo(100, 1_000))
+    workload.paceMs = settings.paceMs
+  }
+
+  /** The fault comes a moment after the start, the begin of the transfer, or that of pairing. */
+  async #harmJoiner(): Promise<void> {
+    const [world, dice, id] = [this.#world, this.#dice, this.#dice.oneOf(...ids)]
+    const { pair, settings } = world
+    await this.#restart(id)
+    const isLoading = () => pair.member(id)?.role === 'loading'
+    const isPairing = () => pair.member(peerOf(id))?.mode === 'pairing'
+    const isDue = dice.oneOf(() => true, isLoading, isPairing, isPairing)
+    await world.until(() => isDue() || pair.isPaired, 1_000, 0.2)
+    await world.run(isDue === isPairing ? dice.upTo(0, 0, 2) : dice.upTo(3, 40 * settings.diskMs))
+    dice.oneOf(this.#hang, this.#hang, this.#failDisk, this.#failDisk, this.#harm).call(this, id)
+  }
+
+  async #harmOne(): Promise<void> {
+    const dice = this.#dice
+    // Shorter faults leave the pair in the middle of something.
+    if (dice.oneOf(false, true)) this.#faults.overlap()
+    await this.#world.run(dice.upTo(5, 200, 700))
+    dice.oneOf(this.#harm, this.#harm, this.#stopArbiter).call(this, dice.oneOf(...ids))
+    await this.#world.until(() => this.#faults.areOver, 60_000)
+  }
+
+  async #restartWithoutArbiter(): Promise<void> {
+    const dice = this.#dice
+    if (dice.oneOf(false, false, true)) await this.#beginFailover()
+    this.#stopArbiter()
+    await this.#world.run(dice.oneOf(0, 800) + dice.upTo(0, 50, 700))
+    await this.#restart(dice.oneOf(...ids))
+    if (dice.oneOf(true, true, false)) return
+    await this.#world.run(dice.upTo(5, 50, 300))
+    await this.#restart(dice.oneOf(...ids))
+  }
+
+  async #loseRecord(): Promise<void> {
+    const [world, dice] = [this.#world, this.#dice]
+    world.loseRecord()
+    await world.run(restoreMsOf(world.largest))
+    await dice.oneOf(this.#harmOne, this.#harmOne, this.#cutPower, this.#harmJoiner).call(this)
+  }
+
+  /** One host stays down. The arbiter is back by the time the other is. */
+  async #cutPower(): Promise<void> {
+    const [world, dice, first] = [this.#world, this.#dice, this.#dice.oneOf(...ids)]
+    world.cutPower(first)
+    await world.run(dice.upTo(0, 0, 0, 3, 100))
+    world.cutPower(peerOf(first))
+    await world.run(20 + dice.upTo(100))
+    for (const repair of this.#repairs.splice(0)) repair()
+    world.start(dice.oneOf(...ids))
+  }
+
+  async #cutInFailover(): Promise<void> {
+    await this.#beginFailover()
+    await this.#cutPower()
+  }
+
+  /** Returns soon after a step-down or a claim, which the arbiter may get late or never. */
+  async #beginFailover(): Promise<void> {
+    const [world, dice, id] = [this.#world, this.#dice, this.#dice.oneOf(...ids)]
+    const { pair } = world
+    dice.oneOf(this.#stopArbiter, this.#delayClaims, () => {}).call(this)
+    dice.oneOf(
+      () => world.pause(id, 700, 'block'),
+      () => world.pause(id, 200),
+      () => world.beginClose(id),
+      () => world.switchover(500),
+      () => this.#failDisk(id),
+      () => this.#partition(id),
+    )()
+    const hasBegun = () => !pair.isPaired || pair.members.some(({ state }) => state.claim)
+    await world.until(hasBegun, 2_500, 0.5)
+    await world.run(dice.upTo(0, 3, 30, 200))
+  }
+
+  async #restart(id: MemberId): Promise<void> {
+    await this.#world[this.#dice.oneOf('close', 'kill', 'kill', 'cutPower')](id)
+    await this.#world.run(20 + this.#dice.upTo(20, 300))
+    this.#world.start(id)
+  }
+
+  #harm(id: MemberId): void {
+    const world = this.#world
+    const stop = () => world[this.#dice.oneOf('kill', 'cutPower')](id)
+    const cuts = world.arbiter ? [this.#partition, this.#isolate] : []
+    this.#dice.oneOf(stop, this.#hang, this.#freeze, this.#failDisk, ...cuts).call(this, id)
+  }
+
+  #hang(id: MemberId): void {
+    this.#pause(id, 'block', 'unblock')
+  }
+
+  #freeze(id: MemberId): void {
+    this.#pause(id, 'stop', 'wake')
+  }
+
+  #pause(id: MemberId, begin: 'block' | 'stop', end: 'unblock' | 'wake'): void {
+    const { pair, judge } = this.#world
+    const member = pair.member(id)
+    judge.excuses.onStall(id, maxMs)
+    this.#begin(`${begin} ${id}`, (isOn) => {
+      if (member?.isAlive) member[isOn ? begin : end]()
+      if (!isOn) pair.dial()
+    })
+  }
+
+  #failDisk(id: MemberId): void {
+    const world = this.#world
+    const fault = this.#dice.oneOf('slow', 'slow', 'stalled', 'broken', 'full')
+    world.disks[id].slowMs = this.#dice.oneOf(60, 150, 400, 2_000)
+    world.failDisk(id, fault, maxMs)
+    this.#repairs.push(() => world.failDisk(id, undefined))
+  }
+
+  #partition(id: MemberId): void {
+    for (const from of this.#dice.oneOf([id], ids)) {
+      this.#begin(`${from} is not heard`, (isOn) =>
+        this.#world.pair[isOn ? 'cutFrom' : 'heal'](from),
+      )
+    }
+  }
+
+  #isolate(id: MemberId): void {
+    this.#partition(id)
+    this.#atArbiters(`${id} lacks the arbiter`, (arbiter, isOn) => arbiter.cut(id, isOn))
+  }
+
+  #stopArbiter(): void {
+    this.#atArbiters('the arbiter is down', (arbiter, isOn) => {
+      for (const id of ids) arbiter.cut(id, isOn)
+    })
+  }
+
+  #delayClaims(): void {
+    const ms = this.#dice.upTo(300, 1_500)
+    this.#atArbiters(`claims are ${ms.toFixed(0)} ms late`, (arbiter, isOn) => {
+      for (const id of ids) arbiter.hold(id, isOn ? ms : 0)
+    })
+  }
+
+  #atArbiters(what: string, set: (arbiter: World['arbiter'], isOn: boolean) => void): void {
+    this.#begin(what, (isOn) => {
+      for (const arbiter of this.#world.arbiters.values()) set(arbiter, isOn)
+    })
+  }
+
+  #begin(what: string, set: (isOn: boolean) => void): void {
+    this.#world.note(what)
+    this.#world.roles.onUnsteady(maxMs)
+    set(true)
+    this.#repairs.push(() => set(false))
+  }
+}
