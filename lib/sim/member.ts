@@ -67,7 +67,7 @@ export interface SimWorld<App> {
 /** The server options that differ between members. */
 type MemberParts<App> = Pick<
   ServerOptions<App>,
-  'app' | 'settings' | 'configured' | 'clock' | 'marks' | 'storage'
+  'app' | 'settings' | 'configured' | 'clock' | 'marks' | 'storage' | 'memory'
 >
 
 /** The application that a member runs, and the handshake that describes it to the peer. */
@@ -356,6 +356,7 @@ export class SimMember<App> implements SimEndOwner {
       clock,
       marks: this.#placement.marks,
       storage,
+      memory: options.memory?.(this.id),
     }
     return new Assembly(
       {

@@ -12,6 +12,7 @@ import type { ArbiterPort } from '../ports/arbiter.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { HeartbeatPort } from '../ports/heartbeat.js'
 import type { JournalPort } from '../ports/journal.js'
+import type { MemoryPort } from '../ports/memory.js'
 import type { OutboxPort, SnapshotPort } from '../ports/outbox.js'
 import type { PeerLink } from '../ports/peer.js'
 import type { RegionPort } from '../ports/region.js'
@@ -98,6 +99,8 @@ export interface GenericSimOptions<State, Member> {
   readonly units?: Readonly<Partial<Record<MemberId, SimUnitOptions>>>
   /** Where the members store their records. Default: in memory. */
   readonly disks?: Readonly<Record<MemberId, SimDisk>>
+  /** The memory of `id`, read whenever it starts. Default: unlimited. */
+  readonly memory?: (id: MemberId) => MemoryPort | undefined
   /** The `storage` of `id`, read whenever it starts. Default: none. */
   readonly storage?: (id: MemberId) => SimStorage | undefined
   /** Returns the connection of `id` to the arbiter with this identity. Default: no arbiter. */

@@ -107,3 +107,9 @@ export const codesOf = ({ faults }: World) => [...new Set(faults.map(({ error })
 export const faultsOf = ({ faults }: World) => faults.map(({ id, error }) => `${id} ${error.code}`)
 export const storageOf = ({ pair }: World, id) => pair.member(id).server.storage
 export const roleOf = ({ pair }: World, id) => pair.member(id)?.role
+
+/** For the option `memory`. */
+export const heapForOneState = () => ({
+  room: () => ({ freeBytes: 1e9, freeHeapBytes: 1e6, heapBytes: 1e8, dataBytes: 1e8 }),
+  collect() {},
+})

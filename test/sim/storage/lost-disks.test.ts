@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { peerOf } from '#lib/util/branded.js'
-import { assertNothingLost, codesOf, started, stored } from '../scripted.js'
+import { assertNothingLost, codesOf, heapForOneState, started, stored } from '../scripted.js'
 import { ids } from '../world.js'
 
 const records = [{ hasArbiter: true }, { hasFolder: true }]
@@ -109,9 +109,16 @@ const stops = {
   'lost power with its peer': (world) => ids.map((id) => world.cutPower(id)),
 }
 
-for (const [name, stop] of Object.entries(stops)) {
+for (const [name, stop, settings] of [
+  ...Object.entries(stops),
+  [
+    'has no memory for two states',
+    stops['closed as standby'],
+    { sendsFiles: true, memory: heapForOneState },
+  ],
+]) {
   t.test(`a member that ${name} waits beside a primary with an older state`, async (t) => {
-    const { world, count } = await afterOldCopy(stop)
+    const { world, count } = await afterOldCopy(stop, settings)
     t.equal(world.pair.member('b').role, 'loading')
     t.ok(codesOf(world).includes('ERR_HOTPAIR_STORAGE_NEWER'))
     t.match(world.pair.primary.server.causes['transfer-failing'], /older state/)

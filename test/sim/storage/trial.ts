@@ -33,6 +33,13 @@ const deployCodes = ['ERR_HOTPAIR_RESULTS_DIFFER', 'ERR_HOTPAIR_STORAGE_VERSION'
 /** Faults that hidden input causes. */
 const hiddenCodes = ['ERR_HOTPAIR_DIVERGED', 'ERR_HOTPAIR_RESULTS_DIFFER', 'ERR_HOTPAIR_LOAD']
 
+/** A joiner must drop its state, and half of the processes have no room for a replay. */
+const littleMemory = (random: () => number) => () => {
+  const freeBytes = random() < 0.5 ? 1e7 : 1e9
+  const room = { freeBytes, freeHeapBytes: 1e6, heapBytes: 1e8, dataBytes: 1e8 }
+  return { room: () => room, collect() {} }
+}
+
 function settingsOf(seed: number, deploys: boolean, hasHiddenInput: boolean): Partial<Settings> {
   const dice = new Dice(streamOf(seed, 'settings'))
   const clocks = streamOf(seed, 'clocks')
@@ -59,6 +66,7 @@ function settingsOf(seed: number, deploys: boolean, hasHiddenInput: boolean): Pa
     hasOrders: dice.oneOf(false, true),
     broker: { 3: 'stream', 5: 'messages' }[seed % 7],
     digestSliceWork: dice.oneOf(16, 3_072),
+    ...(seed % 4 === 1 && { memory: littleMemory(streamOf(seed, 'memory')) }),
     // A handover compares a state exactly only if it has few slices.
     ...(hasHiddenInput && {
       kind: 'service',
@@ -231,6 +239,7 @@ class Rounds {
       const { code, message } = error
       // A pause of the process can make a write of its record seem slow.
       if (code === 'ERR_HOTPAIR_FOLDER' && /has taken more/.test(message)) continue
+      if (code === 'ERR_HOTPAIR_NO_MEMORY' && /the disk cannot keep/.test(message)) continue
       if (settings.deploys && deployCodes.includes(code)) continue
       if (settings.hiddenInput && hiddenCodes.includes(code)) continue
       const isSideBroken = settings.kind === 'shared' && !/log/.test(message)

@@ -1,0 +1,115 @@
+/** A joining member that has no memory for two states. */
+
+import t from 'tap'
+import {
+  assertClean,
+  assertNothingLost,
+  codesOf,
+  heapForOneState,
+  roleOf,
+  started,
+  storageOf,
+  stored,
+  storedPair,
+} from '../scripted.js'
+
+const base = {
+  kind: 'service',
+  hasArbiter: true,
+  deploys: true,
+  sendsFiles: true,
+  compactsByReplay: true,
+  memory: heapForOneState,
+}
+
+const isReleased = (world, id) =>
+  roleOf(world, id) === 'loading' && world.pair.member(id).server.current === undefined
+const untilReleased = (world, id) => world.until(() => isReleased(world, id), 5_000, 0.1)
+
+/** Each makes a member need a new state, and resolves with it and its primary. */
+const joins = {
+  async 'a member with new code'(world) {
+    await world.close('b')
+    world.install('b', 'refactored')
+    world.start('b')
+    return ['b', 'a']
+  },
+  async 'a deposed primary'(world) {
+    storageOf(world, 'a').mark('altered')
+    world.pause('a', 2_000)
+    await world.run(1_990)
+    return ['a', 'b']
+  },
+}
+
+for (const sync of ['interval', 'always']) {
+  for (const [name, join] of Object.entries(joins)) {
+    const released = async (t) => {
+      const world = await storedPair({ ...base, sync }, 400)
+      const [joiner, primary] = await join(world)
+      t.ok(await untilReleased(world, joiner))
+      return { world, joiner, primary, frames: storageOf(world, joiner).log.frames }
+    }
+
+    t.test(`with '${sync}', ${name} drops its state and joins`, async (t) => {
+      await assertNothingLost(t, (await released(t)).world)
+    })
+
+    for (const isClosed of [false, true]) {
+      t.test(
+        `with '${sync}', ${name} reads its state again ${isClosed ? 'after a close' : 'without a primary'}`,
+        async (t) => {
+          const { world, joiner, primary, frames } = await released(t)
+          world.kill(primary)
+          if (isClosed) await world.close(joiner).then(() => world.start(joiner))
+          await world.run(2_000)
+          t.same(
+            [roleOf(world, joiner), storageOf(world, joiner).status.logEnd?.frames],
+            ['starting', frames],
+          )
+          await assertClean(t, world)
+        },
+      )
+    }
+  }
+}
+
+t.test('a member whose disk fails keeps its state', async (t) => {
+  const world = await storedPair({ ...base, sync: 'interval' }, 400)
+  world.disks.a.fault = 'full'
+  await world.run(300)
+  await joins['a deposed primary'](world)
+  t.ok(await world.until(() => codesOf(world).includes('ERR_HOTPAIR_NO_MEMORY')))
+  t.notOk(isReleased(world, 'a'))
+  world.disks.a.fault = undefined
+  await assertNothingLost(t, world)
+})
+
+t.test('without storage, the state is dropped only for a complete snapshot', async (t) => {
+  const world = stored({
+    kind: 'plain',
+    sync: undefined,
+    hasArbiter: true,
+    memory: heapForOneState,
+  })
+  world.changeApp = (app) => ({
+    ...app,
+    init: () => ({ ...app.init(), ballast: 'x'.repeat(600_000) }),
+  })
+  const { primary: deposed } = await started(world, 100)
+  const posted = t.capture(
+    world.pair.member(deposed).runtime,
+    'post',
+    world.pair.member(deposed).runtime.post,
+  )
+  world.pause(deposed, 2_000)
+  await world.run(1_990)
+  t.notOk(await world.until(() => isReleased(world, deposed), 1_000, 0.1))
+  t.match(
+    posted()
+      .map(({ args }) => args[0].type)
+      .join(),
+    'state-released,load-installed',
+  )
+  t.ok(await world.until(() => world.pair.isPaired))
+})
