@@ -212,7 +212,7 @@ export function mayResumeAlone(
   if (!config.hasArbiter && config.onLoss === 'go') return true
   const isRecordLost = state.kept !== undefined && arbiterRecord(state) === undefined
   // Only the record would show that the peer has taken over from a disk that still says solo.
-  if (isRecordLost && own.isComplete) return false
+  if (isRecordLost && own.isComplete && !own.isClosed) return false
   return isProvenAlone(state, own, config) || isPermitted(state, own, config)
 }
 
@@ -232,9 +232,10 @@ export function isPermitted(
   const isWhole = own.isComplete && !own.isRestored && (own.areAccepted || wasPrimary(own, self))
   if (!isWhole || record?.history !== own.history || areDisksBehindRecords(state)) return false
   if (record.epoch < own.epoch || (state.peer?.presence.epoch ?? 0) > own.epoch) return false
-  // A later epoch can only be a grant to this member, in which the log shows nothing accepted.
+  // A later epoch must be a hand-over or this member's grant. The log shows nothing accepted in it.
   const isOwn = ({ member }: InSyncMember) => member === self
-  return record.epoch === own.epoch ? record.inSync.some(isOwn) : record.inSync.every(isOwn)
+  const isCurrent = record.epoch === own.epoch || diskEpochOf(record.claim) === own.epoch
+  return isCurrent ? record.inSync.some(isOwn) : record.inSync.every(isOwn)
 }
 
 /**

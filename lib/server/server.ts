@@ -86,6 +86,8 @@ export interface StoragePort<State> extends Durability, TransferStorage<State> {
   readonly problems: ProblemMessages
   /** The disk has failed, and no frame can be accepted without it. */
   readonly isBlocked: boolean
+  /** The log still ends with a clean close. If solo, it starts alone even without a record. */
+  readonly isClosedOnDisk: boolean
   /** Resolves once the disk has every accepted frame, or has failed. */
   sync(): Promise<unknown>
   /** Checks the folder's files. Rejects if they are foreign, too new or unreadable. */
@@ -387,6 +389,7 @@ export class Server<State> implements ServerPort {
   /** The record of the configured arbiter, which a restart asks, outdates the disk (docs/PROTOCOL.md#26). */
   get #mayAbandonDisk(): boolean {
     if (!this.storage?.isBlocked || !this.versions.peerSupports('staleSoloFlags')) return false
+    if (this.storage.isClosedOnDisk) return false
     const { arbiter = 'none' } = this.#options.settings ?? {}
     const isShared = arbiter !== 'none' && arbiter === this.peerHello?.settings['arbiter']
     return isShared && this.versions.reportsDurableFrames && this.#canRejoin

@@ -360,6 +360,10 @@ export class Storage<State> implements StoragePort<State> {
     return this.#flags.stored.isSolo
   }
 
+  get isClosedOnDisk(): boolean {
+    return this.#flags.stored.isClosed
+  }
+
   get isCongested(): boolean {
     return this.#isAlways && this.log.queuedBytes > this.#options.maxQueuedBytes / 4
   }

@@ -5,6 +5,7 @@ import type { CoreInput, TimerName } from '#lib/core/event.js'
 import { presenceOf } from '#lib/core/presence.js'
 import type { CoreConfig, Permit, StoredState } from '#lib/core/state.js'
 import { epochOf, incarnationOf, peerOf } from '#lib/util/branded.js'
+import { claimId } from '#lib/util/claim-id.js'
 import {
   Core,
   empty,
@@ -32,6 +33,7 @@ import {
 
 const ids = ['a', 'b'] as const
 const both = { ...recordOf('a', baseEpoch, true), claim: 1n }
+const handover = { ...both, epoch: epochOf(102), claim: claimId(0n, baseEpoch) }
 const timer = (name: TimerName): CoreInput => ({ type: 'timer', name })
 const read = (kept): CoreInput => ({ type: 'kept', kept })
 const down: CoreInput = { type: 'arbiter-reach', isReachable: false }
@@ -77,7 +79,7 @@ function meet(first: Core, second: Core): void {
 
 for (const id of ids) {
   t.test(`${id} and the arbiter continue after a power cut`, async (t) => {
-    for (const record of [both, soloRecord(id, 104)]) {
+    for (const record of [both, soloRecord(id, 104), handover]) {
       const core = restart(paired('claim')[id], id === 'a' ? recovered() : whole)
       const { epoch } = core.apply(read(record), windowEnd).grant()
       t.match(core.last('begin-history'), { history, isPermitted: true })
@@ -178,7 +180,7 @@ t.test('no consent is given beside a claim, a later grant or a recovery', async 
   ]) {
     const { a, b } = paired('claim')
     meet(restart(b).apply(...inputs), a.apply(down))
-    t.notOk(isSolo(a.apply(force)))
+    t.notOk(isSolo(a))
   }
 })
 
@@ -193,16 +195,14 @@ t.test('two recovered members start without the arbiter, and tell it later', asy
   }
 })
 
-t.test('both first withdraw the claims that they made before the outage', async (t) => {
+t.test('the loser first withdraws a claim that it made before the outage', async (t) => {
   const [a, b] = ids.map((id) =>
     restart(paired('claim')[id]).apply(read(both), windowEnd, down, timer('outage')),
   )
-  for (const core of [b, a]) {
-    meet(a, b)
-    t.ok(core.last('withdraw-claim'))
-    t.notOk(isSolo(a))
-    core.apply({ type: 'withdrawn', claim: core.state.claim?.record.claim ?? 0n })
-  }
+  meet(a, b)
+  t.ok(b.last('withdraw-claim'))
+  t.notOk(isSolo(a))
+  meet(a, b.apply({ type: 'withdrawn', claim: b.state.claim?.record.claim ?? 0n }))
   t.ok(isSolo(a))
   t.notOk(a.last('begin-history')?.isPermitted, 'the disks were compared')
   t.equal(presenceOf(b.apply(silent(a)).state, b.config).consent, undefined)
@@ -252,4 +252,16 @@ t.test('a solo primary replaces an outdated record in a new epoch', async (t) =>
   a.apply({ type: 'refused', claim: a.state.claim?.record.claim ?? 0n, found }, { ...lost, found })
   t.match(a.state, { kept: 'lost', claim: { expected: found } })
   t.match(a.grant(), recordOf('a', epochOf(105)))
+})
+
+t.test('a restarted member keeps its permit while its peer may hang', async (t) => {
+  const { a, b } = paired('claim')
+  const hung: CoreInput = { type: 'hung', incarnation: b.config.incarnation, frameNo: 0 }
+  t.ok(restart(a).hear(b).apply(read(both), hung, timer('recovery')).state.claim)
+  t.ok(restart(a).hear(b).apply(read(undefined)).last('remove-permit'), 'unless it is of no use')
+})
+
+t.test('a primary cannot be forced while its restarted peer is recovering', async (t) => {
+  const { a, b } = paired()
+  t.notOk(isSolo(a.hear(restart(b, recovering)).apply(down, force)))
 })

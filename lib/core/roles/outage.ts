@@ -7,7 +7,7 @@
 
 import { type Epoch, epochOf } from '../../util/branded.js'
 import { arbiterRecord, isBoundByPermit, isInSync, partnerOf } from '../claims.js'
-import { compareStored } from '../cold-start.js'
+import { compareStored, isPermitted } from '../cold-start.js'
 import type { Transition } from '../effect.js'
 import type { Event } from '../event.js'
 import { outageDelay, permitTimer, revokePermit } from '../permits.js'
@@ -57,20 +57,29 @@ export function onPermitOverdue(state: State, event: Event, config: CoreConfig):
 export function giveConsent(from: StartingState, config: CoreConfig): Transition<State> {
   const { consent, ...state } = from
   const epoch = consentEpoch(state, config)
-  // A permit that its log cannot use would still prevent `force()` on the peer.
-  if (epoch === undefined && isPermitUseless(state)) return revokePermit(state, config)
+  if (state.claim !== undefined) {
+    // It could make this member primary too.
+    return epoch && state.outage ? go(from, { type: 'withdraw-claim' }) : stay(from)
+  }
+  if (state.permit?.kind === 'claim') {
+    return isPermitInTheWay(state, epoch, config) ? revokePermit(from, config) : stay(from)
+  }
   if (epoch === consent?.epoch) return stay(from)
-  if (epoch === undefined) return stay(state)
-  // A pending claim, or the permit for one, could make this member primary too.
-  if (state.claim !== undefined)
-    return state.outage ? go(from, { type: 'withdraw-claim' }) : stay(from)
-  if (state.permit?.kind === 'claim') return revokePermit(from, config)
-  return stay({ ...state, consent: { epoch, highest: state.highest } })
+  return stay(epoch ? { ...state, consent: { epoch, highest: state.highest } } : state)
 }
 
-function isPermitUseless({ permit, stored, peer, kept }: StartingState): boolean {
-  if (permit?.kind !== 'claim' || stored?.kind === 'recovering') return false
-  return kept === undefined && peer?.condition === 'alive' && isPaired(peer.presence)
+/** The member keeps its permit while it may need it, because its peer hangs or may turn out to. */
+function isPermitInTheWay(
+  state: StartingState,
+  epoch: Epoch | undefined,
+  config: CoreConfig,
+): boolean {
+  const { peer, stored, kept, outage } = state
+  if (peer?.condition !== 'alive' || peer.hungIn !== undefined) return false
+  if (!isPaired(peer.presence)) return epoch !== undefined
+  if (stored?.kind !== 'recovered') return stored?.kind !== 'recovering'
+  if (outage !== undefined || peer.presence.claimed > 0) return true
+  return kept !== undefined && !isPermitted(state, stored, config)
 }
 
 /** The peer's epoch, if the peer has everything that this member has or had. */

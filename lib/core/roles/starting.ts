@@ -196,9 +196,9 @@ export function decideFromPeer(
   config: CoreConfig,
 ): Transition<State> {
   const { peer, stored } = state
-  // A pending claim may still be granted, so its outcome comes first.
-  if (hasConsent(state) && state.claim !== undefined) return go(state, { type: 'withdraw-claim' })
-  if (peer?.condition !== 'alive' || state.claim !== undefined) return stay(state)
+  // A pending claim may still be granted, so its outcome comes first while it is needed.
+  if (peer?.condition !== 'alive' || (state.claim !== undefined && !hasConsent(state)))
+    return stay(state)
   if (stored?.kind === 'recovering') return stay(state)
   const livePrimary = primaryPeer(state, config)
   // A primary that is still paired with the former process may need this one's consent first.

@@ -5,6 +5,7 @@
  * A reaction depends only on the member, so each is computed once and used in many worlds.
  */
 
+import { isInSync } from '#lib/core/claims.js'
 import type { Effect, Transition } from '#lib/core/effect.js'
 import type { CoreInput, TimerName } from '#lib/core/event.js'
 import { brokenInvariant } from '#lib/core/invariants.js'
@@ -308,6 +309,8 @@ class Server {
     const { role } = state
     if (role !== 'primary' && role !== 'standby' && role !== 'loading') return
     if (role === 'loading' && follow?.epoch !== state.epoch) return
+    // A solo primary is not told, which would only add a claim of the same record.
+    if (isInSync(state)) this.#data.state = { ...state, diskEpoch: state.epoch }
     const isSolo = role === 'primary' && release === 'all'
     const accepted = (isSolo || role === 'standby') && ({ areAccepted: true } as const)
     this.#data.disk = { history: state.history, epoch: state.epoch, isSolo, ...accepted }
