@@ -66,7 +66,7 @@ import { forwardMarks, openMemberHeartbeat } from './heartbeat.js'
 import { Keeper } from './keeper.js'
 import { OrphanReporter } from './orphans.js'
 import { RejectionReporter } from './rejections.js'
-import { Resources } from './resources.js'
+import { Resources, readStarvedMs } from './resources.js'
 import { Secrets } from './secrets.js'
 import { hasBegunToWait, StateLoss } from './state-loss.js'
 import { Warmup } from './warmup.js'
@@ -164,6 +164,7 @@ export class Host<State> {
       timers: () => this.server.timers,
       hangAfterMs: () => this.server.agreement.hangAfterMs,
       isInSync: () => this.state.role === 'primary' || this.state.role === 'standby',
+      starvedMs: readStarvedMs,
       announcedMs: () => this.#assembly.announcedMs,
     })
     this.secrets = new Secrets(config, { region, peer, heartbeat })

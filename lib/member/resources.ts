@@ -2,6 +2,7 @@
 
 import type { ProblemMessages } from '../api/problems.js'
 import type { ResourceStatus } from '../api/status.js'
+import { readText } from '../memory/limits.js'
 import { highHeapShare, type MemorySample } from '../memory/system.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
@@ -18,7 +19,7 @@ const ticksPerHang = 10
 const minTickMs = 20
 const stallWindowMs = 600_000
 const longStallShare = 0.5
-/** A busy host causes a single long stall now and then. */
+/** A single long stall may be a pause of the whole host. */
 const minLongStalls = 3
 
 interface ResourceSources {
@@ -32,6 +33,13 @@ interface ResourceSources {
   isInSync(): boolean
   /** The total time of the announced blocks, which do not count as stalls. */
   announcedMs(): number
+  /** The total time that the event loop has waited for a processor. */
+  starvedMs(): number
+}
+
+/** 0 where the kernel does not tell. */
+export function readStarvedMs(): number {
+  return Number(readText('/proc/thread-self/schedstat').split(' ')[1] ?? 0) / 1e6
 }
 
 export class Resources {
@@ -78,13 +86,14 @@ export class Resources {
   }
 
   start(): void {
-    const { clock, hangAfterMs, announcedMs, isInSync } = this.#sources
+    const { clock, hangAfterMs, announcedMs, starvedMs, isInSync } = this.#sources
     const tickMs = Math.min(sampleEveryMs / 4, Math.max(minTickMs, hangAfterMs() / ticksPerHang))
     const [dueAt, announced, wasInSync] = [clock.now() + tickMs, announcedMs(), isInSync()]
+    const starved = starvedMs()
     this.#timer = clock.setTimer(millis(tickMs), () => {
       const now = clock.now()
       const stalledMs = wasInSync ? now - dueAt - (announcedMs() - announced) : 0
-      this.#addStall(now, Math.max(0, Math.round(stalledMs)))
+      this.#addStall(now, Math.max(0, Math.round(stalledMs)), starved)
       if (now >= this.#sampleAt) this.#sampleMemory(now)
       this.start()
     })
@@ -94,11 +103,14 @@ export class Resources {
     this.#timer?.clear()
   }
 
-  #addStall(now: number, ms: number): void {
+  #addStall(now: number, ms: number, starvedBefore: number): void {
     const isRecent = (at: number) => now - at < stallWindowMs
     const longer = this.#peaks.filter((peak) => peak.ms > ms && isRecent(peak.at))
     this.#peaks = [...longer, { at: now, ms }]
-    const added = ms > longStallShare * this.#sources.hangAfterMs() ? [now] : []
+    const longMs = longStallShare * this.#sources.hangAfterMs()
+    // A busy host shows in the longest stall, but is no lasting problem of this member.
+    const isLong = ms > longMs && ms - (this.#sources.starvedMs() - starvedBefore) > longMs
+    const added = isLong ? [now] : []
     this.#longStalls = [...this.#longStalls.filter(isRecent), ...added].slice(-minLongStalls)
   }
 

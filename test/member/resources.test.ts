@@ -12,6 +12,7 @@ function watch(changes = {}) {
     data: 0,
     state: 0,
     timers: 0,
+    starvedMs: 0,
     isInSync: true,
     ...changes,
   }
@@ -32,6 +33,7 @@ function watch(changes = {}) {
     timers: () => usage(given.timers),
     hangAfterMs: () => 1_000,
     isInSync: () => given.isInSync,
+    starvedMs: () => given.starvedMs,
     announcedMs: () => blocks.totalMs,
   })
   resources.start()
@@ -95,3 +97,12 @@ t.test(
     t.equal(starting.longest(), 0)
   },
 )
+
+t.test('waits for a processor are a figure, and no problem', async (t) => {
+  const { given, stall, run, longest } = watch()
+  for (const ms of [600, 700, 800]) {
+    given.starvedMs += 400
+    stall(ms)
+  }
+  t.same([run(1_000), longest()], [[], 800])
+})

@@ -18,7 +18,7 @@ const heapPerSnapshotByte = 8
 /** About half a millisecond of a scan. */
 const valuesPerSlice = 4_096
 const sliceRestMs = millis(1)
-/** Collections that may not help take at most 1 % of the time. */
+/** Collections that do not help take at most 1 % of the time. */
 const collectionRestFactor = 100
 
 const unlimited = { freeBytes: Infinity, freeHeapBytes: Infinity, heapBytes: 0, dataBytes: 0 }
@@ -66,8 +66,13 @@ export class Room {
   /** Collects garbage if a snapshot does not fit, and returns an error if it still does not. */
   prepareSnapshot(scannedBytes: number): PairError | undefined {
     if (this.fitsSnapshot(scannedBytes)) return undefined
-    if (this.#options.clock.now() >= this.#collectAt) this.collect()
-    if (this.fitsSnapshot(scannedBytes)) return undefined
+    const { clock } = this.#options
+    const startedAt = clock.now()
+    if (startedAt >= this.#collectAt) {
+      this.collect()
+      if (this.fitsSnapshot(scannedBytes)) return undefined
+      this.#collectAt = startedAt + collectionRestFactor * (clock.now() - startedAt)
+    }
     const megabytes = Math.max(0, Math.round(this.#now.freeBytes / 1e6))
     const text = `a snapshot may not fit into the ${megabytes} MB of memory that are left; raise the memory limit or shrink the state`
     return new PairError('ERR_HOTPAIR_NO_MEMORY', text)
@@ -84,10 +89,7 @@ export class Room {
 
   /** V8 does not know the memory limit, and may keep garbage beyond it. */
   collect(): void {
-    const { clock, memory } = this.#options
-    const startedAt = clock.now()
-    this.#replica.runBlocking(() => memory?.collect())
-    this.#collectAt = startedAt + collectionRestFactor * (clock.now() - startedAt)
+    this.#replica.runBlocking(() => this.#options.memory?.collect())
   }
 
   /** Resolves with `scannedBytes`, without a pause. Rejects if `app.snapshot` fails. */
