@@ -214,7 +214,8 @@ export class Assembly<State> implements LoopPort {
 
   /** The peer can continue without the arbiter only after a heartbeat without the permit. */
   #linger(left: number, then: () => void): void {
-    const isLast = left === 1 || this.runtime.state.permit?.kind !== 'claim'
+    const { permit } = this.runtime.state
+    const isLast = left === 1 || permit?.kind !== 'claim' || !permit.isRevoked
     this.#clock.setTimer(lingerMs, isLast ? then : () => this.#linger(left - 1, then))
   }
 

@@ -21,7 +21,7 @@ export function outageDelay({ window }: CoreConfig): Millis {
 /** Call after every event. */
 export function updatePermit<Of extends State>(state: Of, config: CoreConfig): Transition<Of> {
   const { permit } = state
-  if (permit?.isRevoked) return stay(state)
+  if (permit?.isRevoked || state.role === 'stopped') return stay(state)
   if (permit !== undefined)
     return isWanted(state, permit, config) ? stay(state) : revokePermit(state, config)
   const kind = config.permitKind

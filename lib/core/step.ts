@@ -10,7 +10,7 @@ import { type Epoch, epochOf, type Incarnation, peerOf } from '../util/branded.j
 import { claimedEpoch, isForLostPeer } from './claims.js'
 import type { Effect, Transition } from './effect.js'
 import type { ArbiterEvent, Event, RoleEvent, TimerName } from './event.js'
-import { updatePermit } from './permits.js'
+import { revokePermit, updatePermit } from './permits.js'
 import { extendStepDownToClaim, presenceOf } from './presence.js'
 import { emitResync, newResync } from './resync.js'
 import { onArbiterEvent, onPermitRemoved } from './roles/arbiter-replies.js'
@@ -292,15 +292,15 @@ function stop(
   config: CoreConfig,
 ): Transition<State> {
   if (state.role === 'stopped') return stay(state)
-  const { state: next, effects: removal } = updatePermit<StoppedState>(
-    {
-      ...commonFields(state),
-      role: 'stopped',
-      epoch: 'epoch' in state ? state.epoch : noEpoch,
-      renounced: finalStepDown(state),
-    },
-    config,
-  )
+  const stopped: StoppedState = {
+    ...commonFields(state),
+    role: 'stopped',
+    epoch: 'epoch' in state ? state.epoch : noEpoch,
+    renounced: finalStepDown(state),
+  }
+  // A starting member passes an unused permit on to its next process.
+  const { state: next, effects: removal } =
+    state.role === 'starting' ? stay(stopped) : revokePermit(stopped, config)
   const effects: Effect[] = [{ type: 'stop-input' }, ...removal]
   if (state.role === 'primary' && trigger === 'close-asked') effects.push({ type: 'settle' })
   effects.push({ type: 'close-gate' })

@@ -265,3 +265,35 @@ t.test('a primary cannot be forced while its restarted peer is recovering', asyn
   const { a, b } = paired()
   t.notOk(isSolo(a.hear(restart(b, recovering)).apply(down, force)))
 })
+
+t.test('a member that is closed while it starts passes its permit on', async (t) => {
+  t.notOk(restart(paired('claim').a).apply({ type: 'close-asked' }).last('remove-permit'))
+})
+
+t.test(
+  'a primary that has missed a failover yields to the later log without the arbiter',
+  async (t) => {
+    const { a, b } = paired()
+    const next = restart(b, recovered({ epoch: epochOf(104), isSolo: true })).apply(
+      down,
+      timer('outage'),
+    )
+    t.ok(a.apply(down).hear(next).last('withdraw-claim'))
+    a.apply(
+      { type: 'withdrawn', claim: a.state.claim?.record.claim ?? 0n },
+      { type: 'recovered', stored: whole },
+    )
+    meet(a, next)
+    t.ok(isSolo(next))
+  },
+)
+
+t.test('consent also replaces a record that is lost during a cold start', async (t) => {
+  const [a, b] = ids.map((id) => restart(paired()[id]).apply(read(both)))
+  meet(a, b)
+  t.ok(
+    isSolo(
+      a.apply({ type: 'refused', claim: a.state.claim?.record.claim ?? 0n, found: undefined }),
+    ),
+  )
+})

@@ -101,8 +101,9 @@ export function compareIfPeerRestarted(
 ): Transition<State> {
   const { peer, isHalted, claim: pending } = state
   const hasPeerRestarted = peer?.condition === 'alive' && peer.presence.stored !== undefined
-  const isDue = config.hasStorage && hasPeerRestarted && !isHalted && pending === undefined
-  return isDue ? startAgain(state, event, config) : stay(state)
+  if (!config.hasStorage || !hasPeerRestarted || isHalted) return stay(state)
+  if (pending === undefined) return startAgain(state, event, config)
+  return state.outage ? go(state, { type: 'withdraw-claim' }) : stay(state)
 }
 
 /**

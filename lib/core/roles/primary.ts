@@ -154,6 +154,10 @@ function onHeard(
   // A later primary that is no rival took over from this member and holds all of its state.
   const isAbove = presence.role === 'primary' && presence.epoch > state.epoch
   if (rival === undefined && isAbove) return yieldToPeer(state, config)
+  // The peer's disk shows that it has taken over, which the arbiter may be unable to say.
+  const hasLaterLog = presence.stored?.kind === 'recovered' && presence.epoch > state.epoch
+  if (hasLaterLog && state.mode === 'paired' && presence.history === state.history)
+    return stepDownAndFence(state, config, 'higher-epoch')
   // The peer offered an epoch that was never used, and would consider itself in sync in it. Move
   // above that epoch.
   const hasUnusedOffer = offeredEpoch(state.peer, state.epoch, config) !== undefined

@@ -243,12 +243,12 @@ function onWin(
   return beginAsFirst(next, resumedRecord(next, stored, event, config), config, 'recovered')
 }
 
-/** Whether the peer's consent replaces the claim, because the arbiter stays unreachable. */
+/** Whether the peer's consent replaces the claim, because the arbiter cannot decide. */
 function hasConsent(
   state: StartingState,
 ): state is StartingState & { peer: { presence: { consent: Consent } } } {
-  const { outage, peer, stored } = state
-  if (outage !== 'lasting' || stored?.kind !== 'recovered') return false
+  const { outage, kept, peer, stored } = state
+  if ((outage !== 'lasting' && kept !== 'lost') || stored?.kind !== 'recovered') return false
   return peer?.presence.consent?.epoch === stored.epoch
 }
 

@@ -13,6 +13,7 @@ export interface Mutation {
 
 const lostInput = /^(the|a) .* lacks what was accepted|^two inputs|^two members may send/
 const arbitrated = { hasArbiter: true, isEstablished: true, restartsLate: true }
+const short = { ...arbitrated, endsAtTransfer: true }
 
 export const mutations: Readonly<Record<string, Mutation>> = {
   'a stalled follower believes an old "in sync"': {
@@ -87,6 +88,37 @@ export const mutations: Readonly<Record<string, Mutation>> = {
     expected: /^the pair cannot recover/,
     decide: (state, event, config) =>
       event.type === 'arbiter-changed' ? { state, effects: [] } : step(state, event, config),
+  },
+  'a step-down replaces the claim despite a claim permit': {
+    bounds: { ...short, permitKind: 'claim', closes: 1 },
+    expected: lostInput,
+    decide: (state, event, config) => {
+      if (event.type !== 'heard') return step(state, event, config)
+      const { hasClaimPermit: _, ...presence } = event.presence
+      return step(state, { ...event, presence }, config)
+    },
+  },
+  'a restarted member consents whatever its former process did': {
+    bounds: { ...short, partitions: 1, deaths: 1, outages: 1 },
+    expected: lostInput,
+    decide: (state, event, config) => {
+      if (event.type !== 'heard' || state.role !== 'starting') return step(state, event, config)
+      return step(
+        { ...state, permit: { kind: 'consent', epoch: event.presence.epoch } },
+        event,
+        config,
+      )
+    },
+  },
+  'a paired primary restores a lost record without its standby': {
+    bounds: { ...short, frames: 0, partitions: 1, losses: 1 },
+    expected: lostInput,
+    decide: (state, event, config) => {
+      const { peer } = state
+      if (state.role !== 'primary' || !state.repair || !peer) return step(state, event, config)
+      const presence = { ...peer.presence, repairNonce: state.repair.nonce }
+      return step({ ...state, peer: { ...peer, presence } }, event, config)
+    },
   },
   'a standby ignores the grant of its claim': {
     bounds: { ...arbitrated, deaths: 1 },

@@ -35,7 +35,7 @@ export function memberTransitions(model: Model, bounds: Bounds): Transition[] {
     ...lifeCycle(model, bounds),
     ...heartbeats(model),
     ...(bounds.hasNewArbiter ? [loseLastHeartbeat] : []),
-    ...(bounds.isStartUpOnly ? [] : dataLink(model)),
+    ...(bounds.isStartUpOnly ? [] : dataLink(model, bounds)),
     ...verdicts(model),
     ...timers(model, bounds),
     {
@@ -211,7 +211,7 @@ function heartbeats(model: Model): Transition[] {
   ]
 }
 
-function dataLink(model: Model): Transition[] {
+function dataLink(model: Model, { endsAtTransfer }: Bounds): Transition[] {
   const linkUp = memoize((incarnation: Incarnation) => intern({ type: 'link-up', incarnation }))
   const isReady = ({ member }: Side) => member.isRunning && member.data.link === undefined
   return [
@@ -237,7 +237,7 @@ function dataLink(model: Model): Transition[] {
     {
       name: 'the link comes up',
       isGlobal: true,
-      when: (a, b) => isReady(a) && isReady(b),
+      when: (a, b, { faults }) => isReady(a) && isReady(b) && !(endsAtTransfer && faults > 0),
       run: (a, world) => {
         const { b } = world
         world.isLinkBroken = false

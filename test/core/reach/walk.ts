@@ -114,7 +114,7 @@ class Walker {
   }
 
   #isLast({ a, b }: World): boolean {
-    if (this.#endsAtTransfer) return [a, b].some(({ member }) => member.data.feed?.isNear === false)
+    if (this.#endsAtTransfer) return isJoining(a, b) || isJoining(b, a)
     return this.#isStartUpOnly && (a.member.role === 'loading' || b.member.role === 'loading')
   }
 
@@ -165,6 +165,17 @@ class Walker {
     }
     return lines.join('\n  ')
   }
+}
+
+function isJoining(
+  {
+    member: {
+      data: { state },
+    },
+  }: Side,
+  { member: primary }: Side,
+): boolean {
+  return state.role === 'loading' && !primary.isPaired && primary.data.primaryEpoch === state.epoch
 }
 
 /** Runs two new members without faults or inputs until they are paired and idle. */

@@ -38,7 +38,7 @@ export interface Bounds extends Readonly<Partial<Record<Fault, number>>> {
   readonly restartsLate?: boolean
   /** There is no data link, and the search ends as soon as a member follows the other. */
   readonly isStartUpOnly?: boolean
-  /** The search ends when a state transfer begins, which leaves room for more faults before it. */
+  /** The search ends when a member joins a solo primary, and no link comes up after a fault. */
   readonly endsAtTransfer?: boolean
   /** The timers `hang`, `step-down` and `permit` may fire. Each is as costly as another fault. */
   readonly hasDeadlines?: boolean
