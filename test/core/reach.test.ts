@@ -8,7 +8,8 @@
  * If no further fault occurs, the pair can recover from every state in which no process has ended,
  * or the survivor may continue the history, or no member holds any state.
  *
- * `reach/cases.ts` has every single fault and every pair of faults, except these pairs with an
+ * `reach/cases.ts` has chosen cases with disks, outages and a lost record. Of the other faults it has
+ * each one and every pair, except these pairs with an
  * arbiter, which do not fit into ten minutes: a partition with any fault, and a stall or a
  * switchover with a stall, a switchover, a hang or a step-down, and a switchover with a cut.
  *

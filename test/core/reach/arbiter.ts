@@ -46,18 +46,19 @@ export function arbiterTransitions(model: Model, bounds: Bounds): Transition[] {
     ...orphans,
     ...notifications(model, bounds),
     adoption(model),
-    ...repairs(model),
+    ...repairs(model, bounds),
   ]
 }
 
-function repairs(model: Model): Transition[] {
+function repairs(model: Model, { startsInOutage }: Bounds): Transition[] {
   const lost = memoize((newest: PairRecord) =>
     coreInput({ type: 'record-lost', found: undefined, newest: { claim: 0n, ...newest } }),
   )
   return [
     {
       name: 'reaches the arbiter again',
-      when: ({ member }) => member.isRunning && member.data.state.outage !== undefined,
+      when: ({ member }) =>
+        member.isRunning && member.data.state.outage !== undefined && !startsInOutage,
       run: model.applying({ type: 'core', input: { type: 'arbiter-reach', isReachable: true } }),
     },
     {

@@ -33,6 +33,31 @@ const pairsWithArbiter: readonly (readonly [Fault, Fault])[] = [
   ['stepDowns', 'stepDowns'],
 ]
 
+const late = { ...arbiter, ...established, restartsLate: true }
+const short = { ...late, endsAtTransfer: true }
+const logged = { permitKind: 'claim' } as const
+const outage = { outages: 2, startsInOutage: true }
+
+/** The rules of docs/PROTOCOL.md#30, and the deadlines. */
+const twoOfThree: readonly (readonly [readonly Fault[], Bounds])[] = [
+  [['deaths', 'partitions'], { ...short, ...logged }],
+  [['deaths', 'partitions'], { ...short, ...logged, ...outage, frames: 0 }],
+  [['deaths', 'partitions'], { ...short, ...outage, permitKind: 'consent' }],
+  [['deaths', 'deaths'], { ...short, ...logged, frames: 0 }],
+  [['deaths', 'deaths', 'outages'], { ...short, ...logged, frames: 0 }],
+  [['deaths', 'hangs'], { ...short, ...logged }],
+  [['deaths', 'stepDowns'], { ...short, ...logged }],
+  [['deaths', 'switchovers'], { ...short, ...logged }],
+  [['deaths', 'losses'], { ...short, ...logged }],
+  [['deaths', 'hangs'], { ...short, ...logged, hasStaleSolo: true }],
+  [['deaths', 'outages'], { ...late, ...logged }],
+  [['closes', 'outages'], { ...late, ...logged }],
+  [['losses', 'partitions'], { ...short, frames: 0 }],
+  [['losses', 'closes'], { ...late, ...logged }],
+  [['hangs'], { ...late, hasDeadlines: true }],
+  [['outages'], { ...short, hasDeadlines: true, permitKind: 'consent' }],
+]
+
 const pairsWithoutArbiter = accurate.flatMap((first, index) =>
   accurate.slice(index).map((second) => [first, second] as const),
 )
@@ -45,7 +70,11 @@ function entry(occurring: readonly Fault[], rest: Bounds): [string, Bounds] {
     rest.hasArbiter ? 'with an arbiter' : 'without an arbiter',
     rest.isEstablished ? 'in an established pair' : 'from the start',
     ...(rest.hasNewArbiter ? ['restarting with a new arbiter'] : []),
-    ...(rest.isStartUpOnly ? ['until one member follows'] : []),
+    ...(rest.permitKind ? [`with ${rest.permitKind} permits`] : []),
+    ...(rest.startsInOutage ? ['during an outage'] : []),
+    ...(rest.hasStaleSolo ? ['with a stale solo flag'] : []),
+    ...(rest.hasDeadlines ? ['with deadlines'] : []),
+    ...(rest.isStartUpOnly || rest.endsAtTransfer ? ['until one member follows'] : []),
   ]
   return [name.join(', '), { ...counts, ...rest }]
 }
@@ -55,9 +84,8 @@ export const cases: Readonly<Record<string, Bounds>> = Object.fromEntries([
   ...(['deaths', 'stalls', 'partitions'] as const).map((fault) =>
     entry([fault], { ...arbiter, ...startUp }),
   ),
-  ...pairsWithArbiter.map((pair) =>
-    entry(pair, { ...arbiter, ...established, restartsLate: true }),
-  ),
+  ...twoOfThree.map(([occurring, rest]) => entry(occurring, rest)),
+  ...pairsWithArbiter.map((pair) => entry(pair, late)),
   ...common.map((fault) => entry([fault], { ...arbiter, ...established, requests: 3 })),
   ...(['cuts', 'hangs', 'stepDowns'] as const).map((fault) => entry([fault], arbiter)),
   ...[{}, arbiter].flatMap((former) => [

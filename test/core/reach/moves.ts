@@ -22,7 +22,13 @@ export interface Move extends Pick<Transition, 'name' | 'when' | 'run'> {
 
 /** `all` includes the variants, and is indexed by `id`. */
 export function movesOf(bounds: Bounds, decide: typeof step): { basic: Move[]; all: Move[] } {
-  const { hasArbiter = false, onLoss = 'wait', switchovers = 0, permitKind } = bounds
+  const {
+    hasArbiter = false,
+    onLoss = 'wait',
+    switchovers = 0,
+    permitKind,
+    hasStaleSolo = false,
+  } = bounds
   const model = new Model({
     decide,
     hasArbiter,

@@ -70,6 +70,7 @@ export interface Setup {
   readonly decide: typeof step
   readonly hasArbiter: boolean
   readonly hasSwitchovers: boolean
+  readonly hasStaleSolo: boolean
   readonly permitKind: CoreConfig['permitKind']
   readonly onLoss: CoreConfig['onLoss']
 }
@@ -94,7 +95,7 @@ export class Reactions {
     }
     const server = new Server(member, inbound, {
       step: (data, input) => this.#step(data, input),
-      hasStorage: this.#setup.permitKind === 'claim',
+      setup: this.#setup,
     })
     const reaction = server.react(stimulus)
     byStimulus?.set(stimulus.id, [...known, reaction])
@@ -185,7 +186,7 @@ class Server {
   #data: MemberData
   readonly #inbound: Queue
   readonly #step: (data: MemberData, input: CoreInput) => Transition<State>
-  readonly #hasStorage: boolean
+  readonly #setup: Setup
   readonly #outputs: Output[] = []
   #hasReadOut = false
   /** From the `ask-resume` or `hand-over` that is being handled. */
@@ -197,10 +198,10 @@ class Server {
     inbound: Queue,
     {
       step,
-      hasStorage,
-    }: { step: (data: MemberData, input: CoreInput) => Transition<State>; hasStorage: boolean },
+      setup,
+    }: { step: (data: MemberData, input: CoreInput) => Transition<State>; setup: Setup },
   ) {
-    this.#hasStorage = hasStorage
+    this.#setup = setup
     this.#data = { ...member.data }
     this.#inbound = inbound
     this.#step = step
@@ -295,7 +296,7 @@ class Server {
       data.draws += 1n
     data.state = state
     for (const effect of effects) this.#execute(effect)
-    if (this.#hasStorage) this.#updateDisk()
+    if (this.#setup.permitKind === 'claim') this.#updateDisk()
     if (!effects.some(({ type }) => type === 'recover')) return
     const end = { frames: data.log.length, isComplete: true }
     this.#post({
@@ -311,7 +312,7 @@ class Server {
     if (role === 'loading' && follow?.epoch !== state.epoch) return
     // A solo primary is not told, which would only add a claim of the same record.
     if (isInSync(state)) this.#data.state = { ...state, diskEpoch: state.epoch }
-    const isSolo = role === 'primary' && release === 'all'
+    const isSolo = role === 'primary' && (release === 'all' || this.#setup.hasStaleSolo)
     const accepted = (isSolo || role === 'standby') && ({ areAccepted: true } as const)
     this.#data.disk = { history: state.history, epoch: state.epoch, isSolo, ...accepted }
   }

@@ -46,6 +46,7 @@ export function memberTransitions(model: Model, bounds: Bounds): Transition[] {
         role === 'primary' &&
         data.primaryEpoch !== undefined &&
         !data.isPaused &&
+        !(data.disk?.isSolo && data.release !== 'all') &&
         data.log.length < frames,
       run: (side, world) => model.apply(side, world, input(unusedLetter(world))),
     },

@@ -15,6 +15,7 @@ import {
   isOutOfBounds,
   peerOf,
   type Side,
+  unitOf,
   type World,
 } from './world.js'
 
@@ -61,7 +62,9 @@ class Walker {
     this.#endsAtTransfer = bounds.endsAtTransfer ?? false
     this.#maxRequests = bounds.requests ?? 2
     this.#movesById = all
-    this.#first = bounds.isEstablished ? establish(this.#moves) : firstWorld()
+    const outages = basic.filter(({ unit }) => bounds.startsInOutage && unit === unitOf('outages'))
+    const first = bounds.isEstablished ? establish(basic) : firstWorld()
+    this.#first = outages.reduce((world, move) => successor(move, world), first)
   }
 
   walk(maxStates: number): Walk {

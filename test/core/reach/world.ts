@@ -42,6 +42,10 @@ export interface Bounds extends Readonly<Partial<Record<Fault, number>>> {
   readonly endsAtTransfer?: boolean
   /** The timers `hang`, `step-down` and `permit` may fire. Each is as costly as another fault. */
   readonly hasDeadlines?: boolean
+  /** With two `outages`: both happen first and last, although the arbiter may still answer. */
+  readonly startsInOutage?: boolean
+  /** A primary's disk does not withdraw its solo flag for pairing (docs/PROTOCOL.md#the-log). */
+  readonly hasStaleSolo?: boolean
   /** The longest log. Default: 1. */
   readonly frames?: number
   /** Transfer requests in a row on one link, counting the one that paired. Default: 2. */
