@@ -247,6 +247,7 @@ export class World<State = unknown> extends EventEmitter {
   loseRecord(): void {
     this.note('the arbiter loses its record')
     this.roles.onUnsteady(restoreMsOf(this.largest))
+    this.availability.onRecordLost()
     for (const arbiter of this.arbiters.values()) arbiter.forget()
   }
 

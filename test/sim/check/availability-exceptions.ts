@@ -18,6 +18,7 @@ export interface Exit {
   readonly member: SimMember<unknown>
   readonly at: number
   readonly pairedAt: number
+  readonly soloAt: number
   readonly disk: Period
   readonly arbiter: Period
 }
@@ -31,6 +32,14 @@ interface Outage {
   /** The last epoch that has had a primary. */
   readonly epoch: number
   readonly exits: ReadonlyMap<MemberId, Exit>
+  /** The arbiter's last loss of its record came with another fault. */
+  readonly wasRestoreDisturbed: boolean
+  /** Committed outputs have filled half of the outbox while the call waited. */
+  readonly wasOutboxFull: boolean
+}
+
+function isInSync({ role, mode }: SimMember<unknown>['state']): boolean {
+  return role === 'standby' || mode === 'paired'
 }
 
 /** The members must do without the arbiter. */
@@ -39,14 +48,17 @@ function lacksArbiter({ health }: Outage): boolean {
 }
 
 /** The holder has restarted from a log that is not solo, and must do without its peer. */
-function restartsAlone({ health, holder, wasSolo }: Outage): boolean {
-  return !holder.isAlive && !wasSolo && !health.areBothHealthy
+function restartsAlone(outage: Outage): boolean {
+  const { world, health, holder, wasSolo, exits } = outage
+  if (holder.isAlive || health.areBothHealthy) return false
+  const exit = exits.get(holder.id)
+  return !wasSolo || !couldWrite(world, exit, exit.soloAt)
 }
 
-/** Whether the process had the time to store a permit that was due at `dueAt`. */
-function couldStorePermit({ largest }: World, { at, pairedAt, disk }: Exit, dueAt: number) {
+/** Whether the process had the time for a write that was due at `dueAt`. */
+function couldWrite({ largest }: World, { at, disk }: Exit, dueAt: number) {
   const writeMs = 2 * largest.heartbeatMs + 6 * largest.heartbeatDelayMs + 20 * largest.diskMs
-  return Math.max(pairedAt, disk.to + 1_000, dueAt) + writeMs < at
+  return Math.max(disk.to + 1_000, dueAt) + writeMs < at
 }
 
 export const exceptions: Readonly<Record<string, (outage: Outage) => boolean>> = {
@@ -56,8 +68,25 @@ export const exceptions: Readonly<Record<string, (outage: Outage) => boolean>> =
     return isOmitted && !health.areBothHealthy
   },
 
+  'record-not-restored': ({ health, holder, wasSolo, wasRestoreDisturbed }) =>
+    wasRestoreDisturbed && !(wasSolo && holder.isAlive) && !health.arbiterOf(holder.id).record,
+
   'stepped-down': ({ health, holder, epoch, wasSolo }) =>
     !wasSolo && holder.state.renounced >= epoch && !health.areBothHealthy,
+
+  'outbox-full': ({ wasOutboxFull }) => wasOutboxFull,
+
+  'closing-primary': ({ world, holder }) => {
+    const peer = world.pair.member(peerOf(holder.id))
+    return peer?.role === 'stopped' && peer.server.isPrimary && peer.server.counts.pending > 0
+  },
+
+  'repeated-disk-failure': ({ world, health }) => {
+    const id = world.pair.primary?.id
+    if (id === undefined || !health.hasDiskFault(id)) return false
+    const isSign = ({ cause, from }) => cause === 'disk-failed' || from === 'starting'
+    return world.eventsOf('role', id).findLast(isSign).cause === 'disk-failed'
+  },
 
   'replay-refused': ({ world: { settings, pair, faults }, health, holder, exits }) => {
     const isRefusal = ({ id, error }) =>
@@ -80,22 +109,39 @@ export const exceptions: Readonly<Record<string, (outage: Outage) => boolean>> =
     const exit = exits.get(holder.id)
     const backAt = exit.arbiter.to + arbiterTimeoutMs / 2
     const wasLong = Math.min(backAt, exit.at) - exit.arbiter.from > 3 * windowMs
-    return !couldStorePermit(world, exit, wasLong ? backAt : 0)
+    return !couldWrite(world, exit, Math.max(exit.pairedAt, wasLong ? backAt : 0))
+  },
+
+  'crash-while-pairing': ({ world, health, holder, wasSolo }) => {
+    if (!wasSolo || holder.isAlive || health.areBothHealthy) return false
+    const wasJoined = holder.state.mirror !== undefined
+    const isRecorded = health.arbiterOf(holder.id).record?.inSync.length > 1
+    const isWithdrawn = world.pair.member(holder.id).state.stored?.isSolo === false
+    return wasJoined && (isWithdrawn || isRecorded)
   },
 
   'hand-over': (outage) => {
     const record = outage.health.arbiterOf(outage.holder.id)?.record
     const isBehind = ({ member }: Exit) => member.state.epoch < record.epoch
-    const isNeeded = restartsAlone(outage) || lacksArbiter(outage)
-    return isNeeded && record.inSync.length > 1 && [...outage.exits.values()].some(isBehind)
+    return (
+      lacksArbiter(outage) && record?.inSync.length > 1 && [...outage.exits.values()].some(isBehind)
+    )
   },
 
   'claim-in-doubt': (outage) =>
     lacksArbiter(outage) &&
     outage.world.pair.members.some(
       ({ id, state }) =>
-        state.role === 'starting' && outage.health.arbiterOf(id).mayApply(state.claim?.record),
+        !isInSync(state) &&
+        !state.peer?.presence.consent &&
+        outage.health.arbiterOf(id).mayApply(state.claim?.record),
     ),
+
+  'missed-failover': (outage) => {
+    const { world, holder, wasSolo } = outage
+    if (!lacksArbiter(outage) || !wasSolo || holder.isAlive) return false
+    return isInSync(world.pair.member(peerOf(holder.id)).state)
+  },
 
   'no-disk': (outage) => {
     const { sync, hasFolder } = outage.world.settings
@@ -108,7 +154,10 @@ export const exceptions: Readonly<Record<string, (outage: Outage) => boolean>> =
     const [exit] = exits.values()
     const noticedAt = exit.arbiter.from + 1.5 * world.settings.arbiterTimeoutMs
     return (
-      !outage.wasSolo && (exit.arbiter.to < exit.at || !couldStorePermit(world, exit, noticedAt))
+      !outage.wasSolo &&
+      (exit.arbiter.to < exit.at ||
+        exit.member.state.claim !== undefined ||
+        !couldWrite(world, exit, Math.max(exit.pairedAt, noticedAt)))
     )
   },
 }

@@ -20,7 +20,7 @@ const redialMs = 500
 /** The longest pause before a request to the arbiter, or a write, is repeated. */
 const retryMs = 1_000
 /** A write counts as failed after 1 s, and the primary steps down after another. */
-export const diskVerdictMs = 2_000
+const diskVerdictMs = 2_000
 
 const never = { from: Number.NEGATIVE_INFINITY, to: Number.NEGATIVE_INFINITY }
 
@@ -46,6 +46,8 @@ export class AvailabilityCheck {
     ['windows', ...Object.keys(exceptions)].map((name) => [name, 0]),
   )
   readonly health: Health
+  /** The arbiter's last loss of its record came with another fault. */
+  wasRestoreDisturbed = false
   readonly #world: World
   /** When each unanswered call was first sent, oldest first. */
   readonly #calls = new Map<unknown, number>()
@@ -53,11 +55,16 @@ export class AvailabilityCheck {
   readonly #upToDate = new Map<MemberId, SimMember<unknown>>()
   /** How the last such process of each member has ended. */
   readonly #exits = new Map<MemberId, Exit>()
-  /** When the pair last became paired. */
+  /** When the last standby has learned that it is in sync. */
   #pairedAt = Number.POSITIVE_INFINITY
+  #soloAt = 0
   #solo: SimMember<unknown> | undefined
   #epoch = 0
+  #outboxFullAt = 0
+  #restoreDueAt = 0
   #faults = ''
+  /** When a primary last had a disk fault. */
+  #primaryDiskAt = Number.NEGATIVE_INFINITY
   /** The bound counts from here. Some faults move it beyond the start of the window. */
   #from = 0
   #firstCallAt = Number.POSITIVE_INFINITY
@@ -73,7 +80,7 @@ export class AvailabilityCheck {
 
   /** The time by which a call that is sent now must be answered. */
   get deadline(): number {
-    return Math.max(this.#from, this.#now) + boundOf(this.#world.largest)
+    return Math.max(this.#from, this.#now) + this.#boundMs
   }
 
   /** Called by a driver that announces every fault. Without that, nothing is checked. */
@@ -104,11 +111,33 @@ export class AvailabilityCheck {
   onExit(id: MemberId): void {
     const member = this.#upToDate.get(id)
     if (member === undefined || this.#exits.has(id)) return
-    this.#exits.set(id, { member, at: this.#now, pairedAt: this.#pairedAt, ...this.#last[id] })
+    this.#exits.set(id, {
+      member,
+      at: this.#now,
+      pairedAt: this.#pairedAt,
+      soloAt: this.#soloAt,
+      ...this.#last[id],
+    })
+  }
+
+  onRecordLost(): void {
+    this.#restoreDueAt = this.#now + restoreMsOf(this.#world.largest) - 1
+    this.wasRestoreDisturbed = this.health.faults !== ''
   }
 
   onDiskLost(id: MemberId): void {
     this.health.lostDisks.add(id)
+  }
+
+  get #boundMs(): number {
+    const ms = boundOf(this.#world.largest)
+    return this.#now - this.#primaryDiskAt < ms ? ms + diskVerdictMs : ms
+  }
+
+  get #isOutboxFull(): boolean {
+    const { pair, settings } = this.#world
+    const counts = pair.primary?.server.counts
+    return counts?.outboxBytes >= settings.outboxBytes / 2 && counts.unacknowledged === 0
   }
 
   get #now(): number {
@@ -118,13 +147,18 @@ export class AvailabilityCheck {
   #onEvent(member: SimMember<unknown>, { type, role, mode, epoch }: UntimedEvent): void {
     const isInSync = type === 'mode' || (type === 'role' && role === 'standby')
     if (!isInSync || epoch < this.#epoch) return
+    if (role === 'standby' || (mode === 'paired' && this.#solo))
+      this.#pairedAt = role === 'standby' ? this.#now : Number.POSITIVE_INFINITY
+    // Nobody had to serve until now.
+    if (![...this.#upToDate.values()].some((each) => this.#isAble(each))) this.#beginWindow()
     this.#epoch = epoch
     this.#solo = mode === 'solo' ? member : undefined
-    if (this.#solo) this.#upToDate.delete(peerOf(member.id))
+    if (this.#solo) {
+      this.#soloAt = this.#now
+      this.#upToDate.delete(peerOf(member.id))
+      this.#exits.clear()
+    }
     this.health.lostDisks.delete(member.id)
-    if (this.#solo) this.#pairedAt = Number.POSITIVE_INFINITY
-    if (role === 'standby') this.#pairedAt = this.#now
-    if (this.#solo) this.#exits.clear()
     this.#exits.delete(member.id)
     this.#upToDate.set(member.id, member)
   }
@@ -133,18 +167,21 @@ export class AvailabilityCheck {
     this.#from = Math.max(this.#from, this.#now + delayMs)
     this.#firstCallAt = this.#calls.size > 0 ? this.#now : Number.POSITIVE_INFINITY
     this.#result = undefined
+    this.wasRestoreDisturbed ||= this.#now < this.#restoreDueAt
   }
 
   #noteFaults(): void {
     const health = this.health
     const { faults } = health
+    const { primary } = this.#world.pair
+    if (primary && health.hasDiskFault(primary.id)) this.#primaryDiskAt = this.#now
     if (faults === this.#faults) return
     this.#faults = faults
     this.#beginWindow()
     const { arbiterTimeoutMs, windowMs } = this.#world.largest
     for (const [id, last] of Object.entries(this.#last)) {
       const [disk, arbiter] = [health.hasDiskFault(id), health.hasArbiterFault(id)]
-      last.disk = this.#follow(last.disk, disk, disk ? diskVerdictMs : retryMs)
+      last.disk = this.#follow(last.disk, disk, disk ? 0 : retryMs)
       const delayMs = arbiter ? 1.5 * arbiterTimeoutMs + 4 * windowMs : arbiterTimeoutMs + retryMs
       last.arbiter = this.#follow(last.arbiter, arbiter, delayMs)
     }
@@ -159,7 +196,8 @@ export class AvailabilityCheck {
 
   #poll(): void {
     this.#noteFaults()
-    const dueIfSentBy = this.#now - boundOf(this.#world.largest)
+    if (this.#calls.size > 0 && this.#isOutboxFull) this.#outboxFullAt = this.#now
+    const dueIfSentBy = this.#now - this.#boundMs
     if (Math.max(this.#from, this.#firstCallAt) > dueIfSentBy) return
     const [oldestAt] = this.#calls.values()
     const isLate = oldestAt <= dueIfSentBy
@@ -188,6 +226,8 @@ export class AvailabilityCheck {
         wasSolo: holder === this.#solo,
         epoch: this.#epoch,
         exits: this.#exits,
+        wasOutboxFull: this.#outboxFullAt > Math.max(sentAt, this.#from),
+        wasRestoreDisturbed: this.wasRestoreDisturbed,
       }
       return Object.keys(exceptions).find((name) => exceptions[name](outage))
     })

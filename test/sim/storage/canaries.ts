@@ -65,6 +65,16 @@ const soloUnrecorded =
     return { state: { ...next.state, claim: undefined }, effects }
   }
 
+/** Any restarted peer counts as consenting, whatever its former process has done. */
+const consentAssumed =
+  (own: Step): Step =>
+  (state, event, config) => {
+    const isRestarted = event.type === 'heard' && event.presence.role === 'starting'
+    if (!isRestarted || state.role === 'starting') return own(state, event, config)
+    const consent = { epoch: state.epoch, highest: state.highest }
+    return own(state, { ...event, presence: { ...event.presence, consent } }, config)
+  }
+
 /** A replaced primary takes frames for acknowledged that are not, and sends their outputs. */
 function acknowledgeAll(world: World): void {
   world.workload.onPromotion = (promoted) => {
@@ -200,5 +210,7 @@ export const storageCanaries: Readonly<Record<string, Canary>> = {
   'outbox-leaks': { breaks: 'S8', plant: leakOutbox },
   'hung-joiner-kept': { breaks: 'S9', wraps: canaries['hung-joiner-kept']() },
   'consent-ignored': { breaks: 'S9', wraps: withoutHeard('consent') },
+  'step-down-despite-permit': { breaks: 'S2', wraps: withoutHeard('hasClaimPermit') },
+  'consent-without-proof': { breaks: 'S2', wraps: { step: consentAssumed } },
   'permit-not-read': { breaks: 'S9', wraps: changing(({ permit: _, ...event }) => event) },
 }

@@ -3,6 +3,7 @@
  * pair. The load is light while they last, which keeps them cheap.
  */
 
+import { compareStored } from '#lib/core/cold-start.js'
 import { type MemberId, peerOf } from '#lib/util/branded.js'
 import { restoreMsOf } from '../check/availability.js'
 import { streamOf } from '../random.js'
@@ -35,17 +36,42 @@ export class Outages {
       kinds['restart without the arbiter'] = this.#restartWithoutArbiter
       kinds['lost record'] = this.#loseRecord
       kinds['power cut'] = this.#cutPower
-      if (world.settings.sync === 'always') kinds['power cut in a failover'] = this.#cutInFailover
+      kinds['missed failover'] = this.#missFailover
+    }
+    if (world.arbiter && world.settings.sync === 'always') {
+      kinds['power cut in a failover'] = this.#cutInFailover
+      kinds['power cut after a step-down'] = this.#cutAfterStepDown
+      kinds['disk of a solo primary'] = this.#failSoloDisk
     }
     const kind = this.#dice.oneOf(...Object.keys(kinds))
     world.note(`outage: ${kind}`)
     await kinds[kind].call(this)
     await this.#outlastBound()
     world.note('the outage ends')
-    for (const repair of this.#repairs.splice(0)) repair()
+    this.#repair()
     world.roles.disturbed()
     await world.run(110)
     for (const id of ids) this.#faults.restartIfUnusable(id)
+    await this.#forceIfRecordLost()
+  }
+
+  /** The operator chooses the member that is still in sync, or else the better disk. */
+  async #forceIfRecordLost(): Promise<void> {
+    const world = this.#world
+    const { health, wasRestoreDisturbed } = world.availability
+    const hasRecord = () => health.arbiterOf('a')?.record
+    if (!wasRestoreDisturbed) return
+    await world.until(() => !ids.some((id) => health.isReplaying(id)))
+    if (await world.until(hasRecord, 2_000)) return
+    const { members } = world.pair
+    const stale = members.find(({ state }) => state.epoch < state.peer?.presence.epoch)
+    const chosen =
+      members.find(({ role }) => role !== 'starting') ??
+      members.find(({ state, runtime }) => compareStored(state, runtime.config) === 'wins')
+    world.judge.excuses.isInDoubt = true
+    world.roles.disturbed()
+    if (stale) await this.#restart(stale.id)
+    else if (chosen) world.force(chosen.id)
   }
 
   async #outlastBound(): Promise<void> {
@@ -93,7 +119,7 @@ export class Outages {
   async #loseRecord(): Promise<void> {
     const [world, dice] = [this.#world, this.#dice]
     world.loseRecord()
-    await world.run(restoreMsOf(world.largest))
+    await world.run(restoreMsOf(world.largest) * dice.oneOf(1, 1, dice.upTo(0.05, 0.5)))
     await dice.oneOf(this.#harmOne, this.#harmOne, this.#cutPower, this.#harmJoiner).call(this)
   }
 
@@ -104,12 +130,53 @@ export class Outages {
     await world.run(dice.upTo(0, 0, 0, 3, 100))
     world.cutPower(peerOf(first))
     await world.run(20 + dice.upTo(100))
-    for (const repair of this.#repairs.splice(0)) repair()
+    this.#repair()
     world.start(dice.oneOf(...ids))
   }
 
   async #cutInFailover(): Promise<void> {
     await this.#beginFailover()
+    await this.#cutPower()
+  }
+
+  /** The arbiter may not know that the peer of a hung member has continued. */
+  async #cutAfterStepDown(): Promise<void> {
+    const [world, dice, id] = [this.#world, this.#dice, this.#dice.oneOf(...ids)]
+    this.#stopArbiter()
+    await world.run(dice.upTo(0, 1_500))
+    dice.oneOf(this.#hang, this.#hang, () => world.beginClose(id)).call(this, id)
+    await world.run(500 + dice.upTo(300))
+    await this.#cutPower()
+  }
+
+  /** A member wakes after its peer has continued, and the arbiter cannot tell it. */
+  async #missFailover(): Promise<void> {
+    const [world, dice, id] = [this.#world, this.#dice, this.#dice.oneOf(...ids)]
+    if (dice.oneOf(false, false, true)) {
+      // The permits change.
+      this.#stopArbiter()
+      await world.run(800 + dice.upTo(600))
+      this.#repair()
+      await world.run(dice.upTo(300))
+    }
+    this.#atArbiters(`${id} lacks the arbiter`, (arbiter, isOn) => arbiter.cut(id, isOn))
+    dice.oneOf(this.#freeze, this.#partition).call(this, id)
+    await world.until(() => world.pair.member(peerOf(id)).mode === 'solo', 1_000, 1)
+    await world.run(dice.upTo(0, 20, 200))
+    const isLost = dice.oneOf(false, false, true)
+    if (isLost) world.loseRecord()
+    if (!isLost || dice.oneOf(false, true)) await this.#restart(peerOf(id))
+    this.#repair()
+    if (!isLost) this.#stopArbiter()
+  }
+
+  /** It must hand over to a joiner. Its log then still says solo. */
+  async #failSoloDisk(): Promise<void> {
+    const [world, dice, id] = [this.#world, this.#dice, this.#dice.oneOf(...ids)]
+    await this.#restart(peerOf(id))
+    this.#failDisk(id)
+    if (dice.oneOf(false, true)) return
+    await world.run(dice.upTo(1_000, 3_000))
     await this.#cutPower()
   }
 
@@ -200,6 +267,10 @@ export class Outages {
     this.#begin(what, (isOn) => {
       for (const arbiter of this.#world.arbiters.values()) set(arbiter, isOn)
     })
+  }
+
+  #repair(): void {
+    for (const repair of this.#repairs.splice(0)) repair()
   }
 
   #begin(what: string, set: (isOn: boolean) => void): void {

@@ -6,6 +6,7 @@
  * half of the rounds are planned handovers. Every seed ends with long outages.
  */
 
+import { millis } from '#lib/util/branded.js'
 import { streamOf } from '../random.js'
 import type { Mode } from '../seeds.js'
 import { type Settings, withStorage } from '../settings.js'
@@ -110,6 +111,7 @@ class Rounds {
     const world = this.#world
     const { judge, findings, pair } = world
     world.start(...ids)
+    this.#shareProblems()
     // A source that the state does not know may start at any number, which would hide a loss.
     await world.until(() => pair.isPaired && judge.acceptedCount > 2)
     await world.run(300)
@@ -124,6 +126,16 @@ class Rounds {
     await this.#injectOutages()
     if (findings.violations.length === 0) await world.finish()
     this.#checkFaults()
+  }
+
+  /** As the health monitor of a real member does. Step-downs and repairs depend on it. */
+  #shareProblems(): void {
+    const { pair, clock } = this.#world
+    for (const { server, state, isRunning } of pair.members) {
+      const causes = { ...server.causes, 'arbiter-unreachable': state.outage && 'no answer' }
+      if (isRunning && state.role !== 'stopped') server.shareProblems(causes)
+    }
+    clock.setTimer(millis(250), () => this.#shareProblems())
   }
 
   async #injectOutages(): Promise<void> {
