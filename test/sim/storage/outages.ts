@@ -177,7 +177,12 @@ export class Outages {
     this.#failDisk(id)
     if (dice.oneOf(false, true)) return
     await world.run(dice.upTo(1_000, 3_000))
+    const { mode, server, state } = world.pair.member(id)
+    const hasStaleFlag = mode !== undefined && server.storage.isSoloOnDisk
     await this.#cutPower()
+    // If it has outlived its standby, its disk looks like an old copy, so the history may change.
+    const isSoloAgain = world.eventsOf('mode', id).at(-1)?.epoch > state.epoch
+    if (hasStaleFlag && isSoloAgain) world.judge.excuses.isInDoubt = true
   }
 
   /** Returns soon after a step-down or a claim, which the arbiter may get late or never. */
