@@ -2,10 +2,10 @@
 
 import { readFileSync } from 'node:fs'
 import t from 'tap'
-import { exceptions } from '../sim/check/availability-exceptions.js'
+import { exceptionNames } from '../sim/check/availability-exceptions.js'
 
 const page = readFileSync(new URL('../../../docs/FAILURE-MODEL.md', import.meta.url), 'utf8')
 const section = page.split(/^#+ /m).find((each) => each.startsWith('Exceptions\n')) ?? ''
 const listed = [...section.matchAll(/^\| `([\w-]+)` \| .+ \| .+ \|$/gm)].map(([, name]) => name)
 
-t.same(listed.sort(), Object.keys(exceptions).sort(), 'each has a row with its reason')
+t.same(listed.sort(), exceptionNames.toSorted(), 'each has a row with its reason')

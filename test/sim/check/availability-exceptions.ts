@@ -4,7 +4,7 @@
  */
 
 import type { SimMember } from '#lib/sim/member.js'
-import { type MemberId, peerOf } from '#lib/util/branded.js'
+import type { MemberId } from '#lib/util/branded.js'
 import type { World } from '../world.js'
 import type { Health } from './health.js'
 
@@ -34,8 +34,6 @@ interface Outage {
   readonly exits: ReadonlyMap<MemberId, Exit>
   /** The arbiter's last loss of its record came with another fault. */
   readonly wasRestoreDisturbed: boolean
-  /** Committed outputs have filled half of the outbox while the call waited. */
-  readonly wasOutboxFull: boolean
 }
 
 function isInSync({ role, mode }: SimMember<unknown>['state']): boolean {
@@ -74,20 +72,6 @@ export const exceptions: Readonly<Record<string, (outage: Outage) => boolean>> =
   'stepped-down': ({ health, holder, epoch, wasSolo }) =>
     !wasSolo && holder.state.renounced >= epoch && !health.areBothHealthy,
 
-  'outbox-full': ({ wasOutboxFull }) => wasOutboxFull,
-
-  'closing-primary': ({ world, holder }) => {
-    const peer = world.pair.member(peerOf(holder.id))
-    return peer?.role === 'stopped' && peer.server.isPrimary && peer.server.counts.pending > 0
-  },
-
-  'repeated-disk-failure': ({ world, health }) => {
-    const id = world.pair.primary?.id
-    if (id === undefined || !health.hasDiskFault(id)) return false
-    const isSign = ({ cause, from }) => cause === 'disk-failed' || from === 'starting'
-    return world.eventsOf('role', id).findLast(isSign).cause === 'disk-failed'
-  },
-
   'replay-refused': ({ world: { settings, pair, faults }, health, holder, exits }) => {
     const isRefusal = ({ id, error }) =>
       /_(RESULTS_DIFFER|STORAGE_VERSION)$/.test(error.code) &&
@@ -95,9 +79,6 @@ export const exceptions: Readonly<Record<string, (outage: Outage) => boolean>> =
       (id === holder.id || (health.areBothHealthy && exits.size > 0))
     return (settings.deploys || settings.hiddenInput !== undefined) && faults.some(isRefusal)
   },
-
-  'peer-replaying': ({ health, holder }) =>
-    !holder.isAlive && health.isReplaying(peerOf(holder.id)),
 
   'interval-restart': (outage) =>
     restartsAlone(outage) && outage.world.settings.sync === 'interval',
@@ -137,12 +118,6 @@ export const exceptions: Readonly<Record<string, (outage: Outage) => boolean>> =
         outage.health.arbiterOf(id).mayApply(state.claim?.record),
     ),
 
-  'missed-failover': (outage) => {
-    const { world, holder, wasSolo } = outage
-    if (!lacksArbiter(outage) || !wasSolo || holder.isAlive) return false
-    return isInSync(world.pair.member(peerOf(holder.id)).state)
-  },
-
   'no-disk': (outage) => {
     const { sync, hasFolder } = outage.world.settings
     return lacksArbiter(outage) && outage.exits.size > 0 && sync === undefined && !hasFolder
@@ -152,12 +127,34 @@ export const exceptions: Readonly<Record<string, (outage: Outage) => boolean>> =
     const { world, exits } = outage
     if (!lacksArbiter(outage) || exits.size !== 1 || world.settings.sync === 'always') return false
     const [exit] = exits.values()
+    if (outage.wasSolo) return !couldWrite(world, exit, exit.soloAt)
     const noticedAt = exit.arbiter.from + 1.5 * world.settings.arbiterTimeoutMs
     return (
-      !outage.wasSolo &&
-      (exit.arbiter.to < exit.at ||
-        exit.member.state.claim !== undefined ||
-        !couldWrite(world, exit, Math.max(exit.pairedAt, noticedAt)))
+      exit.arbiter.to < exit.at ||
+      exit.member.state.claim !== undefined ||
+      !couldWrite(world, exit, Math.max(exit.pairedAt, noticedAt))
     )
   },
 }
+
+/** These end by themselves, so they excuse a call if they have held in the second half of its wait. */
+export const delays: Readonly<Record<string, (world: World) => boolean>> = {
+  'outbox-full': ({ pair, settings }) => {
+    const counts = pair.primary?.server.counts
+    return counts?.outboxBytes >= settings.outboxBytes / 2 && counts.unacknowledged === 0
+  },
+
+  'closing-primary': ({ pair }) =>
+    pair.members.some(
+      ({ role, server }) => role === 'stopped' && server.isPrimary && server.counts.pending > 0,
+    ),
+
+  'repeated-disk-failure': (world) => {
+    const id = world.pair.primary?.id
+    if (id === undefined || !world.availability.health.hasDiskFault(id)) return false
+    const isSign = ({ cause, from }) => cause === 'disk-failed' || from === 'starting'
+    return world.eventsOf('role', id).findLast(isSign).cause === 'disk-failed'
+  },
+}
+
+export const exceptionNames = Object.keys({ ...exceptions, ...delays })

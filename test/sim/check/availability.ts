@@ -12,7 +12,13 @@ import { type MemberId, millis, peerOf } from '#lib/util/branded.js'
 import type { Settings } from '../settings.js'
 import type { Action } from '../swarm/script.js'
 import type { World } from '../world.js'
-import { type Exit, exceptions, type Period } from './availability-exceptions.js'
+import {
+  delays,
+  type Exit,
+  exceptionNames,
+  exceptions,
+  type Period,
+} from './availability-exceptions.js'
 import { Health } from './health.js'
 
 /** The longest pause before a client redials. */
@@ -42,9 +48,7 @@ export function restoreMsOf(settings: Settings): number {
 
 export class AvailabilityCheck {
   /** `windows` counts those with a fault that outlasted a call's deadline, and needed no exception. */
-  readonly counts = Object.fromEntries(
-    ['windows', ...Object.keys(exceptions)].map((name) => [name, 0]),
-  )
+  readonly counts = Object.fromEntries(['windows', ...exceptionNames].map((name) => [name, 0]))
   readonly health: Health
   /** The arbiter's last loss of its record came with another fault. */
   wasRestoreDisturbed = false
@@ -60,7 +64,6 @@ export class AvailabilityCheck {
   #soloAt = 0
   #solo: SimMember<unknown> | undefined
   #epoch = 0
-  #outboxFullAt = 0
   #restoreDueAt = 0
   #faults = ''
   /** When a primary last had a disk fault. */
@@ -68,6 +71,8 @@ export class AvailabilityCheck {
   /** The bound counts from here. Some faults move it beyond the start of the window. */
   #from = 0
   #firstCallAt = Number.POSITIVE_INFINITY
+  /** The one of `delays` that has held up the oldest call. */
+  #delay: string | undefined
   /** What this window is counted as. */
   #result: string | undefined
   /** The last fault of each member's disk, and of its way to the arbiter. */
@@ -134,10 +139,13 @@ export class AvailabilityCheck {
     return this.#now - this.#primaryDiskAt < ms ? ms + diskVerdictMs : ms
   }
 
-  get #isOutboxFull(): boolean {
-    const { pair, settings } = this.#world
-    const counts = pair.primary?.server.counts
-    return counts?.outboxBytes >= settings.outboxBytes / 2 && counts.unacknowledged === 0
+  /** A restarted member gives such a peer five start windows to show its disk. */
+  get #isStartingBesideFaultyPeer(): boolean {
+    const { health } = this
+    if (this.#world.pair.members.length < 2) return false
+    return [...this.#upToDate.values()].some(
+      ({ id, isAlive }) => !isAlive && health.isHealthy(id) && !health.isHealthy(peerOf(id)),
+    )
   }
 
   get #now(): number {
@@ -177,8 +185,8 @@ export class AvailabilityCheck {
     if (primary && health.hasDiskFault(primary.id)) this.#primaryDiskAt = this.#now
     if (faults === this.#faults) return
     this.#faults = faults
-    this.#beginWindow()
     const { arbiterTimeoutMs, windowMs } = this.#world.largest
+    this.#beginWindow(this.#isStartingBesideFaultyPeer ? 10 * windowMs : 0)
     for (const [id, last] of Object.entries(this.#last)) {
       const [disk, arbiter] = [health.hasDiskFault(id), health.hasArbiterFault(id)]
       last.disk = this.#follow(last.disk, disk, disk ? 0 : retryMs)
@@ -196,10 +204,12 @@ export class AvailabilityCheck {
 
   #poll(): void {
     this.#noteFaults()
-    if (this.#calls.size > 0 && this.#isOutboxFull) this.#outboxFullAt = this.#now
     const dueIfSentBy = this.#now - this.#boundMs
-    if (Math.max(this.#from, this.#firstCallAt) > dueIfSentBy) return
     const [oldestAt] = this.#calls.values()
+    if (Math.max(this.#from, oldestAt) < (dueIfSentBy + this.#now) / 2)
+      this.#delay ??= Object.keys(delays).find((name) => delays[name](this.#world))
+    else this.#delay = undefined
+    if (Math.max(this.#from, this.#firstCallAt) > dueIfSentBy) return
     const isLate = oldestAt <= dueIfSentBy
     if (!isLate && (this.#result !== undefined || this.#faults === '')) return
     const able = [...this.#upToDate.values()].filter((holder) => this.#isAble(holder))
@@ -226,10 +236,9 @@ export class AvailabilityCheck {
         wasSolo: holder === this.#solo,
         epoch: this.#epoch,
         exits: this.#exits,
-        wasOutboxFull: this.#outboxFullAt > Math.max(sentAt, this.#from),
         wasRestoreDisturbed: this.wasRestoreDisturbed,
       }
-      return Object.keys(exceptions).find((name) => exceptions[name](outage))
+      return this.#delay ?? Object.keys(exceptions).find((name) => exceptions[name](outage))
     })
     const unexcused = able[names.indexOf(undefined)]
     this.#from = this.#now

@@ -37,6 +37,10 @@ export class Health {
     return this.#deafUntil <= this.#world.clock.now()
   }
 
+  get areReplaysOver(): boolean {
+    return !this.isReplaying('a') && !this.isReplaying('b')
+  }
+
   get areBothHealthy(): boolean {
     return this.isHealthy('a') && this.isHealthy('b') && this.#world.pair.net.isConnected
   }

@@ -72,7 +72,11 @@ const consentAssumed =
     const isRestarted = event.type === 'heard' && event.presence.role === 'starting'
     if (!isRestarted || state.role === 'starting') return own(state, event, config)
     const consent = { epoch: state.epoch, highest: state.highest }
-    return own(state, { ...event, presence: { ...event.presence, consent } }, config)
+    return own(
+      state,
+      { ...event, presence: { ...event.presence, epoch: state.epoch, consent } },
+      config,
+    )
   }
 
 /** A replaced primary takes frames for acknowledged that are not, and sends their outputs. */
@@ -209,8 +213,16 @@ export const storageCanaries: Readonly<Record<string, Canary>> = {
   },
   'outbox-leaks': { breaks: 'S8', plant: leakOutbox },
   'hung-joiner-kept': { breaks: 'S9', wraps: canaries['hung-joiner-kept']() },
-  'consent-ignored': { breaks: 'S9', wraps: withoutHeard('consent') },
-  'step-down-despite-permit': { breaks: 'S2', wraps: withoutHeard('hasClaimPermit') },
-  'consent-without-proof': { breaks: 'S2', wraps: { step: consentAssumed } },
-  'permit-not-read': { breaks: 'S9', wraps: changing(({ permit: _, ...event }) => event) },
+  'consent-ignored': { breaks: 'S9', firstSeed: 27, wraps: withoutHeard('consent') },
+  'step-down-despite-permit': {
+    breaks: 'S2',
+    firstSeed: 20,
+    wraps: withoutHeard('hasClaimPermit'),
+  },
+  'consent-without-proof': { breaks: 'S2', firstSeed: 21, wraps: { step: consentAssumed } },
+  'permit-not-read': {
+    breaks: 'S9',
+    firstSeed: 20,
+    wraps: changing(({ permit: _, ...event }) => event),
+  },
 }

@@ -164,6 +164,8 @@ export class DiskLoss {
 
   async #force(id: MemberId): Promise<void> {
     const world = this.#world
+    // A joiner that has dropped its state reads it again, and refuses to be forced meanwhile.
+    await world.until(() => world.availability.health.areReplaysOver)
     await world.run(50)
     world.force(id)
     await world.until(() => world.pair.primary?.id === id)

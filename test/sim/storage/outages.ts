@@ -43,7 +43,7 @@ export class Outages {
       kinds['power cut after a step-down'] = this.#cutAfterStepDown
       kinds['disk of a solo primary'] = this.#failSoloDisk
     }
-    const kind = this.#dice.oneOf(...Object.keys(kinds))
+    const kind = this.#dice.oneOf('sick joiner', ...Object.keys(kinds))
     world.note(`outage: ${kind}`)
     await kinds[kind].call(this)
     await this.#outlastBound()
@@ -61,7 +61,7 @@ export class Outages {
     const { health, wasRestoreDisturbed } = world.availability
     const hasRecord = () => health.arbiterOf('a')?.record
     if (!wasRestoreDisturbed) return
-    await world.until(() => !ids.some((id) => health.isReplaying(id)))
+    await world.until(() => health.areReplaysOver)
     if (await world.until(hasRecord, 2_000)) return
     const { members } = world.pair
     const stale = members.find(({ state }) => state.epoch < state.peer?.presence.epoch)
@@ -78,7 +78,7 @@ export class Outages {
     const { workload, clock, availability, settings } = this.#world
     await this.#world.run(2 * settings.windowMs)
     workload.paceMs = lightPaceMs
-    await this.#world.until(() => !ids.some((id) => availability.health.isReplaying(id)))
+    await this.#world.until(() => availability.health.areReplaysOver)
     await clock.run(availability.deadline + this.#dice.upTo(100, 1_000))
     workload.paceMs = settings.paceMs
   }
@@ -88,6 +88,8 @@ export class Outages {
     const [world, dice, id] = [this.#world, this.#dice, this.#dice.oneOf(...ids)]
     const { pair, settings } = world
     await this.#restart(id)
+    // Without the arbiter, pairing lasts.
+    if (world.arbiter && dice.oneOf(false, true)) this.#stopArbiter()
     const isLoading = () => pair.member(id)?.role === 'loading'
     const isPairing = () => pair.member(peerOf(id))?.mode === 'pairing'
     const isDue = dice.oneOf(() => true, isLoading, isPairing, isPairing)
