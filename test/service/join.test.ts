@@ -43,6 +43,8 @@ t.test('an empty disk and a new version join while the primary takes no snapshot
   t.same([primary.snapshots.count, faults], [snapshotsBefore, []])
   await primary.close()
   t.equal(await servers[joiner].call('add'), count + 1)
+  // The folder is removed before the teardown closes a server.
+  await servers[joiner].close()
 })
 
 t.test(
@@ -69,5 +71,7 @@ t.test(
     const next = await start('b', { version: '2', migrate }, { memoryLimitBytes: 64 * 1_048_576 })
     await next.member.until('paired')
     t.same([heldCounts, await next.call('add')], [[0, 0], 2])
+    await next.close()
+    await a.close()
   },
 )
