@@ -173,10 +173,13 @@ export function applyRead<Of extends State>(
   return { ...state, kept, highest: epochOf(Math.max(state.highest, kept.epoch)) }
 }
 
-/** Whether a lost record is back: it names this member in its current epoch or a later one. */
+/**
+ * Whether a lost record is back: it names this member in its current epoch or a later one. An unpaired
+ * primary may replace any record of its history.
+ */
 function isRestored(state: State, kept: ArbiterRecord | undefined, config: CoreConfig): boolean {
   if (kept === undefined || !('history' in state) || state.history !== kept.history) return false
-  return kept.epoch >= state.epoch && namesSelf(kept, config)
+  return isUnpairedPrimary(state) || (kept.epoch >= state.epoch && namesSelf(kept, config))
 }
 
 /**

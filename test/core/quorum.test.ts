@@ -16,6 +16,7 @@ import {
   recovering,
   reporting,
   soloRecord,
+  unusable,
   windowEnd,
   withStorage,
 } from './disks.js'
@@ -215,6 +216,7 @@ t.test('a peer that keeps recovering counts as absent', async (t) => {
   const slow = [heard(reporting(recovering)), windowEnd]
   t.equal(after(whole, ...slow), undefined)
   t.ok(after(whole, ...slow, timer('recovery')))
+  t.ok(after(whole, heard(reporting(unusable({ frames: 51 }))), timer('recovery')))
   t.equal(after(whole, timer('recovery')), undefined)
   t.equal(after(doubtful.incomplete, ...slow, timer('recovery')), undefined)
 })
@@ -297,3 +299,27 @@ t.test('consent also replaces a record that is lost during a cold start', async 
     ),
   )
 })
+
+t.test(
+  'a solo primary replaces the record that its former primary has restored late',
+  async (t) => {
+    const { a, b } = paired()
+    b.hear(a.apply({ type: 'close-asked' }))
+    b.apply({ type: 'refused', claim: b.state.claim?.record.claim ?? 0n, found: undefined })
+    t.ok(b.last('read-arbiter'))
+    t.match(b.apply(read({ ...both, claim: 2n })).state.claim, { expected: { claim: 2n } })
+  },
+)
+
+t.test(
+  'a solo log that has missed an epoch lets the frames of its peer become orphans',
+  async (t) => {
+    for (const epoch of [101, 103]) {
+      const core = new Core(withStorage('a', { hasArbiter: true })).start(
+        recovered({ isSolo: true }),
+      )
+      core.apply(read(soloRecord('a', epoch)), windowEnd).grant()
+      t.equal(core.last('begin-history')?.isPermitted === true, epoch === 103)
+    }
+  },
+)

@@ -64,8 +64,8 @@ export function onArbiterEvent(
     ? onDrained(refused, event, config)
     : stay(drawAgain(state, refused, event, config))
   const decided = chain(next, (current) => reconsider(current, event, config))
-  // The primary may have restored the record while the refusal was in transit.
-  const mayBeRestored = refused.kept === 'lost' && refused.role === 'standby'
+  // The peer may have restored the record while the refusal was in transit.
+  const mayBeRestored = refused.kept === 'lost' && 'history' in refused
   return mayBeRestored ? go(decided.state, ...decided.effects, { type: 'read-arbiter' }) : decided
 }
 
@@ -109,7 +109,7 @@ function useGrant(
       }
       if (state.role === 'fenced') return beginFromState(state, record, config)
       if (state.role !== 'starting' || purpose.cause === 'peer-lost') return undefined
-      return beginAsFirst(state, record, config, purpose.cause)
+      return beginAsFirst(state, record, config, purpose.cause, expected)
     case 'take-over':
       if (state.role !== 'standby') return undefined
       return takeOver(state, purpose.verdict, config, record.epoch)

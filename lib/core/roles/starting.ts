@@ -168,11 +168,12 @@ function recoveryTimer({ startWindow }: CoreConfig): Effect {
   return { type: 'set-timer', name: 'recovery', delay: millis(5 * startWindow) }
 }
 
-/** A peer that hangs or is still reading its disk counts as absent. The claim makes that safe. */
+/** A peer that hangs or cannot read its disk in time counts as absent. The claim makes that safe. */
 function onPeerSlow(state: StartingState, event: Event, config: CoreConfig): Transition<State> {
   const { peer, stored } = state
   const waiting = go(state, recoveryTimer(config))
-  const isSlow = peer?.hungIn !== undefined || peer?.presence.stored?.kind === 'recovering'
+  const kind = peer?.presence.stored?.kind
+  const isSlow = peer?.hungIn !== undefined || kind === 'recovering' || kind === 'unusable'
   if (!isSlow || config.isObserver || stored?.kind !== 'recovered') return waiting
   if (!mayResumeAlone(state, stored, config)) return waiting
   return chain(waiting, (next) => tryResume(next, stored, event, config))
@@ -374,10 +375,13 @@ function newHistoryRecord(state: StartingState, event: Event, config: CoreConfig
   return recordOf(newHistory(event), nextEpoch(above, config.self), config)
 }
 
-/** Whether only its permit lets this member continue, and no comparison with the peer's disk. */
-function isUncompared(state: StartingState, config: CoreConfig): boolean {
+/** Whether the peer may have been in sync, and this member continues without comparing the disks. */
+function isUncompared(state: StartingState, config: CoreConfig, replaced?: PairRecord): boolean {
   const { stored, peer } = state
-  if (stored?.kind !== 'recovered' || !isPermitted(state, stored, config)) return false
+  if (stored?.kind !== 'recovered') return false
+  // A failed disk misses the join, and the epoch in which its member has lost that standby.
+  const hasMissedEpoch = stored.isSolo && stored.isComplete && (replaced?.epoch ?? 0) > stored.epoch
+  if (!hasMissedEpoch && !isPermitted(state, stored, config)) return false
   return peer?.presence.stored === undefined || compareStored(state, config) !== 'wins'
 }
 
@@ -387,12 +391,13 @@ export function beginAsFirst(
   record: PairRecord,
   config: CoreConfig,
   cause: 'draw-won' | 'first-up' | 'forced' | 'recovered',
+  replaced?: PairRecord,
 ): Transition<State> {
   const { history, epoch } = record
   const stored = state.outdated ?? state.stored
   const override =
     cause === 'forced' || isOverriding(state, config) ? ({ isOverriding: true } as const) : {}
-  const permitted = isUncompared(state, config) && ({ isPermitted: true } as const)
+  const permitted = isUncompared(state, config, replaced) && ({ isPermitted: true } as const)
   const origin: Omit<HistoryStart, 'history' | 'epoch'> =
     stored?.kind === 'recovered'
       ? {

@@ -34,6 +34,7 @@ export function movesOf(bounds: Bounds, decide: typeof step): { basic: Move[]; a
     hasArbiter,
     onLoss,
     permitKind,
+    hasStaleSolo,
     hasSwitchovers: switchovers > 0,
   })
   const usesArbiter = hasArbiter || bounds.hasNewArbiter
