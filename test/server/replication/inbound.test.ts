@@ -12,6 +12,7 @@ import { PeerConnection } from '#lib/server/context.js'
 import { memoryOnly } from '#lib/server/durability.js'
 import { turnMs } from '#lib/server/input/flow-control.js'
 import { Replica } from '#lib/server/replica/replica.js'
+import { Room } from '#lib/server/replica/room.js'
 import { SoloLog } from '#lib/server/replica/solo-log.js'
 import { ExpectedDigests } from '#lib/server/replication/inbound.js'
 import { Standby } from '#lib/server/standby.js'
@@ -71,6 +72,7 @@ class Bench {
       options: { clock, limits, snapshot: referenceSnapshot },
       events,
       replica,
+      room: new Room(replica, { clock }),
       soloLog: new SoloLog(0),
       versions: new VersionComparison({}),
       durability: { ...memoryOnly, append: ({ frameNo }) => note(`received ${frameNo}`) },
