@@ -206,7 +206,6 @@ t.test('the loser first withdraws a claim that it made before the outage', async
   meet(a, b.apply({ type: 'withdrawn', claim: b.state.claim?.record.claim ?? 0n }))
   t.ok(isSolo(a))
   t.notOk(a.last('begin-history')?.isPermitted, 'the disks were compared')
-  t.equal(presenceOf(b.apply(silent(a)).state, b.config).consent, undefined)
 })
 
 t.test('a peer that keeps recovering counts as absent', async (t) => {
@@ -323,3 +322,10 @@ t.test(
     }
   },
 )
+
+t.test('a consent ends when the peer is lost', async (t) => {
+  const { a, b } = paired()
+  const next = restart(b).hear(a)
+  t.ok(presenceOf(next.state, next.config).consent)
+  t.equal(presenceOf(next.apply(silent(a)).state, next.config).consent, undefined)
+})

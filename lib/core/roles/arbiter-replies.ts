@@ -16,7 +16,7 @@ import {
 } from '../claims.js'
 import type { Transition } from '../effect.js'
 import type { ArbiterEvent, Event } from '../event.js'
-import type { Claim, CoreConfig, PrimaryState, StandbyState, State } from '../state.js'
+import type { Claim, CoreConfig, PairRecord, PrimaryState, StandbyState, State } from '../state.js'
 import { chain, drawFrom, go, hasSteppedDown, stay } from '../transition.js'
 import { beginFromState, mayBeginOnLoss, mayResume, resume } from './fenced.js'
 import { beginForced, claimForced, isDiskInTheWay, isWaiting, mayBeForced } from './force.js'
@@ -124,8 +124,8 @@ function useGrant(
     case 'record-solo':
       return undefined
     case 'pair':
-      if (purpose.mirror === undefined) return undefined
-      if (!isPairing(state, purpose.mirror) || state.epoch !== record.epoch) return undefined
+      if (purpose.mirror === undefined || !isPairing(state, purpose.mirror, record))
+        return undefined
       return pair(state, purpose.mirror, config)
     case 'hand-over':
       return state.role === 'primary' ? onHandoverGranted(state, record, config) : undefined
@@ -151,9 +151,13 @@ function discardGrant(
 }
 
 /** A primary that has not recovered from a stall stays unpaired, as in `onCovered`. */
-function isPairing(state: State, follower: Incarnation): state is PrimaryState {
-  if (state.role !== 'primary' || state.mirror !== follower) return false
-  return state.mode === 'pairing' && state.distrustsBefore === undefined
+function isPairing(
+  state: State,
+  follower: Incarnation,
+  { epoch }: PairRecord,
+): state is PrimaryState {
+  const isSame = state.role === 'primary' && state.mirror === follower && state.epoch === epoch
+  return isSame && state.mode === 'pairing' && state.distrustsBefore === undefined
 }
 
 /** Decides again whether to claim, now that the record has changed or no claim is pending. */

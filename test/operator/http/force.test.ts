@@ -5,6 +5,7 @@
 
 import { type Entry, serveOperator } from 'hotpair/operator'
 import t from 'tap'
+import { isAlreadyPrimary } from '#lib/operator/http/force.js'
 import { echo, open, optionsOf, portsOfPair } from '../../member/support.js'
 import { openFenced, openWaiting } from '../no-primary.js'
 import { answerOf, ask, openServedPair, post } from '../support.js'
@@ -77,6 +78,14 @@ t.test('force is refused in a working pair', async (t) => {
   const already = await answerOf(post(b, '/switchover', { to: 'a', force: true }))
   t.match(already, { isDone: false, says: /^member a is already primary/ })
   t.same([first.role, first.mode, second.role], ['primary', 'paired', 'standby'])
+})
+
+t.test('a primary that answers no calls is not reported as forced already', async (t) => {
+  const status = (await openServedPair(t)).first.status()
+  t.ok(isAlreadyPrimary(status))
+  t.notOk(isAlreadyPrimary({ ...status, readiness: { ...status.readiness, isBlocked: true } }))
+  t.notOk(isAlreadyPrimary({ ...status, mode: 'waiting' }))
+  t.notOk(isAlreadyPrimary({ ...status, peer: { ...status.peer, condition: 'unreachable' } }))
 })
 
 t.test('force is refused if the peer reports over HTTP that it is primary', async (t) => {

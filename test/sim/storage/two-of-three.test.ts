@@ -1,0 +1,40 @@
+/** A service with storage continues with any two of its members and its arbiter. */
+
+import t from 'tap'
+import { peerOf } from '#lib/util/branded.js'
+import { assertNothingLost, codesOf, roleOf, storedPair } from '../scripted.js'
+import { ids } from '../world.js'
+
+const running = () => storedPair({ kind: 'service', sync: 'always', hasArbiter: true }, 600)
+
+for (const id of ids) {
+  t.test(`${id} continues after a power cut, and its peer rejoins after another`, async (t) => {
+    const world = await running()
+    // The peer gets frames that this disk lacks, and that nobody has accepted.
+    world.failDisk(id, 'stalled')
+    await world.run(50)
+    world.cutPower(peerOf(id))
+    for (let round = 0; round < 2; round += 1) {
+      world.cutPower(id)
+      world.failDisk(id, undefined)
+      world.start(id)
+      t.ok(await world.until(() => roleOf(world, id) === 'primary', 5_000))
+      await world.run(300)
+    }
+    await assertNothingLost(t, world)
+    t.notOk(codesOf(world).includes('ERR_HOTPAIR_STORAGE_LOSS'))
+  })
+
+  t.test(`if an old copy of ${id} starts alone, the files of its peer are kept`, async (t) => {
+    const world = await running()
+    const image = world.disks[id].image()
+    await world.run(300)
+    for (const each of ids) world.cutPower(each)
+    world.disks[id].revert(image)
+    world.start(id)
+    t.ok(await world.until(() => roleOf(world, id) === 'primary', 5_000))
+    t.ok(await world.pairUp())
+    await world.run(300)
+    t.ok([...world.disks[peerOf(id)].files.keys()].some((path) => path.endsWith('.replaced')))
+  })
+}
