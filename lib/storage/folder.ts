@@ -450,6 +450,8 @@ export class StorageFolder {
     for (const name of this.#revoked) {
       this.#revoked.delete(name)
       await this.place.disk.remove(join(this.place.folder, name)).catch(() => {})
+      // Or a power cut could bring it back, and keep the member from starting alone.
+      await this.place.disk.sync(this.place.folder).catch(() => {})
     }
   }
 

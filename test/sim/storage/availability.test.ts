@@ -14,3 +14,20 @@ t.test('a closing primary does not wait for the inputs that it holds back', asyn
   await world.close('a')
   await assertNothingLost(t, world)
 })
+
+t.test('a power cut does not bring back the marker of a disk that was full', async (t) => {
+  for (const seed of [1, 2, 3, 4]) {
+    const world = await storedPair({ seed, paceMs: 100 }, 100)
+    await world.close('b')
+    await world.run(200)
+    world.failDisk('a', 'full')
+    await world.pairUp()
+    t.ok(world.disks.a.files.has('/data/not-solo'))
+    world.failDisk('a', undefined)
+    await world.close('b')
+    await world.run(2_000)
+    world.cutPower('a')
+    world.start('a')
+    t.ok(await world.until(() => world.pair.primary, 2_000), 'the solo primary starts alone')
+  }
+})
