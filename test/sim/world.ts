@@ -273,6 +273,7 @@ export class World<State = unknown> extends EventEmitter {
 
   force(id: MemberId): void {
     this.note(`force ${id}`)
+    this.availability.onForce()
     const member = this.pair.member(id)
     member?.act(() => member.runtime.post({ type: 'force-asked' }))
   }

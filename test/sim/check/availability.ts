@@ -113,6 +113,10 @@ export class AvailabilityCheck {
     this.#beginWindow(action.withinMs)
   }
 
+  onForce(): void {
+    this.#beginWindow()
+  }
+
   onExit(id: MemberId): void {
     const member = this.#upToDate.get(id)
     if (member === undefined || this.#exits.has(id)) return
@@ -154,7 +158,9 @@ export class AvailabilityCheck {
 
   #onEvent(member: SimMember<unknown>, { type, role, mode, epoch }: UntimedEvent): void {
     const isInSync = type === 'mode' || (type === 'role' && role === 'standby')
-    if (!isInSync || epoch < this.#epoch) return
+    // A crash can end an epoch before it is on the disk, and the peer may continue in a lower one.
+    const isSuccessor = mode === 'solo' && this.#solo?.isAlive === false
+    if (!isInSync || (epoch < this.#epoch && !isSuccessor)) return
     if (role === 'standby' || (mode === 'paired' && this.#solo))
       this.#pairedAt = role === 'standby' ? this.#now : Number.POSITIVE_INFINITY
     // Nobody had to serve until now.

@@ -40,6 +40,7 @@ export class ChainWorkload implements Workload<State> {
   /** The latest primary, and the epoch in which it took the role. */
   #primary = ''
   #epoch = 0
+  #hasPrimarySent = false
   #paceMs: number
   #feedTimer: Timer
 
@@ -181,6 +182,7 @@ export class ChainWorkload implements Workload<State> {
 
   #deliver(output: Output, member: SimMember<State>): Promise<void> {
     const isReplaced = output.epoch < this.#epoch && member.name !== this.#primary
+    this.#hasPrimarySent ||= member.name === this.#primary
     this.#world.judge.sent(output)
     if (isReplaced) this.#world.judge.sentByReplaced(member.name, output)
     return this.#world.sink.deliver(output, member)
@@ -188,8 +190,10 @@ export class ChainWorkload implements Workload<State> {
 
   #onMode(member: SimMember<State>, { mode, epoch }): void {
     const { id, name, state } = member
+    const hasEnded = this.#world.pair.members.every((each) => each.name !== this.#primary)
+    const isEpochUnused = hasEnded && !this.#hasPrimarySent
     // A replaced primary that goes solo has taken the role back.
-    if (mode === 'solo' && name !== this.#primary && epoch > this.#epoch) {
+    if (mode === 'solo' && name !== this.#primary && (epoch > this.#epoch || isEpochUnused)) {
       this.#onRole(member, { role: 'primary', cause: 'solo', epoch, history: state.history })
     }
     if (name === this.#primary) this.#world.judge.holders = mode === 'solo' ? [id] : ['a', 'b']
@@ -204,6 +208,7 @@ export class ChainWorkload implements Workload<State> {
     if (cause === 'switchover' && epoch < this.#epoch) return
     this.#epoch = epoch
     this.#primary = name
+    this.#hasPrimarySent = false
     this.promotions += 1
     this.#world.lastPrimary = id
     this.onPromotion(member)
