@@ -15,7 +15,6 @@ const roleAt = 1
 const epochAt = 8
 const steppedDownAt = 56
 const askStepDownAt = 64
-const standbyRole = 2
 const primaryRole = 3
 
 /** The fields of a native heartbeat packet that affect the protocol. */
@@ -244,7 +243,7 @@ export class SimDetector {
 
 /**
  * Measures how long the member's own event loop has stalled, not counting announced blocks, and
- * steps down on its behalf. When the peer requests a step-down from the armed epoch, a standby
+ * steps down on its behalf. When the peer requests a step-down from the armed epoch, a follower
  * complies at once and a primary only if its loop hangs (docs/PROTOCOL.md, section 8).
  */
 export class SimLoopWatch {
@@ -342,8 +341,7 @@ export class SimLoopWatch {
     if (read64(peer, askStepDownAt) !== this.#armed) return false
     // A peer that has itself stepped down from this epoch cannot take over.
     if (read64(peer, steppedDownAt) === this.#armed) return false
-    const isDue = own[roleAt] === standbyRole || (own[roleAt] === primaryRole && this.isHung)
-    if (!isDue) return false
+    if (own[roleAt] === primaryRole && !this.isHung) return false
     this.steppedDown = this.#armed
     this.#uncollected = this.#armed
     this.#armed = 0n

@@ -17,12 +17,12 @@ const nothing = new Uint8Array(0)
 
 export class SimDisk {
   isFailing = false
-  readonly #wait: (clock: ClockPort) => Promise<void>
+  readonly #wait: (clock: ClockPort, isWrite: boolean) => Promise<void>
   #names = new Map<string, Content>()
   #durableNames = new Map<string, Content>()
 
   /** `wait` takes as long as one I/O step. */
-  constructor(wait: (clock: ClockPort) => Promise<void>) {
+  constructor(wait: (clock: ClockPort, isWrite: boolean) => Promise<void>) {
     this.#wait = wait
   }
 
@@ -50,8 +50,8 @@ export class SimDisk {
 
   /** The file system as seen by the process that owns `clock`. */
   filesOf(clock: ClockPort): Files {
-    const step = async (): Promise<void> => {
-      await this.#wait(clock)
+    const step = async (isWrite = false): Promise<void> => {
+      await this.#wait(clock, isWrite)
       if (this.isFailing) throw new Error('EIO: simulated disk failure')
     }
     return {
@@ -61,7 +61,7 @@ export class SimDisk {
       },
       create: async (path) => {
         await step()
-        return this.#create(path, step)
+        return this.#create(path, () => step(true))
       },
       rename: async (from, to) => {
         await step()

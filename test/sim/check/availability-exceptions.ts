@@ -95,7 +95,7 @@ export const exceptions: Readonly<Record<string, (outage: Outage) => boolean>> =
 
   'crash-while-pairing': ({ world, health, holder, wasSolo }) => {
     if (!wasSolo || holder.isAlive || health.areBothHealthy) return false
-    const wasJoined = holder.state.mirror !== undefined
+    const wasJoined = holder.state.mirror !== undefined || holder.state.claim !== undefined
     const isRecorded = health.arbiterOf(holder.id).record?.inSync.length > 1
     const isWithdrawn = world.pair.member(holder.id).state.stored?.isSolo === false
     return wasJoined && (isWithdrawn || isRecorded)

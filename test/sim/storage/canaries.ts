@@ -170,7 +170,7 @@ export const storageCanaries: Readonly<Record<string, Canary>> = {
     firstSeed: 58,
     wraps: { step: closedLooksAbandoned },
   },
-  'arbiter-not-told-of-solo': { breaks: 'S2', firstSeed: 27, wraps: { step: soloUnrecorded } },
+  'arbiter-not-told-of-solo': { breaks: 'S2', firstSeed: 57, wraps: { step: soloUnrecorded } },
   'replaced-primary-keeps-sending': { breaks: 'S1', firstSeed: 43, plant: acknowledgeAll },
   'effect-before-disk': { breaks: 'S2', firstSeed: 46, wraps: { server: effectBeforeDisk } },
   'stream-position-not-in-snapshot': {

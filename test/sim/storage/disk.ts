@@ -40,9 +40,10 @@ export class SimStorageDisk {
   /** A planted bug: appends after a file's first resolve without reaching the disk. */
   skipsSync = false
   /** The permit file of a member without a record folder, which shares this disk's faults. */
-  readonly permits = new SimDisk((clock) =>
+  readonly permits = new SimDisk((clock, isWrite) =>
     this.#step(clock, () => {
-      if (this.fault === 'full' || this.fault === 'writeback') throw new Error('EIO: not written')
+      if (isWrite && (this.fault === 'full' || this.fault === 'writeback'))
+        throw new Error('EIO: not written')
     }),
   )
   readonly #wipePermits = this.permits.copy()

@@ -4,15 +4,15 @@
  */
 
 import { compareStored } from '#lib/core/cold-start.js'
-import { type MemberId, peerOf } from '#lib/util/branded.js'
+import { type MemberId, millis, peerOf } from '#lib/util/branded.js'
 import { restoreMsOf } from '../check/availability.js'
 import { streamOf } from '../random.js'
 import { ids, type World } from '../world.js'
 import { Dice } from './dice.js'
 import { Faults } from './faults.js'
 
-/** Longer than any outage. */
-const maxMs = 10_000
+/** The checkers are told of a fault for this long at a time, because its end is not known. */
+const leaseMs = 1_000
 const lightPaceMs = 250
 
 export class Outages {
@@ -83,7 +83,7 @@ export class Outages {
     workload.paceMs = settings.paceMs
   }
 
-  /** The fault comes a moment after the start, the begin of the transfer, or that of pairing. */
+  /** The fault comes a moment after the start, the transfer, the pairing or `in-sync` has begun. */
   async #harmJoiner(): Promise<void> {
     const [world, dice, id] = [this.#world, this.#dice, this.#dice.oneOf(...ids)]
     const { pair, settings } = world
@@ -92,9 +92,11 @@ export class Outages {
     if (world.arbiter && dice.oneOf(false, true)) this.#stopArbiter()
     const isLoading = () => pair.member(id)?.role === 'loading'
     const isPairing = () => pair.member(peerOf(id))?.mode === 'pairing'
-    const isDue = dice.oneOf(() => true, isLoading, isPairing, isPairing)
+    const isTold = () => isLoading() && pair.member(peerOf(id))?.mode === 'paired'
+    const isDue = dice.oneOf(() => true, isLoading, isPairing, isPairing, isTold)
     await world.until(() => isDue() || pair.isPaired, 1_000, 0.2)
-    await world.run(isDue === isPairing ? dice.upTo(0, 0, 2) : dice.upTo(3, 40 * settings.diskMs))
+    const isLate = isDue === isPairing || isDue === isTold
+    await world.run(isLate ? dice.upTo(0, 0, 2) : dice.upTo(3, 40 * settings.diskMs))
     dice.oneOf(this.#hang, this.#hang, this.#failDisk, this.#failDisk, this.#harm).call(this, id)
   }
 
@@ -179,11 +181,13 @@ export class Outages {
     this.#failDisk(id)
     if (dice.oneOf(false, true)) return
     await world.run(dice.upTo(1_000, 3_000))
-    const { mode, server, state } = world.pair.member(id)
+    const member = world.pair.member(id)
+    const { mode, server, state } = member
     const hasStaleFlag = mode !== undefined && server.storage.isSoloOnDisk
     await this.#cutPower()
     // If it has outlived its standby, its disk looks like an old copy, so the history may change.
-    const isSoloAgain = world.eventsOf('mode', id).at(-1)?.epoch > state.epoch
+    const isSoloAgain =
+      member.state.epoch > state.epoch || member.state.claim?.purpose.type === 'go-solo'
     if (hasStaleFlag && isSoloAgain) world.judge.excuses.isInDoubt = true
   }
 
@@ -229,7 +233,7 @@ export class Outages {
   #pause(id: MemberId, begin: 'block' | 'stop', end: 'unblock' | 'wake'): void {
     const { pair, judge } = this.#world
     const member = pair.member(id)
-    judge.excuses.onStall(id, maxMs)
+    this.#renew(() => judge.excuses.onStall(id, leaseMs))
     this.#begin(`${begin} ${id}`, (isOn) => {
       if (member?.isAlive) member[isOn ? begin : end]()
       if (!isOn) pair.dial()
@@ -240,8 +244,13 @@ export class Outages {
     const world = this.#world
     const fault = this.#dice.oneOf('slow', 'slow', 'stalled', 'broken', 'full')
     world.disks[id].slowMs = this.#dice.oneOf(60, 150, 400, 2_000)
-    world.failDisk(id, fault, maxMs)
+    world.failDisk(id, fault)
+    this.#renew(() => world.judge.excuses.onDiskFault(id, leaseMs))
     this.#repairs.push(() => world.failDisk(id, undefined))
+    const folder = world.pair.diskOf(id)
+    // Its permit can then be neither stored nor removed.
+    if (folder && fault === 'broken')
+      this.#begin(`the folder of ${id} is broken`, (isOn) => (folder.isFailing = isOn))
   }
 
   #partition(id: MemberId): void {
@@ -276,13 +285,23 @@ export class Outages {
     })
   }
 
+  /** Announces a fault until it is repaired. */
+  #renew(announce?: () => void): void {
+    const { roles, clock, settings } = this.#world
+    // A claim may still wait for its next attempt afterwards.
+    roles.onUnsteady(2 * leaseMs + settings.arbiterTimeoutMs)
+    announce?.()
+    const timer = clock.setTimer(millis(leaseMs), () => this.#renew(announce))
+    this.#repairs.push(() => timer.clear())
+  }
+
   #repair(): void {
     for (const repair of this.#repairs.splice(0)) repair()
   }
 
   #begin(what: string, set: (isOn: boolean) => void): void {
     this.#world.note(what)
-    this.#world.roles.onUnsteady(maxMs)
+    this.#renew()
     set(true)
     this.#repairs.push(() => set(false))
   }

@@ -247,10 +247,12 @@ class Rounds {
   #checkFaults(): void {
     const { faults, findings, settings, trail } = this.#world
     const isUnreadable = trail.some((line) => /^\S+ damage|is broken/.test(line))
+    const isFolderBroken = trail.some((line) => /folder of . is broken/.test(line))
     for (const { id, error } of faults) {
       const { code, message } = error
       // A pause of the process can make a write of its record seem slow.
       if (code === 'ERR_HOTPAIR_FOLDER' && /has taken more/.test(message)) continue
+      if (code === 'ERR_HOTPAIR_FOLDER' && isFolderBroken) continue
       if (code === 'ERR_HOTPAIR_NO_MEMORY' && /the disk cannot keep/.test(message)) continue
       if (settings.deploys && deployCodes.includes(code)) continue
       if (settings.hiddenInput && hiddenCodes.includes(code)) continue

@@ -3,6 +3,7 @@
 import type { Event } from '#lib/core/event.js'
 import type { Presence, State } from '#lib/core/state.js'
 import type { Wraps } from '../world.js'
+import { over } from './over.js'
 
 /** The core misses the events that `isIgnored` selects. */
 function ignoring(isIgnored: (event: Event, state: State) => boolean): () => Wraps {
@@ -30,6 +31,10 @@ export const availabilityCanaries: Readonly<Record<string, () => Wraps>> = {
   'hung-joiner-kept': ignoring(
     ({ type }, { mode }) => mode === 'pairing' && (type === 'hung' || type === 'ack-timeout'),
   ),
+  'joiner-not-armed': () => ({
+    heartbeat: (own, member) =>
+      over(own, { arm: (epoch) => member.role === 'loading' || own.arm(epoch) }),
+  }),
   'step-down-awaited-for-ever': ignoring(
     ({ type, name }) => type === 'timer' && name === 'step-down',
   ),

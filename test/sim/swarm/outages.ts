@@ -14,12 +14,13 @@ import { parseStep } from './step-line.js'
 type Outage = (dice: Dice, ms: number, settings: Settings) => string[]
 
 const sickJoiner: Outage = (dice, ms, { linkDelayMs, windowMs, hasFolder }) => {
-  const phase = dice.oneOf('standby is loading', 'primary is pairing', 'primary is pairing')
+  const phase = dice.oneOf('solo', 'pairing', 'pairing', 'paired')
   const fault = dice.oneOf('block', 'block', 'stop', hasFolder ? 'disk-down' : 'block')
   return [
     'after 0 kill standby for 20 if spare',
     'after 15 feed 10',
-    `after 0 seek ${phase} within ${4 * windowMs}`,
+    `after 0 seek standby is loading within ${4 * windowMs}`,
+    `after 0 seek primary is ${phase} within ${4 * windowMs}`,
     `after ${dice.upTo(0, 0, 2, 10) * linkDelayMs} ${fault} standby for ${ms}`,
   ]
 }
