@@ -229,7 +229,9 @@ export class AvailabilityCheck {
     const hasState = isAlive || this.#world.settings.sync !== undefined
     if (!hasState || !health.isHealthy(id) || !health.areClientsConnected) return false
     if (health.areBothHealthy || (isAlive && holder === this.#solo)) return true
-    return health.arbiterOf(id)?.serves(id) === true
+    // Without an arbiter, not even the last step of a join may block the primary.
+    const isBeingJoined = isAlive && this.#upToDate.size === 1 && this.#world.pair.net.isConnected
+    return health.arbiterOf(id)?.serves(id) ?? isBeingJoined
   }
 
   #onLate(able: readonly SimMember<unknown>[], sentAt: number): void {
