@@ -171,6 +171,7 @@ function primaryReadiness(
   }
   if (peer === undefined) return notReady(`${subject} has not been seen`)
   if (peer.condition !== 'alive') return notReady(`${subject} is ${peer.condition}`)
+  if (peer.hungIn !== undefined) return notReady(`the event loop of ${subject} hangs`)
   if (peer.presence.role !== 'loading') return notReady(`${subject} is ${peer.presence.role}`)
   if (mode !== 'pairing') return notReady(`${subject} is receiving the state`)
   return notReady(

@@ -36,24 +36,26 @@ const pairsWithArbiter: readonly (readonly [Fault, Fault])[] = [
 const late = { ...arbiter, ...established, restartsLate: true }
 const short = { ...late, endsAtTransfer: true }
 const logged = { permitKind: 'claim' } as const
+const idle = { ...short, ...logged, frames: 0 }
 const outage = { outages: 2, startsInOutage: true }
 
 /** The rules of docs/PROTOCOL.md#30, and the deadlines. */
 const twoOfThree: readonly (readonly [readonly Fault[], Bounds])[] = [
-  [['deaths', 'partitions'], { ...short, ...logged }],
-  [['deaths', 'partitions'], { ...short, ...logged, ...outage, frames: 0 }],
+  [['deaths', 'partitions'], idle],
   [['deaths', 'partitions'], { ...short, ...outage, permitKind: 'consent' }],
-  [['deaths', 'deaths'], { ...short, ...logged, frames: 0 }],
-  [['deaths', 'deaths', 'outages'], { ...short, ...logged, frames: 0 }],
+  [['deaths', 'deaths'], idle],
+  [['deaths', 'hangs'], { ...idle, ...outage }],
   [['deaths', 'hangs'], { ...short, ...logged }],
-  [['deaths', 'stepDowns'], { ...short, ...logged }],
-  [['deaths', 'switchovers'], { ...short, ...logged }],
-  [['deaths', 'losses'], { ...short, ...logged }],
   [['deaths', 'hangs'], { ...short, ...logged, hasStaleSolo: true }],
+  [['deaths', 'stepDowns'], idle],
+  [['deaths', 'switchovers'], idle],
+  [['deaths', 'losses'], { ...short, ...logged }],
+  [['deaths'], { ...short, ...logged, ...outage }],
+  [['closes'], { ...short, ...logged }],
   [['deaths', 'outages'], { ...late, ...logged }],
   [['closes', 'outages'], { ...late, ...logged }],
   [['losses', 'partitions'], { ...short, frames: 0 }],
-  [['losses', 'closes'], { ...late, ...logged }],
+  [['losses', 'closes'], { ...late, ...logged, frames: 0 }],
   [['hangs'], { ...late, hasDeadlines: true }],
   [['outages'], { ...short, hasDeadlines: true, permitKind: 'consent' }],
 ]
@@ -97,5 +99,10 @@ export const cases: Readonly<Record<string, Bounds>> = Object.fromEntries([
   entry([], { ...arbiter, frames: 2 }),
   ...pairsWithoutArbiter.map((pair) => entry(pair, established)),
   ...accurate.map((fault) => entry([fault], {})),
+  entry(['stepDowns', 'stepDowns', 'deaths'], {
+    ...established,
+    restartsLate: true,
+    lacksMemory: true,
+  }),
   entry([], { frames: 2 }),
 ])

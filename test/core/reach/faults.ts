@@ -7,10 +7,16 @@ import { Queue } from './link.js'
 import type { Member } from './member.js'
 import type { Model, Transition } from './model.js'
 import { endings, finding } from './transitions.js'
-import { breakLink, type Side } from './world.js'
+import { type Bounds, breakLink, type Side } from './world.js'
 
-export function faultTransitions(model: Model): Transition[] {
-  return [...memberFaults(model), ...cuts, partition(model), loss]
+export function faultTransitions(model: Model, { lacksMemory }: Bounds): Transition[] {
+  return [
+    ...memberFaults(model),
+    ...cuts,
+    partition(model),
+    loss,
+    ...(lacksMemory ? [release(model)] : []),
+  ]
 }
 
 function memberFaults(model: Model): Transition[] {
@@ -59,6 +65,18 @@ function memberFaults(model: Model): Transition[] {
 function isFollowing({ data: { state } }: Member, peer: Member): boolean {
   if (state.role !== 'standby') return state.role === 'loading'
   return state.handover === undefined || peer.role === 'primary'
+}
+
+function release(model: Model): Transition {
+  return {
+    name: 'releases its state',
+    fault: 'stepDowns',
+    when: ({ member, inbound }) =>
+      member.isRunning &&
+      inbound.packets[0]?.type === 'load' &&
+      inbound.packets[0].ask === member.data.awaited,
+    run: model.applying({ type: 'core', input: { type: 'state-released' } }),
+  }
 }
 
 const loss: Transition = {

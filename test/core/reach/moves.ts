@@ -41,7 +41,7 @@ export function movesOf(bounds: Bounds, decide: typeof step): { basic: Move[]; a
   const transitions = [
     ...memberTransitions(model, bounds),
     ...(usesArbiter ? arbiterTransitions(model, bounds) : []),
-    ...faultTransitions(model).filter(({ fault }) => fault === undefined || bounds[fault]),
+    ...faultTransitions(model, bounds).filter(({ fault }) => fault === undefined || bounds[fault]),
   ]
   const settle = settling(model)
   const all: Move[] = []

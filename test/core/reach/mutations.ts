@@ -86,8 +86,13 @@ export const mutations: Readonly<Record<string, Mutation>> = {
   'a primary claims nothing at the arbiter that it has adopted': {
     bounds: { isEstablished: true, hasNewArbiter: true, deaths: 1 },
     expected: /^the pair cannot recover/,
-    decide: (state, event, config) =>
-      event.type === 'arbiter-changed' ? { state, effects: [] } : step(state, event, config),
+    decide: (state, event, config) => {
+      const next = step(state, event, config)
+      const isNew = next.state.role === 'primary' && next.state.hasNewArbiter
+      return isNew
+        ? { ...next, effects: next.effects.filter(({ type }) => type !== 'claim') }
+        : next
+    },
   },
   'a step-down replaces the claim despite a claim permit': {
     bounds: { ...short, permitKind: 'claim', closes: 1 },

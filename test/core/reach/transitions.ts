@@ -53,14 +53,17 @@ export function memberTransitions(model: Model, bounds: Bounds): Transition[] {
   ]
 }
 
-function lifeCycle(model: Model, { restartsLate, hasNewArbiter }: Bounds): Transition[] {
+function lifeCycle(
+  model: Model,
+  { restartsLate, hasNewArbiter, endsAtTransfer }: Bounds,
+): Transition[] {
   const [start, anew] = [model.applying({ type: 'start' }), model.applying({ type: 'start-anew' })]
   return [
     {
       name: 'starts',
       when: ({ member }, peer, world) =>
         member.data.life === 'dead' &&
-        (!restartsLate || world.faults === 0 || hasSettled(peer, world)),
+        (!restartsLate || world.faults === 0 || hasSettled(peer, world, endsAtTransfer)),
       run: (side, world) => (hasNewArbiter && world.faults > 0 ? anew : start)(side, world),
     },
     ...endings(model, 'exits', ({ member }) => member.role === 'stopped'),
@@ -89,13 +92,14 @@ function lifeCycle(model: Model, { restartsLate, hasNewArbiter }: Bounds): Trans
 }
 
 /** Whether a member whose peer is down has ended too, or has nothing left to receive or to find. */
-function hasSettled(side: Side, world: World): boolean {
+function hasSettled(side: Side, world: World, ignoresArbiter = false): boolean {
   const { member, heartbeat, request, reply } = side
   if (member.data.life === 'dead') return true
   if (!member.isRunning || member.data.link !== undefined) return false
-  if ((heartbeat ?? request ?? reply) !== undefined) return false
   const hasVerdict = member.peer === undefined || member.peer.condition === 'process-gone'
-  return hasVerdict && (isPassive(member) || !isNews(side, world))
+  if (heartbeat !== undefined || !hasVerdict) return false
+  if (ignoresArbiter) return true
+  return (request ?? reply) === undefined && (isPassive(member) || !isNews(side, world))
 }
 
 /** The end of a process, with and without the loss of the packets that it had sent. */

@@ -38,7 +38,10 @@ export interface Bounds extends Readonly<Partial<Record<Fault, number>>> {
   readonly restartsLate?: boolean
   /** There is no data link, and the search ends as soon as a member follows the other. */
   readonly isStartUpOnly?: boolean
-  /** The search ends when a member joins a solo primary, and no link comes up after a fault. */
+  /**
+   * The search ends when a member joins a solo primary, and no link comes up after a fault. In return,
+   * `restartsLate` does not wait for the arbiter.
+   */
   readonly endsAtTransfer?: boolean
   /** The timers `hang`, `step-down` and `permit` may fire. Each is as costly as another fault. */
   readonly hasDeadlines?: boolean
@@ -46,6 +49,8 @@ export interface Bounds extends Readonly<Partial<Record<Fault, number>>> {
   readonly startsInOutage?: boolean
   /** A primary's disk does not withdraw its solo flag for pairing (docs/PROTOCOL.md#the-log). */
   readonly hasStaleSolo?: boolean
+  /** A joiner may release its state, which counts as a step-down. */
+  readonly lacksMemory?: boolean
   /** The longest log. Default: 1. */
   readonly frames?: number
   /** Transfer requests in a row on one link, counting the one that paired. Default: 2. */

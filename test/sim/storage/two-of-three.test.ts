@@ -31,6 +31,8 @@ for (const id of ids) {
     await world.run(300)
     for (const each of ids) world.cutPower(each)
     world.disks[id].revert(image)
+    // The calls since the copy become orphans.
+    world.findings.makeVoid('S2')
     world.start(id)
     t.ok(await world.until(() => roleOf(world, id) === 'primary', 5_000))
     t.ok(await world.pairUp())
