@@ -171,7 +171,8 @@ function outdates(
   // An old copy looks the same, and its member may have run alone since, as after a close of `own`.
   if (!other.isComplete || own.isClosed || record.epoch < own.epoch) return false
   if (record.inSync.every(({ member }) => member === config.self)) return true
-  return record.epoch === own.epoch && (diskEpochOf(record.claim) ?? 0) <= other.epoch
+  const isCurrent = record.epoch === own.epoch || isAbandoned(record, state.peer)
+  return isCurrent && (diskEpochOf(record.claim) ?? 0) <= other.epoch
 }
 
 function isSplitBrain(own: RecoveredState, other: RecoveredState): boolean {
@@ -265,10 +266,13 @@ export function mayBeginEmpty(state: StartingState, config: CoreConfig): boolean
   return record === undefined && typeof state.kept !== 'object'
 }
 
-/** Whether the arbiter has just made the peer primary, and its heartbeats do not show that yet. */
+/** Whether the arbiter may have made the peer primary, and its heartbeats do not show that yet. */
 export function isPeerGranted(state: StartingState): boolean {
   const { peer } = state
   const record = arbiterRecord(state)
+  if (peer?.presence.consent) return false
+  // A record that is lost would not show the grant.
+  if (peer?.presence.claimed) return true
   if (record === undefined || isAbandoned(record, peer)) return false
   return record.inSync.every(({ incarnation }) => incarnation === peer?.incarnation)
 }

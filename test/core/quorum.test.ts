@@ -173,10 +173,10 @@ t.test('a permit ends with its epoch', async (t) => {
   t.match(a.state, { role: 'standby', permit: { isRevoked: true } })
 })
 
-t.test('no consent is given beside a claim, a later grant or a recovery', async (t) => {
+t.test('no consent is given beside a claim, a later disk epoch or a recovery', async (t) => {
   for (const inputs of [
     [read(both), windowEnd],
-    [read(soloRecord('b', 104))],
+    [read({ ...soloRecord('b', 104), claim: claimId(0n, epochOf(104)) })],
     [{ type: 'disk-changed' } as const],
   ]) {
     const { a, b } = paired('claim')
@@ -260,6 +260,7 @@ t.test('a restarted member keeps its permit while its peer may hang', async (t) 
   const hung: CoreInput = { type: 'hung', incarnation: b.config.incarnation, frameNo: 0 }
   t.ok(restart(a).hear(b).apply(read(both), hung, timer('recovery')).state.claim)
   t.ok(restart(a).hear(b).apply(read(undefined)).last('remove-permit'), 'unless it is of no use')
+  t.ok(restart(a).hear(b).apply(read(both), lost).last('remove-permit'), 'or becomes so')
 })
 
 t.test('a primary cannot be forced while its restarted peer is recovering', async (t) => {
@@ -328,4 +329,24 @@ t.test('a consent ends when the peer is lost', async (t) => {
   const next = restart(b).hear(a)
   t.ok(presenceOf(next.state, next.config).consent)
   t.equal(presenceOf(next.apply(silent(a)).state, next.config).consent, undefined)
+})
+
+t.test('the winner of a cold start awaits the outcome of a claim of its peer', async (t) => {
+  const pair = paired('claim')
+  const [a, b] = [
+    restart(pair.a).apply(read(undefined)),
+    restart(pair.b).apply(read(both), windowEnd),
+  ]
+  exchange(a, b)
+  t.equal(a.state.claim, undefined)
+  exchange(
+    a,
+    b.apply({ type: 'refused', claim: b.state.claim?.record.claim ?? 0n, found: undefined }),
+  )
+  t.ok(a.state.claim)
+})
+
+t.test('a standby is fenced if it loses sync after a verdict on its primary', async (t) => {
+  const { a, b } = paired()
+  t.equal(b.apply(silent(a), { type: 'out-of-step', reason: 'gap' }).state.role, 'fenced')
 })

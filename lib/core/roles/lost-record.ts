@@ -9,6 +9,7 @@ import { epochOf } from '../../util/branded.js'
 import { claim, isSuperseded, partnerOf } from '../claims.js'
 import type { Transition } from '../effect.js'
 import type { Event } from '../event.js'
+import { revokePermit } from '../permits.js'
 import type { ArbiterRecord, Claim, CoreConfig, PairRecord, PrimaryState, State } from '../state.js'
 import { nextOwnEpoch, recordOf, stay } from '../transition.js'
 import { pairedRecord } from './pairing.js'
@@ -19,6 +20,9 @@ export function onRecordLost(
   config: CoreConfig,
 ): Transition<State> {
   const { found, newest } = event
+  // Without the record, a claim permit only holds back the consent that the peer needs.
+  const isUseless = state.role === 'starting' && state.permit?.kind === 'claim' && !state.claim
+  if (isUseless && state.peer?.condition === 'alive') return revokePermit(state, config)
   if (state.role !== 'primary' || state.claim !== undefined) return stay(state)
   if (isSuperseded({ ...state, kept: newest }, config)) return stay(state)
   if (state.mode === 'paired') {

@@ -6,6 +6,7 @@
  */
 
 import { type Epoch, epochOf } from '../../util/branded.js'
+import { diskEpochOf } from '../../util/claim-id.js'
 import { arbiterRecord, isBoundByPermit, isInSync, partnerOf } from '../claims.js'
 import { compareStored, isPermitted } from '../cold-start.js'
 import type { Transition } from '../effect.js'
@@ -102,8 +103,8 @@ function isPaired({ role, mode }: Presence): boolean {
 /** Whether the former process was in the peer's epoch, and has accepted nothing in a later one. */
 function hasStayedIn(state: StartingState, { epoch, history }: Presence): boolean {
   const { stored, permit } = state
-  const kept = arbiterRecord(state)
-  if (kept !== undefined && kept.epoch > epoch && kept.inSync.length === 1) return false
+  // An old copy of the disk proves nothing.
+  if ((diskEpochOf(arbiterRecord(state)?.claim ?? 0n) ?? 0) > epoch) return false
   if (permit?.kind === 'consent' && permit.epoch === epoch) return true
   if (stored?.kind !== 'recovered' || !stored.isComplete || stored.isRestored) return false
   return stored.epoch === epoch && stored.history === history

@@ -23,6 +23,7 @@ import {
   fence,
   go,
   hasSteppedDown,
+  isAlive,
   isFresh,
   loadFrom,
   nextOwnEpoch,
@@ -253,6 +254,9 @@ export function stepDownAndResync(
   event: Event,
   config: CoreConfig,
 ): Transition<State> {
+  // A loading member would wait for a verdict that has come already. A request has revoked it.
+  if (reason !== 'asked' && !isAlive(state, state.primary))
+    return fenceOutdated(state, config, 'peer-lost')
   const lost = nextResync(reason, state.resyncs, event, config)
   const isHeldOff = lost.wait > 0
   const cause: RoleCause = reason === 'asked' ? 'renounced' : 'resync'

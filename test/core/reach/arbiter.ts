@@ -64,7 +64,7 @@ function repairs(model: Model, { startsInOutage }: Bounds): Transition[] {
     {
       name: 'finds the record lost',
       when: ({ member }, _, world) =>
-        member.role === 'primary' && member.isRunning && isRecordLost(world),
+        ['primary', 'starting'].includes(member.role) && member.isRunning && isRecordLost(world),
       run: (side, world) => {
         const { state } = side.member.data
         const newest = arbiterRecord(state) ?? state.record

@@ -31,8 +31,8 @@ for (const id of ids) {
     await world.run(300)
     for (const each of ids) world.cutPower(each)
     world.disks[id].revert(image)
-    // The calls since the copy become orphans.
-    world.findings.makeVoid('S2')
+    // The calls since the copy become orphans, and the numbers of their outputs are used again.
+    for (const property of ['S1', 'S2', 'S3'] as const) world.findings.makeVoid(property)
     world.start(id)
     t.ok(await world.until(() => roleOf(world, id) === 'primary', 5_000))
     t.ok(await world.pairUp())
