@@ -85,7 +85,7 @@ function followUp(state: State, event: Event, config: CoreConfig): Transition<St
     const recorded = chain(repaired, (next) => recordAtNewArbiter(next, event, config))
     return chain(recorded, (next) => recordSolo(next, event, config))
   }
-  if (state.role === 'starting') return giveConsent(state, config)
+  if (state.role === 'starting') return giveConsent(state, event, config)
   return state.role === 'fenced' ? compareIfPeerRestarted(state, event, config) : stay(state)
 }
 

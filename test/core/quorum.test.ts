@@ -30,6 +30,7 @@ import {
   recordOf,
   self,
   standby,
+  wall,
 } from './states.js'
 
 const ids = ['a', 'b'] as const
@@ -328,6 +329,12 @@ t.test('a consent ends when the peer is lost', async (t) => {
   const { a, b } = paired()
   const next = restart(b).hear(a)
   t.ok(presenceOf(next.state, next.config).consent)
+  const forgetful = new Core(next.config).start(whole).hear(a)
+  t.match(
+    forgetful.state,
+    { consent: { highest: wall } },
+    'without a folder, the clock is its bound',
+  )
   t.equal(presenceOf(next.apply(silent(a)).state, next.config).consent, undefined)
 })
 

@@ -55,7 +55,11 @@ export function onPermitOverdue(state: State, event: Event, config: CoreConfig):
 }
 
 /** Call after every event. */
-export function giveConsent(from: StartingState, config: CoreConfig): Transition<State> {
+export function giveConsent(
+  from: StartingState,
+  event: Event,
+  config: CoreConfig,
+): Transition<State> {
   const { consent, ...state } = from
   const epoch = consentEpoch(state, config)
   if (state.claim !== undefined) {
@@ -66,7 +70,9 @@ export function giveConsent(from: StartingState, config: CoreConfig): Transition
     return isPermitInTheWay(state, epoch, config) ? revokePermit(from, config) : stay(from)
   }
   if (epoch === consent?.epoch) return stay(from)
-  return stay(epoch ? { ...state, consent: { epoch, highest: state.highest } } : state)
+  // Without a folder, only the clock bounds the epochs that a former process has claimed.
+  const highest = epochOf(Math.max(state.highest, Math.floor(event.wall)))
+  return stay(epoch ? { ...state, consent: { epoch, highest } } : state)
 }
 
 /** The member keeps its permit while it may need it, because its peer hangs or may turn out to. */
