@@ -228,14 +228,18 @@ export function isPermitted(
 ): boolean {
   const { permit } = state
   const record = arbiterRecord(state)
-  if (permit?.kind !== 'claim' || permit.isRevoked || permit.epoch !== own.epoch) return false
+  if (permit?.kind !== 'claim' || permit.isRevoked || permit.epoch === 0) return false
+  // A torn write can leave this member's next epoch in the log without its solo flag.
+  const isTorn = permit.epoch < own.epoch && wasPrimary(own, self)
+  if (permit.epoch !== own.epoch && !isTorn) return false
   // A joiner may acknowledge ahead of its disk, so a standby's log must say that it was in sync.
   const isWhole = own.isComplete && !own.isRestored && (own.areAccepted || wasPrimary(own, self))
   if (!isWhole || record?.history !== own.history || areDisksBehindRecords(state)) return false
-  if (record.epoch < own.epoch || (state.peer?.presence.epoch ?? 0) > own.epoch) return false
+  if (record.epoch < permit.epoch || (state.peer?.presence.epoch ?? 0) > own.epoch) return false
   // A later epoch must be a hand-over or this member's grant. The log shows nothing accepted in it.
   const isOwn = ({ member }: InSyncMember) => member === self
-  const isCurrent = record.epoch === own.epoch || diskEpochOf(record.claim) === own.epoch
+  const isCurrent =
+    record.epoch === permit.epoch || (!isTorn && diskEpochOf(record.claim) === own.epoch)
   return isCurrent ? record.inSync.some(isOwn) : record.inSync.every(isOwn)
 }
 
@@ -270,7 +274,6 @@ export function mayBeginEmpty(state: StartingState, config: CoreConfig): boolean
 export function isPeerGranted(state: StartingState): boolean {
   const { peer } = state
   const record = arbiterRecord(state)
-  if (peer?.presence.consent) return false
   // A record that is lost would not show the grant.
   if (peer?.presence.claimed) return true
   if (record === undefined || isAbandoned(record, peer)) return false

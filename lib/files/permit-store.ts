@@ -28,6 +28,7 @@ interface PermitStoreOptions {
 
 const kinds = ['claim', 'consent'] as const
 const permitBytes = 9
+/** Between two attempts to write, and between two checks that the file is still there. */
 const retryMs = millis(1_000)
 /** Stands for a file that cannot be read now. It allows nothing, but has to be removed like any. */
 const unknown: Permit = { kind: 'claim', epoch: epochOf(0) }
@@ -92,6 +93,8 @@ export class PermitStore implements PermitPort {
     else if (this.#onRemoved) {
       this.#options.clock.defer(this.#onRemoved)
       this.#onRemoved = undefined
+    } else if (this.#wanted) {
+      this.#retryTimer = this.#options.clock.setTimer(retryMs, () => void this.#verify())
     }
   }
 
@@ -107,6 +110,13 @@ export class PermitStore implements PermitPort {
     const isRetry = this.#wanted === permit && this.#durable !== permit && !this.#isClosed
     if (isRetry) this.#retryTimer = clock.setTimer(retryMs, () => this.#update())
     else this.#update()
+  }
+
+  /** Writes the file again if someone has deleted it. A failed read is no loss. */
+  async #verify(): Promise<void> {
+    const isThere = await this.#file.peek().then(Boolean, () => true)
+    if (!isThere && this.#wanted && this.#writing === undefined) this.#durable = 'in doubt'
+    this.#update()
   }
 }
 

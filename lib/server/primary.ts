@@ -479,6 +479,7 @@ export class Primary<State> {
       isGateOpen: this.#options.isGateOpen(),
       isOutboxFull: this.#replica.ledger.isFull,
       isSolo: this.isSolo,
+      hasLink: outbound?.hasLink === true,
       areOutputsHeld: this.areOutputsHeld,
       isInputHeld: this.isHeld,
     }
@@ -493,6 +494,7 @@ interface DrainState {
   /** Outputs are waiting for room in the outbox, so delivery does not count them yet. */
   readonly isOutboxFull: boolean
   readonly isSolo: boolean
+  readonly hasLink: boolean
   readonly areOutputsHeld: boolean
   readonly isInputHeld: boolean
 }
@@ -564,6 +566,8 @@ class DrainTracker {
     const { isGateOpen, isSolo, isOutboxFull, areNoticesAcked, isInputHeld } = this.#getState()
     // Nothing is answered or delivered behind a closed gate, so waiting would not help.
     if (!isGateOpen) return true
+    // A stopped member resumes no stream, so no more acknowledgements will come.
+    if (!isSolo && !this.#getState().hasLink && this.#delivery.count('pending') === 0) return true
     // A closing member never releases held inputs.
     const hasInput = isInputHeld ? this.#queue.hasUncommitted : !this.#queue.isEmpty
     if (isOutboxFull || hasInput || this.#delivery.count('pending') > 0) return false

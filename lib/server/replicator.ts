@@ -43,6 +43,7 @@ export class Replicator<State> implements ReplicatorPort {
     this.#resumeFrom = undefined
     this.sender.onLinkDown()
     this.#primary.outbound?.detach()
+    this.#primary.drain.check()
     this.#primary.digests.cancelPass()
     this.#primary.check.cancel()
   }

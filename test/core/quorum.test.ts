@@ -357,3 +357,19 @@ t.test('a standby is fenced if it loses sync after a verdict on its primary', as
   const { a, b } = paired()
   t.equal(b.apply(silent(a), { type: 'out-of-step', reason: 'gap' }).state.role, 'fenced')
 })
+
+t.test('a grant to the peer outweighs its consent, until that record is lost', async (t) => {
+  const [a, b] = ids.map((id) => restart(paired()[id]).apply(lost))
+  const inSync = [{ member: 'b', incarnation: b.config.incarnation }]
+  meet(a.apply(read({ ...soloRecord('b', 104), inSync })), b)
+  t.equal(a.state.claim, undefined)
+  t.ok(isSolo(a.hear(b.apply(lost)).apply(lost)))
+})
+
+t.test('a permit covers the next epoch if a torn write has lost its solo flag', async (t) => {
+  const epoch = epochOf(103)
+  const claimOf = (record) =>
+    restart(paired('claim').a, recovered({ epoch })).apply(read(record), windowEnd).state.claim
+  t.ok(claimOf(soloRecord('a', epoch)))
+  t.equal(claimOf({ ...both, epoch }), undefined, 'but not a new pairing')
+})

@@ -10,9 +10,18 @@ import { claim, isSuperseded, partnerOf } from '../claims.js'
 import type { Transition } from '../effect.js'
 import type { Event } from '../event.js'
 import { revokePermit } from '../permits.js'
-import type { ArbiterRecord, Claim, CoreConfig, PairRecord, PrimaryState, State } from '../state.js'
+import type {
+  ArbiterRecord,
+  Claim,
+  CoreConfig,
+  PairRecord,
+  PrimaryState,
+  StartingState,
+  State,
+} from '../state.js'
 import { nextOwnEpoch, recordOf, stay } from '../transition.js'
 import { pairedRecord } from './pairing.js'
+import { decideFromPeer } from './starting.js'
 
 export function onRecordLost(
   state: State,
@@ -20,9 +29,7 @@ export function onRecordLost(
   config: CoreConfig,
 ): Transition<State> {
   const { found, newest } = event
-  // Without the record, a claim permit only holds back the consent that the peer needs.
-  const isUseless = state.role === 'starting' && state.permit?.kind === 'claim' && !state.claim
-  if (isUseless && state.peer?.condition === 'alive') return revokePermit(state, config)
+  if (state.role === 'starting') return doWithoutRecord(state, event, config)
   if (state.role !== 'primary' || state.claim !== undefined) return stay(state)
   if (isSuperseded({ ...state, kept: newest }, config)) return stay(state)
   if (state.mode === 'paired') {
@@ -33,6 +40,18 @@ export function onRecordLost(
   const highest = epochOf(Math.max(state.highest, newest.epoch))
   const record = recordOf(state.history, nextOwnEpoch({ ...state, highest }, config), config)
   return replace(state, { found, record, purpose: { type: 'go-solo' } }, event)
+}
+
+/** Consent replaces the record. A claim permit is of no use now, and would only hold that back. */
+function doWithoutRecord(
+  state: StartingState,
+  event: Event,
+  config: CoreConfig,
+): Transition<State> {
+  const { peer, permit } = state
+  if (peer?.condition !== 'alive' || state.claim !== undefined) return stay(state)
+  if (peer.presence.consent) return decideFromPeer({ ...state, kept: 'lost' }, event, config)
+  return permit?.kind === 'claim' ? revokePermit(state, config) : stay(state)
 }
 
 /** Call after every event. */

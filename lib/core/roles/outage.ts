@@ -93,8 +93,8 @@ function isPermitInTheWay(
 function consentEpoch(state: StartingState, config: CoreConfig): Epoch | undefined {
   const { peer, stored } = state
   if (!config.hasArbiter || config.isObserver || peer?.condition !== 'alive') return undefined
-  // A solo log lets its member claim at any time.
-  if (stored?.kind === 'recovered' && stored.isSolo) return undefined
+  // An operator or a solo log lets this member claim at any time.
+  if (state.isForced || (stored?.kind === 'recovered' && stored.isSolo)) return undefined
   const { epoch } = peer.presence
   if (isPaired(peer.presence)) return hasStayedIn(state, peer.presence) ? epoch : undefined
   // Only the arbiter can tell what an empty or unusable disk has held.

@@ -248,6 +248,10 @@ export class OutboundStream {
 
   // The link
 
+  get hasLink(): boolean {
+    return this.#link !== undefined
+  }
+
   usesLink(link: PeerLink): boolean {
     return this.#link === link
   }

@@ -40,3 +40,23 @@ for (const id of ids) {
     t.ok([...world.disks[peerOf(id)].files.keys()].some((path) => path.endsWith('.replaced')))
   })
 }
+
+t.test('a deleted permit is written again', async (t) => {
+  const world = await running()
+  const { files } = world.disks.a
+  const path = [...files.keys()].find((each) => each.endsWith('.permit'))
+  t.ok(files.delete(path))
+  await world.run(1_500)
+  t.ok(files.has(path))
+})
+
+t.test('a closing primary awaits no acknowledgement over a broken link', async (t) => {
+  const world = await storedPair({ kind: 'converted', hasArbiter: true, paceMs: 60 }, 600)
+  const { server, runtime } = world.pair.member('a')
+  const awaitsNotice = ({ pending, unacknowledgedBytes, unacknowledged }) =>
+    pending + unacknowledged === 0 && unacknowledgedBytes > 0
+  t.ok(await world.until(() => awaitsNotice(server.counts), 2_000, 0.02))
+  world.pair.breakLink()
+  runtime.post({ type: 'close-asked' })
+  t.ok(await world.until(() => roleOf(world, 'b') === 'primary', 500))
+})
