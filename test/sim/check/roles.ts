@@ -88,6 +88,9 @@ export class RoleCheck {
   onEvent(id: MemberId, event: UntimedEvent): void {
     // A heartbeat that has moved counts silence anew, so its verdict may come a window later.
     if (event.type === 'unit') this.#excuse(0)
+    // A solo primary that was asked to close stops only once its peer has joined.
+    if (event.type === 'role' && event.cause === 'closed')
+      this.#excusedUntil = Math.max(this.#excusedUntil, this.#now + settleMs + this.findsMs)
     if (event.type === 'verdict' && event.verdict !== 'alive') {
       this.found(id, `finds its peer ${event.verdict}`)
     }
