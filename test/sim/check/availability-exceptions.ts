@@ -118,6 +118,10 @@ export const exceptions: Readonly<Record<string, (outage: Outage) => boolean>> =
         outage.health.arbiterOf(id).mayApply(state.claim?.record),
     ),
 
+  'arbiters-differ': ({ world: { pair } }) =>
+    pair.members.every(({ role }) => role === 'starting') &&
+    new Set(pair.members.map(({ arbiter }) => arbiter)).size > 1,
+
   'no-disk': (outage) => {
     const { sync, hasFolder } = outage.world.settings
     return lacksArbiter(outage) && outage.exits.size > 0 && sync === undefined && !hasFolder
