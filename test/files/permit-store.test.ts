@@ -57,3 +57,13 @@ t.test('a damaged file permits no epoch, and does not prevent a start', async (t
   files.put(`/data/${fileStem('line-4', 'a')}.permit`, Buffer.from('hotpairp'))
   t.equal((await open()).inherited?.epoch, 0)
 })
+
+t.test('a deleted permit is written again', async (t) => {
+  const { files, open, run } = setUp()
+  const [store, permit] = [await open(), { kind: 'claim', epoch: epochOf(7) } as const]
+  store.store(permit)
+  await run(100)
+  await files.rename(`/data/${fileStem('line-4', 'a')}.permit`, '/elsewhere')
+  await run(1_000)
+  t.strictSame((await open()).inherited, permit)
+})

@@ -41,15 +41,6 @@ for (const id of ids) {
   })
 }
 
-t.test('a deleted permit is written again', async (t) => {
-  const world = await running()
-  const { files } = world.disks.a
-  const path = [...files.keys()].find((each) => each.endsWith('.permit'))
-  t.ok(files.delete(path))
-  await world.run(1_500)
-  t.ok(files.has(path))
-})
-
 t.test('a closing primary awaits no acknowledgement over a broken link', async (t) => {
   const world = await storedPair({ kind: 'converted', hasArbiter: true, paceMs: 60 }, 600)
   const { server, runtime } = world.pair.member('a')
