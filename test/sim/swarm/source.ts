@@ -134,7 +134,9 @@ export class Source {
       // Inputs accepted by the loser of a split brain are lost, and must be resent to continue.
       if (isWanted && expected <= this.#done) this.#dropsAccepted = false
     }
-    const again = Math.min(seq, expected ?? seq)
+    // The refusal of an old repeat must not put hundreds of duplicates before the next input.
+    const again =
+      expected === undefined ? Math.max(seq, this.#done - ahead) : Math.min(seq, expected)
     this.#next.set(member, Math.min(this.#next.get(member) ?? again, again))
     if (expected === undefined) this.#pausedUntil.set(member, now + pauseMs)
   }
