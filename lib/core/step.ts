@@ -298,9 +298,11 @@ function stop(
     epoch: 'epoch' in state ? state.epoch : noEpoch,
     renounced: finalStepDown(state),
   }
-  // A starting member passes an unused permit on to its next process.
-  const { state: next, effects: removal } =
-    state.role === 'starting' ? stay(stopped) : revokePermit(stopped, config)
+  // The next process needs an unused permit, and a consent permit if the last heartbeat is lost.
+  const isPassedOn = state.role === 'starting' || state.permit?.kind === 'consent'
+  const { state: next, effects: removal } = isPassedOn
+    ? stay(stopped)
+    : revokePermit(stopped, config)
   const effects: Effect[] = [{ type: 'stop-input' }, ...removal]
   if (state.role === 'primary' && trigger === 'close-asked') effects.push({ type: 'settle' })
   effects.push({ type: 'close-gate' })

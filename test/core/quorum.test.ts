@@ -373,3 +373,10 @@ t.test('a permit covers the next epoch if a torn write has lost its solo flag', 
   t.ok(claimOf(soloRecord('a', epoch)))
   t.equal(claimOf({ ...both, epoch }), undefined, 'but not a new pairing')
 })
+
+t.test('a consent permit outlasts a close, whose heartbeat may be lost', async (t) => {
+  const { a, b } = paired('consent')
+  t.notOk(b.apply(down, { type: 'close-asked' }).last('remove-permit'))
+  meet(restart(b, empty), a.apply(down))
+  t.ok(isSolo(a))
+})
