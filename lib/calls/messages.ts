@@ -89,12 +89,14 @@ export type LoggedRequest =
   | CallsRequest
   | { readonly type: 'open'; readonly client: string }
   | { readonly type: 'end'; readonly client: string; readonly session: number }
-  | { readonly type: 'barrier'; readonly scheme?: KeyScheme }
+  | { readonly type: 'barrier'; readonly announcement?: Announcement }
   | ResultRequest
 
-/** The version of the effect keys for the rest of `epoch`. Only the primary's own counts. */
-export interface KeyScheme {
-  readonly version: number
+/** The versions for the rest of `epoch`. Only the primary's own announcement counts. */
+export interface Announcement {
+  readonly rules: number
+  /** That of the effect keys. */
+  readonly keys: number
   readonly epoch: number
   /** The history in which `init()` made the state. It keeps the keys of two pairs apart. */
   readonly origin: string
@@ -287,8 +289,9 @@ export function readRequest(codec: Codec, bytes: Uint8Array): Request {
       return { type: 'end', client: fields.text(64), session: fields.count() }
     case requestTypes.barrier: {
       if (fields.isDone) return { type: 'barrier' }
-      const scheme = { version: fields.count(), epoch: fields.count(), origin: fields.text(64) }
-      return { type: 'barrier', scheme }
+      const [keys, epoch, origin] = [fields.count(), fields.count(), fields.text(64)]
+      const rules = fields.isDone ? 1 : fields.count()
+      return { type: 'barrier', announcement: { keys, epoch, origin, rules } }
     }
     case requestTypes.poll: {
       const [id, topic] = [fields.count(), fields.text()]

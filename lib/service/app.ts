@@ -13,9 +13,9 @@ import {
 } from '../server/replica/application.js'
 import type { ParsedService } from './definition.js'
 import { fingerprintOf } from './fingerprint.js'
-import { announcementFor } from './replicated/effects/key-scheme.js'
 import type { ServiceState } from './replicated/handlers.js'
 import { Machine, type Observer } from './replicated/machine.js'
+import { announcementFor } from './replicated/rules.js'
 import { ServiceShapes } from './replicated/state-shape.js'
 import { createTables } from './replicated/tables.js'
 
@@ -37,9 +37,8 @@ export function appOf<State>(
     process: outsideRequests((root, frame, ctx) => machine.process(root, frame, contextOf(ctx))),
     [skipFrame]: (root, frame, ctx) => machine.skip(root, frame, contextOf(ctx)),
     [announcements]: {
-      next: ({ tables }, info) =>
-        service.effects.size > 0 ? announcementFor(tables, info) : undefined,
-      hasAny: ({ tables }) => tables.effectKeys !== undefined,
+      next: ({ tables }, info) => announcementFor(tables, info, service.effects.size > 0),
+      hasAny: ({ tables }) => tables.rules !== undefined,
     },
     replicateGlobals: service.replicatesGlobals,
     deliver: deliver ? outsideRequests(deliver.bind(hooks)) : refuseOutput,

@@ -18,9 +18,9 @@ import {
 } from '../../calls/messages.js'
 import type { FrameContext } from '../../server/replica/application.js'
 import type { ParsedService } from '../definition.js'
-import { adoptScheme } from './effects/key-scheme.js'
 import { releaseAnswer } from './effects/tables.js'
 import { FrameRun, Handlers, type ServiceState } from './handlers.js'
+import { adoptRules } from './rules.js'
 import {
   addReply,
   confirmReplies,
@@ -129,8 +129,8 @@ export class Machine<State> {
       this.#observer?.onDone?.(run.answered, run.faults)
     } else if (request.type === 'barrier') {
       // A client's request has a source.
-      if (request.scheme && frame.source === undefined)
-        adoptScheme(tables, request.scheme, ctx.history)
+      if (request.announcement && frame.source === undefined)
+        adoptRules(tables, request.announcement, ctx.history)
     } else if (request.type === 'open') {
       const { sessions } = this.#handlers.service.limits
       const id = Math.floor(ctx.random() * 2 ** 48)

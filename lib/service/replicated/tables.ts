@@ -9,8 +9,8 @@
 
 import type { ServiceLimits } from '../../api/service.js'
 import { isPending, maxPendingCalls } from '../../calls/messages.js'
-import type { KeyTable } from './effects/key-scheme.js'
 import type { EffectTables } from './effects/tables.js'
+import type { Announced, KeyTable } from './rules.js'
 
 export interface Tables {
   /** The history in which the sessions and event positions are valid. */
@@ -26,6 +26,8 @@ export interface Tables {
   effects?: EffectTables
   /** Absent until a primary announces a version of the effect keys. */
   effectKeys?: KeyTable
+  /** Absent until a primary announces a version of the rules. */
+  rules?: Announced
 }
 
 export interface Session {

@@ -10,7 +10,7 @@ import { createHash } from 'node:crypto'
 import type { Frame } from '../../../api/options.js'
 import type { FrameContext } from '../../../server/replica/application.js'
 import { sourceKindOf } from '../../../wire/broker-input.js'
-import type { KeyTable } from './key-scheme.js'
+import type { KeyTable } from '../rules.js'
 
 /** The running handler: a command, `onTimer` or `onMessage`, or the `done` of this effect. */
 export type Origin =

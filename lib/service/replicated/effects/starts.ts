@@ -2,7 +2,7 @@
  * The effects that the handlers of one frame start, and their keys and tickets.
  *
  * Replays must find the same keys, so a change here or in `causes.ts` needs a new version in
- * `key-scheme.ts`. Keys avoid `ctx.random`, of which other code may draw more.
+ * `rules.ts`. Keys avoid `ctx.random`, of which other code may draw more.
  */
 
 import { reasonOf } from '../../../api/errors.js'
