@@ -25,6 +25,13 @@ export const maxNameLength = 256
 export const maxTokenLength = 4_000
 /** A flag in `hello`: the client understands a pending reply. */
 export const waitsFeature = 1
+/** A flag in `status`: the member takes queries in `readSession`. */
+export const readsFeature = 1
+/**
+ * Queries in this session bypass the log (docs/SERVICES.md#protocol). It needs no `open`, and has its
+ * own numbers. No opened session has this ID, so a member that cannot take them answers `evicted`.
+ */
+export const readSession: number = 2 ** 48
 /** The most that a `calls` message adds to the arguments of a single call. */
 export const callOverheadBytes = 2_048
 
@@ -143,6 +150,7 @@ export type Response =
       readonly maxBytes: number
       /** Empty from release 0.2.0. */
       readonly pair: string
+      readonly features: number
     }
   | { readonly type: 'refused'; readonly code: ErrorCode; readonly message: string }
   | { readonly type: 'opened'; readonly client: string; readonly session: number }
@@ -341,7 +349,8 @@ export function readResponse(codec: Codec, bytes: Uint8Array): Response {
     }
     case responseTypes.status: {
       const [rank, epoch, maxBytes] = [fields.count(), fields.count(), fields.count()]
-      return { type: 'status', rank, epoch, maxBytes, pair: fields.isDone ? '' : fields.text() }
+      const pair = fields.isDone ? '' : fields.text()
+      return { type: 'status', rank, epoch, maxBytes, pair, features: fields.countOrZero() }
     }
     case responseTypes.refused:
       return { type: 'refused', code: knownCode(fields.text()), message: fields.text(1_000) }

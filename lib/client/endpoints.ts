@@ -17,6 +17,7 @@ import {
   type Response,
   ranks,
   readResponse,
+  readsFeature,
   requestTypes,
   statusIntervalMs,
   waitsFeature,
@@ -131,6 +132,18 @@ export class Endpoints {
   get link(): Link | undefined {
     const chosen = this.#chosen
     return chosen !== undefined && chosen.score > 0 ? chosen.link : undefined
+  }
+
+  /** Whether the chosen member takes queries in `readSession`. */
+  get takesReads(): boolean {
+    return ((this.#chosen?.status?.features ?? 0) & readsFeature) !== 0
+  }
+
+  /** The chosen member has refused a read. Its next status may allow them again. */
+  suspendReads(): void {
+    const chosen = this.#chosen
+    if (chosen?.status === undefined) return
+    chosen.status = { ...chosen.status, features: chosen.status.features & ~readsFeature }
   }
 
   get isConnected(): boolean {

@@ -4,6 +4,8 @@
  * number once, and keeps its reply until a later request confirms it.
  *
  * A call that waits for an effect gives up its number for a ticket, so that it holds up no other.
+ *
+ * Queries for a member that keeps them out of the log are numbered in a second window.
  */
 
 import { CallError } from '../api/errors.js'
@@ -18,25 +20,23 @@ import {
   isFailure,
   isPending,
   maxCallsPerMessage,
-  maxPendingCalls,
   maxSharedMessageBytes,
   maxUtf8Bytes,
   type Response,
   readFailure,
+  readSession,
   requestTypes,
   retryReply,
   ticketOf,
 } from '../calls/messages.js'
 import type { ClockPort } from '../ports/clock.js'
 import { Deque } from '../util/deque.js'
+import { CallWindow, sizeOf } from './call-window.js'
 import type { Endpoints } from './endpoints.js'
 import { CallWatchdog, givenUp, type PendingCall } from './pending-call.js'
 
-/** Bytes of the calls that are sent and unanswered, and of those that wait behind them. */
-const maxSentBytes = 4 * 1_048_576
+/** Bytes of the calls that wait for room in a window. */
 const maxQueuedBytes = 128 * 1_048_576
-/** Roughly the memory of a pending call without its arguments. */
-const pendingCallBytes = 256
 
 /** Slow messages in a row after which a name is no longer cheap. One may be a garbage collection. */
 const maxCredit = 3
@@ -49,7 +49,10 @@ const ignore = () => {}
 interface SessionOptions {
   readonly clock: ClockPort
   readonly codec: Codec
-  readonly endpoints: Pick<Endpoints, 'link' | 'maxBytes' | 'describe'>
+  readonly endpoints: Pick<
+    Endpoints,
+    'link' | 'maxBytes' | 'describe' | 'takesReads' | 'suspendReads'
+  >
   /** Returns an ID that no other client has. */
   readonly createId: () => string
 }
@@ -62,17 +65,11 @@ export class Session {
   /** The names of cheap calls, with their credit. Other calls get a frame of their own. */
   readonly #cheap = new Map<string, number>()
   #client: string
-  /** Assigned by the pair in answer to `open`. */
-  #session: number | undefined
   #isOpening = false
   #queued = new Deque<PendingCall>()
   #queuedBytes = 0
-  /** The numbered calls, from the first unanswered one, whose number is `#unanswered`. */
-  readonly #numbered = new Deque<PendingCall>()
-  #numberedBytes = 0
-  #unanswered = 0
-  /** How many of `#numbered` have been sent over the current connection. */
-  #sentCount = 0
+  #logged = new CallWindow()
+  readonly #reads = new CallWindow(readSession)
   /** By ticket. Calls with one idempotency key have the same. */
   readonly #waiting = new Map<string, Set<PendingCall>>()
   /** The tickets that have not been sent over the current connection. */
@@ -114,7 +111,8 @@ export class Session {
   /** Sends everything unanswered again at the next `flush`. */
   rewind(): void {
     for (const call of this.#numbered) this.#failIfJoint(call)
-    this.#sentCount = 0
+    this.#logged.sentCount = 0
+    this.#reads.sentCount = 0
     this.#unsentTickets = [...this.#waiting.keys()]
     this.#isOpening = false
     // A shared frame may be why the last member failed.
@@ -127,32 +125,34 @@ export class Session {
     const { link } = this.#options.endpoints
     if (link === undefined) return
     if (this.#unsentTickets.length > 0) this.#sendTickets(link)
-    if (this.#session === undefined) return this.#open(link)
-    while (this.#hasRoomFor(this.#queued.first)) {
-      const call = this.#queued.shift()
-      if (call === undefined) break
+    for (let call = this.#queued.first; call !== undefined; call = this.#queued.first) {
+      const window = this.#windowFor(call)
+      if (window.session === undefined) this.#open(link)
+      if (window.session === undefined || !window.hasRoomFor(call)) break
+      this.#queued.shift()
       this.#queuedBytes -= sizeOf(call)
       // The limit may have been unknown when the call was made.
       if (this.#isTooLarge(call)) this.#fail(call, this.#tooLargeError(call))
-      if (call.isSettled) continue
-      this.#numbered.push(call)
-      this.#numberedBytes += sizeOf(call)
+      if (!call.isSettled) window.push(call)
+      // A watch must begin before the commands that follow it.
+      if (call.joint === 'second') this.#sendWindows(link)
     }
-    while (this.#sentCount < this.#numbered.length) this.#sendMessage(link, this.#session)
+    this.#sendWindows(link)
   }
 
   onOpened({ client, session }: Extract<Response, { type: 'opened' }>): void {
-    if (client !== this.#client || this.#session !== undefined) return
-    this.#session = session
+    if (client !== this.#client || this.#logged.session !== undefined) return
+    this.#logged.session = session
     this.flush()
   }
 
   onReplies({ session, first, isCheap, replies }: Extract<Response, { type: 'replies' }>): void {
-    if (session !== this.#session) return
-    let index = first - this.#unanswered
+    const window = session === readSession ? this.#reads : this.#logged
+    if (session !== window.session) return
+    let index = first - window.unanswered
     let rated: string | undefined
     for (const reply of replies) {
-      const call = index < 0 ? undefined : this.#numbered.at(index)
+      const call = index < 0 ? undefined : window.calls.at(index)
       index += 1
       if (call === undefined || call.isAnswered) continue
       if (call.name !== rated && !(isCheap && isFailure(reply))) {
@@ -161,19 +161,14 @@ export class Session {
       }
       if (reply === retryReply) this.#failIfJoint(call)
       if (reply === retryReply && !call.isSettled) {
-        this.#requeue(index - 1, call)
+        this.#requeue(window, index - 1, call)
         continue
       }
       if (isPending(reply)) this.#wait(call, ticketOf(reply))
       else if (!call.isSettled) this.#settle(call, reply)
       call.isAnswered = true
     }
-    for (let call = this.#numbered.first; call?.isAnswered; call = this.#numbered.first) {
-      this.#numbered.shift()
-      this.#numberedBytes -= sizeOf(call)
-      this.#unanswered += 1
-      if (this.#sentCount > 0) this.#sentCount -= 1
-    }
+    window.advance()
     if (this.#queued.length > 0) this.#scheduleFlush()
   }
 
@@ -186,16 +181,35 @@ export class Session {
    * only copy was refused has not run, and moves to a new session. Any other may have run.
    */
   onEvicted({ session, first }: Extract<Response, { type: 'evicted' }>): void {
-    if (session !== this.#session) return
-    const queued = new Deque<PendingCall>()
+    if (session === readSession) return this.#onReadsRefused()
+    if (session !== this.#logged.session) return
+    const { calls, unanswered } = this.#logged
     const text = "may have run before the pair lost this client's session, and is not sent again"
-    for (const [index, call] of [...this.#numbered].entries()) {
+    for (const [index, call] of [...calls].entries()) {
+      const hasNotRun = call.sends === 0 || (call.sends === 1 && unanswered + index >= first)
+      if (call.isAnswered || hasNotRun || call.kind === callKinds.query) continue
+      this.#fail(call, givenUp(call, 'ERR_HOTPAIR_EVICTED', text))
+    }
+    // The reads must see the commands before them, which have not run.
+    this.#returnToQueue([this.#logged, this.#reads])
+    this.#logged = new CallWindow()
+    this.#client = this.#options.createId()
+    this.rewind()
+    this.flush()
+  }
+
+  #onReadsRefused(): void {
+    this.#options.endpoints.suspendReads()
+    this.#returnToQueue([this.#reads])
+    this.flush()
+  }
+
+  /** Empties the windows, and puts their unanswered calls before the queued ones. */
+  #returnToQueue(windows: readonly CallWindow[]): void {
+    const queued = new Deque<PendingCall>()
+    for (const call of windows.flatMap(({ calls }) => [...calls])) {
       if (call.isAnswered) continue
       this.#failIfJoint(call)
-      const hasNotRun = call.sends === 0 || (call.sends === 1 && this.#unanswered + index >= first)
-      if (!hasNotRun && call.kind !== callKinds.query) {
-        this.#fail(call, givenUp(call, 'ERR_HOTPAIR_EVICTED', text))
-      }
       if (call.isSettled) continue
       call.sends = 0
       queued.push(call)
@@ -203,13 +217,7 @@ export class Session {
     }
     for (const call of this.#queued) queued.push(call)
     this.#queued = queued
-    this.#numbered.clear()
-    this.#numberedBytes = 0
-    this.#unanswered = 0
-    this.#session = undefined
-    this.#client = this.#options.createId()
-    this.rewind()
-    this.flush()
+    for (const window of windows) window.clear()
   }
 
   /** Fails every unsettled call, and releases the session if a member can be told. */
@@ -223,15 +231,24 @@ export class Session {
       call.ticket = undefined
       this.#fail(call, givenUp(call, 'ERR_HOTPAIR_CLOSED', 'was cut short by close()'))
     }
-    if (this.#session === undefined) return
-    endpoints.link?.send(codec.messages.encode([requestTypes.end, this.#client, this.#session]))
+    const { session } = this.#logged
+    if (session === undefined) return
+    endpoints.link?.send(codec.messages.encode([requestTypes.end, this.#client, session]))
   }
 
-  #hasRoomFor(call: PendingCall | undefined): boolean {
-    const count = this.#numbered.length + (call?.joint === 'first' ? 2 : 1)
-    return (
-      count <= maxPendingCalls && (this.#numberedBytes < maxSentBytes || call?.joint === 'second')
-    )
+  get #numbered(): PendingCall[] {
+    return [...this.#logged.calls, ...this.#reads.calls]
+  }
+
+  #windowFor({ kind, joint }: PendingCall): CallWindow {
+    const isRead = kind === callKinds.query || joint !== undefined
+    return isRead && this.#options.endpoints.takesReads ? this.#reads : this.#logged
+  }
+
+  /** The reads come last, because they must see the commands that were made before them. */
+  #sendWindows(link: Link): void {
+    while (this.#logged.hasUnsent) this.#sendMessage(link, this.#logged)
+    while (this.#reads.hasUnsent) this.#sendMessage(link, this.#reads)
   }
 
   #failIfJoint(call: PendingCall): void {
@@ -284,32 +301,32 @@ export class Session {
    * A message becomes one frame, which a member processes without yielding. Only cheap calls share
    * one, so that a pipeline of slow calls does not look like a hang.
    */
-  #sendMessage(link: Link, session: number): void {
-    const first = this.#unanswered + this.#sentCount
+  #sendMessage(link: Link, window: CallWindow): void {
+    const { session = 0, unanswered } = window
+    const first = unanswered + window.sentCount
     const calls: EncodedCall[] = []
     let room = Math.min(maxSharedMessageBytes, this.#options.endpoints.maxBytes - callOverheadBytes)
     for (let count = 0; count < maxCallsPerMessage; count += 1) {
-      const call = this.#numbered.at(this.#sentCount)
+      const call = window.calls.at(window.sentCount)
       if (call === undefined) break
       const isCheap = call.isSettled || call.kind === callKinds.cancel || this.#cheap.has(call.name)
       room -= maxUtf8Bytes * (call.args.length + call.name.length + call.key.length) + 16
       room -= callerBytes(call.caller)
       const isSecond =
-        call.joint === 'second' && this.#numbered.at(this.#sentCount - 1)?.joint === 'first'
+        call.joint === 'second' && window.calls.at(window.sentCount - 1)?.joint === 'first'
       if (count > 0 && !isSecond && (!isCheap || room < 0 || call.joint)) break
       calls.push(call.isSettled ? cancelled : call)
       call.sends += 1
-      this.#sentCount += 1
+      window.sentCount += 1
       if (!isCheap && call.joint !== 'first') break
     }
-    const [client, unanswered] = [this.#client, this.#unanswered]
-    const message = fieldsOfCalls({ client, session, unanswered, first, calls })
+    const message = fieldsOfCalls({ client: this.#client, session, unanswered, first, calls })
     link.send(this.#options.codec.messages.encode(message))
   }
 
   /** Makes a query again, under a new number and in a frame of its own. */
-  #requeue(index: number, call: PendingCall): void {
-    this.#numbered.set(index, { ...call, isSettled: true, isAnswered: true })
+  #requeue(window: CallWindow, index: number, call: PendingCall): void {
+    window.calls.set(index, { ...call, isSettled: true, isAnswered: true })
     this.#cheap.delete(call.name)
     this.#queued.push(call)
     this.#queuedBytes += sizeOf(call)
@@ -366,8 +383,4 @@ export class Session {
       `${maxBytes}; send less, or raise the members' limits.inputBytes`
     return new CallError('ERR_HOTPAIR_INPUT_TOO_LARGE', 'not-executed', text)
   }
-}
-
-function sizeOf({ args }: PendingCall): number {
-  return args.length + pendingCallBytes
 }
