@@ -141,6 +141,10 @@ export const errorCodes = {
   ERR_HOTPAIR_UNREACHABLE: 'no endpoint of the service answered',
   ERR_HOTPAIR_UNAUTHORIZED:
     "the client's token or the member's certificate was rejected, or a topic or origin is not allowed",
+  ERR_HOTPAIR_TRY_AGAIN:
+    '`authenticate`, `canWatch` or `caller` was too slow or could not decide; clients try again',
+  ERR_HOTPAIR_OPEN_TOPICS:
+    'a warning that clients can read undeclared topics; set `strict`, `canWatch` or `expose`',
   ERR_HOTPAIR_TOO_MANY_CLIENTS:
     'the member has reached `maxClients` or `maxViewers`, or a client has 1,024 watches',
   ERR_HOTPAIR_WRONG_PAIR: "one of a client's endpoints belongs to another pair, and is not used",

@@ -39,7 +39,7 @@ export type {
 export { error, event } from './declarations.js'
 export { defineService, validated } from './definition.js'
 export { effect } from './effect-definition.js'
-export type { Authenticate, CanWatch } from './gateway/callers.js'
+export { type Authenticate, type CanWatch, tryAgain } from './gateway/access-hooks.js'
 export type { CallTrace } from './gateway/tracing.js'
 export type { HttpHandler } from './http/handler.js'
 export type { HttpOptions } from './http/options.js'

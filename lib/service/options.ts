@@ -8,7 +8,8 @@ import type { Config } from '../config/index.js'
 import type { CertificateSource } from '../peer/certificate-watcher.js'
 import type { Address } from '../util/net.js'
 import { parseTls, type ServiceCertificate } from './certificate.js'
-import { type Authenticate, type CanWatch, checkExpose } from './gateway/callers.js'
+import type { Authenticate, CanWatch } from './gateway/access-hooks.js'
+import { checkExpose } from './gateway/callers.js'
 import { checkOrigins } from './http/options.js'
 
 /** How clients reach a member. */

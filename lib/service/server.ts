@@ -2,7 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
-import { ConfigError } from '../api/errors.js'
+import { ConfigError, PairError } from '../api/errors.js'
 import type { Member } from '../api/member.js'
 import type { ProblemMessages } from '../api/problems.js'
 import type {
@@ -33,7 +33,9 @@ import { appOf } from './app.js'
 import { certificateProblems, type ServiceCertificate } from './certificate.js'
 import { type Commands, type ParsedService, parseService, type Queries } from './definition.js'
 import { fingerprintOf } from './fingerprint.js'
-import { guardAuthenticate, guardCanWatch, parseExpose, type Reporter } from './gateway/callers.js'
+import { AccessHooks } from './gateway/access-hooks.js'
+import { parseExpose } from './gateway/callers.js'
+import { describeOpenTopics } from './gateway/events/topic-access.js'
 import { Gateway } from './gateway/gateway.js'
 import { Relay } from './gateway/relay.js'
 import { TokenThrottle } from './gateway/token-throttle.js'
@@ -150,12 +152,13 @@ function parseOptions<State>(
   return { config, access: parseAccess(options, config), exposed: parseExpose(expose, service) }
 }
 
-function guardsOf({ tokens, authenticate, canWatch }: Access, member: Reporter) {
+function guardsOf({ tokens, authenticate, canWatch }: Access, hooks: AccessHooks) {
   return {
-    canWatch: canWatch && guardCanWatch(canWatch, member),
+    hooks,
+    canWatch: canWatch && hooks.guardCanWatch(canWatch),
     credentials: {
       tokens,
-      authenticate: authenticate && guardAuthenticate(outsideRequests(authenticate), member),
+      authenticate: authenticate && hooks.guardAuthenticate(outsideRequests(authenticate)),
       throttle: new TokenThrottle(systemClock),
     },
   }
@@ -177,6 +180,7 @@ class ServiceHost<State> {
   /** The connection of `client`, and whether it leads to the peer. */
   #own: { link: Link; handler: LinkHandler; isRelayed: boolean } | undefined
   #closed: Promise<void> | undefined
+  #hasWarned = false
 
   constructor(service: ParsedService<State>, options: ServiceOptions) {
     const { config, access, exposed } = parseOptions(service, options, {
@@ -201,7 +205,8 @@ class ServiceHost<State> {
     )
     const common = { clock: systemClock, createId, random: Math.random }
     const limits = { inputBytes, queueBytes, maxClients: access.maxClients }
-    const rules = { service, exposed, ...guardsOf(access, this.member) }
+    const hooks = new AccessHooks({ ...common, member: this.member, isStrict: service.isStrict })
+    const rules = { service, exposed, ...guardsOf(access, hooks) }
     const tracer = new CallTracer(config)
     this.#gateway = new Gateway(this.member, {
       ...common,
@@ -239,7 +244,7 @@ class ServiceHost<State> {
     const onFault = this.member.report.bind(this.member)
     this.#certificate = tls && new CertificateWatcher(tls, { clock: systemClock, onFault })
     this.clientListener = access.listen && Listener.forClients(access, (each) => this.#accept(each))
-    this.httpListener = access.http && Listener.forHttp(access, this.httpHandler())
+    this.httpListener = access.http && Listener.forHttp(access, createHttpHandler(this.#httpTarget))
   }
 
   get #status(): ServiceStatus {
@@ -291,10 +296,26 @@ class ServiceHost<State> {
       await this.#closeConnections()
       throw error
     }
+    this.#warnOfOpenTopics((['listen', 'http'] as const).filter((key) => this.#access[key]))
   }
 
   httpHandler(options?: HttpOptions): HttpHandler {
-    return createHttpHandler(this.#httpTarget, options)
+    const handler = createHttpHandler(this.#httpTarget, options)
+    if (!options?.caller && !options?.canWatch && !options?.expose)
+      this.#warnOfOpenTopics(['httpHandler()'])
+    return handler
+  }
+
+  /** Not a fault, because a released program may treat each fault as fatal. */
+  #warnOfOpenTopics(listeners: readonly string[]): void {
+    const { authenticate, tokens } = this.#access
+    const hasOnlyNamedCallers = authenticate !== undefined && tokens.length === 0
+    const open = listeners.filter((key) => key === 'listen' || !hasOnlyNamedCallers)
+    const text = describeOpenTopics(open, this.#httpTarget)
+    if (text === undefined || this.#hasWarned) return
+    this.#hasWarned = true
+    const warning = new PairError('ERR_HOTPAIR_OPEN_TOPICS', text)
+    process.emitWarning(Object.assign(warning, { name: 'HotpairWarning' }))
   }
 
   close(): Promise<void> {
@@ -314,6 +335,7 @@ class ServiceHost<State> {
     await new Promise<void>((resolve) => systemClock.nextTurn(resolve))
     this.#certificate?.close()
     this.#httpTarget.viewers.close()
+    this.#httpTarget.hooks.close()
     this.client.destroy()
     this.#gateway.close()
     await Promise.all([this.clientListener?.close(), this.httpListener?.close()])

@@ -33,7 +33,7 @@ t.test('after 20 guesses only tokens that have worked are accepted', async (t) =
 t.test('one outdated token blocks only itself', async (t) => {
   const { attempt, repeat } = setUp()
   await repeat(() => attempt('outdated'))
-  t.same([await attempt('outdated'), await attempt('user new')], ['throttled', 'new'])
+  t.same([await attempt('outdated'), await attempt('user new')], ['repeated', 'new'])
 })
 
 t.test('an IPv6 /64 counts as one address', async (t) => {

@@ -1,32 +1,20 @@
 /** Who makes a call, and what callers from outside may use (docs/SERVICES.md#callers). */
 
 import { createHash } from 'node:crypto'
-import type { IncomingMessage } from 'node:http'
-import { ConfigError, PairError } from '../../api/errors.js'
+import { ConfigError } from '../../api/errors.js'
 import { type CallsRequest, maxNameLength, type Request } from '../../calls/messages.js'
 import { checkString, invalidValue } from '../../config/check.js'
-import { systemClock } from '../../runtime/clock.js'
-import { RepeatFilter } from '../../util/repeat-filter.js'
 import { isAccepted } from '../../util/tokens.js'
 import { otherNamesOf } from '../declarations.js'
 import type { ParsedService } from '../definition.js'
+import { type TokenCheck, undecided } from './access-hooks.js'
 import type { TokenThrottle } from './token-throttle.js'
-
-/** Returns `ctx.caller`, of 1 to 256 characters. Returning undefined or throwing refuses the token. */
-export type Authenticate = (token: string) => string | undefined | Promise<string | undefined>
-
-/** Returns `true` to allow a subscription or watch. `request` is undefined for `hotpair/client`. */
-export type CanWatch = (
-  topic: string,
-  viewer: { readonly caller: string | undefined; readonly request: IncomingMessage | undefined },
-) => boolean | Promise<boolean>
 
 /** With neither, everybody is admitted. */
 export interface Credentials {
   /** Each admits a client without a caller. */
   readonly tokens: readonly string[]
-  /** Must not throw or reject. */
-  readonly authenticate?: Authenticate | undefined
+  readonly authenticate?: TokenCheck | undefined
   readonly throttle?: TokenThrottle
 }
 
@@ -34,78 +22,34 @@ export interface Identity {
   readonly caller: string | undefined
 }
 
-export type Admission = Identity | 'unauthorized' | 'throttled'
+/** `repeated` is a wrong token that has come too often. A `throttled` one may be right. */
+export type Denial = 'unauthorized' | 'repeated' | 'throttled' | 'undecided'
+export type Admission = Identity | Denial
 
-export const throttledText =
-  'too many wrong tokens have come from this address; try again in a few seconds'
+export const undecidedText = 'the caller cannot be authenticated now; try again'
 
 export function identify(
-  given: Readonly<Record<'address' | 'token', string>>,
+  given: { readonly address: string; readonly token: string; readonly timeoutMs?: number },
   { tokens, authenticate, throttle }: Credentials,
 ): Admission | Promise<Admission> {
   if (tokens.length === 0 && authenticate === undefined) return { caller: undefined }
-  const { token } = given
+  const { token, timeoutMs } = given
   const attempt = token === '' ? undefined : throttle?.attempt(given)
-  if (attempt?.isThrottled()) return 'throttled'
-  const conclude = (caller: string | undefined, isKnown = caller !== undefined): Admission => {
+  const early = attempt?.check()
+  if (early) return early
+  const conclude = (
+    caller: Awaited<ReturnType<TokenCheck>>,
+    isKnown = caller !== undefined,
+  ): Admission => {
     // Other attempts may have failed while `authenticate` ran.
-    if (attempt?.isThrottled()) return 'throttled'
+    const late = attempt?.check()
+    if (late || caller === undecided) return late ?? 'undecided'
     attempt?.record(isKnown)
     return isKnown ? { caller } : 'unauthorized'
   }
   if (isAccepted(token, tokens)) return conclude(undefined, true)
-  const found = authenticate?.(token)
+  const found = authenticate?.(token, timeoutMs)
   return found instanceof Promise ? found.then(conclude) : conclude(found)
-}
-
-export interface Reporter {
-  report(error: PairError): void
-}
-
-/** Returns a function that reports why the application's function `name` could not decide. */
-function refusalsOf(
-  name: string,
-  member: Reporter,
-): (problem: string, cause?: unknown) => undefined {
-  const reported = new RepeatFilter()
-  return (problem, cause) => {
-    if (!reported.admits(problem, systemClock.now())) return
-    const text = `a client was refused, because ${name} ${problem}`
-    member.report(new PairError('ERR_HOTPAIR_UNAUTHORIZED', text, { cause }))
-  }
-}
-
-/** The message may quote a token. */
-const threw = (cause: unknown) => `threw ${cause instanceof Error ? cause.name : 'a value'}`
-
-/** Turns each failure of the application's function into a refusal, and reports it. */
-export function guardAuthenticate(authenticate: Authenticate, member: Reporter): Authenticate {
-  const refuse = refusalsOf('authenticate', member)
-  return async (token) => {
-    try {
-      const caller: unknown = await authenticate(token)
-      if (!caller) return undefined
-      if (typeof caller === 'string' && caller.length <= maxNameLength) return caller
-      return refuse(`must return a string of at most ${maxNameLength} characters`)
-    } catch (cause) {
-      return refuse(threw(cause), cause)
-    }
-  }
-}
-
-/** The same for `canWatch`. */
-export function guardCanWatch(canWatch: CanWatch, member: Reporter): CanWatch {
-  const refuse = refusalsOf('canWatch', member)
-  return async (topic, viewer) => {
-    try {
-      const verdict: unknown = await canWatch(topic, viewer)
-      if (verdict === true) return true
-      if (verdict) refuse('must return true or false')
-    } catch (cause) {
-      refuse(threw(cause), cause)
-    }
-    return false
-  }
 }
 
 export function hasCaller(request: Request): boolean {

@@ -6,6 +6,7 @@
 
 import type { ErrorCode } from '../../api/errors.js'
 import type { RefusalReason } from '../../api/service-status.js'
+import { throttledText } from '../../calls/access.js'
 import type { Codec } from '../../calls/codec.js'
 import type { Link, LinkHandler } from '../../calls/link.js'
 import {
@@ -27,22 +28,26 @@ import type { ClockPort } from '../../ports/clock.js'
 import { Deque } from '../../util/deque.js'
 import type { WaitingCall } from '../replicated/effects/tables.js'
 import type { Answer } from '../replicated/machine.js'
+import { hookDeadlineMs } from './access-hooks.js'
 import type { CallCosts } from './call-costs.js'
 import {
   type Admission,
   type Credentials,
+  type Denial,
   type Exposed,
   hasCaller,
   identify,
-  throttledText,
+  undecidedText,
   withCallers,
 } from './callers.js'
 import type { CommandNames } from './command-names.js'
 import type { AnswerWaits, Waiter } from './effects/answer-waits.js'
+import { PollFilter } from './events/poll-filter.js'
 import type { EventPolls, Subscriber } from './events/polls.js'
-import { PollFilter, type TopicRules } from './events/topic-access.js'
+import type { TopicRules } from './events/topic-access.js'
 import { correctRefusals } from './known-keys.js'
 import { PacedQueue } from './paced-queue.js'
+import type { Slots } from './slots.js'
 import type { Statistics } from './statistics.js'
 import type { Measured, ServiceMember, Submissions, Submitter } from './submissions.js'
 import type { CallTracer } from './tracing.js'
@@ -72,7 +77,17 @@ const readCost = 512
 /** More than the calls that a client can have pending. */
 const maxWaitsPerClient = 500_000
 
+const wrongToken = 'the token is missing or wrong'
+const denials: Readonly<Record<Denial, readonly [ErrorCode, string, RefusalReason]>> = {
+  unauthorized: ['ERR_HOTPAIR_UNAUTHORIZED', wrongToken, 'unauthorized'],
+  repeated: ['ERR_HOTPAIR_UNAUTHORIZED', wrongToken, 'throttled'],
+  throttled: ['ERR_HOTPAIR_UNAUTHORIZED', throttledText, 'throttled'],
+  // The only code after which a released client goes on connecting.
+  undecided: ['ERR_HOTPAIR_UNREACHABLE', undecidedText, 'overloaded'],
+}
+
 export interface ConnectionOptions extends TopicRules {
+  readonly random: () => number
   readonly clock: ClockPort
   /** The member's `limits.inputBytes` and `limits.queueBytes`. */
   readonly inputBytes: number
@@ -98,7 +113,7 @@ export interface Shared extends ConnectionOptions {
   readonly statistics: Statistics
   readonly connections: Set<Connection>
   /** The authenticated connections that count against `maxClients`. */
-  readonly clients: Set<Connection>
+  readonly clients: Slots<Connection>
   /** The connections that wait for the next turn or for room in the member's queue, in order. */
   readonly waiting: Set<Connection>
   /** The calls submitted since the gateway last yielded to the event loop. */
@@ -275,6 +290,11 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
     if (this.#isAccepted) this.send([responseTypes.status, ranks[rank], epoch, maxBytes, pair])
   }
 
+  refuseAsSurplus(): void {
+    const text = `it has ${this.#shared.maxClients} clients (maxClients)`
+    this.#refuse('ERR_HOTPAIR_TOO_MANY_CLIENTS', text, 'overloaded')
+  }
+
   drop(): void {
     const { connections, clients, waiting, polls } = this.#shared
     this.#isClosed = true
@@ -311,32 +331,22 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
       const text = `this member speaks protocol ${clientProtocol}, not ${protocol}`
       return this.#refuse('ERR_HOTPAIR_CLIENT_PROTOCOL', text)
     }
-    const given = { token, address: this.#link.remoteAddress ?? '' }
+    const given = { token, address: this.#link.remoteAddress ?? '', timeoutMs: hookDeadlineMs }
     const found = this.#isLocal ? { caller: undefined } : identify(given, this.#shared.credentials)
     if (found instanceof Promise) void found.then((identity) => this.#admit(identity, pair))
     else this.#admit(found, pair)
   }
 
   #admit(identity: Admission, pair: string): void {
-    const { clients, maxClients, inputBytes } = this.#shared
+    const { clients, inputBytes } = this.#shared
     if (this.#isClosed) return
-    if (typeof identity === 'string') {
-      const text = identity === 'throttled' ? throttledText : 'the token is missing or wrong'
-      return this.#refuse('ERR_HOTPAIR_UNAUTHORIZED', text, identity)
-    }
+    if (typeof identity === 'string') return this.#refuse(...denials[identity])
     if (pair !== '' && pair !== this.#shared.pair) {
       const text = `it is ${this.#shared.pair}, not ${pair}; give the client the hosts' partitions file`
       return this.#refuse('ERR_HOTPAIR_PARTITIONS', text)
     }
-    if (!this.#isLocal && clients.size >= maxClients) {
-      return this.#refuse(
-        'ERR_HOTPAIR_TOO_MANY_CLIENTS',
-        `it has ${maxClients} clients (maxClients)`,
-        'overloaded',
-      )
-    }
     if (!this.#isLocal) {
-      clients.add(this)
+      if (!clients.take(this, identity.caller)) return this.refuseAsSurplus()
       this.#pollFilter = new PollFilter(this.#shared, this, identity.caller)
     }
     this.#caller = identity.caller

@@ -22,6 +22,7 @@ import { AnswerWaits } from './effects/answer-waits.js'
 import { EffectSupervisor } from './effects/supervisor.js'
 import { Backlog } from './events/backlog.js'
 import { EventPolls } from './events/polls.js'
+import { Slots } from './slots.js'
 import { Statistics, usageOfTables } from './statistics.js'
 import { type ServiceMember, Submissions } from './submissions.js'
 import { broadcast, TurnBudget } from './turn-budget.js'
@@ -29,7 +30,6 @@ import { broadcast, TurnBudget } from './turn-budget.js'
 export interface GatewayOptions extends ConnectionOptions {
   /** Returns an ID that no other start of a member has. */
   readonly createId: () => string
-  readonly random: () => number
   readonly service: ServiceNames & Pick<ParsedService<never>, 'limits' | 'effects' | 'events'>
 }
 
@@ -55,7 +55,7 @@ export class Gateway implements Observer {
     const polls = new EventPolls({ member, submissions, clock, budget, backlog, limits })
     const sets = {
       connections: new Set<never>(),
-      clients: new Set<never>(),
+      clients: new Slots<Connection>(options.maxClients, (each) => each.refuseAsSurplus()),
       waiting: new Set<never>(),
     }
     this.#shared = {

@@ -1,8 +1,7 @@
 /**
  * Limits how fast one address can try tokens. Beyond the limit a right token gets the same answer as
- * a wrong one, or guessing would go on. Many clients may share an address, so there are two
- * exceptions: a token that has worked from there still works, and one wrong token that is sent
- * again and again blocks only itself.
+ * a wrong one, or guessing would go on. Many clients may share an address, so only a token that is new
+ * from there counts as a guess. Any other is still checked, and if it keeps failing it blocks only itself.
  */
 
 import { createHash } from 'node:crypto'
@@ -13,21 +12,39 @@ export const throttleWindowMs = 5_000
 const maxFailures = 20
 /** Further addresses within a window share one allowance. */
 const maxSources = 10_000
-const maxAccepted = 50_000
+const maxRemembered = 50_000
 
 export interface Attempt {
-  isThrottled(): boolean
+  /** Undefined if the token may be checked. */
+  check(): 'throttled' | 'repeated' | undefined
   record(isAccepted: boolean): void
+}
+
+/** Digests of a source and a token. The older half is dropped at once. */
+class RecentSet {
+  #newer = new Set<string>()
+  #older = new Set<string>()
+
+  has(digest: string): boolean {
+    return this.#newer.has(digest) || this.#older.has(digest)
+  }
+
+  add(digest: string): void {
+    if (this.#newer.add(digest).size < maxRemembered) return
+    this.#older = this.#newer
+    this.#newer = new Set()
+  }
 }
 
 export class TokenThrottle {
   readonly #clock: ClockPort
-  /** In this window, by source and then by digest. */
-  readonly #failures = new Map<string, Map<string, number>>()
+  /** In this window: wrong guesses by source, and failures by digest. */
+  readonly #guesses = new Map<string, number>()
+  readonly #failures = new Map<string, number>()
   #windowEnd = 0
-  /** Digests. The older half is dropped at once. */
-  #accepted = new Set<string>()
-  #acceptedBefore = new Set<string>()
+  /** Two sets, so that guesses cannot push out the tokens that work. */
+  readonly #accepted = new RecentSet()
+  readonly #refused = new RecentSet()
 
   constructor(clock: ClockPort) {
     this.#clock = clock
@@ -36,33 +53,50 @@ export class TokenThrottle {
   attempt({ address, token }: Readonly<Record<'address' | 'token', string>>): Attempt {
     const source = sourceOf(address)
     const digest = createHash('sha256').update(`${source} ${token}`).digest('base64')
+    const isNew = () => !this.#accepted.has(digest) && !this.#refused.has(digest)
     return {
-      isThrottled: () => {
-        const failures = this.#failures.get(this.#keyOf(source))
-        if (!failures || this.#accepted.has(digest) || this.#acceptedBefore.has(digest))
-          return false
-        return Math.max(failures.size, failures.get(digest) ?? 0) >= maxFailures
+      check: () => {
+        if (this.#failures.size === 0 || this.#closeWindowIfDue()) return undefined
+        if ((this.#failures.get(digest) ?? 0) >= maxFailures) return 'repeated'
+        const guesses = this.#guesses.get(this.#keyOf(source)) ?? 0
+        return guesses >= maxFailures && isNew() ? 'throttled' : undefined
       },
       record: (isAccepted) => {
-        if (isAccepted) return this.#accept(digest)
-        for (const digests of [this.#accepted, this.#acceptedBefore]) digests.delete(digest)
-        const key = this.#keyOf(source)
+        if (isAccepted) return this.#accepted.add(digest)
         if (this.#failures.size === 0) this.#windowEnd = this.#clock.now() + throttleWindowMs
-        const failures = this.#failures.get(key) ?? new Map<string, number>()
-        this.#failures.set(key, failures.set(digest, (failures.get(digest) ?? 0) + 1))
+        if (isNew() && !isExpiredJwt(token, this.#clock.wall()))
+          increment(this.#guesses, this.#keyOf(source))
+        increment(this.#failures, digest)
+        this.#refused.add(digest)
       },
     }
   }
 
-  #keyOf(source: string): string {
-    if (this.#failures.size > 0 && this.#clock.now() >= this.#windowEnd) this.#failures.clear()
-    return this.#failures.size < maxSources || this.#failures.has(source) ? source : 'others'
+  #closeWindowIfDue(): boolean {
+    if (this.#clock.now() < this.#windowEnd) return false
+    this.#guesses.clear()
+    this.#failures.clear()
+    return true
   }
 
-  #accept(digest: string): void {
-    if (this.#accepted.add(digest).size < maxAccepted) return
-    this.#acceptedBefore = this.#accepted
-    this.#accepted = new Set()
+  #keyOf(source: string): string {
+    return this.#guesses.size < maxSources || this.#guesses.has(source) ? source : 'others'
+  }
+}
+
+function increment(counts: Map<string, number>, key: string): void {
+  counts.set(key, (counts.get(key) ?? 0) + 1)
+}
+
+/** A restarted member has seen no token before, but one that states its own expiry is no useful guess. */
+function isExpiredJwt(token: string, wallMs: number): boolean {
+  const payload = /^eyJ[\w-]+\.([\w-]+)\.[\w-]+$/.exec(token)?.[1] ?? ''
+  if (payload === '') return false
+  try {
+    const { exp } = JSON.parse(Buffer.from(payload, 'base64url').toString())
+    return typeof exp === 'number' && exp * 1_000 <= wallMs
+  } catch {
+    return false
   }
 }
 

@@ -1,24 +1,49 @@
-/** Who may use an HTTP handler: which hosts, which sites' pages (CORS), and which callers. */
+/** Who may use an HTTP handler: which hosts, which sites' pages (CORS), which callers, and for which topics. */
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isIP } from 'node:net'
+import { throttledText } from '../../calls/access.js'
 import { isLoopback } from '../../config/addresses.js'
 import { describeValue } from '../../config/check.js'
 import { hostOf } from '../../util/net.js'
 import { bearerToken } from '../../util/tokens.js'
-import { type Credentials, identify, throttledText } from '../gateway/callers.js'
+import { type AccessHooks, undecided } from '../gateway/access-hooks.js'
+import { type Credentials, identify, undecidedText } from '../gateway/callers.js'
+import { judgeTopic, type TopicRules, topicRefusals } from '../gateway/events/topic-access.js'
 import type { HttpOptions } from './options.js'
 import { Refusal } from './responses.js'
 
 export interface AccessRules {
   readonly caller?: HttpOptions['caller']
   readonly credentials: Credentials
+  readonly hooks: AccessHooks
   readonly behindTlsProxy: boolean
   readonly origins: readonly string[] | undefined
 }
 
 export function unauthorized(status: number, text: string): Refusal {
   return new Refusal(status, text, 'ERR_HOTPAIR_UNAUTHORIZED')
+}
+
+interface Timed {
+  readonly timeoutMs: number
+}
+
+function notNow(text: string): Refusal {
+  return new Refusal(503, text, 'ERR_HOTPAIR_TRY_AGAIN')
+}
+
+/** Rejects with a Refusal: 403 is final, and 503 is not. */
+export async function admitTopic(
+  request: IncomingMessage,
+  { topic, caller }: { readonly topic: string; readonly caller: string | undefined },
+  rules: TopicRules & Timed,
+): Promise<void> {
+  const verdict = await judgeTopic({ topic, caller, request, timeoutMs: rules.timeoutMs }, rules)
+  if (verdict === 'allowed') return
+  const subject = `the topic ${describeValue(topic)}`
+  if (verdict === 'undecided') throw notNow(`access to ${subject} cannot be checked now; try again`)
+  throw unauthorized(403, `${subject} ${topicRefusals[verdict]}`)
 }
 
 /** Sets the CORS headers. Returns true if it has answered a preflight. Throws a Refusal. */
@@ -58,7 +83,7 @@ function isOwnOrigin({ headers }: IncomingMessage): boolean {
 /** Returns the caller's name, if it has one. Rejects with a Refusal, or with what `caller` throws. */
 export async function authenticate(
   request: IncomingMessage,
-  { caller, credentials, behindTlsProxy, origins }: AccessRules,
+  { caller, credentials, hooks, behindTlsProxy, origins, timeoutMs }: AccessRules & Timed,
 ): Promise<string | undefined> {
   const { socket, headers } = request
   // A Unix socket has no address, and neither has one that is closed.
@@ -68,18 +93,20 @@ export async function authenticate(
     throw unauthorized(403, 'other hosts must use HTTPS; set behindTlsProxy if a proxy ends TLS')
   }
   if (caller !== undefined) {
-    const name = await caller(request)
+    const name = await hooks.ask('caller', () => caller(request), timeoutMs)
+    if (name === undecided) throw notNow(undecidedText)
     if (typeof name === 'string') return name
     throw unauthorized(401, 'the caller is not authenticated')
   }
   if (credentials.tokens.length > 0 || credentials.authenticate) {
     const source = (behindTlsProxy ? forwardedAddress(request) : undefined) ?? address ?? ''
     const identity = await identify(
-      { token: bearerToken(headers.authorization) ?? '', address: source },
+      { token: bearerToken(headers.authorization) ?? '', address: source, timeoutMs },
       credentials,
     )
     if (typeof identity === 'object') return identity.caller
-    if (identity === 'throttled') throw unauthorized(429, throttledText)
+    if (identity === 'undecided') throw notNow(undecidedText)
+    if (identity !== 'unauthorized') throw unauthorized(429, throttledText)
     throw unauthorized(401, 'the header "Authorization: Bearer TOKEN" is missing or wrong')
   }
   // A page of any site in a local browser can reach loopback, directly or by DNS rebinding.

@@ -8,19 +8,13 @@ import type { ServiceClient } from '../../client/client.js'
 import { asUnknown, defaultTimeoutMs } from '../../client/options.js'
 import { describeValue } from '../../config/check.js'
 import { type Greeting, greetingPath, pairHeader } from '../../web/protocol.js'
-import {
-  type Exposable,
-  guardCanWatch,
-  parseExpose,
-  type Reporter,
-  scopedKey,
-} from '../gateway/callers.js'
+import { type Exposable, parseExpose, scopedKey } from '../gateway/callers.js'
 import type { Backlog } from '../gateway/events/backlog.js'
-import { isTopicExposed, type TopicRules } from '../gateway/events/topic-access.js'
+import type { TopicRules } from '../gateway/events/topic-access.js'
 import type { Statistics } from '../gateway/statistics.js'
 import type { ServiceMember } from '../gateway/submissions.js'
 import { requestCost, smallBytes, type TurnBudget } from '../gateway/turn-budget.js'
-import { type AccessRules, admitOrigin, authenticate, unauthorized } from './access.js'
+import { type AccessRules, admitOrigin, admitTopic, authenticate } from './access.js'
 import { decodePercent, keyOf, Parameters, readArgs } from './arguments.js'
 import { type Bodies, Body, parseCost } from './bodies.js'
 import { parseEventId } from './event-format.js'
@@ -40,7 +34,7 @@ export type HttpHandler = (
 /** What the handlers of one member share, with the defaults of their options. */
 export interface HttpTarget extends AccessRules, TopicRules {
   readonly client: Pick<ServiceClient, 'call' | 'query'>
-  readonly member: Reporter & Pick<ServiceMember, 'current'>
+  readonly member: Pick<ServiceMember, 'current'>
   readonly service: Exposable
   readonly lenientArguments: boolean
   readonly greeting: Greeting
@@ -105,7 +99,7 @@ export function createHttpHandler(target: HttpTarget, options: HttpOptions = {})
     lenientArguments: options.lenientArguments ?? target.lenientArguments,
     visible: visibleByRoute(target.service),
     origins: origins ? checkOrigins('origins', origins) : target.origins,
-    canWatch: canWatch ? guardCanWatch(canWatch, target.member) : target.canWatch,
+    canWatch: canWatch ? target.hooks.guardCanWatch(canWatch) : target.canWatch,
   }
   // Otherwise /watch/ may be a route of the application.
   const ownsWatch = settings.canWatch || settings.origins || target.service.events.size > 0
@@ -309,22 +303,9 @@ class Exchange {
     const args = await this.#readArgs(parameters)
     if (name !== undefined) this.#checkExposed('query', name)
     else if (args) throw new Refusal(400, 'the arguments need a query: ?query=NAME')
-    await this.#checkTopic(topic)
+    await admitTopic(this.#request, { topic, caller: this.#caller }, this.#settings)
     const query = name === undefined ? undefined : { name, args: () => args?.() }
     await viewers.serve(this.#response, { topic, query, lastId, caller: this.#caller, timeoutMs })
-  }
-
-  async #checkTopic(topic: string): Promise<void> {
-    const { canWatch, service } = this.#settings
-    const caller = this.#caller
-    const refuse = (reason: string) =>
-      unauthorized(403, `the topic ${describeValue(topic)} ${reason}`)
-    if (!isTopicExposed(topic, this.#settings)) throw refuse('is not exposed')
-    if (canWatch && !(await canWatch(topic, { caller, request: this.#request })))
-      throw refuse('is refused by canWatch')
-    // Such a topic may belong to one user.
-    if (!canWatch && caller !== undefined && !service.events.has(topic))
-      throw refuse('must be declared in events, or allowed by canWatch')
   }
 
   #stringify(result: unknown): string {

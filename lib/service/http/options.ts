@@ -3,7 +3,7 @@
 import type { IncomingMessage } from 'node:http'
 import { checkOptions, checkTimeout } from '../../client/options.js'
 import { checkBoolean, checkFunction, invalidValue, urlOf } from '../../config/check.js'
-import type { CanWatch } from '../gateway/callers.js'
+import type { CanWatch } from '../gateway/access-hooks.js'
 
 /** The options of `ServiceServer.httpHandler`. */
 export interface HttpOptions {

@@ -1,81 +1,55 @@
-/** Decides which topics a client from outside may read (docs/SERVICES.md#callers). */
+/** Decides which topics a client from outside may read, on either transport (docs/SERVICES.md#topics). */
 
-import { type PollRequest, responseTypes } from '../../../calls/messages.js'
-import type { CanWatch, Exposed } from '../callers.js'
-import type { EventPolls, Subscriber } from './polls.js'
-
-const maxPollsPerClient = 1_024
+import { type TopicCheck, undecided } from '../access-hooks.js'
+import type { Exposed } from '../callers.js'
 
 export interface TopicRules {
-  readonly service: { readonly events: { has(topic: string): boolean } }
+  readonly service: {
+    readonly events: { has(topic: string): boolean }
+    readonly isStrict?: boolean
+  }
   readonly exposed?: Exposed
-  /** Must not throw or reject. */
-  readonly canWatch?: CanWatch | undefined
+  readonly canWatch?: TopicCheck | undefined
 }
 
-/** `expose` can list only declared topics, so it leaves the others to `canWatch`. */
-export function isTopicExposed(topic: string, { service, exposed, canWatch }: TopicRules): boolean {
-  return exposed?.has(topic) !== false || (canWatch !== undefined && !service.events.has(topic))
+export type TopicVerdict = 'allowed' | 'undecided' | keyof typeof topicRefusals
+
+/** Each continues "the topic". */
+export const topicRefusals = {
+  hidden: 'is not exposed',
+  refused: 'is refused by canWatch',
+  undeclared: 'must be declared in events, or allowed by canWatch',
+} as const
+
+type Reading = Parameters<TopicCheck>[1] & { readonly topic: string; readonly timeoutMs?: number }
+
+/** Never rejects. */
+export function judgeTopic(
+  { topic, caller, request, timeoutMs }: Reading,
+  { service, exposed, canWatch }: TopicRules,
+): TopicVerdict | Promise<TopicVerdict> {
+  const isDeclared = service.events.has(topic)
+  // `expose` can list only declared topics, so it leaves the others to `canWatch`.
+  if (exposed?.has(topic) === false && (isDeclared || !canWatch)) return 'hidden'
+  if (canWatch) {
+    return canWatch(topic, { caller, request }, timeoutMs).then((verdict) => {
+      if (verdict === undecided) return 'undecided'
+      return verdict ? 'allowed' : 'refused'
+    })
+  }
+  // Release 0.3.0 closed undeclared topics only to named callers over HTTP.
+  const isClosed = service.isStrict || (caller !== undefined && request !== undefined)
+  return isDeclared || !isClosed ? 'allowed' : 'undeclared'
 }
 
-/** Passes on the polls of one connection that are allowed, and refuses the others. */
-export class PollFilter {
-  readonly #rules: TopicRules & { readonly polls: EventPolls }
-  readonly #subscriber: Subscriber
-  readonly #caller: string | undefined
-  /** By the ID of the subscription: the topics that `canWatch` has allowed, and the waiting polls. */
-  readonly #allowed = new Map<number, string>()
-  readonly #waiting = new Map<number, PollRequest>()
-  #checkCount = 0
-
-  constructor(
-    rules: TopicRules & { readonly polls: EventPolls },
-    subscriber: Subscriber,
-    caller: string | undefined,
-  ) {
-    this.#rules = rules
-    this.#subscriber = subscriber
-    this.#caller = caller
-  }
-
-  add(request: PollRequest): void {
-    const { polls, canWatch } = this.#rules
-    const { id, topic } = request
-    if (polls.countOthers(this.#subscriber, id) + this.#checkCount >= maxPollsPerClient) {
-      // Clients recognize the first two words.
-      const text = `was refused, because a client may have ${maxPollsPerClient} at most`
-      this.#subscriber.send([responseTypes.eventsLost, id, text])
-    } else if (!isTopicExposed(topic, this.#rules)) this.#refuse(id, 'the topic is not exposed')
-    else if (canWatch && this.#allowed.get(id) !== topic) void this.#check(request, canWatch)
-    else polls.add(this.#subscriber, request)
-  }
-
-  remove(id: number): void {
-    this.#allowed.delete(id)
-    this.#waiting.delete(id)
-  }
-
-  close(): void {
-    this.#waiting.clear()
-  }
-
-  async #check(request: PollRequest, canWatch: CanWatch): Promise<void> {
-    const { id, topic } = request
-    this.#waiting.set(id, request)
-    this.#checkCount += 1
-    const isAllowed = await canWatch(topic, { caller: this.#caller, request: undefined })
-    this.#checkCount -= 1
-    if (this.#waiting.get(id) !== request) return
-    this.#waiting.delete(id)
-    if (!isAllowed) return this.#refuse(id, 'canWatch does not allow it')
-    // A client need not unsubscribe.
-    if (this.#allowed.size > 2 * maxPollsPerClient) this.#allowed.clear()
-    this.#allowed.set(id, topic)
-    this.#rules.polls.add(this.#subscriber, request)
-  }
-
-  #refuse(id: number, reason: string): void {
-    const text = `was refused, because ${reason}`
-    this.#subscriber.send([responseTypes.eventsLost, id, text, 'ERR_HOTPAIR_UNAUTHORIZED'])
-  }
+/** A warning if nothing closes the undeclared topics to `readers`. */
+export function describeOpenTopics(
+  readers: readonly string[],
+  { service, exposed, canWatch }: TopicRules,
+): string | undefined {
+  if (readers.length === 0 || service.isStrict || exposed || canWatch) return undefined
+  return (
+    `every topic, declared or not, is open to the clients of ${readers.join(' and ')}; ` +
+    'set strict: true in the service, or the option canWatch or expose'
+  )
 }

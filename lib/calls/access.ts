@@ -1,0 +1,11 @@
+/** What clients and members agree on about access, in forms that released members have too. */
+
+/**
+ * No state has this history, so a poll with it only asks whether the topic may be read. If so, the answer
+ * is `ERR_HOTPAIR_EVENTS_LOST`.
+ */
+export const probeHistory = '?'
+
+/** Tells this refusal from that of a wrong token, which has the same code. */
+export const throttledText =
+  'too many wrong tokens have come from this address; try again in a few seconds'

@@ -1,0 +1,159 @@
+/**
+ * Runs the application's `authenticate`, `canWatch` and `caller` (docs/SERVICES.md#callers). Each
+ * allows, refuses, or stays undecided, in which case the client tries again.
+ */
+
+import type { IncomingMessage } from 'node:http'
+import { type ErrorCode, isPairError, PairError } from '../../api/errors.js'
+import { maxNameLength } from '../../calls/messages.js'
+import { defaultTimeoutMs } from '../../client/options.js'
+import type { ClockPort } from '../../ports/clock.js'
+import { millis } from '../../util/branded.js'
+import { RepeatFilter } from '../../util/repeat-filter.js'
+import { isThenable } from '../../util/thenable.js'
+
+/**
+ * Returns `ctx.caller`, of 1 to 256 characters. Returning undefined refuses the token, as does throwing
+ * anything but `tryAgain()`.
+ */
+export type Authenticate = (token: string) => string | undefined | Promise<string | undefined>
+
+/** Returns `true` to allow a subscription or watch. `request` is undefined for `hotpair/client`. */
+export type CanWatch = (
+  topic: string,
+  viewer: { readonly caller: string | undefined; readonly request: IncomingMessage | undefined },
+) => boolean | Promise<boolean>
+
+/**
+ * The error for `authenticate`, `canWatch` or `caller` to throw if it cannot decide now, for example
+ * while a database is down. Clients then try again. `cause` goes to the member's fault, not to them.
+ */
+export function tryAgain(cause?: unknown): PairError {
+  return new PairError('ERR_HOTPAIR_TRY_AGAIN', 'access cannot be checked now', { cause })
+}
+
+export const undecided: unique symbol = Symbol('undecided')
+type Decision<Value> = Value | typeof undecided
+
+/** These never throw or reject. `timeoutMs` is that of the request. */
+export type TokenCheck = (
+  token: string,
+  timeoutMs?: number,
+) => Decision<string | undefined> | Promise<Decision<string | undefined>>
+export type TopicCheck = (
+  topic: string,
+  viewer: Parameters<CanWatch>[1],
+  timeoutMs?: number,
+) => Promise<Decision<boolean>>
+
+interface HookOptions {
+  readonly member: { report(error: PairError): void }
+  readonly clock: ClockPort
+  readonly isStrict: boolean
+}
+
+/** About the time for which a client waits for a new connection. */
+export const hookDeadlineMs = 2_000
+
+/** The message may quote a token. */
+const threw = (cause: unknown) => `threw ${cause instanceof Error ? cause.name : 'a value'}`
+
+export class AccessHooks {
+  readonly #options: HookOptions
+  readonly #reported = new RepeatFilter()
+  readonly #deadlines = new Set<() => void>()
+  #isClosed = false
+
+  constructor(options: HookOptions) {
+    this.#options = options
+  }
+
+  guardAuthenticate(authenticate: Authenticate): TokenCheck {
+    return async (token, timeoutMs) => {
+      try {
+        const caller: unknown = await this.ask('authenticate', () => authenticate(token), timeoutMs)
+        if (!caller) return undefined
+        if (caller === undecided) return undecided
+        if (typeof caller === 'string' && caller.length <= maxNameLength) return caller
+        this.#refuse(`authenticate must return a string of at most ${maxNameLength} characters`)
+      } catch (cause) {
+        this.#refuse(`authenticate ${threw(cause)}`, cause)
+      }
+      return undefined
+    }
+  }
+
+  guardCanWatch(canWatch: CanWatch): TopicCheck {
+    return async (topic, viewer, timeoutMs) => {
+      try {
+        const verdict = await this.ask('canWatch', () => canWatch(topic, viewer), timeoutMs)
+        if (verdict === true || verdict === undecided) return verdict
+        if (verdict) this.#refuse('canWatch must return true or false')
+      } catch (cause) {
+        this.#refuse(`canWatch ${threw(cause)}`, cause)
+      }
+      return false
+    }
+  }
+
+  /** Rejects with what `hook` throws, unless that means "try again". */
+  async ask<Value>(
+    name: string,
+    hook: () => Value | Promise<Value>,
+    timeoutMs: number = defaultTimeoutMs,
+  ): Promise<Decision<Value>> {
+    const { isStrict } = this.#options
+    try {
+      const returned = hook()
+      const ms = isStrict ? Math.min(hookDeadlineMs, timeoutMs) : timeoutMs
+      const value = await (isThenable(returned) ? this.#within(ms, returned) : returned)
+      if (value === undecided) return this.#postpone(`${name} did not answer within ${ms} ms`)
+      // Returning it can only mean the same.
+      if (isTryAgain(value)) throw value
+      return value
+    } catch (thrown) {
+      if (isTryAgain(thrown)) return this.#postpone(`${name} cannot decide`, thrown.cause)
+      if (!isStrict || Reflect.get(Object(thrown), 'status') !== 503) throw thrown
+      return this.#postpone(`${name} threw the status 503`, thrown)
+    }
+  }
+
+  /** A hook that hangs must keep neither its request open nor the process alive. */
+  close(): void {
+    this.#isClosed = true
+    for (const expire of this.#deadlines) expire()
+  }
+
+  #within<Value>(ms: number, pending: Value | Promise<Value>): Promise<Decision<Value>> {
+    return new Promise((resolve, reject) => {
+      const expire = () => {
+        timer.clear()
+        this.#deadlines.delete(expire)
+        resolve(undecided)
+      }
+      const timer = this.#options.clock.setTimer(millis(ms), expire)
+      this.#deadlines.add(expire)
+      void Promise.resolve(pending).then(resolve, reject).then(expire)
+    })
+  }
+
+  #refuse(reason: string, cause?: unknown): void {
+    this.#report('ERR_HOTPAIR_UNAUTHORIZED', `a client was refused, because ${reason}`, cause)
+  }
+
+  #postpone(reason: string, cause?: unknown): typeof undecided {
+    this.#report('ERR_HOTPAIR_TRY_AGAIN', `a client must try again, because ${reason}`, cause)
+    return undecided
+  }
+
+  #report(code: ErrorCode, text: string, cause: unknown): void {
+    const { member, clock } = this.#options
+    if (this.#isClosed) return
+    if (this.#reported.admits(text, clock.now()))
+      member.report(new PairError(code, text, { cause }))
+  }
+}
+
+function isTryAgain(value: unknown): value is PairError {
+  return isPairError(value) && value.code === 'ERR_HOTPAIR_TRY_AGAIN'
+}
