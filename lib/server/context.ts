@@ -32,6 +32,9 @@ export interface ServerContext<State> {
   canRejoin(): boolean
   /** Whether a primary that its disk blocks may pair, in order to step down, whatever that disk says. */
   mayAbandonDisk(): boolean
+  /** Call when frames are processed or accepted, which reads may be waiting for. */
+  updateReads(): void
+  hasReads(): boolean
 }
 
 /** The data link, whichever one is up. */

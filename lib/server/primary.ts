@@ -46,6 +46,9 @@ export class Primary<State> {
   isHeld = false
   /** Outputs that have not started are left to the next primary. */
   areOutputsHeld = false
+  /** The highest `committed` that has taken effect in this epoch, or -1. */
+  accepted = -1
+  readonly #reads: Pick<ServerContext<State>, 'updateReads' | 'hasReads'>
   readonly #options: ServerOptions<State>
   readonly #agreed: ServerContext<State>['agreed']
   readonly #versions: ServerContext<State>['versions']
@@ -72,6 +75,7 @@ export class Primary<State> {
     const { app, clock, ackTimeoutMs } = options
     const { queueBytes, unacknowledgedBytes } = options.limits
     this.#agreed = agreed
+    this.#reads = context
     this.#versions = context.versions
     this.#options = options
     this.#replica = replica
@@ -179,6 +183,7 @@ export class Primary<State> {
   /** Becomes primary, or continues in a new epoch, after the last frame processed. */
   beginEpoch(epoch: Epoch, mode: 'solo' | 'paired', cause: EpochCause | undefined): void {
     this.#epoch = epoch
+    this.accepted = -1
     this.#lastNumbered = this.#replica.frameNo
     this.delivery.isBoundByNotices = mode === 'paired'
     const { inFlight } = this.#agreed.current
@@ -440,8 +445,10 @@ export class Primary<State> {
     if (epoch === undefined || !this.#options.isGateOpen()) return
     if (!this.#durability.mayCommit) return
     const committed = this.committed
+    this.accepted = Math.max(this.accepted, committed)
     this.queue.commit(committed, epoch)
     this.delivery.release(committed)
+    this.#reads.updateReads()
     this.drain.check()
   }
 
@@ -482,6 +489,7 @@ export class Primary<State> {
       hasLink: outbound?.hasLink === true,
       areOutputsHeld: this.areOutputsHeld,
       isInputHeld: this.isHeld,
+      hasReads: this.#reads.hasReads(),
     }
   }
 }
@@ -497,13 +505,14 @@ interface DrainState {
   readonly hasLink: boolean
   readonly areOutputsHeld: boolean
   readonly isInputHeld: boolean
+  readonly hasReads: boolean
 }
 
 /**
  * Waits for the primary's outstanding work to finish.
  *
- * - Before closing, it must be *settled*: all inputs are answered, all outputs are delivered, and
- *   the standby, if any, has acknowledged their notices.
+ * - Before closing, it must be *settled*: all inputs and reads are answered, all outputs are
+ *   delivered, and the standby, if any, has acknowledged their notices.
  * - Before a switchover, it must be *drained*: the same holds for all numbered inputs while the
  *   others stay queued, and the standby has acknowledged every frame. Held outputs stay pending.
  */
@@ -568,6 +577,7 @@ class DrainTracker {
     if (!isGateOpen) return true
     // A stopped member resumes no stream, so no more acknowledgements will come.
     if (!isSolo && !this.#getState().hasLink && this.#delivery.count('pending') === 0) return true
+    if (this.#getState().hasReads) return false
     // A closing member never releases held inputs.
     const hasInput = isInputHeld ? this.#queue.hasUncommitted : !this.#queue.isEmpty
     if (isOutboxFull || hasInput || this.#delivery.count('pending') > 0) return false

@@ -12,7 +12,7 @@
  * `Primary` (with `Replicator` as its end of the link) drives the upper row and `Standby` the lower
  * one. At most one of them is active, and both work on the same `Replica`. `Takeover` and
  * `Switchover` move a member between the rows. A stream begins with a state transfer (transfer/),
- * and the roles see the disk only as `Durability`.
+ * and the roles see the disk only as `Durability`. Reads (reads/) run on either row, between frames.
  *
  * `Server` builds these parts and routes inputs and messages to them. It decides no roles: it
  * reports events to the core and applies the core's effects (`ports/server.ts` describes both).
@@ -49,6 +49,7 @@ import { type Durability, memoryOnly } from './durability.js'
 import { bufferedSourceOf, type Input, queueFullError } from './input/queue.js'
 import { bufferedInputOverheadBytes } from './input/standby-buffer.js'
 import { Primary } from './primary.js'
+import { Reads } from './reads/reads.js'
 import type { DedupTable } from './replica/dedup.js'
 import type { LoggedFrame } from './replica/frame-log.js'
 import { Replica } from './replica/replica.js'
@@ -133,6 +134,7 @@ export class Server<State> implements ServerPort {
   readonly standby: Standby<State>
   readonly switchover: Switchover<State>
   readonly takeover: Takeover<State>
+  readonly reads: Reads<State>
   readonly storage: StoragePort<State> | undefined
   readonly versions: VersionComparison
   relayListener: RelayListener | undefined
@@ -205,6 +207,8 @@ export class Server<State> implements ServerPort {
       durability: storage ?? memoryOnly,
       canRejoin: () => this.#canRejoin,
       mayAbandonDisk: () => this.#mayAbandonDisk,
+      updateReads: () => this.reads.update(),
+      hasReads: () => !this.reads.isIdle,
     }
     this.storage = storage
     this.#primary = new Primary(context, () => this.sender.onOverflow())
@@ -213,6 +217,7 @@ export class Server<State> implements ServerPort {
     this.standby = new Standby(context, storage)
     this.switchover = new Switchover(context, this.#primary, this.replicator, this.standby)
     this.takeover = new Takeover(context, this.#primary, this.standby)
+    this.reads = new Reads(context, { primary: this.#primary, standby: this.standby })
     this.#watches = createStepDownWatches(context, this.#primary, {
       isDiskBlocked: () => storage?.isBlocked === true,
       isBrokerLost: () => this.isBrokerLost,
@@ -314,7 +319,8 @@ export class Server<State> implements ServerPort {
   onPacket(link: PeerLink, body: Uint8Array): void {
     if (link !== this.peer.link) return
     const message = readMessage(body)
-    if (message !== undefined && this.#onMessage(message, link.hello.incarnation)) return
+    if (message !== undefined && this.#onMessage(message, link.hello.incarnation))
+      return this.reads.update()
     const text =
       message === undefined
         ? `the peer sent a malformed or unknown packet of type ${body[0]}`
@@ -358,6 +364,10 @@ export class Server<State> implements ServerPort {
         if (this.isPrimary) this.replicator.onFollowerDurable(message.epoch)
         else this.standby.onPrimaryDurable(message)
         return true
+      case 'ask-index':
+      case 'index':
+        this.reads.index.onMessage(message)
+        return true
       case 'turn':
         this.storage?.turns.onMessage(message)
         return true
@@ -399,6 +409,7 @@ export class Server<State> implements ServerPort {
     this.#primary.onDurable()
     this.replicator.beginPairingIfStored()
     this.standby.onDurable()
+    this.reads.update()
   }
 
   /** See `StepDownWatch.replaceSwitchover`. */
@@ -407,8 +418,9 @@ export class Server<State> implements ServerPort {
   }
 
   get isAckOverdue(): boolean {
-    const since = this.#primary.outbound?.waitingSince
-    return since !== undefined && this.#options.clock.now() - since > this.#options.ackTimeoutMs
+    const dueBefore = this.#options.clock.now() - this.#options.ackTimeoutMs
+    const waits = [this.#primary.outbound?.waitingSince, this.reads.index.waitingSince]
+    return waits.some((since) => since !== undefined && since < dueBefore)
   }
 
   /** Periodically forwards overdue inputs, and reports a follower, disk or broker that has failed. */
@@ -418,6 +430,7 @@ export class Server<State> implements ServerPort {
     const dueAt = clock.now() + periodMs
     this.#timeoutCheck = clock.setTimer(millis(periodMs), () => {
       this.standby.forwardOverdue()
+      this.reads.update()
       // If this timer fired late, acknowledgements may be unread in the socket buffer. Skip the
       // timeout check this round.
       if (this.isAckOverdue && clock.now() - dueAt < periodMs) this.#events.ackTimeout()

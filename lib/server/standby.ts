@@ -57,6 +57,7 @@ export class Standby<State> implements StandbyPort {
   readonly #deferred: DeferredAnswers
   readonly #inbound: InboundStream
   readonly #turnBudget: TurnBudget
+  readonly #updateReads: () => void
   /** The incarnation at the other end of the most recent link. */
   #incarnation: Incarnation | undefined
   /** Whether the deduplication table is the pair's, and so may be used to answer duplicates. */
@@ -88,6 +89,7 @@ export class Standby<State> implements StandbyPort {
     this.#versions = context.versions
     this.#durability = context.durability
     this.#peer = peer
+    this.#updateReads = context.updateReads
     this.resultCheck = new ResultCheck(replica.results)
     this.divergence = new DivergenceCheck(context)
     this.#turnBudget = new TurnBudget(options.clock)
@@ -114,6 +116,11 @@ export class Standby<State> implements StandbyPort {
   /** The epoch that this member follows, if any. */
   get epoch(): Epoch | undefined {
     return this.#inbound.epoch
+  }
+
+  /** `epoch`, as long as this member acknowledges its frames, and so has not begun to take over. */
+  get acknowledgedEpoch(): Epoch | undefined {
+    return this.#inbound.isAcknowledging ? this.epoch : undefined
   }
 
   /** The last frame that this member has acknowledged. */
@@ -187,7 +194,7 @@ export class Standby<State> implements StandbyPort {
       const frameNo = match.isNewest ? match.frameNo : undefined
       const epoch = this.#inbound.epoch ?? epochOf(0)
       sources.checkDuplicate(source, input.seq, input.data)
-      const isAccepted = match.frameNo <= this.#durableFrameNo
+      const isAccepted = match.frameNo <= this.durableFrameNo
       if (isAccepted) return input.answer.resolve({ frameNo, epoch, duplicate: true })
       this.#deferred.add({ source, seq: input.seq, frameNo, epoch, awaits: match.frameNo })
       return this.bufferInput(input, source)
@@ -242,17 +249,17 @@ export class Standby<State> implements StandbyPort {
         this.#peer.send({ type: 'durable', epoch, frameNo: 0 })
     }
     this.#acknowledge()
-    this.#deferred.release(this.#durableFrameNo)
+    this.#deferred.release(this.durableFrameNo)
   }
 
   onPrimaryDurable({ epoch, frameNo }: { readonly epoch: Epoch; readonly frameNo: number }): void {
     if (epoch !== this.#inbound.epoch) return
     this.#primaryDurable = frameNo
-    this.#deferred.release(this.#durableFrameNo)
+    this.#deferred.release(this.durableFrameNo)
   }
 
   /** The last frame that has matched, and is on every disk which must have it. */
-  get #durableFrameNo(): number {
+  get durableFrameNo(): number {
     const { durableFrameNo, mayCommit } = this.#durability
     if (Number.isFinite(durableFrameNo) && !mayCommit) return -1
     return Math.min(this.#primaryDurable, this.resultCheck.matched, durableFrameNo)
@@ -310,7 +317,7 @@ export class Standby<State> implements StandbyPort {
       if (archived)
         this.#deferred.add({ source, seq: archived.seq, frameNo: undefined, epoch, awaits })
     }
-    this.#deferred.release(this.#durableFrameNo)
+    this.#deferred.release(this.durableFrameNo)
     this.#events.snapshotInstalled(epoch, history)
     if (this.#durability.isPersistent) this.onDurable()
     this.#schedule(false)
@@ -322,7 +329,7 @@ export class Standby<State> implements StandbyPort {
     this.#isStored = isStored
     this.resultCheck.begin(this.#replica.frameNo, this.#versions)
     this.#primaryDurable = reportsDurableFrames ? -1 : Number.POSITIVE_INFINITY
-    this.#defersAnswers = Number.isFinite(this.#durableFrameNo)
+    this.#defersAnswers = Number.isFinite(this.durableFrameNo)
     this.divergence.begin()
   }
 
@@ -384,7 +391,8 @@ export class Standby<State> implements StandbyPort {
     }
     if (isLoggedWork) this.#durability.addWork(this.#turnBudget.spentMs)
     this.#replica.sources.computeChecksums()
-    if (this.resultCheck.isActive) this.#deferred.release(this.#durableFrameNo)
+    if (this.resultCheck.isActive) this.#deferred.release(this.durableFrameNo)
+    this.#updateReads()
   }
 
   #acknowledge(): void {

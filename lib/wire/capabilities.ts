@@ -20,6 +20,7 @@ const firstVersions = {
   staleSoloFlags: 4,
   announcements: 4,
   compactionTurns: 4,
+  readIndex: 4,
 } as const
 
 export type Capability = keyof typeof firstVersions

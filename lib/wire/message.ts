@@ -12,6 +12,7 @@ import type { Epoch, HistoryId, Incarnation } from '../util/branded.js'
 import { historyToBytes } from './fields.js'
 import { type MixedMessage, writeMixed } from './mixed-version.js'
 import type { PacketWriter } from './packet.js'
+import { type IndexMessage, isIndexMessage, writeIndexMessage } from './read-index.js'
 import { type StorageMessage, writeStorageMessage } from './storage-messages.js'
 import { isUpgradeMessage, type UpgradeMessage, writeUpgradeMessage } from './upgrade-messages.js'
 import {
@@ -146,6 +147,7 @@ export type Message =
   | AcknowledgeMessage
   | ProgressMessage
   | VerificationMessage
+  | IndexMessage
   /**
    * Requests a state transfer. The follower numbers its requests in `ask`, which the replies
    * repeat. `highest` is the highest epoch that it knows of or may have used.
@@ -282,6 +284,7 @@ export function writeMessage(writer: PacketWriter, message: Message): void {
       writer.end()
       return
     default:
+      if (isIndexMessage(message)) return writeIndexMessage(writer, message)
       if (isVerificationMessage(message)) return writeVerificationMessage(writer, message)
       if (isUpgradeMessage(message)) writeUpgradeMessage(writer, message)
       else writeStorageMessage(writer, message)

@@ -18,6 +18,7 @@ import {
   type StateDigest,
 } from './message.js'
 import { readMixedProgress, readNumbers } from './mixed-version.js'
+import { readIndexMessage } from './read-index.js'
 import { readStorageMessage } from './storage-messages.js'
 import { readUpgradeMessage } from './upgrade-messages.js'
 import { readVerificationMessage } from './verification.js'
@@ -99,6 +100,7 @@ function readFields(type: number, reader: BodyReader): Message | undefined {
       return (
         readUpgradeMessage(type, reader) ??
         readVerificationMessage(type, reader) ??
+        readIndexMessage(type, reader) ??
         readStorageMessage(type, reader)
       )
   }

@@ -85,6 +85,11 @@ export class InboundStream {
     return this.#acks.frameNo
   }
 
+  /** False once the core has stopped acknowledgements, and between links. */
+  get isAcknowledging(): boolean {
+    return this.#acks.isOpen
+  }
+
   get backlog(): Pick<FrameLog, 'length' | 'spanMs'> & Iterable<LoggedFrame> {
     return this.#backlog
   }
@@ -275,6 +280,10 @@ class AckState {
     return this.#frameNo
   }
 
+  get isOpen(): boolean {
+    return this.#isEnabled && !this.#isPaused
+  }
+
   /** Enables acknowledgements for the frames after `frameNo`. */
   start(frameNo: number, isForced: boolean): void {
     this.#frameNo = frameNo
@@ -301,7 +310,7 @@ class AckState {
 
   /** Returns whether to send this acknowledgement, and if so records it as sent. */
   advance(frameNo: number, progressNo: number): boolean {
-    if (!this.#isEnabled || this.#isPaused) return false
+    if (!this.isOpen) return false
     const isUnchanged = frameNo === this.#frameNo && progressNo === this.#progressNo
     if (isUnchanged && !this.#isForced) return false
     this.#frameNo = frameNo
