@@ -55,6 +55,11 @@ export async function attempt<Value>(
   }
 }
 
+export async function readResult(response: Response): Promise<{ value: unknown } | undefined> {
+  const body = hasType(response, 'application/json') ? Object(await response.json()) : {}
+  return 'result' in body ? { value: fromTagged(body.result) } : undefined
+}
+
 export function hasType({ headers }: Response, type: string): boolean {
   return headers.get('content-type')?.startsWith(type) ?? false
 }

@@ -14,11 +14,12 @@ import {
   watchKeys,
 } from '../client/options.js'
 import { checkString, invalidValue } from '../config/check.js'
-import { hasType } from './attempt.js'
+import { readResult } from './attempt.js'
 import { randomKey } from './clock.js'
-import { EventStream } from './event-stream.js'
 import { ask, type Members, type Question } from './exchange.js'
-import { fromTagged, toTaggedBody } from './values.js'
+import { Streams } from './streams.js'
+import { toTaggedBody } from './values.js'
+import { Watch } from './watch.js'
 
 const maxNameLength = 256
 const json = { 'content-type': 'application/json' }
@@ -34,8 +35,9 @@ export class WebClient {
   readonly #members: Members
   readonly #settings: WebSettings
   readonly #calls = new Set<Promise<unknown>>()
-  readonly #streams = new Set<EventStream<unknown>>()
-  readonly #stale = new Set<EventStream<unknown>>()
+  readonly #streams: Streams
+  readonly #watches = new Set<Watch>()
+  readonly #stale = new Set<Watch>()
   /**
    * Commands wait for it, so that an earlier subscription includes their events. They need not wait
    * for a watch, whose state includes them.
@@ -46,6 +48,7 @@ export class WebClient {
   constructor(members: Members, settings: WebSettings) {
     this.#members = members
     this.#settings = settings
+    this.#streams = new Streams(members)
   }
 
   call(name: string, args?: unknown, options: CallOptions = {}): Promise<unknown> {
@@ -73,20 +76,20 @@ export class WebClient {
 
   subscribe(topic: string, options: QueryOptions = {}): AsyncIterableIterator<unknown> {
     const { signal } = checkOptions(options, subscribeKeys)
-    const stream = this.#stream(topic, { search: '', signal }, ({ event }) => event)
-    this.#opened = this.#opened.then(() => stream.opened)
-    return stream
+    const watch = this.#watch(topic, { search: '', signal }, ({ event }) => event)
+    this.#opened = this.#opened.then(() => watch.opened)
+    return watch.items
   }
 
   watch(topic: string, options: WatchOptions): AsyncIterableIterator<unknown> {
     const { query, args, signal } = checkOptions(options, watchKeys)
     const search = `?query=${encodeName('query', query)}&args=${encodeURIComponent(encodeArgs(args))}`
-    return this.#stream(topic, { search, signal }, (item) => item)
+    return this.#watch(topic, { search, signal }, (item) => item).items
   }
 
   async close(): Promise<void> {
     this.#isClosed = true
-    for (const stream of this.#streams) stream.end()
+    for (const watch of this.#watches) watch.end()
     await Promise.allSettled(this.#calls)
   }
 
@@ -127,42 +130,38 @@ export class WebClient {
     }
   }
 
-  #setStale(stream: EventStream<unknown>, isStale: boolean): void {
+  #setStale(watch: Watch, isStale: boolean): void {
     const wasStale = this.#stale.size > 0
-    if (isStale) this.#stale.add(stream)
-    else this.#stale.delete(stream)
-    // An error in the callback must not end the stream.
+    if (isStale) this.#stale.add(watch)
+    else this.#stale.delete(watch)
+    // An error in the callback must not end the watch.
     if (wasStale !== this.#stale.size > 0) queueMicrotask(() => this.#settings.onStale?.(!wasStale))
   }
 
-  #stream(
+  #watch(
     topic: string,
     { search, signal }: { readonly search: string; readonly signal: AbortSignal | undefined },
     select: (item: Watched) => unknown,
-  ): EventStream<unknown> {
+  ): Watch {
     if (this.#isClosed) throw new ClosedError('the client is closed')
-    const stream: EventStream<unknown> = new EventStream(this.#members, {
+    const watch: Watch = new Watch({
       path: `/watch/${encodeName('topic', topic)}${search}`,
       subject: `the subscription to ${JSON.stringify(topic)}`,
       timeoutMs: this.#settings.timeoutMs,
       select,
-      onStale: (isStale) => this.#setStale(stream, isStale),
+      attach: this.#streams.attach,
+      onStale: (isStale) => this.#setStale(watch, isStale),
       onEnd: () => {
-        this.#setStale(stream, false)
-        this.#streams.delete(stream)
-        signal?.removeEventListener('abort', stream.end)
+        this.#setStale(watch, false)
+        this.#watches.delete(watch)
+        signal?.removeEventListener('abort', watch.end)
       },
     })
-    this.#streams.add(stream)
-    signal?.addEventListener('abort', stream.end)
-    if (signal?.aborted) stream.end()
-    return stream
+    this.#watches.add(watch)
+    signal?.addEventListener('abort', watch.end)
+    if (signal?.aborted) watch.end()
+    return watch
   }
-}
-
-export async function readResult(response: Response): Promise<{ value: unknown } | undefined> {
-  const body = hasType(response, 'application/json') ? Object(await response.json()) : {}
-  return 'result' in body ? { value: fromTagged(body.result) } : undefined
 }
 
 /** Throws ConfigError. */

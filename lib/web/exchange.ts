@@ -43,6 +43,8 @@ export interface Question<Value> {
   readonly after?: Promise<unknown>
   /** For a command: how long the pair certainly remembers its key. */
   readonly repeatableMs?: number
+  /** Gets the condition of each endpoint after a failure that is not final. */
+  onFailure?(text: string): void
   read(response: Response): Promise<{ readonly value: Value } | undefined>
 }
 
@@ -180,6 +182,7 @@ class Exchange<Value> {
     if (failure.error.outcome === 'not-executed') this.#uncertainCount -= 1
     if (failure.kind === 'final') return this.#fail(failure.error)
     this.#failures.set(index, failure)
+    this.#question.onFailure?.(this.#describe())
     if (endpoints.every((_, at) => this.#failures.get(at)?.kind === 'unusable')) {
       return this.#giveUp(failure.error.code, `failed (${this.#describe()})`)
     }

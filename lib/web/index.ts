@@ -13,7 +13,8 @@ import {
   checkTokenCharacters,
   invalidValue,
 } from '../config/check.js'
-import { readResult, WebClient } from './client.js'
+import { readResult } from './attempt.js'
+import { WebClient } from './client.js'
 import { ask, type Members } from './exchange.js'
 import { type Greeting, greetingPath, pairHeader, valuesHeader } from './protocol.js'
 

@@ -149,6 +149,7 @@ const table: Readonly<Record<string, Allowed>> = {
   service: {
     values: [
       'web/protocol',
+      'web/stream-protocol',
       'web/values',
       'peer/certificate-watcher',
       'calls',

@@ -43,13 +43,14 @@ export async function openWeb(
   t: Test,
   endpoints: string[],
   faults: Fetch[] = [],
-  { otherwise = fetch, ...options } = {},
+  { otherwise = fetch, isShared = true, ...options } = {},
 ) {
   const requests = []
   const send: Fetch = (url, init) => {
     const at = endpoints.findIndex((endpoint) => url.startsWith(`${endpoint}/`))
     // The client starts at the first endpoint, however slow the machine is.
     if (url.endsWith('/_hotpair')) return (at === 0 ? fetch : hold)(url, init)
+    if (!isShared && url.endsWith('/_stream')) return problem(405, 'HTTP_REQUEST')(url, init)
     requests.push({ at, ...init })
     return (faults.shift() ?? otherwise)(url, init)
   }

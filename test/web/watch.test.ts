@@ -13,6 +13,10 @@ const { endpoints, primary, standby } = await openPair(t, { canWatch: () => isAl
 const { advance, timers } = useVirtualTime(t)
 const query = 'count'
 
+/** Each watch has a stream of its own, as with members of release 0.3.0. */
+const openUnshared = (t, faults, options = {}) =>
+  openWeb(t, endpoints, faults, { ...options, isShared: false })
+
 const stream = (body: unknown) => answer(200, 'text/event-stream', body)
 
 /** Gives `bytes` one at a time, and then calls `end`. */
@@ -57,7 +61,7 @@ t.test('a stream that is cut at any byte resumes exactly', async (t) => {
   rests.set(undefined, Buffer.concat([start, [...rests.values()][0]]))
   const otherwise = (_url, { headers }) => stream(rests.get(headers['last-event-id']))()
   const faults = []
-  const { client } = await openWeb(t, endpoints, faults, { otherwise })
+  const { client } = await openUnshared(t, faults, { otherwise })
   const results = new Set()
   for (let length = 0; length <= bytes.length; length += 1) {
     const part = bytes.subarray(0, length)
@@ -75,7 +79,7 @@ t.test('a silent stream resumes at the other member, unless it has heartbeats', 
   const silent = trickle(await record('added'), (controller) => {
     body = controller
   })
-  const { client, tried } = await openWeb(t, endpoints, [silent])
+  const { client, tried } = await openUnshared(t, [silent])
   const reading = take(client.subscribe('added'), 1)
   const count = await primary.call('add')
   for (let beat = 0; beat < 5; beat += 1) {
@@ -93,7 +97,7 @@ t.test('after a lost position, watch yields a fresh state and subscribe throws',
   await Promise.all(Array.from({ length: 200 }, () => primary.call('add')))
   const ofOtherHistory = String(await record('added')).replace(/\w{32}/, 'f'.repeat(32))
   for (const first of [start, ofOtherHistory].map(stream)) {
-    const { client } = await openWeb(t, endpoints, [first, fetch, first])
+    const { client } = await openUnshared(t, [first, fetch, first])
     const state = await primary.query(query)
     const items = client.watch('added', { query })
     t.same((await reconnected(items.next())).value, { state })
@@ -120,14 +124,14 @@ t.test('a watch that cannot start holds up no command', async (t) => {
   await advance(0)
   const adding = client.call('add')
   await advance(0)
-  t.equal(requests.at(-1).method, 'POST')
+  t.ok(requests.at(-1).headers['idempotency-key'])
   await Promise.all([adding, client.close()])
 })
 
 t.test('only the first connection times out, and later ones back off', async (t) => {
   const start = stream(await record('added'))
   for (const otherwise of [down, hold, start]) {
-    const { client, requests } = await openWeb(t, endpoints, [start], { otherwise })
+    const { client, requests } = await openUnshared(t, [start], { otherwise })
     const reading = take(client.subscribe('added'), 1)
     await advance(40_000)
     t.ok(requests.length > 4 && requests.length < 100, `${requests.length} requests`)
@@ -143,7 +147,7 @@ t.test('only the first connection times out, and later ones back off', async (t)
 
 t.test('a refusal or a malformed message ends a watch', async (t) => {
   const faults = [fetch, stream('data: {\n\n'), stream(await record('added'))]
-  const { client } = await openWeb(t, endpoints, faults)
+  const { client } = await openUnshared(t, faults)
   await t.rejects(client.watch('added', { query: 'none' }).next(), {
     code: 'ERR_HOTPAIR_UNKNOWN_COMMAND',
   })

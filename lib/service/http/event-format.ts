@@ -60,17 +60,34 @@ function idLine({ history, from }: Cursor, count = 0): string {
   return `id: ${history}.${from}${count === 0 ? '' : `.${count}`}\n`
 }
 
+/**
+ * What follows the ID in a message without a state or event. Firefox resumes only from an ID that came
+ * with data. Other readers get none, because they may take all data for JSON.
+ */
+export function positionFields(request: IncomingMessage): string {
+  const { accept, 'user-agent': agent = '' } = request.headers
+  const isFirefox = accept === 'text/event-stream' && agent.includes('Gecko/')
+  return isFirefox && !isTagged(request) ? 'event: position\ndata\n' : ''
+}
+
 /** The first message, and the one after a lost position. `state` is JSON. */
-export function formatStart(id: EventId, state?: string): Buffer {
+export function formatStart(
+  id: EventId,
+  { state, position }: { readonly state?: string | undefined; readonly position: string },
+): Buffer {
   return Buffer.from(
-    `${retry}${idLine(id, id.count)}${state === undefined ? '' : `data: {"state":${state}}\n`}\n`,
+    `${retry}${idLine(id, id.count)}${state === undefined ? position : `data: {"state":${state}}\n`}\n`,
   )
 }
 
 /** The JSON `events` from `start` to the position `next`, without the first `start.count`. */
 export function formatEvents(
   events: readonly string[],
-  { start, next }: { readonly start: EventId; readonly next: number },
+  {
+    start,
+    next,
+    position,
+  }: { readonly start: EventId; readonly next: number; readonly position: string },
 ): Buffer {
   const end = idLine(
     { history: start.history, from: next },
@@ -80,7 +97,7 @@ export function formatEvents(
   for (let at = start.count; at < events.length; at += 1) {
     text += `${at + 1 === events.length ? end : idLine(start, at + 1)}data: {"event":${events[at]}}\n\n`
   }
-  return Buffer.from(text || `${end}\n`)
+  return Buffer.from(text || `${end}${position}\n`)
 }
 
 export function formatFailure({

@@ -8,6 +8,7 @@ import type { ServiceClient } from '../../client/client.js'
 import { asUnknown, defaultTimeoutMs } from '../../client/options.js'
 import { describeValue } from '../../config/check.js'
 import { type Greeting, greetingPath, pairHeader } from '../../web/protocol.js'
+import { streamPath } from '../../web/stream-protocol.js'
 import { type Exposable, parseExpose, scopedKey } from '../gateway/callers.js'
 import type { Backlog } from '../gateway/events/backlog.js'
 import type { TopicRules } from '../gateway/events/topic-access.js'
@@ -17,12 +18,14 @@ import { requestCost, smallBytes, type TurnBudget } from '../gateway/turn-budget
 import { type AccessRules, admitOrigin, admitTopic, authenticate } from './access.js'
 import { decodePercent, keyOf, Parameters, readArgs } from './arguments.js'
 import { type Bodies, Body, parseCost } from './bodies.js'
-import { parseEventId } from './event-format.js'
+import { failStream, type Viewer } from './event-connection.js'
+import { formatFailure, parseEventId } from './event-format.js'
 import { visibleProperties } from './handler-source.js'
 import type { Checked } from './json.js'
 import { checkHttpOptions, checkOrigins, type HttpOptions } from './options.js'
 import { isTagged, problemOf, Refusal, readerOf, respond, stringify } from './responses.js'
-import { failStream, type Viewers } from './viewers.js'
+import { parseStreamRequest, requestOfWatch, type ServeWatch } from './shared-streams.js'
+import type { Viewers, WatchRequest } from './viewers.js'
 
 /** With `next`, as in Express, it passes on the paths that are not its own. */
 export type HttpHandler = (
@@ -63,6 +66,7 @@ const methods: Readonly<Record<string, readonly string[]>> = {
   commands: ['POST'],
   queries: ['GET', 'POST'],
   watch: ['GET'],
+  stream: ['POST'],
   greeting: ['GET'],
 }
 
@@ -105,7 +109,8 @@ export function createHttpHandler(target: HttpTarget, options: HttpOptions = {})
   const ownsWatch = settings.canWatch || settings.origins || target.service.events.size > 0
   return (request, response, next) => {
     const route = routeOf(request, prefix)
-    if (next && (route.kind === '' || (route.kind === 'watch' && !ownsWatch))) return next()
+    const isWatch = route.kind === 'watch' || route.kind === 'stream'
+    if (next && (route.kind === '' || (isWatch && !ownsWatch))) return next()
     void new Exchange({ request, response }, route, settings).run()
   }
 }
@@ -119,14 +124,15 @@ function visibleByRoute(service: Exposable): Settings['visible'] {
   return routes
 }
 
-function routeOf({ url = '' }: IncomingMessage, prefix: string): Route {
+function routeOf({ url = '', method }: IncomingMessage, prefix: string): Route {
   const own = url.startsWith(prefix) ? url.slice(prefix.length) : ''
   const [path = ''] = own.split('?', 1)
   // Topics often have slashes.
   const [, kind = '', name = ''] =
     /^\/(commands|queries)\/([^/]+)$/.exec(path) ?? /^\/(watch)\/(.+)$/.exec(path) ?? []
+  const isStream = path === streamPath && method === 'POST'
   return {
-    kind: path === greetingPath ? 'greeting' : kind,
+    kind: path === greetingPath ? 'greeting' : isStream ? 'stream' : kind,
     name,
     search: own.slice(path.length + 1),
   }
@@ -167,11 +173,11 @@ class Exchange {
       this.#caller = await authenticate(this.#request, this.#settings)
       this.#checkRoute()
       viewers.checkOpen()
-      const name = decodePercent(this.#route.name, { of: 'the name in the path' })
-      if (kind === 'watch') return await this.#watch(name)
+      if (kind === 'watch') return await this.#watch()
+      if (kind === 'stream') return await this.#stream()
       const result = await (kind === 'greeting'
         ? viewers.confirm().then(() => greeting)
-        : this.#call(name))
+        : this.#call(this.#name))
       this.#succeed(result)
     } catch (error) {
       // Anything else comes from the option `caller`, whose errors are not for clients to read.
@@ -179,6 +185,10 @@ class Exchange {
     } finally {
       this.#body.release()
     }
+  }
+
+  get #name(): string {
+    return decodePercent(this.#route.name, { of: 'the name in the path' })
   }
 
   /** Comes before authentication, because another pair would also refuse the token. */
@@ -290,8 +300,46 @@ class Exchange {
     return controller.signal
   }
 
-  async #watch(topic: string): Promise<void> {
-    const { viewers, timeoutMs } = this.#settings
+  async #stream(): Promise<void> {
+    const { viewers, prefix } = this.#settings
+    const parameters = new Parameters('', undefined)
+    const parse = await readArgs(this.#request, { parameters, body: this.#body })
+    const wanted = parseStreamRequest(parse?.())
+    const serve: ServeWatch = (watch, viewer) => {
+      const request = requestOfWatch(this.#request, watch, { prefix, search: this.#route.search })
+      const { response } = viewer.connection
+      const exchange = new Exchange({ request, response }, routeOf(request, prefix), this.#settings)
+      exchange.#caller = this.#caller
+      return exchange.#watchInStream(viewer)
+    }
+    if (wanted.stream !== undefined) return this.#succeed(viewers.shared.change(wanted, serve))
+    await viewers.confirm()
+    // Other middleware, such as a timeout, may have answered.
+    if (!this.#response.headersSent)
+      viewers.shared.open(viewers.connect(this.#response), wanted, serve)
+  }
+
+  async #watchInStream(viewer: Viewer): ReturnType<ServeWatch> {
+    const { viewers, budget } = this.#settings
+    try {
+      await budget.take(requestCost)
+      if (!viewer.signal.aborted) await viewers.serve(viewer, await this.#admitWatch())
+      return undefined
+    } catch (error) {
+      const known = error instanceof CallError ? error : new Refusal(500, 'the watch failed')
+      return formatFailure(this.#countedProblem(known))
+    }
+  }
+
+  async #watch(): Promise<void> {
+    const { viewers } = this.#settings
+    const watch = await this.#admitWatch()
+    await viewers.serve(viewers.connect(this.#response).addViewer(), watch)
+  }
+
+  async #admitWatch(): Promise<WatchRequest> {
+    const { timeoutMs } = this.#settings
+    const topic = this.#name
     const parameters = this.#parametersFor(topic)
     const [name, inUrl] = [parameters.take('query'), parameters.take('lastEventId')]
     // An `EventSource` keeps its first URL, and sends later IDs in the header.
@@ -305,7 +353,7 @@ class Exchange {
     else if (args) throw new Refusal(400, 'the arguments need a query: ?query=NAME')
     await admitTopic(this.#request, { topic, caller: this.#caller }, this.#settings)
     const query = name === undefined ? undefined : { name, args: () => args?.() }
-    await viewers.serve(this.#response, { topic, query, lastId, caller: this.#caller, timeoutMs })
+    return { topic, query, lastId, caller: this.#caller, timeoutMs }
   }
 
   #stringify(result: unknown): string {
@@ -332,11 +380,15 @@ class Exchange {
     if (isLarge) backlog.add(readerOf(this.#response), text.length)
   }
 
-  #fail(error: CallError): void {
+  #countedProblem(error: CallError): ReturnType<typeof problemOf> {
     if (error instanceof Refusal && error.code !== 'ERR_HOTPAIR_CLOSED') {
       this.#settings.statistics.refused[reasons[error.status] ?? 'invalid'] += 1
     }
-    const problem = problemOf(this.#isInconclusive(error) ? asUnknown(error) : error, this.#request)
+    return problemOf(this.#isInconclusive(error) ? asUnknown(error) : error, this.#request)
+  }
+
+  #fail(error: CallError): void {
+    const problem = this.#countedProblem(error)
     if (this.#route.kind !== 'watch' || !failStream(this.#response, problem))
       respond(this.#response, problem)
   }

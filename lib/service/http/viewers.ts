@@ -1,5 +1,5 @@
 /**
- * The event streams of one member. Each is a subscription of the member's own client, which asks for
+ * The watches over HTTP of one member. Each is a subscription of the member's own client, which asks for
  * more only when the connection has taken what it has.
  *
  * A viewer talks to one member, and cannot see that it is cut off from the pair. So a heartbeat is
@@ -16,30 +16,24 @@ import type { Timer } from '../../ports/clock.js'
 import { systemClock } from '../../runtime/clock.js'
 import { millis } from '../../util/branded.js'
 import { heartbeatMs } from '../../web/protocol.js'
-import type { Backlog, Reader } from '../gateway/events/backlog.js'
+import type { Backlog } from '../gateway/events/backlog.js'
+import { Slots } from '../gateway/slots.js'
 import { broadcast, requestCost, type TurnBudget } from '../gateway/turn-budget.js'
+import { EventConnection, type Viewer } from './event-connection.js'
 import {
   EventConverter,
   type EventId,
   formatEvents,
-  formatFailure,
   formatStart,
-  heartbeat,
+  positionFields,
 } from './event-format.js'
-import { isTagged, Refusal, readerOf, stringify } from './responses.js'
+import { Refusal, stringify } from './responses.js'
 import { Semaphore } from './semaphore.js'
+import { SharedStreams } from './shared-streams.js'
 
 const confirmMs = 5_000
 /** The own client's calls run in order, so more queries at once would hold up its commands. */
 const maxJoining = 16
-
-const streamHeaders = {
-  'content-type': 'text/event-stream',
-  // These keep compression middleware and nginx from buffering.
-  'cache-control': 'no-store, no-transform',
-  'x-accel-buffering': 'no',
-  'x-content-type-options': 'nosniff',
-}
 
 export interface WatchRequest {
   readonly topic: string
@@ -57,8 +51,10 @@ interface ViewersOptions {
 }
 
 export class Viewers {
+  readonly shared: SharedStreams = new SharedStreams()
+  readonly #connections = new Set<EventConnection>()
   readonly #options: ViewersOptions
-  readonly #viewers = new Set<Viewer>()
+  readonly #viewers: Slots<Viewer>
   readonly #joining = new Semaphore(maxJoining)
   readonly #converter = new EventConverter()
   #confirming: Promise<unknown> | undefined
@@ -67,6 +63,7 @@ export class Viewers {
 
   constructor(options: ViewersOptions) {
     this.#options = options
+    this.#viewers = new Slots(options.maxViewers, (viewer) => viewer.stop(this.#tooMany()))
   }
 
   get usage(): Usage {
@@ -98,23 +95,29 @@ export class Viewers {
     return this.#confirming
   }
 
-  /** Streams until the viewer leaves. Any other end rejects with CallError, and leaves `response` open. */
-  async serve(response: ServerResponse, watch: WatchRequest): Promise<void> {
-    const { client, backlog, budget, maxViewers } = this.#options
+  /** Gives `response` heartbeats from its first message until it closes. Throws a Refusal. */
+  connect(response: ServerResponse): EventConnection {
+    const { backlog, budget } = this.#options
     this.checkOpen()
-    if (response.destroyed) return
-    if (this.#viewers.size >= maxViewers) {
-      throw new Refusal(
-        503,
-        `this member has ${maxViewers} viewers (maxViewers)`,
-        'ERR_HOTPAIR_TOO_MANY_CLIENTS',
-      )
+    const connection = new EventConnection(response, backlog)
+    const leave = () => {
+      this.#connections.delete(connection)
+      connection.stop()
     }
-    const viewer = new Viewer(response, backlog)
-    this.#viewers.add(viewer)
+    this.#connections.add(connection)
+    if (response.destroyed) leave()
     // All viewers leave at once when a proxy restarts.
-    response.on('close', () => void budget.take(requestCost).then(() => viewer.stop()))
+    else response.on('close', () => void budget.take(requestCost).then(leave))
     this.#timer ??= systemClock.setTimer(millis(heartbeatMs), this.#beat)
+    return connection
+  }
+
+  /** Streams until the viewer leaves. Any other end rejects with CallError, and leaves the response open. */
+  async serve(viewer: Viewer, watch: WatchRequest): Promise<void> {
+    const { client } = this.#options
+    const { response } = viewer.connection
+    if (viewer.signal.aborted) return
+    if (!this.#viewers.take(viewer, watch.caller)) throw this.#tooMany()
     try {
       const chunks = client.follow(this.#feedOf(watch, response), viewer.signal)
       // A `for await` would keep the last chunk, which may be a large state, while the topic is quiet.
@@ -127,7 +130,8 @@ export class Viewers {
       this.#viewers.delete(viewer)
       viewer.stop()
     }
-    if (response.destroyed) return
+    if (viewer.signal.reason) throw viewer.signal.reason
+    if (response.destroyed || !viewer.connection.isStopped) return
     this.checkOpen()
     throw new CallError(
       'ERR_HOTPAIR_UNREACHABLE',
@@ -140,24 +144,35 @@ export class Viewers {
   close(): void {
     this.#isClosed = true
     this.#timer?.clear()
-    broadcast(systemClock, this.#viewers, (viewer) => viewer.stop())
+    broadcast(systemClock, this.#connections, (connection) => connection.stop())
+  }
+
+  #tooMany(): Refusal {
+    const text = `this member has ${this.#options.maxViewers} viewers (maxViewers)`
+    return new Refusal(503, text, 'ERR_HOTPAIR_TOO_MANY_CLIENTS')
   }
 
   #feedOf(watch: WatchRequest, { req: request }: ServerResponse): Feed<Buffer> {
     const { topic, query, lastId } = watch
+    const position = positionFields(request)
     let count = lastId?.count ?? 0
     const join: Feed<Buffer>['start'] = async (signal) => {
       const { cursor, state } = await this.#locate(watch, signal)
       count = 0
       return {
         cursor,
-        values: [formatStart({ ...cursor, count }, query && stringify(state, request))],
+        values: [
+          formatStart(
+            { ...cursor, count },
+            { position, state: query && stringify(state, request) },
+          ),
+        ],
       }
     }
     const resume = async (cursor: EventId) => {
       await this.confirm()
       await this.#options.budget.take(requestCost)
-      return { cursor, values: [formatStart(cursor)] }
+      return { cursor, values: [formatStart(cursor, { position })] }
     }
     return {
       topic,
@@ -170,7 +185,7 @@ export class Viewers {
         return [
           formatEvents(
             events.map((event) => this.#converter.toJson(event, request)),
-            { start, next },
+            { start, next, position },
           ),
         ]
       },
@@ -198,8 +213,8 @@ export class Viewers {
   readonly #beat = (): void => {
     this.#converter.clear()
     const finish = (isLive: boolean) => {
-      broadcast(systemClock, this.#viewers, (viewer) => viewer.onInterval(isLive))
-      const goesOn = this.#viewers.size > 0 && !this.#isClosed
+      broadcast(systemClock, this.#connections, (connection) => connection.onInterval(isLive))
+      const goesOn = this.#connections.size > 0 && !this.#isClosed
       this.#timer = goesOn ? systemClock.setTimer(millis(heartbeatMs), this.#beat) : undefined
     }
     this.confirm().then(
@@ -207,70 +222,4 @@ export class Viewers {
       () => finish(false),
     )
   }
-}
-
-class Viewer {
-  readonly #response: ServerResponse
-  readonly #backlog: Backlog
-  readonly #reader: Reader
-  readonly #stopping = new AbortController()
-  #writtenAt = systemClock.now()
-  #onDrain: ((goesOn: boolean) => void) | undefined
-
-  constructor(response: ServerResponse, backlog: Backlog) {
-    this.#response = response
-    this.#backlog = backlog
-    this.#reader = readerOf(response)
-    response.on('drain', () => this.#onDrain?.(true))
-  }
-
-  get signal(): AbortSignal {
-    return this.#stopping.signal
-  }
-
-  /** Gives true once the connection takes more, or false if the stream is over. */
-  write(chunk: Buffer): boolean | Promise<boolean> {
-    const response = this.#response
-    if (this.signal.aborted || response.writableEnded) return false
-    if (!response.headersSent) response.writeHead(200, streamHeaders)
-    this.#writtenAt = systemClock.now()
-    const takesMore = response.write(chunk)
-    this.#backlog.add(this.#reader, chunk.length)
-    if (takesMore) return true
-    return new Promise((resolve) => {
-      this.#onDrain = resolve
-    })
-  }
-
-  onInterval(isLive: boolean): void {
-    const { headersSent, writableEnded, writableLength } = this.#response
-    if (writableEnded || systemClock.now() - this.#writtenAt < heartbeatMs / 2) return
-    if (!isLive) this.stop()
-    else if (headersSent && writableLength === 0) this.#response.write(heartbeat)
-  }
-
-  stop(): void {
-    this.#stopping.abort(null)
-    this.#onDrain?.(false)
-  }
-}
-
-/**
- * Ends a stream with a `failure` event. Returns false if the problem should be an ordinary response.
- * An `EventSource` gives up for good at any status but 200, so it gets a passing problem as a stream.
- */
-export function failStream(
-  response: ServerResponse,
-  problem: { readonly status: number; readonly text: string },
-): boolean {
-  if (!response.headersSent) {
-    const isEventSource =
-      response.req.headers.accept === 'text/event-stream' && !isTagged(response.req)
-    if (!isEventSource || ![429, 503, 504].includes(problem.status)) return false
-    response.writeHead(200, streamHeaders)
-  }
-  // A viewer that does not read would keep its connection, and so the application's server, open.
-  if (response.writableNeedDrain) response.destroy()
-  else if (!response.writableEnded) response.end(formatFailure(problem))
-  return true
 }
