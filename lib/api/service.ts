@@ -61,6 +61,8 @@ export interface QueryContext<Of extends AnyDeclarations = Declarations>
     name: Name,
     ...rest: ErrorParameters<DeclaredType<Of['errors'][Name]>>
   ): Error
+  /** A deep copy, which the query may change. Always present; only a unit test may leave it out. */
+  clone?<Value>(value: Value): Value
 }
 
 /** The third argument of a command. Valid during the call; its functions may be destructured. */
@@ -217,13 +219,22 @@ export interface Service<
    */
   readonly version?: string
   /**
-   * Turns on the safe defaults (docs/SERVICES.md#strict-mode): `atomic` unless there is a `snapshot`,
-   * `replicateGlobals`, `trap: 'report'`, and `ERR_HOTPAIR_STATE` for an atomic handler that stores
-   * what cannot be transferred. An explicit option overrides it. Default `false`.
+   * Turns on the safe defaults (docs/SERVICES.md#strict-mode): `atomic` and read-only queries unless
+   * there is a `snapshot`, `replicateGlobals`, `trap: 'report'`, and `ERR_HOTPAIR_STATE` for an atomic
+   * handler that stores what cannot be transferred. An explicit option overrides it. Default `false`.
    */
   readonly strict?: boolean
   /** Undoes what a handler has changed if it fails. Not with `snapshot`. Default: see `strict`. */
   readonly atomic?: boolean
+  /**
+   * How queries run (docs/SERVICES.md#queries). Default `'read-only'` with `strict` and without
+   * `snapshot`, and otherwise `'logged'`.
+   *
+   * - `'read-only'`: on one member and outside the log. Changing the state fails with `ERR_HOTPAIR_STATE`.
+   * - `'unchecked'`: the same without the check and its proxies. A change makes the members diverge.
+   * - `'logged'`: like a command, on both members and in every replay.
+   */
+  readonly queryMode?: 'read-only' | 'unchecked' | 'logged'
   readonly commands: Commands
   /** What `ctx.start` can start: each an `Effect`, or the result of `effect()`. */
   readonly effects?: Of['effects']

@@ -97,6 +97,7 @@ const definitionKeys: ReadonlySet<string> = new Set([
   'queries',
   'strict',
   'atomic',
+  'queryMode',
   'effects',
   'errors',
   'events',

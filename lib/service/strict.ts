@@ -2,7 +2,9 @@
 
 import { ConfigError } from '../api/errors.js'
 import type { Service } from '../api/service.js'
-import { checkBoolean } from '../config/check.js'
+import { checkBoolean, invalidValue } from '../config/check.js'
+
+const queryModes = ['read-only', 'unchecked', 'logged'] as const
 
 export interface Safeguards {
   readonly isStrict: boolean
@@ -11,6 +13,7 @@ export interface Safeguards {
   readonly checksStoredValues: boolean
   /** A callback that uses the state or `ctx` after its handler does not end the process. */
   readonly toleratesLateUse: boolean
+  readonly queryMode: (typeof queryModes)[number]
   readonly replicatesGlobals: boolean
   /** The default of the member's option `trap`. */
   readonly trap: 'off' | 'report'
@@ -18,11 +21,12 @@ export interface Safeguards {
 
 type Given = Pick<
   Service<unknown, unknown, unknown>,
-  'strict' | 'atomic' | 'replicateGlobals' | 'snapshot'
+  'strict' | 'atomic' | 'replicateGlobals' | 'snapshot' | 'queryMode'
 >
 
 /** Throws ConfigError. */
-export function parseSafeguards({ strict, atomic, replicateGlobals, snapshot }: Given): Safeguards {
+export function parseSafeguards(given: Given): Safeguards {
+  const { strict, atomic, replicateGlobals, snapshot } = given
   const isStrict = checkBoolean('strict', strict ?? false)
   const isPlain = snapshot === undefined
   const isAtomic = checkBoolean('atomic', atomic ?? (isStrict && isPlain))
@@ -37,7 +41,20 @@ export function parseSafeguards({ strict, atomic, replicateGlobals, snapshot }: 
     isAtomic,
     checksStoredValues: isStrict && isAtomic,
     toleratesLateUse: isStrict,
+    queryMode: parseQueryMode(given),
     replicatesGlobals: checkBoolean('replicateGlobals', replicateGlobals ?? isStrict),
     trap: isStrict ? 'report' : 'off',
   }
+}
+
+function parseQueryMode({ queryMode, strict, snapshot }: Given): Safeguards['queryMode'] {
+  if (queryMode === undefined) return strict && snapshot === undefined ? 'read-only' : 'logged'
+  if (!queryModes.includes(queryMode)) {
+    throw invalidValue('queryMode', "must be 'read-only', 'unchecked' or 'logged'", queryMode)
+  }
+  if (queryMode !== 'read-only' || snapshot === undefined) return queryMode
+  const text =
+    "queryMode 'read-only' cannot be combined with snapshot and restore, because it cannot guard " +
+    "class instances; use 'unchecked' if no query changes the state"
+  throw new ConfigError('queryMode', text)
 }

@@ -19,7 +19,7 @@ import {
 } from '../../calls/messages.js'
 import { otherNamesOf } from '../declarations.js'
 import type { ParsedService } from '../definition.js'
-import { unknownReply } from '../replicated/handlers.js'
+import { unknownReply } from '../replicated/replies.js'
 import type { Exposed } from './callers.js'
 import type { ServiceMember } from './submissions.js'
 

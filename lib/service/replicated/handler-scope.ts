@@ -5,20 +5,21 @@
 
 import { PairError, reasonOf } from '../../api/errors.js'
 import type { Frame } from '../../api/options.js'
-import type { CommandContext, QueryContext, StartedEffect } from '../../api/service.js'
+import type { CommandContext, StartedEffect } from '../../api/service.js'
 import type { Codec } from '../../calls/codec.js'
 import { maxNameLength } from '../../calls/messages.js'
 import { tolerate } from '../../runtime/late-errors.js'
 import type { FrameContext } from '../../server/replica/application.js'
 import type { ParsedService } from '../definition.js'
 import { cloneValue } from './atomic/clone.js'
-import { rawOf } from './atomic/draft.js'
+import { type AccessMonitor, rawOf } from './atomic/draft.js'
 import { Transaction } from './atomic/transaction.js'
 import { Causes, type Origin } from './effects/causes.js'
 import { EffectStarts, parseStartOptions } from './effects/starts.js'
+import { checkSize, declaredError, type ReplyScope } from './replies.js'
 import { keyTableAt } from './rules.js'
 import { addEvent, type Tables } from './tables.js'
-import { DeclaredError, StartError } from './thrown.js'
+import { StartError } from './thrown.js'
 
 interface ScopeParts<State> {
   readonly service: ParsedService<State>
@@ -26,16 +27,17 @@ interface ScopeParts<State> {
   readonly root: { readonly state: State; readonly tables: Tables }
   readonly input: Frame
   readonly frame: FrameContext
+  readonly monitor: AccessMonitor | undefined
 }
 
 const noKeys: readonly string[] = []
 
-export class HandlerScope<State> {
+export class HandlerScope<State> implements ReplyScope {
   readonly #parts: ScopeParts<State>
   readonly #causes: Causes | undefined
   #context: CommandContext | undefined
   #starts: EffectStarts | undefined
-  /** Undefined while no handler runs, or only a query. */
+  /** Undefined while no handler runs. */
   #origin: Origin | undefined
   #transaction: Transaction | undefined
   #events: (readonly [topic: string, value: string])[] | undefined
@@ -74,11 +76,10 @@ export class HandlerScope<State> {
     this.#hasSucceeded = false
     if (!service.isAtomic) return root.state
     frame.beginAtomic()
-    this.#transaction = new Transaction(service)
+    this.#transaction = new Transaction(service, this.#parts.monitor)
     return this.#transaction.read(root.state)
   }
 
-  /** If this throws, the handler has failed. */
   succeed(): void {
     this.#transaction?.commit()
     this.#hasSucceeded = true
@@ -105,20 +106,12 @@ export class HandlerScope<State> {
     this.#events = undefined
   }
 
-  /** If `result` is an effect that the handler has started, the ticket of its answer. */
   ticketFor(result: unknown): string | undefined {
     return this.#starts?.ticketFor(result)
   }
 
-  /** Throws if `value` cannot be encoded, or is too large. */
   encode(value: unknown): string {
-    const text = this.#encode(value)
-    if (text.length <= this.#parts.service.limits.resultBytes) return text
-    throw new RangeError(`${text.length} bytes exceed limits.resultBytes of the service`)
-  }
-
-  queryContext(caller: string | undefined): QueryContext {
-    return { now: this.#parts.frame.now, caller, error: this.#error }
+    return checkSize(this.#encode(value), this.#parts.service)
   }
 
   commandContext(caller: string | undefined): CommandContext {
@@ -153,7 +146,8 @@ export class HandlerScope<State> {
       },
       start: (name, value, options) => this.#start(name, { value, options }, caller),
       clone: (value) => (this.#transaction ? this.#transaction.clone(value) : cloneValue(value)),
-      error: this.#error,
+      error: (code: string, data?: unknown, message?: string) =>
+        declaredError(this.#parts.service, this, [code, data, message]),
     }
     return this.#context
   }
@@ -161,18 +155,6 @@ export class HandlerScope<State> {
   #encode(value: unknown): string {
     const transaction = this.#transaction
     return this.#parts.codec.encode(transaction ? transaction.peek(value) : value, transaction)
-  }
-
-  readonly #error = (code: string, data?: unknown, message: string = code): Error => {
-    const status = this.#parts.service.errors.get(code)
-    if (status === undefined) {
-      throw new TypeError(`the error ${JSON.stringify(code)} is not in the service's errors`)
-    }
-    try {
-      return new DeclaredError(message, { code, status, encodedData: this.encode(data) })
-    } catch (cause) {
-      throw new TypeError(`the data of the error ${code} cannot be sent: ${reasonOf(cause)}`)
-    }
   }
 
   #start<Name extends string>(

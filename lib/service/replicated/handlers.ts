@@ -1,20 +1,15 @@
-/**
- * Runs the application's handlers within one frame, and turns whatever they return or throw into a
- * reply.
- */
+/** Runs the application's handlers within one frame, and records their results and keys. */
 
 import { createHash } from 'node:crypto'
-import { type CallOutcome, type ErrorCode, PairError, reasonOf } from '../../api/errors.js'
+import { type CallOutcome, type ErrorCode, PairError } from '../../api/errors.js'
 import type { Frame } from '../../api/options.js'
 import type { BrokerMessage, CommandContext } from '../../api/service.js'
 import { Codec } from '../../calls/codec.js'
 import {
   type EncodedCall,
-  type Failure,
   failureReply,
   isFailure,
   isPending,
-  pendingReply,
   type ResultRequest,
   readFailure,
   ticketOf,
@@ -24,7 +19,7 @@ import type { FrameContext } from '../../server/replica/application.js'
 import { isThenable } from '../../util/thenable.js'
 import { otherNamesOf } from '../declarations.js'
 import type { ParsedService } from '../definition.js'
-import { StoreError } from './atomic/store-check.js'
+import type { AccessMonitor } from './atomic/draft.js'
 import {
   addAnswer,
   addWaitingCall,
@@ -34,17 +29,10 @@ import {
   removeEffect,
 } from './effects/tables.js'
 import { HandlerScope } from './handler-scope.js'
+import { runQuery } from './queries.js'
+import { Replies } from './replies.js'
 import { addKey, makeRoomForKey, settleKey, type Tables } from './tables.js'
-import {
-  bugNames,
-  DeclaredError,
-  isEffectError,
-  isRefusalOf,
-  messageOf,
-  propertiesOf,
-  readEffectResult,
-  StartError,
-} from './thrown.js'
+import { bugNames, readEffectResult } from './thrown.js'
 
 /** The state of a service's member. */
 export interface ServiceState<State> {
@@ -56,6 +44,8 @@ export interface ServiceState<State> {
 export class Handlers<State> {
   readonly service: ParsedService<State>
   readonly codec: Codec = new Codec()
+  /** Learns what the current frame changes. */
+  monitor: AccessMonitor | undefined
   readonly #canonical = new MessagePack({ sortKeys: true })
 
   constructor(service: ParsedService<State>) {
@@ -73,16 +63,6 @@ export class Handlers<State> {
   }
 }
 
-/** `what` names the command or query. */
-export function unknownReply(codec: Codec, what: string): string {
-  const message = `the service has no ${what}`
-  return failureReply(codec, {
-    code: 'ERR_HOTPAIR_UNKNOWN_COMMAND',
-    outcome: 'not-executed',
-    message,
-  })
-}
-
 export class FrameRun<State> {
   /** Failures that the application's author should see, with their stack as `cause`. */
   readonly faults: PairError[] = []
@@ -92,8 +72,7 @@ export class FrameRun<State> {
   readonly #root: ServiceState<State>
   readonly #frame: FrameContext
   readonly #scope: HandlerScope<State>
-  /** The last handler has failed without a trace, so its call may be repeated. */
-  #wasRefused = false
+  readonly #replies: Replies<State>
 
   constructor(
     handlers: Handlers<State>,
@@ -105,7 +84,15 @@ export class FrameRun<State> {
     this.#handlers = handlers
     this.#root = root
     this.#frame = frame
-    this.#scope = new HandlerScope({ service, codec, root, input, frame })
+    this.#scope = new HandlerScope({
+      service,
+      codec,
+      root,
+      input,
+      frame,
+      monitor: handlers.monitor,
+    })
+    this.#replies = new Replies(handlers, this.#scope, this.faults)
   }
 
   /** The keys of the effects that this frame has started. */
@@ -130,14 +117,14 @@ export class FrameRun<State> {
   #command({ name, args: encoded, key, caller }: EncodedCall): string {
     const { service, codec } = this.#handlers
     const handler = service.commands.get(name)
-    if (handler === undefined) return this.#unknown(name, 'command')
+    if (handler === undefined) return this.#replies.unknown(name, 'command')
     let args: unknown
     let digest = ''
     try {
       args = codec.decode(encoded)
       if (key !== '') digest = this.#handlers.digestOf(name, args)
     } catch (error) {
-      return this.#malformed(error)
+      return this.#replies.malformed(error)
     }
     const known = key === '' ? undefined : this.#replyForKey(key, { name, args, digest })
     if (known !== undefined) return known
@@ -147,36 +134,29 @@ export class FrameRun<State> {
     // As `this`, through which one handler can call another.
     const owner = service.hooks.commands
     const context = this.#scope.commandContext(caller)
-    const reply = this.#run(name, handler, { owner, state, args, context, isNeeded: true })
-    if (key !== '' && !this.#wasRefused) addKey(tables, key, { digest, at, reply })
+    const reply = this.#replies.run(name, handler, { owner, state, args, context, isNeeded: true })
+    if (key !== '' && !this.#replies.wasRefused) addKey(tables, key, { digest, at, reply })
     if (isPending(reply)) addWaitingCall(tables, ticketOf(reply), { name, at, key, callers: 0 })
     return reply
   }
 
   /**
-   * Both members run a query, so that one which sorts or caches in place keeps them equal. Only the
-   * member that answers it, as `isNeeded` says, encodes the result, unless results are compared.
+   * Both members run a query that may change the state. Only the member that answers it, as
+   * `isNeeded` says, encodes the result or runs any other query, unless results are compared.
    */
   query(call: EncodedCall, isNeeded: boolean): string {
     const isKnown = this.#handlers.service.queries.has(call.name)
     const isCompared = isKnown && this.#frame.results?.comparesQuery(call.name) === true
-    const reply = this.#query(call, isNeeded || isCompared)
+    if (!isNeeded && !isCompared && this.#handlers.service.queryMode !== 'logged') return ''
+    const given = {
+      state: this.#root.state,
+      now: this.#frame.now,
+      faults: this.faults,
+      isNeeded: isNeeded || isCompared,
+    }
+    const reply = runQuery(this.#handlers, call, given)
     if (isCompared) this.#record('query', call.name, reply)
     return reply
-  }
-
-  #query({ name, args: encoded, caller }: EncodedCall, isNeeded: boolean): string {
-    const handler = this.#handlers.service.queries.get(name)
-    if (handler === undefined) return this.#unknown(name, 'query')
-    let args: unknown
-    try {
-      args = this.#handlers.codec.decode(encoded)
-    } catch (error) {
-      return this.#malformed(error)
-    }
-    const owner = this.#handlers.service.hooks.queries
-    const context = this.#scope.queryContext(caller)
-    return this.#run(name, handler, { owner, state: this.#root.state, args, context, isNeeded })
   }
 
   /** Runs `done`, unless an earlier result has. An effect that this code lacks stays pending. */
@@ -194,7 +174,7 @@ export class FrameRun<State> {
     const state = this.#scope.begin({ key, ticket: pending.ticket })
     const context = this.#scope.commandContext(pending.caller)
     const isNeeded = pending.ticket !== undefined
-    const reply = this.#run(name, handler, {
+    const reply = this.#replies.run(name, handler, {
       owner: undefined,
       state,
       args: undefined,
@@ -270,46 +250,6 @@ export class FrameRun<State> {
     }
   }
 
-  #run(
-    name: string,
-    handler: (state: State, args: never, ctx: never) => unknown,
-    call: Readonly<{
-      owner: unknown
-      state: State
-      args: unknown
-      context: unknown
-      isNeeded: boolean
-    }>,
-  ): string {
-    this.#wasRefused = false
-    try {
-      // Only a `validated` handler checks the type of its arguments.
-      const result = handler.call(call.owner, call.state, call.args as never, call.context as never)
-      const reply = this.#replyOf(name, result, call.isNeeded)
-      if (!isFailure(reply)) this.#scope.succeed()
-      return reply
-    } catch (thrown) {
-      return this.#threw(name, handler, thrown)
-    }
-  }
-
-  #replyOf(name: string, result: unknown, isNeeded: boolean): string {
-    if (isThenable(result)) {
-      // An unhandled rejection would end the process.
-      result.then(undefined, () => {})
-      const text = `${name} returned a promise but must be synchronous`
-      return this.#bug('ERR_HOTPAIR_PROCESS_ASYNC', text)
-    }
-    if (!isNeeded) return ''
-    const ticket = this.#scope.ticketFor(result)
-    try {
-      return ticket === undefined ? this.#scope.encode(result) : pendingReply(ticket)
-    } catch (cause) {
-      const text = `the result of ${name} cannot be sent: ${reasonOf(cause)}`
-      return this.#bug('ERR_HOTPAIR_RESULT', messageOf(text))
-    }
-  }
-
   /** Returns undefined if the command may run. */
   #replyForKey(
     key: string,
@@ -333,65 +273,5 @@ export class FrameRun<State> {
       'too many idempotency keys were used within limits.keyRetentionMs; try again later, ' +
       'or raise limits.keys and limits.keyBytes of the service'
     return this.#handlers.failure('ERR_HOTPAIR_KEYS_FULL', 'not-executed', text)
-  }
-
-  #unknown(name: string, kind: 'command' | 'query'): string {
-    const { commands, queries } = this.#handlers.service
-    const otherKind = kind === 'command' ? 'query' : 'command'
-    const hint = commands.has(name) || queries.has(name) ? `; it is a ${otherKind}` : ''
-    return unknownReply(this.#handlers.codec, `${kind} ${JSON.stringify(name)}${hint}`)
-  }
-
-  #malformed(error: unknown): string {
-    const text = `the arguments cannot be decoded: ${reasonOf(error)}`
-    return this.#handlers.failure('ERR_HOTPAIR_ARGUMENTS', 'not-executed', text)
-  }
-
-  #bug(code: ErrorCode, text: string): string {
-    this.faults.push(new PairError(code, text))
-    return this.#handlers.failure(code, 'executed', text)
-  }
-
-  #threw(name: string, handler: unknown, cause: unknown): string {
-    const { codec } = this.#handlers
-    const message = messageOf(cause)
-    const failure: Failure = { code: 'ERR_HOTPAIR_HANDLER', outcome: 'executed', message }
-    try {
-      if (isRefusalOf(handler, cause)) {
-        this.#wasRefused = true
-        const { code, outcome, issues } = cause
-        return failureReply(codec, { code, outcome, message, issues })
-      }
-      if (cause instanceof StartError) return this.#notStarted(name, cause)
-      if (cause instanceof StoreError) return this.#bug(cause.code, `${name} failed: ${message}`)
-      const thrown = propertiesOf(cause)
-      if (isEffectError(cause)) {
-        const code = thrown['code'] === 'ERR_HOTPAIR_RESULT' ? thrown['code'] : 'ERR_HOTPAIR_EFFECT'
-        return failureReply(codec, { ...failure, code, thrown })
-      }
-      if (cause instanceof DeclaredError) {
-        const declared = { name: cause.code, data: cause.encodedData }
-        return failureReply(codec, { ...failure, thrown, declared })
-      }
-      if (this.#scope.isAtomic && thrown['name'] === 'DataCloneError') {
-        const text = `${name} threw a DataCloneError; with atomic, copy the state with ctx.clone()`
-        return this.#bug('ERR_HOTPAIR_HANDLER', text)
-      }
-      if (bugNames.includes(thrown['name']) || cause instanceof PairError) {
-        this.faults.push(
-          new PairError('ERR_HOTPAIR_HANDLER', `${name} threw: ${message}`, { cause }),
-        )
-      }
-      return failureReply(codec, { ...failure, thrown })
-    } catch {
-      // A getter of the thrown value threw.
-      return failureReply(codec, failure)
-    }
-  }
-
-  #notStarted(name: string, { code, message }: StartError): string {
-    if (code !== 'ERR_HOTPAIR_EFFECTS_FULL') return this.#bug(code, `${name} failed: ${message}`)
-    this.#wasRefused = this.#scope.isAtomic && this.#scope.isCommand
-    return this.#handlers.failure(code, this.#wasRefused ? 'not-executed' : 'executed', message)
   }
 }

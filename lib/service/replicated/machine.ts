@@ -18,6 +18,7 @@ import {
 } from '../../calls/messages.js'
 import type { FrameContext } from '../../server/replica/application.js'
 import type { ParsedService } from '../definition.js'
+import type { AccessMonitor } from './atomic/draft.js'
 import { releaseAnswer } from './effects/tables.js'
 import { FrameRun, Handlers, type ServiceState } from './handlers.js'
 import { adoptRules } from './rules.js'
@@ -67,6 +68,8 @@ export interface Awaited {
 export interface Observer {
   /** Returns undefined unless this member submitted `frame`. */
   claim(frame: Frame): Awaited | undefined
+  /** Called before each frame. The monitor learns what its atomic handlers change. */
+  monitorFrame?(tables: Tables, frameNo: number): AccessMonitor | undefined
   /** The event log has changed. */
   onEvents(): void
   /** The effects with these keys have become pending. */
@@ -87,6 +90,7 @@ export class Machine<State> {
   process(root: ServiceState<State>, frame: Frame, ctx: FrameContext): unknown {
     const { tables } = root
     const eventsEnd = endOf(tables.events)
+    this.#handlers.monitor = this.#observer?.monitorFrame?.(tables, frame.frameNo)
     const run = new FrameRun(this.#handlers, root, frame, ctx)
     if (tables.history !== ctx.history) enterHistory(tables, ctx.history)
     let returned: unknown

@@ -4,7 +4,7 @@
  */
 
 import { inspect } from 'node:util'
-import { clampIndex, draftOf, rawOf, type Tracker } from './draft.js'
+import { allKeys, clampIndex, draftOf, rawOf, type Tracker } from './draft.js'
 import { inspectView, ObjectDraft } from './object-draft.js'
 
 /** A call with more arguments could overflow the stack. */
@@ -18,6 +18,8 @@ export class ArrayDraft extends ObjectDraft {
     shadow[inspect.custom] = inspectView
     super(tracker, raw, shadow)
     this.list = raw
+    // Several methods read the array itself.
+    tracker.monitor?.onRead?.(raw, allKeys)
   }
 
   /** Whether `list` is current, and any change to it can be undone. */
@@ -34,7 +36,11 @@ export class ArrayDraft extends ObjectDraft {
   splice(start: number, count: number, items: readonly unknown[]): unknown[] {
     const { list } = this
     let removed: unknown[] | undefined
-    this.tracker.onRollback(() => removed && putBack(list, { start, count: items.length }, removed))
+    this.tracker.onChange(
+      list,
+      allKeys,
+      () => removed && putBack(list, { start, count: items.length }, removed),
+    )
     const stored = items.map((item, index) => this.store(start + index, item))
     // Unlike `splice`, `shift` rarely moves the other elements.
     const isShift = start === 0 && count === 1 && items.length === 0 && 0 in list
@@ -56,7 +62,7 @@ export class ArrayDraft extends ObjectDraft {
     const length = Number(value)
     const from = clampIndex(length, list.length)
     const removed = list.slice(from)
-    this.tracker.onRollback(() => {
+    this.tracker.onChange(list, allKeys, () => {
       removed.forEach((item, index) => void Reflect.set(list, from + index, item))
     })
     return super.overwrite(key, length)
@@ -75,7 +81,7 @@ export class ArrayDraft extends ObjectDraft {
   #saveLength(): void {
     const { list } = this
     const { length } = list
-    this.tracker.onRollback(() => Reflect.set(list, 'length', length))
+    this.tracker.onChange(list, allKeys, () => Reflect.set(list, 'length', length))
   }
 }
 

@@ -9,6 +9,7 @@
 
 import { inspect } from 'node:util'
 import {
+  allKeys,
   type DeferringDraft,
   draftKey,
   isObject,
@@ -68,6 +69,7 @@ class CollectionDraft implements DeferringDraft {
   }
 
   get size(): number {
+    this.tracker.monitor?.onRead?.(this.raw, allKeys)
     if (this.#deferred === undefined) return this.raw.size
     const { isCleared, deleted, tail } = this.#deferred
     return tail.size + (isCleared ? 0 : this.raw.size - deleted.size)
@@ -75,11 +77,13 @@ class CollectionDraft implements DeferringDraft {
 
   has(given: unknown): boolean {
     const key = rawOf(given)
+    this.tracker.monitor?.onRead?.(this.raw, key)
     return this.#isInRaw(key) || this.#deferred?.tail.has(key) === true
   }
 
   get(given: unknown): unknown {
     const key = rawOf(given)
+    this.tracker.monitor?.onRead?.(this.raw, key)
     const holder = this.#deferred && !this.#isInRaw(key) ? this.#deferred.tail : this.#map
     return this.tracker.read(holder?.get(key))
   }
@@ -90,11 +94,11 @@ class CollectionDraft implements DeferringDraft {
     const value = tracker.store(given)
     if (this.#isInRaw(key)) {
       const former = this.#map?.get(key)
-      tracker.onRollback(() => this.#put(key, former))
+      tracker.onChange(raw, key, () => this.#put(key, former))
     } else if (this.#deferred || (isObject(key) && key === givenKey)) {
       // The commit may replace a new object, and a key cannot be replaced in its place.
-      return void this.#defer().tail.set(key, value)
-    } else tracker.onRollback(() => raw.delete(key))
+      return void this.#defer(key).tail.set(key, value)
+    } else tracker.onChange(raw, key, () => raw.delete(key))
     this.#put(key, value)
     if (!isObject(value) || value !== given) return
     tracker.onReplace((resolve) => this.#put(key, resolve(this.#map?.get(key))))
@@ -103,13 +107,13 @@ class CollectionDraft implements DeferringDraft {
   delete(given: unknown): boolean {
     if (!this.has(given)) return false
     const key = rawOf(given)
-    const { tail, deleted } = this.#defer()
+    const { tail, deleted } = this.#defer(key)
     if (!tail.delete(key)) deleted.add(key)
     return true
   }
 
   clear(): void {
-    const deferred = this.#defer()
+    const deferred = this.#defer(allKeys)
     deferred.isCleared = true
     deferred.tail.clear()
   }
@@ -117,6 +121,7 @@ class CollectionDraft implements DeferringDraft {
   /** Yields `itemOf` each raw key. Like a built-in iterator, it sees the changes made meanwhile. */
   iterate<Item>(itemOf: (key: unknown) => Item): IterableIterator<Item> {
     const items = this.#items(itemOf)
+    this.tracker.monitor?.onRead?.(this.raw, allKeys)
     // A built-in iterator can continue after a `break`.
     return Object.defineProperty(items, 'return', { value: undefined })
   }
@@ -147,8 +152,8 @@ class CollectionDraft implements DeferringDraft {
     else raw.add(key)
   }
 
-  #defer(): Deferred {
-    this.tracker.defer(this)
+  #defer(key: unknown): Deferred {
+    this.tracker.defer(this, key)
     this.#deferred ??= new Deferred(this.raw)
     return this.#deferred
   }

@@ -15,17 +15,34 @@ export interface DeferringDraft extends Draft {
   commit(resolve: Resolve): void
 }
 
+/** In place of a key: any key of an object, their order and its attributes. */
+export const allKeys: unique symbol = Symbol('allKeys')
+
+/** Learns which parts of the state a handler uses. */
+export interface AccessMonitor {
+  onRead?(raw: object, key: unknown): void
+  /** The handler reads everything that `raw` leads to. */
+  onDeepRead?(raw: object): void
+  /** Called before the change, which it may refuse by throwing. */
+  onWrite(raw: object, key: unknown): void
+  /** The handler gets a date, a RegExp or bytes, whose use is not reported further. */
+  onLeaf(raw: object): void
+}
+
 export interface Tracker {
+  readonly monitor: AccessMonitor | undefined
   /** Turns a value of the state into what a handler may hold. */
   read(value: unknown): unknown
   /** Turns a handler's value into what the state may hold until the commit. */
   store(value: unknown): unknown
-  /** Throws once the handler has ended, as the next two methods do. */
+  /** Throws once the handler has ended, as the next three methods do. */
   checkOpen(): void
-  /** Call before each change of the state. */
+  /** Call before each change of an object or collection. */
+  onChange(raw: object, key: unknown, undo: () => void): void
+  /** Call before each change of a leaf. */
   onRollback(undo: () => void): void
   /** Call before each deferred change. */
-  defer(draft: DeferringDraft): void
+  defer(draft: DeferringDraft, key: unknown): void
   /** Call for each place that takes a new object, which the commit may have to replace by a copy. */
   onReplace(update: (resolve: Resolve) => void): void
   /** Call for an object that may change so that it can no longer be transferred. */

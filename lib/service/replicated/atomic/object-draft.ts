@@ -8,6 +8,7 @@
 
 import { inspect, types } from 'node:util'
 import {
+  allKeys,
   type DeferringDraft,
   draftKey,
   draftOf,
@@ -57,18 +58,21 @@ export class ObjectDraft implements DeferringDraft, ProxyHandler<object> {
       // Libraries recognize an error by `Object.prototype.toString`, which ignores a proxy's target.
       if (key === Symbol.toStringTag && types.isNativeError(this.raw)) return 'Error'
     }
+    this.tracker.monitor?.onRead?.(this.raw, key)
     if (this.isDetached) return Reflect.get(shadow, key)
     const holder = this.#deleted?.has(key) ? Object.getPrototypeOf(this.raw) : this.raw
     return this.tracker.read(holder?.[key])
   }
 
   has(shadow: object, key: Key): boolean {
+    this.tracker.monitor?.onRead?.(this.raw, key)
     if (this.isDetached) return key in shadow
     const holder = this.#deleted?.has(key) ? Object.getPrototypeOf(this.raw) : this.raw
     return holder !== null && key in holder
   }
 
   ownKeys(shadow: object): Key[] {
+    this.tracker.monitor?.onRead?.(this.raw, allKeys)
     if (this.isDetached) return Reflect.ownKeys(shadow)
     const [keys, deleted, last] = [Reflect.ownKeys(this.raw), this.#deleted, this.#last]
     if (deleted === undefined) return keys
@@ -76,6 +80,7 @@ export class ObjectDraft implements DeferringDraft, ProxyHandler<object> {
   }
 
   getOwnPropertyDescriptor(shadow: object, key: Key): PropertyDescriptor | undefined {
+    this.tracker.monitor?.onRead?.(this.raw, key)
     if (this.isDetached) return Reflect.getOwnPropertyDescriptor(shadow, key)
     const property = this.#propertyOf(key)
     // A proxy may report such a property only if its target has it, as an array has `length`.
@@ -85,10 +90,12 @@ export class ObjectDraft implements DeferringDraft, ProxyHandler<object> {
   }
 
   getPrototypeOf(): object | null {
+    this.tracker.monitor?.onRead?.(this.raw, '__proto__')
     return Object.getPrototypeOf(this.isDetached ? this.#shadow : this.raw)
   }
 
   isExtensible(shadow: object): boolean {
+    this.tracker.monitor?.onRead?.(this.raw, allKeys)
     if (!Object.isExtensible(this.raw)) this.#detach()
     return Object.isExtensible(shadow)
   }
@@ -116,10 +123,10 @@ export class ObjectDraft implements DeferringDraft, ProxyHandler<object> {
       return Reflect.deleteProperty(this.change(), key)
     }
     if (isIndex(key)) {
-      tracker.onRollback(() => Reflect.defineProperty(raw, key, property))
+      tracker.onChange(raw, key, () => Reflect.defineProperty(raw, key, property))
       return Reflect.deleteProperty(raw, key)
     }
-    tracker.defer(this)
+    tracker.defer(this, key)
     this.#deleted ??= new Set()
     this.#deleted.add(key)
     this.#last?.delete(key)
@@ -151,7 +158,7 @@ export class ObjectDraft implements DeferringDraft, ProxyHandler<object> {
   protected overwrite(key: Key, value: unknown): boolean {
     const { raw } = this
     const former = raw[key]
-    this.tracker.onRollback(() => Reflect.set(raw, key, former))
+    this.tracker.onChange(raw, key, () => Reflect.set(raw, key, former))
     return assign(raw, key, this.store(key, value))
   }
 
@@ -162,7 +169,7 @@ export class ObjectDraft implements DeferringDraft, ProxyHandler<object> {
       this.#last.add(key)
       return this.overwrite(key, value)
     }
-    this.tracker.onRollback(() => delete raw[key])
+    this.tracker.onChange(raw, key, () => delete raw[key])
     if (typeof key === 'symbol' || raw instanceof Error) this.tracker.noteUnusual(raw)
     if (this.#last && !isIndex(key)) this.#last.add(key)
     const stored = this.store(key, value)
@@ -188,7 +195,7 @@ export class ObjectDraft implements DeferringDraft, ProxyHandler<object> {
 
   /** Returns the shadow, on which any change can be made. */
   protected change(): object {
-    this.tracker.defer(this)
+    this.tracker.defer(this, allKeys)
     this.tracker.noteUnusual(this.raw)
     this.#detach()
     return this.#shadow

@@ -14,6 +14,8 @@ import { ArrayDraft } from './array-draft.js'
 import { cloneValue } from './clone.js'
 import { checkNotBypassed, viewOfMap, viewOfSet } from './collection-drafts.js'
 import {
+  type AccessMonitor,
+  allKeys,
   type DeferringDraft,
   draftOf,
   isObject,
@@ -64,6 +66,7 @@ class Views {
 }
 
 export class Transaction implements Tracker {
+  readonly monitor: AccessMonitor | undefined
   /** What the handler holds for each object that it has reached or stored. */
   readonly #views = new Views()
   readonly #undoLog: (() => void)[] = []
@@ -78,7 +81,8 @@ export class Transaction implements Tracker {
   #substitutes: Map<unknown, object> | undefined
 
   /** The first `read` must be that of the state. */
-  constructor(options: Options = {}) {
+  constructor(options: Options = {}, monitor?: AccessMonitor) {
+    this.monitor = monitor
     this.#options = options
   }
 
@@ -105,13 +109,20 @@ export class Transaction implements Tracker {
     return value
   }
 
+  onChange(raw: object, key: unknown, undo: () => void): void {
+    this.checkOpen()
+    this.monitor?.onWrite(raw, key)
+    this.#undoLog.push(undo)
+  }
+
   onRollback(undo: () => void): void {
     this.checkOpen()
     this.#undoLog.push(undo)
   }
 
-  defer(draft: DeferringDraft): void {
+  defer(draft: DeferringDraft, key: unknown): void {
     this.checkOpen()
+    this.monitor?.onWrite(draft.raw, key)
     this.#deferring ??= new Map()
     this.#deferring.set(draft.raw, draft)
   }
@@ -136,7 +147,9 @@ export class Transaction implements Tracker {
 
   /** The same data as `value`, for reading only, and without the cost of a view if possible. */
   peek(value: unknown): unknown {
-    return this.#deferring === undefined ? rawOf(value) : value
+    const draft = this.#deferring === undefined ? draftOf(value) : undefined
+    if (draft) this.monitor?.onDeepRead?.(draft.raw)
+    return draft ? draft.raw : value
   }
 
   /** If this throws, as a check or a getter of a new object may, `rollBack` is still possible. */
@@ -164,6 +177,7 @@ export class Transaction implements Tracker {
   }
 
   #sourceOf(raw: object): object {
+    this.monitor?.onRead?.(raw, allKeys)
     return this.#deferring?.get(raw)?.view ?? raw
   }
 
@@ -186,6 +200,7 @@ export class Transaction implements Tracker {
       case 'set':
         return this.#watch(viewOfSet(this, checked))
       case 'leaf':
+        this.monitor?.onLeaf(raw)
         return this.#isOpen ? viewOfLeaf(this, raw) : this.clone(raw)
     }
   }

@@ -1,0 +1,63 @@
+/** Runs a query, in a frame or between frames (docs/SERVICES.md#queries). */
+
+import type { PairError } from '../../api/errors.js'
+import type { EncodedCall } from '../../calls/messages.js'
+import { cloneValue } from './atomic/clone.js'
+import type { AccessMonitor } from './atomic/draft.js'
+import { StoreError } from './atomic/store-check.js'
+import { Transaction } from './atomic/transaction.js'
+import { checkSize, declaredError, Replies, type ReplyParts, type ReplyScope } from './replies.js'
+
+interface QueryInput<State> {
+  readonly state: State
+  readonly now: number
+  readonly faults: PairError[]
+  /** Whether to encode the result. */
+  readonly isNeeded: boolean
+  /** Replaces `readOnly`, and must refuse changes like it. */
+  readonly monitor?: AccessMonitor | undefined
+}
+
+export const readOnly: AccessMonitor = {
+  onWrite() {
+    throw new StoreError(
+      'ERR_HOTPAIR_STATE',
+      'a query cannot change the state; use a command, or work on a copy, as toSorted() does',
+    )
+  },
+  onLeaf() {},
+}
+
+/** Returns the reply. */
+export function runQuery<State>(
+  parts: ReplyParts<State>,
+  { name, args: encoded, caller }: EncodedCall,
+  { state, now, faults, isNeeded, monitor = readOnly }: QueryInput<State>,
+): string {
+  const { service, codec } = parts
+  const views = service.queryMode === 'read-only' ? new Transaction(service, monitor) : undefined
+  const scope: ReplyScope = {
+    isAtomic: views !== undefined,
+    isCommand: false,
+    encode: (value) => checkSize(codec.encode(views ? views.peek(value) : value, views), service),
+  }
+  const replies = new Replies(parts, scope, faults)
+  const handler = service.queries.get(name)
+  if (handler === undefined) return replies.unknown(name, 'query')
+  let args: unknown
+  try {
+    args = codec.decode(encoded)
+  } catch (error) {
+    return replies.malformed(error)
+  }
+  const error = (...given: [code: string]) => declaredError(service, scope, given)
+  const clone = (value: unknown) => (views ? views.clone(value) : cloneValue(value))
+  const context = { now, caller, error, clone }
+  const call = { owner: service.hooks.queries, args, context, isNeeded }
+  try {
+    return replies.run(name, handler, { ...call, state: views ? views.read(state) : state })
+  } finally {
+    // Dates and bytes have no guard, so changes to them are undone instead.
+    views?.rollBack()
+  }
+}

@@ -1,0 +1,191 @@
+/** Calls a handler, and turns whatever it returns or throws into a reply. */
+
+import { type CallOutcome, type ErrorCode, PairError, reasonOf } from '../../api/errors.js'
+import type { Codec } from '../../calls/codec.js'
+import { type Failure, failureReply, isFailure, pendingReply } from '../../calls/messages.js'
+import { isThenable } from '../../util/thenable.js'
+import type { ParsedService } from '../definition.js'
+import { StoreError } from './atomic/store-check.js'
+import {
+  bugNames,
+  DeclaredError,
+  isEffectError,
+  isRefusalOf,
+  messageOf,
+  propertiesOf,
+  StartError,
+} from './thrown.js'
+
+export interface ReplyParts<State> {
+  readonly service: ParsedService<State>
+  readonly codec: Codec
+}
+
+/** The surroundings of the running handler. */
+export interface ReplyScope {
+  /** The handler sees the state through views. */
+  readonly isAtomic: boolean
+  readonly isCommand: boolean
+  /** If this throws, the handler has failed. */
+  succeed?(): void
+  /** If `result` is an effect that the handler has started, the ticket of its answer. */
+  ticketFor?(result: unknown): string | undefined
+  /** Throws if `value` cannot be encoded, or is too large. */
+  encode(value: unknown): string
+}
+
+/** `what` names the command or query. */
+export function unknownReply(codec: Codec, what: string): string {
+  const message = `the service has no ${what}`
+  return failureReply(codec, {
+    code: 'ERR_HOTPAIR_UNKNOWN_COMMAND',
+    outcome: 'not-executed',
+    message,
+  })
+}
+
+/** Returns `text`, unless it exceeds `limits.resultBytes`. */
+export function checkSize<State>(text: string, { limits }: ParsedService<State>): string {
+  if (text.length <= limits.resultBytes) return text
+  throw new RangeError(`${text.length} bytes exceed limits.resultBytes of the service`)
+}
+
+/** The result of `ctx.error`. */
+export function declaredError<State>(
+  service: ParsedService<State>,
+  scope: ReplyScope,
+  [code, data, message = code]: readonly [
+    code: string,
+    data?: unknown,
+    message?: string | undefined,
+  ],
+): Error {
+  const status = service.errors.get(code)
+  if (status === undefined) {
+    throw new TypeError(`the error ${JSON.stringify(code)} is not in the service's errors`)
+  }
+  try {
+    return new DeclaredError(message, { code, status, encodedData: scope.encode(data) })
+  } catch (cause) {
+    throw new TypeError(`the data of the error ${code} cannot be sent: ${reasonOf(cause)}`)
+  }
+}
+
+export class Replies<State> {
+  /** The last handler has failed without a trace, so its call may be repeated. */
+  wasRefused = false
+  readonly #parts: ReplyParts<State>
+  readonly #scope: ReplyScope
+  readonly #faults: PairError[]
+
+  /** `faults` takes the failures that the application's author should see. */
+  constructor(parts: ReplyParts<State>, scope: ReplyScope, faults: PairError[]) {
+    this.#parts = parts
+    this.#scope = scope
+    this.#faults = faults
+  }
+
+  run(
+    name: string,
+    handler: (state: State, args: never, ctx: never) => unknown,
+    call: Readonly<{
+      owner: unknown
+      state: State
+      args: unknown
+      context: unknown
+      isNeeded: boolean
+    }>,
+  ): string {
+    this.wasRefused = false
+    try {
+      // Only a `validated` handler checks the type of its arguments.
+      const result = handler.call(call.owner, call.state, call.args as never, call.context as never)
+      const reply = this.#replyOf(name, result, call.isNeeded)
+      if (!isFailure(reply)) this.#scope.succeed?.()
+      return reply
+    } catch (thrown) {
+      return this.#threw(name, handler, thrown)
+    }
+  }
+
+  #replyOf(name: string, result: unknown, isNeeded: boolean): string {
+    if (isThenable(result)) {
+      // An unhandled rejection would end the process.
+      result.then(undefined, () => {})
+      const text = `${name} returned a promise but must be synchronous`
+      return this.#bug('ERR_HOTPAIR_PROCESS_ASYNC', text)
+    }
+    if (!isNeeded) return ''
+    const ticket = this.#scope.ticketFor?.(result)
+    try {
+      return ticket === undefined ? this.#scope.encode(result) : pendingReply(ticket)
+    } catch (cause) {
+      const text = `the result of ${name} cannot be sent: ${reasonOf(cause)}`
+      return this.#bug('ERR_HOTPAIR_RESULT', messageOf(text))
+    }
+  }
+
+  unknown(name: string, kind: 'command' | 'query'): string {
+    const { commands, queries } = this.#parts.service
+    const otherKind = kind === 'command' ? 'query' : 'command'
+    const hint = commands.has(name) || queries.has(name) ? `; it is a ${otherKind}` : ''
+    return unknownReply(this.#parts.codec, `${kind} ${JSON.stringify(name)}${hint}`)
+  }
+
+  malformed(error: unknown): string {
+    const text = `the arguments cannot be decoded: ${reasonOf(error)}`
+    return this.#failure('ERR_HOTPAIR_ARGUMENTS', 'not-executed', text)
+  }
+
+  #bug(code: ErrorCode, text: string): string {
+    this.#faults.push(new PairError(code, text))
+    return this.#failure(code, 'executed', text)
+  }
+
+  #threw(name: string, handler: unknown, cause: unknown): string {
+    const { codec } = this.#parts
+    const message = messageOf(cause)
+    const failure: Failure = { code: 'ERR_HOTPAIR_HANDLER', outcome: 'executed', message }
+    try {
+      if (isRefusalOf(handler, cause)) {
+        this.wasRefused = true
+        const { code, outcome, issues } = cause
+        return failureReply(codec, { code, outcome, message, issues })
+      }
+      if (cause instanceof StartError) return this.#notStarted(name, cause)
+      if (cause instanceof StoreError) return this.#bug(cause.code, `${name} failed: ${message}`)
+      const thrown = propertiesOf(cause)
+      if (isEffectError(cause)) {
+        const code = thrown['code'] === 'ERR_HOTPAIR_RESULT' ? thrown['code'] : 'ERR_HOTPAIR_EFFECT'
+        return failureReply(codec, { ...failure, code, thrown })
+      }
+      if (cause instanceof DeclaredError) {
+        const declared = { name: cause.code, data: cause.encodedData }
+        return failureReply(codec, { ...failure, thrown, declared })
+      }
+      if (this.#scope.isAtomic && thrown['name'] === 'DataCloneError') {
+        const text = `${name} threw a DataCloneError; with atomic, copy the state with ctx.clone()`
+        return this.#bug('ERR_HOTPAIR_HANDLER', text)
+      }
+      if (bugNames.includes(thrown['name']) || cause instanceof PairError) {
+        this.#faults.push(
+          new PairError('ERR_HOTPAIR_HANDLER', `${name} threw: ${message}`, { cause }),
+        )
+      }
+      return failureReply(codec, { ...failure, thrown })
+    } catch {
+      // A getter of the thrown value threw.
+      return failureReply(codec, failure)
+    }
+  }
+
+  #notStarted(name: string, { code, message }: StartError): string {
+    if (code !== 'ERR_HOTPAIR_EFFECTS_FULL') return this.#bug(code, `${name} failed: ${message}`)
+    this.wasRefused = this.#scope.isAtomic && this.#scope.isCommand
+    return this.#failure(code, this.wasRefused ? 'not-executed' : 'executed', message)
+  }
+
+  #failure(code: ErrorCode, outcome: CallOutcome, message: string): string {
+    return failureReply(this.#parts.codec, { code, outcome, message })
+  }
+}
