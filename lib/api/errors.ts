@@ -137,6 +137,8 @@ export const errorCodes = {
   ERR_HOTPAIR_EVICTED:
     "the pair no longer has the call's session or reply, and will not run it again",
   ERR_HOTPAIR_TIMEOUT: 'the call, or an attempt of an effect, did not end within `timeoutMs`',
+  ERR_HOTPAIR_OVERLOADED:
+    'the call waited behind others for `maxQueueMs` and was refused; try again later',
   ERR_HOTPAIR_EVENTS_LOST: 'the subscriber fell too far behind, or the pair began a new history',
   ERR_HOTPAIR_UNREACHABLE: 'no endpoint of the service answered',
   ERR_HOTPAIR_UNAUTHORIZED:

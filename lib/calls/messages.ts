@@ -7,6 +7,7 @@
 import { CallError, type CallOutcome, type ErrorCode, isErrorCode } from '../api/errors.js'
 import { checkString, invalidValue } from '../config/check.js'
 import type { Codec } from './codec.js'
+import { type ShedReason, shedReasons } from './queueing.js'
 import { malformed } from './structure.js'
 
 export const clientProtocol = 1
@@ -27,11 +28,15 @@ export const maxTokenLength = 4_000
 export const waitsFeature = 1
 /** A flag in `status`: the member takes queries in `readSession`. */
 export const readsFeature = 1
+/** A flag in `hello` and `status`: the sender knows `timeout`, `withdraw`, `shed` and their errors. */
+export const shedsFeature = 2
 /**
  * Queries in this session bypass the log (docs/SERVICES.md#protocol). It needs no `open`, and has its
  * own numbers. No opened session has this ID, so a member that cannot take them answers `evicted`.
  */
 export const readSession: number = 2 ** 48
+/** No session has this ID either. The answer `evicted` shows that a member reaches the pair. */
+export const probeSession: number = readSession + 1
 /** The most that a `calls` message adds to the arguments of a single call. */
 export const callOverheadBytes = 2_048
 
@@ -48,6 +53,9 @@ export const requestTypes = {
   unsubscribe: 6,
   wait: 7,
   result: 8,
+  timeout: 9,
+  withdraw: 10,
+  shed: 11,
 } as const
 
 export const responseTypes = {
@@ -129,7 +137,21 @@ export interface PollRequest {
   readonly pollNo: number
 }
 
+/** What a client says about its waiting calls. None of it is answered. */
+export type QueueRequest =
+  /** How long it waits for each of the calls that follow; 0 is without limit. */
+  | { readonly type: 'timeout'; readonly ms: number }
+  | {
+      readonly type: 'withdraw'
+      readonly session: number
+      readonly seq: number
+      readonly reason: ShedReason
+    }
+  /** How many calls it has shed without sending them. */
+  | ({ readonly type: 'shed' } & Readonly<Record<ShedReason, number>>)
+
 export type Request =
+  | QueueRequest
   | LoggedRequest
   | PollRequest
   | {
@@ -150,6 +172,8 @@ export type Response =
       readonly maxBytes: number
       /** Empty from release 0.2.0. */
       readonly pair: string
+      /** 0 is no limit. */
+      readonly maxQueueMs: number
       readonly features: number
     }
   | { readonly type: 'refused'; readonly code: ErrorCode; readonly message: string }
@@ -161,6 +185,8 @@ export type Response =
       /** Whether the calls were fast and their replies small, so that they may share a frame. */
       readonly isCheap: boolean
       readonly replies: readonly string[]
+      /** How long the calls waited behind others at the member. */
+      readonly waitedMs: number
     }
   | { readonly type: 'evicted'; readonly session: number; readonly first: number }
   | {
@@ -201,7 +227,7 @@ class Fields {
     throw malformed()
   }
 
-  /** A field that release 0.2.0 does not send. */
+  /** A field that an earlier release does not send. */
   countOrZero(): number {
     return this.isDone ? 0 : this.count()
   }
@@ -312,6 +338,14 @@ export function readRequest(codec: Codec, bytes: Uint8Array): Request {
       const [key, reply] = [fields.text(), fields.packed().join('')]
       return { type: 'result', key, reply, ...(!fields.isDone && { id: fields.text(64) }) }
     }
+    case requestTypes.timeout:
+      return { type: 'timeout', ms: fields.count() }
+    case requestTypes.withdraw: {
+      const [session, seq] = [fields.count(), fields.count()]
+      return { type: 'withdraw', session, seq, reason: shedReasons[fields.count()] ?? 'dropped' }
+    }
+    case requestTypes.shed:
+      return { type: 'shed', refused: fields.count(), dropped: fields.count() }
     case requestTypes.unsubscribe:
       return { type: 'unsubscribe', id: fields.count() }
     default:
@@ -345,12 +379,14 @@ export function readResponse(codec: Codec, bytes: Uint8Array): Response {
       const session = fields.count()
       const first = fields.count()
       const isCheap = fields.count() === 1
-      return { type: 'replies', session, first, isCheap, replies: fields.packed() }
+      const replies = fields.packed()
+      return { type: 'replies', session, first, isCheap, replies, waitedMs: fields.countOrZero() }
     }
     case responseTypes.status: {
       const [rank, epoch, maxBytes] = [fields.count(), fields.count(), fields.count()]
       const pair = fields.isDone ? '' : fields.text()
-      return { type: 'status', rank, epoch, maxBytes, pair, features: fields.countOrZero() }
+      const [features, maxQueueMs] = [fields.countOrZero(), fields.countOrZero()]
+      return { type: 'status', rank, epoch, maxBytes, pair, features, maxQueueMs }
     }
     case responseTypes.refused:
       return { type: 'refused', code: knownCode(fields.text()), message: fields.text(1_000) }

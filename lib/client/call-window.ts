@@ -32,7 +32,13 @@ export class CallWindow {
     return count <= maxPendingCalls && (this.#bytes < maxBytes || joint === 'second')
   }
 
+  hasSent(call: PendingCall): boolean {
+    const index = call.seq - this.unanswered
+    return index < this.sentCount && this.calls.at(index) === call
+  }
+
   push(call: PendingCall): void {
+    call.seq = this.unanswered + this.calls.length
     this.calls.push(call)
     this.#bytes += sizeOf(call)
   }

@@ -37,7 +37,7 @@ import {
   underKey,
   watchKeys,
 } from './options.js'
-import type { PendingCall } from './pending-call.js'
+import { type HttpCall, httpCall, type PendingCall } from './pending-call.js'
 import { Session } from './session.js'
 import { type Cursor, type Feed, Subscription } from './subscription.js'
 
@@ -259,7 +259,7 @@ export class ServiceClient implements Client {
   #call(
     kind: number,
     { name, args, joint }: CallParts,
-    options: (CallOptions & CallerOption) | undefined,
+    options: (CallOptions & CallerOption & { readonly [httpCall]?: HttpCall }) | undefined,
   ): Promise<unknown> {
     return new Promise((resolve, reject) => {
       let code: ErrorCode = 'ERR_HOTPAIR_CONFIG'
@@ -271,13 +271,14 @@ export class ServiceClient implements Client {
         const signal = options?.signal
         if (signal?.aborted) throw refusal('ERR_HOTPAIR_ABORTED', 'it was aborted', signal.reason)
         code = 'ERR_HOTPAIR_ARGUMENTS'
+        const now = this.#settings.clock.now()
         this.#session.add({
           kind,
           name,
           args: this.#codec.encode(args),
           key: options?.idempotencyKey ?? '',
           caller: options?.caller,
-          deadline: this.#settings.clock.now() + (options?.timeoutMs ?? this.#settings.timeoutMs),
+          deadline: now + (options?.timeoutMs ?? this.#settings.timeoutMs),
           signal,
           resolve,
           reject,
@@ -286,6 +287,13 @@ export class ServiceClient implements Client {
           isAnswered: false,
           ticket: undefined,
           joint,
+          http: options?.[httpCall],
+          seq: 0,
+          waitsSince: now,
+          queuedAt: 0,
+          batch: 0,
+          inFlight: 0,
+          isWithdrawn: false,
         })
       } catch (error) {
         const prefix = code === 'ERR_HOTPAIR_ARGUMENTS' ? 'the argument cannot be encoded: ' : ''

@@ -5,6 +5,9 @@
  * A frozen primary keeps its connection open. The client leaves it as soon as its peer announces a
  * higher epoch, so no timeout of the client's is part of a failover.
  *
+ * A silent member may only be busy, and resending its calls would add to its work. The client leaves it
+ * once the pair has answered a *probe* over another connection, which a busy member would hold up too.
+ *
  * A single endpoint may lead to either member. Unless it has led to a responsive primary, the client
  * opens trial connections, and moves to one that reaches a better member.
  */
@@ -14,11 +17,14 @@ import type { Codec } from '../calls/codec.js'
 import type { Dial, Link, LinkHandler } from '../calls/link.js'
 import {
   clientProtocol,
+  fieldsOfCalls,
+  probeSession,
   type Response,
   ranks,
   readResponse,
   readsFeature,
   requestTypes,
+  shedsFeature,
   statusIntervalMs,
   waitsFeature,
 } from '../calls/messages.js'
@@ -56,6 +62,8 @@ export interface EndpointOptions {
   readonly endpoints: readonly { readonly name: string; readonly dial: Dial }[]
   /** There is one endpoint, and each connection to it may reach another member. */
   readonly isBalanced?: boolean
+  /** An established connection never fails silently, as that of a member's own client. */
+  readonly isReliable?: boolean
 }
 
 export interface EndpointsOwner {
@@ -78,6 +86,8 @@ class Endpoint {
   redial: Timer | undefined
   silentChecks = 0
   checkedBytes = 0
+  /** `answered` holds only while the chosen member stays silent. */
+  probe: 'sent' | 'answered' | undefined
   readonly name: string
   readonly dial: Dial
   readonly backoff: Backoff
@@ -109,7 +119,7 @@ export class Endpoints {
   readonly #codec: Codec
   readonly #owner: EndpointsOwner
   #endpoints: readonly Endpoint[]
-  /** Further connections to a balanced endpoint, until their first status. */
+  /** Further connections to a balanced or silent endpoint. */
   readonly #trials = new Set<Endpoint>()
   readonly #trialBackoff: Backoff
   #trialTimer: Timer | undefined
@@ -131,7 +141,22 @@ export class Endpoints {
   /** Where to send; undefined while no member can take calls. */
   get link(): Link | undefined {
     const chosen = this.#chosen
-    return chosen !== undefined && chosen.score > 0 ? chosen.link : undefined
+    const isUsable = chosen && chosen.score > 0 && chosen.silentChecks < maxSilentChecks
+    return isUsable ? chosen.link : undefined
+  }
+
+  /** That of the chosen member. It grows with each failover. */
+  get score(): number {
+    return this.#chosen?.score ?? 0
+  }
+
+  /** Whether the chosen member takes a `QueueRequest`. */
+  get sheds(): boolean {
+    return ((this.#chosen?.status?.features ?? 0) & shedsFeature) !== 0
+  }
+
+  get maxQueueMs(): number {
+    return this.#chosen?.status?.maxQueueMs || Number.POSITIVE_INFINITY
   }
 
   /** Whether the chosen member takes queries in `readSession`. */
@@ -159,8 +184,9 @@ export class Endpoints {
 
   /** The condition of each endpoint, for error messages. */
   describe(): string {
-    const conditions = this.#endpoints.map(({ name, status, failure }) => {
+    const conditions = this.#endpoints.map(({ name, status, failure, silentChecks }) => {
       if (status === undefined) return failure?.message ?? `${name} has not answered`
+      if (silentChecks >= maxSilentChecks) return `${name} is not answering`
       return `${name} is ${['neither primary nor standby', 'standby', 'primary'][status.rank]}`
     })
     return conditions.join('; ')
@@ -200,11 +226,11 @@ export class Endpoints {
       },
     }
     const link = endpoint.dial(handler)
-    Object.assign(endpoint, { link, silentChecks: 0, checkedBytes: 0 })
+    Object.assign(endpoint, { link, silentChecks: 0, checkedBytes: 0, probe: undefined })
     const { token, pair = '', clock } = this.#options
     try {
       const text = typeof token === 'string' ? token : token()
-      const hello = [requestTypes.hello, clientProtocol, text, pair, waitsFeature]
+      const hello = [requestTypes.hello, clientProtocol, text, pair, waitsFeature | shedsFeature]
       link.send(this.#codec.messages.encode(hello))
     } catch (error) {
       const text = `got no token: ${reasonOf(error)}`
@@ -220,7 +246,7 @@ export class Endpoints {
   }
 
   #scheduleTrial(): void {
-    const { isBalanced, clock, random } = this.#options
+    const { isBalanced, clock } = this.#options
     const [current] = this.#endpoints
     this.#trialTimer?.clear()
     // Without a link, the endpoint is about to be dialed again.
@@ -232,19 +258,36 @@ export class Endpoints {
     const delay = current.status ? Math.max(redialBesideLinkMs, backoff) : hedgeMs
     this.#trialTimer = clock.setTimer(millis(delay), () => {
       this.#scheduleTrial()
-      if (this.#trials.size >= maxTrials) return
-      const trial = new Endpoint(current, random)
-      this.#trials.add(trial)
-      this.#dial(trial)
+      if (this.#trials.size < maxTrials) this.#startTrial(current)
     })
   }
 
-  /** Moves to `trial` if its member is better than the current one, and otherwise closes it. */
-  #endTrial(trial: Endpoint): void {
-    const [current] = this.#endpoints
+  #startTrial(beside: Endpoint): void {
+    const trial = new Endpoint(beside, this.#options.random)
+    this.#trials.add(trial)
+    this.#dial(trial)
+  }
+
+  #rivalOf(trial: Endpoint): Endpoint | undefined {
+    return this.#endpoints.find(({ dial }) => dial === trial.dial)
+  }
+
+  /** Moves to `trial` if its member is better. Beside a silent member, the best trial is probed. */
+  #judgeTrial(trial: Endpoint): void {
+    const current = this.#rivalOf(trial)
+    if (current?.status === undefined || trial.score > current.score) return this.#adopt(trial)
+    const isBest = [...this.#trials].every((each) => each === trial || each.score < trial.score)
+    if (current.silentChecks >= suspectChecks && trial.score > 0 && isBest)
+      return this.#probe(trial)
     this.#trials.delete(trial)
-    if (current?.status !== undefined && trial.score <= current.score) return trial.close()
-    this.#endpoints = [trial]
+    trial.close()
+  }
+
+  #adopt(trial: Endpoint): void {
+    const current = this.#rivalOf(trial)
+    this.#trials.delete(trial)
+    this.#endpoints = this.#endpoints.map((each) => (each === current ? trial : each))
+    if (current === this.#chosen) this.#chosen = undefined
     this.#choose()
     current?.close()
     this.#restartTrials()
@@ -254,6 +297,11 @@ export class Endpoints {
   #onResponse(endpoint: Endpoint, response: Response): void {
     if (response.type === 'refused') {
       return this.#drop(endpoint, response.code, `refused this client: ${response.message}`)
+    }
+    if (endpoint.silentChecks >= suspectChecks) this.#endSilence(endpoint)
+    if (response.type === 'evicted' && response.session === probeSession) {
+      endpoint.probe = (this.#chosen?.silentChecks ?? 0) >= suspectChecks ? 'answered' : undefined
+      return this.#checkChosen()
     }
     if (response.type !== 'status') {
       if (endpoint === this.#chosen) this.#owner.onResponse(response)
@@ -265,11 +313,11 @@ export class Endpoints {
     const isNew = endpoint.status === undefined
     if (isNew) endpoint.link?.setLimit(maxResponseBytes)
     else endpoint.backoff.reset()
-    const { score, silentChecks } = endpoint
+    const { score } = endpoint
     Object.assign(endpoint, { status: response, failure: undefined, silentChecks: 0 })
     this.maxBytes = response.maxBytes
-    if (this.#trials.has(endpoint)) return this.#endTrial(endpoint)
-    if (isNew || endpoint.score !== score || silentChecks >= suspectChecks) this.#restartTrials()
+    if (this.#trials.has(endpoint)) return this.#judgeTrial(endpoint)
+    if (isNew || endpoint.score !== score) this.#restartTrials()
     this.#choose()
     if (isNew) this.#owner.onChange()
   }
@@ -291,7 +339,13 @@ export class Endpoints {
     this.#choose()
     link.close()
     endpoint.failure = new PairError(code, `${endpoint.name} ${text}`)
-    if (this.#trials.delete(endpoint)) return
+    if (this.#trials.delete(endpoint)) {
+      const rival = this.#rivalOf(endpoint)
+      // A member that refuses is not busy, and the silent connection may count against `maxClients`.
+      const isLost =
+        code !== 'ERR_HOTPAIR_UNREACHABLE' && rival && rival.silentChecks >= maxSilentChecks
+      return isLost ? this.#dropSilent(rival) : undefined
+    }
     this.#restartTrials()
     const least = this.link === undefined ? 0 : redialBesideLinkMs
     const delay = millis(Math.max(least, endpoint.backoff.next(maxRedialMs)))
@@ -305,7 +359,10 @@ export class Endpoints {
     for (const endpoint of this.#endpoints) {
       if (endpoint.score > (this.#chosen?.score ?? 0)) this.#chosen = endpoint
     }
-    if (this.#chosen !== former) this.#owner.onRerouted(former?.link)
+    if (this.#chosen !== former) {
+      this.#forgetProbes()
+      this.#owner.onRerouted(former?.link)
+    }
     if (this.link !== undefined) this.#owner.onAvailable()
   }
 
@@ -315,14 +372,56 @@ export class Endpoints {
       for (const endpoint of [...this.#endpoints, ...this.#trials]) {
         if (endpoint.link === undefined) continue
         const { receivedBytes } = endpoint.link
-        const isSilent = receivedBytes === endpoint.checkedBytes
+        const isTrusted = this.#options.isReliable && endpoint.status !== undefined
+        const isSilent = receivedBytes === endpoint.checkedBytes && !isTrusted
+        if (!isSilent && endpoint.silentChecks >= suspectChecks) this.#endSilence(endpoint)
         endpoint.silentChecks = isSilent ? endpoint.silentChecks + 1 : 0
         endpoint.checkedBytes = receivedBytes
         if (endpoint.status && endpoint.silentChecks === suspectChecks) this.#restartTrials()
-        if (endpoint.silentChecks < maxSilentChecks) continue
-        this.#drop(endpoint, 'ERR_HOTPAIR_UNREACHABLE', 'is not answering')
+        if (endpoint.silentChecks >= maxSilentChecks && endpoint !== this.#chosen)
+          this.#dropSilent(endpoint)
       }
+      this.#checkChosen()
     })
+  }
+
+  #checkChosen(): void {
+    const chosen = this.#chosen
+    if (chosen === undefined || chosen.silentChecks < suspectChecks) return
+    const others = [...this.#endpoints, ...this.#trials].filter(
+      (each) => each !== chosen && each.score > 0,
+    )
+    for (const each of others) this.#probe(each)
+    if (chosen.silentChecks < maxSilentChecks) return
+    const working = others.find(({ probe }) => probe === 'answered')
+    if (working === undefined) return this.#trials.size === 0 ? this.#startTrial(chosen) : undefined
+    if (this.#trials.has(working)) this.#adopt(working)
+    else this.#dropSilent(chosen)
+  }
+
+  #probe(endpoint: Endpoint): void {
+    if (endpoint.probe !== undefined) return
+    endpoint.probe = 'sent'
+    const request = { client: '', session: probeSession, unanswered: 0, first: 0, calls: [] }
+    endpoint.link?.send(this.#codec.messages.encode(fieldsOfCalls(request)))
+  }
+
+  #forgetProbes(): void {
+    for (const each of [...this.#endpoints, ...this.#trials]) {
+      if (each.probe === 'answered') each.probe = undefined
+    }
+  }
+
+  #endSilence(endpoint: Endpoint): void {
+    endpoint.silentChecks = 0
+    if (endpoint !== this.#chosen) return
+    this.#forgetProbes()
+    this.#restartTrials()
+    if (this.link !== undefined) this.#owner.onAvailable()
+  }
+
+  #dropSilent(endpoint: Endpoint): void {
+    this.#drop(endpoint, 'ERR_HOTPAIR_UNREACHABLE', 'is not answering')
   }
 }
 

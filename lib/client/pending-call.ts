@@ -6,6 +6,17 @@ import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
 import { underKey } from './options.js'
 
+/** The key of an `HttpCall` in the options of a member's own call. */
+export const httpCall: unique symbol = Symbol('httpCall')
+
+/** A call for an HTTP request, which need not keep its place among the others. */
+export interface HttpCall {
+  /** See `SendQueue`. */
+  readonly lane: string
+  /** Its signal only keeps it from starting, because a repeated request may want the result. */
+  readonly outlivesAbort: boolean
+}
+
 export interface PendingCall extends EncodedCall {
   /** On the monotonic clock. */
   readonly deadline: number
@@ -25,6 +36,18 @@ export interface PendingCall extends EncodedCall {
    * `ERR_HOTPAIR_EVICTED` instead of being sent again.
    */
   readonly joint: 'first' | 'second' | undefined
+  readonly http: HttpCall | undefined
+  /** Its number in a `CallWindow`. */
+  seq: number
+  /** When it was made or, later, numbered: on the monotonic clock, and on the `QueueClock`. */
+  waitsSince: number
+  queuedAt: number
+  /** Equal for calls that were made together. */
+  batch: number
+  /** The calls that were unanswered when it was numbered. */
+  inFlight: number
+  /** The chosen member has been asked not to start it. */
+  isWithdrawn: boolean
 }
 
 /** The error for a call that is given up. Only one that was never sent has certainly not run. */

@@ -9,7 +9,6 @@
  */
 
 import { CallError } from '../api/errors.js'
-import type { Codec } from '../calls/codec.js'
 import type { Link } from '../calls/link.js'
 import {
   callerBytes,
@@ -29,11 +28,13 @@ import {
   retryReply,
   ticketOf,
 } from '../calls/messages.js'
-import type { ClockPort } from '../ports/clock.js'
-import { Deque } from '../util/deque.js'
-import { CallWindow, sizeOf } from './call-window.js'
+import { type ShedReason, shedErrors } from '../calls/queueing.js'
+import { CallWindow } from './call-window.js'
 import type { Endpoints } from './endpoints.js'
+import { underKey } from './options.js'
+import { Pacer, type PacerOptions } from './pacer.js'
 import { CallWatchdog, givenUp, type PendingCall } from './pending-call.js'
+import { SendQueue } from './send-queue.js'
 
 /** Bytes of the calls that wait for room in a window. */
 const maxQueuedBytes = 128 * 1_048_576
@@ -46,13 +47,8 @@ const cancelled: EncodedCall = { kind: callKinds.cancel, name: '', args: '', key
 const releaseTimeoutMs = 1_000
 const ignore = () => {}
 
-interface SessionOptions {
-  readonly clock: ClockPort
-  readonly codec: Codec
-  readonly endpoints: Pick<
-    Endpoints,
-    'link' | 'maxBytes' | 'describe' | 'takesReads' | 'suspendReads'
-  >
+interface SessionOptions extends PacerOptions {
+  readonly endpoints: Endpoints
   /** Returns an ID that no other client has. */
   readonly createId: () => string
 }
@@ -66,8 +62,8 @@ export class Session {
   readonly #cheap = new Map<string, number>()
   #client: string
   #isOpening = false
-  #queued = new Deque<PendingCall>()
-  #queuedBytes = 0
+  readonly #queued = new SendQueue()
+  readonly #pacer: Pacer
   #logged = new CallWindow()
   readonly #reads = new CallWindow(readSession)
   /** By ticket. Calls with one idempotency key have the same. */
@@ -80,14 +76,14 @@ export class Session {
   constructor(options: SessionOptions) {
     this.#options = options
     this.#client = options.createId()
+    this.#pacer = new Pacer(options)
     this.#watchdog = new CallWatchdog(options.clock, {
-      calls: () => [...this.#numbered, ...this.#compactQueue(), ...this.#waitingCalls()],
+      calls: () => [...this.#numbered, ...this.#queued.rebuild(), ...this.#waitingCalls()],
       onTimeout: (call) => {
         const text = `timed out (${call.ticket ? 'its effect is still pending' : options.endpoints.describe()})`
         this.#fail(call, givenUp(call, 'ERR_HOTPAIR_TIMEOUT', text))
       },
-      onAbort: (call) =>
-        this.#fail(call, givenUp(call, 'ERR_HOTPAIR_ABORTED', 'was aborted', call.signal?.reason)),
+      onAbort: (call) => this.#abort(call),
     })
   }
 
@@ -97,13 +93,13 @@ export class Session {
 
   add(call: PendingCall): void {
     if (this.#isTooLarge(call)) return call.reject(this.#tooLargeError(call))
-    if (this.#queuedBytes > maxQueuedBytes) {
+    if (this.#queued.bytes > maxQueuedBytes) {
       const text = 'was refused because too many calls are waiting; await some of them first'
       return call.reject(givenUp(call, 'ERR_HOTPAIR_QUEUE_FULL', text))
     }
     this.#unsettledCount += 1
     this.#queued.push(call)
-    this.#queuedBytes += sizeOf(call)
+    this.#pacer.onQueued(call)
     this.#watchdog.add(call)
     this.#scheduleFlush()
   }
@@ -111,6 +107,7 @@ export class Session {
   /** Sends everything unanswered again at the next `flush`. */
   rewind(): void {
     for (const call of this.#numbered) this.#failIfJoint(call)
+    this.#pacer.onRerouted(this.#inFlight > 0, this.flush)
     this.#logged.sentCount = 0
     this.#reads.sentCount = 0
     this.#unsentTickets = [...this.#waiting.keys()]
@@ -123,17 +120,26 @@ export class Session {
   readonly flush = (): void => {
     this.#isFlushDue = false
     const { link } = this.#options.endpoints
-    if (link === undefined) return
+    this.#pacer.endBatch()
+    if (link === undefined || this.#pacer.isPaused) return
+    const now = this.#options.clock.now()
     if (this.#unsentTickets.length > 0) this.#sendTickets(link)
     for (let call = this.#queued.first; call !== undefined; call = this.#queued.first) {
+      const reason = this.#pacer.judge(call, now)
+      if (reason) this.#shed(call, reason)
+      // The limit may have been unknown when the call was made.
+      if (this.#isTooLarge(call)) this.#fail(call, this.#tooLargeError(call))
+      if (call.isSettled) {
+        this.#queued.shift(true)
+        continue
+      }
       const window = this.#windowFor(call)
       if (window.session === undefined) this.#open(link)
       if (window.session === undefined || !window.hasRoomFor(call)) break
-      this.#queued.shift()
-      this.#queuedBytes -= sizeOf(call)
-      // The limit may have been unknown when the call was made.
-      if (this.#isTooLarge(call)) this.#fail(call, this.#tooLargeError(call))
-      if (!call.isSettled) window.push(call)
+      if (this.#inFlight >= this.#pacer.limit && call.joint !== 'second') break
+      this.#queued.shift(this.#cheap.has(call.name))
+      this.#pacer.onNumbered(call, this.#inFlight, now)
+      window.push(call)
       // A watch must begin before the commands that follow it.
       if (call.joint === 'second') this.#sendWindows(link)
     }
@@ -146,10 +152,12 @@ export class Session {
     this.flush()
   }
 
-  onReplies({ session, first, isCheap, replies }: Extract<Response, { type: 'replies' }>): void {
+  onReplies(response: Extract<Response, { type: 'replies' }>): void {
+    const { session, first, isCheap, replies, waitedMs } = response
     const window = session === readSession ? this.#reads : this.#logged
     if (session !== window.session) return
     let index = first - window.unanswered
+    const oldest = window.calls.at(index)
     let rated: string | undefined
     for (const reply of replies) {
       const call = index < 0 ? undefined : window.calls.at(index)
@@ -169,7 +177,8 @@ export class Session {
       call.isAnswered = true
     }
     window.advance()
-    if (this.#queued.length > 0) this.#scheduleFlush()
+    if (oldest) this.#pacer.onReplies(window, oldest, { count: replies.length, waitedMs })
+    if (this.#queued.first) this.#scheduleFlush()
   }
 
   onAnswer({ ticket, reply }: Extract<Response, { type: 'answer' }>): void {
@@ -206,17 +215,12 @@ export class Session {
 
   /** Empties the windows, and puts their unanswered calls before the queued ones. */
   #returnToQueue(windows: readonly CallWindow[]): void {
-    const queued = new Deque<PendingCall>()
-    for (const call of windows.flatMap(({ calls }) => [...calls])) {
-      if (call.isAnswered) continue
+    const calls = windows.flatMap(({ calls }) => [...calls]).filter((call) => !call.isAnswered)
+    for (const call of calls) {
       this.#failIfJoint(call)
-      if (call.isSettled) continue
       call.sends = 0
-      queued.push(call)
-      this.#queuedBytes += sizeOf(call)
     }
-    for (const call of this.#queued) queued.push(call)
-    this.#queued = queued
+    this.#queued.rebuild(calls)
     for (const window of windows) window.clear()
   }
 
@@ -225,7 +229,8 @@ export class Session {
     const { codec, endpoints } = this.#options
     this.onIdle = undefined
     this.#watchdog.close()
-    for (const call of [...this.#numbered, ...this.#queued, ...this.#waitingCalls()]) {
+    this.#pacer.close()
+    for (const call of [...this.#numbered, ...this.#queued.rebuild(), ...this.#waitingCalls()]) {
       if (call.isSettled) continue
       // It is too late to release an answer.
       call.ticket = undefined
@@ -238,6 +243,23 @@ export class Session {
 
   get #numbered(): PendingCall[] {
     return [...this.#logged.calls, ...this.#reads.calls]
+  }
+
+  get #inFlight(): number {
+    return this.#logged.calls.length + this.#reads.calls.length
+  }
+
+  #shed(call: PendingCall, reason: ShedReason): void {
+    const { code, text } = shedErrors[reason]
+    this.#pacer.onShed(reason)
+    this.#fail(call, givenUp(call, code, text))
+  }
+
+  #abort(call: PendingCall): void {
+    const window = [this.#logged, this.#reads].find((each) => each.hasSent(call))
+    if (window) this.#pacer.withdraw(window, call, 'dropped')
+    if (window && call.http?.outlivesAbort) return
+    this.#fail(call, givenUp(call, 'ERR_HOTPAIR_ABORTED', 'was aborted', call.signal?.reason))
   }
 
   #windowFor({ kind, joint }: PendingCall): CallWindow {
@@ -282,6 +304,8 @@ export class Session {
       deadline: this.#options.clock.now() + releaseTimeoutMs,
       ...{ signal: undefined, resolve: ignore, reject: ignore },
       ...{ sends: 0, isSettled: false, isAnswered: false, ticket: undefined, joint: undefined },
+      ...{ http: undefined, seq: 0, waitsSince: 0, queuedAt: 0, batch: 0, inFlight: 0 },
+      isWithdrawn: false,
     })
   }
 
@@ -305,6 +329,7 @@ export class Session {
     const { session = 0, unanswered } = window
     const first = unanswered + window.sentCount
     const calls: EncodedCall[] = []
+    let deadline = 0
     let room = Math.min(maxSharedMessageBytes, this.#options.endpoints.maxBytes - callOverheadBytes)
     for (let count = 0; count < maxCallsPerMessage; count += 1) {
       const call = window.calls.at(window.sentCount)
@@ -317,9 +342,12 @@ export class Session {
       if (count > 0 && !isSecond && (!isCheap || room < 0 || call.joint)) break
       calls.push(call.isSettled ? cancelled : call)
       call.sends += 1
+      call.isWithdrawn = false
+      deadline = Math.max(deadline, call.deadline)
       window.sentCount += 1
       if (!isCheap && call.joint !== 'first') break
     }
+    this.#pacer.announce(deadline - this.#options.clock.now())
     const message = fieldsOfCalls({ client: this.#client, session, unanswered, first, calls })
     link.send(this.#options.codec.messages.encode(message))
   }
@@ -329,7 +357,6 @@ export class Session {
     window.calls.set(index, { ...call, isSettled: true, isAnswered: true })
     this.#cheap.delete(call.name)
     this.#queued.push(call)
-    this.#queuedBytes += sizeOf(call)
   }
 
   #rate(name: string, isCheap: boolean): void {
@@ -341,7 +368,10 @@ export class Session {
   /** Throws, and leaves the call unsettled, if `reply` is malformed. */
   #settle(call: PendingCall, reply: string): void {
     const { codec } = this.#options
-    if (isFailure(reply)) return this.#fail(call, readFailure(codec, reply))
+    if (isFailure(reply)) {
+      const error = readFailure(codec, reply)
+      return this.#fail(call, call.key === '' ? error : underKey(error))
+    }
     call.resolve(codec.decode(reply))
     this.#onSettled(call)
   }
@@ -358,17 +388,6 @@ export class Session {
     if (call.ticket !== undefined) this.#release(call, call.ticket)
     this.#unsettledCount -= 1
     if (this.isIdle) this.onIdle?.()
-  }
-
-  /** Removes the calls that were given up, which would pile up while no member is available. */
-  #compactQueue(): Deque<PendingCall> {
-    const calls = [...this.#queued]
-    this.#queued.clear()
-    for (const call of calls) {
-      if (call.isSettled) this.#queuedBytes -= sizeOf(call)
-      else this.#queued.push(call)
-    }
-    return this.#queued
   }
 
   #isTooLarge({ args, caller }: PendingCall): boolean {

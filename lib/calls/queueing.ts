@@ -1,0 +1,59 @@
+/** When a waiting call is shed (docs/OVERLOAD.md). The queues of clients and members share these rules. */
+
+import type { ErrorCode } from '../api/errors.js'
+
+/** `refused`: it has waited for `maxQueueMs`. `dropped`: its caller would not get the answer. */
+export const shedReasons = ['refused', 'dropped'] as const
+export type ShedReason = (typeof shedReasons)[number]
+
+export const shedErrors: Readonly<Record<ShedReason, { code: ErrorCode; text: string }>> = {
+  refused: {
+    code: 'ERR_HOTPAIR_OVERLOADED',
+    text: 'was refused because the service is overloaded (maxQueueMs); try again later',
+  },
+  dropped: {
+    code: 'ERR_HOTPAIR_TIMEOUT',
+    text: 'timed out behind other calls, because the service is overloaded',
+  },
+}
+
+/** The most that the time between two answers counts. */
+const maxGapMs = 250
+/** Covers jitter and the answer's way back. */
+const minMarginMs = 30
+const maxMarginMs = 1_000
+
+/**
+ * Measures how long calls wait behind others. It advances only with answers, so that a failover or a
+ * single slow call is no overload.
+ */
+export class QueueClock {
+  /** When the last answer came. */
+  answeredAt: number = Number.NEGATIVE_INFINITY
+  #elapsedMs = 0
+  /** From leaving the queue until the answer, as a moving average. */
+  #latencyMs = 0
+
+  onAnswer(now: number, latencyMs: number): void {
+    this.#elapsedMs = this.read(now)
+    this.answeredAt = now
+    this.#latencyMs += (Math.min(latencyMs, maxMarginMs) - this.#latencyMs) / 8
+  }
+
+  read(now: number): number {
+    return this.#elapsedMs + Math.min(maxGapMs, now - this.answeredAt)
+  }
+
+  /** The wait since `read` returned `reading`, up to the last answer. */
+  since(reading: number): number {
+    return Math.max(0, this.#elapsedMs - reading)
+  }
+
+  /**
+   * Whether the answer would come too late. Without this margin, a long queue would start each call
+   * just before its deadline, and answer none in time.
+   */
+  isTooLate(waitedMs: number, leftMs: number): boolean {
+    return leftMs < Math.min(waitedMs, maxMarginMs, minMarginMs + 1.5 * this.#latencyMs)
+  }
+}
