@@ -185,6 +185,7 @@ class ServiceHost<State> {
   constructor(service: ParsedService<State>, options: ServiceOptions) {
     const { config, access, exposed } = parseOptions(service, options, {
       claim: (frame) => this.#gateway.claim(frame),
+      monitorFrame: (tables, frameNo) => this.#gateway.monitorFrame(tables, frameNo),
       onEvents: () => this.#gateway.onEvents(),
       onStarted: (...args) => this.#gateway.onStarted(...args),
       onDone: (ticket, faults) => this.#gateway.onDone(ticket, faults),

@@ -20,6 +20,7 @@ import {
   type Request,
   ranks,
   readRequest,
+  readsFeature,
   responseTypes,
   ticketOf,
   waitsFeature,
@@ -47,6 +48,8 @@ import type { EventPolls, Subscriber } from './events/polls.js'
 import type { TopicRules } from './events/topic-access.js'
 import { correctRefusals } from './known-keys.js'
 import { PacedQueue } from './paced-queue.js'
+import type { QueryReads } from './reads/query-reads.js'
+import { isRead, RequestOrder } from './request-order.js'
 import type { Slots } from './slots.js'
 import type { Statistics } from './statistics.js'
 import type { Measured, ServiceMember, Submissions, Submitter } from './submissions.js'
@@ -104,6 +107,8 @@ export interface Shared extends ConnectionOptions {
   readonly member: ServiceMember
   readonly codec: Codec
   readonly submissions: Submissions
+  /** Undefined if queries are logged. */
+  readonly reads: QueryReads | undefined
   readonly names: CommandNames
   readonly polls: EventPolls
   readonly waits: AnswerWaits
@@ -129,6 +134,7 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
   readonly #inbox = new Deque<{ readonly request: Request; readonly data: Uint8Array }>()
   /** The awaited tickets. For a client that cannot wait by itself, each with the calls to answer. */
   readonly #tickets = new Map<string, Pick<CallsRequest, 'session' | 'first'>[]>()
+  readonly #order = new RequestOrder(() => this.#shared.clock.defer(this.#submit))
   readonly #exposed: Exposed
   readonly #replies: PacedQueue
   /** Messages that are not decoded yet. After a failover, all subscriptions poll at once. */
@@ -287,7 +293,9 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
     const { role, epoch } = member
     const rank = !isClosing && (role === 'primary' || role === 'standby') ? role : 'unavailable'
     const maxBytes = inputBytes - callerBytes(this.#caller)
-    if (this.#isAccepted) this.send([responseTypes.status, ranks[rank], epoch, maxBytes, pair])
+    const features = this.#shared.reads?.areAllowed ? readsFeature : 0
+    if (this.#isAccepted)
+      this.send([responseTypes.status, ranks[rank], epoch, maxBytes, pair, features])
   }
 
   refuseAsSurplus(): void {
@@ -372,6 +380,7 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
     while (!isClosing && this.#submittedCount < maxSubmittedPerClient && !this.isCongested) {
       if (this.#inbox.length > 0 && this.#mustWait) waiting.add(this)
       const next = this.#mustWait ? undefined : this.#inbox.first
+      if (next && !this.#order.allows(next.request)) break
       const submitter = next && costs.admit(next, this, this.#submit)
       if (next === undefined || submitter === undefined) break
       this.#inbox.shift()
@@ -390,16 +399,15 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
   }
 
   #submitSettled(request: Request, data: Uint8Array, submitter: Submitter): void {
-    const { submissions, names, codec } = this.#shared
-    if (request.type !== 'calls') return submissions.submit(request, data, submitter)
+    const { submissions, reads, names, codec } = this.#shared
+    if (request.type !== 'calls') return void submissions.submit(request, data, submitter)
     const settled = names.settle(withCallers(request, this.#caller), this.#exposed)
     this.#tracer?.onRequest(settled)
-    if (settled === request) return submissions.submit(request, data, submitter)
-    submissions.submit(
-      settled,
-      Buffer.from(codec.messages.encode(fieldsOfCalls(settled))),
-      submitter,
-    )
+    if (reads && isRead(request))
+      return this.#order.add(request, reads.submit(settled, data.length, submitter))
+    const encoded =
+      settled === request ? data : Buffer.from(codec.messages.encode(fieldsOfCalls(settled)))
+    this.#order.add(request, submissions.submit(settled, encoded, submitter))
   }
 
   #countCalls(count: number): void {

@@ -14,7 +14,9 @@ import { statusIntervalMs } from '../../calls/messages.js'
 import type { Timer } from '../../ports/clock.js'
 import { millis } from '../../util/branded.js'
 import type { ParsedService } from '../definition.js'
+import type { AccessMonitor } from '../replicated/atomic/draft.js'
 import type { Awaited, Observer } from '../replicated/machine.js'
+import type { Tables } from '../replicated/tables.js'
 import { CallCosts } from './call-costs.js'
 import { CommandNames, type ServiceNames } from './command-names.js'
 import { Connection, type ConnectionOptions, type Shared } from './connection.js'
@@ -22,6 +24,7 @@ import { AnswerWaits } from './effects/answer-waits.js'
 import { EffectSupervisor } from './effects/supervisor.js'
 import { Backlog } from './events/backlog.js'
 import { EventPolls } from './events/polls.js'
+import { QueryReads } from './reads/query-reads.js'
 import { Slots } from './slots.js'
 import { Statistics, usageOfTables } from './statistics.js'
 import { type ServiceMember, Submissions } from './submissions.js'
@@ -30,7 +33,9 @@ import { broadcast, TurnBudget } from './turn-budget.js'
 export interface GatewayOptions extends ConnectionOptions {
   /** Returns an ID that no other start of a member has. */
   readonly createId: () => string
-  readonly service: ServiceNames & Pick<ParsedService<never>, 'limits' | 'effects' | 'events'>
+  readonly service:
+    | ParsedService<unknown>
+    | (ServiceNames & Pick<ParsedService<never>, 'limits' | 'effects' | 'events'>)
 }
 
 export class Gateway implements Observer {
@@ -63,6 +68,10 @@ export class Gateway implements Observer {
       member,
       codec,
       submissions,
+      reads:
+        'queryMode' in service && service.queryMode !== 'logged'
+          ? new QueryReads({ ...options, service, member, submissions, codec })
+          : undefined,
       names: new CommandNames(service, member, codec),
       polls,
       // With the same budget, requests would delay the replies that free their memory.
@@ -103,6 +112,10 @@ export class Gateway implements Observer {
 
   claim(frame: Frame): Awaited | undefined {
     return this.#shared.submissions.claim(frame)
+  }
+
+  monitorFrame(tables: Tables, frameNo: number): AccessMonitor | undefined {
+    return this.#shared.reads?.monitorFrame(tables, frameNo)
   }
 
   onEvents(): void {

@@ -13,8 +13,10 @@ import type { Frame } from '../../api/options.js'
 import { Codec } from '../../calls/codec.js'
 import { type Request, requestTypes } from '../../calls/messages.js'
 import type { ClockPort } from '../../ports/clock.js'
+import type { Reads } from '../../server/reads/reads.js'
 import type { Answer, Awaited } from '../replicated/machine.js'
 import type { Tables } from '../replicated/tables.js'
+import { Progress } from './request-order.js'
 
 /** What a service needs from its member. Production and the simulator both provide it. */
 export interface ServiceMember {
@@ -24,11 +26,15 @@ export interface ServiceMember {
   /** The `Program.names` of a connected peer whose code differs. */
   readonly peerNames?: ReadonlySet<string> | undefined
   readonly current:
-    | { readonly state: { readonly tables: Tables }; readonly frameNo: number }
+    | {
+        readonly state: { readonly state?: unknown; readonly tables: Tables }
+        readonly frameNo: number
+      }
     | undefined
   readonly server: {
     readonly maySend: boolean
     readonly hasDiverged?: boolean
+    readonly reads?: Pick<Reads<unknown>, 'add' | 'areAllowed' | 'accepted' | 'awaitsDisk'>
     readonly storage?: { sync(): Promise<unknown> } | undefined
   }
   receive(data: Uint8Array, id?: InputId, options?: { readonly forward: true }): Promise<Received>
@@ -62,6 +68,7 @@ class Submission implements Awaited, Measured {
   readonly bytes: number
   readonly submitter: Submitter
   readonly history: string | undefined
+  readonly progress = new Progress()
   submittedAt = 0
   startedAt = 0
   answerBytes = 0
@@ -112,8 +119,13 @@ export class Submissions {
     this.#source = createId()
   }
 
+  /** False while the member holds too many answers. */
+  get hasRoom(): boolean {
+    return this.answerBytes < maxAnswerBytes
+  }
+
   /** `data` is the encoded `request`. */
-  submit(request: Request, data: Uint8Array, submitter: Submitter): void {
+  submit(request: Request, data: Uint8Array, submitter: Submitter): Progress {
     const member = this.#member
     const id = { source: this.#source, seq: this.#nextSeq++ }
     const parts = { request, id, bytes: data.length, submitter, history: member.history }
@@ -132,6 +144,7 @@ export class Submissions {
         if (this.#remove(submission)) submitter.onLost()
       },
     )
+    return submission.progress
   }
 
   /** Submits an empty request. Its answer shows that the pair has accepted every earlier frame. */
@@ -143,7 +156,7 @@ export class Submissions {
     const submission = seq === undefined ? undefined : this.#pending.get(seq)
     if (submission === undefined || submission.id.source !== source) return undefined
     submission.startedAt = this.#clock.now()
-    submission.hasRoom = this.answerBytes < maxAnswerBytes
+    submission.hasRoom = this.hasRoom
     return submission
   }
 
@@ -159,6 +172,8 @@ export class Submissions {
       submission.answerBytes += length
       this.answerBytes += length
     }
+    // After any other answer, the client must learn first that its calls have not run.
+    if (answer?.type === 'replies') submission.progress.markRun()
     // This runs inside a frame, where nothing may be submitted.
     if (submission.accepted) this.#clock.defer(() => this.#check(submission))
   }
@@ -181,10 +196,11 @@ export class Submissions {
     if (this.#remove(submission)) submitter.onLost()
   }
 
-  #remove({ id, bytes, answerBytes }: Submission): boolean {
+  #remove({ id, bytes, answerBytes, progress }: Submission): boolean {
     if (!this.#pending.delete(id.seq)) return false
     this.bytes -= bytes
     this.answerBytes -= answerBytes
+    progress.markRun()
     return true
   }
 }

@@ -39,7 +39,7 @@ import {
  * Calls that share a frame were cheap until now, but each may return `limits.resultBytes`. These
  * bound what the answer holds. They change nothing that is replicated.
  */
-const maxBytesBeforeQuery = 1_048_576
+export const maxBytesBeforeQuery = 1_048_576
 const maxBytesBeforeCommand = 16 * 1_048_576
 
 /** The result of a request. It may leave this member only once the pair has accepted the frame. */

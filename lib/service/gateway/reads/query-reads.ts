@@ -1,0 +1,160 @@
+/**
+ * Answers the requests in `readSession` from this member's state, without a frame. The member's
+ * `Reads` says when they may run, and when their answers may leave.
+ */
+
+import { randomUUID } from 'node:crypto'
+import type { PairError } from '../../../api/errors.js'
+import {
+  type CallsRequest,
+  callKinds,
+  type EncodedCall,
+  retryReply,
+} from '../../../calls/messages.js'
+import type { ClockPort } from '../../../ports/clock.js'
+import { outsideRequests } from '../../../runtime/async-context.js'
+import { withGlobals } from '../../../runtime/replicated-globals.js'
+import type { AccessMonitor } from '../../replicated/atomic/draft.js'
+import { type Answer, maxBytesBeforeQuery } from '../../replicated/machine.js'
+import { runQuery } from '../../replicated/queries.js'
+import type { ReplyParts } from '../../replicated/replies.js'
+import { endOf, type Tables } from '../../replicated/tables.js'
+import { Progress } from '../request-order.js'
+import type { ServiceMember, Submissions, Submitter } from '../submissions.js'
+import { RecentChanges } from './recent-changes.js'
+
+/** The queries of one request were cheap until now. If they take longer, the rest are made again. */
+const maxRequestMs = 20
+
+const refused: Answer = { type: 'evicted' }
+
+interface ReadParts extends ReplyParts<unknown> {
+  readonly member: ServiceMember
+  readonly submissions: Submissions
+  readonly clock: ClockPort
+  readonly random: () => number
+}
+
+type Current = NonNullable<ServiceMember['current']>
+
+interface Outcome {
+  /** Undefined if the request is lost. */
+  readonly answer: Answer | undefined
+  /** The last frame that it depends on. */
+  readonly frameNo: number
+  readonly answerBytes: number
+}
+
+export class QueryReads {
+  readonly #parts: ReadParts
+  /** By state, since a join may build a second one. */
+  readonly #changes = new WeakMap<Tables, RecentChanges>()
+
+  constructor(parts: ReadParts) {
+    this.#parts = parts
+  }
+
+  get areAllowed(): boolean {
+    return this.#parts.member.server.reads?.areAllowed === true
+  }
+
+  /** See `Observer.monitorFrame`. */
+  monitorFrame(tables: Tables, frameNo: number): AccessMonitor | undefined {
+    const { service, member } = this.#parts
+    const { reads } = member.server
+    if (!service.isAtomic || service.queryMode !== 'read-only' || !reads?.awaitsDisk)
+      return undefined
+    let changes = this.#changes.get(tables)
+    if (changes?.frameNo !== frameNo - 1) {
+      changes = new RecentChanges(frameNo - 1)
+      this.#changes.set(tables, changes)
+    }
+    changes.forget(reads.accepted)
+    changes.beginFrame(frameNo)
+    return changes
+  }
+
+  /** As `Submissions.submit`, in whose totals the request and its answer count. */
+  submit(request: CallsRequest, bytes: number, submitter: Submitter): Progress {
+    const { member, submissions, clock } = this.#parts
+    const progress = new Progress()
+    const tables = member.current?.state.tables
+    const measured = { submittedAt: clock.now(), tookMs: 0, answerBytes: 0 }
+    let answer: Answer | undefined
+    const end = (final: Answer | undefined) => {
+      submissions.bytes -= bytes
+      submissions.answerBytes -= measured.answerBytes
+      if (final) submitter.onAnswer(final, request, measured)
+      else submitter.onLost()
+      progress.markRun()
+    }
+    submissions.bytes += bytes
+    member.server.reads?.add({
+      run: (now) => {
+        const startedAt = clock.now()
+        const outcome = this.#run(request, tables, now)
+        submissions.answerBytes += outcome.answerBytes - measured.answerBytes
+        measured.answerBytes = outcome.answerBytes
+        measured.tookMs = clock.now() - startedAt
+        answer = outcome.answer
+        progress.markRun()
+        return outcome.frameNo
+      },
+      onAnswer: () => end(answer),
+      onRefused: () => end(refused),
+    })
+    return progress
+  }
+
+  readonly #run = outsideRequests(
+    (request: CallsRequest, expected: Tables | undefined, now: number): Outcome => {
+      const { service, member, random } = this.#parts
+      const { current } = member
+      // Another state may lack the commands that the client has made before.
+      if (current === undefined || (expected ?? current.state.tables) !== current.state.tables) {
+        return { answer: undefined, frameNo: 0, answerBytes: 0 }
+      }
+      // Positions of events are valid from the first frame of a history.
+      const hasPositions = current.state.tables.history === member.history
+      const isLogged = ({ kind }: EncodedCall) =>
+        kind === callKinds.command || (kind === callKinds.position && !hasPositions)
+      if (request.calls.some(isLogged)) return { answer: refused, frameNo: 0, answerBytes: 0 }
+      const read = () => this.#read(request, current, now)
+      if (!service.replicatesGlobals) return read()
+      const uuid = () => withGlobals(undefined, randomUUID)
+      return withGlobals({ now, uuid, random: () => withGlobals(undefined, random) }, read)
+    },
+  )
+
+  #read({ calls }: CallsRequest, current: Current, now: number): Outcome {
+    const { codec, clock, submissions } = this.#parts
+    const { state, tables } = current.state
+    const changes = this.#changes.get(tables)
+    const deadline = clock.now() + maxRequestMs
+    const faults: PairError[] = []
+    const replies: string[] = []
+    let answerBytes = 0
+    const replyTo = (call: EncodedCall, monitor: AccessMonitor | undefined) => {
+      if (call.kind === callKinds.position)
+        return codec.encode([tables.history, endOf(tables.events)])
+      if (call.kind !== callKinds.query) return ''
+      const isSpent =
+        replies.length > 0 && (answerBytes > maxBytesBeforeQuery || clock.now() > deadline)
+      if (isSpent || !submissions.hasRoom) return retryReply
+      return runQuery(this.#parts, call, { state, now, faults, isNeeded: true, monitor })
+    }
+    const replyToAll = (monitor?: AccessMonitor) => {
+      for (const call of calls) {
+        const reply = replyTo(call, monitor)
+        replies.push(reply)
+        answerBytes += reply.length
+      }
+      return current.frameNo
+    }
+    const isTraced =
+      changes?.frameNo === current.frameNo && calls.every(({ kind }) => kind !== callKinds.position)
+    if (isTraced) changes.forget(this.#parts.member.server.reads?.accepted ?? 0)
+    const frameNo = isTraced ? changes.trace(replyToAll) : replyToAll()
+    return { answer: { type: 'replies', replies, faults }, frameNo, answerBytes }
+  }
+}
