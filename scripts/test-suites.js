@@ -253,6 +253,7 @@ export const suites = {
       command('checkout with 30 kills', 'build-dev/test/examples/checkout.test.js 30'),
       command('a service with 30 faults', 'build-dev/test/process/service.test.js 30'),
       command('1,000 viewers over HTTP', 'build-dev/test/process/viewers.test.js 1'),
+      command('Firefox behind nginx', 'build-dev/test/examples/nginx.test.js firefox'),
       ...withNewerNats,
       ...quickOnEachNode,
       command('C++ without Node.js', 'scripts/ci-native.js plain'),
