@@ -111,9 +111,14 @@ export class ClientNetwork<State> implements MemberHooks<ServiceState<State>> {
     {
       caller = '',
       isTrusted = false,
-    }: { readonly caller?: string | undefined; readonly isTrusted?: boolean } = {},
+      members = ['a', 'b'],
+    }: {
+      readonly caller?: string | undefined
+      readonly isTrusted?: boolean
+      readonly members?: readonly MemberId[]
+    } = {},
   ): ServiceClient {
-    const endpoints = (['a', 'b'] as const).map((id) => ({
+    const endpoints = members.map((id) => ({
       name: id,
       dial: this.#dialer(clock, id, isTrusted),
     }))

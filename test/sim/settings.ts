@@ -122,6 +122,8 @@ export const calm = {
   deploys: false,
   /** The service is atomic, and also takes orders with a payment effect. */
   hasOrders: false,
+  /** The service is strict, and each member has a client that queries only it. */
+  isStrict: false,
   /** A connector's inputs come beside the others. */
   broker: undefined as 'stream' | 'messages' | undefined,
   /** The service also has commands that depend on this. */

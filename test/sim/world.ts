@@ -148,6 +148,7 @@ export class World<State = unknown> extends EventEmitter {
       replays: this.#replays.count,
       samples: this.#bounds.samples + doubts.met,
       events: clock.count,
+      ...(this.workload.readers && { reads: this.workload.readers.answeredCount }),
       ...this.availability.counts,
     }
     return { violations: this.findings.violations, counts, trail: this.trail }

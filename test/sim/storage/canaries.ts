@@ -119,6 +119,23 @@ const predecessorIgnored: SimWraps<State>['server'] = (server) => {
   return server
 }
 
+/** A primary, or a follower, reads without asking its peer. */
+const confirmationSkipped = (isPrimary: boolean): SimWraps<State> => ({
+  server(server) {
+    const { index } = server.reads
+    const confirm = index.confirm.bind(index)
+    index.confirm = (epoch) => server.isPrimary === isPrimary || confirm(epoch)
+    return server
+  },
+})
+
+/** A query's answer leaves before the pair has accepted what it has read. */
+function readBeforeAcceptance(server) {
+  const add = server.reads.add.bind(server.reads)
+  server.reads.add = (read) => add({ ...read, run: (now) => 0 * read.run(now) })
+  return server
+}
+
 function handoverUnverified(server) {
   Object.defineProperty(server.switchover, 'isVerified', { value: true })
   server.switchover.verify = () => {
@@ -199,6 +216,13 @@ export const storageCanaries: Readonly<Record<string, Canary>> = {
     firstSeed: 16,
     mode: 'hidden',
     wraps: { server: differenceUnreported },
+  },
+  'primary-read-unconfirmed': { breaks: 'S2', mode: 'reads', wraps: confirmationSkipped(true) },
+  'standby-read-unconfirmed': { breaks: 'S2', mode: 'reads', wraps: confirmationSkipped(false) },
+  'read-before-acceptance': {
+    breaks: 'S2',
+    mode: 'reads',
+    wraps: { server: readBeforeAcceptance },
   },
   'numbers-not-reset': { breaks: 'S3', mode: 'deploy', wraps: canaries['numbers-not-reset']() },
   'output-skipped': { breaks: 'S4', mode: 'hidden', wraps: { app: outputSkipped } },

@@ -193,7 +193,10 @@ export class ServiceClients implements Load {
     await (isQuery
       ? this.#records.query(client)
       : this.#records.append(this.#callerOf(client), id, options))
-    if (!isQuery && operations[at].value !== undefined) judge.accepted(id)
+    if (!isQuery && operations[at].value !== undefined) {
+      judge.accepted(id)
+      this.#world.workload.readers?.onAppended(operations[at].value)
+    }
     this.#unanswered -= 1
     availability.onAnswer(id)
   }

@@ -9,6 +9,7 @@ import { parseService } from '#lib/service/definition.js'
 import { wrappedHandler } from '#lib/service/fingerprint.js'
 import type { State } from './judge.js'
 import { charge, checkout } from './orders.js'
+import { slotCount } from './readers.js'
 
 export interface Release {
   /** The fee of the call at this position in the ledger, from 0 to 9. */
@@ -40,12 +41,13 @@ interface Parts {
   readonly isTight: boolean
   readonly canMigrate: boolean
   readonly hasOrders?: boolean
+  readonly isStrict?: boolean
   readonly moreCommands?: object
 }
 
 export function serviceOf(
   name: ReleaseName,
-  { init, process, isTight, canMigrate, hasOrders, moreCommands }: Parts,
+  { init, process, isTight, canMigrate, hasOrders, isStrict, moreCommands }: Parts,
 ) {
   const { fee: feeAt, altersOutputs, command = 'append' }: Release = releases[name]
   const append = (state, id, ctx) => {
@@ -53,12 +55,14 @@ export function serviceOf(
     process(state, id, ctx, altersOutputs ? fee : 0)
     ctx.publish('ids', id)
     state.calls += 1
+    state.slots?.set(state.calls % slotCount, { position: state.calls, id })
     if (fee === 0) return state.calls
     state.fees = (state.fees ?? '').padEnd(state.calls - 1, '0') + fee
     return { position: state.calls, fee }
   }
   return parseService({
-    init: () => ({ ...init(), calls: 0 }),
+    init: () => ({ ...init(), calls: 0, ...(isStrict && { slots: new Map() }) }),
+    ...(isStrict && { strict: true }),
     // The fingerprint is made of the handlers' text, which is the same in all of these.
     commands: {
       [command]: Object.assign(append, { [wrappedHandler]: new Function(`// ${name}`) }),
@@ -68,7 +72,10 @@ export function serviceOf(
     ...(hasOrders && { atomic: true, effects: { charge } }),
     ...(command !== 'append' && { renamed: { append: command } }),
     ...(canMigrate && { migrate: (state) => state }),
-    queries: { length: ({ calls }) => calls },
+    queries: {
+      length: ({ calls }) => calls,
+      ...(isStrict && { slot: ({ slots }, slot) => slots.get(slot) }),
+    },
     onMessage: (state, { topic }, ctx) => process(state, topic, ctx),
     onTimer: (state, _timer, ctx) => process(state, undefined, ctx),
     // The world replaces it with that of each member.

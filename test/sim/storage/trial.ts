@@ -3,7 +3,8 @@
  * arbiter, goes through rounds of overlapping faults under load. A round may begin before the pair
  * has recovered from the one before, so many faults hit a recovery, a transfer or a compaction.
  * With `--deploy`, most rounds are deployments. With `--hidden`, the service is not deterministic, and
- * half of the rounds are planned handovers. Every seed ends with long outages.
+ * half of the rounds are planned handovers. With `--reads`, the service is strict, and every fifth seed
+ * deploys. Every seed ends with long outages.
  */
 
 import { millis } from '#lib/util/branded.js'
@@ -41,7 +42,8 @@ const littleMemory = (random: () => number) => () => {
   return { room: () => room, collect() {} }
 }
 
-function settingsOf(seed: number, deploys: boolean, hasHiddenInput: boolean): Partial<Settings> {
+function settingsOf(seed: number, mode: Mode): Partial<Settings> {
+  const deploys = mode === 'deploy' || (mode === 'reads' && seed % 5 === 0)
   const dice = new Dice(streamOf(seed, 'settings'))
   const clocks = streamOf(seed, 'clocks')
   const wall = () => (clocks() - 0.5) * 4_000
@@ -68,8 +70,9 @@ function settingsOf(seed: number, deploys: boolean, hasHiddenInput: boolean): Pa
     broker: { 3: 'stream', 5: 'messages' }[seed % 7],
     digestSliceWork: dice.oneOf(16, 3_072),
     ...(seed % 4 === 1 && { memory: littleMemory(streamOf(seed, 'memory')) }),
+    ...(mode === 'reads' && { kind: 'service', isStrict: true }),
     // A handover compares a state exactly only if it has few slices.
-    ...(hasHiddenInput && {
+    ...(mode === 'hidden' && {
       kind: 'service',
       hiddenInput: dice.oneOf('random', 'rare', 'file', 'host'),
       ...(seed % 3 === 0 && { digestSliceWork: 3_072 }),
@@ -78,7 +81,7 @@ function settingsOf(seed: number, deploys: boolean, hasHiddenInput: boolean): Pa
 }
 
 export async function runRounds(mode: Mode, seed: number, canary?: Canary): Promise<Outcome> {
-  const settings = settingsOf(seed, mode === 'deploy', mode === 'hidden')
+  const settings = settingsOf(seed, mode)
   const world = new World({ ...settings, wraps: canary?.wraps })
   world.note(JSON.stringify(settings))
   canary?.plant?.(world)

@@ -19,6 +19,7 @@ import { type Load, ServiceClients, Source } from './clients.js'
 import type { State } from './judge.js'
 import { Orders } from './orders.js'
 import { Quotes, quoteCommands } from './quotes.js'
+import { Readers } from './readers.js'
 import { type ReleaseName, serviceOf } from './releases.js'
 
 const numbers = { count: 0, hash: 0, now: 0, timersSet: 0, timersFired: 0 }
@@ -32,6 +33,7 @@ const layout = sharedState({
 
 export class ChainWorkload implements Workload<State> {
   readonly quotes: Quotes | undefined
+  readonly readers: Readers | undefined
   promotions = 0
   onPromotion: (member: SimMember<State>) => void = () => {}
   readonly #world: World<State>
@@ -60,7 +62,8 @@ export class ChainWorkload implements Workload<State> {
     const connector =
       broker && create(broker === 'stream' ? BrokerStream : BrokerMessages, 'broker')
     this.quotes = hiddenInput && create(Quotes, 'quotes')
-    this.#loads = [...clients, orders, connector, this.quotes].filter(Boolean)
+    this.readers = world.settings.isStrict ? create(Readers, 'readers') : undefined
+    this.#loads = [...clients, orders, connector, this.quotes, this.readers].filter(Boolean)
     world.on('event', (member, event) => {
       if (event.type === 'mode') this.#onMode(member, event)
       if (event.type === 'role') this.#onRole(member, event)
@@ -130,7 +133,7 @@ export class ChainWorkload implements Workload<State> {
   }
 
   service(name: ReleaseName, id: MemberId) {
-    const { isTight, deploys: canMigrate, hasOrders } = this.#world.settings
+    const { isTight, deploys: canMigrate, hasOrders, isStrict } = this.#world.settings
     const process = this.#process.bind(this)
     return serviceOf(name, {
       init: () => ({ ...numbers }),
@@ -138,6 +141,7 @@ export class ChainWorkload implements Workload<State> {
       isTight,
       canMigrate,
       hasOrders,
+      isStrict,
       moreCommands:
         this.#world.settings.hiddenInput && quoteCommands(() => this.quotes.priceAt(id)),
     })

@@ -25,6 +25,7 @@ const usage = `npm run sim -- [options]
   --storage        simulate a pair with storage and a service, under overlapping faults
   --deploy         as --storage, while an operator deploys code and changes settings
   --hidden         as --storage, with commands that depend on hidden input
+  --reads          as --storage or --deploy, with a strict service and queries at both members
   --json           print the result as JSON on the last line
   --trace          print every step and event (with --seeds 1 or --replay)
   --canary NAME    inject a known bug and stop when it is found
@@ -42,6 +43,7 @@ const { values } = parseArgs({
     storage: { type: 'boolean', default: false },
     deploy: { type: 'boolean' },
     hidden: { type: 'boolean' },
+    reads: { type: 'boolean' },
     json: { type: 'boolean', default: false },
     trace: { type: 'boolean', default: false },
     canary: { type: 'string' },
@@ -62,7 +64,7 @@ const count = integer(values.seeds, 'seeds')
 const first = integer(values.seed, 'seed')
 const threads = Math.max(1, Math.min(integer(values.workers, 'workers'), count))
 const { canary } = values
-const mode = ['deploy', 'hidden', 'storage'].find((flag) => values[flag]) ?? 'plain'
+const mode = ['deploy', 'hidden', 'reads', 'storage'].find((flag) => values[flag]) ?? 'plain'
 const canaryNames = Object.keys(mode === 'plain' ? canaries : storageCanaries)
 const wraps = () => canaries[canary]?.()
 const print = (text: string) => process.stdout.write(`${text}\n`)

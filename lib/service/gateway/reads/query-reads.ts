@@ -114,11 +114,9 @@ export class QueryReads {
       if (current === undefined || (expected ?? current.state.tables) !== current.state.tables) {
         return { answer: undefined, frameNo: 0, answerBytes: 0 }
       }
-      // Positions of events are valid from the first frame of a history.
-      const hasPositions = current.state.tables.history === member.history
-      const isLogged = ({ kind }: EncodedCall) =>
-        kind === callKinds.command || (kind === callKinds.position && !hasPositions)
-      if (request.calls.some(isLogged)) return { answer: refused, frameNo: 0, answerBytes: 0 }
+      if (request.calls.some(({ kind }) => kind === callKinds.command)) {
+        return { answer: refused, frameNo: 0, answerBytes: 0 }
+      }
       const read = () => this.#read(request, current, now)
       if (!service.replicatesGlobals) return read()
       const uuid = () => withGlobals(undefined, randomUUID)
@@ -127,7 +125,7 @@ export class QueryReads {
   )
 
   #read({ calls }: CallsRequest, current: Current, now: number): Outcome {
-    const { codec, clock, submissions } = this.#parts
+    const { codec, clock, member, submissions } = this.#parts
     const { state, tables } = current.state
     const changes = this.#changes.get(tables)
     const deadline = clock.now() + maxRequestMs
@@ -135,8 +133,9 @@ export class QueryReads {
     const replies: string[] = []
     let answerBytes = 0
     const replyTo = (call: EncodedCall, monitor: AccessMonitor | undefined) => {
+      // The tables enter a history only with its first frame.
       if (call.kind === callKinds.position)
-        return codec.encode([tables.history, endOf(tables.events)])
+        return codec.encode([member.history, endOf(tables.events)])
       if (call.kind !== callKinds.query) return ''
       const isSpent =
         replies.length > 0 && (answerBytes > maxBytesBeforeQuery || clock.now() > deadline)
@@ -153,7 +152,7 @@ export class QueryReads {
     }
     const isTraced =
       changes?.frameNo === current.frameNo && calls.every(({ kind }) => kind !== callKinds.position)
-    if (isTraced) changes.forget(this.#parts.member.server.reads?.accepted ?? 0)
+    if (isTraced) changes.forget(member.server.reads?.accepted ?? 0)
     const frameNo = isTraced ? changes.trace(replyToAll) : replyToAll()
     return { answer: { type: 'replies', replies, faults }, frameNo, answerBytes }
   }
