@@ -6,7 +6,7 @@
  * makes equal on both members.
  */
 
-import { type CommandContext, defineService, validated } from 'hotpair/service'
+import { type CommandContext, defineService, event, validated } from 'hotpair/service'
 import { type IProcessOrder, OrderBook, Side } from 'nodejs-order-book'
 import { z } from 'zod'
 
@@ -22,6 +22,7 @@ export const exchange = defineService({
   snapshot: snapshotOf,
   restore: ({ orders, price }: ReturnType<typeof snapshotOf>) =>
     Object.assign(new OrderBook({ snapshot: orders }), { _marketPrice: price }),
+  events: { fills: event() },
   commands: {
     limit: validated(limitOrder, (book, order, ctx) => {
       const id = Math.random().toString(36).slice(2)

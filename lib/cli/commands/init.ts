@@ -215,6 +215,8 @@ export const service = {
   // Safe defaults: a failed command changes nothing, and Date and Math.random() are replicated.
   strict: true,
   init: () => ({ count: 0 }),
+  // The topics that clients may watch.
+  events: { added: {} },
   // Commands and queries run on both members, so they must be synchronous and deterministic.
   commands: {
     add(state, { amount = 1 } = {}, ctx) {
