@@ -32,6 +32,8 @@ export const problemKinds = [
   'memory-high',
   'many-timers',
   'loop-stalls',
+  'keys-full',
+  'clients-full',
 ] as const
 
 /** The kind of a problem. docs/MONITORING.md#problems gives the cause and the remedy of each. */

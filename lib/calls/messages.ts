@@ -72,7 +72,7 @@ export const responseTypes = {
 /**
  * `position` returns the end of the event log, where a subscription starts. `cancel` takes the place
  * of a call that nobody waits for any more, because sequence numbers have no gaps. With a ticket
- * as its argument, it says that one caller needs that answer no longer.
+ * as its argument, it says that one caller needs that answer no longer. With a key, it releases that.
  */
 export const callKinds = { command: 0, query: 1, position: 2, cancel: 3 } as const
 
@@ -100,9 +100,16 @@ export interface CallsRequest {
   readonly calls: readonly EncodedCall[]
 }
 
+export interface OpenRequest {
+  readonly type: 'open'
+  readonly client: string
+  /** Only a member may set it. */
+  readonly caller?: string
+}
+
 export type LoggedRequest =
   | CallsRequest
-  | { readonly type: 'open'; readonly client: string }
+  | OpenRequest
   | { readonly type: 'end'; readonly client: string; readonly session: number }
   | { readonly type: 'barrier'; readonly announcement?: Announcement }
   | ResultRequest
@@ -318,7 +325,11 @@ export function readRequest(codec: Codec, bytes: Uint8Array): Request {
       return { type: 'hello', protocol, token, pair, features: fields.countOrZero() }
     }
     case requestTypes.open:
-      return { type: 'open', client: fields.text(64) }
+      return {
+        type: 'open',
+        client: fields.text(64),
+        ...(!fields.isDone && { caller: fields.text() }),
+      }
     case requestTypes.end:
       return { type: 'end', client: fields.text(64), session: fields.count() }
     case requestTypes.barrier: {

@@ -40,6 +40,7 @@ import {
 import { type HttpCall, httpCall, type PendingCall } from './pending-call.js'
 import { Session } from './session.js'
 import { type Cursor, type Feed, Subscription } from './subscription.js'
+import { isThrottled, TokenExpiry } from './token-expiry.js'
 
 const optionKeys = {
   client: { query: queryKeys, command: commandKeys, watch: watchKeys },
@@ -72,6 +73,7 @@ export class ServiceClient implements Client {
   readonly #endpoints: Endpoints
   readonly #session: Session
   readonly #subscriptions = new Map<number, Subscription<unknown>>()
+  readonly #expiry = new TokenExpiry()
   #lastSubscriptionId = 0
   #onChange: (() => void) | undefined
   #closed: Promise<void> | undefined
@@ -87,7 +89,7 @@ export class ServiceClient implements Client {
         for (const subscription of this.#subscriptions.values()) subscription.poll()
       },
       onResponse: (response) => this.#onResponse(response),
-      onChange: () => this.#onChange?.(),
+      onChange: () => (this.#onChange ? this.#onChange() : this.#checkToken()),
     })
     this.#endpoints = endpoints
     this.#session = new Session({ ...settings, codec: this.#codec, endpoints })
@@ -115,12 +117,12 @@ export class ServiceClient implements Client {
       const abort = () => settle(signal?.reason)
       const timer = clock.setTimer(millis(timeoutMs), () => {
         const text = `no member answered within ${timeoutMs} ms: ${this.#endpoints.describe()}`
-        settle(new PairError('ERR_HOTPAIR_UNREACHABLE', text))
+        settle(this.#endpoints.refusal ?? new PairError('ERR_HOTPAIR_UNREACHABLE', text))
       })
       signal?.addEventListener('abort', abort)
       this.#onChange = () => {
         const { isConnected, refusal } = this.#endpoints
-        if (isConnected || refusal) settle(refusal)
+        if (isConnected || (refusal && !isThrottled(refusal))) settle(refusal)
       }
     })
   }
@@ -131,6 +133,11 @@ export class ServiceClient implements Client {
 
   query(name: string, args?: unknown, options?: QueryOptions & CallerOption): Promise<unknown> {
     return this.#call(callKinds.query, { name, args }, options)
+  }
+
+  /** Frees the reply of an idempotency key, before any later call runs. A failure only leaves it there. */
+  releaseKey(idempotencyKey: string, caller: string | undefined): void {
+    this.#call(callKinds.cancel, { name: 'release' }, { idempotencyKey, caller }).catch(() => {})
   }
 
   isError<Name extends string>(
@@ -168,9 +175,11 @@ export class ServiceClient implements Client {
       const { cursor, state } = await this.locate(call, { ...callerOption, signal, timeoutMs })
       return { cursor, values: [{ state }] }
     }
+    const { clock, timeoutMs, isTrusted } = this.#settings
     const feed: Feed<Watched> = {
       topic,
       start,
+      awaitAccess: isTrusted ? undefined : (fire) => clock.setTimer(millis(timeoutMs), fire),
       restart: (signal) => start(signal, Number.POSITIVE_INFINITY),
       read: (events) => events.map((event) => ({ event: this.#codec.decode(event) })),
     }
@@ -304,6 +313,14 @@ export class ServiceClient implements Client {
     })
   }
 
+  /** The client goes on connecting, so later calls work once its token does. */
+  #checkToken(): void {
+    const error = this.#expiry.check(this.#endpoints.refusal, this.#settings.clock.now())
+    if (error === undefined) return
+    for (const subscription of this.#subscriptions.values()) subscription.end(error)
+    this.#session.failAll(error.code, `failed: ${error.message}`)
+  }
+
   #rewind(former: Link | undefined): void {
     this.#session.rewind()
     for (const [id, subscription] of this.#subscriptions) {
@@ -331,7 +348,10 @@ function checkCallOptions(
     timeoutMs,
     idempotencyKey: key,
     caller,
-  } = checkOptions(options, kind === callKinds.command ? command : query)
+  } = checkOptions(
+    options,
+    kind === callKinds.command || kind === callKinds.cancel ? command : query,
+  )
   if (caller !== undefined && typeof caller !== 'string')
     throw invalidValue('caller', 'must be a string', caller)
   if (timeoutMs !== undefined) checkTimeout(timeoutMs)

@@ -8,7 +8,7 @@
  * Queries for a member that keeps them out of the log are numbered in a second window.
  */
 
-import { CallError } from '../api/errors.js'
+import { CallError, type ErrorCode } from '../api/errors.js'
 import type { Link } from '../calls/link.js'
 import {
   callerBytes,
@@ -224,18 +224,23 @@ export class Session {
     for (const window of windows) window.clear()
   }
 
+  failAll(code: ErrorCode, text: string): void {
+    for (const call of [...this.#numbered, ...this.#queued.rebuild(), ...this.#waitingCalls()]) {
+      if (call.isSettled) continue
+      // No member would get the release of an answer.
+      call.ticket = undefined
+      this.#fail(call, givenUp(call, code, text))
+    }
+    this.#waiting.clear()
+  }
+
   /** Fails every unsettled call, and releases the session if a member can be told. */
   close(): void {
     const { codec, endpoints } = this.#options
     this.onIdle = undefined
     this.#watchdog.close()
     this.#pacer.close()
-    for (const call of [...this.#numbered, ...this.#queued.rebuild(), ...this.#waitingCalls()]) {
-      if (call.isSettled) continue
-      // It is too late to release an answer.
-      call.ticket = undefined
-      this.#fail(call, givenUp(call, 'ERR_HOTPAIR_CLOSED', 'was cut short by close()'))
-    }
+    this.failAll('ERR_HOTPAIR_CLOSED', 'was cut short by close()')
     const { session } = this.#logged
     if (session === undefined) return
     endpoints.link?.send(codec.messages.encode([requestTypes.end, this.#client, session]))

@@ -3,8 +3,10 @@
  * what it has, so a slow reader costs the pair nothing and ends by falling off the event log.
  */
 
-import { PairError } from '../api/errors.js'
+import { type ErrorCode, PairError } from '../api/errors.js'
+import { probeHistory } from '../calls/access.js'
 import { type Response, requestTypes } from '../calls/messages.js'
+import type { Timer } from '../ports/clock.js'
 import { Deque } from '../util/deque.js'
 
 /** The next position in the event log of a history. */
@@ -26,6 +28,8 @@ export interface Feed<Value> {
   read(events: readonly string[], cursor: Cursor, next: number): readonly Value[]
   /** Asks for events only while a reader waits. */
   readonly isLazy?: boolean
+  /** If set, nothing is yielded until a member has allowed the topic. Starts the timeout for that. */
+  readonly awaitAccess?: ((onTimeout: () => void) => Timer) | undefined
 }
 
 interface SubscriptionOptions<Value> {
@@ -48,6 +52,8 @@ export class Subscription<Value> implements AsyncIterableIterator<Value> {
   #cursor: Cursor | undefined
   /** Set while the feed starts. */
   #starting: AbortController | undefined
+  /** Set until a member has allowed the topic. Until then, the only poll is a probe. */
+  #accessTimer: Timer | undefined
   #isPolling = false
   #pollNo = 0
   #isEnded = false
@@ -56,7 +62,7 @@ export class Subscription<Value> implements AsyncIterableIterator<Value> {
 
   constructor(options: SubscriptionOptions<Value>) {
     this.#options = options
-    void this.#start(options.feed.start)
+    void this.#start(options.feed.start, options.feed.awaitAccess)
   }
 
   /** The poll was sent over a connection that is no longer used. */
@@ -65,7 +71,8 @@ export class Subscription<Value> implements AsyncIterableIterator<Value> {
   }
 
   poll(): void {
-    if (this.#isPolling || this.#isEnded || !this.#cursor || this.#values.length > 0) return
+    if (this.#isPolling || this.#isEnded || !this.#cursor) return
+    if (this.#values.length > 0 && !this.#accessTimer) return
     const { id, feed, send } = this.#options
     if (feed.isLazy && this.#readers.length === 0) return
     this.#isPolling = true
@@ -73,7 +80,7 @@ export class Subscription<Value> implements AsyncIterableIterator<Value> {
       requestTypes.poll,
       id,
       feed.topic,
-      this.#cursor.history,
+      this.#accessTimer ? probeHistory : this.#cursor.history,
       this.#cursor.from,
       ++this.#pollNo,
     ])
@@ -93,7 +100,8 @@ export class Subscription<Value> implements AsyncIterableIterator<Value> {
 
   /** With an `error`, the values received so far are still yielded. */
   end(error?: unknown): void {
-    if (error === undefined) this.#values.clear()
+    if (error === undefined || this.#accessTimer) this.#values.clear()
+    this.#accessTimer?.clear()
     if (this.#isEnded) return
     this.#isEnded = true
     this.#error = error
@@ -104,7 +112,7 @@ export class Subscription<Value> implements AsyncIterableIterator<Value> {
   }
 
   next(): Promise<IteratorResult<Value>> {
-    if (this.#values.length > 1) return Promise.resolve(this.#take())
+    if (this.#values.length > 1 && !this.#accessTimer) return Promise.resolve(this.#take())
     return new Promise((resolve, reject) => {
       this.#readers.push({ resolve, reject })
       this.#serve()
@@ -121,7 +129,10 @@ export class Subscription<Value> implements AsyncIterableIterator<Value> {
     return this
   }
 
-  async #start(start: Feed<Value>['start']): Promise<void> {
+  async #start(
+    start: Feed<Value>['start'],
+    awaitAccess?: Feed<Value>['awaitAccess'],
+  ): Promise<void> {
     this.#cursor = undefined
     this.#isPolling = false
     this.#starting = new AbortController()
@@ -130,6 +141,9 @@ export class Subscription<Value> implements AsyncIterableIterator<Value> {
       this.#starting = undefined
       if (this.#isEnded) return
       this.#cursor = cursor
+      this.#accessTimer = awaitAccess?.(() =>
+        this.#fail('ERR_HOTPAIR_TIMEOUT', 'timed out before a member had allowed it'),
+      )
       for (const value of values) this.#values.push(value)
       this.#serve()
     } catch (error) {
@@ -138,13 +152,21 @@ export class Subscription<Value> implements AsyncIterableIterator<Value> {
   }
 
   #onLost({ code, message }: Extract<Response, { type: 'eventsLost' }>): void {
-    const { topic, restart } = this.#options.feed
+    const { restart } = this.#options.feed
     // Release 0.2.0 gives a refusal the code of a lost position, and `subscribe` keeps to that.
-    const isOverLimit = code === 'ERR_HOTPAIR_EVENTS_LOST' && message.startsWith('was refused')
-    if (restart && code === 'ERR_HOTPAIR_EVENTS_LOST' && !isOverLimit)
-      return void this.#start(restart)
-    const text = `the subscription to ${JSON.stringify(topic)} ${message}`
-    this.end(new PairError(restart && isOverLimit ? 'ERR_HOTPAIR_TOO_MANY_CLIENTS' : code, text))
+    const isOverLimit = message.startsWith('was refused')
+    if (!restart || code !== 'ERR_HOTPAIR_EVENTS_LOST') return this.#fail(code, message)
+    if (isOverLimit) return this.#fail('ERR_HOTPAIR_TOO_MANY_CLIENTS', message)
+    if (this.#accessTimer === undefined) return void this.#start(restart)
+    this.#accessTimer.clear()
+    this.#accessTimer = undefined
+    this.#isPolling = false
+    this.#serve()
+  }
+
+  #fail(code: ErrorCode, text: string): void {
+    const { topic } = this.#options.feed
+    this.end(new PairError(code, `the subscription to ${JSON.stringify(topic)} ${text}`))
   }
 
   #take(): IteratorResult<Value> {
@@ -153,7 +175,7 @@ export class Subscription<Value> implements AsyncIterableIterator<Value> {
   }
 
   #serve(): void {
-    while (this.#readers.length > 0 && this.#values.length > 0)
+    while (!this.#accessTimer && this.#readers.length > 0 && this.#values.length > 0)
       this.#readers.shift()?.resolve(this.#take())
     if (!this.#isEnded) return this.poll()
     for (let reader = this.#readers.shift(); reader; reader = this.#readers.shift()) {

@@ -53,6 +53,9 @@ const table: Readonly<Record<ProblemKind, Row>> = {
   'settings-differ': {},
   'deliveries-overdue': {},
   'effects-overdue': {},
+  // A caller must not be able to block the deployment that raises these limits.
+  'keys-full': {},
+  'clients-full': {},
   'many-viewers': {},
   'heap-high': {},
   'memory-high': {},

@@ -237,6 +237,7 @@ class ServiceHost<State> {
       ...{ ...rules, origins, behindTlsProxy, budget, backlog, statistics },
       lenientArguments: access.lenientArguments,
       client: this.calls,
+      releaseKey: (key, caller) => this.client.releaseKey(key, caller),
       member: this.member,
       greeting: { pair: config.pair, keyRetentionMs: service.limits.keyRetentionMs },
       viewers: new Viewers({ client: this.client, backlog, budget, maxViewers }),

@@ -14,6 +14,7 @@ import {
   watchKeys,
 } from '../client/options.js'
 import { checkString, invalidValue } from '../config/check.js'
+import { AnsweredKeys } from './answered-keys.js'
 import { readResult } from './attempt.js'
 import { randomKey } from './clock.js'
 import { ask, type Members, type Question } from './exchange.js'
@@ -27,6 +28,7 @@ const json = { 'content-type': 'application/json' }
 interface WebSettings {
   readonly timeoutMs: number
   readonly keyRetentionMs: number
+  readonly releasesKeys?: boolean
   readonly onStale: ((isStale: boolean) => void) | undefined
 }
 
@@ -35,6 +37,7 @@ export class WebClient {
   readonly #members: Members
   readonly #settings: WebSettings
   readonly #calls = new Set<Promise<unknown>>()
+  readonly #answered = new AnsweredKeys()
   readonly #streams: Streams
   readonly #watches = new Set<Watch>()
   readonly #stale = new Set<Watch>()
@@ -52,20 +55,26 @@ export class WebClient {
   }
 
   call(name: string, args?: unknown, options: CallOptions = {}): Promise<unknown> {
+    const generated = randomKey()
     const call = this.#ask(() => {
-      const { idempotencyKey: key = randomKey() } = checkOptions(options, commandKeys)
+      const { idempotencyKey: key = generated } = checkOptions(options, commandKeys)
       if (!/^[ -~]+$/.test(checkString('idempotencyKey', key, 1, maxNameLength))) {
         throw invalidValue('idempotencyKey', 'must be printable ASCII', key)
       }
       return {
         ...this.#questionOf('commands', { name, args }, options),
-        headers: { ...json, 'idempotency-key': JSON.stringify(key) },
+        headers: {
+          ...json,
+          'idempotency-key': JSON.stringify(key),
+          ...this.#answered.takeHeaders(),
+        },
         repeatableMs: this.#settings.keyRetentionMs,
         after: this.#opened,
       }
     })
-    if (options?.idempotencyKey === undefined) return call
-    return call.catch((error: CallError) => Promise.reject(underKey(error)))
+    if (options?.idempotencyKey !== undefined)
+      return call.catch((error: CallError) => Promise.reject(underKey(error)))
+    return this.#settings.releasesKeys ? this.#answered.track(generated, call) : call
   }
 
   query(name: string, args?: unknown, options: QueryOptions = {}): Promise<unknown> {

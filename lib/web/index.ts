@@ -117,9 +117,9 @@ export async function connect<Of extends ServiceShape = UntypedService>(
 }
 
 async function readGreeting(response: Response): Promise<{ value: Greeting } | undefined> {
-  const { pair, keyRetentionMs } = Object((await readResult(response))?.value)
+  const { pair, keyRetentionMs, releasesKeys } = Object((await readResult(response))?.value)
   const isValid = typeof pair === 'string' && typeof keyRetentionMs === 'number'
-  return isValid ? { value: { pair, keyRetentionMs } } : undefined
+  return isValid ? { value: { pair, keyRetentionMs, releasesKeys } } : undefined
 }
 
 function bearer(token: unknown): string {

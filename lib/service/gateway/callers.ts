@@ -2,7 +2,15 @@
 
 import { createHash } from 'node:crypto'
 import { ConfigError } from '../../api/errors.js'
-import { type CallsRequest, maxNameLength, type Request } from '../../calls/messages.js'
+import type { Codec } from '../../calls/codec.js'
+import {
+  type CallsRequest,
+  maxNameLength,
+  type OpenRequest,
+  type Request,
+  readRequest,
+  requestTypes,
+} from '../../calls/messages.js'
 import { checkString, invalidValue } from '../../config/check.js'
 import { isAccepted } from '../../util/tokens.js'
 import { otherNamesOf } from '../declarations.js'
@@ -53,6 +61,7 @@ export function identify(
 }
 
 export function hasCaller(request: Request): boolean {
+  if (request.type === 'open') return request.caller !== undefined
   return request.type === 'calls' && request.calls.some(({ caller }) => caller !== undefined)
 }
 
@@ -67,6 +76,17 @@ export function withCallers(request: CallsRequest, ofConnection: string | undefi
     return { kind, name, key: caller && key ? scopedKey({ caller, key }) : key, args, caller }
   })
   return { ...request, calls }
+}
+
+/** Names the caller whose share the session counts towards. Both members must read the same text. */
+export function withOwner(
+  { client }: OpenRequest,
+  caller: string,
+  codec: Codec,
+): readonly [request: Request, data: Uint8Array] {
+  const wellFormed = Buffer.from(caller).toString()
+  const data = Buffer.from(codec.messages.encode([requestTypes.open, client, wellFormed]))
+  return [readRequest(codec, data), data]
 }
 
 /** The tables hold these, so the function must not change. */

@@ -40,6 +40,7 @@ import {
   identify,
   undecidedText,
   withCallers,
+  withOwner,
 } from './callers.js'
 import type { CommandNames } from './command-names.js'
 import type { AnswerWaits, Waiter } from './effects/answer-waits.js'
@@ -400,6 +401,8 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
 
   #submitSettled(request: Request, data: Uint8Array, submitter: Submitter): void {
     const { submissions, reads, names, codec } = this.#shared
+    if (request.type === 'open' && this.#caller !== undefined)
+      return void submissions.submit(...withOwner(request, this.#caller, codec), submitter)
     if (request.type !== 'calls') return void submissions.submit(request, data, submitter)
     const settled = names.settle(withCallers(request, this.#caller), this.#exposed)
     this.#tracer?.onRequest(settled)

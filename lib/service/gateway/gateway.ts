@@ -15,6 +15,7 @@ import type { Timer } from '../../ports/clock.js'
 import { millis } from '../../util/branded.js'
 import type { ParsedService } from '../definition.js'
 import type { AccessMonitor } from '../replicated/atomic/draft.js'
+import { refusesKeys } from '../replicated/keys.js'
 import type { Awaited, Observer } from '../replicated/machine.js'
 import type { Tables } from '../replicated/tables.js'
 import { CallCosts } from './call-costs.js'
@@ -89,7 +90,19 @@ export class Gateway implements Observer {
   }
 
   get problems(): ProblemMessages {
-    return this.#effects.problems
+    const { member, clock, clients, maxClients } = this.#shared
+    const tables = member.current?.state.tables
+    const hasFullKeys = tables && refusesKeys(tables, { now: clock.wall(), limits: this.#limits })
+    return {
+      ...this.#effects.problems,
+      ...(hasFullKeys && {
+        'keys-full':
+          'the table of idempotency keys is full, so the callers with the most keys are refused; raise limits.keys and limits.keyBytes',
+      }),
+      ...(clients.size >= maxClients && {
+        'clients-full': `maxClients (${maxClients}) is reached, so further connections are refused; raise it`,
+      }),
+    }
   }
 
   get status(): Omit<ServiceStatus, 'acceptsClients' | 'viewers' | 'bodyBytes' | 'certificate'> {

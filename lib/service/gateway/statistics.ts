@@ -9,6 +9,7 @@ import {
   isPending,
   retryReply,
 } from '../../calls/messages.js'
+import { usageOfKeys } from '../replicated/keys.js'
 import type { Tables } from '../replicated/tables.js'
 import type { ServiceNames } from './command-names.js'
 
@@ -86,11 +87,12 @@ export function usageOfTables(
   limits: ServiceLimits,
 ): ServiceStatus['tables'] {
   const usage = (name: keyof ServiceLimits, used = 0) => ({ used, limit: limits[name] })
+  const held = tables && usageOfKeys(tables, limits)
   return {
     sessions: usage('sessions', tables?.sessions.size),
     replyBytes: usage('replyBytes', tables?.replyBytes),
-    keys: usage('keys', tables?.keys.size),
-    keyBytes: usage('keyBytes', tables?.keyBytes),
+    keys: usage('keys', held?.keys),
+    keyBytes: usage('keyBytes', held?.bytes),
     events: usage('events', tables?.events.values.length),
     eventBytes: usage('eventBytes', tables?.events.bytes),
     effects: usage('effects', tables?.effects?.pending.size),

@@ -37,6 +37,8 @@ export class Bodies {
 
 /** One request's share of `Bodies`. */
 export class Body {
+  /** Set it before the first reservation. */
+  caller: string | undefined
   readonly #bodies: Bodies
   readonly #request: IncomingMessage
   readonly #timeoutMs: number
@@ -79,7 +81,7 @@ export class Body {
     const bytes = Math.min(wanted, this.#bodies.maxBytes)
     const allowance = bytes > smallBytes ? this.#bodies.large : this.#bodies.small
     this.release()
-    if (!allowance.tryAcquire(bytes) && !(await this.#wait(allowance, bytes))) {
+    if (!allowance.tryAcquire(bytes, this.caller) && !(await this.#wait(allowance, bytes))) {
       throw new Refusal(
         503,
         'too many bytes of requests are in progress; try again',
@@ -95,17 +97,17 @@ export class Body {
   }
 
   release(): void {
-    this.#held?.allowance.release(this.#held.bytes)
+    this.#held?.allowance.release(this.#held.bytes, this.caller)
     this.#held = undefined
   }
 
   /** A body that a parser has read would take memory while it waited. */
   async #wait(allowance: Semaphore, bytes: number): Promise<boolean> {
-    if (allowance.waitingCount >= maxWaiting || this.#request.readableEnded) return false
+    if (!allowance.mayWait(maxWaiting, this.caller) || this.#request.readableEnded) return false
     const waiting = new AbortController()
     const timer = systemClock.setTimer(millis(this.#timeoutMs), () => waiting.abort())
     this.#request.once('close', () => waiting.abort())
-    return await allowance.acquire(bytes, waiting.signal).finally(() => timer.clear())
+    return await allowance.acquire(bytes, waiting.signal, this.caller).finally(() => timer.clear())
   }
 
   /** Resolves with true at the end of the body, or with false once `chunks` exceed `maxBytes`. */

@@ -7,7 +7,13 @@ import { maxNameLength } from '../../calls/messages.js'
 import type { ServiceClient } from '../../client/client.js'
 import { asUnknown, defaultTimeoutMs } from '../../client/options.js'
 import { describeValue } from '../../config/check.js'
-import { type Greeting, greetingPath, pairHeader } from '../../web/protocol.js'
+import {
+  type Greeting,
+  greetingPath,
+  maxReleasedKeys,
+  pairHeader,
+  releaseHeader,
+} from '../../web/protocol.js'
 import { streamPath } from '../../web/stream-protocol.js'
 import { type Exposable, parseExpose, scopedKey } from '../gateway/callers.js'
 import type { Backlog } from '../gateway/events/backlog.js'
@@ -40,6 +46,7 @@ export interface HttpTarget extends AccessRules, TopicRules {
   readonly member: Pick<ServiceMember, 'current'>
   readonly service: Exposable
   readonly lenientArguments: boolean
+  readonly releaseKey: ServiceClient['releaseKey']
   readonly greeting: Greeting
   readonly viewers: Viewers
   readonly bodies: Bodies
@@ -162,7 +169,7 @@ class Exchange {
 
   /** Never rejects. */
   async run(): Promise<void> {
-    const { origins, viewers, greeting, budget } = this.#settings
+    const { origins, viewers, budget } = this.#settings
     const { kind } = this.#route
     try {
       const cost = requestCost + parseCost * Math.min(smallBytes, this.#body.declaredBytes || 0)
@@ -171,12 +178,13 @@ class Exchange {
       if (origins && admitOrigin(this.#request, this.#response, origins)) return
       this.#checkPair()
       this.#caller = await authenticate(this.#request, this.#settings)
+      this.#body.caller = this.#caller
       this.#checkRoute()
       viewers.checkOpen()
       if (kind === 'watch') return await this.#watch()
       if (kind === 'stream') return await this.#stream()
       const result = await (kind === 'greeting'
-        ? viewers.confirm().then(() => greeting)
+        ? viewers.confirm().then(() => this.#greeting)
         : this.#call(this.#name))
       this.#succeed(result)
     } catch (error) {
@@ -240,6 +248,17 @@ class Exchange {
     return args
   }
 
+  /** Where the application answers preflights itself, it may not allow a further header. */
+  get #greeting(): Greeting {
+    const { greeting, origins } = this.#settings
+    return { ...greeting, releasesKeys: origins !== undefined || !this.#request.headers.origin }
+  }
+
+  #releaseKeys(): void {
+    const keys = this.#request.headers[releaseHeader]?.toString().split(' ', maxReleasedKeys)
+    for (const key of keys ?? []) this.#settings.releaseKey(key, this.#caller)
+  }
+
   get #isKeyed(): boolean {
     return this.#route.kind === 'commands' && 'idempotency-key' in this.#request.headers
   }
@@ -285,6 +304,7 @@ class Exchange {
     const idempotencyKey = keyOf(this.#request)
     if (idempotencyKey === undefined && requireKey)
       throw new Refusal(400, 'a command needs the header Idempotency-Key')
+    this.#releaseKeys()
     return client.call(name, args?.(), { ...options, idempotencyKey })
   }
 

@@ -197,7 +197,7 @@ export class Viewers {
     signal: AbortSignal,
   ): ReturnType<ServiceClient['locate']> {
     const { client, backlog } = this.#options
-    if (!(await this.#joining.acquire(1, signal))) throw signal.reason
+    if (!(await this.#joining.acquire(1, signal, caller))) throw signal.reason
     try {
       await new Promise<void>((resolve) => backlog.run(resolve))
       return await client.locate(query && { name: query.name, args: query.args() }, {
@@ -206,7 +206,7 @@ export class Viewers {
         signal,
       })
     } finally {
-      this.#joining.release(1)
+      this.#joining.release(1, caller)
     }
   }
 

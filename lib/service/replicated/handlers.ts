@@ -29,9 +29,11 @@ import {
   removeEffect,
 } from './effects/tables.js'
 import { HandlerScope } from './handler-scope.js'
+import { addKey, isReleased, makeRoomForKey, settleKey } from './keys.js'
 import { runQuery } from './queries.js'
 import { Replies } from './replies.js'
-import { addKey, makeRoomForKey, settleKey, type Tables } from './tables.js'
+import { rulesAt } from './rules.js'
+import { type Owner, ownerOf, type Tables } from './tables.js'
 import { bugNames, readEffectResult } from './thrown.js'
 
 /** The state of a service's member. */
@@ -126,7 +128,7 @@ export class FrameRun<State> {
     } catch (error) {
       return this.#replies.malformed(error)
     }
-    const known = key === '' ? undefined : this.#replyForKey(key, { name, args, digest })
+    const known = key === '' ? undefined : this.#replyForKey(key, { name, args, digest }, caller)
     if (known !== undefined) return known
     const { tables } = this.#root
     const at = this.#frame.now
@@ -135,7 +137,8 @@ export class FrameRun<State> {
     const owner = service.hooks.commands
     const context = this.#scope.commandContext(caller)
     const reply = this.#replies.run(name, handler, { owner, state, args, context, isNeeded: true })
-    if (key !== '' && !this.#replies.wasRefused) addKey(tables, key, { digest, at, reply })
+    if (key !== '' && !this.#replies.wasRefused)
+      addKey(tables, key, { digest, at, reply, owner: this.#ownerOf(caller) })
     if (isPending(reply)) addWaitingCall(tables, ticketOf(reply), { name, at, key, callers: 0 })
     return reply
   }
@@ -205,11 +208,12 @@ export class FrameRun<State> {
   }
 
   /** Returns whether a caller waits for `reply`. */
-  #answer({ ticket }: PendingEffect, reply: string): boolean {
+  #answer({ ticket, caller }: PendingEffect, reply: string): boolean {
     if (ticket === undefined) return false
     const { tables } = this.#root
     const call = addAnswer(tables, { ticket, reply }, this.#handlers.service.limits.replyBytes)
-    if (call) settleKey(tables, call.key, { at: this.#frame.now, reply })
+    if (call)
+      settleKey(tables, call.key, { at: this.#frame.now, reply, owner: this.#ownerOf(caller) })
     this.answered = ticket
     return call !== undefined && call.callers > 0
   }
@@ -250,6 +254,10 @@ export class FrameRun<State> {
     }
   }
 
+  #ownerOf(caller: string | undefined): Owner {
+    return ownerOf(caller, rulesAt(this.#root.tables, this.#frame))
+  }
+
   /** Returns undefined if the command may run. */
   #replyForKey(
     key: string,
@@ -258,17 +266,25 @@ export class FrameRun<State> {
       args,
       digest,
     }: { readonly name: string; readonly args: unknown; readonly digest: string },
+    caller: string | undefined,
   ): string | undefined {
     const { tables } = this.#root
     const entry = tables.keys.get(key)
     if (entry?.digest === digest) return entry.reply
+    const rules = rulesAt(tables, this.#frame)
+    if (entry !== undefined && isReleased(entry) && rules >= 2) {
+      const text = 'the call with this idempotency key has been answered, and its reply released'
+      return this.#handlers.failure('ERR_HOTPAIR_EVICTED', 'unknown', text)
+    }
     if (entry !== undefined) {
       const isSame = (other: string) => this.#handlers.digestOf(other, args) === entry.digest
       if (otherNamesOf(this.#handlers.service, name).some(isSame)) return entry.reply
       const text = 'the idempotency key was used with another command or other arguments'
       return this.#handlers.failure('ERR_HOTPAIR_KEY_REUSED', 'not-executed', text)
     }
-    if (makeRoomForKey(tables, this.#frame.now, this.#handlers.service.limits)) return undefined
+    const { limits } = this.#handlers.service
+    const owner = ownerOf(caller, rules)
+    if (makeRoomForKey(tables, { now: this.#frame.now, limits, rules, owner })) return undefined
     const text =
       'too many idempotency keys were used within limits.keyRetentionMs; try again later, ' +
       'or raise limits.keys and limits.keyBytes of the service'

@@ -21,7 +21,8 @@ import type { ParsedService } from '../definition.js'
 import type { AccessMonitor } from './atomic/draft.js'
 import { releaseAnswer } from './effects/tables.js'
 import { FrameRun, Handlers, type ServiceState } from './handlers.js'
-import { adoptRules } from './rules.js'
+import { releaseKey } from './keys.js'
+import { adoptRules, rulesAt } from './rules.js'
 import {
   addReply,
   confirmReplies,
@@ -136,9 +137,9 @@ export class Machine<State> {
       if (request.announcement && frame.source === undefined)
         adoptRules(tables, request.announcement, ctx.history)
     } else if (request.type === 'open') {
-      const { sessions } = this.#handlers.service.limits
+      const bounds = { limits: this.#handlers.service.limits, rules: rulesAt(tables, ctx) }
       const id = Math.floor(ctx.random() * 2 ** 48)
-      answer = { type: 'opened', session: openSession(tables, request.client, id, sessions).id }
+      answer = { type: 'opened', session: openSession(tables, { ...request, id }, bounds).id }
     } else if (request.type === 'end' && useSession(tables, request.client, request.session)) {
       endSession(tables, request.client)
     }
@@ -167,6 +168,7 @@ export class Machine<State> {
     if (request.first > nextSeq(session)) return { type: 'gap' }
     confirmReplies(tables, session, request.unanswered)
     const replies: string[] = []
+    const rules = rulesAt(tables, scope.ctx)
     let seq = request.first
     let bytes = 0
     for (const call of request.calls) {
@@ -178,7 +180,7 @@ export class Machine<State> {
       const reply = kept ?? (mayRun ? this.#run(scope, call, isAwaited && hasRoom) : undefined)
       // A query can be run again, unless it was skipped.
       if (isNew) addReply(tables, session, isQuery && !scope.isSkipped ? null : (reply ?? null))
-      limitReplies(tables, this.#handlers.service.limits.replyBytes)
+      limitReplies(tables, this.#handlers.service.limits.replyBytes, rules)
       seq += 1
       if (!isAwaited) continue
       replies.push((hasRoom ? reply : undefined) ?? (isQuery ? retryReply : this.#evicted()))
@@ -187,9 +189,14 @@ export class Machine<State> {
     return { type: 'replies', replies, faults: scope.run.faults }
   }
 
-  #run({ tables, run, isSkipped }: Scope<State>, call: EncodedCall, isAwaited: boolean): string {
+  #run(
+    { tables, ctx, run, isSkipped }: Scope<State>,
+    call: EncodedCall,
+    isAwaited: boolean,
+  ): string {
     if (call.kind === callKinds.cancel) {
       releaseAnswer(tables, call.args)
+      if (call.key !== '' && rulesAt(tables, ctx) >= 2) releaseKey(tables, call.key)
       return ''
     }
     if (call.kind === callKinds.position) {

@@ -7,8 +7,9 @@
  * fraction at once, because removing the first entry of a large Map or array is slow.
  */
 
+import { createHash } from 'node:crypto'
 import type { ServiceLimits } from '../../api/service.js'
-import { isPending, maxPendingCalls } from '../../calls/messages.js'
+import { maxPendingCalls, type OpenRequest } from '../../calls/messages.js'
 import type { EffectTables } from './effects/tables.js'
 import type { Announced, KeyTable } from './rules.js'
 
@@ -21,6 +22,8 @@ export interface Tables {
   /** By idempotency key, oldest first. */
   readonly keys: Map<string, KeyEntry>
   keyBytes: number
+  /** When expired keys were last looked for, in pair time. From version 2 of the rules. */
+  keysCutAt?: number
   readonly events: EventLog
   /** Absent until the first effect, so that other services have the tables of release 0.2.0. */
   effects?: EffectTables
@@ -28,6 +31,18 @@ export interface Tables {
   effectKeys?: KeyTable
   /** Absent until a primary announces a version of the rules. */
   rules?: Announced
+}
+
+/** Whose share an entry counts towards. Undefined without a caller, and before version 2 of the rules. */
+export type Owner = string | undefined
+
+/** The length of a digest. */
+const maxOwnerLength = 44
+
+export function ownerOf(caller: string | undefined, rules: number): Owner {
+  if (caller === undefined || rules < 2) return undefined
+  if (caller.length < maxOwnerLength) return caller
+  return createHash('sha256').update(caller).digest('base64')
 }
 
 export interface Session {
@@ -38,14 +53,16 @@ export interface Session {
   /** One for each call since `first`; null for a query, or if the reply was evicted. */
   readonly replies: (string | null)[]
   bytes: number
+  readonly owner?: Owner
 }
 
 export interface KeyEntry {
-  /** Of the command's name and arguments. */
+  /** Of the command's name and arguments. Empty once the key is released. */
   readonly digest: string
   /** In pair time. */
   readonly at: number
   readonly reply: string
+  readonly owner?: Owner
 }
 
 export interface EventLog {
@@ -57,7 +74,7 @@ export interface EventLog {
 }
 
 /** What a cut leaves of a limit. */
-const keptShare = 15 / 16
+export const keptShare: number = 15 / 16
 
 export function createTables(): Tables {
   const events = { first: 0, topics: [], values: [], bytes: 0 }
@@ -77,18 +94,48 @@ export function enterHistory(tables: Tables, history: string): void {
 
 // Sessions
 
-export function openSession(tables: Tables, client: string, id: number, max: number): Session {
+interface Bounds {
+  readonly limits: ServiceLimits
+  readonly rules: number
+}
+
+export function openSession(
+  tables: Tables,
+  { client, caller, id }: OpenRequest & { readonly id: number },
+  bounds: Bounds,
+): Session {
   const known = tables.sessions.get(client)
   if (known !== undefined) return known
-  if (tables.sessions.size >= max) {
-    for (const idle of tables.sessions.keys()) {
-      if (tables.sessions.size < max * keptShare) break
-      endSession(tables, idle)
-    }
-  }
-  const session = { id, first: 0, replies: [], bytes: 0 }
+  if (tables.sessions.size >= bounds.limits.sessions) cutSessions(tables, bounds)
+  const owner = ownerOf(caller, bounds.rules)
+  const session = { id, first: 0, replies: [], bytes: 0, ...(owner !== undefined && { owner }) }
   tables.sessions.set(client, session)
   return session
+}
+
+/** Evicts the longest idle, but first those that a caller has beyond a quarter of the table. */
+function cutSessions(tables: Tables, { limits, rules }: Bounds): void {
+  const { sessions } = tables
+  const counts = sumByOwner(tables, () => 1)
+  for (const spared of rules >= 2 ? [limits.sessions / 4, 0] : [0]) {
+    for (const [client, { owner }] of sessions) {
+      if (sessions.size < limits.sessions * keptShare) return
+      const count = counts.get(owner) ?? 0
+      if (count <= spared) continue
+      counts.set(owner, count - 1)
+      endSession(tables, client)
+    }
+  }
+}
+
+function sumByOwner(
+  { sessions }: Tables,
+  sizeOf: (session: Session) => number,
+): Map<Owner, number> {
+  const sums = new Map<Owner, number>()
+  for (const each of sessions.values())
+    sums.set(each.owner, (sums.get(each.owner) ?? 0) + sizeOf(each))
+  return sums
 }
 
 export function endSession(tables: Tables, client: string): void {
@@ -127,10 +174,14 @@ export function confirmReplies(tables: Tables, session: Session, unanswered: num
   tables.replyBytes -= bytes
 }
 
-/** Evicts the oldest replies of the largest sessions, so that one client cannot cost all theirs. */
-export function limitReplies(tables: Tables, maxBytes: number): void {
+/** Evicts the oldest replies of the largest callers' largest sessions, so that others keep theirs. */
+export function limitReplies(tables: Tables, maxBytes: number, rules: number): void {
   if (tables.replyBytes <= maxBytes) return
-  const largestFirst = [...tables.sessions.values()].sort((one, other) => other.bytes - one.bytes)
+  const sums = sumByOwner(tables, ({ bytes }) => (rules >= 2 ? bytes : 0))
+  const held = ({ owner }: Session) => sums.get(owner) ?? 0
+  const largestFirst = [...tables.sessions.values()].sort(
+    (one, other) => held(other) - held(one) || other.bytes - one.bytes,
+  )
   for (const session of largestFirst) {
     for (const [index, reply] of session.replies.entries()) {
       if (tables.replyBytes <= maxBytes * keptShare) return
@@ -139,37 +190,6 @@ export function limitReplies(tables: Tables, maxBytes: number): void {
       tables.replyBytes -= reply?.length ?? 0
     }
   }
-}
-
-// Idempotency keys
-
-/** Forgets old keys if the table is full. Returns false if they are all too young. */
-export function makeRoomForKey(tables: Tables, now: number, limits: ServiceLimits): boolean {
-  const isBelow = (share: number) =>
-    tables.keys.size < limits.keys * share && tables.keyBytes < limits.keyBytes * share
-  if (isBelow(1)) return true
-  for (const [key, { at, reply }] of tables.keys) {
-    if (isBelow(keptShare) || now - at < limits.keyRetentionMs) break
-    // A retry would start the effect again.
-    if (isPending(reply)) continue
-    tables.keys.delete(key)
-    tables.keyBytes -= key.length + reply.length
-  }
-  return isBelow(1)
-}
-
-export function addKey(tables: Tables, key: string, entry: KeyEntry): void {
-  tables.keys.set(key, entry)
-  tables.keyBytes += key.length + entry.reply.length
-}
-
-/** Replaces a pending reply. The key's retention begins anew. */
-export function settleKey(tables: Tables, key: string, final: Omit<KeyEntry, 'digest'>): void {
-  const entry = tables.keys.get(key)
-  if (entry === undefined) return
-  tables.keys.delete(key)
-  tables.keyBytes -= key.length + entry.reply.length
-  addKey(tables, key, { digest: entry.digest, at: final.at, reply: final.reply })
 }
 
 // Events
