@@ -11,6 +11,34 @@ export interface Program {
   /** What can be called or started, each as `nameOfCall` gives it. */
   readonly names: readonly string[]
   readonly shapes: InitShapes
+  readonly calls: ProgramCalls
+}
+
+export interface NamedCall {
+  readonly kind: 'command' | 'query'
+  readonly name: string
+  /** Encoded. */
+  readonly args: string
+  readonly caller?: string | undefined
+}
+
+/** Reads and changes the `data` of a frame, which need not be a request. */
+export interface ProgramCalls {
+  readonly commands: readonly string[]
+  readonly queries: readonly string[]
+  /** A call that has no handler is undefined. */
+  list(data: Uint8Array): readonly (NamedCall | undefined)[]
+  /** Returns undefined if it has removed no call. */
+  remove(
+    data: Uint8Array,
+    state: unknown,
+    isRefused: (call: NamedCall) => boolean,
+  ): Uint8Array | undefined
+}
+
+/** Names a call in a message. Its arguments may be confidential. */
+export function labelOf({ kind, name }: Pick<NamedCall, 'kind' | 'name'>): string {
+  return `${kind} ${JSON.stringify(name)}`
 }
 
 /** Remembers for each state what `init()` had created. `data` is a state as a snapshot holds it. */

@@ -5,13 +5,14 @@
 
 import { asPairError, type PairError } from '../api/errors.js'
 import type { Orphans } from '../api/events.js'
+import type { NamedCall } from '../api/program.js'
 import type { CoreInput } from '../core/event.js'
 import type { CoreConfig } from '../core/state.js'
 import { step } from '../core/step.js'
 import type { PermitStore } from '../files/permit-store.js'
 import type { RecordStore } from '../files/record-store.js'
 import type { ClockPort } from '../ports/clock.js'
-import type { HeartbeatPort } from '../ports/heartbeat.js'
+import type { HeartbeatPort, HeartbeatState } from '../ports/heartbeat.js'
 import type { PeerLink } from '../ports/peer.js'
 import type { RuntimePorts, StorePort } from '../ports/runtime.js'
 import type { LoopPort, ServerOptions, ServerPort, TakeoverReport } from '../ports/server.js'
@@ -22,8 +23,11 @@ import { Storage } from '../storage/storage.js'
 import { AnnouncedBlocks } from '../unit/announced-blocks.js'
 import { Unit } from '../unit/unit.js'
 import { epochOf, millis } from '../util/branded.js'
+import { frameOf } from '../wire/call-mark.js'
+import { supports } from '../wire/capabilities.js'
 import { coreInputsFromServer } from './core-inputs.js'
 import { Handover } from './handover.js'
+import { LoopMarks } from './loop-marks.js'
 import { headStartHeartbeats, Negotiation } from './negotiation.js'
 
 /** How long a stopped member keeps its sockets open so that its last heartbeat can leave. */
@@ -74,6 +78,7 @@ export interface AssemblyOptions<State> {
 export class Assembly<State> implements LoopPort {
   readonly server: Server<State>
   readonly runtime: Runtime
+  readonly marks: LoopMarks = new LoopMarks()
   readonly handover: Handover<State>
   readonly negotiation: Negotiation<State>
   /** Persists the member's record. Without it the record ends with the process. */
@@ -150,12 +155,15 @@ export class Assembly<State> implements LoopPort {
 
   attachHeartbeat(heartbeat: HeartbeatPort): void {
     this.#heartbeat = heartbeat
+    this.marks.heartbeat = heartbeat
     this.#unit = new Unit(heartbeat, {
       clock: this.#clock,
       heartbeatMs: this.#heartbeatMs,
       post: this.post,
       emit: this.#owner.emit,
       peerHeard: this.#owner.peerHeard,
+      peerHung: (view) => this.#onPeerHung(view),
+      peerResumed: () => this.server.suspects.onPeerResumed(),
       peerMarks: (marks) => this.server.takeover.peerMarks.set(marks),
     })
     this.#unit.setFixedSettings(this.negotiation.fixedSettings)
@@ -186,6 +194,7 @@ export class Assembly<State> implements LoopPort {
   }
 
   linkUp(link: PeerLink): void {
+    this.marks.doesPeerReadCalls = supports(link.hello, 'callMarks')
     this.server.linkUp(link)
     this.negotiation.onLinkUp(link.hello)
     this.#owner.linkChanged?.(link, undefined)
@@ -200,8 +209,20 @@ export class Assembly<State> implements LoopPort {
   }
 
   markFrame(frameNo: number): void {
-    this.#heartbeat?.markFrame(frameNo)
+    this.marks.markFrame(frameNo)
     this.guard?.markFrame(frameNo)
+  }
+
+  markCall(call: NamedCall, index: number): void {
+    this.marks.markCall(call, index)
+  }
+
+  runRead(call: NamedCall, run: () => void): number | undefined {
+    return this.marks.runRead(call, run) ? undefined : this.server.agreement.hangAfterMs
+  }
+
+  now(): number {
+    return this.#clock.now()
   }
 
   get announcedMs(): number {
@@ -210,6 +231,14 @@ export class Assembly<State> implements LoopPort {
 
   announceBlock(maxMs: number): () => void {
     return this.#blocks.announce(maxMs)
+  }
+
+  #onPeerHung({ peerInFrame, peerInCall: mark, peerIncarnation }: HeartbeatState): number {
+    const { state } = this.runtime
+    const frameNo = mark ? frameOf(mark, this.server.current?.frameNo ?? 0) : peerInFrame
+    const isFollowed = 'primary' in state && state.primary === peerIncarnation
+    this.server.suspects.onPeerHung(isFollowed ? frameNo : 0, mark)
+    return frameNo
   }
 
   /** The peer can continue without the arbiter only after a heartbeat without the permit. */

@@ -7,6 +7,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { createConnection, Socket } from 'node:net'
 import { fileURLToPath } from 'node:url'
 import { isPairError, NativeError, reasonOf } from '../api/errors.js'
+import { programOf } from '../api/program.js'
 import { childEnvironment } from '../config/environment.js'
 import type { Config } from '../config/index.js'
 import {
@@ -148,7 +149,7 @@ function heartbeatOptions<State>(
     ...timingOptions(timing),
     dials: member === 'b',
     killsHung: onHang === 'kill',
-    reportsCrashes: config.onSuspect !== 'retry',
+    reportsCrashes: config.onSuspect !== 'retry' || programOf(config.app) !== undefined,
     links: hosts.self.map((selfHost, link) => {
       const { port = 0 } = addresses.peer[link] ?? {}
       return {

@@ -59,6 +59,7 @@ import {
   versionKeys,
 } from '../wire/settings.js'
 import { Arbitration } from './arbitration.js'
+import { CallWatchdog } from './call-watchdog.js'
 import { DetectionTimes } from './detection-times.js'
 import { PeerResolver, type ResolvedHosts, systemResolve } from './dns.js'
 import { Health } from './health.js'
@@ -94,6 +95,7 @@ export class Host<State> {
   #heartbeat: Heartbeat | RemoteHeartbeat | undefined
   #guard: TrapHandle | undefined
   #keeper: Keeper | undefined
+  #watchdog: CallWatchdog | undefined
   #storageLock: FolderLock | undefined
   /** The process at the other end of the most recent data link. */
   #lastLinked: Incarnation | undefined
@@ -229,6 +231,7 @@ export class Host<State> {
       await this.journal?.open()
       const { storage } = this.server
       if (storage) this.#storageLock = await openStorage(storage.place, () => storage.open())
+      await this.#openWatchdog()
       await this.arbitration.openPermits()
       await this.#openDataLink(hosts)
       signal?.throwIfAborted()
@@ -351,6 +354,16 @@ export class Host<State> {
     systemClock.defer(() => this.fault(new PairError('ERR_HOTPAIR_STORAGE_WAITING', text)))
   }
 
+  async #openWatchdog(): Promise<void> {
+    const program = programOf(this.#config.app)
+    if (program === undefined) return
+    const hangAfterMs = () => this.server.agreement.hangAfterMs
+    const folder = this.server.storage?.place.folder
+    this.#watchdog = new CallWatchdog({ program, folder, hangAfterMs })
+    this.#assembly.marks.watchdog = this.#watchdog
+    await this.#watchdog.readNote()
+  }
+
   #installGuard(): void {
     const mode = this.#config.trap
     if (mode === 'off') return
@@ -406,6 +419,7 @@ export class Host<State> {
       const reason = 'the previous server hung, and its unit has killed it'
       this.#emit({ type: 'unit', place: 'process', reason })
     }
+    for (const noted of this.#watchdog?.noted ?? []) this.server.suspects.inherit(...noted)
     this.#assembly.begin()
     this.arbitration.start()
     if (this.#config.warmup) this.#warmup.start()
@@ -473,6 +487,7 @@ export class Host<State> {
     await this.#assembly.permits?.close()
     await this.#storageLock?.close()
     this.#guard?.close()
+    this.#watchdog?.close()
     this.#keeper?.release()
     this.#keeper = undefined
     await this.#peer.close()

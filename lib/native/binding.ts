@@ -31,7 +31,7 @@ export type FileCall = readonly [
 export type FileFacts = readonly [descriptor: number, device: bigint, inode: bigint, size: number]
 
 /** The required `Binding.abi`. Raise it, here and in C++, with every incompatible change. */
-export const bindingAbi = 14
+export const bindingAbi = 15
 
 /**
  * The addon's exports. Methods of the handles that it returns throw a TypeError if `this` is not
@@ -74,6 +74,11 @@ export interface Binding {
   openRegion(options: RegionOptions, notify: () => void): RegionHandle
   /** Starts an address-space keeper. Throws `ERR_HOTPAIR_NATIVE` or `ERR_HOTPAIR_NO_MEMORY`. */
   openKeeper(): KeeperHandle
+  /**
+   * Starts a thread that watches `words`, which are in shared memory and laid out as
+   * `facts.callWords` (native/vigil/call_watchdog.hpp). Throws `ERR_HOTPAIR_NATIVE`.
+   */
+  openWatchdog(words: Uint32Array, labels: string[], note: string, prefix: string): WatchdogHandle
   /** Takes an exclusive flock(2) without waiting. Returns 0, or else errno. */
   tryLock(descriptor: number): number
   /**
@@ -111,6 +116,7 @@ export interface KeeperHandle {
 
 /** Constants that C++ defines: sizes, limits, byte offsets and status codes. */
 export interface Facts {
+  readonly callWords: CallWordFacts
   readonly diskThreads: number
   readonly presenceBytes: number
   readonly counterBytes: number
@@ -594,4 +600,21 @@ export interface RegionFacts {
   readonly wantDifference: number
   /** It requests the pages that either member modified since the mark; else `wantDifference`. */
   readonly wantChanged: number
+}
+
+/** Indexes into the words of a watchdog, and their count. */
+export interface CallWordFacts {
+  readonly ticket: number
+  readonly label: number
+  readonly high: number
+  readonly low: number
+  readonly hangAfterMs: number
+  readonly count: number
+}
+
+export interface WatchdogHandle {
+  /** Calls `read`. Returns false if it was interrupted, which runs no `catch` or `finally`. */
+  run(read: () => void): boolean
+  /** Ends the thread. Idempotent. */
+  close(): void
 }

@@ -10,6 +10,7 @@ import { NativeError } from '../api/errors.js'
 import type { BeatStatistics } from '../api/status.js'
 import type { Timer } from '../ports/clock.js'
 import type {
+  CallMark,
   HeartbeatPort,
   HeartbeatState,
   HeartbeatTiming,
@@ -259,6 +260,13 @@ class NativeHeartbeat implements Heartbeat {
     Atomics.store(this.#words, this.#frameLow, frameNo | 0)
   }
 
+  markCall({ high, low }: CallMark): void {
+    if (this.#words.length === 0) return
+    if (high !== this.#markedHigh) Atomics.store(this.#words, this.#frameHigh, high | 0)
+    this.#markedHigh = high
+    Atomics.store(this.#words, this.#frameLow, low | 0)
+  }
+
   statistics(since?: BeatStatistics): BeatStatistics {
     if (this.#words.length > 0) {
       const { facts } = this.#binding
@@ -294,6 +302,14 @@ class NativeHeartbeat implements Heartbeat {
   }
 }
 
+function decodeMark(mark: bigint): Pick<HeartbeatView, 'peerInFrame' | 'peerInCall'> {
+  if (mark >> 63n === 0n) return { peerInFrame: Number(mark) }
+  return {
+    peerInFrame: 0,
+    peerInCall: { high: Number(mark >> 32n), low: Number(mark % 2n ** 32n) },
+  }
+}
+
 /** Decodes a consistent copy of the board. */
 export function decodeBoard(binding: Binding, buffer: ArrayBuffer): HeartbeatView {
   const { board, presenceBytes, counterBytes } = binding.facts
@@ -317,7 +333,7 @@ export function decodeBoard(binding: Binding, buffer: ArrayBuffer): HeartbeatVie
     peerCounters: bytes('peerCounters', counterBytes),
     peerLoopStallMs: u32('peerVouchAge'),
     isPeerBusy: u32('peerBusy') !== 0,
-    peerInFrame: count('peerInFrame'),
+    ...decodeMark(u64('peerInFrame')),
     steppedDownEpoch: u64('renouncedNatively'),
     stallCount: u32('stallCount'),
     stallSeq: u64('stallSeq'),

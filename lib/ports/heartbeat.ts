@@ -1,5 +1,9 @@
 /** The port to a member's heartbeat thread. Types only. */
 
+import type { CallMark } from '../wire/call-mark.js'
+
+export type { CallMark }
+
 /** A consistent reading of the heartbeat thread's state. */
 export interface HeartbeatState {
   readonly suspicion: 'unheard' | 'alive' | 'late' | 'suspect'
@@ -40,6 +44,8 @@ export interface HeartbeatState {
   readonly isPeerBusy: boolean
   /** The frame that the peer was processing when its latest heartbeat left, or 0. */
   readonly peerInFrame: number
+  /** Takes the place of `peerInFrame` while the peer runs a service's call. */
+  readonly peerInCall?: CallMark | undefined
   /** The last epoch from which this member's heartbeat thread stepped down, or 0n. See `disarm`. */
   readonly steppedDownEpoch: bigint
 }
@@ -120,5 +126,7 @@ export interface HeartbeatPort {
   announceBlock(ms: number): void
   /** Marks the frame being processed, or 0 when it is done. */
   markFrame(frameNo: number): void
+  /** Marks a call instead, until the next mark. */
+  markCall(mark: CallMark): void
   close(): void
 }

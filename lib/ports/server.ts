@@ -12,23 +12,39 @@ import type {
   Verdict,
 } from '../api/events.js'
 import type { App, DeliverBatch, InDoubtPolicy, Limits } from '../api/options.js'
+import type { NamedCall } from '../api/program.js'
 import type { Agreement } from '../api/status.js'
 import type { HistoryStart, Suspect } from '../core/effect.js'
 import type { SyncLossReason } from '../core/event.js'
 import type { StoredState } from '../core/state.js'
 import type { Epoch, HistoryId, Incarnation, Instant } from '../util/branded.js'
 import type { ClockPort } from './clock.js'
-import type { MarksPort } from './heartbeat.js'
+import type { CallMark, MarksPort } from './heartbeat.js'
 import type { JournalPort } from './journal.js'
 import type { MemoryPort } from './memory.js'
 import type { OutboxPort, SnapshotPort } from './outbox.js'
 import type { RegionPort } from './region.js'
 import type { StorageOptions } from './storage.js'
 
+/** A thread that watches a service's calls. */
+export interface WatchdogPort {
+  /** The call runs until the next `enter` or `leave`. */
+  enter(call: NamedCall, mark: CallMark): void
+  leave(): void
+  /** Runs the entered call. Returns false if it was interrupted shortly before `hangAfterMs`. */
+  run(read: () => void): boolean
+}
+
 /** Informs the heartbeat thread of what the event loop is doing, for hang detection. */
 export interface LoopPort {
   /** Sets the frame being processed, or 0 for none. Called twice per frame, so it must be cheap. */
   markFrame(frameNo: number): void
+  /** Sets the call being processed, with its index in the current frame. */
+  markCall?(call: NamedCall, index: number): void
+  /** Runs a query that cannot change the state. Returns `hangAfterMs` if it was interrupted. */
+  runRead?(call: NamedCall, run: () => void): number | undefined
+  /** Monotonic time in milliseconds. */
+  now?(): number
   /**
    * Declares that the event loop will block for up to `maxMs` and is not hung meanwhile. Returns a
    * function that ends the block early.

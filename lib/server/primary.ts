@@ -101,7 +101,11 @@ export class Primary<State> {
       onFault: (error, channel, frameNo) => events.fault(error, frameNo, channel),
       onStuck: (hasDelivered) => events.deliveryStuck(hasDelivered),
     })
-    this.#sequencer = new Sequencer(replica, this.queue, { clock, soloLog })
+    this.#sequencer = new Sequencer(replica, this.queue, {
+      clock,
+      soloLog,
+      hasOlderPeer: () => this.#versions.hasOlderPeer,
+    })
     this.digests = new DigestScheduler(replica, options)
     this.check = new FollowerCheck(replica, this.digests, options)
     this.throttle = new TransferThrottle({ clock, unacknowledgedBytes, ackTimeoutMs })

@@ -486,8 +486,9 @@ export class Server<State> implements ServerPort {
   /** The suspect frame and later ones stay buffered, so that `force()` can continue from them. */
   halt(frameNo: number): void {
     this.standby.finish({ before: frameNo })
+    const frame = [...this.standby.backlog].find((each) => each.frameNo === frameNo)
     const text =
-      `the former primary hung or crashed in frame ${frameNo}; ` +
+      `the former primary hung or crashed in ${this.suspects.describe(frame, frameNo)}; ` +
       "this member has stopped before that frame because onSuspect is 'halt'; " +
       'force it to become primary to continue without the frame'
     this.#events.fault(new PairError('ERR_HOTPAIR_SUSPECT', text), frameNo)
@@ -598,6 +599,10 @@ export class Server<State> implements ServerPort {
   findDataLoss(): string | undefined {
     const { current } = this.#replica
     return current && this.#stateStore.findDataLoss(current.state)
+  }
+
+  get suspects(): Replica<State>['suspects'] {
+    return this.#replica.suspects
   }
 
   /** The most recent frames of this history that a takeover has skipped. */

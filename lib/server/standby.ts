@@ -326,6 +326,7 @@ export class Standby<State> implements StandbyPort {
   #beginStream(isStored: boolean): void {
     const { reportsDurableFrames } = this.#versions
     this.#isDedupCurrent = true
+    this.#replica.suspects.forgetFrame()
     this.#isStored = isStored
     this.resultCheck.begin(this.#replica.frameNo, this.#versions)
     this.#primaryDurable = reportsDurableFrames ? -1 : Number.POSITIVE_INFINITY
@@ -501,7 +502,16 @@ export class Standby<State> implements StandbyPort {
     this.#endStream()
     this.#processDiscarded(skip)
     this.receiver.cancel()
-    this.#processDrained(this.#inbound.drain(before), skip)
+    const drained = this.#inbound.drain(before)
+    const frames = before === undefined ? this.#review(drained.frames, skip) : drained.frames
+    this.#processDrained({ ...drained, frames }, skip)
+  }
+
+  /** Removes the call in which the primary hung. The log still has it, so a snapshot must follow. */
+  #review(frames: readonly LoggedFrame[], skip: number | undefined): LoggedFrame[] {
+    const reviewed = this.#replica.suspects.review(frames, skip)
+    if (reviewed.some((frame, at) => frame !== frames[at])) this.#durability.mark('altered')
+    return reviewed
   }
 
   #processDiscarded(skip: number | undefined): void {
@@ -514,7 +524,7 @@ export class Standby<State> implements StandbyPort {
     for (const { kind, source, seq, frameNo, data } of frames) {
       if (kind !== 'timer' && source !== '') sources.record(source, seq, frameNo, data)
     }
-    this.#processDrained({ frames, reports: [] }, skip)
+    this.#processDrained({ frames: this.#review(frames, skip), reports: [] }, skip)
   }
 
   #processDrained({ frames, reports }: Drained, skip?: number): void {

@@ -17,6 +17,7 @@ import type { ServiceState } from './replicated/handlers.js'
 import { Machine, type Observer } from './replicated/machine.js'
 import { announcementFor } from './replicated/rules.js'
 import { ServiceShapes } from './replicated/state-shape.js'
+import { callsOf } from './replicated/suspect-calls.js'
 import { createTables } from './replicated/tables.js'
 
 /** Without an observer the service answers nobody, which is enough for a replay. */
@@ -83,6 +84,7 @@ function programOf<State>(
       ...Array.from(queries.keys(), (name) => nameOfCall('query', name)),
       ...Array.from(effects.keys(), (name) => nameOfCall('effect', name)),
     ],
+    calls: callsOf({ commands, queries }),
     shapes: new ServiceShapes(hooks, code),
   }
 }

@@ -9,6 +9,7 @@
 import type { HeartbeatView } from '../native/heartbeat.js'
 import type { HeartbeatState, HeartbeatTiming, PeerMarks } from '../ports/heartbeat.js'
 import type { Incarnation } from '../util/branded.js'
+import type { CallMark } from '../wire/call-mark.js'
 
 /** Offsets and role codes of the presence blob; see `lib/wire/presence.ts`. */
 const roleAt = 1
@@ -27,7 +28,7 @@ export interface SimPacket {
   /** The state of the sender's event loop; see `HeartbeatState`. */
   readonly loopStallMs: number
   readonly isBusy: boolean
-  readonly frameNo: number
+  readonly frameNo: number | CallMark
   /** The sender's interval. Not in a native packet: it stands in for probes; see `receive`. */
   readonly intervalMs: number
   /** The sender's unit has seen its server die. */
@@ -108,7 +109,7 @@ export class SimDetector {
   #isBusy = false
   /** The verdict `process-gone` rests on a firewall's refusals. */
   #isRejected = false
-  #inFrame = 0
+  #inFrame: number | CallMark = 0
   #heardAt = 0
   #silentSince = 0
   #verdictAt = 0
@@ -135,7 +136,9 @@ export class SimDetector {
       presence: this.presence,
       peerLoopStallMs: this.#loopStallMs,
       isPeerBusy: this.#isBusy,
-      peerInFrame: this.#inFrame,
+      ...(typeof this.#inFrame === 'number'
+        ? { peerInFrame: this.#inFrame }
+        : { peerInFrame: 0, peerInCall: this.#inFrame }),
       // The rest is not simulated.
       goneIncarnation: 0n,
       stallSeq: 0n,
@@ -255,9 +258,9 @@ export class SimLoopWatch {
   /** The epoch given up since `arm` and not yet collected by `disarm`, or 0. */
   #uncollected = 0n
   steppedDown = 0n
-  #frameNo = 0
+  #frameNo: number | CallMark = 0
   /** The frame that was being processed when the loop stalled. */
-  #stalledInFrame = 0
+  #stalledInFrame: number | CallMark = 0
 
   constructor(hangLimit: SimHangLimit, now: () => number) {
     this.#hangLimit = hangLimit
@@ -265,11 +268,11 @@ export class SimLoopWatch {
   }
 
   /** The current frame, as reported in heartbeats. */
-  get frameNo(): number {
+  get frameNo(): number | CallMark {
     return this.#stalledSince === undefined ? this.#frameNo : this.#stalledInFrame
   }
 
-  set frameNo(frameNo: number) {
+  set frameNo(frameNo: number | CallMark) {
     this.#frameNo = frameNo
   }
 

@@ -16,6 +16,7 @@ import type { HeartbeatTiming, PeerMarks } from '../ports/heartbeat.js'
 import { isSameTiming } from '../unit/timing.js'
 import { crashAgeMs } from '../unit/unit.js'
 import { type Incarnation, millis } from '../util/branded.js'
+import type { CallMark } from '../wire/call-mark.js'
 import type { SimTime } from './clock.js'
 import { SimDetector, SimHangLimit, SimLoopWatch, type SimPacket } from './detector.js'
 
@@ -192,6 +193,10 @@ export class SimHeartbeat implements Heartbeat {
 
   announceBlock(ms: number): void {
     this.#loopWatch.announceBlock(ms)
+  }
+
+  markCall(mark: CallMark): void {
+    this.#loopWatch.frameNo = mark
   }
 
   markFrame(frameNo: number): void {

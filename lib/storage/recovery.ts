@@ -6,6 +6,7 @@
  * the frames being replayed. A process can die in any frame for other reasons, so one death only
  * makes the next attempt note these frames one by one. A second death there makes a frame *suspect*,
  * unless the log or the note proves that it has once run to its end.
+ * A service's query is skipped alone, and already after one death if the watchdog saw it hang.
  */
 
 import { asPairError, PairError } from '../api/errors.js'
@@ -14,7 +15,7 @@ import type { ClockPort } from '../ports/clock.js'
 import { turnMs } from '../server/input/flow-control.js'
 import type { Replica } from '../server/replica/replica.js'
 import { blockHeaderBytes } from '../wire/journal.js'
-import type { LogFlags } from '../wire/storage-entries.js'
+import type { InputEntry, LogFlags } from '../wire/storage-entries.js'
 import { CompletedFrames, findCompletedFrames } from './completed-frames.js'
 import { noFlags } from './flags.js'
 import { type StorageFolder, sizeOf } from './folder.js'
@@ -59,6 +60,8 @@ export class Recovery<State> {
   #readBytes = 0
   #frames = 0
   #isCancelled = false
+  /** A call was skipped. Later frames have never run, and may repeat it. */
+  #hasSkipped = false
   /** The operator has accepted the results of changed code. */
   #acceptsResults = false
   #states: StateVerifier | undefined
@@ -85,7 +88,8 @@ export class Recovery<State> {
   async run(): Promise<boolean> {
     await this.#note.open()
     // The proof comes after the frame, so it takes a pass of its own.
-    if (this.#note.hasSuspects) this.#note.acquit(await findCompletedFrames(this.#folder))
+    const hasSuspects = this.#note.hasSuspects || this.#replica.suspects.inherited.length > 0
+    if (hasSuspects) this.#note.acquit(await findCompletedFrames(this.#folder))
     if (this.#options.verifiesState) {
       this.#states = new StateVerifier(this.#replica, await findLoggedSlices(this.#folder))
     }
@@ -149,17 +153,20 @@ export class Recovery<State> {
       if (entry.type === 'mark') this.flags = entry
       const position = player.isNew(entry) ? entry.position : 0
       if (position > 0) this.#frames += 1
-      if (position > 0 && position === note.suspect) await this.#onSuspect(position)
+      if (player.isNew(entry) && position === note.suspect) await this.#onSuspect(entry)
       if (this.#isCancelled) return
+      const reviewed = player.isNew(entry) ? this.#review(entry) : entry
       if (position > 0 && isCareful) note.beginFrame(position)
       const isSkipped = note.skipped.includes(position)
       this.isSalvaged ||= isSkipped
       if (position > 0) this.#verifyState()
       replica.isMuted = !isSkipped
+      if (isCareful) replica.onCall = (index) => note.beginFrame(position, index)
       try {
-        player.apply(entry, isSkipped)
+        player.apply(reviewed, isSkipped)
       } finally {
         replica.isMuted = false
+        replica.onCall = undefined
       }
       note.completed = Math.max(note.completed, position)
       if (player.difference && !this.#acceptsResults) await this.#onDifference(player.difference)
@@ -211,11 +218,39 @@ export class Recovery<State> {
     this.#acceptsResults = true
   }
 
-  async #onSuspect(position: number): Promise<void> {
+  /** Returns `entry` without the calls that are skipped. */
+  #review(entry: InputEntry): InputEntry {
+    const [note, { suspects }, { position }] = [this.#note, this.#replica, entry]
+    if (!note.hasSuspects && suspects.inherited.length === 0) return entry
+    const frameNo = this.#replica.frameNo + 1
+    const hung = suspects.findInherited(entry, frameNo)
+    if (hung !== undefined && this.#options.onSuspect !== 'halt') note.skipQuery(position, hung)
+    const isSkipped = note.skipped.includes(position)
+    const call = position === note.suspect ? note.suspectCall : undefined
+    for (const index of isSkipped ? [call] : note.skippedQueries(position)) {
+      suspects.blame(entry, {
+        frameNo,
+        index,
+        isSkipped,
+        victim: 'an earlier start of this member',
+      })
+      this.#hasSkipped = true
+    }
+    const screened = this.#hasSkipped && !isSkipped ? suspects.screen(entry) : entry
+    this.#player.isAltered ||= screened !== entry
+    return screened
+  }
+
+  async #onSuspect(entry: InputEntry): Promise<void> {
     const { onSuspect } = this.#options
+    const { suspects, frameNo } = this.#replica
+    const { position } = entry
+    const index = this.#note.suspectCall
+    const isQuery = index !== undefined && suspects.callsAt(entry, index)[0]?.kind === 'query'
+    if (isQuery && onSuspect !== 'halt') return this.#note.skipQuery(position, index)
     if (onSuspect !== 'skip') {
       const text =
-        `recovery has crashed or hung twice in frame ${this.#replica.frameNo + 1}, and stops ` +
+        `recovery has crashed or hung twice in ${suspects.describe(entry, frameNo + 1, index)}, and stops ` +
         `before it because onSuspect is '${onSuspect}'; fix the application, or force this ` +
         'member to continue without the frame'
       await this.#block(new PairError('ERR_HOTPAIR_SUSPECT', text), true)

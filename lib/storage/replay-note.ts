@@ -1,8 +1,9 @@
 /**
  * Tells a recovery where earlier ones have died. The note is an array of doubles: the first and last
  * frame being replayed, whether a process has died in them before, the last frame that a recovery has
- * completed and the number of its snapshot, and the frames that are skipped. The fourth and fifth are
- * negated, so that release 0.2.0, which does not write them, ignores them.
+ * completed and the number of its snapshot, the note's version, 1 + the index of the running call, and
+ * the frames and the queries that are skipped. From the fourth on, all but the frames are negated, so
+ * that the releases which do not write them ignore them.
  *
  * A disk that takes no note does not prevent the recovery.
  */
@@ -10,15 +11,23 @@
 import type { NoteWriter } from '../ports/storage.js'
 import type { StorageFolder } from './folder.js'
 
+const version = 2
+/** A query is noted as its frame's position times this, plus its index. */
+const callsPerFrame = 64
+
 export class ReplayNote {
   /** The frame in which a second process died, or 0. */
   suspect = 0
+  /** The index of the call in which it died, if it was in one. */
+  suspectCall: number | undefined
   skipped: number[] = []
   /** A recovery has run the frames up to here to their end, except those that are skipped. */
   completed = 0
   readonly #folder: StorageFolder
   readonly #snapshotNo: number
   #writer: NoteWriter | undefined
+  #queries: number[] = []
+  #acquitted = 0
   /** The frames in which the previous process died. */
   #previous = { from: 0, to: 0 }
 
@@ -28,24 +37,29 @@ export class ReplayNote {
   }
 
   get hasSuspects(): boolean {
-    return this.suspect > 0 || this.skipped.length > 0
+    return this.suspect > 0 || this.skipped.length > 0 || this.#queries.length > 0
   }
 
   async open(): Promise<void> {
     const { place, notePath } = this.#folder
     const [from = 0, to = 0, isRepeat, ...rest] = await this.#read().catch(() => [])
-    const [completed = 0, snapshotNo = 0] = rest
+    const [completed = 0, snapshotNo = 0, written = 0, call = 0, ...entries] = rest
     this.#previous = { from, to }
     // After another snapshot, the same positions may be other frames.
     this.completed = completed < 0 && -snapshotNo === this.#snapshotNo ? -completed : 0
     this.suspect = isRepeat === 1 && from > this.completed ? from : 0
     this.skipped = rest.filter((position) => position > 0)
+    if (-written === version && -snapshotNo === this.#snapshotNo) {
+      this.suspectCall = call < 0 ? -call - 1 : undefined
+      this.#queries = entries.filter((entry) => entry <= -callsPerFrame).map((entry) => -entry)
+    }
     this.#writer = await place.disk.createNote(notePath).catch(() => undefined)
-    this.#write(from, to, isRepeat === 1)
+    this.#write(from, to, isRepeat === 1, this.suspectCall)
   }
 
   /** The log proves that the frames up to `completed` have run to their end. */
   acquit(completed: number): void {
+    this.#acquitted = completed
     if (this.suspect <= completed) this.suspect = 0
     // The file is overwritten in place, so the array must not shrink.
     this.skipped = this.skipped.map((position) => (position > completed ? position : -1))
@@ -58,8 +72,22 @@ export class ReplayNote {
     return false
   }
 
-  beginFrame(position: number): void {
-    this.#write(position, position, true)
+  /** Call again before each call of the frame, with its index. */
+  beginFrame(position: number, call?: number): void {
+    this.#write(position, position, true, call)
+  }
+
+  /** Does nothing if the frame is known to have run to its end. */
+  skipQuery(position: number, index: number): void {
+    const entry = position * callsPerFrame + index
+    if (position > this.completed && !this.#queries.includes(entry)) this.#queries.push(entry)
+  }
+
+  /** The indexes of the frame's queries that are skipped. */
+  skippedQueries(position: number): readonly number[] {
+    if (position <= this.#acquitted) return []
+    const own = this.#queries.filter((entry) => Math.floor(entry / callsPerFrame) === position)
+    return own.map((entry) => entry % callsPerFrame)
   }
 
   /** The note stays if it has skipped frames, or proves more than the log's `completed`. */
@@ -77,10 +105,11 @@ export class ReplayNote {
     return [...new Float64Array(bytes.slice().buffer)]
   }
 
-  #write(from: number, to: number, isRepeat: boolean): void {
+  #write(from: number, to: number, isRepeat: boolean, call = -1): void {
     const progress = [from, to, Number(isRepeat), -this.completed, -this.#snapshotNo]
+    const rest = [-version, -call - 1, ...this.skipped, ...this.#queries.map((entry) => -entry)]
     try {
-      this.#writer?.write(new Uint8Array(Float64Array.of(...progress, ...this.skipped).buffer))
+      this.#writer?.write(new Uint8Array(Float64Array.of(...progress, ...rest).buffer))
     } catch {
       // See the comment at the top.
     }

@@ -14,6 +14,7 @@ import { addStatistics, noStatistics, statisticsBetween } from '../native/heartb
 import type { ClockPort, Timer } from '../ports/clock.js'
 import type { HeartbeatPort, HeartbeatTiming, MarksPort, PeerMarks } from '../ports/heartbeat.js'
 import { type Millis, millis } from '../util/branded.js'
+import type { CallMark } from '../wire/call-mark.js'
 import { isSameTiming } from './timing.js'
 
 /** Exponential backoff for binding the ports while an exiting unit still holds them. */
@@ -229,6 +230,10 @@ export class RemoteHeartbeat implements HeartbeatPort {
     this.#current?.announceBlock(ms)
   }
 
+  markCall(mark: CallMark): void {
+    this.#current?.markCall(mark)
+  }
+
   markFrame(frameNo: number): void {
     this.#current?.markFrame(frameNo)
   }
@@ -405,6 +410,7 @@ function mergeViews(view: HeartbeatView, last: HeartbeatView): HeartbeatView {
     peerLoopStallMs: last.peerLoopStallMs,
     isPeerBusy: last.isPeerBusy,
     peerInFrame: last.peerInFrame,
+    ...(last.peerInCall && { peerInCall: last.peerInCall }),
   }
 }
 

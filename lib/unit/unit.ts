@@ -31,6 +31,9 @@ export interface UnitOptions {
   readonly peerHeard: () => void
   /** Receives the delivery marks of the peer's dead server, before the verdict is posted. */
   readonly peerMarks?: (marks: PeerMarks) => void
+  /** Learns where the peer hangs or has crashed, before that is posted. Returns the frame, or 0. */
+  readonly peerHung?: (view: HeartbeatState) => number
+  readonly peerResumed?: () => void
 }
 
 export class Unit implements UnitPort {
@@ -40,7 +43,7 @@ export class Unit implements UnitPort {
   /** The peer incarnation and verdict that were last posted to the core. */
   #posted: { readonly incarnation: bigint; readonly verdict: HeartbeatState['verdict'] } | undefined
   /** The frame that was posted with the last `hung`. */
-  #hungInFrame = 0
+  #hungAt = ''
   #presence: Uint8Array | undefined
   #announced: Presence | undefined
   /** The digest of the settings that must match even between members that negotiate the others. */
@@ -210,13 +213,14 @@ export class Unit implements UnitPort {
     const { post, emit } = this.#options
     const incarnation = incarnationOf(view.peerIncarnation)
     const wasHung = this.#posted?.verdict === 'hung'
-    const frameNo = view.peerInFrame
+    const at = [view.peerInFrame, view.peerInCall?.high, view.peerInCall?.low].join()
     // The process may be gone already when its crash report is read.
     const hasCrashed = view.peerLoopStallMs === crashAgeMs
     if (view.verdict === 'hung' || hasCrashed) {
-      if (wasHung && frameNo === this.#hungInFrame) return
+      if (wasHung && at === this.#hungAt) return
       this.#posted = { incarnation: view.peerIncarnation, verdict: 'hung' }
-      this.#hungInFrame = frameNo
+      this.#hungAt = at
+      const frameNo = this.#options.peerHung?.(view) ?? view.peerInFrame
       if (!wasHung && !hasCrashed)
         emit({ type: 'verdict', verdict: 'hung', silenceMs: view.peerLoopStallMs })
       return post({ type: 'hung', incarnation, frameNo })
@@ -224,6 +228,7 @@ export class Unit implements UnitPort {
     if (view.verdict !== 'none' || !wasHung) return
     this.#posted = { incarnation: view.peerIncarnation, verdict: 'none' }
     emit({ type: 'verdict', verdict: 'alive', silenceMs: 0 })
+    this.#options.peerResumed?.()
     post({ type: 'vouched', incarnation })
   }
 

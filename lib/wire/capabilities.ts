@@ -20,6 +20,8 @@ const firstVersions = {
   staleSoloFlags: 4,
   announcements: 4,
   compactionTurns: 4,
+  /** Heartbeats name a service's running call, and a primary may remove a call from a request. */
+  callMarks: 4,
   readIndex: 4,
 } as const
 

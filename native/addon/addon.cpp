@@ -23,6 +23,7 @@ Napi::Object initialise(Napi::Env env, Napi::Object exports) {
   register_file_lock(env, exports);
   register_disk(env, exports, facts);
   register_keeper(env, exports);
+  register_watchdog(env, exports, facts);
   register_process_one(env, exports);
   facts.Freeze();
   exports["facts"] = facts;

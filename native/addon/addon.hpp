@@ -12,7 +12,7 @@
 namespace hotpair::addon {
 
 // The contract of lib/native/binding.ts (`bindingAbi`) that this addon carries out.
-inline constexpr int kAbi = 14;
+inline constexpr int kAbi = 15;
 
 struct DiskThreads;
 class HeartbeatThread;
@@ -30,6 +30,7 @@ struct AddonData {
   Napi::FunctionReference unit_class;
   Napi::FunctionReference region_class;
   Napi::FunctionReference keeper_class;
+  Napi::FunctionReference watchdog_class;
   // What is called when a unit has something new to report.
   Napi::FunctionReference unit_ring;
   // The first of the open regions, which are linked; null without one.
@@ -51,6 +52,7 @@ void register_unit(Napi::Env env, Napi::Object exports);
 void register_file_lock(Napi::Env env, Napi::Object exports);
 void register_disk(Napi::Env env, Napi::Object exports, Napi::Object facts);
 void register_keeper(Napi::Env env, Napi::Object exports);
+void register_watchdog(Napi::Env env, Napi::Object exports, Napi::Object facts);
 void register_process_one(Napi::Env env, Napi::Object exports);
 void register_region(Napi::Env env, Napi::Object exports, Napi::Object facts);
 void register_snapshot(Napi::Env env, Napi::Object exports, Napi::Object facts);

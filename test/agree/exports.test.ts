@@ -45,6 +45,7 @@ function parse(line: string): Member[] {
   return [{ name, parameters: undefined, type: type.trim() }]
 }
 
+const callWords = new Uint32Array(new SharedArrayBuffer(4 * binding.facts.callWords.count))
 const regionOptions = { bytes: 1, key: new Uint8Array(16), isShadow: false }
 
 const namesOf = (members: readonly Member[]) => members.map(({ name }) => name).sort()
@@ -101,6 +102,7 @@ t.test('the facts are those of Facts, all numbers', async (t) => {
   t.strictSame(ownNames(binding.facts), namesOf(membersOf('Facts')))
   const interfaces = {
     board: 'BoardFacts',
+    callWords: 'CallWordFacts',
     beatStatistics: 'BeatStatisticsFacts',
     presence: 'PresenceFacts',
     sentMarks: 'SentMarksFacts',
@@ -163,8 +165,10 @@ t.test('the handles have the members of the contract and require their arguments
   const region = binding.openRegion(regionOptions, () => {})
   const unit = binding.openUnit(socketPath(), noManager, () => {})
   const keeper = binding.openKeeper()
+  const watchdog = binding.openWatchdog(callWords, [], '', '')
   t.teardown(() => {
-    for (const handle of [outbox, writer, reader, heartbeat, unit, region, keeper]) handle.close()
+    for (const handle of [outbox, writer, reader, heartbeat, unit, region, keeper, watchdog])
+      handle.close()
   })
   const handles: [string, object, Record<string, unknown[]>][] = [
     [
@@ -194,6 +198,7 @@ t.test('the handles have the members of the contract and require their arguments
     ],
     ['UnitHandle', unit, {}],
     ['KeeperHandle', keeper, {}],
+    ['WatchdogHandle', watchdog, { run: [() => {}] }],
     [
       'RegionHandle',
       region,
@@ -239,6 +244,7 @@ t.test('the open functions require their arguments', async (t) => {
     tryLock: [2 ** 30],
     callFile: [0, [6, 0, 0, '.', '', []], () => {}],
     openKeeper: [],
+    openWatchdog: [callWords, [], '', ''],
     reapOrphans: [],
     openUnit: [socketPath(), noManager, () => {}],
   }

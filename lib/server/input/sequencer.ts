@@ -25,6 +25,7 @@ export class Sequencer<State> {
   readonly #queue: InputQueue
   readonly #clock: ClockPort
   readonly #soloLog: SoloLog
+  readonly #hasOlderPeer: () => boolean
   /** How many more timer frames the current turn may have. */
   #timerBudget = 0
   /** The start of the turn on the monotonic and wall clocks. All its frames share this time. */
@@ -38,12 +39,21 @@ export class Sequencer<State> {
   constructor(
     replica: Replica<State>,
     queue: InputQueue,
-    { clock, soloLog }: { readonly clock: ClockPort; readonly soloLog: SoloLog },
+    {
+      clock,
+      soloLog,
+      hasOlderPeer = () => false,
+    }: {
+      readonly clock: ClockPort
+      readonly soloLog: SoloLog
+      readonly hasOlderPeer?: () => boolean
+    },
   ) {
     this.#replica = replica
     this.#queue = queue
     this.#clock = clock
     this.#soloLog = soloLog
+    this.#hasOlderPeer = hasOlderPeer
   }
 
   /** Whether an input is waiting or a timer is due. */
@@ -137,10 +147,14 @@ export class Sequencer<State> {
       const { source, seq, data } = input
       if (source !== undefined && !this.#admit(input, source, frameNo - 1)) continue
       const stamp = this.#stamp()
+      const given: LoggedFrame = { frameNo, stamp, kind: 'input', source: source ?? '', seq, data }
+      // An older peer runs a request of its own as it has submitted it, whatever the frame holds.
+      const isFixed = input.isForwarded === true && this.#hasOlderPeer()
+      const frame = isFixed ? given : this.#replica.suspects.screen(given)
       if (source !== undefined) this.#replica.sources.record(source, seq, frameNo, data)
       this.#queue.awaitCommit(input, frameNo)
       this.isForwarded = input.isForwarded === true
-      return { frameNo, stamp, kind: 'input', source: source ?? '', seq, data }
+      return frame
     }
     return undefined
   }

@@ -8,6 +8,7 @@
 
 import { type ErrorCode, PairError, reasonOf } from '../../api/errors.js'
 import type { App, Frame, ProcessContext } from '../../api/options.js'
+import type { NamedCall } from '../../api/program.js'
 import { installGlobals, withGlobals } from '../../runtime/replicated-globals.js'
 import { Arena } from '../../util/arena.js'
 import type { HistoryId } from '../../util/branded.js'
@@ -45,6 +46,7 @@ interface ContextParts {
   readonly channels?: Pick<Channels, 'open' | 'has' | 'room'>
   /** The epoch of the current frame. */
   readonly epoch?: () => number
+  readonly markCall?: (call: NamedCall, index: number) => void
 }
 
 /**
@@ -272,6 +274,11 @@ export class FrameContext implements ProcessContext {
 
   end(): void {
     this.#isEnded = true
+  }
+
+  /** Call before a service runs the call with this index, so that a hang or crash names it. */
+  markCall(call: NamedCall, index: number): void {
+    this.#parts.markCall?.(call, index)
   }
 
   /** Holds back changes to the timers, and new channels, until `endAtomic`. */

@@ -9,7 +9,7 @@
 import { asPairError, PairError } from '../../api/errors.js'
 import type { SkippedFrame } from '../../api/events.js'
 import type { App } from '../../api/options.js'
-import { programOf } from '../../api/program.js'
+import { type NamedCall, programOf } from '../../api/program.js'
 import type { JournalPort } from '../../ports/journal.js'
 import type { OutboxPort } from '../../ports/outbox.js'
 import type { LoopPort, ServerEvents } from '../../ports/server.js'
@@ -43,6 +43,7 @@ import {
   type RestoredSnapshot,
   type StateStore,
 } from './state-store.js'
+import { Suspects } from './suspects.js'
 import { Timers } from './timers.js'
 
 type ReplicaEvents = Pick<ServerEvents, 'fault' | 'skipped'>
@@ -69,6 +70,9 @@ export class Replica<State> {
   readonly clock: PairClock = new PairClock()
   readonly ledger: Ledger
   readonly digests: StateDigests
+  readonly suspects: Suspects
+  /** Called before each call of a service, with its index in the frame. */
+  onCall: ((index: number) => void) | undefined
   /** Those of the last frame. */
   readonly results: Results = new Results()
   /** Called after each frame, with its position since `init()`. */
@@ -126,9 +130,20 @@ export class Replica<State> {
       arena: new Arena(),
       channels,
       epoch: () => this.epoch,
+      markCall: (call: NamedCall, index: number) => {
+        this.onCall?.(index)
+        loop.markCall?.(call, index)
+      },
     }
     this.#contextParts = parts
     this.#application = new Application(app, parts)
+    this.suspects = new Suspects({
+      calls: programOf(app)?.calls,
+      loop,
+      fault: events.fault,
+      now: () => loop.now?.() ?? 0,
+      state: () => this.current?.state,
+    })
     this.digests = new StateDigests({
       journal,
       isConverted: stateStore.isConverted,

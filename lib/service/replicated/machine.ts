@@ -23,6 +23,7 @@ import { releaseAnswer } from './effects/tables.js'
 import { FrameRun, Handlers, type ServiceState } from './handlers.js'
 import { releaseKey } from './keys.js'
 import { adoptRules, rulesAt } from './rules.js'
+import { explainSuspect, namedCall, skippedReply } from './suspect-calls.js'
 import {
   addReply,
   confirmReplies,
@@ -60,6 +61,8 @@ export type Answer =
 /** A request that this member submitted. */
 export interface Awaited {
   readonly request: Request
+  /** Its size. The frame has another if the primary has removed a suspect call. */
+  readonly bytes?: number
   /** False while the member holds too many answers. Queries are then made again later. */
   readonly hasRoom?: boolean
   answer(answer: Answer, tables: Tables): void
@@ -123,7 +126,8 @@ export class Machine<State> {
 
   #request(scope: Scope<State>, frame: Frame): void {
     const awaited = this.#observer?.claim(frame)
-    const request = awaited?.request ?? this.#read(frame.data)
+    const isChanged = (awaited?.bytes ?? frame.data.length) !== frame.data.length
+    const request = awaited && !isChanged ? awaited.request : this.#read(frame.data)
     const { tables, ctx, run } = scope
     let answer: Answer = { type: 'done', eventsEnd: endOf(tables.events) }
     if (request.type === 'calls') {
@@ -168,6 +172,7 @@ export class Machine<State> {
     if (request.first > nextSeq(session)) return { type: 'gap' }
     confirmReplies(tables, session, request.unanswered)
     const replies: string[] = []
+    const sent = awaited?.request.type === 'calls' ? awaited.request.calls : request.calls
     const rules = rulesAt(tables, scope.ctx)
     let seq = request.first
     let bytes = 0
@@ -177,13 +182,17 @@ export class Machine<State> {
       const isQuery = call.kind === callKinds.query
       const hasRoom = bytes <= (isQuery ? queryBytes : maxBytesBeforeCommand)
       const mayRun = isNew || isQuery
+      const index = seq - request.first
+      const hasHandler = call.kind <= callKinds.query && call.name !== '' && !scope.isSkipped
+      if (mayRun && hasHandler) scope.ctx.markCall(namedCall(call), index)
       const reply = kept ?? (mayRun ? this.#run(scope, call, isAwaited && hasRoom) : undefined)
       // A query can be run again, unless it was skipped.
       if (isNew) addReply(tables, session, isQuery && !scope.isSkipped ? null : (reply ?? null))
       limitReplies(tables, this.#handlers.service.limits.replyBytes, rules)
       seq += 1
       if (!isAwaited) continue
-      replies.push((hasRoom ? reply : undefined) ?? (isQuery ? retryReply : this.#evicted()))
+      const explained = reply && explainSuspect(reply, sent[index] ?? call, call)
+      replies.push((hasRoom ? explained : undefined) ?? (isQuery ? retryReply : this.#evicted()))
       if (hasRoom) bytes += reply?.length ?? 0
     }
     return { type: 'replies', replies, faults: scope.run.faults }
@@ -204,8 +213,7 @@ export class Machine<State> {
     }
     if (!isSkipped)
       return call.kind === callKinds.command ? run.command(call) : run.query(call, isAwaited)
-    const text = "the former primary hung or crashed in this call's frame, so it was skipped"
-    return this.#handlers.failure('ERR_HOTPAIR_SUSPECT', 'not-executed', text)
+    return skippedReply
   }
 
   #evicted(): string {

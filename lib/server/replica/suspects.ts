@@ -1,0 +1,187 @@
+/**
+ * Keeps a service's call that has hung or crashed one process from doing it to the next
+ * (docs/PROTOCOL.md#suspect-calls).
+ *
+ * Nothing here is replicated. A logged call is refused by removing it from its frame's data, so
+ * whoever processes that frame later, in any release, does the same.
+ */
+
+import { PairError } from '../../api/errors.js'
+import { labelOf, type NamedCall, type ProgramCalls } from '../../api/program.js'
+import type { LoopPort, ServerEvents } from '../../ports/server.js'
+import { sourceKindOf } from '../../wire/broker-input.js'
+import { type CallMark, digestOf, frameOf, hashOf, partsOf } from '../../wire/call-mark.js'
+import type { LoggedFrame } from './frame-log.js'
+import { Quarantine, type QuarantineEntry } from './quarantine.js'
+
+/** A call that has ended after all is refused for this many times its duration. */
+const pauseFactor = 10
+
+const refusal = 'the same call is refused for up to 10 minutes'
+
+type FrameData = Pick<LoggedFrame, 'kind' | 'source' | 'data'>
+
+interface SuspectsOptions {
+  /** Undefined unless the application is a service. */
+  readonly calls: ProgramCalls | undefined
+  readonly loop: LoopPort
+  readonly fault: ServerEvents['fault']
+  now(): number
+  state(): unknown
+}
+
+/** A frame in which a process has hung or crashed. */
+export interface Evidence {
+  readonly frameNo: number
+  /** That of the call. Without it, each call of the frame may be the cause. */
+  readonly index: number | undefined
+  /** The whole frame is skipped, and so are its commands. */
+  readonly isSkipped: boolean
+  readonly victim: 'the former primary' | 'an earlier start of this member'
+}
+
+export class Suspects {
+  /** The calls in which earlier processes of this member were hanging when they ended. */
+  readonly inherited: CallMark[] = []
+  readonly #options: SuspectsOptions
+  readonly #quarantine: Quarantine
+  /** Where the followed primary hangs or has crashed. */
+  #primaryAt: { readonly frameNo: number; readonly mark: CallMark | undefined } | undefined
+  /** The peer's current hang, and the entries that it has caused. */
+  #hang: { readonly since: number; readonly entries: QuarantineEntry[] } | undefined
+
+  constructor(options: SuspectsOptions) {
+    this.#options = options
+    this.#quarantine = new Quarantine(options.now)
+  }
+
+  /** `frameNo` is 0 unless the peer is the primary that this member follows. */
+  onPeerHung(frameNo: number, mark: CallMark | undefined): void {
+    this.#hang = { since: this.#options.now(), entries: [] }
+    this.#primaryAt = frameNo > 0 ? { frameNo, mark } : undefined
+    if (mark === undefined || !partsOf(mark).isRead) return
+    this.#add({ digest: partsOf(mark).digest })
+    const name = this.#options.calls?.queries.find((each) => hashOf(each) === mark.low)
+    const label = name === undefined ? 'a query' : labelOf({ kind: 'query', name })
+    this.#report(`the peer hung or crashed in ${label}; ${refusal}`)
+  }
+
+  /** The call was slow but not endless, or a pause of the process fell into it. */
+  onPeerResumed(): void {
+    const now = this.#options.now()
+    const { since = now, entries = [] } = this.#hang ?? {}
+    for (const entry of entries) {
+      entry.until = Math.min(entry.until, now + pauseFactor * (now - since))
+    }
+    this.#hang = undefined
+    this.forgetFrame()
+  }
+
+  /** Call when another stream begins, in which the frame's number means something else. */
+  forgetFrame(): void {
+    this.#primaryAt = undefined
+  }
+
+  inherit(mark: CallMark, label: string, ms: number): void {
+    const { digest } = partsOf(mark)
+    const text = `an earlier start of this member hung in ${label}`
+    if (digest === 0) return this.#report(text)
+    this.inherited.push(mark)
+    this.#quarantine.add({ digest }, ms)
+    this.#report(`${text}; ${refusal}`)
+  }
+
+  /** The index of the query in `frame` in which an earlier process was last hanging. */
+  findInherited(frame: FrameData, frameNo: number): number | undefined {
+    for (const mark of this.inherited.toReversed()) {
+      const { index, digest } = partsOf(mark)
+      const call = frameOf(mark, frameNo) === frameNo ? this.#callsOf(frame)[index] : undefined
+      if (call?.kind === 'query' && digestOf(call) === digest) return index
+    }
+    return undefined
+  }
+
+  /**
+   * Returns a lost primary's last frames without the call in which it hung. `skip` is the frame that
+   * is skipped as a whole. A frame that needs no change is returned itself.
+   */
+  review(frames: readonly LoggedFrame[], skip: number | undefined): LoggedFrame[] {
+    const { frameNo = skip, mark } = this.#primaryAt ?? {}
+    if (frameNo === undefined) return [...frames]
+    const { index, digest = 0 } = mark ? partsOf(mark) : {}
+    const suspect = frames.find((frame) => frame.frameNo === frameNo)
+    const victim = 'the former primary'
+    this.forgetFrame()
+    if (suspect) this.blame(suspect, { frameNo, index, isSkipped: frameNo === skip, victim })
+    else if (digest !== 0) {
+      this.#add({ digest })
+      this.#report(`${victim} hung or crashed in a query that it had not replicated; ${refusal}`)
+    }
+    return frames.map((frame) =>
+      frame.frameNo < frameNo || frame.frameNo === skip ? frame : this.screen(frame),
+    )
+  }
+
+  /** Names the calls that `evidence` points to, and refuses those that are skipped. */
+  blame(frame: FrameData, { frameNo, index, isSkipped, victim }: Evidence): void {
+    const calls = this.callsAt(frame, index)
+    const refused = calls.filter(({ kind }) => isSkipped || kind === 'query')
+    if (calls.length === 0) return
+    for (const call of refused) this.#add({ digest: digestOf(call), call })
+    const labels = [...new Set(calls.map(labelOf))].join(' or ')
+    const outcome =
+      refused.length === 0
+        ? "it runs again here because onSuspect is 'retry'"
+        : `${isSkipped ? 'its frame' : 'the query'} is skipped, and ${refusal}`
+    this.#report(`${victim} hung or crashed in ${labels}; ${outcome}`, frameNo)
+  }
+
+  /** The call with this index, or else all. */
+  callsAt(frame: FrameData, index: number | undefined): readonly NamedCall[] {
+    return this.#callsOf(frame).flatMap((call, at) => (call && at === (index ?? at) ? [call] : []))
+  }
+
+  /** Names `frame` and, for a service, its call: by default the one in which the primary hung. */
+  describe(frame: FrameData | undefined, frameNo: number, index?: number): string {
+    const mark = this.#primaryAt?.mark
+    const calls = frame ? this.callsAt(frame, index ?? (mark && partsOf(mark).index)) : []
+    const labels = [...new Set(calls.map(labelOf))].join(' or ')
+    return labels === '' ? `frame ${frameNo}` : `frame ${frameNo} (${labels})`
+  }
+
+  /** Returns `frame` itself unless it has calls that are refused. */
+  screen<Frame extends FrameData>(frame: Frame): Frame {
+    if (this.#quarantine.isEmpty || !isRequest(frame)) return frame
+    const { calls, state } = this.#options
+    const data = calls?.remove(frame.data, state(), (call) => this.#quarantine.has(call))
+    return data ? { ...frame, data } : frame
+  }
+
+  /** Runs a query that cannot change the state. */
+  read(call: NamedCall, run: () => void): 'done' | 'refused' | 'interrupted' {
+    if (this.#quarantine.has(call)) return 'refused'
+    const { loop } = this.#options
+    const limitMs = loop.runRead ? loop.runRead(call, run) : void run()
+    if (limitMs === undefined) return 'done'
+    const known = { digest: digestOf(call), call, isPerCaller: true }
+    this.#quarantine.add(known, pauseFactor * limitMs)
+    return 'interrupted'
+  }
+
+  #callsOf(frame: FrameData): readonly (NamedCall | undefined)[] {
+    return (isRequest(frame) && this.#options.calls?.list(frame.data)) || []
+  }
+
+  #add(known: Omit<QuarantineEntry, 'until'>): void {
+    const entry = this.#quarantine.add(known)
+    this.#hang?.entries.push(entry)
+  }
+
+  #report(text: string, frameNo?: number): void {
+    this.#options.fault(new PairError('ERR_HOTPAIR_SUSPECT', text), frameNo)
+  }
+}
+
+function isRequest({ kind, source }: FrameData): boolean {
+  return kind === 'input' && sourceKindOf(source) === 'sender'
+}

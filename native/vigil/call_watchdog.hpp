@@ -1,0 +1,88 @@
+// CallWatchdog: a thread that acts on a service's call which does not return. It interrupts a call
+// that allows it. It names any other on stderr and in a file, which the blocked event loop cannot.
+//
+// It samples words that the event loop writes, so a call costs no system call. Time in which this
+// thread did not run either, as in a frozen process, does not count.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/result.hpp"
+#include "base/shared_word.hpp"
+#include "base/thread.hpp"
+#include "base/unique_fd.hpp"
+#include "base/units.hpp"
+
+namespace hotpair::vigil {
+
+// Written by the event loop, `ticket` last.
+struct CallWords {
+  // Differs from call to call, and is 0 between calls.
+  SharedWord ticket;
+  // An index into `labels`.
+  SharedWord label;
+  // The two halves of the call's mark (lib/wire/call-mark.ts).
+  SharedWord high;
+  SharedWord low;
+  SharedWord hang_after_ms;
+};
+
+class CallWatchdog {
+ public:
+  struct Options {
+    // Must outlive the thread.
+    const CallWords* words;
+    std::vector<std::string> labels;
+    // A file that has the line "PREFIX HIGH LOW LABEL" appended while a call hangs. May be empty.
+    std::string note_path;
+    std::string note_prefix;
+    // Called on the watchdog's thread, only between `allow_interrupt` and `forbid_interrupt`.
+    void (*interrupt)(void* context);
+    void* context;
+  };
+
+  explicit CallWatchdog(Options options);
+  ~CallWatchdog();
+  CallWatchdog(const CallWatchdog&) = delete;
+  CallWatchdog& operator=(const CallWatchdog&) = delete;
+  CallWatchdog(CallWatchdog&&) = delete;
+  CallWatchdog& operator=(CallWatchdog&&) = delete;
+
+  // thread: JavaScript, all four
+
+  // Returns the error if the thread cannot be started.
+  std::optional<Error> start();
+  // Idempotent.
+  void stop() noexcept;
+  // Applies to the current ticket.
+  void allow_interrupt() noexcept;
+  // Returns whether `interrupt` was called. It has then returned.
+  bool forbid_interrupt() noexcept;
+
+ private:
+  static constexpr std::int64_t kForbidden = -1;
+  static constexpr std::int64_t kInterrupting = -2;
+  static constexpr std::int64_t kInterrupted = -3;
+
+  void run();
+  void try_interrupt(std::uint32_t ticket) noexcept;
+  void report();
+  void retract() noexcept;
+
+  const Options options_;
+  // The ticket that may be interrupted, or one of the constants above.
+  std::atomic<std::int64_t> interruptible_{kForbidden};
+  SharedWord is_stopping_{0};
+  std::optional<Thread> thread_;
+
+  // Of the watchdog's thread.
+  bool is_reported_ = false;
+  UniqueFd note_;
+  std::int64_t note_bytes_before_ = 0;
+};
+
+}  // namespace hotpair::vigil

@@ -1,0 +1,112 @@
+// See call_watchdog.hpp.
+#include <fcntl.h>
+#include <sched.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <tuple>
+#include <utility>
+
+#include "base/clock.hpp"
+#include "vigil/call_watchdog.hpp"
+
+namespace hotpair::vigil {
+namespace {
+
+constexpr std::memory_order kOrder = std::memory_order_seq_cst;
+
+// A call is seen up to one tick late, so its interrupt comes before 7/8 of the limit.
+constexpr int kTicksPerHang = 16;
+constexpr Nanos kMinTick = Nanos::millis(1);
+constexpr Nanos kMaxTick = Nanos::millis(250);
+
+// A failure leaves the call unnamed, and there is nobody to tell.
+void write_line(int descriptor, const std::string& line) noexcept {
+  std::ignore = ::write(descriptor, line.data(), line.size());
+}
+
+}  // namespace
+
+CallWatchdog::CallWatchdog(Options options) : options_(std::move(options)) {}
+
+CallWatchdog::~CallWatchdog() { stop(); }
+
+std::optional<Error> CallWatchdog::start() {
+  const auto body = [](void* self) { static_cast<CallWatchdog*>(self)->run(); };
+  auto thread = Thread::start("hotpair-calls", body, this);
+  if (!thread.ok()) return thread.error();
+  thread_.emplace(std::move(thread).value());
+  return std::nullopt;
+}
+
+void CallWatchdog::stop() noexcept {
+  is_stopping_.store(1, kOrder);
+  wake_all(is_stopping_);
+  if (thread_) thread_->join();
+}
+
+void CallWatchdog::allow_interrupt() noexcept {
+  interruptible_.store(options_.words->ticket.load(kOrder), kOrder);
+}
+
+bool CallWatchdog::forbid_interrupt() noexcept {
+  for (;; ::sched_yield()) {
+    std::int64_t seen = interruptible_.load(kOrder);
+    if (seen != kInterrupting && interruptible_.compare_exchange_strong(seen, kForbidden, kOrder)) {
+      return seen == kInterrupted;
+    }
+  }
+}
+
+void CallWatchdog::run() {
+  std::uint32_t watched = 0;
+  Nanos age{};
+  while (is_stopping_.load(kOrder) == 0) {
+    const Nanos limit = Nanos::millis(options_.words->hang_after_ms.load(kOrder));
+    const Nanos tick = std::clamp(limit / kTicksPerHang, kMinTick, kMaxTick);
+    const Instant before = monotonic_now();
+    wait_on(is_stopping_, 0, tick);
+    const std::uint32_t ticket = options_.words->ticket.load(kOrder);
+    if (std::exchange(watched, ticket) != ticket || ticket == 0) {
+      age = Nanos{0};
+      retract();
+      continue;
+    }
+    age = age + std::min(monotonic_now() - before, tick + tick);
+    if (age >= limit && !is_reported_) report();
+    if (age >= limit - limit / 4) try_interrupt(ticket);
+  }
+}
+
+void CallWatchdog::try_interrupt(std::uint32_t ticket) noexcept {
+  std::int64_t expected = ticket;
+  if (!interruptible_.compare_exchange_strong(expected, kInterrupting, kOrder)) return;
+  options_.interrupt(options_.context);
+  interruptible_.store(kInterrupted, kOrder);
+}
+
+void CallWatchdog::report() {
+  const CallWords& words = *options_.words;
+  const std::uint32_t index = words.label.load(kOrder);
+  is_reported_ = true;
+  if (index >= options_.labels.size()) return;
+  const std::string& label = options_.labels[index];
+  const std::string mark =
+      std::to_string(words.high.load(kOrder)) + " " + std::to_string(words.low.load(kOrder));
+  const int flags = O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | O_NOFOLLOW;
+  note_.reset(::open(options_.note_path.c_str(), flags, S_IRUSR | S_IWUSR));
+  if (note_.is_open()) {
+    note_bytes_before_ = ::lseek(note_.get(), 0, SEEK_END);
+    write_line(note_.get(), options_.note_prefix + " " + mark + " " + label + "\n");
+  }
+  write_line(STDERR_FILENO, "hotpair: " + label + " has not returned within hangAfterMs\n");
+}
+
+void CallWatchdog::retract() noexcept {
+  is_reported_ = false;
+  if (note_.is_open()) std::ignore = ::ftruncate(note_.get(), note_bytes_before_);
+  note_.reset();
+}
+
+}  // namespace hotpair::vigil
