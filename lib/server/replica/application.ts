@@ -18,6 +18,7 @@ import type { Channels } from '../output/channels.js'
 import type { ProducedOutput } from '../output/ledger.js'
 import type { LoggedFrame } from './frame-log.js'
 import type { Results } from './results.js'
+import type { ReadGuard } from './suspects.js'
 import {
   maxDelayMs,
   maxTimerDataBytes,
@@ -46,6 +47,7 @@ interface ContextParts {
   readonly channels?: Pick<Channels, 'open' | 'has' | 'room'>
   /** The epoch of the current frame. */
   readonly epoch?: () => number
+  readonly readGuard?: () => ReadGuard
   readonly markCall?: (call: NamedCall, index: number) => void
 }
 
@@ -261,6 +263,10 @@ export class FrameContext implements ProcessContext {
   /** Takes a service's replies and events. */
   get results(): Results | undefined {
     return this.#parts.results
+  }
+
+  get readGuard(): ReadGuard | undefined {
+    return this.#parts.readGuard?.()
   }
 
   get epoch(): number {

@@ -130,6 +130,7 @@ export class Replica<State> {
       arena: new Arena(),
       channels,
       epoch: () => this.epoch,
+      readGuard: () => this.suspects,
       markCall: (call: NamedCall, index: number) => {
         this.onCall?.(index)
         loop.markCall?.(call, index)

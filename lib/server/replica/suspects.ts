@@ -40,6 +40,8 @@ export interface Evidence {
   readonly victim: 'the former primary' | 'an earlier start of this member'
 }
 
+export type ReadGuard = Pick<Suspects, 'read'>
+
 export class Suspects {
   /** The calls in which earlier processes of this member were hanging when they ended. */
   readonly inherited: CallMark[] = []

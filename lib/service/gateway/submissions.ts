@@ -14,6 +14,7 @@ import { Codec } from '../../calls/codec.js'
 import { type Request, requestTypes } from '../../calls/messages.js'
 import type { ClockPort } from '../../ports/clock.js'
 import type { Reads } from '../../server/reads/reads.js'
+import type { ReadGuard } from '../../server/replica/suspects.js'
 import type { Answer, Awaited } from '../replicated/machine.js'
 import type { Tables } from '../replicated/tables.js'
 import { Progress } from './request-order.js'
@@ -33,6 +34,7 @@ export interface ServiceMember {
     | undefined
   readonly server: {
     readonly maySend: boolean
+    readonly suspects?: ReadGuard
     readonly hasDiverged?: boolean
     readonly reads?: Pick<Reads<unknown>, 'add' | 'areAllowed' | 'accepted' | 'awaitsDisk'>
     readonly storage?: { sync(): Promise<unknown> } | undefined

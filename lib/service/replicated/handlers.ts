@@ -156,6 +156,7 @@ export class FrameRun<State> {
       now: this.#frame.now,
       faults: this.faults,
       isNeeded: isNeeded || isCompared,
+      guard: this.#frame.readGuard,
     }
     const reply = runQuery(this.#handlers, call, given)
     if (isCompared) this.#record('query', call.name, reply)

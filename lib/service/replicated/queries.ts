@@ -1,12 +1,15 @@
 /** Runs a query, in a frame or between frames (docs/SERVICES.md#queries). */
 
-import type { PairError } from '../../api/errors.js'
+import { PairError } from '../../api/errors.js'
+import { labelOf } from '../../api/program.js'
 import type { EncodedCall } from '../../calls/messages.js'
+import type { ReadGuard } from '../../server/replica/suspects.js'
 import { cloneValue } from './atomic/clone.js'
 import type { AccessMonitor } from './atomic/draft.js'
 import { StoreError } from './atomic/store-check.js'
 import { Transaction } from './atomic/transaction.js'
 import { checkSize, declaredError, Replies, type ReplyParts, type ReplyScope } from './replies.js'
+import { refusedReply, suspectReply } from './suspect-calls.js'
 
 interface QueryInput<State> {
   readonly state: State
@@ -16,6 +19,7 @@ interface QueryInput<State> {
   readonly isNeeded: boolean
   /** Replaces `readOnly`, and must refuse changes like it. */
   readonly monitor?: AccessMonitor | undefined
+  readonly guard: ReadGuard | undefined
 }
 
 export const readOnly: AccessMonitor = {
@@ -32,7 +36,7 @@ export const readOnly: AccessMonitor = {
 export function runQuery<State>(
   parts: ReplyParts<State>,
   { name, args: encoded, caller }: EncodedCall,
-  { state, now, faults, isNeeded, monitor = readOnly }: QueryInput<State>,
+  { state, now, faults, isNeeded, monitor = readOnly, guard }: QueryInput<State>,
 ): string {
   const { service, codec } = parts
   const views = service.queryMode === 'read-only' ? new Transaction(service, monitor) : undefined
@@ -54,8 +58,20 @@ export function runQuery<State>(
   const clone = (value: unknown) => (views ? views.clone(value) : cloneValue(value))
   const context = { now, caller, error, clone }
   const call = { owner: service.hooks.queries, args, context, isNeeded }
+  const run = () =>
+    replies.run(name, handler, { ...call, state: views ? views.read(state) : state })
   try {
-    return replies.run(name, handler, { ...call, state: views ? views.read(state) : state })
+    // An interrupt would leave a change to the state half done, and on one member only.
+    if (guard === undefined || service.queryMode === 'logged') return run()
+    const named = { kind: 'query', name, args: encoded, caller } as const
+    let reply = ''
+    const outcome = guard.read(named, () => {
+      reply = run()
+    })
+    if (outcome !== 'interrupted') return outcome === 'done' ? reply : refusedReply(named)
+    const text = `${labelOf(named)} was interrupted after 3/4 of hangAfterMs; make it faster, or raise hangAfterMs`
+    faults.push(new PairError('ERR_HOTPAIR_SUSPECT', text))
+    return suspectReply(text)
   } finally {
     // Dates and bytes have no guard, so changes to them are undone instead.
     views?.rollBack()

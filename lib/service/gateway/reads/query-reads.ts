@@ -129,6 +129,7 @@ export class QueryReads {
     const { state, tables } = current.state
     const changes = this.#changes.get(tables)
     const deadline = clock.now() + maxRequestMs
+    const guard = member.server.suspects
     const faults: PairError[] = []
     const replies: string[] = []
     let answerBytes = 0
@@ -140,7 +141,7 @@ export class QueryReads {
       const isSpent =
         replies.length > 0 && (answerBytes > maxBytesBeforeQuery || clock.now() > deadline)
       if (isSpent || !submissions.hasRoom) return retryReply
-      return runQuery(this.#parts, call, { state, now, faults, isNeeded: true, monitor })
+      return runQuery(this.#parts, call, { state, now, faults, isNeeded: true, monitor, guard })
     }
     const replyToAll = (monitor?: AccessMonitor) => {
       for (const call of calls) {
