@@ -49,6 +49,12 @@ export class MessagePack {
     return this.#decoder.decode(bytes)
   }
 
+  /** Call after an interrupt, which may have ended `encode` without running a `finally`. */
+  reset(): void {
+    this.#encoder = this.#createEncoder()
+    this.#nesting = 0
+  }
+
   #createEncoder(): Encoder {
     return new Encoder({
       extensionCodec: this.#extensionCodec,

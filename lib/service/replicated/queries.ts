@@ -69,6 +69,7 @@ export function runQuery<State>(
       reply = run()
     })
     if (outcome !== 'interrupted') return outcome === 'done' ? reply : refusedReply(named)
+    codec.messages.reset()
     const text = `${labelOf(named)} was interrupted after 3/4 of hangAfterMs; make it faster, or raise hangAfterMs`
     faults.push(new PairError('ERR_HOTPAIR_SUSPECT', text))
     return suspectReply(text)
