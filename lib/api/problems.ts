@@ -34,6 +34,7 @@ export const problemKinds = [
   'loop-stalls',
   'keys-full',
   'clients-full',
+  'overloaded',
 ] as const
 
 /** The kind of a problem. docs/MONITORING.md#problems gives the cause and the remedy of each. */

@@ -52,6 +52,11 @@ export interface ServiceStatus {
   readonly eventsDelivered: number
   /** Connections and HTTP requests that were refused before they became calls. */
   readonly refused: Readonly<Record<RefusalReason, number>>
+  /**
+   * Calls that did not run under load, including those that clients have reported: `refused` after
+   * `maxQueueMs`, or `dropped` because nobody would get the answer. Absent before 0.4.0.
+   */
+  readonly shed?: Readonly<Record<'refused' | 'dropped', number>>
   /** The replicated tables. They count as empty while this member has no state. */
   readonly tables: Readonly<Record<ServiceTable, Usage>>
   /** Undefined without the option `tls`. */

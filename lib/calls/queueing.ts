@@ -34,8 +34,9 @@ export class QueueClock {
   /** From leaving the queue until the answer, as a moving average. */
   #latencyMs = 0
 
-  onAnswer(now: number, latencyMs: number): void {
-    this.#elapsedMs = this.read(now)
+  /** `queuedMs` is how long the call is known to have waited behind others further on. */
+  onAnswer(now: number, latencyMs: number, queuedMs = 0): void {
+    this.#elapsedMs += Math.min(Math.max(maxGapMs, queuedMs), now - this.answeredAt)
     this.answeredAt = now
     this.#latencyMs += (Math.min(latencyMs, maxMarginMs) - this.#latencyMs) / 8
   }

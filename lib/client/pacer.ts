@@ -39,6 +39,8 @@ export class Pacer {
   #begunBatch = -1
   /** The timeout that the member applies to the next calls; 0 is none. */
   #announcedMs = 0
+  /** How long the last answered call waited at the member. */
+  #memberWaitMs = 0
   #sweptAt = 0
   #unreported = { refused: 0, dropped: 0 }
   #report: Timer | undefined
@@ -67,10 +69,12 @@ export class Pacer {
   /** Why the first of the queued calls must not be sent, if so. */
   judge(call: PendingCall, now: number): ShedReason | undefined {
     if (call.batch === this.#begunBatch || !isSheddable(call)) return undefined
-    const waitedMs = this.#queueClock.since(call.queuedAt)
-    if (waitedMs > this.#options.endpoints.maxQueueMs) return 'refused'
-    const isLate = waitedMs > 0 && this.#queueClock.isTooLate(waitedMs, call.deadline - now)
-    return isLate ? 'dropped' : undefined
+    const waitedMs = this.#waitOf(call, now)
+    if (waitedMs === 0) return undefined
+    // The call would wait at the member too. A fresh one is sent in any case, to measure that again.
+    if (waitedMs + Math.min(3 * waitedMs, this.#memberWaitMs) > this.#options.endpoints.maxQueueMs)
+      return 'refused'
+    return this.#queueClock.isTooLate(waitedMs, call.deadline - now) ? 'dropped' : undefined
   }
 
   onNumbered(call: PendingCall, inFlight: number, now: number): void {
@@ -94,7 +98,8 @@ export class Pacer {
     { count, waitedMs }: Readonly<Record<'count' | 'waitedMs', number>>,
   ): void {
     const now = this.#options.clock.now()
-    this.#queueClock.onAnswer(now, now - call.waitsSince)
+    this.#queueClock.onAnswer(now, now - call.waitsSince, waitedMs)
+    this.#memberWaitMs = waitedMs
     this.#resends = 0
     const fitting = Math.ceil(((call.inFlight + count) * targetWaitMs) / waitedMs)
     const limit = Math.min(fitting, this.limit + count, maxPendingCalls)
@@ -104,7 +109,7 @@ export class Pacer {
     this.#sweptAt = now
     // A sudden load fills the window before the limit can fall.
     for (const each of window.calls) {
-      if (this.#queueClock.since(each.queuedAt) <= this.#options.endpoints.maxQueueMs) break
+      if (this.#waitOf(each, now) <= this.#options.endpoints.maxQueueMs) break
       if (each.batch !== call.batch && isSheddable(each)) this.withdraw(window, each, 'refused')
     }
   }
@@ -146,6 +151,10 @@ export class Pacer {
     this.#pause?.clear()
     this.#report?.clear()
     if (this.#report) this.#sendReport()
+  }
+
+  #waitOf({ queuedAt, waitsSince }: PendingCall, now: number): number {
+    return Math.min(this.#queueClock.since(queuedAt), now - waitsSince)
   }
 
   readonly #sendReport = (): void => {

@@ -61,6 +61,8 @@ const table: Readonly<Record<ProblemKind, Row>> = {
   'memory-high': {},
   'many-timers': {},
   'loop-stalls': {},
+  // The standby is no faster, and taking a member out of service would not help.
+  overloaded: {},
 }
 
 /** Without any of these, a pair is not ready. */

@@ -223,6 +223,12 @@ const counters: readonly Metric[] = [
     ({ service }) => service?.eventsDelivered,
   ],
   [
+    'service_shed_calls_total',
+    'Calls that were refused or dropped under load',
+    ({ service }) => service?.shed && Object.entries(service.shed),
+    'reason',
+  ],
+  [
     'service_refused_total',
     'Connections and HTTP requests that were refused before they became calls',
     ({ service }) => service && Object.entries(service.refused),

@@ -46,6 +46,11 @@ export interface AccessOptions {
   readonly maxClients?: number | undefined
   /** Event streams over HTTP; further ones are refused. Default 10,000, up to 100,000. */
   readonly maxViewers?: number | undefined
+  /**
+   * How long a call may wait behind others before it is refused with `ERR_HOTPAIR_OVERLOADED`
+   * (docs/OVERLOAD.md). At least 300. Default: 1,000 in a strict service, otherwise `Infinity`.
+   */
+  readonly maxQueueMs?: number | undefined
 }
 
 /** The options of `openService`: those of `openMember` without `app`, and how clients connect. */
@@ -63,6 +68,7 @@ export interface Access {
   readonly tls: CertificateSource<ServiceCertificate> | undefined
   readonly maxViewers: number
   readonly maxClients: number
+  readonly maxQueueMs: number | undefined
 }
 
 export const accessKeys = [
@@ -78,8 +84,11 @@ export const accessKeys = [
   'behindTlsProxy',
   'lenientArguments',
   'maxViewers',
+  'maxQueueMs',
 ] as const
 
+/** Above what a failover or one slow call adds to a `QueueClock`. */
+const minQueueMs = 300
 /** Twice the overhead of a call. */
 const minInputBytes = 4_096
 
@@ -134,7 +143,13 @@ export function parseAccess(
     tls,
     maxClients,
     maxViewers,
+    maxQueueMs: parseQueueMs(`${prefix}maxQueueMs`, options.maxQueueMs),
   }
+}
+
+function parseQueueMs(key: string, option: unknown): number | undefined {
+  if (option === undefined) return undefined
+  return checkNumber(key, option, minQueueMs, Number.POSITIVE_INFINITY, false)
 }
 
 function parseTokens(key: string, option: unknown): readonly string[] {

@@ -141,7 +141,8 @@ function parseOptions<State>(
   }
   const memberKeys = [...optionKeys].filter((key) => key !== 'app')
   rejectUnknownKeys(options, new Set([...accessKeys, ...memberKeys]), '')
-  const { listen, http, token, tls, maxClients, authenticate, expose, ...rest } = options
+  const { listen, http, token, tls, maxClients, maxQueueMs, authenticate, expose, ...rest } =
+    options
   const { canWatch, origins, behindTlsProxy, maxViewers, lenientArguments, ...memberOptions } = rest
   const app = appOf(service, observer, fingerprintOf(service.hooks, true))
   const { appVersion = service.hooks.version ?? '', trap = service.trap } = memberOptions
@@ -212,6 +213,7 @@ class ServiceHost<State> {
     this.#gateway = new Gateway(this.member, {
       ...common,
       ...limits,
+      maxQueueMs: access.maxQueueMs,
       ...rules,
       tracer,
       pair: config.pair,
@@ -225,6 +227,7 @@ class ServiceHost<State> {
     this.client = new ServiceClient({
       ...common,
       isTrusted: true,
+      isReliable: true,
       token: '',
       timeoutMs: defaultTimeoutMs,
       endpoints: [{ name: `member ${config.member}`, dial: this.#dial }],

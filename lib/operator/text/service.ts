@@ -34,7 +34,8 @@ const figures: readonly (readonly [string, (service: ServiceStatus) => string | 
   ['subscriptions', ({ subscriptions }) => count(subscriptions)],
   ['events sent', ({ eventsDelivered }) => count(eventsDelivered)],
   ['HTTP bodies', ({ bodyBytes }) => usageText(bodyBytes, size)],
-  ['refused', refusalsText],
+  ['refused', ({ refused }) => reasonsText(refused) || '0'],
+  ['shed calls', ({ shed = {} }) => reasonsText(shed) || undefined],
   ['certificate', ({ certificate }) => certificate && certificateText(certificate)],
 ]
 
@@ -80,9 +81,9 @@ export function usageText({ used, limit }: Usage, format: (amount: number) => st
   return `${format(used)} of ${format(limit)}`
 }
 
-function refusalsText({ refused }: ServiceStatus): string {
-  const reasons = Object.entries(refused).filter(([, times]) => times > 0)
-  return reasons.map(([reason, times]) => `${count(times)} ${reason}`).join(', ') || '0'
+function reasonsText(counts: Readonly<Record<string, number>>): string {
+  const reasons = Object.entries(counts).filter(([, times]) => times > 0)
+  return reasons.map(([reason, times]) => `${count(times)} ${reason}`).join(', ')
 }
 
 function certificateText({ validUntil, isFailing }: CertificateStatus): string {

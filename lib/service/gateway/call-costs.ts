@@ -1,7 +1,7 @@
 /**
  * Paces calls that are slow or large. A member processes a batch of frames without yielding, so a
  * burst of them, as when many viewers join, would look like a hang. A call is expected to cost what
- * the last one of its name did, in the bytes of `TurnBudget`.
+ * the last ones of its name did, in the bytes of `TurnBudget`.
  */
 
 import {
@@ -76,8 +76,10 @@ export class CallCosts {
       const cost = Math.max(ofTime, reply.length > smallBytes ? reply.length : 0)
       const known = this.#costs.get(name) ?? cost
       if (known === cost || kind > callKinds.query || reply === retryReply) continue
-      // A quick refusal says little about the next call.
-      this.#costs.set(name, isFailure(reply) ? Math.max(cost, Math.floor(known / 2)) : cost)
+      // A quick answer may be a refusal or a kept reply, and says little about the next call.
+      const isFirst = known === untriedCost && !isFailure(reply)
+      const remembered = isFirst || known < minSlowMs * costPerMs ? 0 : Math.floor(known / 2)
+      this.#costs.set(name, Math.max(cost, remembered))
     }
   }
 

@@ -22,11 +22,11 @@ import {
   readRequest,
   readsFeature,
   responseTypes,
+  shedsFeature,
   ticketOf,
   waitsFeature,
 } from '../../calls/messages.js'
 import type { ClockPort } from '../../ports/clock.js'
-import { Deque } from '../../util/deque.js'
 import type { WaitingCall } from '../replicated/effects/tables.js'
 import type { Answer } from '../replicated/machine.js'
 import { hookDeadlineMs } from './access-hooks.js'
@@ -48,12 +48,14 @@ import { PollFilter } from './events/poll-filter.js'
 import type { EventPolls, Subscriber } from './events/polls.js'
 import type { TopicRules } from './events/topic-access.js'
 import { correctRefusals } from './known-keys.js'
+import { type Entry, Inbox, type Waited } from './load/inbox.js'
+import type { Load } from './load/load.js'
 import { PacedQueue } from './paced-queue.js'
 import type { QueryReads } from './reads/query-reads.js'
 import { isRead, RequestOrder } from './request-order.js'
 import type { Slots } from './slots.js'
 import type { Statistics } from './statistics.js'
-import type { Measured, ServiceMember, Submissions, Submitter } from './submissions.js'
+import type { ServiceMember, Submissions, Submitter } from './submissions.js'
 import type { CallTracer } from './tracing.js'
 import { smallBytes, type TurnBudget } from './turn-budget.js'
 
@@ -101,6 +103,7 @@ export interface ConnectionOptions extends TopicRules {
   readonly credentials: Credentials
   readonly tracer?: CallTracer
   readonly maxClients: number
+  readonly maxQueueMs?: number | undefined
 }
 
 /** What the connections of a gateway share. */
@@ -114,6 +117,7 @@ export interface Shared extends ConnectionOptions {
   readonly polls: EventPolls
   readonly waits: AnswerWaits
   readonly costs: CallCosts
+  readonly load: Load
   readonly readBudget: TurnBudget
   readonly sendBudget: TurnBudget
   readonly statistics: Statistics
@@ -127,12 +131,11 @@ export interface Shared extends ConnectionOptions {
   isClosing: boolean
 }
 
-export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
+export class Connection implements LinkHandler, Subscriber, Waiter {
   readonly #shared: Shared
   readonly #link: Link
   readonly #isLocal: boolean
-  /** Requests that are read and not yet submitted. Reading pauses while there are any. */
-  readonly #inbox = new Deque<{ readonly request: Request; readonly data: Uint8Array }>()
+  readonly #inbox: Inbox
   /** The awaited tickets. For a client that cannot wait by itself, each with the calls to answer. */
   readonly #tickets = new Map<string, Pick<CallsRequest, 'session' | 'first'>[]>()
   readonly #order = new RequestOrder(() => this.#shared.clock.defer(this.#submit))
@@ -159,6 +162,7 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
     this.#link = link
     this.#isLocal = isLocal
     this.#exposed = isLocal ? undefined : shared.exposed
+    this.#inbox = new Inbox(shared, this)
     this.#replies = new PacedQueue(shared.sendBudget)
     this.#unread = new PacedQueue(shared.readBudget)
   }
@@ -200,7 +204,7 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
     } else if (request.type === 'poll' && this.#pollFilter) this.#pollFilter.add(request)
     else if (request.type === 'poll') polls.add(this, request)
     else if (request.type === 'wait') this.#wait(request.ticket)
-    else this.#inbox.push({ request, data })
+    else this.#inbox.add(request, data)
     this.#submit()
   }
 
@@ -209,6 +213,7 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
   }
 
   onDrain(): void {
+    this.#inbox.onDrain()
     this.#shared.polls.onDrain(this)
     this.#shared.waits.check(this.#tickets.keys())
     this.#submit()
@@ -228,8 +233,7 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
     else if (!this.isCongested && !isBusy) this.sendStatus()
   }
 
-  onAnswer(answer: Answer, request: Request, measured: Measured): void {
-    this.#shared.costs.learn(request, answer, measured.tookMs)
+  onAnswer(answer: Answer, request: Request, measured: Waited): void {
     this.#queueReply(measured.answerBytes, () => this.#sendAnswer(answer, request, measured))
   }
 
@@ -242,7 +246,7 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
     })
   }
 
-  #sendAnswer(answer: Answer, request: Request, measured: Measured): void {
+  #sendAnswer(answer: Answer, request: Request, measured: Waited): void {
     if (answer.type === 'gap') this.drop()
     else if (request.type === 'open' && answer.type === 'opened') {
       this.send([responseTypes.opened, request.client, answer.session])
@@ -294,9 +298,11 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
     const { role, epoch } = member
     const rank = !isClosing && (role === 'primary' || role === 'standby') ? role : 'unavailable'
     const maxBytes = inputBytes - callerBytes(this.#caller)
-    const features = this.#shared.reads?.areAllowed ? readsFeature : 0
+    const features = shedsFeature | (this.#shared.reads?.areAllowed ? readsFeature : 0)
+    const { maxQueueMs } = this.#shared.load
+    const queueMs = maxQueueMs > 2 ** 31 ? 0 : Math.ceil(maxQueueMs)
     if (this.#isAccepted)
-      this.send([responseTypes.status, ranks[rank], epoch, maxBytes, pair, features])
+      this.send([responseTypes.status, ranks[rank], epoch, maxBytes, pair, features, queueMs])
   }
 
   refuseAsSurplus(): void {
@@ -336,6 +342,7 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
   #onHello({ protocol, token, pair, features }: Extract<Request, { type: 'hello' }>): void {
     this.#hasHello = true
     this.#canWait = (features & waitsFeature) !== 0
+    this.#inbox.knowsShedding = (features & shedsFeature) !== 0
     if (protocol !== clientProtocol) {
       const text = `this member speaks protocol ${clientProtocol}, not ${protocol}`
       return this.#refuse('ERR_HOTPAIR_CLIENT_PROTOCOL', text)
@@ -359,6 +366,7 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
       this.#pollFilter = new PollFilter(this.#shared, this, identity.caller)
     }
     this.#caller = identity.caller
+    this.#inbox.caller = identity.caller
     this.#isAccepted = true
     this.#link.setLimit(inputBytes)
     this.sendStatus()
@@ -377,35 +385,36 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
   }
 
   readonly #submit = (): void => {
-    const { waiting, isClosing, costs } = this.#shared
+    const { waiting, isClosing } = this.#shared
     while (!isClosing && this.#submittedCount < maxSubmittedPerClient && !this.isCongested) {
-      if (this.#inbox.length > 0 && this.#mustWait) waiting.add(this)
+      if (this.#inbox.first && this.#mustWait) waiting.add(this)
       const next = this.#mustWait ? undefined : this.#inbox.first
       if (next && !this.#order.allows(next.request)) break
-      const submitter = next && costs.admit(next, this, this.#submit)
+      const submitter = next && this.#inbox.take(next, this.#submit)
       if (next === undefined || submitter === undefined) break
-      this.#inbox.shift()
       this.#submittedCount += 1
-      this.#submitSettled(next.request, next.data, submitter)
+      this.#submitSettled(next, submitter)
       if (next.request.type === 'calls') this.#countCalls(next.request.calls.length)
     }
     this.#updatePause()
   }
 
   #updatePause(): void {
-    const shouldPause = !this.#unread.isEmpty || this.#inbox.length > 0 || this.isCongested
+    const shouldPause = !this.#unread.isEmpty || this.#inbox.isFull || this.isCongested
     if (shouldPause === this.#isPaused || this.#isClosed) return
     this.#isPaused = shouldPause
     this.#link.setPaused(shouldPause)
   }
 
-  #submitSettled(request: Request, data: Uint8Array, submitter: Submitter): void {
+  #submitSettled(entry: Entry, submitter: Submitter): void {
+    const { request, data } = entry
     const { submissions, reads, names, codec } = this.#shared
     if (request.type === 'open' && this.#caller !== undefined)
       return void submissions.submit(...withOwner(request, this.#caller, codec), submitter)
     if (request.type !== 'calls') return void submissions.submit(request, data, submitter)
-    const settled = names.settle(withCallers(request, this.#caller), this.#exposed)
-    this.#tracer?.onRequest(settled)
+    const named = names.settle(withCallers(request, this.#caller), this.#exposed)
+    this.#tracer?.onRequest(named)
+    const settled = entry.prepare(named)
     if (reads && isRead(request))
       return this.#order.add(request, reads.submit(settled, data.length, submitter))
     const encoded =
@@ -441,7 +450,7 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
   #sendReplies(
     { session, first }: CallsRequest,
     replies: readonly string[],
-    { tookMs, answerBytes: total }: Measured,
+    { tookMs, answerBytes: total, waitedMs }: Waited,
   ): void {
     // A frame has a fixed cost of about one cheap call.
     const isCheap = tookMs <= cheapMs * (replies.length + 1) && total <= cheapBytes * replies.length
@@ -460,6 +469,7 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
         first + index,
         Number(isCheap),
         ...packTexts(part),
+        Math.floor(waitedMs),
       ])
     }
   }

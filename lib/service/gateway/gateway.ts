@@ -25,6 +25,7 @@ import { AnswerWaits } from './effects/answer-waits.js'
 import { EffectSupervisor } from './effects/supervisor.js'
 import { Backlog } from './events/backlog.js'
 import { EventPolls } from './events/polls.js'
+import { Load } from './load/load.js'
 import { QueryReads } from './reads/query-reads.js'
 import { Slots } from './slots.js'
 import { Statistics, usageOfTables } from './statistics.js'
@@ -43,6 +44,7 @@ export class Gateway implements Observer {
   /** The HTTP handlers share these. */
   readonly backlog: Backlog
   readonly statistics: Statistics
+  readonly load: Load
   readonly #limits: ServiceLimits
   readonly #shared: Shared
   readonly #effects: EffectSupervisor
@@ -55,6 +57,7 @@ export class Gateway implements Observer {
     const submissions = new Submissions(member, clock, createId)
     this.backlog = new Backlog(clock)
     this.statistics = new Statistics(service)
+    this.load = new Load(options)
     this.#limits = limits
     const budget = new TurnBudget(clock)
     const { backlog, statistics } = this
@@ -77,6 +80,7 @@ export class Gateway implements Observer {
       polls,
       // With the same budget, requests would delay the replies that free their memory.
       costs: new CallCosts(service, new TurnBudget(clock)),
+      load: this.load,
       readBudget: new TurnBudget(clock),
       sendBudget: budget,
       statistics,
@@ -95,6 +99,7 @@ export class Gateway implements Observer {
     const hasFullKeys = tables && refusesKeys(tables, { now: clock.wall(), limits: this.#limits })
     return {
       ...this.#effects.problems,
+      ...this.load.problems,
       ...(hasFullKeys && {
         'keys-full':
           'the table of idempotency keys is full, so the callers with the most keys are refused; raise limits.keys and limits.keyBytes',
@@ -110,6 +115,7 @@ export class Gateway implements Observer {
     return {
       ...this.statistics.status,
       clients: { used: clients.size, limit: maxClients },
+      shed: { ...this.load.shed },
       subscriptions: polls.subscriptionCount,
       eventsDelivered: polls.deliveredCount,
       tables: usageOfTables(member.current?.state.tables, this.#limits),

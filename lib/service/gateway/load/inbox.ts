@@ -1,0 +1,220 @@
+/**
+ * A member's half of overload control (docs/OVERLOAD.md): one connection's requests that are read and
+ * not yet submitted, and which of them need not run.
+ */
+
+import {
+  type CallsRequest,
+  callKinds,
+  type QueueRequest,
+  type Request,
+} from '../../../calls/messages.js'
+import { type ShedReason, shedReasons } from '../../../calls/queueing.js'
+import type { ClockPort } from '../../../ports/clock.js'
+import { Deque } from '../../../util/deque.js'
+import type { Answer } from '../../replicated/machine.js'
+import type { CallCosts } from '../call-costs.js'
+import type { Measured, Submitter } from '../submissions.js'
+import type { Load } from './load.js'
+import { shedReasonOf, shedReply, withPlaceholders } from './placeholders.js'
+import { queryKey } from './resent-queries.js'
+
+/**
+ * Holds a full window of small calls. The member must read past them to learn that one is withdrawn,
+ * or that the client has left.
+ */
+const maxBytes = 524_288
+/** Roughly the memory of an entry without its data. */
+const entryBytes = 384
+/** More than a client can hold, and so shed at once. */
+const maxReported = 1_000_000
+
+export interface Waited extends Measured {
+  /** Behind other calls, before the request was submitted. */
+  readonly waitedMs: number
+}
+
+interface InboxOwner extends Submitter {
+  onAnswer(answer: Answer, request: Request, measured: Waited): void
+}
+
+interface InboxParts {
+  readonly clock: ClockPort
+  readonly load: Load
+  readonly costs: CallCosts
+}
+
+export class Inbox {
+  /** The client has `shedsFeature`. */
+  knowsShedding = false
+  caller: string | undefined
+  readonly parts: InboxParts
+  readonly owner: InboxOwner
+  readonly #entries = new Deque<Entry>()
+  #bytes = 0
+  #timeoutMs = Number.POSITIVE_INFINITY
+  /** When this connection last had a turn, on the `QueueClock`. */
+  #servedAt = 0
+
+  constructor(parts: InboxParts, owner: InboxOwner) {
+    this.parts = parts
+    this.owner = owner
+  }
+
+  get first(): Entry | undefined {
+    return this.#entries.first
+  }
+
+  get isFull(): boolean {
+    return this.#bytes > maxBytes
+  }
+
+  add(request: Request, data: Uint8Array): void {
+    if (request.type === 'timeout') this.#timeoutMs = request.ms || Number.POSITIVE_INFINITY
+    else if (request.type === 'withdraw') this.#withdraw(request)
+    else if (request.type === 'shed') {
+      for (const reason of shedReasons)
+        this.parts.load.count(reason, Math.min(request[reason], maxReported))
+    } else {
+      this.#entries.push(new Entry(this, { request, data }, this.#timeoutMs))
+      this.#bytes += data.length + entryBytes
+    }
+  }
+
+  /** Removes `first` and returns its submitter. If it must wait, `retry` is called later instead. */
+  take(entry: Entry, retry: () => void): Submitter | undefined {
+    const { load, costs, clock } = this.parts
+    const now = clock.now()
+    entry.waitedMs = load.queueClock.since(entry.queuedAt)
+    if (entry.hasCalls()) {
+      if (load.resent.waitFor(entry, retry)) return undefined
+      entry.kept = load.resent.replyTo(entry)
+      entry.reason =
+        entry.kept === undefined ? (entry.reason ?? this.#judge(entry, now)) : 'dropped'
+    }
+    const submitter = entry.reason ? entry : costs.admit(entry, entry, retry)
+    if (submitter === undefined) return undefined
+    this.#entries.shift()
+    this.#bytes -= entry.data.length + entryBytes
+    if (entry.reason) return submitter
+    if (entry.hasCalls()) load.resent.begin(entry)
+    this.#servedAt = load.queueClock.read(now)
+    return submitter
+  }
+
+  /** The wait so far was for the client to read its replies. */
+  onDrain(): void {
+    this.#servedAt = this.parts.load.queueClock.read(this.parts.clock.now())
+  }
+
+  clear(): void {
+    this.#entries.clear()
+    this.#bytes = 0
+  }
+
+  /** Only the client knows whether its own backlog is a batch, so that wait causes no refusal here. */
+  #judge({ request, waitedMs, deadline }: CallsEntry, now: number): ShedReason | undefined {
+    const { queueClock, maxQueueMs } = this.parts.load
+    if (queueClock.isTooLate(waitedMs, deadline - now)) return 'dropped'
+    if (Math.min(waitedMs, queueClock.since(this.#servedAt)) <= maxQueueMs) return undefined
+    // A refusal would end a watch.
+    return request.calls.some(({ kind }) => kind === callKinds.position) ? undefined : 'refused'
+  }
+
+  #withdraw({ session, seq, reason }: Extract<QueueRequest, { type: 'withdraw' }>): void {
+    for (let at = 0; at < this.#entries.length; at += 1) {
+      const entry = this.#entries.at(at)
+      if (!entry?.hasCalls() || entry.request.session !== session) continue
+      const { first, calls } = entry.request
+      if (seq < first || seq >= first + calls.length) continue
+      if (++entry.withdrawnCount === calls.length) entry.reason = reason
+      return
+    }
+  }
+}
+
+type CallsEntry = Entry & { readonly request: CallsRequest }
+
+/** A request from its arrival until its answer. */
+export class Entry implements Submitter {
+  readonly request: Request
+  readonly data: Uint8Array
+  readonly caller: string | undefined
+  readonly key: string | undefined
+  /** On the `QueueClock`. */
+  readonly queuedAt: number
+  readonly deadline: number
+  waitedMs = 0
+  withdrawnCount = 0
+  /** Set if its calls do not run. */
+  reason: ShedReason | undefined
+  /** The reply of an earlier run of its query. */
+  kept: string | undefined
+  readonly #inbox: Inbox
+  #settled: Request
+
+  constructor(inbox: Inbox, { request, data }: Pick<Entry, 'request' | 'data'>, timeoutMs: number) {
+    const now = inbox.parts.clock.now()
+    this.#inbox = inbox
+    this.request = request
+    this.#settled = request
+    this.data = data
+    this.caller = inbox.caller
+    this.key = request.type === 'calls' ? queryKey(request) : undefined
+    this.queuedAt = inbox.parts.load.queueClock.read(now)
+    this.deadline = now + timeoutMs
+  }
+
+  hasCalls(): this is CallsEntry {
+    return this.request.type === 'calls'
+  }
+
+  /** Returns what to submit for `settled`, which is `request` with its final names and callers. */
+  prepare(settled: CallsRequest): CallsRequest {
+    this.#settled = settled
+    // A query that this connection may not use has lost its name.
+    if (settled.calls[0]?.name === '') this.kept = undefined
+    return this.reason ? withPlaceholders(settled, this.reason) : settled
+  }
+
+  onAnswer(
+    answer: Answer,
+    submitted: Request,
+    { submittedAt, tookMs, answerBytes }: Measured,
+  ): void {
+    const { clock, load, costs } = this.#inbox.parts
+    const now = clock.now()
+    load.queueClock.onAnswer(now, now - submittedAt)
+    costs.learn(submitted, answer, tookMs)
+    if (!this.reason && this.hasCalls())
+      load.resent.end(this, answer.type === 'replies' ? answer.replies : [], tookMs)
+    const { waitedMs, kept = '' } = this
+    this.#inbox.owner.onAnswer(this.#explain(answer), this.#settled, {
+      submittedAt,
+      // A placeholder must not make its name look cheap.
+      tookMs: this.kept === undefined ? tookMs : Number.POSITIVE_INFINITY,
+      answerBytes: answerBytes + kept.length,
+      waitedMs,
+    })
+  }
+
+  onLost(): void {
+    if (!this.reason && this.hasCalls()) this.#inbox.parts.load.resent.end(this, [], 0)
+    this.#inbox.owner.onLost()
+  }
+
+  /** Replaces the replies of placeholders, including those that the peer submitted for these calls. */
+  #explain(answer: Answer): Answer {
+    if (answer.type !== 'replies' || !this.hasCalls() || !answer.replies.some(shedReasonOf))
+      return answer
+    const { parts, knowsShedding } = this.#inbox
+    const { calls } = this.request
+    const replies = answer.replies.map((reply, at) => {
+      const reason = shedReasonOf(reply)
+      if (reason === undefined || this.kept !== undefined) return this.kept ?? reply
+      parts.load.count(reason, 1)
+      return shedReply(calls[at]?.name ?? '', reason, knowsShedding)
+    })
+    return { ...answer, replies }
+  }
+}

@@ -1,0 +1,59 @@
+/** How far a gateway is behind with the calls of all its connections, and what it has shed. */
+
+import type { ProblemMessages } from '../../../api/problems.js'
+import { QueueClock, type ShedReason } from '../../../calls/queueing.js'
+import type { ClockPort } from '../../../ports/clock.js'
+import { ResentQueries } from './resent-queries.js'
+
+/** The default of `maxQueueMs` in a strict service. */
+const strictQueueMs = 1_000
+/** An overload is over after this time without a shed call. */
+const quietMs = 5_000
+/** A few callers may give up for reasons of their own. */
+const minDropped = 10
+/** An answer this recent shows that the member reaches the pair. */
+const progressMs = 250
+
+interface LoadOptions {
+  readonly clock: ClockPort
+  readonly maxQueueMs?: number | undefined
+  readonly service: object
+}
+
+export class Load {
+  readonly maxQueueMs: number
+  readonly queueClock: QueueClock = new QueueClock()
+  readonly resent: ResentQueries
+  readonly shed: Record<ShedReason, number> = { refused: 0, dropped: 0 }
+  readonly #clock: ClockPort
+  /** In the current overload. */
+  #recent = { refused: 0, dropped: 0 }
+  #endsAt = 0
+
+  constructor({ clock, maxQueueMs, service }: LoadOptions) {
+    const isStrict = 'isStrict' in service && service.isStrict
+    this.maxQueueMs = maxQueueMs ?? (isStrict ? strictQueueMs : Number.POSITIVE_INFINITY)
+    this.resent = new ResentQueries(clock)
+    this.#clock = clock
+  }
+
+  get isProgressing(): boolean {
+    return this.#clock.now() - this.queueClock.answeredAt < progressMs
+  }
+
+  get problems(): ProblemMessages {
+    const { refused, dropped } = this.#recent
+    if (this.#clock.now() >= this.#endsAt || (refused === 0 && dropped < minDropped)) return {}
+    const fate = refused > 0 ? 'are refused (maxQueueMs)' : 'are given up before they start'
+    return { overloaded: `calls arrive faster than they are answered, and some ${fate}` }
+  }
+
+  count(reason: ShedReason, calls: number): void {
+    if (calls === 0) return
+    const now = this.#clock.now()
+    if (now >= this.#endsAt) this.#recent = { refused: 0, dropped: 0 }
+    this.#endsAt = now + quietMs
+    this.#recent[reason] += calls
+    this.shed[reason] += calls
+  }
+}

@@ -1,0 +1,46 @@
+/**
+ * A call that must not run is submitted under a name that no service has. Sequence numbers have no gaps,
+ * and only the session knows whether an earlier copy has run: that one's reply then comes back instead.
+ * Otherwise the session keeps the refusal, so no later copy runs. Every release treats this alike.
+ */
+
+import { Codec } from '../../../calls/codec.js'
+import { type CallsRequest, callKinds, failureReply, isFailure } from '../../../calls/messages.js'
+import { type ShedReason, shedErrors, shedReasons } from '../../../calls/queueing.js'
+import { unknownReply } from '../../replicated/replies.js'
+
+const codec = new Codec()
+
+const nameOf = (reason: string) => `(hotpair: ${reason} under load)`
+
+const reasonsByReply: ReadonlyMap<string, ShedReason> = new Map(
+  shedReasons.flatMap((reason) =>
+    ['command', 'query'].map(
+      (kind) => [unknownReply(codec, `${kind} ${JSON.stringify(nameOf(reason))}`), reason] as const,
+    ),
+  ),
+)
+
+export function withPlaceholders(request: CallsRequest, reason: ShedReason): CallsRequest {
+  const calls = request.calls.map((call) =>
+    call.kind > callKinds.query
+      ? call
+      : { kind: call.kind, name: nameOf(reason), args: '', key: '' },
+  )
+  return { ...request, calls }
+}
+
+/** Undefined unless `reply` is that of a placeholder. */
+export function shedReasonOf(reply: string): ShedReason | undefined {
+  return isFailure(reply) ? reasonsByReply.get(reply) : undefined
+}
+
+/** A client before 0.4.0 would take `ERR_HOTPAIR_OVERLOADED` for a protocol error. */
+export function shedReply(name: string, reason: ShedReason, knowsCode: boolean): string {
+  const { code, text } = shedErrors[reason]
+  return failureReply(codec, {
+    code: knowsCode ? code : 'ERR_HOTPAIR_QUEUE_FULL',
+    outcome: 'not-executed',
+    message: `the call of ${JSON.stringify(name)} ${text}`,
+  })
+}
