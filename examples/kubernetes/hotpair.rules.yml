@@ -53,7 +53,7 @@ groups:
         annotations:
           summary: 'Pair {{ $labels.pair }}: member {{ $labels.member }} reported {{ $labels.code }}'
       - alert: HotpairProblem
-        expr: hotpair_problem{kind!~"heap-high|memory-high"} == 1
+        expr: hotpair_problem{kind!~"heap-high|memory-high|keys-full|effects-full|clients-full"} == 1
         for: 30s
         labels: { severity: ticket }
         annotations:
@@ -98,6 +98,12 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: 'Pair {{ $labels.pair }}: the certificate of member {{ $labels.member }} expires within a week'
+      - alert: HotpairServiceFull
+        expr: hotpair_problem{kind=~"keys-full|effects-full|clients-full"} == 1
+        for: 30s
+        labels: { severity: page }
+        annotations:
+          summary: 'Pair {{ $labels.pair }}: member {{ $labels.member }} refuses some callers ({{ $labels.kind }})'
       # Sessions, keys and events drop their oldest entries, so a busy service keeps them full.
       - alert: HotpairServiceLimitNear
         expr: hotpair_service_used{resource!~"sessions|keys|keyBytes|events|eventBytes"} / hotpair_service_limit > 0.8

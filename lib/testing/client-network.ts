@@ -9,6 +9,7 @@ import { parseLimits } from '../config/index.js'
 import { setTrap } from '../runtime/determinism-guard.js'
 import { appOf } from '../service/app.js'
 import type { ParsedService } from '../service/definition.js'
+import { AccessHooks, type CanWatch } from '../service/gateway/access-hooks.js'
 import { parseExpose } from '../service/gateway/callers.js'
 import { Gateway } from '../service/gateway/gateway.js'
 import type { ServiceMember } from '../service/gateway/submissions.js'
@@ -26,6 +27,7 @@ import {
 
 type NetworkOptions = Pick<SimulatedPairOptions<unknown>, 'seed' | 'limits' | 'latencyMs'> & {
   readonly effects?: EffectStubs
+  readonly canWatch?: CanWatch
   readonly expose?: readonly string[]
   readonly trap?: 'off' | 'report' | 'throw'
 }
@@ -54,6 +56,12 @@ export class ClientNetwork<State> implements MemberHooks<ServiceState<State>> {
 
   appOf(member: SimMember<ServiceState<State>>): SimulatedApp<ServiceState<State>> {
     const service = this.services[member.id]
+    const { canWatch } = this.#options
+    const hooks = new AccessHooks({
+      ...service,
+      member: serviceMemberOf(member),
+      clock: member.clock,
+    })
     const gateway = new Gateway(serviceMemberOf(member), {
       ...parseLimits(this.#options.limits),
       clock: member.clock,
@@ -63,6 +71,7 @@ export class ClientNetwork<State> implements MemberHooks<ServiceState<State>> {
       // A simulated client's token is its caller.
       credentials: { tokens: [''], authenticate: (token) => token },
       exposed: parseExpose(this.#options.expose, service),
+      canWatch: canWatch && hooks.guardCanWatch(canWatch),
       maxClients: Number.POSITIVE_INFINITY,
     })
     this.#sites.set(member.id, { member, gateway, connections: new Set() })

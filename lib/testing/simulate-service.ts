@@ -15,7 +15,7 @@ import type {
 import { maxNameLength } from '../calls/messages.js'
 import { ServiceClient } from '../client/client.js'
 import { checkTimeout, defaultTimeoutMs } from '../client/options.js'
-import { checkOneOf, checkString } from '../config/check.js'
+import { checkFunction, checkOneOf, checkString } from '../config/check.js'
 import { appOf } from '../service/app.js'
 import {
   type Commands,
@@ -23,6 +23,7 @@ import {
   parseService,
   type Queries,
 } from '../service/definition.js'
+import type { CanWatch } from '../service/gateway/access-hooks.js'
 import type { ServiceState } from '../service/replicated/handlers.js'
 import type { MemberId } from '../util/branded.js'
 import { ClientNetwork } from './client-network.js'
@@ -35,6 +36,8 @@ export type SimulatedServiceOptions = Omit<SimulatedPairOptions<unknown>, 'app'>
   readonly effects?: EffectStubs
   /** As in `openService`, for the clients of `connect`. */
   readonly expose?: readonly string[]
+  /** As for `openService`; it applies to the clients of `connect()`. Default: none. */
+  readonly canWatch?: CanWatch
   /** As in `openService`. Reports appear in `faults`. Default: `'report'` if strict, else `'off'`. */
   readonly trap?: 'off' | 'report' | 'throw'
 }
@@ -82,6 +85,7 @@ export class SimulatedService<
   ) {
     const parsed = parseService<State>(service)
     checkStubs(parsed.effects, options.effects)
+    if (options.canWatch !== undefined) checkFunction('canWatch', options.canWatch)
     checkOneOf('trap', options.trap ?? 'off', ['off', 'report', 'throw'])
     const network = new ClientNetwork(parsed, options)
     super({ appVersion: service.version ?? '', ...options, app: appOf(parsed) }, network)

@@ -221,6 +221,7 @@ const healthy = {
   'hotpair_resource_limit{resource="stallMs",pair="x"}': '1000+0x120',
   // The test's clock begins in 1970.
   'hotpair_certificate_expiry_timestamp_seconds{pair="x",member="a"}': '10000000+0x120',
+  'hotpair_problem{kind="keys-full",pair="x",member="a"}': '0+0x120',
   'up{job="hotpair",instance="a:7480"}': '1+0x120',
 }
 
@@ -245,6 +246,7 @@ const alarms: Readonly<Record<string, readonly [series: keyof typeof healthy, va
   HotpairBoundNear: ['hotpair_queue_used_ratio{queue="outbox",pair="x",member="a"}', '0.9+0x120'],
   HotpairArbiterGone: ['hotpair_arbiter_reachable{pair="x",member="a"}', '0+0x120'],
   HotpairRecordFailing: ['hotpair_record_failing{pair="x",member="a"}', '1+0x120'],
+  HotpairServiceFull: ['hotpair_problem{kind="keys-full",pair="x",member="a"}', '1+0x120'],
   HotpairServiceLimitNear: ['hotpair_service_used{resource="effects",pair="x"}', '90+0x120'],
   HotpairCallsFailing: ['hotpair_service_call_errors_total{name="add",pair="x"}', '0+9x120'],
   HotpairCertificateEnds: [
