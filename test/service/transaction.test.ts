@@ -6,6 +6,7 @@ import { deserialize, serialize } from 'node:v8'
 import t from 'tap'
 import { draftOf } from '#lib/service/replicated/atomic/draft.js'
 import { Transaction } from '#lib/service/replicated/atomic/transaction.js'
+import { readOnly } from '#lib/service/replicated/queries.js'
 import { crc32c } from '#lib/wire/crc32c.js'
 import { fc } from '../support/fast-check.js'
 
@@ -210,6 +211,18 @@ t.test('a commit equals the model, and a rollback the former state', async (t) =
   })
   const numRuns = Number(process.env.RUNS ?? 600)
   t.doesNotThrow(() => fc.assert(property, { numRuns, includeErrorInReport: true }))
+})
+
+t.test('no program changes the state through a read-only view', async (t) => {
+  const before = describe(createState())
+  const property = fc.property(program, (program) => {
+    const state = createState()
+    const transaction = new Transaction({}, readOnly)
+    run(transaction.read(state), program)
+    transaction.rollBack()
+    assert.deepEqual(describe(state), before)
+  })
+  t.doesNotThrow(() => fc.assert(property, { numRuns: 200, includeErrorInReport: true }))
 })
 
 t.test('only the entries that a handler touches are visited', async (t) => {

@@ -4,6 +4,7 @@
  * whether the state that survives is the one that answered them.
  */
 
+import { event } from 'hotpair/service'
 import type { ProcessContext } from '#lib/api/options.js'
 import { parseService } from '#lib/service/definition.js'
 import { wrappedHandler } from '#lib/service/fingerprint.js'
@@ -62,7 +63,7 @@ export function serviceOf(
   }
   return parseService({
     init: () => ({ ...init(), calls: 0, ...(isStrict && { slots: new Map() }) }),
-    ...(isStrict && { strict: true }),
+    ...(isStrict && { strict: true, events: { ids: event() } }),
     // The fingerprint is made of the handlers' text, which is the same in all of these.
     commands: {
       [command]: Object.assign(append, { [wrappedHandler]: new Function(`// ${name}`) }),

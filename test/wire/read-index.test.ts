@@ -1,0 +1,21 @@
+/** The messages that confirm reads: fixed bytes, and wrong lengths. */
+
+import t from 'tap'
+import { writeMessage } from '#lib/wire/message.js'
+import { PacketWriter, packetHeaderBytes } from '#lib/wire/packet.js'
+import { readMessage } from '#lib/wire/read-message.js'
+
+for (const [message, hex] of [
+  [{ type: 'ask-index', epoch: 3, ask: 258 }, '35 030000000000 020100000000'],
+  [{ type: 'index', epoch: 3, ask: 1, frameNo: 9 }, '36 030000000000 010000000000 090000000000'],
+]) {
+  t.test(`${message.type} has fixed bytes and a fixed length`, async (t) => {
+    const body = Buffer.from(hex.replaceAll(' ', ''), 'hex')
+    const writer = new PacketWriter(100)
+    writeMessage(writer, message)
+    t.ok(body.equals(writer.take().subarray(packetHeaderBytes)))
+    t.strictSame(readMessage(body), message)
+    t.equal(readMessage(body.subarray(0, -1)), undefined)
+    t.equal(readMessage(Uint8Array.of(...body, 0)), undefined)
+  })
+}
