@@ -13,6 +13,7 @@ import { outbox } from './outbox/outbox.js'
 import { partitions } from './partitions/partitions.js'
 import { latency } from './pauses/latency.js'
 import { rejoin } from './pauses/rejoin.js'
+import { queries } from './service/queries.js'
 import { release } from './service/release.js'
 import { service } from './service/service.js'
 import { storage } from './storage/storage.js'
@@ -31,6 +32,7 @@ export const benchmarks: readonly Benchmark[] = [
   throughput,
   service,
   release,
+  queries,
   storage,
   partitions,
   outbox,

@@ -14,6 +14,8 @@ const retryMs = 5
 const callsAfterKill = 100
 
 let set: () => Promise<unknown>
+let get: () => Promise<unknown>
+let scan: () => Promise<unknown>
 let transfer: (entries: number) => Promise<unknown>
 let endpoints: readonly string[] = []
 let stopCalling: () => Promise<number>
@@ -36,6 +38,8 @@ serve({
     endpoints = addresses
     const client = await connect<typeof store>({ endpoints, timeoutMs: 600_000 })
     set = () => client.call('set', { key: nextKey(), value })
+    get = () => client.query('get', nextKey())
+    scan = () => client.query('scan')
     const any = (entries: number) => Math.floor(Math.random() * entries)
     transfer = (entries) =>
       client.call('transfer', { from: any(entries), to: any(entries), amount: 1 })
@@ -55,6 +59,8 @@ serve({
         })
     })
     set = () => write(nextKey())
+    const reader = new Redis(port, '127.0.0.1', { lazyConnect: true, enableAutoPipelining: true })
+    get = () => reader.get(nextKey())
   },
   /** After a failover there is no replica to wait for, so these writes have no `WAIT`. */
   sentinel(ports: readonly number[]) {
@@ -71,6 +77,9 @@ serve({
   },
   ping: ({ count, bytes }: Block) => pingPong(() => set(), count, bytes),
   stream: (block: Block) => pipeline(() => set(), block.count, block),
+  get: ({ count, bytes }: Block) => pingPong(() => get(), count, bytes),
+  gets: (block: Block) => pipeline(() => get(), block.count, block),
+  scan: ({ count, bytes }: Block) => pingPong(() => scan(), count, bytes),
   transfers: (block: Block & { entries: number }) =>
     pipeline(() => transfer(block.entries), block.count, block),
   /** Signals `pid` during a call, and returns the longest that a call then took, in milliseconds. */

@@ -74,14 +74,22 @@ export class Stage {
   }
 
   /** The tutorial's deployment: TLS, a witness, a record folder, and storage with a module. */
-  async deployedPair(changes: Partial<ServiceOptions> = {}, store: StoreSettings = {}) {
+  async deployedPair(
+    changes: Partial<ServiceOptions> = {},
+    store: StoreSettings = {},
+    sync?: 'always',
+  ) {
     const [address, root] = [`127.0.0.1:${await onePort()}`, this.#nextFolder()]
     const folderOf = (member: MemberId) => join(root, `data-${member}`)
     this.#running.push(await startWitness(address, join(root, 'witness'), this.#namespace?.wrapper))
     const common = { secret, arbiter: { witness: { address } }, ...changes }
     const pair = await this.pair(common, store, (member) => ({
       folder: join(root, `record-${member}`),
-      storage: { folder: folderOf(member), module: new URL('store.js', this.base).href },
+      storage: {
+        folder: folderOf(member),
+        module: new URL('store.js', this.base).href,
+        ...(sync && { sync }),
+      },
     }))
     return { ...pair, folderOf }
   }

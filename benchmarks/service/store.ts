@@ -10,17 +10,27 @@ export interface StoreSettings {
   readonly version?: string
   readonly reply?: string
   readonly atomic?: boolean
+  /** Makes the service strict. */
+  readonly queryMode?: 'read-only' | 'unchecked' | 'logged'
 }
 
 const settings: StoreSettings = JSON.parse(process.env['BENCH_STORE'] ?? '{}')
-const { entries = 0, version = '1', reply = 'OK', atomic = false } = settings
+const { entries = 0, version = '1', reply = 'OK', atomic = false, queryMode } = settings
 const init = () => ({ values: new Map<string, string>(), orders: createOrders(entries) })
 
 export const store = defineService({
   version,
-  atomic,
+  ...(queryMode ? { strict: true, queryMode } : { atomic }),
   init,
   migrate: (state) => state as ReturnType<typeof init>,
+  queries: {
+    get: ({ values }, key: string) => values.get(key),
+    scan({ orders }) {
+      let sum = 0
+      for (const { quantity } of orders.values()) sum += quantity
+      return sum
+    },
+  },
   commands: {
     set({ values }, { key, value }: { key: string; value: string }) {
       values.set(key, value)
