@@ -21,7 +21,7 @@ export const shedErrors: Readonly<Record<ShedReason, { code: ErrorCode; text: st
 const maxGapMs = 250
 /** Covers jitter and the answer's way back. */
 const minMarginMs = 30
-const maxMarginMs = 1_000
+export const maxMarginMs = 1_000
 
 /**
  * Measures how long calls wait behind others. It advances only with answers, so that a failover or a

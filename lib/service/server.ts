@@ -46,6 +46,7 @@ import { Bodies } from './http/bodies.js'
 import { createHttpHandler, type HttpHandler, type HttpTarget } from './http/handler.js'
 import type { HttpOptions } from './http/options.js'
 import { Viewers } from './http/viewers.js'
+import { WebCalls } from './http/web-calls.js'
 import { Listener } from './listeners.js'
 import { type Access, accessKeys, parseAccess, type ServiceOptions } from './options.js'
 import type { ServiceState } from './replicated/handlers.js'
@@ -244,6 +245,8 @@ class ServiceHost<State> {
       member: this.member,
       greeting: { pair: config.pair, keyRetentionMs: service.limits.keyRetentionMs },
       viewers: new Viewers({ client: this.client, backlog, budget, maxViewers }),
+      webCalls: new WebCalls(),
+      load: this.#gateway.load,
       bodies: new Bodies(inputBytes),
     }
     const onFault = this.member.report.bind(this.member)

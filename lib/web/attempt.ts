@@ -1,6 +1,7 @@
 /** One HTTP request to one member, and what its failure means for the next. */
 
 import { CallError, type CallOutcome, type ErrorCode, reasonOf } from '../api/errors.js'
+import { bareMessage } from '../client/options.js'
 import { fromTagged } from './values.js'
 
 /** For the body, the URL with a watch's arguments, and the headers. */
@@ -74,6 +75,9 @@ export function failureOf(json: unknown): Failure | undefined {
   Object.assign(error, { message: detail }, declared !== undefined && { declared, data })
   // A handler may have chosen any status.
   if (outcome === 'executed') return { kind: 'final', error }
+  // The other member shares the load. Only this request is known not to have run.
+  if (code === 'ERR_HOTPAIR_OVERLOADED')
+    return { kind: 'final', error: new CallError(code, 'not-executed', bareMessage(error)) }
   if (status === 421 || (status === 404 && code === 'ERR_HOTPAIR_HTTP_REQUEST'))
     return { kind: 'unusable', error }
   return { kind: [408, 429, 503, 504].includes(status) ? 'transient' : 'final', error }

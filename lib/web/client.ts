@@ -16,6 +16,7 @@ import {
 import { checkString, invalidValue } from '../config/check.js'
 import { AnsweredKeys } from './answered-keys.js'
 import { readResult } from './attempt.js'
+import { CallMonitor } from './call-monitor.js'
 import { randomKey } from './clock.js'
 import { ask, type Members, type Question } from './exchange.js'
 import { Streams } from './streams.js'
@@ -39,6 +40,7 @@ export class WebClient {
   readonly #calls = new Set<Promise<unknown>>()
   readonly #answered = new AnsweredKeys()
   readonly #streams: Streams
+  readonly #monitor: CallMonitor
   readonly #watches = new Set<Watch>()
   readonly #stale = new Set<Watch>()
   /**
@@ -51,6 +53,7 @@ export class WebClient {
   constructor(members: Members, settings: WebSettings) {
     this.#members = members
     this.#settings = settings
+    this.#monitor = new CallMonitor(members)
     this.#streams = new Streams(members)
   }
 
@@ -119,6 +122,7 @@ export class WebClient {
       timeoutMs: checkTimeout(timeoutMs),
       signal,
       read: readResult,
+      monitor: this.#monitor,
     }
   }
 

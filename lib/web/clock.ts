@@ -8,6 +8,11 @@ export function wallMs(): number {
   return Date.now()
 }
 
+/** The clock of the timers, which nobody can set. */
+export function steadyMs(): number {
+  return performance.now()
+}
+
 export function isDate(value: unknown): value is Date {
   return value instanceof Date
 }

@@ -1,12 +1,22 @@
 /**
  * Gets one answer from the pair. A request goes to the member that answered last, and to the next one
- * if that fails or is slow. Both may then have it, which a command's idempotency key makes harmless.
+ * if that fails or is silent. Both may then have it, which a command's idempotency key makes harmless.
+ * A `CallMonitor` holds back the copies of a call whose member is only busy.
  */
 
 import { CallError, type ErrorCode, reasonOf } from '../api/errors.js'
+import { maxMarginMs } from '../calls/queueing.js'
 import { asUnknown, bareMessage, refusal } from '../client/options.js'
 import { attempt, type Failure } from './attempt.js'
-import { backoffMs, setTimer, wallMs } from './clock.js'
+import {
+  type CallMonitor,
+  checkMs,
+  isTimeout,
+  type ProbeListener,
+  probeOwnMs,
+  type Transport,
+} from './call-monitor.js'
+import { backoffMs, setTimer, steadyMs, wallMs } from './clock.js'
 
 /** A frozen member keeps its connections open. */
 const hedgeMs = 1_000
@@ -22,13 +32,16 @@ const uploadBytesPerMs = 3
 /** The pair has looked the key up, and would refuse an attempt that is still under way too. */
 const certainCodes: readonly ErrorCode[] = ['ERR_HOTPAIR_ARGUMENTS', 'ERR_HOTPAIR_KEY_REUSED']
 
-export interface Members {
-  readonly endpoints: readonly string[]
+/** These come from a lost member or its proxy. Retrying them is a failover, and needs no budget. */
+const failoverCodes: readonly ErrorCode[] = [
+  'ERR_HOTPAIR_UNREACHABLE',
+  'ERR_HOTPAIR_CLIENT_PROTOCOL',
+  'ERR_HOTPAIR_CLOSED',
+]
+
+export interface Members extends Transport {
   /** The index of the endpoint to try first. */
   preferred: number
-  /** For every request. Rejects if there is no token. */
-  headers(): Promise<Record<string, string>>
-  fetch(url: string, init: RequestInit): Promise<Response>
 }
 
 export interface Question<Value> {
@@ -43,6 +56,8 @@ export interface Question<Value> {
   readonly after?: Promise<unknown>
   /** For a command: how long the pair certainly remembers its key. */
   readonly repeatableMs?: number
+  /** For a command or query. */
+  readonly monitor?: CallMonitor
   /** Gets the condition of each endpoint after a failure that is not final. */
   onFailure?(text: string): void
   read(response: Response): Promise<{ readonly value: Value } | undefined>
@@ -68,8 +83,11 @@ interface Settlers<Value> {
 
 interface Running {
   readonly controller: AbortController
-  /** By `wallMs`. Infinite before the request is sent, and once its answer is being read. */
-  replaceAt: number
+  readonly index: number
+  /** See `Unanswered`. */
+  knownAt: number
+  /** From `knownAt`. Infinite before the request is sent, and once its answer is being read. */
+  replaceMs: number
 }
 
 class Exchange<Value> {
@@ -82,6 +100,14 @@ class Exchange<Value> {
   /** When the first attempt that may have run was sent. */
   #sentAt = 0
   #turn: number
+  readonly #callNo: number
+  readonly #deadline: number
+  /** Until the backoff after a failure has passed. */
+  #isPaused = false
+  /** The last attempt has failed, so the next need not wait for `hedgeMs`. */
+  #hasFailed = false
+  /** A member has refused the last attempt, and not for the first time. */
+  #needsBudget = false
   #failureCount = 0
   #replacedCount = 0
   /** The attempts that were sent, and may have run. */
@@ -95,23 +121,31 @@ class Exchange<Value> {
     this.#question = question
     this.#settlers = settlers
     this.#turn = members.preferred
+    this.#callNo = question.monitor?.nextCallNo() ?? 0
+    this.#deadline = steadyMs() + question.timeoutMs
   }
 
   start(): void {
     const { signal, timeoutMs, after } = this.#question
     if (signal?.aborted) return this.#onAbort()
     signal?.addEventListener('abort', this.#onAbort)
-    this.#clearTimeout = setTimer(timeoutMs, () =>
-      this.#giveUp('ERR_HOTPAIR_TIMEOUT', `timed out (${this.#describe()})`),
-    )
+    this.#clearTimeout = setTimer(timeoutMs, this.#onTimeout)
     void Promise.resolve(after).then(this.#tryNext)
   }
+
+  get #leftMs(): number {
+    return this.#deadline - steadyMs()
+  }
+
+  readonly #onTimeout = (): void =>
+    this.#giveUp('ERR_HOTPAIR_TIMEOUT', `timed out (${this.#describe()})`)
 
   readonly #onAbort = (): void =>
     this.#giveUp('ERR_HOTPAIR_ABORTED', 'was aborted', this.#question.signal?.reason)
 
   readonly #tryNext = (): void => {
-    const { length } = this.#members.endpoints
+    const { monitor } = this.#question
+    this.#isPaused = false
     this.#clearRetry?.()
     if (this.#isSettled) return
     if (this.#mayBeForgotten()) {
@@ -120,15 +154,50 @@ class Exchange<Value> {
       if (this.#running.size === 0) this.#giveUp('ERR_HOTPAIR_EVICTED', text)
       return
     }
-    this.#clearRetry = setTimer(hedgeMs, this.#tryNext)
-    const index = Array.from({ length }, (_, step) => (this.#turn + step) % length).find(
-      (at) => (this.#running.get(at)?.replaceAt ?? 0) <= wallMs(),
-    )
+    const index = this.#choose()
+    const silentMs = steadyMs() - (this.#latest?.knownAt ?? 0)
+    const nextCheckMs = index === undefined ? Math.ceil(checkMs - (silentMs % checkMs)) : probeOwnMs
+    this.#clearRetry = setTimer(monitor ? nextCheckMs : hedgeMs, this.#tryNext)
     if (index === undefined) return
+    this.#hasFailed = false
     this.#turn = index + 1
     this.#try(index).catch((error) =>
       this.#fail(refusal('ERR_HOTPAIR_UNAUTHORIZED', `it got no token: ${reasonOf(error)}`, error)),
     )
+  }
+
+  readonly #resume = (): void => {
+    if (!this.#isPaused) this.#tryNext()
+  }
+
+  readonly #onProbed: ProbeListener = (index, held) => {
+    const running = this.#running.get(index)
+    if (running && held.has(this.#callNo)) running.knownAt = steadyMs()
+    else this.#resume()
+  }
+
+  /** The attempt of which the client has heard last. */
+  get #latest(): Running | undefined {
+    return [...this.#running.values()].sort((one, other) => other.knownAt - one.knownAt)[0]
+  }
+
+  /** The endpoint to send to now, if any. */
+  #choose(): number | undefined {
+    const { length } = this.#members.endpoints
+    const { monitor, repeatableMs } = this.#question
+    const latest = this.#latest
+    if (latest === undefined) {
+      if (!this.#needsBudget || !monitor || monitor.budget.take()) return this.#turn % length
+      return void monitor.budget.waiting.add(this.#resume)
+    }
+    monitor?.watch(latest, this.#onProbed)
+    if (monitor && !this.#hasFailed && steadyMs() - latest.knownAt < hedgeMs) return undefined
+    return Array.from({ length }, (_, step) => (this.#turn + step) % length).find((at) => {
+      const running = this.#running.get(at)
+      if (!running) return monitor?.allowsHedge(latest, at, repeatableMs !== undefined) ?? true
+      const isDue = steadyMs() >= running.knownAt + running.replaceMs
+      return isDue && (monitor?.allowsReplacement(running) ?? true)
+    })
   }
 
   #mayBeForgotten(): boolean {
@@ -144,11 +213,16 @@ class Exchange<Value> {
 
   /** Replaces any earlier attempt at this endpoint, which stays uncertain. */
   async #try(index: number): Promise<void> {
-    const { path, body, read } = this.#question
+    const { path, body, read, monitor } = this.#question
     const earlier = this.#running.get(index)
     earlier?.controller.abort()
     if (earlier) this.#replacedCount += 1
-    const running = { controller: new AbortController(), replaceAt: Number.POSITIVE_INFINITY }
+    const running = {
+      controller: new AbortController(),
+      index,
+      knownAt: steadyMs(),
+      replaceMs: Number.POSITIVE_INFINITY,
+    }
     this.#running.set(index, running)
     const { signal } = running.controller
     const headers = { ...(await this.#members.headers()), ...this.#question.headers }
@@ -158,19 +232,26 @@ class Exchange<Value> {
       this.#running.delete(index)
       return this.#tryNext()
     }
+    const sentAt = steadyMs()
+    Object.assign(headers, monitor?.headersOf(this.#callNo, this.#leftMs))
     const init = { headers, signal, ...(body && { method: 'POST', body }) }
     if (this.#uncertainCount++ === 0) this.#sentAt = wallMs()
-    running.replaceAt = wallMs() + this.#replaceMs()
+    running.knownAt = sentAt
+    running.replaceMs = this.#replaceMs()
     const responding = this.#members.fetch(this.#members.endpoints[index] + path, init)
     const result = await attempt(responding, (response) => {
-      running.replaceAt = Number.POSITIVE_INFINITY
+      running.replaceMs = Number.POSITIVE_INFINITY
       return read(response)
     })
     if (signal.aborted) return
     this.#running.delete(index)
-    if ('value' in result || result.kind === 'final') this.#members.preferred = index
+    if ('value' in result || result.kind === 'final') {
+      this.#members.preferred = index
+      monitor?.onAnswer(index, sentAt)
+    }
     if ('value' in result) {
       this.#end()
+      monitor?.budget.onAnswer(this.#needsBudget)
       return this.#settlers.resolve({ value: result.value, index })
     }
     running.controller.abort()
@@ -186,9 +267,15 @@ class Exchange<Value> {
     if (endpoints.every((_, at) => this.#failures.get(at)?.kind === 'unusable')) {
       return this.#giveUp(failure.error.code, `failed (${this.#describe()})`)
     }
+    // The member has dropped it, because too little time was left.
+    const isTooLate = this.#leftMs < Math.min(maxMarginMs, this.#question.timeoutMs / 2)
+    if (isTooLate && isTimeout(failure) && this.#running.size === 0) return this.#onTimeout()
     const rounds = Math.floor(++this.#failureCount / endpoints.length)
+    this.#hasFailed = true
+    this.#needsBudget = rounds > 0 && !failoverCodes.includes(failure.error.code)
     if (rounds === 0) return this.#tryNext()
     this.#clearRetry?.()
+    this.#isPaused = true
     this.#clearRetry = setTimer(backoffMs(rounds - 1), this.#tryNext)
   }
 
@@ -217,6 +304,8 @@ class Exchange<Value> {
     this.#isSettled = true
     this.#clearRetry?.()
     this.#clearTimeout?.()
+    this.#question.monitor?.unwatch(this.#onProbed)
+    this.#question.monitor?.budget.waiting.delete(this.#resume)
     this.#question.signal?.removeEventListener('abort', this.#onAbort)
     for (const { controller } of this.#running.values()) controller.abort()
   }

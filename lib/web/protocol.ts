@@ -6,6 +6,8 @@ export const greetingPath = '/_hotpair'
 export interface Greeting {
   readonly pair: string
   readonly keyRetentionMs: number
+  /** For a request with a `CallTag`: the numbers of that client's calls that await their answers here. */
+  readonly held?: readonly number[]
   /** The client may send `releaseHeader`. From release 0.4.0. */
   readonly releasesKeys?: boolean
 }

@@ -145,7 +145,7 @@ const table: Readonly<Record<string, Allowed>> = {
     packages: /^node:(crypto|net|tls|url)$/,
   },
   // Runs in browsers, so none of these may import anything of Node.js.
-  web: { values: ['calls/structure', 'client/options', 'config/check'] },
+  web: { values: ['calls/queueing', 'calls/structure', 'client/options', 'config/check'] },
   service: {
     values: [
       'web/protocol',

@@ -81,7 +81,7 @@ export function problem(status: number, code: string, outcome = 'not-executed'):
 
 /**
  * Puts the timers of lib/web, and no others, on a clock that only `advance` moves. `Date.now`
- * follows it there.
+ * and `performance.now` follow it there.
  */
 export function useVirtualTime(t: Test) {
   const real = { setTimeout, clearTimeout }
@@ -90,6 +90,8 @@ export function useVirtualTime(t: Test) {
   const isWeb = () => new Error().stack.split('\n')[3].includes('/web/clock.js')
   let now = realNow()
   Date.now = () => (isWeb() ? now : realNow())
+  const realSteady = performance.now.bind(performance)
+  performance.now = () => (isWeb() ? now : realSteady())
   globalThis.setTimeout = (fire, delayMs, ...args) => {
     if (!isWeb()) return real.setTimeout(fire, delayMs, ...args)
     const timer = { at: now + delayMs, fire }
@@ -100,6 +102,7 @@ export function useVirtualTime(t: Test) {
   t.teardown(() => {
     Object.assign(globalThis, real)
     Date.now = realNow
+    delete performance.now
   })
   async function advance(durationMs: number): Promise<void> {
     const end = now + durationMs

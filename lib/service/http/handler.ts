@@ -6,7 +6,9 @@ import type { RefusalReason } from '../../api/service-status.js'
 import { maxNameLength } from '../../calls/messages.js'
 import type { ServiceClient } from '../../client/client.js'
 import { asUnknown, defaultTimeoutMs } from '../../client/options.js'
+import { httpCall } from '../../client/pending-call.js'
 import { describeValue } from '../../config/check.js'
+import { parseCallTag } from '../../web/call-tag.js'
 import {
   type Greeting,
   greetingPath,
@@ -18,6 +20,7 @@ import { streamPath } from '../../web/stream-protocol.js'
 import { type Exposable, parseExpose, scopedKey } from '../gateway/callers.js'
 import type { Backlog } from '../gateway/events/backlog.js'
 import type { TopicRules } from '../gateway/events/topic-access.js'
+import type { Load } from '../gateway/load/load.js'
 import type { Statistics } from '../gateway/statistics.js'
 import type { ServiceMember } from '../gateway/submissions.js'
 import { requestCost, smallBytes, type TurnBudget } from '../gateway/turn-budget.js'
@@ -32,6 +35,7 @@ import { checkHttpOptions, checkOrigins, type HttpOptions } from './options.js'
 import { isTagged, problemOf, Refusal, readerOf, respond, stringify } from './responses.js'
 import { parseStreamRequest, requestOfWatch, type ServeWatch } from './shared-streams.js'
 import type { Viewers, WatchRequest } from './viewers.js'
+import type { WebCall, WebCalls } from './web-calls.js'
 
 /** With `next`, as in Express, it passes on the paths that are not its own. */
 export type HttpHandler = (
@@ -50,6 +54,8 @@ export interface HttpTarget extends AccessRules, TopicRules {
   readonly greeting: Greeting
   readonly viewers: Viewers
   readonly bodies: Bodies
+  readonly webCalls: WebCalls
+  readonly load: Pick<Load, 'isProgressing'>
   readonly backlog: Backlog
   readonly budget: TurnBudget
   readonly statistics: Statistics
@@ -154,6 +160,8 @@ class Exchange {
   #caller: string | undefined
   /** The command is not exposed, but a call with its key may have run. */
   #mayHaveRun = false
+  /** Undoes `WebCalls.hold`. */
+  #unhold: (() => void) | undefined
 
   constructor(
     { request, response }: { request: IncomingMessage; response: ServerResponse },
@@ -183,15 +191,13 @@ class Exchange {
       viewers.checkOpen()
       if (kind === 'watch') return await this.#watch()
       if (kind === 'stream') return await this.#stream()
-      const result = await (kind === 'greeting'
-        ? viewers.confirm().then(() => this.#greeting)
-        : this.#call(this.#name))
-      this.#succeed(result)
+      this.#succeed(await (kind === 'greeting' ? this.#greet() : this.#call(this.#name)))
     } catch (error) {
       // Anything else comes from the option `caller`, whose errors are not for clients to read.
       this.#fail(error instanceof CallError ? error : new Refusal(500, 'authentication failed'))
     } finally {
       this.#body.release()
+      this.#unhold?.()
     }
   }
 
@@ -292,28 +298,52 @@ class Exchange {
     return this.#mayHaveRun || isOfAccess || passingStatuses.includes(error.status)
   }
 
-  async #call(name: string): Promise<unknown> {
-    const { client, timeoutMs, requireKey } = this.#settings
+  get #webCall(): WebCall | undefined {
+    const tag = parseCallTag(this.#request.headers.accept)
+    return tag && { tag, caller: this.#caller }
+  }
+
+  async #greet(): Promise<string> {
+    const { viewers, load, webCalls } = this.#settings
+    const greeting = this.#greeting
+    const probe = this.#webCall
+    // The confirmation would wait behind the calls that a probe asks about.
+    if (!probe || !load.isProgressing) await viewers.confirm()
+    return this.#bodyOf(probe ? { ...greeting, held: webCalls.heldFor(probe) } : greeting)
+  }
+
+  /** Resolves with the body of the answer. */
+  async #call(name: string): Promise<string> {
+    const { client, timeoutMs, webCalls, requireKey } = this.#settings
     const isQuery = this.#route.kind === 'queries'
     if (this.#isKeyed && this.#settings.exposed?.has(name) === false) await this.#lookUpKey()
     this.#checkExposed(isQuery ? 'query' : 'command', name)
     const args = await this.#readArgs(this.#parametersFor(name))
-    const options = { timeoutMs, caller: this.#caller, signal: this.#abandonment() }
+    const webCall = this.#webCall
+    this.#unhold = webCall && webCalls.hold(webCall)
+    const options = {
+      timeoutMs: Math.min(timeoutMs, webCall?.tag.timeoutMs ?? timeoutMs),
+      caller: this.#caller,
+      signal: this.#abandonment(),
+      [httpCall]: { lane: `${name}\0${this.#caller}`, outlivesAbort: isQuery && Boolean(webCall) },
+    }
     // An `await` here or below would keep the parsed arguments alive.
-    if (isQuery) return client.query(name, args?.(), options)
+    const query = () => client.query(name, args?.(), options).then(this.#bodyOf)
+    if (isQuery) return webCall ? webCalls.query(webCall, name, query) : query()
     const idempotencyKey = keyOf(this.#request)
     if (idempotencyKey === undefined && requireKey)
       throw new Refusal(400, 'a command needs the header Idempotency-Key')
     this.#releaseKeys()
-    return client.call(name, args?.(), { ...options, idempotencyKey })
+    return client.call(name, args?.(), { ...options, idempotencyKey }).then(this.#bodyOf)
   }
 
   /**
    * A web client closes a request once the other member has answered it. A member that wakes from a
-   * long freeze must not run it, because the key may be forgotten by then.
+   * long freeze must not run it, because the key may be forgotten by then. Any other client may
+   * send a command without waiting for its answer.
    */
   #abandonment(): AbortSignal | undefined {
-    if (!isTagged(this.#request)) return undefined
+    if (!isTagged(this.#request) && this.#route.kind !== 'queries') return undefined
     if (this.#response.destroyed) return AbortSignal.abort()
     const controller = new AbortController()
     this.#response.once('close', () => this.#response.writableEnded || controller.abort())
@@ -332,7 +362,8 @@ class Exchange {
       exchange.#caller = this.#caller
       return exchange.#watchInStream(viewer)
     }
-    if (wanted.stream !== undefined) return this.#succeed(viewers.shared.change(wanted, serve))
+    if (wanted.stream !== undefined)
+      return this.#succeed(this.#bodyOf(viewers.shared.change(wanted, serve)))
     await viewers.confirm()
     // Other middleware, such as a timeout, may have answered.
     if (!this.#response.headersSent)
@@ -376,18 +407,17 @@ class Exchange {
     return { topic, query, lastId, caller: this.#caller, timeoutMs }
   }
 
-  #stringify(result: unknown): string {
+  readonly #bodyOf = (result: unknown): string => {
     try {
-      return stringify(result, this.#request)
+      return `{"result":${stringify(result, this.#request)}}`
     } catch (cause) {
       const text = `the result cannot be sent as JSON: ${reasonOf(cause)}`
       throw new CallError('ERR_HOTPAIR_RESULT', 'executed', text)
     }
   }
 
-  #succeed(result: unknown): void {
+  #succeed(text: string): void {
     const { backlog } = this.#settings
-    const text = `{"result":${this.#stringify(result)}}`
     const isLarge = text.length > smallBytes
     if (isLarge && backlog.isFull && this.#route.kind === 'queries') {
       throw new Refusal(
