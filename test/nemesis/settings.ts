@@ -19,6 +19,7 @@ Injects process and network faults into a running pair and checks its roles and 
   --seed N         seed for the fault schedule (default: from the clock)
   --unit WHERE     embedded (default), or process to run each unit as a separate process
   --service        run a service with storage and real clients; requires an arbiter
+  --strict         with --service, make it strict, so that queries bypass the log
   --storage SYNC   the sync mode with --service: always (default) or interval
   --arbiter WHICH  none (default), witness (default with --service) or etcd
   --rate N         records or calls per second, 500 to 10,000 (default 2000; with --service 500)
@@ -52,6 +53,7 @@ export function parseSettings(args: readonly string[], machine: Machine): Settin
       unit: { type: 'string', default: 'embedded' },
       service: { type: 'boolean', default: false },
       storage: { type: 'string' },
+      strict: { type: 'boolean' },
       arbiter: { type: 'string' },
       rate: { type: 'string' },
       'hang-after': { type: 'string' },
@@ -90,6 +92,7 @@ export function parseSettings(args: readonly string[], machine: Machine): Settin
     arbiter,
     faults,
     hasNetwork,
+    ...(values.strict && { isStrict: true }),
     json: values.json,
   }
 }
@@ -102,6 +105,7 @@ export function commandOf(settings: Settings): string {
     .filter(([, value]) => value !== undefined)
     .map(([name, value]) => `--${name} ${value}`)
   if (settings.storage !== undefined) flags.push(`--service --storage ${settings.storage}`)
+  if (settings.isStrict) flags.push('--strict')
   return `npm run nemesis -- ${flags.join(' ')} --faults ${faults.join(',')}`
 }
 
@@ -109,11 +113,13 @@ export function commandOf(settings: Settings): string {
 function parseStorage(values: {
   readonly service: boolean
   readonly storage?: string
+  readonly strict?: boolean
   readonly arbiter: string
   readonly unit: string
 }): SyncMode | undefined {
   if (!values.service) {
     if (values.storage !== undefined) throw new Error('--storage needs --service')
+    if (values.strict) throw new Error('--strict needs --service')
     return undefined
   }
   // Without an arbiter, a pause or a partition may rightly lose answered calls.

@@ -21,6 +21,7 @@ export type SyncMode = 'always' | 'interval'
 
 export interface PairSettings {
   readonly storage: SyncMode
+  readonly isStrict?: boolean
   readonly arbiter: ArbiterKind
   readonly windowMs: number
   readonly hangAfterMs: number | undefined
@@ -29,7 +30,6 @@ export interface PairSettings {
   readonly timeline: Timeline
 }
 
-const module = fileURLToPath(new URL('./app.js', import.meta.url))
 const name = 'nemesis'
 const token = 'fake-token-for-tests-only'
 /** Small, so that faults also hit compactions and the start of a new log. */
@@ -70,6 +70,9 @@ export class Cluster {
       passing: () => true,
       comment() {},
     }
+    const module = fileURLToPath(
+      new URL(this.#settings.isStrict ? './strict-app.js' : './app.js', import.meta.url),
+    )
     const pair = await ProcessPair.create(scope, module, {
       ...{ pair: name, secret, arbiter: this.arbiter.option, folder: 'record', warmup: true },
       ...{ ...windowOf(windowMs), hangAfterMs },
