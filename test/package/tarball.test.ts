@@ -29,7 +29,7 @@ t.test('contents', async (t) => {
     'nothing is missing',
   )
   const unwanted =
-    /\.js\.map$|\.ts\.map$|^dist\/storage\/log\.d\.ts$|^(lib|test|build|build-dev|benchmarks|scripts|native\/(test|fuzz))\/|^examples\/(?!docker\/|kubernetes\/)|^[^/]+\.gyp$/
+    /\.js\.map$|\.ts\.map$|^dist\/storage\/log\.d\.ts$|^(lib|test|build|build-dev|benchmarks|scripts|native\/(test|fuzz))\/|^examples\/(?!docker\/|kubernetes\/|nginx\/)|^[^/]+\.gyp$/
   t.same(
     files.filter((path) => unwanted.test(path)),
     [],
