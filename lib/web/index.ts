@@ -92,7 +92,8 @@ export async function connect<Of extends ServiceShape = UntypedService>(
       ...(pair && { [pairHeader]: encodeURIComponent(pair) }),
       ...(token && { authorization: bearer(typeof token === 'function' ? await token() : token) }),
     }),
-    fetch: async (url, init) => await send(url, { ...init, ...(credentials && { credentials }) }),
+    fetch: async (url, init) =>
+      await send(url, { ...init, ...cacheModeOf(init), ...(credentials && { credentials }) }),
   }
   try {
     const question = {
@@ -114,6 +115,11 @@ export async function connect<Of extends ServiceShape = UntypedService>(
       bareMessage(error),
     )
   }
+}
+
+/** A browser's cache would hold a GET back while another of that URL, such as a stream, is open. */
+function cacheModeOf({ body }: RequestInit): object {
+  return !body && 'location' in globalThis ? { cache: 'no-store' } : {}
 }
 
 async function readGreeting(response: Response): Promise<{ value: Greeting } | undefined> {
