@@ -1,6 +1,6 @@
 /** examples/nginx with Debian's nginx, and pages in Chromium. `test:full` passes `firefox`. */
 
-import { doesNotMatch } from 'node:assert/strict'
+import { doesNotMatch, equal } from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, readFileSync } from 'node:fs'
@@ -47,8 +47,8 @@ async function startNginx(t: Test, pair: ProcessPair, port: number) {
   const request = 'req -x509 -newkey ed25519 -nodes -subj /CN=test -keyout key.pem -out cert.pem'
   execFileSync('openssl', request.split(' '), { cwd: folder, stdio: 'ignore' })
   const example = readFileSync(new URL('examples/nginx/hotpair.conf', root), 'utf8')
-    .replace('10.0.0.11:7502', http.a)
-    .replace('10.0.0.12:7502', http.b)
+    .replaceAll('10.0.0.11:7502', http.a)
+    .replaceAll('10.0.0.12:7502', http.b)
     .replace('listen 443', `listen 127.0.0.1:${port}; listen 127.0.0.1:${port + 1}`)
     .replaceAll('/etc/ssl/hotpair', folder)
   doesNotMatch(example, /server (?!127\.0\.0\.1:|\{)/)
@@ -141,34 +141,33 @@ t.test('a page behind nginx', { skip, timeout: 300_000 }, async (t) => {
   const { site, step } = await servePage(t, `http://127.0.0.1:${port}/service`)
   await visit(t, pair, site)
 
-  await step('watch')
-  t.equal(await step('add'), '1 watches at 1', 'with release 0.3.0')
+  const watch = async (count: number) => {
+    for (let left = count; left > 0; left--) equal(await step('watch'), null)
+  }
+  await watch(2)
+  t.equal(await step('add'), '2 watches at 1', 'with release 0.3.0')
   const { primary, standby } = await pair.roles()
   await pair.restart(standby)
-  await step('watch')
-  t.equal(await step('add'), '2 watches at 2', 'with one member upgraded')
+  await watch(1)
+  t.equal(await step('add'), '3 watches at 2', 'with one member upgraded')
   await pair.restart(primary)
-  for (let left = 8; left > 0; left--) await step('watch')
+  await watch(7)
   t.equal(await step('add'), '10 watches at 3', 'with both upgraded')
 
   const viewersOf = async (id) => (await pair.client(id).memberStatus()).service.viewers.used
   const shared = await eventually(() => Promise.all(ids.map(viewersOf)), 'one member has all', {
     accept: (counts) => counts.includes(10) && counts.includes(0),
   })
-  // An EventSource gives up if nginx has no member for it.
-  const refusedBy = async (id) => (await pair.client(id).memberStatus()).service.refused.invalid
-  const before = await refusedBy(primary)
-  await eventually(async () => {
-    await (await fetch(`http://127.0.0.1:${port}/service/none`)).text()
-    return (await refusedBy(primary)) > before
-  }, 'nginx uses the restarted member')
   await step('listen')
   const [lost, left] = (await viewersOf('a')) > shared[0] ? ['a', 'b'] : ['b', 'a']
   const tell = (body) => fetch(`http://${pair.http[left]}/commands/tell`, { method: 'POST', body })
   await pair.untilStatus(standby, ({ readiness }) => readiness.isReady)
+  // The page cannot reconnect before the event is published.
+  proxy.child.kill('SIGSTOP')
   await pair.kill(lost)
   const host = startProcess(t, ['python3', '-c', lostHost, pair.http[lost].split(':')[1]])
   await tell('1')
+  proxy.child.kill('SIGCONT')
   t.equal(await step('add'), '10 watches at 4', 'after a kill')
   await pair.untilStatus(left, ({ service }) => service.viewers.used === 11)
   await tell('2')
@@ -178,6 +177,10 @@ t.test('a page behind nginx', { skip, timeout: 300_000 }, async (t) => {
   t.same(news, [1, 2], 'an EventSource resumes before its first event')
 
   await eventually(() => host.out, 'the host is lost')
+  // A new nginx has no failure on record.
+  proxy.child.kill()
+  await proxy.ended
+  const restarted = await startNginx(t, pair, port)
   const ca = readFileSync(join(pair.folder, 'cert.pem'))
   const session = connectHttp2(`https://127.0.0.1:${port + 1}`, { ca, servername: 'test' })
   t.teardown(() => session.destroy())
@@ -186,7 +189,7 @@ t.test('a page behind nginx', { skip, timeout: 300_000 }, async (t) => {
     const request = session.request({ ':method': 'POST', ':path': '/service/commands/add' })
     const signal = AbortSignal.timeout(30_000)
     statuses.add((await once(request.end().resume(), 'response', { signal }))[0][':status'])
-    return proxy.err.includes('timed out')
+    return restarted.err.includes('timed out')
   }, 'nginx has tried the lost host')
   t.same([...statuses], [200], 'calls over HTTP/2 pass a lost host')
 })
