@@ -10,6 +10,7 @@ import { ipc } from './ipc/ipc.js'
 import { load } from './load/load.js'
 import { reload } from './load/reload.js'
 import { outbox } from './outbox/outbox.js'
+import { overload } from './overload/overload.js'
 import { partitions } from './partitions/partitions.js'
 import { latency } from './pauses/latency.js'
 import { rejoin } from './pauses/rejoin.js'
@@ -32,6 +33,7 @@ export const benchmarks: readonly Benchmark[] = [
   throughput,
   service,
   release,
+  overload,
   queries,
   storage,
   partitions,
