@@ -58,3 +58,44 @@ export class QueueClock {
     return leftMs < Math.min(waitedMs, maxMarginMs, minMarginMs + 1.5 * this.#latencyMs)
   }
 }
+
+/** A steady excess doubles the backlog while the wait goes from half of `maxQueueMs` to all of it. */
+const minGrowth = 1.25
+/** Fewer steps are a few batches. */
+const minRises = 3
+
+export interface Wait {
+  /** When the call began to wait, on the monotonic clock. */
+  readonly since: number
+  readonly waitedMs: number
+  /** All calls that wait now. */
+  readonly backlog: number
+}
+
+/**
+ * Refuses calls only from a backlog that is long and has kept growing. That of a burst, a bounded
+ * pipeline or a failover does not grow, and ends by itself.
+ */
+export class OverloadDetector {
+  /** When a long wait was last seen. A call that came later belongs to a new backlog. */
+  #seenAt = Number.NEGATIVE_INFINITY
+  #initial = 0
+  #peak = 0
+  #rises = 0
+
+  refuses({ since, waitedMs, backlog }: Wait, now: number, maxQueueMs: number): boolean {
+    if (waitedMs <= maxQueueMs / 2) return false
+    if (since > this.#seenAt) {
+      this.#initial = backlog
+      this.#peak = backlog
+      this.#rises = 0
+    } else if (backlog > this.#peak) {
+      this.#peak = backlog
+      this.#rises += 1
+    }
+    this.#seenAt = now
+    return (
+      waitedMs > maxQueueMs && this.#rises >= minRises && this.#peak > minGrowth * this.#initial
+    )
+  }
+}

@@ -5,7 +5,7 @@
 
 import type { Codec } from '../calls/codec.js'
 import { callKinds, maxPendingCalls, requestTypes, statusIntervalMs } from '../calls/messages.js'
-import { QueueClock, type ShedReason, shedReasons } from '../calls/queueing.js'
+import { OverloadDetector, QueueClock, type ShedReason, shedReasons } from '../calls/queueing.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
 import type { CallWindow } from './call-window.js'
@@ -33,6 +33,8 @@ export class Pacer {
   /** The most calls in flight. */
   limit: number = maxPendingCalls
   readonly #options: PacerOptions
+  readonly #backlog: () => number
+  readonly #detector = new OverloadDetector()
   readonly #queueClock = new QueueClock()
   /** Calls that are made without yielding form a batch. Once one has begun, the rest are not shed. */
   #batch = 0
@@ -48,7 +50,9 @@ export class Pacer {
   #bestScore = 0
   #pause: Timer | undefined
 
-  constructor(options: PacerOptions) {
+  /** `backlog` counts the calls that are queued or in flight. */
+  constructor(options: PacerOptions, backlog: () => number) {
+    this.#backlog = backlog
     this.#options = options
   }
 
@@ -72,7 +76,7 @@ export class Pacer {
     const waitedMs = this.#waitOf(call, now)
     if (waitedMs === 0) return undefined
     // The call would wait at the member too. A fresh one is sent in any case, to measure that again.
-    if (waitedMs + Math.min(3 * waitedMs, this.#memberWaitMs) > this.#options.endpoints.maxQueueMs)
+    if (this.#refuses(call, waitedMs + Math.min(3 * waitedMs, this.#memberWaitMs), now))
       return 'refused'
     return this.#queueClock.isTooLate(waitedMs, call.deadline - now) ? 'dropped' : undefined
   }
@@ -109,7 +113,7 @@ export class Pacer {
     this.#sweptAt = now
     // A sudden load fills the window before the limit can fall.
     for (const each of window.calls) {
-      if (this.#waitOf(each, now) <= this.#options.endpoints.maxQueueMs) break
+      if (!this.#refuses(each, this.#waitOf(each, now), now)) break
       if (each.batch !== call.batch && isSheddable(each)) this.withdraw(window, each, 'refused')
     }
   }
@@ -151,6 +155,11 @@ export class Pacer {
     this.#pause?.clear()
     this.#report?.clear()
     if (this.#report) this.#sendReport()
+  }
+
+  #refuses({ waitsSince: since }: PendingCall, waitedMs: number, now: number): boolean {
+    const wait = { since, waitedMs, backlog: this.#backlog() }
+    return this.#detector.refuses(wait, now, this.#options.endpoints.maxQueueMs)
   }
 
   #waitOf({ queuedAt, waitsSince }: PendingCall, now: number): number {

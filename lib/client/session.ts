@@ -76,7 +76,7 @@ export class Session {
   constructor(options: SessionOptions) {
     this.#options = options
     this.#client = options.createId()
-    this.#pacer = new Pacer(options)
+    this.#pacer = new Pacer(options, () => this.#unsettledCount - this.#waiting.size)
     this.#watchdog = new CallWatchdog(options.clock, {
       calls: () => [...this.#numbered, ...this.#queued.rebuild(), ...this.#waitingCalls()],
       onTimeout: (call) => {

@@ -77,6 +77,7 @@ export class Inbox {
         this.parts.load.count(reason, Math.min(request[reason], maxReported))
     } else {
       this.#entries.push(new Entry(this, { request, data }, this.#timeoutMs))
+      this.parts.load.backlog += 1
       this.#bytes += data.length + entryBytes
     }
   }
@@ -95,6 +96,7 @@ export class Inbox {
     const submitter = entry.reason ? entry : costs.admit(entry, entry, retry)
     if (submitter === undefined) return undefined
     this.#entries.shift()
+    load.backlog -= 1
     this.#bytes -= entry.data.length + entryBytes
     if (entry.reason) return submitter
     if (entry.hasCalls()) load.resent.begin(entry)
@@ -108,15 +110,17 @@ export class Inbox {
   }
 
   clear(): void {
+    this.parts.load.backlog -= this.#entries.length
     this.#entries.clear()
     this.#bytes = 0
   }
 
   /** Only the client knows whether its own backlog is a batch, so that wait causes no refusal here. */
-  #judge({ request, waitedMs, deadline }: CallsEntry, now: number): ShedReason | undefined {
-    const { queueClock, maxQueueMs } = this.parts.load
+  #judge({ request, waitedMs, since, deadline }: CallsEntry, now: number): ShedReason | undefined {
+    const { queueClock, maxQueueMs, detector, backlog } = this.parts.load
     if (queueClock.isTooLate(waitedMs, deadline - now)) return 'dropped'
-    if (Math.min(waitedMs, queueClock.since(this.#servedAt)) <= maxQueueMs) return undefined
+    const wait = { since, backlog, waitedMs: Math.min(waitedMs, queueClock.since(this.#servedAt)) }
+    if (!detector.refuses(wait, now, maxQueueMs)) return undefined
     // A refusal would end a watch.
     return request.calls.some(({ kind }) => kind === callKinds.position) ? undefined : 'refused'
   }
@@ -143,6 +147,7 @@ export class Entry implements Submitter {
   readonly key: string | undefined
   /** On the `QueueClock`. */
   readonly queuedAt: number
+  readonly since: number
   readonly deadline: number
   waitedMs = 0
   withdrawnCount = 0
@@ -162,6 +167,7 @@ export class Entry implements Submitter {
     this.caller = inbox.caller
     this.key = request.type === 'calls' ? queryKey(request) : undefined
     this.queuedAt = inbox.parts.load.queueClock.read(now)
+    this.since = now
     this.deadline = now + timeoutMs
   }
 

@@ -1,7 +1,7 @@
 /** How far a gateway is behind with the calls of all its connections, and what it has shed. */
 
 import type { ProblemMessages } from '../../../api/problems.js'
-import { QueueClock, type ShedReason } from '../../../calls/queueing.js'
+import { OverloadDetector, QueueClock, type ShedReason } from '../../../calls/queueing.js'
 import type { ClockPort } from '../../../ports/clock.js'
 import { ResentQueries } from './resent-queries.js'
 
@@ -23,6 +23,9 @@ interface LoadOptions {
 export class Load {
   readonly maxQueueMs: number
   readonly queueClock: QueueClock = new QueueClock()
+  readonly detector: OverloadDetector = new OverloadDetector()
+  /** The requests in all inboxes. */
+  backlog = 0
   readonly resent: ResentQueries
   readonly shed: Record<ShedReason, number> = { refused: 0, dropped: 0 }
   readonly #clock: ClockPort
