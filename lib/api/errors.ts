@@ -130,6 +130,10 @@ export const errorCodes = {
     'the code has no effect of that name; a pending one is kept until it has',
   ERR_HOTPAIR_EFFECTS_FULL:
     'the pending effects have reached `limits.effects` or `limits.effectBytes`',
+  ERR_HOTPAIR_EFFECT_PARKED:
+    'an effect has crashed or hung its process, and waits for `hotpair effects` to retry or cancel it',
+  ERR_HOTPAIR_EFFECT_CANCELLED:
+    'an operator has cancelled the effect; this is the `code` of the error that its `done` gets',
   ERR_HOTPAIR_EFFECT: "an effect's `run` failed; it is retried, or its `done` gets the error",
   ERR_HOTPAIR_KEY_REUSED:
     'the idempotency key belongs to a call with another name or arguments, or to a pending effect',

@@ -58,6 +58,10 @@ const commands: Readonly<Record<string, Command>> = {
     summary: "Follow a service's state and events",
     load: async () => (await import('./commands/call.js')).watchCommand,
   },
+  effects: {
+    summary: "List, retry or cancel a service's pending effects",
+    load: async () => (await import('./commands/effects.js')).effectsCommand,
+  },
   backup: {
     summary: "Copy a member's stored state to a file",
     load: async () => (await import('./commands/backup.js')).backupCommand,

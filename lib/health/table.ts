@@ -53,6 +53,10 @@ const table: Readonly<Record<ProblemKind, Row>> = {
   'settings-differ': {},
   'deliveries-overdue': {},
   'effects-overdue': {},
+  'effects-parked': {},
+  'effects-full': {},
+  'effects-abandoned': {},
+  'timers-failing': {},
   // A caller must not be able to block the deployment that raises these limits.
   'keys-full': {},
   'clients-full': {},

@@ -3,6 +3,13 @@
  * peer. Every error names the address and the cause.
  */
 
+import type {
+  EffectAction,
+  EffectChange,
+  EffectChangeAnswer,
+  EffectFilter,
+  EffectList,
+} from '../api/effects.js'
 import { type ErrorCode, isErrorCode, PairError } from '../api/errors.js'
 import type { Timer } from '../ports/clock.js'
 import { systemClock, timeoutSignal } from '../runtime/clock.js'
@@ -13,6 +20,8 @@ import type { HostStatus } from './host-stats.js'
 import type { MemberStatus, PairStatus } from './status.js'
 
 const defaultTimeoutMs = 2_000
+/** Cancelling a full table runs `done` for each of its effects. */
+const effectsTimeoutMs = 30_000
 /** A little over two of the server's 15 s keep-alive intervals. */
 const streamTimeoutMs: Millis = millis(35_000)
 const notAMember = 'is not a hotpair operator server; check the address and port'
@@ -135,6 +144,23 @@ export class OperatorClient {
   switchover(request: SwitchoverRequest, timeoutMs: number): Promise<SwitchoverAnswer> {
     const body = JSON.stringify(request)
     return this.#request('/switchover', { method: 'POST', body }, timeoutMs)
+  }
+
+  /** Lists a service's pending effects, by default up to 100. Times out after 30 s. */
+  async effects(filter: EffectFilter & { readonly limit?: number } = {}): Promise<EffectList> {
+    const query = new URLSearchParams()
+    for (const [key, value] of Object.entries(filter))
+      if (value !== undefined) query.set(key, String(value))
+    return this.#requireKey(
+      'effects',
+      await this.#request(`/effects?${query}`, {}, effectsTimeoutMs),
+    )
+  }
+
+  /** Retries or cancels pending effects. Either member accepts the request. Times out after 30 s. */
+  changeEffects(action: EffectAction, change: EffectChange): Promise<EffectChangeAnswer> {
+    const body = JSON.stringify(change)
+    return this.#request(`/effects/${action}`, { method: 'POST', body }, effectsTimeoutMs)
   }
 
   async #request<Body>(

@@ -3,6 +3,7 @@
  * Entries are plain JSON data and are numbered consecutively, so a reader can detect a gap.
  */
 
+import type { EffectFilter } from '../api/effects.js'
 import type { PairEvent, PairEvents } from '../api/events.js'
 import type { Member } from '../api/member.js'
 import type { MemberId } from '../util/branded.js'
@@ -25,7 +26,9 @@ export interface Entry {
 /** A switchover or forced promotion requested over HTTP, or a refused request. */
 export interface OperatorAct {
   readonly at: number
-  readonly what: 'switchover' | 'force' | 'refused'
+  readonly what: 'switchover' | 'force' | 'refused' | 'retry-effects' | 'cancel-effects'
+  /** For `retry-effects` and `cancel-effects`: which ones. */
+  readonly filter?: EffectFilter
   /** For `force`: the member to promote. */
   readonly to?: MemberId
   /** For `refused`: requests since the previous such entry. The other fields describe the last. */

@@ -11,6 +11,14 @@ import type {
   UnreachableStatus,
 } from './status.js'
 
+export type {
+  EffectChange,
+  EffectChangeAnswer,
+  EffectFilter,
+  EffectList,
+  EffectState,
+  EffectStatus,
+} from '../api/effects.js'
 export type { PairHealth } from '../health/verdict.js'
 export {
   type EntryStream,

@@ -2,6 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
+import { effectControl } from '../api/effects.js'
 import { ConfigError, PairError } from '../api/errors.js'
 import type { Member } from '../api/member.js'
 import type { ProblemMessages } from '../api/problems.js'
@@ -28,6 +29,7 @@ import { type AddressWait, waitForOwnAddress } from '../member/own-address.js'
 import { CertificateWatcher } from '../peer/certificate-watcher.js'
 import { outsideRequests } from '../runtime/async-context.js'
 import { systemClock } from '../runtime/clock.js'
+import { guardRejections } from '../runtime/stray-rejections.js'
 import type { Address } from '../util/net.js'
 import { appOf } from './app.js'
 import { certificateProblems, type ServiceCertificate } from './certificate.js'
@@ -217,6 +219,7 @@ class ServiceHost<State> {
       maxQueueMs: access.maxQueueMs,
       ...rules,
       tracer,
+      guardRejections,
       pair: config.pair,
     })
     this.#relay = new Relay({
@@ -281,6 +284,7 @@ class ServiceHost<State> {
   /** The member opens last, so that the caller's listeners miss none of its events. */
   async open(): Promise<void> {
     const { listen, http } = this.#access
+    Object.defineProperty(this.member, effectControl, { value: this.#gateway.effectControl })
     const certificate = this.#certificate
     certificate?.open(() => {
       for (const each of [this.clientListener, this.httpListener])
@@ -289,8 +293,8 @@ class ServiceHost<State> {
     this.member.on('mode', () => this.#gateway.onRoleChange())
     this.member.onFault = () => this.#reroute()
     this.member.on('link', () => this.#reroute())
-    this.member.on('role', ({ role }) => {
-      this.#gateway.onRoleChange()
+    this.member.on('role', ({ role, cause, verdict }) => {
+      this.#gateway.onRoleChange({ cause, verdict })
       this.#reroute()
       if (role === 'stopped') void this.close()
     })

@@ -97,8 +97,12 @@ export class ClientNetwork<State> implements MemberHooks<ServiceState<State>> {
     }
   }
 
-  onEvent({ id }: SimMember<ServiceState<State>>, { type }: { readonly type: string }): void {
-    if (type === 'role' || type === 'mode') this.#sites.get(id)?.gateway.onRoleChange()
+  onEvent(
+    { id }: SimMember<ServiceState<State>>,
+    event: Parameters<Required<MemberHooks<State>>['onEvent']>[1],
+  ): void {
+    if (event.type !== 'role' && event.type !== 'mode') return
+    this.#sites.get(id)?.gateway.onRoleChange(event.type === 'role' ? event : undefined)
   }
 
   onClosing(id: MemberId): void {

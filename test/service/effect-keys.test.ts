@@ -58,7 +58,7 @@ class Timeline {
   #started: string[] = []
 
   constructor(no: number, backup?: Timeline) {
-    const onStarted = (keys: string[]) => this.#started.push(...keys)
+    const onStarted = ({ keys }) => this.#started.push(...keys)
     const app = appOf(parseService(billing), { claim() {}, onEvents() {}, onStarted })
     const history = String(no).repeat(32)
     this.info = { history, epoch: 1, origin: backup?.info.origin ?? history, hasOlderPeer: false }

@@ -164,6 +164,7 @@ const table: Readonly<Record<string, Allowed>> = {
       'runtime/async-context',
       'runtime/clock',
       'runtime/replicated-globals',
+      'runtime/stray-rejections',
       'server/replica/application',
       'wire/limits',
     ],

@@ -5,11 +5,10 @@
 
 import { readFile } from 'node:fs/promises'
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { isPairError, reasonOf } from '../../api/errors.js'
+import { ConfigError, isPairError, reasonOf } from '../../api/errors.js'
 import { decodeText } from '../../config/encoding.js'
 import type { ClockPort } from '../../ports/clock.js'
 import { millis } from '../../util/branded.js'
-import type { SwitchoverRequest } from '../client.js'
 import type { EventLog } from '../event-log.js'
 import { maxMeasurementMs, measureHost } from '../host-stats.js'
 import { Metrics } from '../metrics.js'
@@ -23,6 +22,7 @@ import {
   type ServedMember,
 } from '../status.js'
 import type { Authorizer, Refusal, RefusalLog } from './auth.js'
+import type { EffectsHandler } from './effects.js'
 import type { PeerProxy } from './peer-proxy.js'
 import { jsonHeaders, sendSlowJson, streamEvents } from './streams.js'
 import { parseSwitchoverRequest, type SwitchoverHandler } from './switchover.js'
@@ -35,6 +35,7 @@ interface RouterParts {
   readonly authorizer: Authorizer
   readonly refusalLog: RefusalLog
   readonly peer: PeerProxy
+  readonly effects: EffectsHandler
   readonly switchovers: SwitchoverHandler
 }
 
@@ -46,6 +47,9 @@ const methods: ReadonlyMap<string, 'GET' | 'POST'> = new Map([
   ['/metrics', 'GET'],
   ['/host', 'GET'],
   ['/switchover', 'POST'],
+  ['/effects', 'GET'],
+  ['/effects/retry', 'POST'],
+  ['/effects/cancel', 'POST'],
 ])
 
 const refusalMessages: Readonly<Record<Refusal, string>> = {
@@ -82,13 +86,14 @@ export class Router {
     this.#metrics = new Metrics(parts.eventLog, () => this.#memberStatus())
   }
 
-  /** Never rejects: a `PairError` becomes a 409 response, and any other error a 500. */
+  /** Never rejects: a `ConfigError` becomes a 400 response, another `PairError` a 409, the rest a 500. */
   async handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     try {
       await this.#handle(request, response)
     } catch (error) {
       const code = isPairError(error) ? error.code : undefined
-      sendJson(response, code === undefined ? 500 : 409, { code, message: reasonOf(error) })
+      const status = error instanceof ConfigError ? 400 : 409
+      sendJson(response, code === undefined ? 500 : status, { code, message: reasonOf(error) })
     }
   }
 
@@ -136,8 +141,10 @@ export class Router {
         return this.#metrics.respond(response)
       case '/host':
         return this.#host(response, query)
+      case '/effects':
+        return sendJson(response, 200, await this.#parts.effects.list(query))
       default:
-        return this.#switchover(request, response)
+        return this.#post(request, response, path)
     }
   }
 
@@ -182,14 +189,21 @@ export class Router {
     )
   }
 
-  async #switchover(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #post(request: IncomingMessage, response: ServerResponse, path: string): Promise<void> {
     // Another site cannot send this content type without a CORS preflight.
     if (!request.headers['content-type']?.startsWith('application/json')) {
       return sendJson(response, 415, { message: 'the body must be application/json' })
     }
-    const body = await readSwitchoverRequest(request)
+    const read = await readJson(request)
+    if (typeof read === 'string') return sendJson(response, 400, { message: read })
+    const by = request.socket.remoteAddress
+    if (path !== '/switchover') {
+      const action = path === '/effects/retry' ? 'retry' : 'cancel'
+      return sendJson(response, 200, await this.#parts.effects.change(action, read.value, by))
+    }
+    const body = parseSwitchoverRequest(read.value)
     if (typeof body === 'string') return sendJson(response, 400, { message: body })
-    const answer = await this.#parts.switchovers.run(body, request.socket.remoteAddress)
+    const answer = await this.#parts.switchovers.run(body, by)
     sendJson(response, 200, { ...answer, message: answer.says })
   }
 
@@ -229,15 +243,15 @@ async function readPageFile(path: string): Promise<{ type: string; bytes: Buffer
   }
 }
 
-/** The request in the body, or why it is invalid. */
-async function readSwitchoverRequest(body: IncomingMessage): Promise<SwitchoverRequest | string> {
+/** The value in the body, or why it is invalid. */
+async function readJson(body: IncomingMessage): Promise<{ value: unknown } | string> {
   let bytes = Buffer.alloc(0)
   for await (const chunk of body) {
     bytes = Buffer.concat([bytes, chunk])
     if (bytes.length > maxBodyBytes) return `the body is too large: at most ${maxBodyBytes} bytes`
   }
   try {
-    return parseSwitchoverRequest(JSON.parse(decodeText(bytes).text))
+    return { value: JSON.parse(decodeText(bytes).text) }
   } catch {
     return 'the body must be a JSON object'
   }

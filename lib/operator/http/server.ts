@@ -14,6 +14,7 @@ import { logActions } from '../log.js'
 import { type OperatorOptions, type OperatorSettings, operatorSettings } from '../options.js'
 import { RecentHeartbeats, type ServedMember } from '../status.js'
 import { Authorizer, RefusalLog } from './auth.js'
+import { EffectsHandler } from './effects.js'
 import { PeerProxy } from './peer-proxy.js'
 import { Router } from './routes.js'
 import { SwitchoverHandler } from './switchover.js'
@@ -88,6 +89,7 @@ class OperatorServer implements Operator {
       authorizer: new Authorizer(token, peer, clock),
       refusalLog: this.#refusalLog,
       peer: new PeerProxy(peerClient, clock),
+      effects: new EffectsHandler({ member, eventLog, peerClient, clock }),
       switchovers: new SwitchoverHandler({ member, eventLog, peerClient, clock }),
     })
     this.#server = createServer(serverOptions, (request, response) => {

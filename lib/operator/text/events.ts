@@ -175,7 +175,8 @@ function describeAction(action: OperatorAct): string {
     return withReason(`refused ${requests} from ${by}`, reason)
   }
   const request = what === 'force' ? `forced promotion of member ${to}` : what
-  return withReason(`${request} requested by ${by}`, reason)
+  const which = action.filter ? ` ${JSON.stringify(action.filter)}` : ''
+  return withReason(`${request}${which} requested by ${by}`, reason)
 }
 
 function withReason(text: string, reason: string | undefined): string {

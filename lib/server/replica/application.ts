@@ -73,7 +73,7 @@ export interface EpochInfo {
 
 /**
  * An application has `Announcements` under this key if it can process frames in a way that older
- * peers cannot. It is not public: a service uses it for the version of its effect keys.
+ * peers cannot. It is not public: a service uses it for the version of its rules.
  */
 export const announcements: unique symbol = Symbol('announcements')
 
@@ -224,7 +224,10 @@ export class Application<State> {
 }
 
 function fault(frame: Frame, code: ErrorCode, problem: string, cause?: unknown): FrameResult {
-  const error = new PairError(code, `process() of frame ${frame.frameNo} ${problem}`, { cause })
+  const timer = frame.timer === undefined ? '' : ` (timer ${JSON.stringify(frame.timer)})`
+  const error = new PairError(code, `process() of frame ${frame.frameNo} ${problem}${timer}`, {
+    cause,
+  })
   return { outputs: noOutputs, fault: error }
 }
 

@@ -3,6 +3,7 @@
  * holds nothing that a failover needs.
  */
 
+import type { EffectControl } from '../../api/effects.js'
 import type { PairError } from '../../api/errors.js'
 import type { Frame } from '../../api/options.js'
 import type { ProblemMessages } from '../../api/problems.js'
@@ -15,6 +16,8 @@ import type { Timer } from '../../ports/clock.js'
 import { millis } from '../../util/branded.js'
 import type { ParsedService } from '../definition.js'
 import type { AccessMonitor } from '../replicated/atomic/draft.js'
+import type { Starts } from '../replicated/effects/starts.js'
+import { timerProblems } from '../replicated/failed-timers.js'
 import { refusesKeys } from '../replicated/keys.js'
 import type { Awaited, Observer } from '../replicated/machine.js'
 import type { Tables } from '../replicated/tables.js'
@@ -22,7 +25,9 @@ import { CallCosts } from './call-costs.js'
 import { CommandNames, type ServiceNames } from './command-names.js'
 import { Connection, type ConnectionOptions, type Shared } from './connection.js'
 import { AnswerWaits } from './effects/answer-waits.js'
-import { EffectSupervisor } from './effects/supervisor.js'
+import { EffectOperations } from './effects/control.js'
+import type { RunnerOptions } from './effects/runner.js'
+import { EffectSupervisor, type RoleChange } from './effects/supervisor.js'
 import { Backlog } from './events/backlog.js'
 import { EventPolls } from './events/polls.js'
 import { Load } from './load/load.js'
@@ -32,7 +37,7 @@ import { Statistics, usageOfTables } from './statistics.js'
 import { type ServiceMember, Submissions } from './submissions.js'
 import { broadcast, TurnBudget } from './turn-budget.js'
 
-export interface GatewayOptions extends ConnectionOptions {
+export interface GatewayOptions extends ConnectionOptions, Pick<RunnerOptions, 'guardRejections'> {
   /** Returns an ID that no other start of a member has. */
   readonly createId: () => string
   readonly service:
@@ -45,6 +50,7 @@ export class Gateway implements Observer {
   readonly backlog: Backlog
   readonly statistics: Statistics
   readonly load: Load
+  readonly effectControl: EffectControl
   readonly #limits: ServiceLimits
   readonly #shared: Shared
   readonly #effects: EffectSupervisor
@@ -90,6 +96,7 @@ export class Gateway implements Observer {
       isClosing: false,
     }
     this.#effects = new EffectSupervisor({ ...options, ...service, member, submissions, codec })
+    this.effectControl = new EffectOperations(this.#effects, { ...service, member, clock })
     this.#scheduleStatus()
   }
 
@@ -99,6 +106,7 @@ export class Gateway implements Observer {
     const hasFullKeys = tables && refusesKeys(tables, { now: clock.wall(), limits: this.#limits })
     return {
       ...this.#effects.problems,
+      ...timerProblems(this.#effects.work?.tables),
       ...this.load.problems,
       ...(hasFullKeys && {
         'keys-full':
@@ -141,8 +149,8 @@ export class Gateway implements Observer {
     this.#shared.polls.onChange()
   }
 
-  onStarted(keys: readonly string[], hasIgnoredKey = false): void {
-    this.#effects.onStarted(keys, hasIgnoredKey)
+  onStarted(starts: Starts): void {
+    this.#effects.onStarted(starts)
   }
 
   onDone(ticket: string | undefined, faults: readonly PairError[]): void {
@@ -153,11 +161,11 @@ export class Gateway implements Observer {
   }
 
   /** Call after each `role` and `mode` event of the member. */
-  onRoleChange(): void {
+  onRoleChange(change?: RoleChange): void {
     const { connections, submissions, polls, clock } = this.#shared
     broadcast(clock, connections, (each) => each.sendStatus())
     this.#shared.waits.checkAll()
-    this.#effects.update()
+    this.#effects.update(change)
     polls.onChange()
     clock.defer(() => submissions.checkAll())
   }

@@ -15,9 +15,10 @@ import { cloneValue } from './atomic/clone.js'
 import { type AccessMonitor, rawOf } from './atomic/draft.js'
 import { Transaction } from './atomic/transaction.js'
 import { Causes, type Origin } from './effects/causes.js'
-import { EffectStarts, parseStartOptions } from './effects/starts.js'
+import { EffectStarts, parseStartOptions, type Starts } from './effects/starts.js'
+import { addFailure, forgetFailures, type TimerSetting } from './failed-timers.js'
 import { checkSize, declaredError, type ReplyScope } from './replies.js'
-import { keyTableAt } from './rules.js'
+import { keyTableAt, rulesAt } from './rules.js'
 import { addEvent, type Tables } from './tables.js'
 import { StartError } from './thrown.js'
 
@@ -29,8 +30,6 @@ interface ScopeParts<State> {
   readonly frame: FrameContext
   readonly monitor: AccessMonitor | undefined
 }
-
-const noKeys: readonly string[] = []
 
 export class HandlerScope<State> implements ReplyScope {
   readonly #parts: ScopeParts<State>
@@ -44,6 +43,8 @@ export class HandlerScope<State> implements ReplyScope {
   /** The outputs of the frame's earlier handlers. */
   #outputCount = 0
   #hasSucceeded = false
+  /** What `onTimer` has last done to the timer that has fired. */
+  #ownTimer: TimerSetting | 'cleared' | undefined
 
   constructor(parts: ScopeParts<State>) {
     const table = keyTableAt(parts.root.tables, parts.frame)
@@ -59,13 +60,9 @@ export class HandlerScope<State> implements ReplyScope {
     return this.#origin === 'command'
   }
 
-  /** The keys of the effects that this frame has started. */
-  get started(): readonly string[] {
-    return this.#starts?.keys ?? noKeys
-  }
-
-  get hasIgnoredKey(): boolean {
-    return this.#starts?.hasIgnoredKey === true
+  /** Undefined unless a handler of this frame has called `ctx.start`. */
+  get starts(): Starts | undefined {
+    return this.#starts
   }
 
   /** Returns the state as the handler must get it. */
@@ -88,7 +85,7 @@ export class HandlerScope<State> implements ReplyScope {
   /** Does nothing without a `begin`. */
   end(): void {
     if (this.#origin === undefined) return
-    const { service, root, frame } = this.#parts
+    const { service, root, input, frame } = this.#parts
     if (!this.#hasSucceeded) {
       this.#transaction?.rollBack()
       frame.truncateOutputs(this.#outputCount)
@@ -101,6 +98,7 @@ export class HandlerScope<State> implements ReplyScope {
     if (this.#transaction) frame.endAtomic(this.#hasSucceeded)
     this.#causes?.end(this.#hasSucceeded || !this.#transaction)
     this.#starts?.end(this.#hasSucceeded)
+    if (input.timer !== undefined) this.#endTimer(input.timer)
     this.#origin = undefined
     this.#transaction = undefined
     this.#events = undefined
@@ -136,12 +134,15 @@ export class HandlerScope<State> implements ReplyScope {
       setTimer: (name, delayMs, value) => {
         if (toleratesLateUse) this.#running('setTimer')
         if (!hooks.onTimer) throw new PairError('ERR_HOTPAIR_TIMER', 'the service has no onTimer')
-        frame.setTimer(name, delayMs, Buffer.from(this.#encode(value)))
+        const data = Buffer.from(this.#encode(value))
+        frame.setTimer(name, delayMs, data)
+        this.#onTimerChange(name, { delayMs, data })
         this.#causes?.onTimerSet(name, this.#origin ?? 'command')
       },
       clearTimer: (name) => {
         if (toleratesLateUse) this.#running('clearTimer')
         frame.clearTimer(name)
+        this.#onTimerChange(name, 'cleared')
         this.#causes?.onTimerCleared(name)
       },
       start: (name, value, options) => this.#start(name, { value, options }, caller),
@@ -150,6 +151,26 @@ export class HandlerScope<State> implements ReplyScope {
         declaredError(this.#parts.service, this, [code, data, message]),
     }
     return this.#context
+  }
+
+  #onTimerChange(name: string, change: TimerSetting | 'cleared'): void {
+    const { root, input, frame } = this.#parts
+    if (name === input.timer) this.#ownTimer = change
+    else if (rulesAt(root.tables, frame) >= 2) forgetFailures(root.tables, name)
+  }
+
+  #endTimer(name: string): void {
+    const { service, root, input, frame } = this.#parts
+    if (rulesAt(root.tables, frame) < 2) return
+    const count = forgetFailures(root.tables, name)
+    if (this.#hasSucceeded || !this.#transaction) return
+    const retried = service.isStrict ? input.data : undefined
+    const next = addFailure(root.tables, { name, count, own: this.#ownTimer, retried })
+    if (next === undefined) return
+    frame.setTimer(name, next.delayMs, next.data)
+    if (this.#ownTimer) this.#causes?.onTimerSet(name, 'hook')
+    else this.#causes?.onTimerRetried(name)
+    this.#causes?.end(true)
   }
 
   #encode(value: unknown): string {

@@ -20,6 +20,7 @@ import { isThenable } from '../../util/thenable.js'
 import { otherNamesOf } from '../declarations.js'
 import type { ParsedService } from '../definition.js'
 import type { AccessMonitor } from './atomic/draft.js'
+import type { Starts } from './effects/starts.js'
 import {
   addAnswer,
   addWaitingCall,
@@ -97,14 +98,8 @@ export class FrameRun<State> {
     this.#replies = new Replies(handlers, this.#scope, this.faults)
   }
 
-  /** The keys of the effects that this frame has started. */
-  get started(): readonly string[] {
-    return this.#scope.started
-  }
-
-  /** A handler has given `ctx.start` a key that an older peer would not use. */
-  get hasIgnoredKey(): boolean {
-    return this.#scope.hasIgnoredKey
+  get starts(): Starts | undefined {
+    return this.#scope.starts
   }
 
   /** Runs a command, unless its idempotency key is known. */

@@ -19,7 +19,8 @@ import {
 import type { FrameContext } from '../../server/replica/application.js'
 import type { ParsedService } from '../definition.js'
 import type { AccessMonitor } from './atomic/draft.js'
-import { releaseAnswer } from './effects/tables.js'
+import type { Starts } from './effects/starts.js'
+import { noteKey, releaseAnswer, setNote } from './effects/tables.js'
 import { FrameRun, Handlers, type ServiceState } from './handlers.js'
 import { releaseKey } from './keys.js'
 import { adoptRules, rulesAt } from './rules.js'
@@ -76,8 +77,8 @@ export interface Observer {
   monitorFrame?(tables: Tables, frameNo: number): AccessMonitor | undefined
   /** The event log has changed. */
   onEvents(): void
-  /** The effects with these keys have become pending. */
-  onStarted?(keys: readonly string[], hasIgnoredKey: boolean): void
+  /** A handler has called `ctx.start`. */
+  onStarted?(starts: Starts): void
   /** An effect's `done` has run, and has produced the answer for `ticket`, if any. */
   onDone?(ticket: string | undefined, faults: readonly PairError[]): void
 }
@@ -105,8 +106,7 @@ export class Machine<State> {
         headers ? { topic, data, isRetained, headers } : { topic, data, isRetained },
       )
     } else this.#request({ tables, ctx, run, isSkipped: false }, frame)
-    const { started } = run
-    if (started.length > 0) this.#observer?.onStarted?.(started, run.hasIgnoredKey)
+    if (run.starts) this.#observer?.onStarted?.(run.starts)
     if (endOf(tables.events) !== eventsEnd) this.#observer?.onEvents()
     return returned
   }
@@ -132,6 +132,8 @@ export class Machine<State> {
     let answer: Answer = { type: 'done', eventsEnd: endOf(tables.events) }
     if (request.type === 'calls') {
       answer = this.#calls(scope, request, awaited)
+    } else if (request.type === 'result' && request.key === noteKey) {
+      if (rulesAt(tables, ctx) >= 2) setNote(tables, request.reply)
     } else if (request.type === 'result') {
       if (scope.isSkipped) run.skipResult(request)
       else run.result(request)

@@ -22,11 +22,12 @@ export interface Announced {
 export interface KeyTable extends Announced {
   readonly origin: string
   /** The cause of the handler that has set each timer, by the timer's name. */
-  readonly timers: Map<string, string>
+  readonly timers: Map<string, string | number>
 }
 
 interface Holder {
   rules?: Announced
+  failedTimers?: Map<string, number>
   effectKeys?: KeyTable
 }
 
@@ -68,6 +69,8 @@ export function announcementFor(
 export function adoptRules(holder: Holder, announcement: Announcement, history: string): void {
   const { keys, epoch, origin, rules } = announcement
   holder.rules = { version: rules, history, epoch }
+  // Version 1 would never remove these entries.
+  if (rules === 1) holder.failedTimers?.clear()
   if (keys === 1 && holder.effectKeys === undefined) return
   const timers = holder.effectKeys?.timers ?? new Map()
   holder.effectKeys = { version: keys, epoch, origin, history, timers }

@@ -31,6 +31,8 @@ export interface Tables {
   effectKeys?: KeyTable
   /** Absent until a primary announces a version of the rules. */
   rules?: Announced
+  /** Failures in a row, by the name of a timer that was set again after one. */
+  failedTimers?: Map<string, number>
 }
 
 /** Whose share an entry counts towards. Undefined without a caller, and before version 2 of the rules. */

@@ -6,56 +6,84 @@
  */
 
 import { PairError } from '../../../api/errors.js'
+import type { RoleEvent } from '../../../api/events.js'
 import type { ProblemMessages } from '../../../api/problems.js'
 import { nameOfCall } from '../../../api/program.js'
 import { millis } from '../../../util/branded.js'
 import { RepeatFilter } from '../../../util/repeat-filter.js'
 import type { ParsedEffect } from '../../effect-definition.js'
+import type { Starts } from '../../replicated/effects/starts.js'
 import type { Tables } from '../../replicated/tables.js'
 import type { Submissions } from '../submissions.js'
-import { EffectRunner, pollMs, type RunnerOptions } from './runner.js'
+import { CrashWatch } from './crash-watch.js'
+import { pollMs } from './notes.js'
+import { EffectRunner, type RunnerOptions } from './runner.js'
 
 const ignoredKeyText =
   'an effect runs under a derived key instead of the one given to ctx.start(), because the peer ' +
   'runs a release before 0.4.0; upgrade hotpair there'
 
-interface SupervisorOptions extends RunnerOptions {
+/** How long a refusal shows in the status, unless half of the table empties first. */
+const refusalShownMs = 60_000
+
+export type RoleChange = Pick<RoleEvent, 'cause' | 'verdict'>
+
+export interface SupervisorOptions extends RunnerOptions {
   readonly effects: ReadonlyMap<string, ParsedEffect>
   readonly submissions: Submissions
 }
 
 /** The work of one period as primary. */
-interface Work {
+export interface Work {
   readonly tables: Tables
   /** By the effect's present name. */
   readonly runners: Map<string, EffectRunner>
   /** The keys that no runner has yet, each with when it became pending on the monotonic clock. */
   readonly unconfirmed: Map<string, number>
+  /** Those of them that were pending when the period began. */
+  readonly inherited: Set<string>
+  readonly watch: CrashWatch
   isConfirming: boolean
+  /** The last start for which there was no room. */
+  refusal?: { readonly name: string; readonly at: number; readonly pendingCount: number }
 }
 
 export class EffectSupervisor {
   readonly #options: SupervisorOptions
   readonly #reported = new RepeatFilter()
   #work: Work | undefined
+  /** The last change of the role was a handover. */
+  #isPlanned = false
   #isClosed = false
 
   constructor(options: SupervisorOptions) {
     this.#options = options
   }
 
+  /** Undefined unless this member is primary. */
+  get work(): Work | undefined {
+    return this.#work
+  }
+
   get problems(): ProblemMessages {
-    const overdue = [...(this.#work?.runners.values() ?? [])].flatMap((each) => each.overdue ?? [])
-    return { ...this.#missing, 'effects-overdue': overdue.join('; ') || undefined }
+    const all = Array.from(this.#work?.runners.values() ?? [], (each) => each.problems)
+    const joined = (['effects-overdue', 'effects-parked', 'effects-abandoned'] as const).map(
+      (kind) => [kind, all.flatMap((each) => each[kind] ?? []).join('; ') || undefined],
+    )
+    return { ...this.#missing, ...Object.fromEntries(joined), 'effects-full': this.#full }
   }
 
   /** Call after each change of the role, and periodically. */
-  update(): void {
-    const { member, clock, effects } = this.#options
-    const isActive = effects.size > 0 && member.role === 'primary' && !this.#isClosed
+  update(change?: RoleChange): void {
+    const { member, clock } = this.#options
+    if (change)
+      this.#isPlanned =
+        change.cause === 'switchover' || (change.cause === 'takeover' && !change.verdict)
+    const isActive = member.role === 'primary' && !this.#isClosed
     const tables = isActive ? member.current?.state.tables : undefined
     if (this.#work?.tables !== tables) {
       for (const runner of this.#work?.runners.values() ?? []) runner.stop()
+      this.#work?.watch.stop(this.#isClosed)
       this.#work = tables && this.#begin(tables)
     }
     for (const text of Object.values(this.#missing)) {
@@ -65,11 +93,18 @@ export class EffectSupervisor {
   }
 
   /** Called inside a frame. */
-  onStarted(keys: readonly string[], hasIgnoredKey: boolean): void {
+  onStarted({ keys, hasIgnoredKey, refused }: Starts): void {
     const work = this.#work
     if (work === undefined) return
     const { clock, member } = this.#options
     const now = clock.now()
+    if (refused !== undefined) {
+      work.refusal = {
+        name: refused,
+        at: now,
+        pendingCount: work.tables.effects?.pending.size ?? 0,
+      }
+    }
     for (const key of keys) work.unconfirmed.set(key, now)
     this.#scheduleConfirm(work)
     if (!hasIgnoredKey || !this.#reported.admits(ignoredKeyText, now)) return
@@ -79,6 +114,21 @@ export class EffectSupervisor {
   close(): void {
     this.#isClosed = true
     this.update()
+  }
+
+  get #full(): string | undefined {
+    const { clock, limits } = this.#options
+    const { tables, refusal } = this.#work ?? {}
+    if (tables?.effects === undefined) return undefined
+    const { pending, counts } = tables.effects
+    const isRefusing =
+      refusal &&
+      clock.now() - refusal.at < refusalShownMs &&
+      pending.size > refusal.pendingCount / 2
+    if (!isRefusing && pending.size < limits.effects) return undefined
+    const [[largest] = []] = [...counts].sort(([, one], [, other]) => other - one)
+    const last = isRefusing ? `, last for effect ${JSON.stringify(refusal.name)}` : ''
+    return `ctx.start() is refused at limits.effects or limits.effectBytes${last}; effect ${JSON.stringify(largest)} has the most pending; see 'hotpair effects'`
   }
 
   /** Pending effects that the code of either member lacks. */
@@ -104,7 +154,14 @@ export class EffectSupervisor {
   #begin(tables: Tables): Work {
     const { clock } = this.#options
     const [now, wall] = [clock.now(), clock.wall()]
-    const work: Work = { tables, runners: new Map(), unconfirmed: new Map(), isConfirming: false }
+    const work: Work = {
+      tables,
+      runners: new Map(),
+      unconfirmed: new Map(),
+      inherited: new Set(tables.effects?.pending.keys()),
+      watch: new CrashWatch(this.#options),
+      isConfirming: false,
+    }
     for (const [key, { at }] of tables.effects?.pending ?? []) {
       work.unconfirmed.set(key, now - Math.max(0, wall - at))
     }
@@ -135,12 +192,18 @@ export class EffectSupervisor {
     if (work !== this.#work) return
     for (const [key, since] of batch) {
       work.unconfirmed.delete(key)
+      const isInherited = work.inherited.delete(key)
       const pending = work.tables.effects?.pending.get(key)
       const effect = pending && this.#options.effects.get(pending.name)
       if (pending === undefined || effect === undefined) continue
-      const runner = work.runners.get(effect.name) ?? new EffectRunner(effect, this.#options)
+      const runner =
+        work.runners.get(effect.name) ?? new EffectRunner(effect, this.#options, work.watch)
       work.runners.set(effect.name, runner)
-      runner.add({ key, id: pending.id, args: pending.args, since })
+      const { id, args, caller, note } = pending
+      runner.add(
+        { key, id, args, caller, since },
+        isInherited ? { note, isPlanned: this.#isPlanned } : undefined,
+      )
     }
     work.isConfirming = false
     this.#scheduleConfirm(work)

@@ -24,9 +24,11 @@ export class Causes {
   readonly #input: Frame
   /** Identifies the frame's timer or stream message. */
   readonly #ofInput: readonly unknown[] | undefined
+  /** The cause of the frame's timer. */
+  readonly #ofTimer: string | number | undefined
   #digest: string | undefined
   /** What the running handler has set, or cleared. */
-  #timers: Map<string, string | undefined> | undefined
+  #timers: Map<string, string | number | undefined> | undefined
 
   constructor(table: KeyTable, input: Frame, frame: FrameContext) {
     const { timer, source = '', seq, topic } = input
@@ -34,7 +36,8 @@ export class Causes {
     this.#input = input
     if (timer !== undefined) {
       // A timer that was set under version 1 has no cause.
-      this.#ofInput = ['timer', timer, table.timers.get(timer) ?? frame.timerDue]
+      this.#ofTimer = table.timers.get(timer) ?? frame.timerDue
+      this.#ofInput = ['timer', timer, this.#ofTimer]
       table.timers.delete(timer)
     } else if (sourceKindOf(source) === 'stream') this.#ofInput = ['stream', source, seq, topic]
   }
@@ -53,6 +56,11 @@ export class Causes {
     const { frameNo, now } = this.#input
     this.#timers ??= new Map()
     this.#timers.set(name, this.repeatable(origin) ?? `${this.#table.epoch} ${frameNo} ${now}`)
+  }
+
+  /** A retry is the same firing, so its effects get the same keys. */
+  onTimerRetried(name: string): void {
+    this.#timers = new Map([[name, this.#ofTimer]])
   }
 
   onTimerCleared(name: string): void {

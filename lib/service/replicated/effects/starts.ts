@@ -11,13 +11,15 @@ import type { ServiceLimits, StartedEffect as Started, StartOptions } from '../.
 import { checkKey } from '../../../calls/messages.js'
 import { checkObject } from '../../../config/check.js'
 import type { FrameContext } from '../../../server/replica/application.js'
+import { rulesAt } from '../rules.js'
 import type { Tables } from '../tables.js'
 import { StartError } from '../thrown.js'
 import { type Causes, digestOf, type Origin } from './causes.js'
-import { addEffect, bytesOf, type PendingEffect } from './tables.js'
+import { bytesOf, fitsReserve, Holdings, units } from './room.js'
+import { addEffect, holdingsOf, type PendingEffect } from './tables.js'
 
 /** Only a command can be repeated by its caller, so the others may use this multiple of the limits. */
-const reserve = 2
+const hookFactor = 2
 
 interface StartsParts {
   readonly tables: Tables
@@ -45,11 +47,20 @@ class StartedEffect<Name extends string> implements Started<Name> {
   }
 }
 
-export class EffectStarts {
+/** What the handlers of one frame have done. */
+export interface Starts {
   /** Of the handlers that have succeeded. */
-  readonly keys: string[] = []
+  readonly keys: readonly string[]
   /** A handler has given a key, which version 1 does not use. */
+  readonly hasIgnoredKey: boolean
+  /** The name of the last effect for which there was no room. */
+  readonly refused: string | undefined
+}
+
+export class EffectStarts implements Starts {
+  readonly keys: string[] = []
   hasIgnoredKey = false
+  refused: string | undefined
   readonly #parts: StartsParts
   /** Of the running handler, by what `ctx.start` has returned. */
   readonly #new = new Map<unknown, { key: string; ticket: string; effect: PendingEffect }>()
@@ -57,6 +68,8 @@ export class EffectStarts {
   /** Of identical starts. A frame with a repeatable cause has only one handler. */
   readonly #counts = new Map<string, number>()
   #newBytes = 0
+  /** Of `#new`, once the table is full. */
+  #newHoldings: Holdings | undefined
 
   constructor(parts: StartsParts) {
     this.#parts = parts
@@ -67,14 +80,15 @@ export class EffectStarts {
     origin: Origin,
     givenKey: string | undefined,
   ): Started<Name> {
-    this.#checkRoom(bytesOf(given), origin === 'command' ? 1 : reserve)
+    const room = this.#findRoom(given, origin === 'command' ? 1 : hookFactor)
     const parent = typeof origin === 'string' ? undefined : origin
     const { now, frameNo } = this.#parts.frame
     const { key: byPosition, ticket } = this.#byPosition(parent && [parent.key, given.name])
     const key = this.#keyOf(given, origin, givenKey) ?? byPosition
     const id = key === byPosition ? undefined : { id: `${now} ${frameNo} ${this.#index}` }
     const started = new StartedEffect(given.name, key)
-    const effect = { ...given, at: now, ticket: undefined, ...id }
+    const effect = { ...given, at: now, ticket: undefined, ...id, ...room }
+    this.#newHoldings?.count(effect, 1)
     this.#newKeys.add(key)
     this.#new.set(started, { key, ticket: parent?.ticket ?? ticket, effect })
     this.#newBytes += bytesOf(given)
@@ -100,6 +114,7 @@ export class EffectStarts {
     this.#new.clear()
     this.#newKeys.clear()
     this.#newBytes = 0
+    this.#newHoldings = undefined
   }
 
   /** The place of the next start within the frame. */
@@ -107,12 +122,20 @@ export class EffectStarts {
     return this.keys.length + this.#new.size
   }
 
-  #checkRoom(bytes: number, factor: number): void {
-    const { tables, limits } = this.#parts
+  #findRoom(start: Start, factor: number): { isInReserve: true } | undefined {
+    const { tables, limits, frame } = this.#parts
     const count = (tables.effects?.pending.size ?? 0) + this.#new.size
-    const total = (tables.effects?.bytes ?? 0) + this.#newBytes + bytes
-    if (count < factor * limits.effects && total <= factor * limits.effectBytes) return
-    const limit = count < factor * limits.effects ? 'effectBytes' : 'effects'
+    const bytes = (tables.effects?.bytes ?? 0) + this.#newBytes + bytesOf(start)
+    const needed = { effects: count + 1, effectBytes: bytes }
+    const exceeded = units.filter((unit) => needed[unit] > factor * limits[unit])
+    const [limit] = exceeded
+    if (limit === undefined) return undefined
+    if (rulesAt(tables, frame) >= 2) {
+      this.#newHoldings ??= new Holdings(Array.from(this.#new.values(), ({ effect }) => effect))
+      const table = { limits, holdings: [holdingsOf(tables), this.#newHoldings] }
+      if (exceeded.every((unit) => fitsReserve(start, unit, table))) return { isInReserve: true }
+    }
+    this.refused = start.name
     const text = `${count} effects are pending, and another would exceed limits.${limit} of the service; try again later, or raise it`
     throw new StartError('ERR_HOTPAIR_EFFECTS_FULL', text)
   }

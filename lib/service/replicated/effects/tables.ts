@@ -3,6 +3,8 @@
  * the field names. Unlike sessions, they outlast a change of the history.
  */
 
+import { bytesOf, Holdings } from './room.js'
+
 export interface EffectTables {
   /** By key, oldest first. */
   readonly pending: Map<string, PendingEffect>
@@ -26,7 +28,26 @@ export interface PendingEffect {
   ticket: string | undefined
   /** Where in the log it was started. Set if the key depends on what the handler has passed. */
   readonly id?: string
+  /** It was started although the table was full. */
+  readonly isInReserve?: true
+  note?: CrashNote | undefined
 }
+
+/** What a primary leaves for the next about an effect that may end its process. */
+export interface CrashNote {
+  readonly state: 'idle' | 'running' | 'parked'
+  /** How many primaries in a row have failed during its attempts. */
+  readonly crashes: number
+  /** The attempt that is running, or that the last of them has interrupted. */
+  readonly attempt: number
+  /** When the writer became primary, in Unix milliseconds. */
+  readonly since: number
+  /** Why it is parked. */
+  readonly reason?: string
+}
+
+/** A `result` with this key, which no effect has, carries a note. Release 0.3.0 ignores it. */
+export const noteKey = ''
 
 export interface WaitingCall {
   /** The command, and when it ran in pair time. */
@@ -61,8 +82,21 @@ function tablesOf(holder: Holder): EffectTables {
   return holder.effects
 }
 
-export function bytesOf({ args, caller = '' }: Pick<PendingEffect, 'args' | 'caller'>): number {
-  return args.length + caller.length
+/** Only of tables that have been full, so that other starts pay nothing for them. */
+const holdings = new WeakMap<EffectTables, Holdings>()
+
+export function holdingsOf({ effects: tables }: Holder): Holdings {
+  if (tables === undefined) return new Holdings([])
+  const known = holdings.get(tables) ?? new Holdings(tables.pending.values())
+  holdings.set(tables, known)
+  return known
+}
+
+/** `json` has the effect's key and its note, or null. */
+export function setNote({ effects }: Holder, json: string): void {
+  const [key, note]: [string, CrashNote | null] = JSON.parse(json)
+  const effect = effects?.pending.get(key)
+  if (effect) effect.note = note ?? undefined
 }
 
 export function addEffect(holder: Holder, key: string, effect: PendingEffect): void {
@@ -70,6 +104,7 @@ export function addEffect(holder: Holder, key: string, effect: PendingEffect): v
   tables.pending.set(key, effect)
   tables.counts.set(effect.name, (tables.counts.get(effect.name) ?? 0) + 1)
   tables.bytes += bytesOf(effect)
+  holdings.get(tables)?.count(effect, 1)
 }
 
 /**
@@ -93,6 +128,8 @@ export function removeEffect({ effects: tables }: Holder, key: string): PendingE
   else tables.counts.delete(effect.name)
   tables.pending.delete(key)
   tables.bytes -= bytesOf(effect)
+  holdings.get(tables)?.count(effect, -1)
+  if (tables.pending.size === 0) holdings.delete(tables)
   return effect
 }
 
