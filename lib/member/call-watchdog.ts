@@ -18,7 +18,7 @@ import { attempt } from '../util/attempt.js'
 import { printable } from '../util/printable.js'
 import type { CallMark } from '../wire/call-mark.js'
 
-const noteName = 'hung-calls.note'
+const noteName = 'suspects.note'
 const noteVersion = 1
 /** Each is one restart of the member. */
 const maxNotedCalls = 16

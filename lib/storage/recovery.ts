@@ -6,7 +6,7 @@
  * the frames being replayed. A process can die in any frame for other reasons, so one death only
  * makes the next attempt note these frames one by one. A second death there makes a frame *suspect*,
  * unless the log or the note proves that it has once run to its end.
- * A service's query is skipped alone, and already after one death if the watchdog saw it hang.
+ * A service's query is skipped alone, and already after one death if the watchdog has noted it.
  */
 
 import { asPairError, PairError } from '../api/errors.js'

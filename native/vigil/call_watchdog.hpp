@@ -1,5 +1,6 @@
 // CallWatchdog: a thread that acts on a service's call which does not return. It interrupts a call
 // that allows it. It names any other on stderr and in a file, which the blocked event loop cannot.
+// It does the same for a call in which the process crashes or exits.
 //
 // It samples words that the event loop writes, so a call costs no system call. Time in which this
 // thread did not run either, as in a frozen process, does not count.
@@ -9,6 +10,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "base/result.hpp"
@@ -16,6 +18,7 @@
 #include "base/thread.hpp"
 #include "base/unique_fd.hpp"
 #include "base/units.hpp"
+#include "vigil/crash_word.hpp"
 
 namespace hotpair::vigil {
 
@@ -68,16 +71,27 @@ class CallWatchdog {
   static constexpr std::int64_t kInterrupting = -2;
   static constexpr std::int64_t kInterrupted = -3;
 
+  static constexpr std::uint32_t kWatching = 0;
+  static constexpr std::uint32_t kCrashing = 1;
+  static constexpr std::uint32_t kStopped = 2;
+
+  static void on_crash(const void* self, int signal) noexcept;
   void run();
   void try_interrupt(std::uint32_t ticket) noexcept;
-  void report();
+  void report(const char* problem);
   void retract() noexcept;
 
   const Options options_;
   // The ticket that may be interrupted, or one of the constants above.
   std::atomic<std::int64_t> interruptible_{kForbidden};
-  SharedWord is_stopping_{0};
+  // Mutable for the crash hook, which gets a pointer to const.
+  mutable SharedWord phase_{kWatching};
   std::optional<Thread> thread_;
+  const std::thread::id event_loop_ = std::this_thread::get_id();
+  // CrashWord writes the signal here; nothing reads it.
+  VowWords unread_;
+  const CrashHook hook_{&on_crash, this};
+  std::optional<CrashWord> crash_handlers_;
 
   // Of the watchdog's thread.
   bool is_reported_ = false;

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <csignal>
 #include <tuple>
 #include <utility>
 
@@ -20,6 +21,8 @@ constexpr std::memory_order kOrder = std::memory_order_seq_cst;
 constexpr int kTicksPerHang = 16;
 constexpr Nanos kMinTick = Nanos::millis(1);
 constexpr Nanos kMaxTick = Nanos::millis(250);
+// The report needs the allocator, whose lock the crashing thread may hold.
+constexpr Nanos kCrashTimeout = Nanos::millis(250);
 
 // A failure leaves the call unnamed, and there is nobody to tell.
 void write_line(int descriptor, const std::string& line) noexcept {
@@ -37,12 +40,15 @@ std::optional<Error> CallWatchdog::start() {
   auto thread = Thread::start("hotpair-calls", body, this);
   if (!thread.ok()) return thread.error();
   thread_.emplace(std::move(thread).value());
+  auto handlers = CrashWord::install(unread_, &hook_);
+  if (handlers.ok()) crash_handlers_.emplace(std::move(handlers).value());
   return std::nullopt;
 }
 
 void CallWatchdog::stop() noexcept {
-  is_stopping_.store(1, kOrder);
-  wake_all(is_stopping_);
+  crash_handlers_.reset();
+  phase_.store(kStopped, kOrder);
+  wake_all(phase_);
   if (thread_) thread_->join();
 }
 
@@ -59,14 +65,27 @@ bool CallWatchdog::forbid_interrupt() noexcept {
   }
 }
 
+void CallWatchdog::on_crash(const void* self, int signal) noexcept {
+  const auto& watchdog = *static_cast<const CallWatchdog*>(self);
+  // V8 may abort on a collector thread when the call has filled the heap.
+  const bool is_own = signal == SIGABRT || std::this_thread::get_id() == watchdog.event_loop_;
+  if (!is_own || watchdog.options_.words->ticket.load(kOrder) == 0) return;
+  watchdog.phase_.store(kCrashing, kOrder);
+  wake_all(watchdog.phase_);
+  const Instant deadline = monotonic_now() + kCrashTimeout;
+  while (watchdog.phase_.load(kOrder) == kCrashing && monotonic_now() < deadline) {
+    wait_on(watchdog.phase_, kCrashing, kMinTick);
+  }
+}
+
 void CallWatchdog::run() {
   std::uint32_t watched = 0;
   Nanos age{};
-  while (is_stopping_.load(kOrder) == 0) {
+  while (phase_.load(kOrder) == kWatching) {
     const Nanos limit = Nanos::millis(options_.words->hang_after_ms.load(kOrder));
     const Nanos tick = std::clamp(limit / kTicksPerHang, kMinTick, kMaxTick);
     const Instant before = monotonic_now();
-    wait_on(is_stopping_, 0, tick);
+    wait_on(phase_, kWatching, tick);
     const std::uint32_t ticket = options_.words->ticket.load(kOrder);
     if (std::exchange(watched, ticket) != ticket || ticket == 0) {
       age = Nanos{0};
@@ -74,9 +93,11 @@ void CallWatchdog::run() {
       continue;
     }
     age = age + std::min(monotonic_now() - before, tick + tick);
-    if (age >= limit && !is_reported_) report();
+    if (age >= limit && !is_reported_) report("has not returned within hangAfterMs");
     if (age >= limit - limit / 4) try_interrupt(ticket);
   }
+  if (phase_.load(kOrder) == kCrashing) report("was running when the process crashed or exited");
+  phase_.store(kStopped, kOrder);
 }
 
 void CallWatchdog::try_interrupt(std::uint32_t ticket) noexcept {
@@ -86,7 +107,7 @@ void CallWatchdog::try_interrupt(std::uint32_t ticket) noexcept {
   interruptible_.store(kInterrupted, kOrder);
 }
 
-void CallWatchdog::report() {
+void CallWatchdog::report(const char* problem) {
   const CallWords& words = *options_.words;
   const std::uint32_t index = words.label.load(kOrder);
   is_reported_ = true;
@@ -100,7 +121,7 @@ void CallWatchdog::report() {
     note_bytes_before_ = ::lseek(note_.get(), 0, SEEK_END);
     write_line(note_.get(), options_.note_prefix + " " + mark + " " + label + "\n");
   }
-  write_line(STDERR_FILENO, "hotpair: " + label + " has not returned within hangAfterMs\n");
+  write_line(STDERR_FILENO, "hotpair: " + label + " " + problem + "\n");
 }
 
 void CallWatchdog::retract() noexcept {

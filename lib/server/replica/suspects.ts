@@ -43,7 +43,7 @@ export interface Evidence {
 export type ReadGuard = Pick<Suspects, 'read'>
 
 export class Suspects {
-  /** The calls in which earlier processes of this member were hanging when they ended. */
+  /** The calls in which earlier processes of this member have hung or crashed. */
   readonly inherited: CallMark[] = []
   readonly #options: SuspectsOptions
   readonly #quarantine: Quarantine
@@ -86,14 +86,14 @@ export class Suspects {
 
   inherit(mark: CallMark, label: string, ms: number): void {
     const { digest } = partsOf(mark)
-    const text = `an earlier start of this member hung in ${label}`
+    const text = `an earlier start of this member hung or crashed in ${label}`
     if (digest === 0) return this.#report(text)
     this.inherited.push(mark)
     this.#quarantine.add({ digest }, ms)
     this.#report(`${text}; ${refusal}`)
   }
 
-  /** The index of the query in `frame` in which an earlier process was last hanging. */
+  /** The index of the query in `frame` in which an earlier process has last hung or crashed. */
   findInherited(frame: FrameData, frameNo: number): number | undefined {
     for (const mark of this.inherited.toReversed()) {
       const { index, digest } = partsOf(mark)

@@ -1,0 +1,48 @@
+import { spawnSync } from 'node:child_process'
+import inspector from 'node:inspector'
+import t from 'tap'
+import { CallWatchdog } from '#lib/member/call-watchdog.js'
+
+function open(t, hangAfterMs: number): (read: () => void) => boolean {
+  const program = { code: '', calls: { commands: [], queries: [] } }
+  const watchdog = new CallWatchdog({ program, folder: undefined, hangAfterMs: () => hangAfterMs })
+  t.teardown(() => watchdog.close())
+  return (read) => {
+    watchdog.enter({ kind: 'query', name: 'search', args: '' }, { high: 0, low: 0 })
+    return watchdog.run(read)
+  }
+}
+
+function spin(ms: number): void {
+  for (const end = performance.now() + ms; performance.now() < end; );
+}
+
+t.test('a loop or a wait is interrupted, and an exception passes', async (t) => {
+  const run = open(t, 10)
+  t.notOk(run(() => spin(Number.POSITIVE_INFINITY)))
+  t.notOk(run(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)))
+  t.throws(() => open(t, 60_000)(() => JSON.parse('')), SyntaxError)
+})
+
+t.test('an interrupt never reaches the code after its read', async (t) => {
+  const run = open(t, 10)
+  // The duration settles where the read's end and the interrupt coincide.
+  for (let [round, ms] = [0, 8]; round < 30; round++) {
+    ms += run(() => spin(ms)) ? 0.2 : -0.2
+    spin(1)
+  }
+  run(() => {})
+  spin(30)
+  t.pass()
+})
+
+t.test('the time of a frozen process does not count', async (t) => {
+  const script = `sleep 0.1; kill -STOP ${process.pid}; sleep 1.5; kill -CONT ${process.pid}; sleep 0.05`
+  t.ok(open(t, 2_000)(() => spawnSync('sh', ['-c', script])))
+})
+
+t.test('nothing is interrupted while a debugger may attach', async (t) => {
+  inspector.open(0, '127.0.0.1')
+  t.teardown(() => inspector.close())
+  t.ok(open(t, 10)(() => spin(50)))
+})

@@ -1,0 +1,30 @@
+import t from 'tap'
+import { Quarantine, quarantineMs } from '#lib/server/replica/quarantine.js'
+import { digestOf } from '#lib/wire/call-mark.js'
+
+const callOf = (n: number) => ({ kind: 'query', name: 'search', args: `${n}` }) as const
+const known = (n: number) => ({ call: callOf(n), digest: digestOf(callOf(n)) })
+
+t.test('the quarantine is bounded in size and time', async (t) => {
+  let now = 0
+  const quarantine = new Quarantine(() => now)
+  quarantine.add(known(0), Number.POSITIVE_INFINITY)
+  for (let n = 1; n <= 200; n++) quarantine.add(known(n), 5)
+  t.same(
+    [0, 1, 200].map((n) => quarantine.has(callOf(n))),
+    [true, false, true],
+  )
+  now = quarantineMs
+  t.ok(quarantine.isEmpty)
+})
+
+t.test('a digest matches only a query, and an entry may be for one caller', async (t) => {
+  const quarantine = new Quarantine(() => 0)
+  quarantine.add({ digest: known(1).digest })
+  quarantine.add({ ...known(2), isPerCaller: true })
+  t.notOk(quarantine.has({ ...callOf(1), kind: 'command' }))
+  t.same(
+    [1, 2].map((n) => quarantine.has({ ...callOf(n), caller: 'ann' })),
+    [true, false],
+  )
+})
