@@ -56,7 +56,7 @@ export const errorCodes = {
   ERR_HOTPAIR_PROCESS_ASYNC:
     "`process` returned a promise but must be synchronous; the frame's outputs are dropped",
   ERR_HOTPAIR_SUSPECT:
-    'the member halted before a frame that hung or crashed a primary or a recovery',
+    'a call or frame has blocked or crashed a member, and was interrupted, skipped, refused, retried or halted at; fix the named handler, or raise `hangAfterMs`',
   ERR_HOTPAIR_NONDETERMINISM: 'a handler or `process` used a clock, randomness, a timer or I/O',
   ERR_HOTPAIR_SEND_OUTSIDE: '`send` was called outside its `process` call; the output was dropped',
   ERR_HOTPAIR_OUTPUT:

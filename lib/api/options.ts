@@ -90,7 +90,7 @@ export interface MemberOptions<State> {
    * What a takeover does with the frame in which the former primary hung or crashed. Default
    * `'retry'`. Must match.
    *
-   * - `'retry'`: process it.
+   * - `'retry'`: process it, but without a service's query that was the cause.
    * - `'skip'`: leave it out and emit `skipped`.
    * - `'halt'`: stop before it with `ERR_HOTPAIR_SUSPECT` and wait for an operator.
    */

@@ -162,7 +162,7 @@ export class Machine<State> {
 
   #calls(scope: Scope<State>, request: CallsRequest, awaited: Awaited | undefined): Answer {
     const isAwaited = awaited !== undefined
-    const queryBytes = awaited?.hasRoom === false ? -1 : maxBytesBeforeQuery
+    let queryBytes = awaited?.hasRoom === false ? -1 : maxBytesBeforeQuery
     const { tables } = scope
     const session = useSession(tables, request.client, request.session)
     if (session === undefined) return { type: 'evicted' }
@@ -195,6 +195,8 @@ export class Machine<State> {
       if (!isAwaited) continue
       const explained = reply && explainSuspect(reply, sent[index] ?? call, call)
       replies.push((hasRoom ? explained : undefined) ?? (isQuery ? retryReply : this.#evicted()))
+      // The rest may be endless too, so they wait for a later turn.
+      if (isQuery && scope.run.faults.at(-1)?.code === 'ERR_HOTPAIR_SUSPECT') queryBytes = -1
       if (hasRoom) bytes += reply?.length ?? 0
     }
     return { type: 'replies', replies, faults: scope.run.faults }
