@@ -7,6 +7,7 @@ import type { SyncMode } from './service/cluster.js'
 import { isPartition, serviceFaults } from './service/faults.js'
 
 export interface Settings extends NemesisSettings {
+  readonly isStrict?: boolean
   readonly json: boolean
 }
 

@@ -220,6 +220,7 @@ export const storageCanaries: Readonly<Record<string, Canary>> = {
   'primary-read-unconfirmed': { breaks: 'S2', mode: 'reads', wraps: confirmationSkipped(true) },
   'standby-read-unconfirmed': { breaks: 'S2', mode: 'reads', wraps: confirmationSkipped(false) },
   'read-before-acceptance': {
+    firstSeed: 3,
     breaks: 'S2',
     mode: 'reads',
     wraps: { server: readBeforeAcceptance },

@@ -62,6 +62,19 @@ export class Faults {
     this.#after(this.#dice.upTo(5, 100), () => fault(this.#victim(), ms))
   }
 
+  /** Cuts a member off from its peer and the arbiter, but not from its clients. */
+  isolate(): number {
+    const world = this.#world
+    const [id, forMs] = [this.#victim(), 200 + this.#dice.upTo(800)]
+    this.#toggle('partition', { do: 'cut', forMs }, (isOn) =>
+      isOn ? world.partition() : world.reconnect(),
+    )
+    this.#toggle(`${id} lacks the arbiter`, { do: 'arbiter-gone', forMs }, (isOn) => {
+      for (const arbiter of world.arbiters.values()) arbiter.cut(id, isOn)
+    })
+    return 2
+  }
+
   /** An operator restarts a member that could not read its disk. */
   restartIfUnusable(id: MemberId): void {
     const world = this.#world

@@ -161,6 +161,8 @@ class Rounds {
     if (this.#world.settings.deploys && this.#dice.oneOf(false, true, true, true)) {
       return (await this.#untilSound()) ? this.#deployments.deploy() : 0
     }
+    const canIsolate = this.#world.settings.isStrict && this.#world.arbiter !== undefined
+    if (canIsolate && this.#dice.oneOf(false, false, true)) return faults.isolate()
     const kind = this.#dice.oneOf(
       'overlap',
       'overlap',
