@@ -63,6 +63,11 @@ export class Listener {
     this.address = formatAddress({ host: address.host, port })
   }
 
+  /** `listener` is called before any TLS handshake. */
+  onConnection(listener: (socket: Socket) => void): void {
+    this.#server.on('connection', listener)
+  }
+
   /** Applies to new connections. */
   setCertificate(options: SecureContextOptions): void {
     if (this.#server instanceof TlsServer) this.#server.setSecureContext(options)

@@ -290,6 +290,8 @@ class ServiceHost<State> {
       for (const each of [this.clientListener, this.httpListener])
         each?.setCertificate(certificate.current.options)
     })
+    for (const each of [this.clientListener, this.httpListener])
+      each?.onConnection((socket) => this.#gateway.load.onSocket(socket))
     this.member.on('mode', () => this.#gateway.onRoleChange())
     this.member.onFault = () => this.#reroute()
     this.member.on('link', () => this.#reroute())

@@ -85,7 +85,7 @@ export class Gateway implements Observer {
       names: new CommandNames(service, member, codec),
       polls,
       // With the same budget, requests would delay the replies that free their memory.
-      costs: new CallCosts(service, new TurnBudget(clock)),
+      costs: new CallCosts(service, this.load.slowCalls),
       load: this.load,
       readBudget: new TurnBudget(clock),
       sendBudget: budget,

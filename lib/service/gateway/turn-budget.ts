@@ -13,12 +13,17 @@ export const requestCost = 8_192
 /** A reply or request up to this size never waits. The bound on calls per turn covers it. */
 export const smallBytes = 16_384
 
+/** Bounds how long a flood of connections can hold up the work. */
+const maxExtraTurns = 64
+
 export class TurnBudget {
   readonly #clock: ClockPort
   /** Empty unless the budget is spent. */
   readonly #waiting = new Set<() => void>()
   /** Since the last renewal, which may be many turns ago. An idle member thus schedules nothing. */
   #spent = 0
+  #isPostponed = false
+  #extraTurns = 0
 
   constructor(clock: ClockPort) {
     this.#clock = clock
@@ -45,7 +50,16 @@ export class TurnBudget {
     return new Promise((resolve) => this.run(() => resolve(this.spend(bytes))))
   }
 
+  /** Lets one more turn pass before the next renewal. */
+  postpone(): void {
+    this.#isPostponed = true
+  }
+
   readonly #renew = (): void => {
+    const waits = this.#isPostponed && this.#extraTurns < maxExtraTurns
+    this.#isPostponed = false
+    this.#extraTurns = waits ? this.#extraTurns + 1 : 0
+    if (waits) return this.#clock.nextTurn(this.#renew)
     this.#spent = 0
     for (const work of this.#waiting) {
       if (this.isSpent) break

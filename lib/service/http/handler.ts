@@ -55,7 +55,7 @@ export interface HttpTarget extends AccessRules, TopicRules {
   readonly viewers: Viewers
   readonly bodies: Bodies
   readonly webCalls: WebCalls
-  readonly load: Pick<Load, 'isProgressing'>
+  readonly load: Pick<Load, 'isProgressing' | 'onSocket'>
   readonly backlog: Backlog
   readonly budget: TurnBudget
   readonly statistics: Statistics
@@ -121,6 +121,7 @@ export function createHttpHandler(target: HttpTarget, options: HttpOptions = {})
   // Otherwise /watch/ may be a route of the application.
   const ownsWatch = settings.canWatch || settings.origins || target.service.events.size > 0
   return (request, response, next) => {
+    target.load.onSocket(request.socket)
     const route = routeOf(request, prefix)
     const isWatch = route.kind === 'watch' || route.kind === 'stream'
     if (next && (route.kind === '' || (isWatch && !ownsWatch))) return next()

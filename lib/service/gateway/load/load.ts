@@ -3,6 +3,7 @@
 import type { ProblemMessages } from '../../../api/problems.js'
 import { OverloadDetector, QueueClock, type ShedReason } from '../../../calls/queueing.js'
 import type { ClockPort } from '../../../ports/clock.js'
+import { TurnBudget } from '../turn-budget.js'
 import { ResentQueries } from './resent-queries.js'
 
 /** The default of `maxQueueMs` in a strict service. */
@@ -28,6 +29,9 @@ export class Load {
   backlog = 0
   readonly resent: ResentQueries
   readonly shed: Record<ShedReason, number> = { refused: 0, dropped: 0 }
+  /** The budget of `CallCosts`. */
+  readonly slowCalls: TurnBudget
+  readonly #sockets = new WeakSet<object>()
   readonly #clock: ClockPort
   /** In the current overload. */
   #recent = { refused: 0, dropped: 0 }
@@ -37,6 +41,7 @@ export class Load {
     const isStrict = 'isStrict' in service && service.isStrict
     this.maxQueueMs = maxQueueMs ?? (isStrict ? strictQueueMs : Number.POSITIVE_INFINITY)
     this.resent = new ResentQueries(clock)
+    this.slowCalls = new TurnBudget(clock)
     this.#clock = clock
   }
 
@@ -49,6 +54,16 @@ export class Load {
     if (this.#clock.now() >= this.#endsAt || (refused === 0 && dropped < minDropped)) return {}
     const fate = refused > 0 ? 'are refused (maxQueueMs)' : 'are given up before they start'
     return { overloaded: `calls arrive faster than they are answered, and some ${fate}` }
+  }
+
+  /**
+   * Node.js accepts one connection per turn. With a slow call in each turn, requests would queue in the
+   * kernel, where they can be neither timed nor refused. So a new socket earns a turn without such calls.
+   */
+  onSocket(socket: object): void {
+    if (this.#sockets.has(socket)) return
+    this.#sockets.add(socket)
+    this.slowCalls.postpone()
   }
 
   count(reason: ShedReason, calls: number): void {
