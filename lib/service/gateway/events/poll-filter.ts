@@ -2,7 +2,6 @@
 
 import { probeHistory } from '../../../calls/access.js'
 import { type PollRequest, responseTypes } from '../../../calls/messages.js'
-import { Backoff } from '../../../peer/backoff.js'
 import type { ClockPort, Timer } from '../../../ports/clock.js'
 import { millis } from '../../../util/branded.js'
 import type { EventPolls, Subscriber } from './polls.js'
@@ -10,8 +9,8 @@ import { judgeTopic, type TopicRules, type TopicVerdict, topicRefusals } from '.
 
 const maxPollsPerClient = 1_024
 /** The pause before an undecided `canWatch` is asked again. */
-const minRetryMs = 100
-const maxRetryMs = millis(5_000)
+const minRetryMs = 200
+const maxRetryMs = 5_000
 
 interface FilterOptions extends TopicRules {
   readonly polls: EventPolls
@@ -21,7 +20,7 @@ interface FilterOptions extends TopicRules {
 
 interface Check {
   readonly request: PollRequest
-  backoff?: Backoff
+  retryMs?: number
   retry?: Timer
 }
 
@@ -96,8 +95,8 @@ export class PollFilter {
   /** The member tries again, because any answer would end a released client's subscription. */
   #retry(check: Check): void {
     const { clock, random } = this.#options
-    check.backoff ??= new Backoff(random)
-    const delay = millis(minRetryMs + check.backoff.next(maxRetryMs))
+    check.retryMs = check.retryMs ? Math.min(maxRetryMs, 2 * check.retryMs) : minRetryMs
+    const delay = millis((check.retryMs * (1 + random())) / 2)
     check.retry = clock.setTimer(delay, () => this.#check(check))
   }
 
