@@ -36,6 +36,11 @@ export interface ProgramCalls {
   ): Uint8Array | undefined
 }
 
+export interface ReadGuard {
+  /** Runs a query that cannot change the state, unless it is in quarantine. */
+  read(call: NamedCall, run: () => void): 'done' | 'refused' | 'interrupted'
+}
+
 /** Names a call in a message. Its arguments may be confidential. */
 export function labelOf({ kind, name }: Pick<NamedCall, 'kind' | 'name'>): string {
   return `${kind} ${JSON.stringify(name)}`

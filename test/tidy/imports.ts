@@ -91,7 +91,10 @@ const table: Readonly<Record<string, Allowed>> = {
     packages: anyOfNode,
   },
   unit: { values: ['files', 'native', 'wire'], types: ['core', 'ports'], packages: anyOfNode },
-  assembly: { values: ['core', 'runtime', 'server', 'storage', 'unit'], types: ['ports', 'files'] },
+  assembly: {
+    values: ['core', 'runtime', 'server', 'storage', 'unit', 'wire/call-mark', 'wire/capabilities'],
+    types: ['ports', 'files'],
+  },
   // The two modules of native/ load no addon.
   sim: {
     values: [

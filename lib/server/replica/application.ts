@@ -8,7 +8,7 @@
 
 import { type ErrorCode, PairError, reasonOf } from '../../api/errors.js'
 import type { App, Frame, ProcessContext } from '../../api/options.js'
-import type { NamedCall } from '../../api/program.js'
+import type { NamedCall, ReadGuard } from '../../api/program.js'
 import { installGlobals, withGlobals } from '../../runtime/replicated-globals.js'
 import { Arena } from '../../util/arena.js'
 import type { HistoryId } from '../../util/branded.js'
@@ -18,7 +18,6 @@ import type { Channels } from '../output/channels.js'
 import type { ProducedOutput } from '../output/ledger.js'
 import type { LoggedFrame } from './frame-log.js'
 import type { Results } from './results.js'
-import type { ReadGuard } from './suspects.js'
 import {
   maxDelayMs,
   maxTimerDataBytes,

@@ -7,7 +7,7 @@
  */
 
 import { PairError } from '../../api/errors.js'
-import { labelOf, type NamedCall, type ProgramCalls } from '../../api/program.js'
+import { labelOf, type NamedCall, type ProgramCalls, type ReadGuard } from '../../api/program.js'
 import type { LoopPort, ServerEvents } from '../../ports/server.js'
 import { sourceKindOf } from '../../wire/broker-input.js'
 import { type CallMark, digestOf, frameOf, hashOf, partsOf } from '../../wire/call-mark.js'
@@ -40,9 +40,7 @@ export interface Evidence {
   readonly victim: 'the former primary' | 'an earlier start of this member'
 }
 
-export type ReadGuard = Pick<Suspects, 'read'>
-
-export class Suspects {
+export class Suspects implements ReadGuard {
   /** The calls in which earlier processes of this member have hung or crashed. */
   readonly inherited: CallMark[] = []
   readonly #options: SuspectsOptions
@@ -159,7 +157,6 @@ export class Suspects {
     return data ? { ...frame, data } : frame
   }
 
-  /** Runs a query that cannot change the state. */
   read(call: NamedCall, run: () => void): 'done' | 'refused' | 'interrupted' {
     if (this.#quarantine.has(call)) return 'refused'
     const { loop } = this.#options

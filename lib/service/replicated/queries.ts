@@ -1,9 +1,8 @@
 /** Runs a query, in a frame or between frames (docs/SERVICES.md#queries). */
 
 import { PairError } from '../../api/errors.js'
-import { labelOf } from '../../api/program.js'
+import { labelOf, type ReadGuard } from '../../api/program.js'
 import type { EncodedCall } from '../../calls/messages.js'
-import type { ReadGuard } from '../../server/replica/suspects.js'
 import { cloneValue } from './atomic/clone.js'
 import type { AccessMonitor } from './atomic/draft.js'
 import { StoreError } from './atomic/store-check.js'
