@@ -61,7 +61,7 @@ const assignments = [
   ['integration', 'member/shared-state', 'member/refused', 'cli/commands/doctor-advice', 'runner.'],
   ['integration', 'service/external-calls', 'partitions/stop', 'partitions/init'],
   // Take seconds of processor time.
-  ['integration', 'service/http.', 'storage/backup'],
+  ['integration', 'service/http.', 'service/overload', 'storage/backup'],
   // Thousands of generated cases.
   ['integration', 'server/inspect/digest.', 'replay/player'],
   // Long simulations.

@@ -28,7 +28,7 @@ export const maxTokenLength = 4_000
 export const waitsFeature = 1
 /** A flag in `status`: the member takes queries in `readSession`. */
 export const readsFeature = 1
-/** A flag in `hello` and `status`: the sender knows `timeout`, `withdraw`, `shed` and their errors. */
+/** A flag in `hello` and `status`: the sender knows `QueueRequest` and `ERR_HOTPAIR_OVERLOADED`. */
 export const shedsFeature = 2
 /**
  * Queries in this session bypass the log (docs/SERVICES.md#protocol). It needs no `open`, and has its
@@ -56,6 +56,7 @@ export const requestTypes = {
   timeout: 9,
   withdraw: 10,
   shed: 11,
+  leave: 12,
 } as const
 
 export const responseTypes = {
@@ -154,6 +155,8 @@ export type QueueRequest =
       readonly seq: number
       readonly reason: ShedReason
     }
+  /** It has sent all its unanswered calls to another member. */
+  | { readonly type: 'leave' }
   /** How many calls it has shed without sending them. */
   | ({ readonly type: 'shed' } & Readonly<Record<ShedReason, number>>)
 
@@ -355,6 +358,8 @@ export function readRequest(codec: Codec, bytes: Uint8Array): Request {
       const [session, seq] = [fields.count(), fields.count()]
       return { type: 'withdraw', session, seq, reason: shedReasons[fields.count()] ?? 'dropped' }
     }
+    case requestTypes.leave:
+      return { type: 'leave' }
     case requestTypes.shed:
       return { type: 'shed', refused: fields.count(), dropped: fields.count() }
     case requestTypes.unsubscribe:

@@ -105,6 +105,10 @@ class Endpoint {
     this.status = undefined
   }
 
+  get sheds(): boolean {
+    return ((this.status?.features ?? 0) & shedsFeature) !== 0
+  }
+
   /** Higher is better, and 0 is unusable. */
   get score(): number {
     const { rank, epoch } = this.status ?? { rank: ranks.unavailable, epoch: 0 }
@@ -152,7 +156,7 @@ export class Endpoints {
 
   /** Whether the chosen member takes a `QueueRequest`. */
   get sheds(): boolean {
-    return ((this.#chosen?.status?.features ?? 0) & shedsFeature) !== 0
+    return this.#chosen?.sheds ?? false
   }
 
   get maxQueueMs(): number {
@@ -361,6 +365,10 @@ export class Endpoints {
     }
     if (this.#chosen !== former) {
       this.#forgetProbes()
+      if (former?.sheds) {
+        former.link?.send(this.#codec.messages.encode([requestTypes.leave]))
+        former.probe = undefined
+      }
       this.#owner.onRerouted(former?.link)
     }
     if (this.link !== undefined) this.#owner.onAvailable()

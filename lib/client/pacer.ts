@@ -168,8 +168,8 @@ export class Pacer {
 
   readonly #sendReport = (): void => {
     const { refused, dropped } = this.#unreported
-    this.#tell([requestTypes.shed, refused, dropped])
-    this.#unreported = { refused: 0, dropped: 0 }
+    if (this.#tell([requestTypes.shed, refused, dropped]))
+      this.#unreported = { refused: 0, dropped: 0 }
     this.#report = undefined
   }
 

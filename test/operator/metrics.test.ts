@@ -89,6 +89,10 @@ const provoked: readonly (readonly [changes: Changes, line: string])[] = [
   [{ service }, 'service_subscriptions 91'],
   [{ service }, 'service_certificate_expiry_timestamp_seconds 1811808000'],
   [{ service }, 'service_events_delivered_total 4000'],
+  [
+    { service: { ...service, shed: { refused: 3, dropped: 0 } } },
+    'service_shed_calls_total{reason="refused"} 3',
+  ],
   [{ service }, 'service_refused_total{reason="unauthorized"} 6'],
   [{ service }, `service_calls_total{${call}} 200`],
   [{ service }, `service_call_errors_total{${call}} 3`],

@@ -72,6 +72,7 @@ export class Inbox {
   add(request: Request, data: Uint8Array): void {
     if (request.type === 'timeout') this.#timeoutMs = request.ms || Number.POSITIVE_INFINITY
     else if (request.type === 'withdraw') this.#withdraw(request)
+    else if (request.type === 'leave') this.clear()
     else if (request.type === 'shed') {
       for (const reason of shedReasons)
         this.parts.load.count(reason, Math.min(request[reason], maxReported))
