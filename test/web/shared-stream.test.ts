@@ -205,6 +205,20 @@ t.test('each watch has the caller of the request that added it', async (t) => {
   t.match(await failureOf(client.watch('ann', { query }).next()), 'UNAUTHORIZED')
 })
 
+t.test('a caller who has every viewer gives up one watch, which resumes later', async (t) => {
+  const handler = primary.httpHandler({ caller: ({ headers }) => headers.authorization })
+  const own = [`http://${await serve(t, handler)}`]
+  const [ann, bob] = await Promise.all(
+    ['ann', 'bob'].map((token) => connect({ endpoints: own, token })),
+  )
+  t.teardown(() => Promise.all([ann.close(), bob.close()]))
+  const watches = await Promise.all(Array.from({ length: 20 }, () => follow(t, ann)))
+  await (await follow(t, bob)).check()
+  await watches[0].check()
+  await bob.close()
+  await watches[19].check()
+})
+
 t.test('only an EventSource of Firefox gets its position as an event', async (t) => {
   for (const agent of ['Gecko/20100101 Firefox/153.0', '(KHTML, like Gecko) Chrome/150.0']) {
     const headers = { accept: 'text/event-stream', 'user-agent': agent }

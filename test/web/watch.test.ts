@@ -92,6 +92,21 @@ t.test('a silent stream resumes at the other member, unless it has heartbeats', 
   t.same(tried(), [0, 1])
 })
 
+t.test('a silent shared stream moves, and then gives a slow query more time', async (t) => {
+  const otherwise = () => trickle(Buffer.from('stream: s\n\n'), () => {})()
+  const { client, tried } = await openWeb(t, endpoints, [], { otherwise })
+  client.watch('added', { query })
+  await advance(3_100)
+  t.same(tried(), [0, 1])
+  await advance(5_000)
+  t.same(tried(), [0, 1])
+  await advance(1_100)
+  t.same(tried(), [0, 1, 0])
+  await client.close()
+  await advance(0)
+  t.equal(timers.size, 0)
+})
+
 t.test('after a lost position, watch yields a fresh state and subscribe throws', async (t) => {
   const start = String(await record('added'))
   await Promise.all(Array.from({ length: 200 }, () => primary.call('add')))
