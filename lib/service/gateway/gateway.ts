@@ -17,7 +17,6 @@ import { millis } from '../../util/branded.js'
 import type { ParsedService } from '../definition.js'
 import type { AccessMonitor } from '../replicated/atomic/draft.js'
 import type { Starts } from '../replicated/effects/starts.js'
-import { timerProblems } from '../replicated/failed-timers.js'
 import { refusesKeys } from '../replicated/keys.js'
 import type { Awaited, Observer } from '../replicated/machine.js'
 import type { Tables } from '../replicated/tables.js'
@@ -106,7 +105,6 @@ export class Gateway implements Observer {
     const hasFullKeys = tables && refusesKeys(tables, { now: clock.wall(), limits: this.#limits })
     return {
       ...this.#effects.problems,
-      ...timerProblems(this.#effects.work?.tables),
       ...this.load.problems,
       ...(hasFullKeys && {
         'keys-full':

@@ -55,7 +55,7 @@ function nextSetting({ count, own, retried }: Failure, failing: number): TimerSe
   return { data: retried, delayMs: Math.min(backoffMs, maxRetryDelayMs) }
 }
 
-export function timerProblems({ failedTimers = new Map() }: Holder = {}): ProblemMessages {
+export function timerProblems({ failedTimers = new Map() }: Holder): ProblemMessages {
   const [name] = failedTimers.keys()
   if (name === undefined) return {}
   const others = failedTimers.size > 1 ? ` and ${failedTimers.size - 1} more` : ''

@@ -31,7 +31,7 @@ interface Holder {
   effectKeys?: KeyTable
 }
 
-type Place = Pick<EpochInfo, 'history' | 'epoch'>
+type Place = Pick<Announced, 'history' | 'epoch'>
 
 const newestVersion = 2
 const codec = new Codec()
@@ -69,8 +69,8 @@ export function announcementFor(
 export function adoptRules(holder: Holder, announcement: Announcement, history: string): void {
   const { keys, epoch, origin, rules } = announcement
   holder.rules = { version: rules, history, epoch }
-  // Version 1 would never remove these entries.
-  if (rules === 1) holder.failedTimers?.clear()
+  // These timers may have ended unnoticed, under version 1 or in a skipped frame.
+  holder.failedTimers?.clear()
   if (keys === 1 && holder.effectKeys === undefined) return
   const timers = holder.effectKeys?.timers ?? new Map()
   holder.effectKeys = { version: keys, epoch, origin, history, timers }

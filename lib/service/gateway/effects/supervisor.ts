@@ -13,6 +13,8 @@ import { millis } from '../../../util/branded.js'
 import { RepeatFilter } from '../../../util/repeat-filter.js'
 import type { ParsedEffect } from '../../effect-definition.js'
 import type { Starts } from '../../replicated/effects/starts.js'
+import { timerProblems } from '../../replicated/failed-timers.js'
+import { rulesAt } from '../../replicated/rules.js'
 import type { Tables } from '../../replicated/tables.js'
 import type { Submissions } from '../submissions.js'
 import { CrashWatch } from './crash-watch.js'
@@ -70,7 +72,12 @@ export class EffectSupervisor {
     const joined = (['effects-overdue', 'effects-parked', 'effects-abandoned'] as const).map(
       (kind) => [kind, all.flatMap((each) => each[kind] ?? []).join('; ') || undefined],
     )
-    return { ...this.#missing, ...Object.fromEntries(joined), 'effects-full': this.#full }
+    return {
+      ...this.#missing,
+      ...this.#timers,
+      ...Object.fromEntries(joined),
+      'effects-full': this.#full,
+    }
   }
 
   /** Call after each change of the role, and periodically. */
@@ -114,6 +121,12 @@ export class EffectSupervisor {
   close(): void {
     this.#isClosed = true
     this.update()
+  }
+
+  get #timers(): ProblemMessages {
+    const { history = '', epoch } = this.#options.member
+    const tables = this.#work?.tables
+    return tables && rulesAt(tables, { history, epoch }) >= 2 ? timerProblems(tables) : {}
   }
 
   get #full(): string | undefined {
