@@ -42,7 +42,7 @@ export interface ServiceStatus {
   readonly acceptsClients: boolean
   /** Connections of `hotpair/client`, of `maxClients`. A client connects to both members. */
   readonly clients: Usage
-  /** Event streams over HTTP, of `maxViewers`. */
+  /** Watches over HTTP, of `maxViewers`. */
   readonly viewers: Usage
   /** Bytes reserved for the bodies of HTTP requests. */
   readonly bodyBytes: Usage

@@ -44,7 +44,7 @@ export interface AccessOptions {
     | undefined
   /** Connections of `hotpair/client`; further ones are refused. Default 1,024, up to 100,000. */
   readonly maxClients?: number | undefined
-  /** Event streams over HTTP; further ones are refused. Default 10,000, up to 100,000. */
+  /** Watches over HTTP; further ones are refused. Default 10,000, up to 100,000. */
   readonly maxViewers?: number | undefined
   /**
    * How long a call may wait behind others before it is refused with `ERR_HOTPAIR_OVERLOADED`
