@@ -26,19 +26,24 @@ export interface Sample {
   readonly isAnswered: boolean
 }
 
-/** Enough to keep a member busy, and too few to have any shed. */
+/** Enough to keep a member busy. */
 const peakConcurrency = 32
 
 const clients: Client[] = []
-let call: () => Promise<boolean>
+let call: (isPatient?: boolean) => Promise<boolean>
 
 serve({
   async connect({ transport, method, endpoints, clientCount, timeoutMs, workMs }: Setup) {
-    while (clients.length < clientCount) clients.push(await (transport === 'web' ? connectWeb : connect)({ endpoints }))
+    while (clients.length < clientCount)
+      clients.push(await (transport === 'web' ? connectWeb : connect)({ endpoints }))
     let turn = 0
-    call = async () => {
+    call = async (isPatient) => {
       try {
-        await clients[turn++ % clientCount]?.[method](method, workMs, { timeoutMs })
+        await clients[turn++ % clientCount]?.[method](
+          method,
+          workMs,
+          isPatient ? {} : { timeoutMs },
+        )
         return true
       } catch (error) {
         if (/_(OVERLOADED|TIMEOUT)$/.test(Object(error).code)) return false
@@ -51,7 +56,7 @@ serve({
     const start = performance.now()
     let count = 0
     const loop = async () => {
-      while (performance.now() < start + ms) if (await call()) count += 1
+      while (performance.now() < start + ms) if (await call(true)) count += 1
     }
     await Promise.all(Array.from({ length: peakConcurrency }, loop))
     return (1_000 * count) / (performance.now() - start)
@@ -64,7 +69,9 @@ serve({
     for (const { perSecond, ms } of phases) {
       for (let dueAt = phaseAt; dueAt < phaseAt + ms; dueAt += 1_000 / perSecond) {
         while (performance.now() < start + dueAt) await sleep(1)
-        samples.push(call().then((isAnswered) => ({ dueAt, isAnswered, endedAt: performance.now() - start })))
+        samples.push(
+          call().then((isAnswered) => ({ dueAt, isAnswered, endedAt: performance.now() - start })),
+        )
       }
       phaseAt += ms
     }

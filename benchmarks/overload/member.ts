@@ -14,7 +14,12 @@ let roleChanges = 0
 
 serve({
   async open({ strict, ...options }: ServiceOptions & { strict: boolean }) {
-    const service = defineService({ strict, init: () => ({}), commands: { call: work }, queries: { query: work } })
+    const service = defineService({
+      strict,
+      init: () => ({}),
+      commands: { call: work },
+      queries: { query: work },
+    })
     const server = await openService(service, { ...options, expose: ['call', 'query'] })
     member = server.member
     member.on('role', () => ++roleChanges)

@@ -27,15 +27,30 @@ const latencyOf = ({ dueAt, endedAt }: Sample) => endedAt - dueAt
 async function startPair(stage: Stage, { strict, transport }: Case) {
   const ports = await controlPorts()
   const addresses = { a: `127.0.0.1:${ports.a}`, b: `127.0.0.1:${ports.b}` }
-  const common = { strict, pair: 'bench', members: addresses, arbiter: 'none', secret, listen: '127.0.0.1:0', http: '127.0.0.1:0' }
-  const members = await Promise.all(['a', 'b'].map((member) => stage.child('member.js', ['open', { ...common, member }])))
-  const views = await Promise.all(members.map((each) => each.ask<Record<Case['transport'] | 'role', string>>('paired')))
+  const common = {
+    strict,
+    pair: 'bench',
+    members: addresses,
+    arbiter: 'none',
+    secret,
+    listen: '127.0.0.1:0',
+    http: '127.0.0.1:0',
+  }
+  const members = await Promise.all(
+    ['a', 'b'].map((member) => stage.child('member.js', ['open', { ...common, member }])),
+  )
+  const views = await Promise.all(
+    members.map((each) => each.ask<Record<Case['transport'] | 'role', string>>('paired')),
+  )
   if (views[0]?.role !== 'primary') views.reverse()
   return { members, endpoints: views.map((view) => view[transport]) }
 }
 
 /** The time from `endsAt` to the end of the last interval with a failure or twice the normal latency. */
-function recoveryMs(samples: readonly Sample[], { endsAt, normalMs }: Record<'endsAt' | 'normalMs', number>): number {
+function recoveryMs(
+  samples: readonly Sample[],
+  { endsAt, normalMs }: Record<'endsAt' | 'normalMs', number>,
+): number {
   for (let to = Math.ceil(((samples.at(-1)?.dueAt ?? 0) - endsAt) / intervalMs); to > 0; to -= 1) {
     const due = samples.filter(({ dueAt }) => Math.ceil((dueAt - endsAt) / intervalMs) === to)
     const isSlow = due.length > 0 && median(due.map(latencyOf)) > 2 * normalMs + workMs
@@ -44,10 +59,20 @@ function recoveryMs(samples: readonly Sample[], { endsAt, normalMs }: Record<'en
   return 0
 }
 
-async function measure(stage: Stage, chosen: Case, { isQuick, n, seconds = isQuick ? 1 : 10 }: Scale): Promise<Part> {
+async function measure(
+  stage: Stage,
+  chosen: Case,
+  { isQuick, n, seconds = isQuick ? 1 : 10 }: Scale,
+): Promise<Part> {
   stage.base = import.meta.url
   const { members, endpoints } = await startPair(stage, chosen)
-  const setup: Setup = { ...chosen, endpoints, workMs, clientCount: n ?? 8, timeoutMs: chosen.strict ? undefined : 1_000 }
+  const setup: Setup = {
+    ...chosen,
+    endpoints,
+    workMs,
+    clientCount: n ?? 8,
+    timeoutMs: chosen.strict ? undefined : 1_000,
+  }
   const callers = await stage.child('callers.js', ['connect', setup])
   const [startsAt, endsAt] = [200 * seconds, 1_200 * seconds]
   await callers.ask('peak', 100 * seconds)
@@ -61,7 +86,9 @@ async function measure(stage: Stage, chosen: Case, { isQuick, n, seconds = isQui
   const normalMs = median(samples.filter(({ dueAt }) => dueAt < startsAt).map(latencyOf))
   // The first seconds would flatter a queue that only grows.
   const from = (startsAt + endsAt) / 2
-  const answered = samples.filter(({ isAnswered, endedAt }) => isAnswered && endedAt >= from && endedAt < endsAt)
+  const answered = samples.filter(
+    ({ isAnswered, endedAt }) => isAnswered && endedAt >= from && endedAt < endsAt,
+  )
   const rate = (1_000 * answered.length) / (endsAt - from)
   const recovery = recoveryMs(samples, { endsAt, normalMs })
   const subject = `hotpair/${chosen.transport}, ${chosen.strict ? 'strict ' : ''}${chosen.method === 'call' ? 'commands' : 'queries'}`

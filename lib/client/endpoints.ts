@@ -132,6 +132,8 @@ export class Endpoints {
   #chosen: Endpoint | undefined
   #pair: string
   #check: Timer | undefined
+  /** Runs while a new client waits for the primary. Calls to a standby would soon be sent again. */
+  #startTimer: Timer | undefined
 
   constructor(options: EndpointOptions, codec: Codec, owner: EndpointsOwner) {
     this.#options = options
@@ -146,7 +148,12 @@ export class Endpoints {
   get link(): Link | undefined {
     const chosen = this.#chosen
     const isUsable = chosen && chosen.score > 0 && chosen.silentChecks < maxSilentChecks
-    return isUsable ? chosen.link : undefined
+    return isUsable && !this.#awaitsPrimary ? chosen.link : undefined
+  }
+
+  get #awaitsPrimary(): boolean {
+    if (this.#startTimer === undefined || this.#chosen?.status?.rank === ranks.primary) return false
+    return this.#endpoints.some(({ status }) => status === undefined)
   }
 
   /** That of the chosen member. It grows with each failover. */
@@ -199,10 +206,16 @@ export class Endpoints {
   open(): void {
     for (const endpoint of this.#endpoints) this.#dial(endpoint)
     this.#scheduleCheck()
+    if (this.#endpoints.length === 1) return
+    this.#startTimer = this.#options.clock.setTimer(millis(hedgeMs), () => {
+      this.#startTimer = undefined
+      this.#choose()
+    })
   }
 
   close(): void {
     this.#check?.clear()
+    this.#startTimer?.clear()
     this.#trialTimer?.clear()
     this.#chosen = undefined
     for (const endpoint of [...this.#endpoints, ...this.#trials]) endpoint.close()
@@ -340,6 +353,8 @@ export class Endpoints {
     endpoint.link = undefined
     endpoint.status = undefined
     if (endpoint === this.#chosen) this.#chosen = undefined
+    this.#startTimer?.clear()
+    this.#startTimer = undefined
     this.#choose()
     link.close()
     endpoint.failure = new PairError(code, `${endpoint.name} ${text}`)

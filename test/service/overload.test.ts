@@ -1,0 +1,158 @@
+/** A simulated service with more calls than it can answer. */
+
+import { defineService } from 'hotpair/service'
+import { simulateService } from 'hotpair/testing'
+import t from 'tap'
+import { failureOf } from './support.js'
+
+const workMs = 25
+
+/** A call takes its time only at its first run, because both members share one virtual clock. */
+async function start(strict: boolean) {
+  const runs: number[] = []
+  const work = (id: number) => {
+    if (!runs.includes(id)) pair.clock.spend(workMs)
+    runs.push(id)
+  }
+  const service = defineService({
+    strict,
+    init: () => new Set<number>(),
+    commands: {
+      call(done, id: number) {
+        work(id)
+        return done.add(id).size
+      },
+    },
+    queries: {
+      query(done, id: number) {
+        work(id)
+        return done.size
+      },
+    },
+  })
+  const pair = await simulateService(service, { trap: 'off' })
+  return { pair, runs }
+}
+
+/** Makes calls at three times the capacity, and returns what has become of each. */
+async function overload(pair, durationMs: number, call: (id: number) => Promise<unknown>) {
+  const startedAt = pair.nowMs
+  const calls = []
+  while (pair.nowMs < startedAt + durationMs) {
+    while (calls.length < (3 * (pair.nowMs - startedAt)) / workMs) {
+      const ending = failureOf(call(calls.length))
+      calls.push(
+        ending.then((end) => ({
+          end: typeof end === 'string' ? end : 'ok',
+          at: pair.nowMs - startedAt,
+        })),
+      )
+    }
+    await pair.advance(5)
+  }
+  return await pair.run(Promise.all(calls))
+}
+
+for (const [strict, method, clientCount] of [
+  [true, 'call', 1],
+  [true, 'query', 8],
+  [true, 'query', 30],
+  [true, 'call', 150],
+  [false, 'query', 1],
+  [false, 'call', 150],
+] as const) {
+  t.test(
+    `overload ends with its cause: strict ${strict}, ${method}, ${clientCount} clients`,
+    async (t) => {
+      const { pair, runs } = await start(strict)
+      const clients = Array.from({ length: clientCount }, () =>
+        pair.connect(strict ? {} : { timeoutMs: 1_000 }),
+      )
+      await pair.advance(10)
+      const { length } = pair.events
+      const ends = await overload(pair, 4_000, (id) =>
+        clients[id % clientCount][method](method, id),
+      )
+      const answered = ends.filter(({ end, at }) => end === 'ok' && at > 2_000 && at <= 4_000)
+      t.ok(answered.length >= (0.8 * 2_000) / workMs, `${answered.length} answers`)
+      const lastAt = Math.max(...ends.map(({ at }) => at))
+      t.ok(lastAt < 5_600, `the backlog is gone at ${lastAt}`)
+      const codes = new Set(ends.map(({ end }) => end.split(' ')[0]))
+      t.same([...codes], ['ok', strict ? 'OVERLOADED' : 'TIMEOUT'])
+      t.notOk(ends.some(({ end }, id) => end.endsWith('not-executed') && runs.includes(id)))
+      t.same(pair.events.slice(length), [])
+    },
+  )
+}
+
+t.test('outcomes stay true when refusals are lost with connections and the primary', async (t) => {
+  const { pair } = await start(true)
+  const clients = Array.from({ length: 100 }, () => pair.connect())
+  const ends = await overload(pair, 4_000, (id) => {
+    if (id === 220) pair.disconnectClients()
+    if (id === 440) pair.kill(pair.primary)
+    return clients[id % clients.length].call('call', id)
+  })
+  const done = pair.state(pair.primary)
+  t.ok(done.size < ends.length)
+  t.same(
+    ends.map(({ end }) => end),
+    ends.map((_, id) => (done.has(id) ? 'ok' : 'OVERLOADED not-executed')),
+  )
+})
+
+t.test('a backlog that does not grow is answered whole', async (t) => {
+  const { pair } = await start(true)
+  const client = pair.connect()
+  let id = 0
+  const call = () => client.call('call', ++id)
+  const all = (length: number, each: () => Promise<unknown>) =>
+    Promise.all(Array.from({ length }, each))
+  await overload(pair, 1_500, call)
+  await t.resolves(pair.run(all(150, call)), 'a batch')
+  await t.resolves(pair.run(all(80, () => call().then(call).then(call))), 'a bounded pipeline')
+  await t.resolves(pair.run(all(80, () => pair.connect().call('call', ++id))), 'a burst of clients')
+  for (const member of ['a', 'b'] as const) pair.stop(member, 5_000)
+  const waiting = []
+  while (waiting.push(call()) < 140) await pair.advance(2 * workMs)
+  await t.resolves(pair.run(Promise.all(waiting)), 'calls during an outage')
+})
+
+t.test('without strict, patient callers are not refused', async (t) => {
+  const { pair } = await start(false)
+  const client = pair.connect()
+  const ends = await overload(pair, 1_500, (id) => client.call('call', id))
+  t.ok(ends.every(({ end }) => end === 'ok'))
+})
+
+for (const strict of [true, false]) {
+  t.test(`calls that nobody waits for do not run: strict ${strict}`, async (t) => {
+    const { pair, runs } = await start(strict)
+    const client = pair.connect()
+    const controller = new AbortController()
+    for (let id = 0; id < 100; id += 1) {
+      void failureOf(
+        client.query('query', id, id % 2 ? { signal: controller.signal } : { timeoutMs: 200 }),
+      )
+    }
+    await pair.until(() => runs.length > 0)
+    controller.abort()
+    await pair.run(client.query('query', -1))
+    t.ok(new Set(runs).size < 20, `ran ${[...new Set(runs)]}`)
+  })
+
+  t.test(`a resent query runs once, and its reply serves no other: strict ${strict}`, async (t) => {
+    const { pair, runs } = await start(strict)
+    pair.close(pair.primary === 'a' ? 'b' : 'a')
+    await pair.advance(1_000)
+    const client = pair.connect()
+    runs.push = (id) => {
+      if (runs.length === 0) pair.disconnectClients()
+      return Array.prototype.push.call(runs, id)
+    }
+    t.equal(await pair.run(client.query('query', 1)), 0)
+    await pair.call('call', 2)
+    t.equal(await pair.run(client.query('query', 1)), 1)
+    t.same([...runs], [1, 2, 1])
+  })
+}
