@@ -49,6 +49,7 @@ function setUp({ limits = {} } = {}) {
     createId: () => 'id',
     credentials: { tokens: [] },
   })
+  let clientNo = 0
   let turn = { bytes: 0, messages: 0 }
   const connect = () => {
     const link = { got: [], unsentBytes: 0, isClosed: false, setLimit() {}, setPaused() {} }
@@ -70,7 +71,8 @@ function setUp({ limits = {} } = {}) {
     query() {
       const link = connect()
       const calls = [{ kind: callKinds.query, name: 'ids', key: '', args: '' }]
-      link.request(fieldsOfCalls({ client: 'c', session: 1, unanswered: 0, first: 0, calls }))
+      const client = String(++clientNo)
+      link.request(fieldsOfCalls({ client, session: 1, unanswered: 0, first: 0, calls }))
       return link
     },
     subscribe(topic, from = 0) {
