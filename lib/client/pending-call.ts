@@ -15,6 +15,11 @@ export interface HttpCall {
   readonly lane: string
   /** Its signal only keeps it from starting, because a repeated request may want the result. */
   readonly outlivesAbort: boolean
+  /**
+   * A web client before 0.4.0 sends a query to both members once it has waited for a second. In order of
+   * arrival, a backlog would make every query wait that long and run twice, and so never end.
+   */
+  readonly isNewestFirst: boolean
 }
 
 export interface PendingCall extends EncodedCall {

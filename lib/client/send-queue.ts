@@ -20,12 +20,13 @@ export class SendQueue {
     return this.#turns.first?.first
   }
 
-  push(call: PendingCall): void {
+  push(call: PendingCall, goesFirst: boolean = call.http?.isNewestFirst ?? false): void {
     const key = call.http?.lane
     const lane = key === undefined ? this.#ordered : (this.#lanes.get(key) ?? new Deque())
     if (key !== undefined) this.#lanes.set(key, lane)
     if (lane.length === 0) this.#turns.push(lane)
-    lane.push(call)
+    if (goesFirst) lane.insert(0, call)
+    else lane.push(call)
     this.bytes += sizeOf(call)
   }
 
@@ -55,7 +56,7 @@ export class SendQueue {
     const calls = [...earlier, ...queued].filter(({ isSettled }) => !isSettled)
     for (const each of [this.#ordered, this.#lanes, this.#turns]) each.clear()
     this.bytes = 0
-    for (const call of calls) this.push(call)
+    for (const call of calls) this.push(call, false)
     return calls
   }
 }

@@ -151,6 +151,7 @@ const table: Readonly<Record<string, Allowed>> = {
   web: { values: ['calls/queueing', 'calls/structure', 'client/options', 'config/check'] },
   service: {
     values: [
+      'web/call-tag',
       'web/protocol',
       'web/stream-protocol',
       'web/values',

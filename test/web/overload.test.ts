@@ -2,6 +2,7 @@
 
 import { CallError, connect } from 'hotpair/web'
 import t, { type Test } from 'tap'
+import { SendQueue } from '#lib/client/send-queue.js'
 import { WebCalls } from '#lib/service/http/web-calls.js'
 import { parseCallTag } from '#lib/web/call-tag.js'
 import { failureOf } from '../service/support.js'
@@ -118,4 +119,15 @@ t.test('only the copies of one query share a run, unless that was dropped', asyn
     'ABORTED not-executed',
     '4',
   ])
+})
+
+t.test('lanes take turns, and that of older clients starts with its newest query', async (t) => {
+  const queue = new SendQueue()
+  for (const args of ['a1', 'a2', 'a3', 'b1', 'b2', 'c1']) {
+    queue.push({ args, http: { lane: args[0], isNewestFirst: args[0] === 'b' } })
+  }
+  queue.rebuild()
+  const order = []
+  for (; queue.first; queue.shift(false)) order.push(queue.first.args)
+  t.same([order.join(' '), queue.bytes], ['a1 b2 c1 a2 b1 a3', 0])
 })

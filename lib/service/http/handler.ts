@@ -322,11 +322,13 @@ class Exchange {
     const args = await this.#readArgs(this.#parametersFor(name))
     const webCall = this.#webCall
     this.#unhold = webCall && webCalls.hold(webCall)
+    const isNewestFirst = isQuery && !webCall && isTagged(this.#request)
+    const lane = `${isNewestFirst} ${name}\0${this.#caller}`
     const options = {
       timeoutMs: Math.min(timeoutMs, webCall?.tag.timeoutMs ?? timeoutMs),
       caller: this.#caller,
       signal: this.#abandonment(),
-      [httpCall]: { lane: `${name}\0${this.#caller}`, outlivesAbort: isQuery && Boolean(webCall) },
+      [httpCall]: { lane, isNewestFirst, outlivesAbort: isQuery && Boolean(webCall) },
     }
     // An `await` here or below would keep the parsed arguments alive.
     const query = () => client.query(name, args?.(), options).then(this.#bodyOf)
