@@ -220,6 +220,7 @@ class ServiceHost<State> {
       ...rules,
       tracer,
       guardRejections,
+      hasStandby: options.onHang === 'kill' ? () => this.member.mode === 'paired' : undefined,
       pair: config.pair,
     })
     this.#relay = new Relay({

@@ -2,6 +2,7 @@
 
 import { simulateService } from 'hotpair/testing'
 import t from 'tap'
+import { CrashWatch } from '#lib/service/gateway/effects/crash-watch.js'
 import { failureOf } from './support.js'
 
 const never = () => new Promise(() => {})
@@ -60,6 +61,28 @@ for (const [when, fault, fatalAttempt, isLate] of [
     t.match(parked()[0].error.message, /effect "mail" with key/)
   })
 }
+
+t.test(
+  'after the kill of a hung peer, suspects wait for a standby, but not for ever',
+  async (t) => {
+    for (const [pairedAt, expected] of [
+      [3_000, 3_000],
+      [60_000, 10_000],
+    ]) {
+      let [now, releasedAt] = [0, 0]
+      const timers: [ms: number, fire: () => void][] = []
+      const clock = { now: () => now, wall: () => now, setTimer: (...timer) => timers.push(timer) }
+      const watch = new CrashWatch({ clock })
+      watch.awaitStandby(() => now >= pairedAt)
+      t.ok(watch.hold(watch.inherit('key', { isPlanned: false }, 1), () => (releasedAt = now)))
+      for (const [ms, fire] of timers) {
+        now += ms
+        fire()
+      }
+      t.equal(releasedAt, expected)
+    }
+  },
+)
 
 t.test('repeated kills and handovers park no innocent effect', async (t) => {
   for (const [fault, periodMs] of [

@@ -25,8 +25,7 @@ import { CommandNames, type ServiceNames } from './command-names.js'
 import { Connection, type ConnectionOptions, type Shared } from './connection.js'
 import { AnswerWaits } from './effects/answer-waits.js'
 import { EffectOperations } from './effects/control.js'
-import type { RunnerOptions } from './effects/runner.js'
-import { EffectSupervisor, type RoleChange } from './effects/supervisor.js'
+import { EffectSupervisor, type RoleChange, type SupervisorOptions } from './effects/supervisor.js'
 import { Backlog } from './events/backlog.js'
 import { EventPolls } from './events/polls.js'
 import { Load } from './load/load.js'
@@ -36,7 +35,9 @@ import { Statistics, usageOfTables } from './statistics.js'
 import { type ServiceMember, Submissions } from './submissions.js'
 import { broadcast, TurnBudget } from './turn-budget.js'
 
-export interface GatewayOptions extends ConnectionOptions, Pick<RunnerOptions, 'guardRejections'> {
+export interface GatewayOptions
+  extends ConnectionOptions,
+    Pick<SupervisorOptions, 'guardRejections' | 'hasStandby'> {
   /** Returns an ID that no other start of a member has. */
   readonly createId: () => string
   readonly service:

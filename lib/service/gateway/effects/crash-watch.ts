@@ -13,7 +13,7 @@
 import type { Timer } from '../../../ports/clock.js'
 import { millis } from '../../../util/branded.js'
 import type { CrashNote } from '../../replicated/effects/tables.js'
-import { type InputOptions, NoteWriter } from './notes.js'
+import { type InputOptions, NoteWriter, pollMs } from './notes.js'
 
 /** After so many crashes, effects start one after another, run one at a time, and are parked. */
 const levels = { staggered: 3, alone: 4, parked: 5 } as const
@@ -22,6 +22,8 @@ const maxWatchedAttempts = 5
 /** What an attempt has left behind may end the process a little later. */
 export const graceMs = 1_000
 const staggeredHoldMs = 2_000
+/** For a supervisor to restart the peer, and for the peer to sync. */
+const maxStandbyWaitMs = 10_000
 const minAloneHoldMs = 5_000
 /** After the first start. The gaps shrink, so that a thousand starts take 8 s. */
 const firstGapMs = 1_000
@@ -50,12 +52,15 @@ export class CrashWatch {
   readonly #since: number
   readonly #suspects = new Set<Suspect>()
   /** The held effects, each with what releases it. */
+  readonly #withoutStandby = new Map<Suspect, () => void>()
   readonly #staggered = new Map<Suspect, () => void>()
   readonly #lone = new Map<Suspect, () => void>()
   /** While this one runs, no other held effect does. */
   #alone: Suspect | undefined
   /** On the monotonic clock. */
   #heldUntil = 0
+  /** Set while all suspects wait for a standby. */
+  #standbyPoll: Timer | undefined
   #releasedCount = 0
   #timer: Timer | undefined
 
@@ -84,8 +89,29 @@ export class CrashWatch {
     return suspect
   }
 
+  /** Holds all suspects for a while, because a hung member is killed only if its peer takes over. */
+  awaitStandby(hasStandby: () => boolean): void {
+    const { clock } = this.#options
+    const deadline = clock.now() + maxStandbyWaitMs
+    const poll = () => {
+      const isOver = hasStandby() || clock.now() >= deadline
+      this.#standbyPoll = isOver ? undefined : clock.setTimer(millis(pollMs), poll)
+      if (!isOver) return
+      for (const [suspect, release] of this.#withoutStandby) {
+        if (!this.hold(suspect, release)) release()
+      }
+      this.#withoutStandby.clear()
+    }
+    this.#standbyPoll?.clear()
+    poll()
+  }
+
   /** Returns whether the next attempt must wait for `release`. */
   hold(suspect: Suspect, release: () => void): boolean {
+    if (this.#standbyPoll) {
+      this.#withoutStandby.set(suspect, release)
+      return true
+    }
     if (suspect.crashes < levels.staggered || suspect.open.size > 0) return false
     const queue = suspect.crashes === levels.staggered ? this.#staggered : this.#lone
     queue.set(suspect, release)
@@ -148,6 +174,7 @@ export class CrashWatch {
       else if (wasRunning) this.#write(suspect)
     }
     this.#timer?.clear()
+    this.#standbyPoll?.clear()
     this.#notes.stop()
   }
 
@@ -165,6 +192,7 @@ export class CrashWatch {
   #withdraw(suspect: Suspect): void {
     for (const timer of suspect.open.values()) timer?.clear()
     suspect.open.clear()
+    this.#withoutStandby.delete(suspect)
     this.#staggered.delete(suspect)
     this.#lone.delete(suspect)
     this.#endTurn(suspect)

@@ -33,6 +33,8 @@ export type RoleChange = Pick<RoleEvent, 'cause' | 'verdict'>
 export interface SupervisorOptions extends RunnerOptions {
   readonly effects: ReadonlyMap<string, ParsedEffect>
   readonly submissions: Submissions
+  /** Given only with `onHang: 'kill'`, under which a hung peer soon returns. */
+  readonly hasStandby?: (() => boolean) | undefined
 }
 
 /** The work of one period as primary. */
@@ -82,7 +84,7 @@ export class EffectSupervisor {
 
   /** Call after each change of the role, and periodically. */
   update(change?: RoleChange): void {
-    const { member, clock } = this.#options
+    const { member, clock, hasStandby } = this.#options
     if (change)
       this.#isPlanned =
         change.cause === 'switchover' || (change.cause === 'takeover' && !change.verdict)
@@ -93,6 +95,7 @@ export class EffectSupervisor {
       this.#work?.watch.stop(this.#isClosed)
       this.#work = tables && this.#begin(tables)
     }
+    if (change?.verdict === 'hung' && hasStandby) this.#work?.watch.awaitStandby(hasStandby)
     for (const text of Object.values(this.#missing)) {
       if (text === undefined || !this.#reported.admits(text, clock.now())) continue
       clock.defer(() => member.report(new PairError('ERR_HOTPAIR_UNKNOWN_EFFECT', text)))
