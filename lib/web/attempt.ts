@@ -11,6 +11,8 @@ const tooLargeStatuses = [413, 414, 431]
 export type Failure = {
   readonly kind: 'final' | 'unusable' | 'transient'
   readonly error: CallError
+  /** The call has waited at the member, and was not started. */
+  readonly isShed?: boolean
 }
 
 /** The members of RFC 9457 problem details that the HTTP handler adds or uses. */
@@ -77,7 +79,13 @@ export function failureOf(json: unknown): Failure | undefined {
   if (outcome === 'executed') return { kind: 'final', error }
   // The other member shares the load. Only this request is known not to have run.
   if (code === 'ERR_HOTPAIR_OVERLOADED')
-    return { kind: 'final', error: new CallError(code, 'not-executed', bareMessage(error)) }
+    return {
+      kind: 'final',
+      error: new CallError(code, 'not-executed', bareMessage(error)),
+      isShed: true,
+    }
+  if (code === 'ERR_HOTPAIR_TIMEOUT' && status === 503)
+    return { kind: 'transient', error, isShed: true }
   if (status === 421 || (status === 404 && code === 'ERR_HOTPAIR_HTTP_REQUEST'))
     return { kind: 'unusable', error }
   return { kind: [408, 429, 503, 504].includes(status) ? 'transient' : 'final', error }

@@ -9,6 +9,7 @@ import { formatCallTag } from './call-tag.js'
 import { randomKey, setTimer, steadyMs } from './clock.js'
 import { greetingPath } from './protocol.js'
 import { RetryBudget } from './retry-budget.js'
+import { Throttle } from './throttle.js'
 
 /** The silence after which a call's endpoint is probed, and after which the others are. */
 export const probeOwnMs = 500
@@ -53,6 +54,8 @@ export class CallMonitor {
   readonly #client = randomKey()
   readonly #conditions: Condition[] = []
   readonly #listeners = new Set<ProbeListener>()
+  /** By path, while that has calls. */
+  readonly #throttles = new Map<string, Throttle>()
   #lastCallNo = 0
 
   constructor(transport: Transport) {
@@ -61,6 +64,12 @@ export class CallMonitor {
 
   nextCallNo(): number {
     return ++this.#lastCallNo
+  }
+
+  throttleOf(path: string): Throttle {
+    const throttle = this.#throttles.get(path) ?? new Throttle(() => this.#throttles.delete(path))
+    this.#throttles.set(path, throttle)
+    return throttle
   }
 
   headersOf(callNo: number, timeoutMs: number): Record<string, string> {

@@ -5,7 +5,7 @@
  */
 
 import { CallError, type ErrorCode, reasonOf } from '../api/errors.js'
-import { maxMarginMs } from '../calls/queueing.js'
+import { maxMarginMs, shedErrors } from '../calls/queueing.js'
 import { asUnknown, bareMessage, refusal } from '../client/options.js'
 import { attempt, type Failure } from './attempt.js'
 import {
@@ -17,6 +17,7 @@ import {
   type Transport,
 } from './call-monitor.js'
 import { backoffMs, setTimer, steadyMs, wallMs } from './clock.js'
+import type { Throttle, Throttled } from './throttle.js'
 
 /** A frozen member keeps its connections open. */
 const hedgeMs = 1_000
@@ -100,6 +101,11 @@ class Exchange<Value> {
   /** When the first attempt that may have run was sent. */
   #sentAt = 0
   #turn: number
+  #throttle: Throttle | undefined
+  readonly #throttled: Throttled = {
+    start: () => this.#tryNext(),
+    refuse: () => this.#giveUp(shedErrors.refused.code, shedErrors.refused.text),
+  }
   readonly #callNo: number
   readonly #deadline: number
   /** Until the backoff after a failure has passed. */
@@ -130,7 +136,12 @@ class Exchange<Value> {
     if (signal?.aborted) return this.#onAbort()
     signal?.addEventListener('abort', this.#onAbort)
     this.#clearTimeout = setTimer(timeoutMs, this.#onTimeout)
-    void Promise.resolve(after).then(this.#tryNext)
+    void Promise.resolve(after).then(() => {
+      const { monitor, path } = this.#question
+      if (this.#isSettled || monitor === undefined) return this.#tryNext()
+      this.#throttle = monitor.throttleOf(path)
+      this.#throttle.enter(this.#throttled)
+    })
   }
 
   get #leftMs(): number {
@@ -250,6 +261,7 @@ class Exchange<Value> {
       monitor?.onAnswer(index, sentAt)
     }
     if ('value' in result) {
+      this.#throttle?.onAnswer()
       this.#end()
       monitor?.budget.onAnswer(this.#needsBudget)
       return this.#settlers.resolve({ value: result.value, index })
@@ -261,6 +273,7 @@ class Exchange<Value> {
   #onFailure(index: number, failure: Failure): void {
     const { endpoints } = this.#members
     if (failure.error.outcome === 'not-executed') this.#uncertainCount -= 1
+    if (failure.isShed) this.#throttle?.onShed(failure.error.code)
     if (failure.kind === 'final') return this.#fail(failure.error)
     this.#failures.set(index, failure)
     this.#question.onFailure?.(this.#describe())
@@ -304,6 +317,7 @@ class Exchange<Value> {
     this.#isSettled = true
     this.#clearRetry?.()
     this.#clearTimeout?.()
+    this.#throttle?.leave(this.#throttled)
     this.#question.monitor?.unwatch(this.#onProbed)
     this.#question.monitor?.budget.waiting.delete(this.#resume)
     this.#question.signal?.removeEventListener('abort', this.#onAbort)

@@ -80,10 +80,7 @@ t.test('shed commands run neither on a peer of 0.3.0 nor in a replay', { skip },
   }
   const refused = ends.filter((end) => typeof end === 'string')
   t.same([...new Set(refused)], ['OVERLOADED not-executed'])
-  const { problems } = await pair.untilStatus(
-    upgraded,
-    ({ service }) => service.shed.refused >= refused.length,
-  )
+  const { problems } = await pair.untilStatus(upgraded, ({ service }) => service.shed.refused > 0)
   t.ok(problems.some(({ kind }) => kind === 'overloaded'))
   const direct = await connect({ endpoints: [pair.listen[old]] })
   t.equal(await direct.query('count'), ends.length - refused.length)

@@ -108,6 +108,25 @@ t.test('a refusal for overload ends the call', async (t) => {
   t.same(sent, [0, 0])
 })
 
+t.test('after a refusal, further calls fail in the client for a while', async (t) => {
+  const kinds = ['busy']
+  const { sent, ends, query } = await open(t, kinds)
+  for (const [kind, count] of [
+    ['busy', 3],
+    ['overloaded', 1],
+    ['busy', 10],
+  ] as const) {
+    kinds[0] = kind
+    query(count)
+    await advance(250)
+  }
+  t.same([sent.length, ends], [4, Array(11).fill('OVERLOADED not-executed')])
+  await advance(2_000)
+  query(10)
+  await advance(0)
+  t.equal(sent.length, 14)
+})
+
 t.test('only the copies of one query share a run, unless that was dropped', async (t) => {
   const calls = new WebCalls()
   let runs = 0
