@@ -1,12 +1,12 @@
 /**
  * Keeps one stream open for a changing set of watches (stream-protocol.ts). Watches join and leave
- * through short requests, which do not disturb the others. If a load balancer keeps those from the
- * stream's member, the stream is opened anew, as after a failover: each watch resumes at its position.
+ * through short requests, which do not disturb the others. Those are repeated until a load balancer
+ * gives them to the stream's member. On a new stream, each watch resumes at its position.
  */
 
 import { type CallError, reasonOf } from '../api/errors.js'
 import { bareMessage, refusal } from '../client/options.js'
-import { attempt, type Failure, readResult } from './attempt.js'
+import { attempt, type Failure, hasType, readResult } from './attempt.js'
 import { backoffMs, pause, setTimer } from './clock.js'
 import {
   avoidEndpoint,
@@ -16,48 +16,58 @@ import {
   readStream,
 } from './event-stream.js'
 import type { Answer, Members } from './exchange.js'
-import { type StreamRequest, streamPath, streamVersion } from './stream-protocol.js'
+import {
+  formatJoinTag,
+  maxStreamWatches,
+  type StreamRequest,
+  streamPath,
+  streamVersion,
+} from './stream-protocol.js'
 import type { Watch } from './watch.js'
 
 const json = { 'content-type': 'application/json' }
-/** `express.json()` takes 100 KiB. */
-const maxRequestBytes = 100_000
-/** What a watch adds to its path in a request. It also keeps a stream below `maxStreamWatches`. */
-const watchOverheadBytes = 110
-/** Behind a random balancer, one change in 64 misses the stream's member this often. */
-const maxMisses = 6
-/** About 5 s more, because a new stream would repeat the query of a watch that is starting. */
-const maxMissesWhileStarting = 16
-/** A frozen member behind a balancer never answers. Each miss adds as much again. */
+/** A random balancer misses the stream's member this often once in 16 million times. */
+const maxMisses = 24
+/** A frozen member behind a balancer never answers. Each failure adds as much again. */
 const changeTimeoutMs = 3_000
-/** How a member says that it cannot take such a request, whoever sends it. */
-const unsupportedStatuses: readonly number[] = [400, 405, 413]
 
 interface Entry {
   readonly watch: Watch
+  readonly signal: AbortSignal
   /** Streams that broke while the watch waited for its start. */
   breaks: number
+  /** The connection on which it has last had a message. */
+  heardOn?: Connection
   leave(): void
 }
 
 interface Connection {
+  readonly stream: string
+  /** Of the endpoint. */
+  readonly index: number
   readonly closing: AbortController
-  /** The numbers of the watches that the member may have. */
-  readonly sent: Set<number>
-  /** The member has been given every watch up to this number. */
-  confirmed: number
-  opened?: { readonly stream: string; readonly index: number }
-  isChanging: boolean
-  needsChange: boolean
+  /** The numbers of the watches that have left, and that the member may still have. */
+  readonly unwanted: Set<number>
+  readonly requests: Set<AbortController>
+  hasJoined: boolean
+  isRemoving: boolean
+}
+
+/** A request to join or to remove. */
+interface Change {
+  readonly path: string
+  readonly headers: Record<string, string>
+  readonly body?: string
+  readonly entry?: Entry
 }
 
 export class SharedStream {
   readonly #members: Members
-  readonly #onOpen: () => void
-  /** By number, in ascending order. */
+  readonly #onWorking: () => void
   readonly #entries = new Map<number, Entry>()
   #lastNumber = 0
-  #requestBytes = 0
+  /** Set from the start of connecting until the next attempt may begin. */
+  #closing: AbortController | undefined
   #connection: Connection | undefined
   /** Connections since one last had a heartbeat or an event. */
   #retries = 0
@@ -65,207 +75,216 @@ export class SharedStream {
   #refusals = 0
   #hasOpened = false
 
-  constructor(members: Members, onOpen: () => void) {
+  /** Calls `onWorking` when the first watch has joined a connection. */
+  constructor(members: Members, onWorking: () => void) {
     this.#members = members
-    this.#onOpen = onOpen
+    this.#onWorking = onWorking
   }
 
-  hasRoomFor({ path }: Watch): boolean {
-    return this.#requestBytes + path.length + watchOverheadBytes <= maxRequestBytes
+  get hasRoom(): boolean {
+    return this.#entries.size < maxStreamWatches
   }
 
   /** Resolves when `signal` aborts, or earlier if the watch needs a stream of its own. */
   attach(watch: Watch, signal: AbortSignal): Promise<void> {
-    const [number, bytes] = [++this.#lastNumber, watch.path.length + watchOverheadBytes]
+    const number = ++this.#lastNumber
     return new Promise((resolve) => {
       const leave = () => {
         signal.removeEventListener('abort', leave)
         this.#entries.delete(number)
-        this.#requestBytes -= bytes
-        queueMicrotask(this.#update)
+        this.#remove(number)
         resolve()
       }
+      const entry = { watch, signal, breaks: 0, leave }
       signal.addEventListener('abort', leave)
-      this.#entries.set(number, { watch, breaks: 0, leave })
-      this.#requestBytes += bytes
-      // Watches that begin together share a request.
-      queueMicrotask(this.#update)
+      this.#entries.set(number, entry)
+      if (this.#connection) void this.#join(this.#connection, number, entry)
+      else queueMicrotask(this.#update)
     })
   }
 
+  /** Watches that end together share a request. */
+  #remove(number: number): void {
+    this.#connection?.unwanted.add(number)
+    queueMicrotask(this.#update)
+  }
+
   readonly #update = (): void => {
-    const connection = this.#connection
-    if (this.#entries.size === 0) return connection?.closing.abort()
-    if (connection === undefined) return void this.#connect()
-    connection.needsChange = true
-    if (connection.opened && !connection.isChanging) void this.#change(connection)
+    if (this.#entries.size === 0) this.#closing?.abort()
+    else if (this.#closing === undefined) void this.#connect()
+    else if (this.#connection?.isRemoving === false) void this.#sendRemovals(this.#connection)
   }
 
   async #connect(): Promise<void> {
-    const connection: Connection = {
-      closing: new AbortController(),
-      sent: new Set(),
-      confirmed: 0,
-      isChanging: false,
-      needsChange: false,
-    }
-    const { signal } = connection.closing
-    this.#connection = connection
-    const body = JSON.stringify(this.#requestFor(connection))
-    connection.confirmed = this.#lastNumber
+    const closing = new AbortController()
+    const { signal } = closing
+    this.#closing = closing
     await openStream(this.#members, {
       subject: 'opening the event stream',
       path: streamPath,
       headers: json,
-      body,
+      body: JSON.stringify({ version: streamVersion } satisfies StreamRequest),
       signal,
       onFailure: (text) => this.#noteProblem(text),
     }).then(
-      (answer) => this.#read(connection, answer),
-      (error: CallError) => signal.aborted || this.#onRefused(connection, error),
+      (answer) => this.#use(answer, closing),
+      (error: CallError) => signal.aborted || this.#onRefused(error),
     )
-    delete connection.opened
     await pause(backoffMs(this.#retries), signal)
     if (!signal.aborted) this.#retries += 1
-    connection.closing.abort()
-    this.#connection = undefined
+    this.#closing = undefined
     this.#update()
-  }
-
-  /** What the member lacks, or has too much. Records the watches as sent. */
-  #requestFor({ sent, confirmed, opened }: Connection): StreamRequest {
-    const add = [...this.#entries]
-      .filter(([number]) => number > confirmed)
-      .map(([number, { watch }]) => ({ number, path: watch.path, lastId: watch.lastId }))
-    for (const { number } of add) sent.add(number)
-    const remove = [...sent].filter((number) => !this.#entries.has(number))
-    return { version: streamVersion, stream: opened?.stream, add, remove }
   }
 
   #noteProblem(text: string): void {
     for (const { watch } of this.#entries.values()) watch.noteProblem(text)
   }
 
-  #onRefused({ sent, closing }: Connection, error: CallError): void {
-    const { code } = error
-    const isForeign = code === 'ERR_HOTPAIR_CLIENT_PROTOCOL'
-    if (isForeign && this.#hasOpened) return
-    closing.abort()
-    if (
-      isForeign ||
-      code === 'ERR_HOTPAIR_HTTP_REQUEST' ||
-      code === 'ERR_HOTPAIR_INPUT_TOO_LARGE'
-    ) {
+  /** The refusal may be only of this path, so each watch asks on its own. */
+  #onRefused({ code }: CallError): void {
+    if (code === 'ERR_HOTPAIR_CLIENT_PROTOCOL' && this.#hasOpened) return
+    this.#closing?.abort()
+    if (code === 'ERR_HOTPAIR_HTTP_REQUEST') {
       // The other member may be upgraded already.
       avoidEndpoint(this.#members, this.#members.preferred)
-      if (++this.#refusals % 2 === 0) for (const { leave } of this.#entries.values()) leave()
-    } else for (const number of sent) this.#entries.get(number)?.watch.fail(error)
+      if (++this.#refusals % 2 === 1) return
+    }
+    for (const { leave } of this.#entries.values()) leave()
   }
 
-  async #read(connection: Connection, { value, index }: Answer<EventStream>): Promise<void> {
-    const { signal } = connection.closing
-    connection.opened = { stream: value.first[0]?.['stream'] ?? '', index }
+  async #use({ value, index }: Answer<EventStream>, closing: AbortController): Promise<void> {
+    const connection: Connection = {
+      stream: value.first[0]?.['stream'] ?? '',
+      index,
+      closing,
+      unwanted: new Set(),
+      requests: new Set(),
+      hasJoined: false,
+      isRemoving: false,
+    }
+    this.#connection = connection
     this.#hasOpened = true
     this.#refusals = 0
-    this.#onOpen()
-    this.#update()
-    const repeated = this.#starting(connection).filter(({ breaks }) => breaks > 0)
+    for (const [number, entry] of this.#entries) void this.#join(connection, number, entry)
+    await this.#read(connection, value)
+    this.#connection = undefined
+    for (const request of connection.requests) request.abort()
+    if (closing.signal.aborted) return
+    for (const entry of this.#entries.values()) if (!entry.watch.lastId) entry.breaks += 1
+    this.#noteProblem('the stream broke')
+    avoidEndpoint(this.#members, index)
+  }
+
+  #read(connection: Connection, events: EventStream): Promise<void> {
+    const { closing, unwanted, index } = connection
+    const repeated = [...this.#entries.values()].filter(({ breaks }) => breaks > 0)
     let number = 0
-    await readStream(value, {
-      signal,
+    return readStream(events, {
+      signal: closing.signal,
       // The query of a watch may be what silenced the last stream.
       silenceMs: () => maxSilenceMs * 2 ** Math.min(3, mostBreaks(repeated)),
       onMessage: (message) => {
         const { watch: tag, id, event, retry, stream } = message
         if (tag) number = Number(tag)
         if (!retry && !stream) this.#retries = 0
-        const watch = id || event ? this.#entries.get(number)?.watch : undefined
-        watch?.receive(message)
+        const entry = this.#entries.get(number)
+        const watch = entry?.watch
+        if (entry) entry.heardOn = connection
+        if (id || event) watch?.receive(message)
+        // A start has `retry`. This watch's removal has overtaken its request to join.
+        if (retry && !watch) this.#remove(number)
         if (event !== 'failure') return
-        connection.sent.delete(number)
-        if (connection.sent.size === 0 && !watch?.isEnded) avoidEndpoint(this.#members, index)
+        unwanted.delete(number)
+        if (this.#entries.size === 0 && !watch?.isEnded) avoidEndpoint(this.#members, index)
       },
     })
-    if (signal.aborted || connection.sent.size === 0) return
-    for (const entry of this.#starting(connection)) entry.breaks += 1
-    this.#noteProblem('the stream broke')
-    avoidEndpoint(this.#members, index)
   }
 
-  #starting({ confirmed }: Connection): Entry[] {
-    return [...this.#entries].flatMap(([number, entry]) =>
-      number <= confirmed && entry.watch.lastId === undefined ? [entry] : [],
-    )
-  }
-
-  /** Sends one request at a time, until the member has the current watches. */
-  async #change(connection: Connection): Promise<void> {
-    connection.isChanging = true
-    while (connection.needsChange) {
-      connection.needsChange = false
-      await this.#deliverChange(connection)
+  async #join(connection: Connection, number: number, entry: Entry): Promise<void> {
+    const { path, lastId } = entry.watch
+    const accept = formatJoinTag({ stream: connection.stream, number })
+    const headers = { accept, ...(lastId && { 'last-event-id': lastId }) }
+    const result = await this.#deliver(connection, { path, headers, entry })
+    if (result === false) entry.leave()
+    else if (typeof result === 'object') entry.watch.fail(result)
+    else if (result && !connection.hasJoined) {
+      connection.hasJoined = true
+      this.#onWorking()
     }
-    connection.isChanging = false
   }
 
-  async #deliverChange(connection: Connection): Promise<void> {
-    const { signal } = connection.closing
-    for (let misses = 0, waits = 0; connection.opened && !signal.aborted; ) {
-      const request = this.#requestFor(connection)
-      const { add, remove } = request
-      if (add.length + remove.length === 0) return
-      if (misses >= (this.#starting(connection).length > 0 ? maxMissesWhileStarting : maxMisses))
-        return connection.closing.abort()
-      const timeoutMs = changeTimeoutMs * (misses + 1)
-      const result = await this.#send(request, { ...connection.opened, signal, timeoutMs })
-      if (signal.aborted) return
-      if (result === true) {
-        connection.confirmed = add.at(-1)?.number ?? connection.confirmed
-        for (const number of remove) connection.sent.delete(number)
-        return
-      }
-      const watches = add.flatMap(({ number }) => this.#entries.get(number)?.watch ?? [])
-      if (result && result.kind === 'final') {
-        for (const watch of watches) watch.fail(result.error)
-        return
-      }
-      if (result) for (const watch of watches) watch.noteProblem(bareMessage(result.error))
-      // A member that asks for a retry would not open a new stream either.
-      const isBusy = result && result.kind === 'transient' && result.error.outcome !== 'unknown'
-      if (!isBusy) misses += 1
-      if (result || misses > maxMisses) await pause(backoffMs(waits++), signal)
+  async #sendRemovals(connection: Connection): Promise<void> {
+    const { stream, unwanted, closing } = connection
+    connection.isRemoving = true
+    while (unwanted.size > 0) {
+      const remove = [...unwanted].slice(0, maxStreamWatches)
+      for (const number of remove) unwanted.delete(number)
+      const body = JSON.stringify({
+        version: streamVersion,
+        stream,
+        remove,
+      } satisfies StreamRequest)
+      // After a refusal, as of an expired token, the others could not join a new stream.
+      const result = await this.#deliver(connection, { path: streamPath, headers: json, body })
+      if (result === false) closing.abort()
     }
+    connection.isRemoving = false
+  }
+
+  /** Resolves with whether the change has reached the stream, its refusal, or undefined if it is obsolete. */
+  async #deliver(connection: Connection, change: Change): Promise<boolean | CallError | undefined> {
+    const { watch, signal = connection.closing.signal } = change.entry ?? {}
+    const isObsolete = () => this.#connection !== connection || signal.aborted
+    for (let misses = 0, failures = 0; !isObsolete(); ) {
+      if (misses === maxMisses) return false
+      const result = await this.#send(connection, change, changeTimeoutMs * (failures + 1))
+      if (isObsolete()) break
+      if (result === true || change.entry?.heardOn === connection) return true
+      if (result === false) {
+        misses += 1
+        continue
+      }
+      const { kind, error } = result
+      const isOfStream = watch === undefined && error.code === 'ERR_HOTPAIR_HTTP_REQUEST'
+      if (kind === 'final' && !isOfStream) return error
+      if (kind === 'unusable' && watch && !watch.lastId) return false
+      if (kind !== 'transient' || error.outcome === 'unknown') misses += 1
+      watch?.noteProblem(bareMessage(error))
+      await pause(backoffMs(failures++), signal)
+    }
+    return undefined
   }
 
   /** Resolves with whether the request has reached the stream. Never rejects. */
   async #send(
-    request: StreamRequest,
-    { index, signal, timeoutMs }: { index: number; signal: AbortSignal; timeoutMs: number },
+    { index, requests }: Connection,
+    { path, headers, body }: Change,
+    timeoutMs: number,
   ): Promise<boolean | Failure> {
     const members = this.#members
     const sending = new AbortController()
-    const abort = () => sending.abort()
-    const clearTimer = setTimer(timeoutMs, abort)
-    signal.addEventListener('abort', abort)
+    sending.signal.addEventListener(
+      'abort',
+      setTimer(timeoutMs, () => sending.abort()),
+    )
+    requests.add(sending)
     try {
-      const responding = members.fetch(members.endpoints[index] + streamPath, {
-        method: 'POST',
-        headers: { ...(await members.headers()), ...json },
-        body: JSON.stringify(request),
+      const responding = members.fetch(members.endpoints[index] + path, {
+        headers: { ...(await members.headers()), ...headers },
         signal: sending.signal,
+        ...(body && { method: 'POST', body }),
       })
-      const result = await attempt(responding, readResult)
-      if ('value' in result) return result.value === true
-      const isUnsupported =
-        result.kind === 'final' && unsupportedStatuses.includes((await responding).status)
-      return isUnsupported ? false : result
+      // Release 0.3.0 ignores the tag, and starts a stream.
+      const result = await attempt(responding, async (response) =>
+        hasType(response, 'text/event-stream') ? { value: false } : await readResult(response),
+      )
+      return 'value' in result ? result.value === true : result
     } catch (cause) {
       const text = `it got no token: ${reasonOf(cause)}`
       return { kind: 'final', error: refusal('ERR_HOTPAIR_UNAUTHORIZED', text, cause) }
     } finally {
-      clearTimer()
-      signal.removeEventListener('abort', abort)
-      abort()
+      requests.delete(sending)
+      sending.abort()
     }
   }
 }

@@ -5,45 +5,40 @@ import { bareMessage } from '../client/options.js'
 import { avoidEndpoint, maxSilenceMs, openStream, readStream } from './event-stream.js'
 import type { Members } from './exchange.js'
 import { SharedStream } from './shared-stream.js'
-import { maxWatchPathLength } from './stream-protocol.js'
 import type { Watch } from './watch.js'
 
 export class Streams {
   readonly #members: Members
-  /** More than one only for several hundred watches. */
+  /** More than one only above `maxStreamWatches`. */
   readonly #shared: SharedStream[] = []
-  /** The watches that return to a shared stream as soon as one opens. */
+  /** The watches that return to a shared stream as soon as one works. */
   readonly #fallenBack = new Set<Watch>()
-  /** Once a stream has opened, an answer that is not the service's does not mean a wrong URL. */
-  #hasOpened = false
 
   constructor(members: Members) {
     this.#members = members
   }
 
   readonly attach = async (watch: Watch, signal: AbortSignal): Promise<void> => {
-    if (watch.path.length <= maxWatchPathLength) {
-      await this.#sharedFor(watch).attach(watch, signal)
-      if (signal.aborted) return
-      this.#fallenBack.add(watch)
-    }
+    await this.#sharedWithRoom().attach(watch, signal)
+    if (signal.aborted) return
+    this.#fallenBack.add(watch)
     try {
       await this.#attachAlone(watch, signal)
     } catch (error) {
       if (signal.aborted) return
       const isForeign = error instanceof CallError && error.code === 'ERR_HOTPAIR_CLIENT_PROTOCOL'
-      if (!isForeign || !this.#hasOpened) throw error
+      // Before the start, it means a wrong URL or a refusal in front of the handler.
+      if (!isForeign || watch.lastId === undefined) throw error
       watch.noteProblem(bareMessage(error))
     } finally {
       this.#fallenBack.delete(watch)
     }
   }
 
-  #sharedFor(watch: Watch): SharedStream {
-    const existing = this.#shared.find((stream) => stream.hasRoomFor(watch))
+  #sharedWithRoom(): SharedStream {
+    const existing = this.#shared.find((stream) => stream.hasRoom)
     if (existing) return existing
     const stream = new SharedStream(this.#members, () => {
-      this.#hasOpened = true
       for (const each of this.#fallenBack) each.detach()
     })
     this.#shared.push(stream)
@@ -59,7 +54,6 @@ export class Streams {
       signal,
       onFailure: (text) => watch.noteProblem(text),
     })
-    this.#hasOpened = true
     await readStream(value, {
       signal,
       silenceMs: () => maxSilenceMs,

@@ -1,6 +1,7 @@
 /** The stream that the watches of a web client share. */
 
 import { setImmediate as turn } from 'node:timers/promises'
+import express from 'express'
 import { connect } from 'hotpair/web'
 import t from 'tap'
 import { ask, serve } from '../service/http-support.js'
@@ -31,7 +32,8 @@ async function openBalanced(t, pick = (_kind) => 0, options = {}) {
   const balancer = { kinds: [], stale: [], route: (_kind) => fetch, cut() {} }
   const send = async (url, init) => {
     if (!url.includes('/watch/')) return await fetch(url, init)
-    const kind = init.body ? (JSON.parse(init.body).stream ? 'change' : 'open') : 'single'
+    const isChange = init.body?.includes('remove') || init.headers.accept.includes('join')
+    const kind = isChange ? 'change' : init.body ? 'open' : 'single'
     const cutting = new AbortController()
     init.signal.addEventListener('abort', () => cutting.abort())
     balancer.kinds.push(kind)
@@ -77,8 +79,11 @@ for (const [name, pick, staysOpen] of [
     await watches.pop().items.return()
     await untilViewers(3)
     for (const { check } of watches) await check()
-    t.same([balancer.stale, countOf('single'), countOf('open') === 1], [[], 0, staysOpen])
-    if (staysOpen) t.equal(asked.length, 6, 'canWatch is asked once for each')
+    t.same(
+      [balancer.stale, countOf('single') === 0, countOf('open') === 1],
+      [[], staysOpen, staysOpen],
+    )
+    t.equal(asked.length, 6, 'canWatch is asked once for each')
     t.match(asked[0], /^\/watch\/added\?query=count&args=/)
   })
 }
@@ -108,7 +113,7 @@ t.test('a watch above maxViewers waits for a place', async (t) => {
   const { client, countOf } = await openBalanced(t)
   const watches = await Promise.all(Array.from({ length: 20 }, () => follow(t, client)))
   const waiting = follow(t, client)
-  await eventually(() => countOf('change') > 1, 'it has been refused')
+  await eventually(() => countOf('change') > 21, 'it has been refused')
   await watches[0].items.return()
   await (await waiting).check()
   t.equal(countOf('open'), 1)
@@ -155,8 +160,9 @@ t.test('watches return to the shared stream once one opens', async (t) => {
   const { check } = await follow(t, client)
   balancer.route = () => fetch
   await follow(t, client)
+  await eventually(() => countOf('change') === 2, 'both have joined')
   await check()
-  t.same([countOf('single'), countOf('change')], [1, 1])
+  t.same([countOf('single'), countOf('change')], [1, 2])
 })
 
 t.test('a watch that cannot start says why', async (t) => {
@@ -173,21 +179,27 @@ t.test('a watch that cannot start says why', async (t) => {
 })
 
 t.test('a malformed request is refused', async (t) => {
-  const watch = { number: 1, path: '/watch/added' }
-  const post = (changes) => {
-    const body = JSON.stringify({ version: 1, add: [watch], remove: [], ...changes })
-    return ask(primary.httpAddress, 'POST /watch/_stream', body)
-  }
-  const wrong = [{ number: 0 }, { path: '/commands/add' }, { path: '/watch/?a' }, { lastId: 1 }]
-  for (const changes of [
-    ...[{ version: 2 }, { stream: 1 }, { remove: ['1'] }, { remove: Array(1_025).fill(1) }],
-    ...[null, [], [null], [watch, watch]].map((add) => ({ add })),
-    ...wrong.map((each) => ({ add: [{ ...watch, ...each }] })),
-  ]) {
+  const post = (changes) =>
+    ask(primary.httpAddress, 'POST /watch/_stream', JSON.stringify({ version: 1, ...changes }))
+  const removals = [null, ['1'], Array(1_025).fill(1)].map((remove) => ({ remove }))
+  for (const changes of [{ version: 2 }, { stream: 1 }, ...removals])
     t.match(await post(changes), { status: 400, code: 'ERR_HOTPAIR_HTTP_REQUEST' })
-  }
   t.same(await post({ stream: 'unknown' }), { status: 200, result: false })
-  t.match((await post({ add: [{ ...watch, lastId: 'x' }] })).text, /watch: 1\n.*"status":400/s)
+})
+
+t.test("a router or caller that guards a topic's path also guards the stream", async (t) => {
+  for (const refused of [/secret/, /secret|_stream/]) {
+    const app = express()
+      .use('/watch/admin', (_request, response) => response.sendStatus(403))
+      .use(express.json())
+      .use(primary.httpHandler({ caller: ({ url }) => (refused.test(url) ? undefined : 'ann') }))
+    const client = await connect({ endpoints: [`http://${await serve(t, app)}`] })
+    t.teardown(() => client.close())
+    const { check } = await follow(t, client)
+    t.match(await failureOf(client.watch('admin', { query }).next()), 'CLIENT_PROTOCOL')
+    t.match(await failureOf(client.watch('secret', { query }).next()), 'UNAUTHORIZED')
+    await check()
+  }
 })
 
 t.test('each watch has the caller of the request that added it', async (t) => {
@@ -235,5 +247,11 @@ t.test('all watches move together when their member closes', async (t) => {
   await primary.close()
   for (const { check } of watches) await check()
   await turn()
-  t.same([[...new Set(balancer.kinds)], balancer.stale], [['open'], [true, false]])
+  t.same(
+    [[...new Set(balancer.kinds)], balancer.stale],
+    [
+      ['open', 'change'],
+      [true, false],
+    ],
+  )
 })

@@ -93,8 +93,11 @@ t.test('a silent stream resumes at the other member, unless it has heartbeats', 
 })
 
 t.test('a silent shared stream moves, and then gives a slow query more time', async (t) => {
-  const otherwise = () => trickle(Buffer.from('stream: s\n\n'), () => {})()
-  const { client, tried } = await openWeb(t, endpoints, [], { otherwise })
+  const joined = answer(200, 'application/json', '{"result":true}')
+  const otherwise = (_url, { body }) =>
+    (body ? trickle(Buffer.from('stream: s\n\n'), () => {}) : joined)()
+  const { client, requests } = await openWeb(t, endpoints, [], { otherwise })
+  const tried = () => requests.filter(({ body }) => body).map(({ at }) => at)
   client.watch('added', { query })
   await advance(3_100)
   t.same(tried(), [0, 1])
@@ -189,7 +192,7 @@ t.test('abort, return and close end a watch and leave nothing behind', async (t)
     t.match(await reconnected(reading), { done: true })
     await eventually(() => primary.member.status().service.viewers.used === 0, 'no viewer is left')
   }
-  t.same(tried(), [0, 0, 0], 'the client stays with its member')
+  t.same(tried(), Array(6).fill(0), 'the client stays with its member')
   t.throws(() => client.subscribe('added'), { code: 'ERR_HOTPAIR_CLOSED' })
 })
 
@@ -217,7 +220,7 @@ t.test('a watch goes on when its member closes', async (t) => {
   await primary.call('add')
   await primary.close()
   await standby.call('add')
-  while (requests.length < 2) await advance(10)
+  while (!requests.some(({ at }) => at === 1)) await advance(10)
   t.same(await reading, [{ event: state + 1 }, { event: state + 2 }])
   t.same(stale, [true, false])
 })

@@ -16,7 +16,7 @@ import {
   pairHeader,
   releaseHeader,
 } from '../../web/protocol.js'
-import { streamPath } from '../../web/stream-protocol.js'
+import { parseJoinTag, streamPath } from '../../web/stream-protocol.js'
 import { type Exposable, parseExpose, scopedKey } from '../gateway/callers.js'
 import type { Backlog } from '../gateway/events/backlog.js'
 import type { TopicRules } from '../gateway/events/topic-access.js'
@@ -33,7 +33,7 @@ import { visibleProperties } from './handler-source.js'
 import type { Checked } from './json.js'
 import { checkHttpOptions, checkOrigins, type HttpOptions } from './options.js'
 import { isTagged, problemOf, Refusal, readerOf, respond, stringify } from './responses.js'
-import { parseStreamRequest, requestOfWatch, type ServeWatch } from './shared-streams.js'
+import { parseStreamRequest, type ServeWatch } from './shared-streams.js'
 import type { Viewers, WatchRequest } from './viewers.js'
 import type { WebCall, WebCalls } from './web-calls.js'
 
@@ -354,30 +354,20 @@ class Exchange {
   }
 
   async #stream(): Promise<void> {
-    const { viewers, prefix } = this.#settings
+    const { viewers } = this.#settings
     const parameters = new Parameters('', undefined)
     const parse = await readArgs(this.#request, { parameters, body: this.#body })
     const wanted = parseStreamRequest(parse?.())
-    const serve: ServeWatch = (watch, viewer) => {
-      const request = requestOfWatch(this.#request, watch, { prefix, search: this.#route.search })
-      const { response } = viewer.connection
-      const exchange = new Exchange({ request, response }, routeOf(request, prefix), this.#settings)
-      exchange.#caller = this.#caller
-      return exchange.#watchInStream(viewer)
-    }
     if (wanted.stream !== undefined)
-      return this.#succeed(this.#bodyOf(viewers.shared.change(wanted, serve)))
+      return this.#succeed(this.#bodyOf(viewers.shared.remove(wanted)))
     await viewers.confirm()
     // Other middleware, such as a timeout, may have answered.
-    if (!this.#response.headersSent)
-      viewers.shared.open(viewers.connect(this.#response), wanted, serve)
+    if (!this.#response.headersSent) viewers.shared.open(viewers.connect(this.#response))
   }
 
   async #watchInStream(viewer: Viewer): ReturnType<ServeWatch> {
-    const { viewers, budget } = this.#settings
     try {
-      await budget.take(requestCost)
-      if (!viewer.signal.aborted) await viewers.serve(viewer, await this.#admitWatch())
+      await this.#settings.viewers.serve(viewer, await this.#admitWatch())
       return undefined
     } catch (error) {
       const known = error instanceof CallError ? error : new Refusal(500, 'the watch failed')
@@ -387,6 +377,12 @@ class Exchange {
 
   async #watch(): Promise<void> {
     const { viewers } = this.#settings
+    const tag = parseJoinTag(this.#request.headers.accept)
+    // The answer does not wait for `canWatch`, because a browser has few connections.
+    if (tag)
+      return this.#succeed(
+        this.#bodyOf(viewers.shared.join(tag, (viewer) => this.#watchInStream(viewer))),
+      )
     const watch = await this.#admitWatch()
     await viewers.serve(viewers.connect(this.#response).addViewer(), watch)
   }
