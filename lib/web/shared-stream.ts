@@ -38,6 +38,8 @@ interface Entry {
   breaks: number
   /** The connection on which it has last had a message. */
   heardOn?: Connection
+  /** A new stream has been opened because this watch could not reach the last. */
+  hasReopened?: boolean
   leave(): void
 }
 
@@ -205,7 +207,11 @@ export class SharedStream {
     const accept = formatJoinTag({ stream: connection.stream, number })
     const headers = { accept, ...(lastId && { 'last-event-id': lastId }) }
     const result = await this.#deliver(connection, { path, headers, entry })
-    if (result === false) entry.leave()
+    if (result === false && connection.hasJoined && !entry.hasReopened) {
+      // The balancer has stopped using the stream's member.
+      entry.hasReopened = true
+      connection.closing.abort()
+    } else if (result === false) entry.leave()
     else if (typeof result === 'object') entry.watch.fail(result)
     else if (result && !connection.hasJoined) {
       connection.hasJoined = true
@@ -234,7 +240,8 @@ export class SharedStream {
   /** Resolves with whether the change has reached the stream, its refusal, or undefined if it is obsolete. */
   async #deliver(connection: Connection, change: Change): Promise<boolean | CallError | undefined> {
     const { watch, signal = connection.closing.signal } = change.entry ?? {}
-    const isObsolete = () => this.#connection !== connection || signal.aborted
+    const isObsolete = () =>
+      this.#connection !== connection || connection.closing.signal.aborted || signal.aborted
     for (let misses = 0, failures = 0; !isObsolete(); ) {
       if (misses === maxMisses) return false
       const result = await this.#send(connection, change, changeTimeoutMs * (failures + 1))
@@ -247,7 +254,7 @@ export class SharedStream {
       const { kind, error } = result
       const isOfStream = watch === undefined && error.code === 'ERR_HOTPAIR_HTTP_REQUEST'
       if (kind === 'final' && !isOfStream) return error
-      if (kind === 'unusable' && watch && !watch.lastId) return false
+      if (kind === 'unusable' && watch && !watch.lastId) return void change.entry?.leave()
       if (kind !== 'transient' || error.outcome === 'unknown') misses += 1
       watch?.noteProblem(bareMessage(error))
       await pause(backoffMs(failures++), signal)

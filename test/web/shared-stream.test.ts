@@ -88,6 +88,16 @@ for (const [name, pick, staysOpen] of [
   })
 }
 
+t.test('the stream moves if the balancer stops using its member', async (t) => {
+  let member = 0
+  const { client, balancer, countOf } = await openBalanced(t, () => member)
+  const { check } = await follow(t, client)
+  member = 1
+  await Promise.all([follow(t, client), follow(t, client), primary.call('add')])
+  await check()
+  t.same([countOf('open'), countOf('single'), balancer.stale], [2, 0, []])
+})
+
 t.test('a refused, failing or slow watch leaves the others alone', async (t) => {
   let allow: (isAllowed: boolean) => void
   const slow = new Promise((resolve) => (allow = resolve))
