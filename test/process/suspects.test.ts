@@ -88,7 +88,9 @@ t.test('a solo primary names a crashing or endless query, and needs one restart'
 })
 
 t.test('a replay skips a query that has twice killed it without a trace', async (t) => {
-  const { pair, client, named, standby } = await setUp(t, stored)
+  // Only with this policy is a frame sure to leave the primary before it runs.
+  const { pair, client, named, standby } = await setUp(t, { ...stored, onSuspect: 'skip' })
+  pair.settings['onSuspect'] = 'retry'
   const calls = Promise.all([client.query('search', 'kill'), client.call('add')].map(failureOf))
   // It dies in the takeover, and in two replays.
   for (let deaths = 0; deaths < 3; deaths++) {

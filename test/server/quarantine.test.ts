@@ -1,6 +1,7 @@
 import t from 'tap'
 import { Quarantine, quarantineMs } from '#lib/server/replica/quarantine.js'
-import { digestOf } from '#lib/wire/call-mark.js'
+import { Suspects } from '#lib/server/replica/suspects.js'
+import { digestOf, markOfCall } from '#lib/wire/call-mark.js'
 
 const callOf = (n: number) => ({ kind: 'query', name: 'search', args: `${n}` }) as const
 const known = (n: number) => ({ call: callOf(n), digest: digestOf(callOf(n)) })
@@ -27,4 +28,13 @@ t.test('a digest matches only a query, and an entry may be for one caller', asyn
     [1, 2].map((n) => quarantine.has({ ...callOf(n), caller: 'ann' })),
     [true, false],
   )
+})
+
+t.test('a query whose frame never arrived is named when it is sent again', async (t) => {
+  const faults: string[] = []
+  const suspects = new Suspects({ now: () => 0, fault: ({ message }) => faults.push(message) })
+  suspects.onPeerHung(7, markOfCall(callOf(1), 0, 7))
+  suspects.review([], undefined)
+  for (let count = 0; count < 2; count++) t.equal(suspects.read(callOf(1), t.fail), 'refused')
+  t.match(faults, { length: 2, 1: /query "search"/ })
 })

@@ -12,6 +12,7 @@ export interface QuarantineEntry {
   readonly digest: number
   /** If only a query's digest is known, the first query with that digest becomes the call. */
   call?: NamedCall
+  readonly onIdentified?: (call: NamedCall) => void
   /** Other callers may still make the call. */
   readonly isPerCaller?: boolean
   until: number
@@ -46,7 +47,10 @@ export class Quarantine {
     const digest = digestOf(call)
     return this.#entries.some((entry) => {
       if (entry.digest !== digest) return false
-      if (call.kind === 'query') entry.call ??= call
+      if (call.kind === 'query' && entry.call === undefined) {
+        entry.call = call
+        entry.onIdentified?.(call)
+      }
       const { kind, name, args, caller } = entry.call ?? {}
       const isSame = kind === call.kind && name === call.name && args === call.args
       return isSame && (!entry.isPerCaller || caller === call.caller)

@@ -114,8 +114,10 @@ export class Suspects implements ReadGuard {
     this.forgetFrame()
     if (suspect) this.blame(suspect, { frameNo, index, isSkipped: frameNo === skip, victim })
     else if (digest !== 0) {
-      this.#add({ digest })
-      this.#report(`${victim} hung or crashed in a query that it had not replicated; ${refusal}`)
+      const report = (label: string) =>
+        this.#report(`${victim} hung or crashed in ${label}; ${refusal}`)
+      this.#add({ digest, onIdentified: (call) => report(labelOf(call)) })
+      report('a query that it had not replicated')
     }
     return frames.map((frame) =>
       frame.frameNo < frameNo || frame.frameNo === skip ? frame : this.screen(frame),
