@@ -79,14 +79,20 @@ t.test('shed commands run neither on a peer of 0.3.0 nor in a replay', { skip },
     ends.push(...(await Promise.all(calls)))
   }
   const refused = ends.filter((end) => typeof end === 'string')
-  t.same([...new Set(refused)], ['OVERLOADED not-executed'])
+  // On a slow machine, the web client may have sent an earlier request for a refused command.
+  const unknown = refused.filter((end) => end !== 'OVERLOADED not-executed')
+  t.ok(unknown.every((end) => end === 'OVERLOADED unknown'))
   const { problems } = await pair.untilStatus(upgraded, ({ service }) => service.shed.refused > 0)
   t.ok(problems.some(({ kind }) => kind === 'overloaded'))
+  // This comes after all commands that the member has submitted for the web client.
+  await web.query('count')
   const direct = await connect({ endpoints: [pair.listen[old]] })
-  t.equal(await direct.query('count'), ends.length - refused.length)
+  const count = await direct.query('count')
+  const unanswered = count - (ends.length - refused.length)
+  t.ok(unanswered >= 0 && unanswered <= unknown.length, `${unanswered} ran without an answer`)
   await direct.close()
   t.same(pair.lines('resync'), [])
   await pair.kill()
   await pair.startBoth()
-  t.equal(await client.query('count'), ends.length - refused.length)
+  t.equal(await client.query('count'), count)
 })
