@@ -172,7 +172,7 @@ const table: Readonly<Record<string, Allowed>> = {
       'server/replica/application',
       'wire/limits',
     ],
-    types: ['ports', 'server/server', 'wire/upgrade-messages'],
+    types: ['server/reads/reads', 'ports', 'server/server', 'wire/upgrade-messages'],
     packages: /^node:(crypto|diagnostics_channel|fs|https?|net|path|tls|url|util)$/,
   },
   // Both members must compute the same here, so there is no clock, randomness, file or socket.
