@@ -68,7 +68,7 @@ t.test('notices are applied while a takeover processes the backlog', (t) => {
   }
   const versions = new VersionComparison({})
   const parts = { soloLog: new SoloLog(0), durability: memoryOnly, peer: new PeerConnection() }
-  const standby = new Standby({ options, events, replica, versions, ...parts })
+  const standby = new Standby({ updateReads() {}, options, events, replica, versions, ...parts })
   standby.followFrom(epoch, 0)
   const data = new Uint8Array(1)
   for (let frameNo = 1; frameNo <= lag; frameNo += 1) {

@@ -308,7 +308,7 @@ t.test('slow calls get a frame each, and a journal of a service replays', async 
   const server = await openAlone(t, slow, { journal })
   await server.call('wait')
   await Promise.all(Array.from({ length: 100 }, () => server.call('wait')))
-  t.equal(server.member.status().counts.frameNo, 102, 'one more for the session')
+  t.equal(server.member.status().counts.frameNo, 103, 'two more for the rules and the session')
   const { path } = server.member.status().journal
   await server.close()
   t.match(await hotpair(t, ['replay', path, '--app', `${folder}/slow.mjs`]), { code: 0, err: '' })

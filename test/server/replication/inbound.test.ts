@@ -69,6 +69,7 @@ class Bench {
     replica.sources.markDiscarded = (frames) =>
       note(`discarded ${Array.from(frames, ({ frameNo }) => frameNo)}`)
     this.standby = new Standby({
+      updateReads() {},
       options: { clock, limits, snapshot: referenceSnapshot },
       events,
       replica,
