@@ -11,6 +11,8 @@ type Case = Pick<Setup, 'transport' | 'method'> & { readonly strict: boolean }
 type Part = Pick<Findings, 'rows' | 'targets'>
 
 const workMs = 5
+/** Calls per second, if they cost nothing but their handler. */
+const capacity = 1_000 / workMs
 const overloadFactor = 3
 const normalFactor = 0.3
 /** Latency is judged by the median of the calls that were due in each such interval. */
@@ -75,13 +77,13 @@ async function measure(
   }
   const callers = await stage.child('callers.js', ['connect', setup])
   const [startsAt, endsAt] = [200 * seconds, 1_200 * seconds]
-  await callers.ask('peak', 100 * seconds)
-  const peak = await callers.ask<number>('peak', 300 * seconds)
+  const coldPeak = await callers.ask<number>('peak', 100 * seconds)
   const samples = await callers.ask<Sample[]>('offer', [
-    { perSecond: normalFactor * peak, ms: startsAt },
-    { perSecond: overloadFactor * peak, ms: endsAt - startsAt },
-    { perSecond: normalFactor * peak, ms: isQuick ? 200 : 4_000 },
+    { perSecond: normalFactor * coldPeak, ms: startsAt },
+    { perSecond: overloadFactor * capacity, ms: endsAt - startsAt },
+    { perSecond: normalFactor * coldPeak, ms: isQuick ? 200 : 4_000 },
   ])
+  const peak = Math.max(coldPeak, await callers.ask<number>('peak', 300 * seconds))
   const changes = await Promise.all(members.map((each) => each.ask<number>('roleChanges')))
   const normalMs = median(samples.filter(({ dueAt }) => dueAt < startsAt).map(latencyOf))
   // The first seconds would flatter a queue that only grows.
@@ -95,7 +97,7 @@ async function measure(
   return {
     rows: [
       { subject, case: 'peak', unit: '/s', ...summarize([peak]) },
-      { subject, case: 'answers at three times that', unit: '/s', ...summarize([rate]) },
+      { subject, case: 'answers under overload', unit: '/s', ...summarize([rate]) },
       { subject, case: 'until latency is normal', unit: 'ms', ...summarize([recovery]) },
     ],
     targets: [

@@ -21,16 +21,16 @@ interface Case {
 }
 
 const cases: readonly Case[] = [
-  { name: 'one command', request: 'ping', count: 300, unit: 'µs' },
-  { name: 'one query', request: 'get', count: 1_000, unit: 'µs' },
+  { name: 'one command', request: 'ping', count: 150, unit: 'µs' },
+  { name: 'one query', request: 'get', count: 400, unit: 'µs' },
   {
     name: 'one query beside writes',
     request: 'get',
-    count: 300,
+    count: 100,
     unit: 'µs',
     writesPerSecond: 1_000,
   },
-  { name: '1,024 queries outstanding', request: 'gets', count: 20_000, unit: '/s' },
+  { name: '1,024 queries outstanding', request: 'gets', count: 10_000, unit: '/s' },
   { name: 'a scan', request: 'scan', count: 1, unit: 'µs' },
 ]
 
@@ -70,7 +70,7 @@ async function measure(stage: Stage, { isQuick }: Scale, signal: AbortSignal): P
     .flatMap((each) => [...clients].map(([subject, client]) => ({ ...each, subject, client })))
     .filter(({ subject, request }) => subject !== redis || request !== 'scan')
     .map((each) => ({ ...each, blocks: [] as number[][] }))
-  for (let block = isQuick ? 0 : -4; block < (isQuick ? 1 : 10); block++) {
+  for (let block = isQuick ? 0 : -3; block < (isQuick ? 1 : 8); block++) {
     if (!isQuick) await untilIdle()
     for (const each of series) {
       signal.throwIfAborted()
