@@ -5,6 +5,7 @@
 
 import { getEventListeners } from 'node:events'
 import { readdirSync } from 'node:fs'
+import { stat } from 'node:fs/promises'
 import { Readable } from 'node:stream'
 import { type Member, type Output, openMember, type PairEvent } from 'hotpair'
 import t from 'tap'
@@ -292,6 +293,8 @@ t.test('fifty openings leave no descriptor, no timer and no port behind', async 
   const once = async () => {
     const member = await openMember(optionsOf('a', ports, echo([])))
     await member.close()
+    // `close` may resolve inside an immediate, which counts as a handle until it has returned.
+    await stat('.')
   }
   // The first ones start what stays: the heartbeat thread and the pool of Node.
   await once()
