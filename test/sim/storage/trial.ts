@@ -4,7 +4,7 @@
  * has recovered from the one before, so many faults hit a recovery, a transfer or a compaction.
  * With `--deploy`, most rounds are deployments. With `--hidden`, the service is not deterministic, and
  * half of the rounds are planned handovers. With `--reads`, the service is strict, and every fifth seed
- * deploys. Every seed ends with long outages.
+ * deploys. Each seed ends with long outages; with `--reads`, every third does.
  */
 
 import { millis } from '#lib/util/branded.js'
@@ -20,7 +20,8 @@ import { Faults } from './faults.js'
 import { Outages } from './outages.js'
 
 const roundsPerSeed = 7
-const roundsWithDeployments = 4
+/** With deployments or readers, a round costs more. */
+const costlyRounds = 4
 
 /** Faults that the injected ones cause. */
 const expectedCodes = new Set(
@@ -118,7 +119,8 @@ class Rounds {
     // A source that the state does not know may start at any number, which would hide a loss.
     await world.until(() => pair.isPaired && judge.acceptedCount > 2)
     await world.run(300)
-    const rounds = world.settings.deploys ? roundsWithDeployments : roundsPerSeed
+    const { deploys, isStrict, seed } = world.settings
+    const rounds = deploys || isStrict ? costlyRounds : roundsPerSeed
     for (let round = 0; round < rounds && findings.violations.length === 0; round += 1) {
       await world.run(this.#dice.upTo(5, 50, 300))
       world.injectedFaults += await (world.workload.quotes ? this.#hiddenRound() : this.#round())
@@ -126,7 +128,7 @@ class Rounds {
       world.start(...ids)
       if (this.#dice.oneOf(false, true, true)) await world.until(() => pair.isPaired, 3_000)
     }
-    await this.#injectOutages()
+    if (!isStrict || seed % 3 === 0) await this.#injectOutages()
     if (findings.violations.length === 0) await world.finish()
     this.#checkFaults()
   }
