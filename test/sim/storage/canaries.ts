@@ -217,7 +217,12 @@ export const storageCanaries: Readonly<Record<string, Canary>> = {
     mode: 'hidden',
     wraps: { server: differenceUnreported },
   },
-  'primary-read-unconfirmed': { breaks: 'S2', mode: 'reads', wraps: confirmationSkipped(true) },
+  'primary-read-unconfirmed': {
+    firstSeed: 8,
+    breaks: 'S2',
+    mode: 'reads',
+    wraps: confirmationSkipped(true),
+  },
   'standby-read-unconfirmed': { breaks: 'S2', mode: 'reads', wraps: confirmationSkipped(false) },
   'read-before-acceptance': {
     firstSeed: 3,
