@@ -4,7 +4,7 @@
  * has recovered from the one before, so many faults hit a recovery, a transfer or a compaction.
  * With `--deploy`, most rounds are deployments. With `--hidden`, the service is not deterministic, and
  * half of the rounds are planned handovers. With `--reads`, the service is strict, and every fifth seed
- * deploys. Each seed ends with long outages; with `--reads`, every third does.
+ * deploys. Each seed ends with long outages; with `--reads`, about every third does.
  */
 
 import { millis } from '#lib/util/branded.js'
@@ -128,7 +128,8 @@ class Rounds {
       world.start(...ids)
       if (this.#dice.oneOf(false, true, true)) await world.until(() => pair.isPaired, 3_000)
     }
-    if (!isStrict || seed % 3 === 0) await this.#injectOutages()
+    const isShort = world.injectedFaults <= rounds
+    if (!isStrict || isShort || seed % 3 === 0) await this.#injectOutages()
     if (findings.violations.length === 0) await world.finish()
     this.#checkFaults()
   }
