@@ -10,7 +10,7 @@
 import { asPairError, isPairError } from '../api/errors.js'
 import type { CoreInput } from '../core/event.js'
 import type { ArbiterRecord } from '../core/state.js'
-import type { ArbiterNotice, ArbiterPort } from '../ports/arbiter.js'
+import type { ArbiterNotice, ArbiterPort, SwapOutcome } from '../ports/arbiter.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Millis, millis } from '../util/branded.js'
 import { RecordAudit } from './record-audit.js'
@@ -36,6 +36,8 @@ interface PendingClaim {
   isWithdrawn: boolean
   /** An attempt may have been applied, or still may be. */
   isInDoubt: boolean
+  /** Makes one more attempt at once. Undefined once the claim is answered. */
+  repeat?: (() => void) | undefined
 }
 
 export class ArbiterClaims {
@@ -63,6 +65,9 @@ export class ArbiterClaims {
     const { arbiter, post, reach } = this.#options
     this.#unwatch = arbiter.watch((notice) => {
       this.#audit.onNotice(notice)
+      // The arbiter is back. An open claim keeps the member from storing a permit.
+      if (this.#lastClaim?.isInDoubt && (notice.kind === 'record' || notice.isReachable))
+        this.#lastClaim.repeat?.()
       if (notice.kind === 'record') return post({ type: 'kept', kept: notice.record })
       reach(notice)
       post({ type: 'arbiter-reach', isReachable: notice.isReachable })
@@ -99,27 +104,31 @@ export class ArbiterClaims {
     const pending: PendingClaim = { isWithdrawn: false, isInDoubt: false }
     this.#lastClaim = pending
     const swap = async (signal: AbortSignal) => {
-      if (pending.isWithdrawn && !pending.isInDoubt) return undefined
+      if (!pending.repeat || (pending.isWithdrawn && !pending.isInDoubt)) return undefined
       try {
         const outcome = await arbiter.swap(expected, next, signal)
         if (outcome.isSwapped) claimed?.()
         return outcome
       } catch (error) {
-        claimed?.(error)
+        if (pending.repeat !== undefined) claimed?.(error)
         // Only this code proves that the swap was not applied: see `ArbiterPort`.
         pending.isInDoubt ||=
           !isPairError(error) || error.code !== 'ERR_HOTPAIR_ARBITER_UNREACHABLE'
         throw error
       }
     }
-    const start = () =>
-      this.#retry(swap, (outcome) => {
-        if (outcome === undefined) return post({ type: 'withdrawn', claim })
-        const isOurs = outcome.isSwapped || outcome.found?.claim === claim
-        this.#audit.onRecord(isOurs ? next : outcome.found)
-        if (isOurs) post({ type: 'granted', claim })
-        else post({ type: 'refused', claim, found: outcome.found })
-      })
+    const { signal } = this.#closing
+    const onReply = (outcome: SwapOutcome | undefined) => {
+      if (!pending.repeat || signal.aborted) return
+      pending.repeat = undefined
+      if (outcome === undefined) return post({ type: 'withdrawn', claim })
+      const isOurs = outcome.isSwapped || outcome.found?.claim === claim
+      this.#audit.onRecord(isOurs ? next : outcome.found)
+      if (isOurs) post({ type: 'granted', claim })
+      else post({ type: 'refused', claim, found: outcome.found })
+    }
+    pending.repeat = () => void swap(signal).then(onReply, () => {})
+    const start = () => this.#retry(swap, onReply)
     if (delay === 0) start()
     else this.#after(delay, start)
   }
