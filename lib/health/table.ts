@@ -10,14 +10,14 @@ import type { MemberId } from '../util/branded.js'
 
 /**
  * The primary answers `calls`, accepts `connections`, uses its `broker`, runs its `effects`, writes
- * to its `disk`, and has its `claims` granted by the arbiter.
+ * to its `disk`, and has its `claims` granted by the arbiter. It has `room` for every caller.
  *
  * The standby would serve after a crash (`takeover`), a `switchover` or a `cleanStop` of the primary,
  * with the `sameResults`. A peer can `join` now, could `resync` if it lost sync, and could `rejoin`
  * after a failover.
  */
 export type Ability =
-  | ('calls' | 'connections' | 'broker' | 'effects' | 'disk' | 'claims')
+  | ('calls' | 'connections' | 'broker' | 'effects' | 'disk' | 'claims' | 'room')
   | ('takeover' | 'switchover' | 'cleanStop' | 'sameResults' | 'join' | 'resync' | 'rejoin')
 
 /** By the role of the member that reports the problem. */
@@ -54,22 +54,23 @@ const table: Readonly<Record<ProblemKind, Row>> = {
   'deliveries-overdue': {},
   'effects-overdue': {},
   'effects-parked': {},
-  'effects-full': {},
+  'effects-full': { either: ['room'] },
   'effects-abandoned': {},
   'timers-failing': {},
-  // A caller must not be able to block the deployment that raises these limits.
-  'keys-full': {},
-  'clients-full': {},
+  'keys-full': { either: ['room'] },
+  'clients-full': { either: ['room'] },
   'many-viewers': {},
   'heap-high': {},
   'memory-high': {},
   'many-timers': {},
   'loop-stalls': {},
-  // The standby is no faster, and taking a member out of service would not help.
-  overloaded: {},
+  overloaded: { either: ['room'] },
 }
 
-/** Without any of these, a pair is not ready. */
+/**
+ * Without any of these, a pair is not ready. `room` is not among them, because a caller must not be
+ * able to block the deployment that raises a limit.
+ */
 export const essentials: readonly Ability[] = [...serving, 'takeover', 'sameResults', 'rejoin']
 
 /** Whether any of the abilities is prevented. */

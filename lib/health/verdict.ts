@@ -75,7 +75,7 @@ function judgeWithPrimary(lead: View, views: readonly View[]): PairHealth {
   const canSwitchOver =
     mayStepDown || (hasSuccessor && canClaim && !prevents('switchover', 'calls'))
 
-  const state = isDown ? 'down' : notReady ? 'at-risk' : 'ok'
+  const state = isDown ? 'down' : notReady || prevents('room') ? 'at-risk' : 'ok'
   const { because } = (notReady ?? lead).readiness
   const health: PairHealth = { state, primary, ruler: primary, because, failover, canSwitchOver }
   if (failover !== 'yes') return health

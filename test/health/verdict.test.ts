@@ -59,6 +59,8 @@ t.test('the status, the command and the page give one verdict', async (t) => {
   for (const [names, state, canSwitchOver, line, headline] of [
     ['b:storage-failing', 'ok', true, /b can take over$/, 'Yes, member b'],
     ['a:arbiter-unreachable', 'ok', false, /b can take over$/, 'Yes, member b'],
+    ['a:overloaded', 'at-risk', true, 'b can take over', 'Yes, but member a'],
+    ['a:keys-full', 'at-risk', true, 'b can take over', 'Yes, but member a'],
     ['b:arbiter-unreachable', 'at-risk', false, 'CANNOT', 'No,'],
     ['a:arbiter-unwritable', 'at-risk', false, 'CANNOT', 'No,'],
     ['a:state-not-transferable', 'at-risk', false, 'no new standby', 'Only once'],
