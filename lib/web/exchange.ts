@@ -273,7 +273,7 @@ class Exchange<Value> {
   #onFailure(index: number, failure: Failure): void {
     const { endpoints } = this.#members
     if (failure.error.outcome === 'not-executed') this.#uncertainCount -= 1
-    if (failure.isShed) this.#throttle?.onShed(failure.error.code)
+    if (failure.isShed) this.#throttle?.onShed(this.#throttled, failure.error.code)
     if (failure.kind === 'final') return this.#fail(failure.error)
     this.#failures.set(index, failure)
     this.#question.onFailure?.(this.#describe())

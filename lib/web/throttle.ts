@@ -7,9 +7,9 @@ import { shedErrors } from '../calls/queueing.js'
 import { setTimer } from './clock.js'
 
 const minLimit = 2
-/** Each shed call lowers the limit by one, so about one request in ten is shed. */
+/** As in TCP, the limit halves at a loss and grows slowly, which keeps the member's queue short. */
 const growthPerAnswer = 0.1
-/** The limit ends after this time without a shed call. */
+/** The limit ends after this time without a shed call, unless calls still wait and are answered. */
 const limitMs = 2_000
 /** The wait for a place before a refusal. It also keeps a loop of retries from spinning. */
 const maxWaitMs = 250
@@ -22,7 +22,9 @@ export interface Throttled {
 
 export class Throttle {
   readonly #onIdle: () => void
-  readonly #started = new Set<Throttled>()
+  /** Each with the `#halvings` at its start. Calls that were sent before a halving cause no other. */
+  readonly #started = new Map<Throttled, number>()
+  #halvings = 0
   /** Each with the function that clears its timer. */
   readonly #waiting = new Map<Throttled, (() => void) | undefined>()
   /** The newest starts first, because it has the most time left. It may hold calls that have left. */
@@ -42,15 +44,13 @@ export class Throttle {
     this.#startWaiting()
   }
 
-  onShed(code: string): void {
-    this.#limit = Math.max(minLimit, Math.min(this.#limit, this.#started.size) - 1)
+  onShed(call: Throttled, code: string): void {
+    if (this.#started.get(call) === this.#halvings) {
+      this.#halvings += 1
+      this.#limit = Math.max(minLimit, Math.min(this.#limit, this.#started.size) / 2)
+    }
     this.#refuses ||= code === shedErrors.refused.code
-    this.#clearLimit?.()
-    this.#clearLimit = setTimer(limitMs, () => {
-      this.#limit = Number.POSITIVE_INFINITY
-      this.#refuses = false
-      this.#startWaiting()
-    })
+    this.#keepLimit()
   }
 
   onAnswer(): void {
@@ -66,6 +66,17 @@ export class Throttle {
     this.#onIdle()
   }
 
+  #keepLimit(): void {
+    const limit = this.#limit
+    this.#clearLimit?.()
+    this.#clearLimit = setTimer(limitMs, () => {
+      if (this.#waiting.size > 0 && this.#limit > limit) return this.#keepLimit()
+      this.#limit = Number.POSITIVE_INFINITY
+      this.#refuses = false
+      this.#startWaiting()
+    })
+  }
+
   #endWait(call: Throttled): boolean {
     this.#waiting.get(call)?.()
     return this.#waiting.delete(call)
@@ -76,7 +87,7 @@ export class Throttle {
       const call = this.#stack.pop()
       if (call === undefined) return
       if (!this.#endWait(call)) continue
-      this.#started.add(call)
+      this.#started.set(call, this.#halvings)
       call.start()
     }
   }
