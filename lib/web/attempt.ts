@@ -58,6 +58,11 @@ export async function attempt<Value>(
   }
 }
 
+/** Whether `text` includes the failure for a 401 or 403 from a proxy or other middleware. */
+export function isProxyRefusal(text: string): boolean {
+  return /status 40[13] did not come from a service/.test(text)
+}
+
 export async function readResult(response: Response): Promise<{ value: unknown } | undefined> {
   const body = hasType(response, 'application/json') ? Object(await response.json()) : {}
   return 'result' in body ? { value: fromTagged(body.result) } : undefined

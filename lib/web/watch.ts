@@ -4,8 +4,8 @@ import { asPairError, CallError } from '../api/errors.js'
 import type { Watched } from '../api/service.js'
 import { bareMessage } from '../client/options.js'
 import { Deque } from '../util/deque.js'
-import { failureOf } from './attempt.js'
-import { backoffMs, pause, setTimer } from './clock.js'
+import { failureOf, isProxyRefusal } from './attempt.js'
+import { backoffMs, pause, setTimer, steadyMs } from './clock.js'
 import type { Message } from './event-stream.js'
 import { fromTagged } from './values.js'
 
@@ -14,6 +14,8 @@ import { fromTagged } from './values.js'
  * stream until they are read.
  */
 const maxUnreadLength = 4 * 1_048_576
+/** A proxy's refusal that lasts longer is meant, as when a login has expired. */
+const maxRefusedMs = 3_000
 
 interface WatchSettings {
   readonly subject: string
@@ -45,6 +47,7 @@ export class Watch {
   /** Attachments since one last had more than its first message. */
   #retries = 0
   #isStale = false
+  #refusedSince: number | undefined
   #lastProblem = 'no answer'
   /** Thrown after the unread items. */
   #error: unknown
@@ -85,6 +88,7 @@ export class Watch {
     if (this.#unreadLength > maxUnreadLength && !this.#onReadable) return this.detach()
     if (++this.#messageCount > 1) this.#retries = 0
     if (this.lastId === undefined) this.#onOpened()
+    this.#refusedSince = undefined
     this.lastId = id ?? this.lastId
     this.setStale(false)
     if (!data || event) return
@@ -101,6 +105,12 @@ export class Watch {
 
   /** Records a problem that is retried, for the message of a timeout. */
   noteProblem(text: string): void {
+    if (isProxyRefusal(text)) {
+      this.#refusedSince ??= steadyMs()
+      const message = `${this.subject} failed (${text})`
+      if (steadyMs() - this.#refusedSince >= maxRefusedMs)
+        return this.fail(new CallError('ERR_HOTPAIR_CLIENT_PROTOCOL', 'not-executed', message))
+    }
     this.#lastProblem = text
     if (!this.isEnded) this.setStale(true)
   }

@@ -164,6 +164,14 @@ t.test("a watch outlasts a proxy's errors, on either kind of stream", async (t) 
   }
 })
 
+t.test("a proxy's lasting refusal ends a watch", async (t) => {
+  const { client, balancer } = await openBalanced(t)
+  const { check } = await follow(t, client)
+  balancer.route = () => answer(401, 'text/html', '')
+  balancer.cut()
+  await t.rejects(check(), { code: 'ERR_HOTPAIR_CLIENT_PROTOCOL' })
+})
+
 t.test('watches return to the shared stream once one opens', async (t) => {
   const { client, balancer, countOf } = await openBalanced(t)
   balancer.route = (kind) => (kind === 'open' ? problem(405, 'HTTP_REQUEST') : fetch)
