@@ -22,6 +22,9 @@ export interface NamedCall {
   readonly caller?: string | undefined
 }
 
+/** A `postponed` query may only be slow, so its client makes it again. */
+export type Removal = 'refused' | 'postponed'
+
 /** Reads and changes the `data` of a frame, which need not be a request. */
 export interface ProgramCalls {
   readonly commands: readonly string[]
@@ -32,13 +35,15 @@ export interface ProgramCalls {
   remove(
     data: Uint8Array,
     state: unknown,
-    isRefused: (call: NamedCall) => boolean,
+    judge: (call: NamedCall) => Removal | undefined,
   ): Uint8Array | undefined
 }
 
 export interface ReadGuard {
   /** Runs a query that cannot change the state, unless it is in quarantine. */
   read(call: NamedCall, run: () => void): 'done' | 'refused' | 'interrupted'
+  /** Runs a logged query. One that is known to be slow does not count as a hang. */
+  runLogged<Result>(call: NamedCall, run: () => Result): Result
 }
 
 /** Names a call in a message. Its arguments may be confidential. */

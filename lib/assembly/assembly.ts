@@ -162,7 +162,7 @@ export class Assembly<State> implements LoopPort {
       post: this.post,
       emit: this.#owner.emit,
       peerHeard: this.#owner.peerHeard,
-      peerHung: (view) => this.#onPeerHung(view),
+      peerHung: (view, hasCrashed) => this.#onPeerHung(view, hasCrashed),
       peerResumed: () => this.server.suspects.onPeerResumed(),
       peerMarks: (marks) => this.server.takeover.peerMarks.set(marks),
     })
@@ -233,11 +233,14 @@ export class Assembly<State> implements LoopPort {
     return this.#blocks.announce(maxMs)
   }
 
-  #onPeerHung({ peerInFrame, peerInCall: mark, peerIncarnation }: HeartbeatState): number {
+  #onPeerHung(
+    { peerInFrame, peerInCall: mark, peerIncarnation }: HeartbeatState,
+    hasCrashed: boolean,
+  ): number {
     const { state } = this.runtime
     const frameNo = mark ? frameOf(mark, this.server.current?.frameNo ?? 0) : peerInFrame
     const isFollowed = 'primary' in state && state.primary === peerIncarnation
-    this.server.suspects.onPeerHung(isFollowed ? frameNo : 0, mark)
+    this.server.suspects.onPeerHung(isFollowed ? frameNo : 0, mark, hasCrashed)
     return frameNo
   }
 

@@ -150,6 +150,7 @@ function heartbeatOptions<State>(
     dials: member === 'b',
     killsHung: onHang === 'kill',
     reportsCrashes: config.onSuspect !== 'retry' || programOf(config.app) !== undefined,
+    reportsAllCrashes: programOf(config.app)?.isStrict === true && config.storage === undefined,
     links: hosts.self.map((selfHost, link) => {
       const { port = 0 } = addresses.peer[link] ?? {}
       return {

@@ -220,6 +220,8 @@ export interface HeartbeatOptions {
   readonly killsHung: boolean
   /** Report a crash or `process.exit()` inside a frame to the peer. Installs signal handlers. */
   readonly reportsCrashes?: boolean
+  /** Report those between frames too. */
+  readonly reportsAllCrashes?: boolean
   readonly links: readonly HeartbeatLink[]
   /** The socket path of a unit process, which then sends the heartbeats. */
   readonly unit?: string
@@ -276,8 +278,8 @@ export interface HeartbeatHandle {
   /** Announces that the event loop may block for the next `millis`, 0 to 600,000. */
   announceBlock(millis: number): void
   /** Until `close`, a fatal signal that this process causes itself runs `reportCrash`. */
-  watchCrashes(): void
-  /** Reports the marked frame, if any, as crashed and waits briefly for the peer's answer. */
+  watchCrashes(isAlways: 0 | 1): void
+  /** In a marked frame or with `isAlways`, reports a crash and waits briefly for the answer. */
   reportCrash(): void
   /** Stops this pair's heartbeats, closes its sockets and detaches the board. Idempotent. */
   close(): void

@@ -110,7 +110,7 @@ export function openHeartbeat(options: HeartbeatOptions, onChange: () => void): 
     },
   )
   if (options.reportsCrashes) {
-    handle.watchCrashes()
+    handle.watchCrashes(options.reportsAllCrashes ? 1 : 0)
     if (crashWatchers.size === 0) process.on('exit', reportExit)
     crashWatchers.add(handle)
   }

@@ -55,7 +55,7 @@ export function entriesOf(key: string, option: unknown): [name: string, value: u
 export function checkHandler(key: string, handler: unknown): void {
   checkFunction(key, handler)
   if (Object(handler).constructor.name !== 'AsyncFunction') return
-  const text = "must not be async: it runs on both members, so do I/O in an effect's run"
+  const text = "must not be async: handlers run one at a time, so do I/O in an effect's run"
   throw new ConfigError(key, `${key} ${text}`)
 }
 

@@ -164,6 +164,7 @@ function guardsOf({ tokens, authenticate, canWatch }: Access, hooks: AccessHooks
       tokens,
       authenticate: authenticate && hooks.guardAuthenticate(outsideRequests(authenticate)),
       throttle: new TokenThrottle(systemClock),
+      mayBeOutage: (token: string) => hooks.mayBeOutage(token),
     },
   }
 }
@@ -220,7 +221,8 @@ class ServiceHost<State> {
       ...rules,
       tracer,
       guardRejections,
-      hasStandby: options.onHang === 'kill' ? () => this.member.mode === 'paired' : undefined,
+      isStrict: service.isStrict,
+      killsHung: options.onHang === 'kill',
       pair: config.pair,
     })
     this.#relay = new Relay({

@@ -32,7 +32,7 @@ export interface UnitOptions {
   /** Receives the delivery marks of the peer's dead server, before the verdict is posted. */
   readonly peerMarks?: (marks: PeerMarks) => void
   /** Learns where the peer hangs or has crashed, before that is posted. Returns the frame, or 0. */
-  readonly peerHung?: (view: HeartbeatState) => number
+  readonly peerHung?: (view: HeartbeatState, hasCrashed: boolean) => number
   readonly peerResumed?: () => void
 }
 
@@ -220,7 +220,7 @@ export class Unit implements UnitPort {
       if (wasHung && at === this.#hungAt) return
       this.#posted = { incarnation: view.peerIncarnation, verdict: 'hung' }
       this.#hungAt = at
-      const frameNo = this.#options.peerHung?.(view) ?? view.peerInFrame
+      const frameNo = this.#options.peerHung?.(view, hasCrashed) ?? view.peerInFrame
       if (!wasHung && !hasCrashed)
         emit({ type: 'verdict', verdict: 'hung', silenceMs: view.peerLoopStallMs })
       return post({ type: 'hung', incarnation, frameNo })

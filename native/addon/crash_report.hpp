@@ -18,14 +18,14 @@ class CrashReport {
  public:
   // Installs the signal handlers. `seat` and `words` must outlive this object.
   // thread: JavaScript
-  CrashReport(BeatSeat& seat, const heartbeat::PairWords& words);
+  CrashReport(BeatSeat& seat, const heartbeat::PairWords& words, bool is_always);
   ~CrashReport() = default;
   CrashReport(const CrashReport&) = delete;
   CrashReport& operator=(const CrashReport&) = delete;
   CrashReport(CrashReport&&) = delete;
   CrashReport& operator=(CrashReport&&) = delete;
 
-  // Does nothing outside a frame. Blocks for up to 250 ms. Async-signal-safe.
+  // Does nothing outside a frame, unless `is_always`. Blocks for up to 250 ms. Async-signal-safe.
   void send() const noexcept;
 
  private:
@@ -35,6 +35,7 @@ class CrashReport {
   vigil::VowWords unwatched_;
   BeatSeat& seat_;
   const heartbeat::PairWords& words_;
+  const bool is_always_;
   const std::thread::id event_loop_ = std::this_thread::get_id();
   const vigil::CrashHook hook_{&on_crash, this};
   // Last, so that the handlers are removed before anything that they use.

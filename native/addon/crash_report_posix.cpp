@@ -18,8 +18,8 @@ constexpr int kRoundTrips = 2;
 
 }  // namespace
 
-CrashReport::CrashReport(BeatSeat& seat, const heartbeat::PairWords& words)
-    : seat_(seat), words_(words) {
+CrashReport::CrashReport(BeatSeat& seat, const heartbeat::PairWords& words, bool is_always)
+    : seat_(seat), words_(words), is_always_(is_always) {
   auto installed = vigil::CrashWord::install(unwatched_, &hook_);
   if (installed.ok()) handlers_.emplace(std::move(installed).value());
 }
@@ -32,7 +32,7 @@ void CrashReport::on_crash(const void* self, int signal) noexcept {
 
 void CrashReport::send() const noexcept {
   const heartbeat::BeatBoard& board = words_.board;
-  if (board.frame_low.load(std::memory_order_seq_cst) == 0 &&
+  if (!is_always_ && board.frame_low.load(std::memory_order_seq_cst) == 0 &&
       board.frame_high.load(std::memory_order_seq_cst) == 0) {
     return;
   }

@@ -245,8 +245,9 @@ class HeartbeatObject final : public Listener {
   }
 
   Napi::Value watch_crashes(const Napi::CallbackInfo& info) {
-    if (is_closed(info) || crash_report_ != nullptr) return {};
-    crash_report_ = std::make_unique<CrashReport>(*seat_, *words_);
+    const auto is_always = whole_argument(info, 0, 0, 1);
+    if (!is_always || is_closed(info) || crash_report_ != nullptr) return {};
+    crash_report_ = std::make_unique<CrashReport>(*seat_, *words_, *is_always != 0);
     return {};
   }
 

@@ -68,7 +68,7 @@ void BeatPair::obey(Commands commands, Instant now) noexcept {
   }
   if (commands & command::kRetime) retime(now);
   if (commands & command::kProbe) suspicion_.ask();
-  if ((commands & command::kCrash) != 0 && crash_frame_ == 0) {
+  if ((commands & command::kCrash) != 0 && !crash_frame_) {
     note_frame();
     crash_frame_ = frame_;
     wants_beat_ = true;

@@ -252,8 +252,8 @@ class BeatPair {
   std::uint64_t measured_seq_ = 0;
   // The frame that the event loop was seen in last, 0 for none.
   std::uint64_t frame_ = 0;
-  // The frame in which the server reported a crash, 0 for none.
-  std::uint64_t crash_frame_ = 0;
+  // The frame in which the server reported a crash; 0 for a crash between frames.
+  std::optional<std::uint64_t> crash_frame_;
   // Beats sent.
   std::uint64_t beat_no_ = 0;
   // The keys that opened the last packet that could be opened: 1 or 2; 0 before.

@@ -108,7 +108,7 @@ void BeatPair::say_of_loop(Beat& beat) const noexcept {
   if (is_gone_) beat.flags |= flag::kGone;
   beat.in_frame = is_stopped_ ? 0 : frame_;
   // A loop that has left the frame, because another thread crashed, was not the cause.
-  if (crash_frame_ == 0 || crash_frame_ != frame_) return;
+  if (crash_frame_ != frame_) return;
   beat.vouch_age_ms = kCrashAgeMs;
   beat.flags &= ~flag::kBusy;
 }

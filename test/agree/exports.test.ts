@@ -178,7 +178,7 @@ t.test('the handles have the members of the contract and require their arguments
         announce: [new Uint8Array(binding.facts.presenceBytes)],
         arm: [0n],
         announceBlock: [0],
-        watchCrashes: [],
+        watchCrashes: [0],
         reportCrash: [],
         setCounters: [new Uint8Array(binding.facts.counterBytes)],
         setPeerHost: [0, '127.0.0.1'],

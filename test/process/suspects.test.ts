@@ -1,4 +1,4 @@
-/** Queries that never end, or that end their process. */
+/** Queries and effects that never end, or that end their process. */
 
 import { join } from 'node:path'
 import { connect } from 'hotpair/client'
@@ -14,14 +14,18 @@ const refused = 'SUSPECT not-executed'
 const stored = { storage: { sync: 'always' } }
 
 const moduleOf = (strict: boolean): string => `import { execSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
 export default {
   ${strict ? 'strict: true,' : ''}
   init: () => ({ count: 0 }),
-  commands: { add: (state) => ++state.count },
+  commands: { add: (state) => ++state.count, crash: (_, __, ctx) => void ctx.start('crash') },
+  effects: { crash: { run: () => new Promise(() => setImmediate(() => missing())) } },
   queries: {
     search(state, how) {
       if (how === 'exit') process.exit(9)
       if (how === 'kill') execSync('sleep 1; kill -KILL ' + process.pid)
+      if (how?.gate && existsSync(how.gate)) execSync('sleep ' + how.seconds)
+      while (how?.gate && !existsSync(how.gate)) execSync('sleep 0.05')
       if (how === 'regexp') /(a+)+b/.test('a'.repeat(99))
       while (how === 'loop') try { while (state.count >= 0); } catch {}
       return state.count
@@ -68,6 +72,29 @@ t.test('an endless logged query stops only the primary', { skip }, async (t) => 
   t.equal(await client.call('add'), 3, 'both logs replay')
   t.same([...new Set(pair.faultCodes)], ['ERR_HOTPAIR_SUSPECT'])
 })
+
+t.test('a logged query that is only slow is answered after one failover', async (t) => {
+  const { pair, client } = await setUp(t, stored)
+  const gate = join(pair.module, '../gate')
+  const answer = client.query('search', { gate, seconds: shortTiming.windowMs / 800 })
+  await eventually(() => pair.lines('takeover').length > 0, 'the failover')
+  pair.write('gate', '')
+  t.equal(await answer, 1)
+  t.equal(pair.lines('takeover').length, 1)
+})
+
+t.test(
+  'without storage, a strict service repeats a fatal effect only with a standby',
+  async (t) => {
+    const { pair, client, primary, standby } = await setUp(t, { strict: true })
+    await client.call('crash')
+    for (const [at, id] of [primary, standby].entries()) {
+      await soon(pair.running[id].ended, 'the effect ends the primary')
+      t.equal(await client.call('add'), 2 + at)
+      pair.start(id)
+    }
+  },
+)
 
 t.test('a solo primary names a crashing or endless query, and needs one restart', async (t) => {
   const { pair, client, named, primary, standby } = await setUp(t, stored)

@@ -12,7 +12,7 @@ t.test('the quarantine is bounded in size and time', async (t) => {
   quarantine.add(known(0), Number.POSITIVE_INFINITY)
   for (let n = 1; n <= 200; n++) quarantine.add(known(n), 5)
   t.same(
-    [0, 1, 200].map((n) => quarantine.has(callOf(n))),
+    [0, 1, 200].map((n) => !!quarantine.find(callOf(n))),
     [true, false, true],
   )
   now = quarantineMs
@@ -23,9 +23,9 @@ t.test('a digest matches only a query, and an entry may be for one caller', asyn
   const quarantine = new Quarantine(() => 0)
   quarantine.add({ digest: known(1).digest })
   quarantine.add({ ...known(2), isPerCaller: true })
-  t.notOk(quarantine.has({ ...callOf(1), kind: 'command' }))
+  t.notOk(!!quarantine.find({ ...callOf(1), kind: 'command' }))
   t.same(
-    [1, 2].map((n) => quarantine.has({ ...callOf(n), caller: 'ann' })),
+    [1, 2].map((n) => !!quarantine.find({ ...callOf(n), caller: 'ann' })),
     [true, false],
   )
 })

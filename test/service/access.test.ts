@@ -4,7 +4,7 @@ import { event, tryAgain } from 'hotpair/service'
 import { simulateService } from 'hotpair/testing'
 import { connect } from 'hotpair/web'
 import t from 'tap'
-import { throttledText } from '#lib/calls/access.js'
+import { throttledText, uncertainText } from '#lib/calls/access.js'
 import { Codec } from '#lib/calls/codec.js'
 import { responseTypes } from '#lib/calls/messages.js'
 import { ServiceClient } from '#lib/client/client.js'
@@ -81,12 +81,21 @@ t.test('only strict shortens the deadline, and reads a thrown status', async (t)
     const run = (hook) => hooks.guardAuthenticate(hook)(token, 9_000)
     t.equal(await run(() => Promise.reject({ status: 503 })), isStrict ? undecided : undefined)
     t.equal(await run(() => Promise.reject(new Error('expired'))), undefined)
+    t.equal(hooks.mayBeOutage(token), !isStrict)
     t.equal(await run(tryAgain), undecided)
     const hanging = run(never)
     t.same(clock.delays, [isStrict ? 2_000 : 9_000])
     hooks.close()
     t.same([await hanging, clock.delays], [undecided, []])
   }
+})
+
+t.test('without strict, only an expired JWT makes a throw a certain refusal', async (t) => {
+  const authenticate = () => Promise.reject(new Error('no database'))
+  const server = await openAlone(t, { ...service, strict: false }, { authenticate, expose: [] })
+  const expired = `eyJhbGci.${Buffer.from('{"exp":1}').toString('base64url')}.signature`
+  await t.rejects(openClient(t, [server], { token }), { message: uncertainText })
+  await t.rejects(openClient(t, [server], { token: expired }), /missing or wrong$/)
 })
 
 t.test('clients outlast an outage of authenticate, and share maxClients', async (t) => {
@@ -131,6 +140,8 @@ t.test(
       void failureOf(each).then((failure) => ended.push(failure))
     await pair.advance(6_000)
     t.same(ended, [])
+    text = uncertainText
+    await pair.advance(6_000)
     text = 'the token is missing or wrong'
     await pair.advance(4_000)
     t.equal(ended.length, 1, 'only connect')

@@ -61,15 +61,20 @@ for (const strict of [false, true]) {
   })
 }
 
-t.test('a query that was only slow is refused briefly, and leaves no change', async (t) => {
-  const { pair, client, hung, outcomes, former } = await setUp({ hangMs: 800 })
-  t.same(await outcomes(client.query('search', 'bad')), [refused])
-  await pair.advance(4_000)
-  await pair.assertWhole()
-  t.equal(pair.state(former).searches, 1)
-  hung.add(pair.primary)
-  t.equal(await pair.query('search', 'bad'), 1)
-})
+for (const [hangMs, outcome, searches] of [
+  [800, { result: 1 }, 2],
+  [7_000, refused, 1],
+]) {
+  t.test(`a logged query that ends after ${hangMs} ms runs at most once more`, async (t) => {
+    const { pair, client, hung, outcomes, former } = await setUp({ hangMs })
+    hung.add(former === 'a' ? 'b' : 'a')
+    t.same(await outcomes(client.query('search', 'bad')), [outcome])
+    await pair.advance(11 * hangMs)
+    await pair.assertWhole()
+    t.equal(pair.state(former).searches, searches)
+    t.equal(await pair.query('search', 'bad'), 1)
+  })
+}
 
 t.test('a skipped command is refused again, but not the others of its frame', async (t) => {
   const { pair, client, hung, outcomes, faults } = await setUp({ onSuspect: 'skip' })

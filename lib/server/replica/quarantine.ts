@@ -15,6 +15,8 @@ export interface QuarantineEntry {
   readonly onIdentified?: (call: NamedCall) => void
   /** Other callers may still make the call. */
   readonly isPerCaller?: boolean
+  /** Whether the peer may still return from the call. */
+  readonly isProvisional?: () => boolean
   until: number
 }
 
@@ -42,10 +44,10 @@ export class Quarantine {
     return entry
   }
 
-  has(call: NamedCall): boolean {
-    if (this.isEmpty) return false
+  find(call: NamedCall): QuarantineEntry | undefined {
+    if (this.isEmpty) return undefined
     const digest = digestOf(call)
-    return this.#entries.some((entry) => {
+    return this.#entries.findLast((entry) => {
       if (entry.digest !== digest) return false
       if (call.kind === 'query' && entry.call === undefined) {
         entry.call = call

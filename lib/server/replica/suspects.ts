@@ -17,6 +17,9 @@ import { Quarantine, type QuarantineEntry } from './quarantine.js'
 /** A call that has ended after all is refused for this many times its duration. */
 const pauseFactor = 10
 
+/** How long a logged query waits for the former primary to show that it ends. */
+const patienceMs = 5_000
+
 const refusal = 'the same call is refused for up to 10 minutes'
 
 type FrameData = Pick<LoggedFrame, 'kind' | 'source' | 'data'>
@@ -40,24 +43,41 @@ export interface Evidence {
   readonly victim: 'the former primary' | 'an earlier start of this member'
 }
 
+/** The peer's current hang or crash. */
+interface Hang {
+  readonly since: number
+  readonly hasCrashed: boolean
+  readonly isInCall: boolean
+  /** Those that it has caused. */
+  readonly entries: QuarantineEntry[]
+}
+
 export class Suspects implements ReadGuard {
   /** The calls in which earlier processes of this member have hung or crashed. */
   readonly inherited: CallMark[] = []
   readonly #options: SuspectsOptions
   readonly #quarantine: Quarantine
+  /** The logged queries from which the former primary has just returned. */
+  readonly #slow: Quarantine
   /** Where the followed primary hangs or has crashed. */
   #primaryAt: { readonly frameNo: number; readonly mark: CallMark | undefined } | undefined
-  /** The peer's current hang, and the entries that it has caused. */
-  #hang: { readonly since: number; readonly entries: QuarantineEntry[] } | undefined
+  #hang: Hang | undefined
 
   constructor(options: SuspectsOptions) {
     this.#options = options
     this.#quarantine = new Quarantine(options.now)
+    this.#slow = new Quarantine(options.now)
+  }
+
+  /** The peer has just hung or crashed outside any call, as it would in an effect. */
+  get hasPeerFailedBetweenCalls(): boolean {
+    return this.#hang?.isInCall === false && this.#options.now() < this.#hang.since + patienceMs
   }
 
   /** `frameNo` is 0 unless the peer is the primary that this member follows. */
-  onPeerHung(frameNo: number, mark: CallMark | undefined): void {
-    this.#hang = { since: this.#options.now(), entries: [] }
+  onPeerHung(frameNo: number, mark: CallMark | undefined, hasCrashed: boolean): void {
+    const isInCall = frameNo > 0 || mark !== undefined
+    this.#hang = { since: this.#options.now(), hasCrashed, isInCall, entries: [] }
     this.#primaryAt = frameNo > 0 ? { frameNo, mark } : undefined
     if (mark === undefined || !partsOf(mark).isRead) return
     this.#add({ digest: partsOf(mark).digest })
@@ -71,7 +91,9 @@ export class Suspects implements ReadGuard {
     const now = this.#options.now()
     const { since = now, entries = [] } = this.#hang ?? {}
     for (const entry of entries) {
-      entry.until = Math.min(entry.until, now + pauseFactor * (now - since))
+      const isAwaited = entry.isProvisional?.()
+      if (isAwaited) this.#slow.add(entry, patienceMs)
+      entry.until = Math.min(entry.until, isAwaited ? now : now + pauseFactor * (now - since))
     }
     this.#hang = undefined
     this.forgetFrame()
@@ -116,7 +138,7 @@ export class Suspects implements ReadGuard {
     else if (digest !== 0) {
       const report = (label: string) =>
         this.#report(`${victim} hung or crashed in ${label}; ${refusal}`)
-      this.#add({ digest, onIdentified: (call) => report(labelOf(call)) })
+      this.#add({ digest, onIdentified: (call) => report(labelOf(call)) }, true)
       report('a query that it had not replicated')
     }
     return frames.map((frame) =>
@@ -129,7 +151,7 @@ export class Suspects implements ReadGuard {
     const calls = this.callsAt(frame, index)
     const refused = calls.filter(({ kind }) => isSkipped || kind === 'query')
     if (calls.length === 0) return
-    for (const call of refused) this.#add({ digest: digestOf(call), call })
+    for (const call of refused) this.#add({ digest: digestOf(call), call }, !isSkipped)
     const labels = [...new Set(calls.map(labelOf))].join(' or ')
     const outcome =
       refused.length === 0
@@ -155,12 +177,15 @@ export class Suspects implements ReadGuard {
   screen<Frame extends FrameData>(frame: Frame): Frame {
     if (this.#quarantine.isEmpty || !isRequest(frame)) return frame
     const { calls, state } = this.#options
-    const data = calls?.remove(frame.data, state(), (call) => this.#quarantine.has(call))
+    const data = calls?.remove(frame.data, state(), (call) => {
+      const entry = this.#quarantine.find(call)
+      return entry && (entry.isProvisional?.() ? 'postponed' : 'refused')
+    })
     return data ? { ...frame, data } : frame
   }
 
   read(call: NamedCall, run: () => void): 'done' | 'refused' | 'interrupted' {
-    if (this.#quarantine.has(call)) return 'refused'
+    if (this.#quarantine.find(call)) return 'refused'
     const { loop } = this.#options
     const limitMs = loop.runRead ? loop.runRead(call, run) : void run()
     if (limitMs === undefined) return 'done'
@@ -169,13 +194,26 @@ export class Suspects implements ReadGuard {
     return 'interrupted'
   }
 
+  runLogged<Result>(call: NamedCall, run: () => Result): Result {
+    if (!this.#slow.find(call)) return run()
+    const end = this.#options.loop.announceBlock(2 * patienceMs)
+    try {
+      return run()
+    } finally {
+      end()
+    }
+  }
+
   #callsOf(frame: FrameData): readonly (NamedCall | undefined)[] {
     return (isRequest(frame) && this.#options.calls?.list(frame.data)) || []
   }
 
-  #add(known: Omit<QuarantineEntry, 'until'>): void {
-    const entry = this.#quarantine.add(known)
-    this.#hang?.entries.push(entry)
+  #add(known: Omit<QuarantineEntry, 'until'>, mayWait = false): void {
+    const hang = this.#hang
+    const waitsUntil = mayWait && hang && !hang.hasCrashed ? hang.since + patienceMs : 0
+    const isProvisional = () => this.#options.now() < waitsUntil
+    const entry = this.#quarantine.add({ ...known, isProvisional })
+    hang?.entries.push(entry)
   }
 
   #report(text: string, frameNo?: number): void {

@@ -11,6 +11,7 @@ import type { ClockPort } from '../../ports/clock.js'
 import { millis } from '../../util/branded.js'
 import { RepeatFilter } from '../../util/repeat-filter.js'
 import { isThenable } from '../../util/thenable.js'
+import { isExpiredJwt } from './token-throttle.js'
 
 /**
  * Returns `ctx.caller`, of 1 to 256 characters. Returning undefined refuses the token, as does throwing
@@ -62,6 +63,8 @@ export class AccessHooks {
   readonly #options: HookOptions
   readonly #reported = new RepeatFilter()
   readonly #deadlines = new Set<() => void>()
+  /** By the last run of `authenticate`. */
+  #hasThrown = false
   #isClosed = false
 
   constructor(options: HookOptions) {
@@ -72,15 +75,23 @@ export class AccessHooks {
     return async (token, timeoutMs) => {
       try {
         const caller: unknown = await this.ask('authenticate', () => authenticate(token), timeoutMs)
+        this.#hasThrown = false
         if (!caller) return undefined
         if (caller === undecided) return undecided
         if (typeof caller === 'string' && caller.length <= maxNameLength) return caller
         this.#refuse(`authenticate must return a string of at most ${maxNameLength} characters`)
       } catch (cause) {
+        this.#hasThrown = true
         this.#refuse(`authenticate ${threw(cause)}`, cause)
       }
       return undefined
     }
+  }
+
+  /** Without `strict`, `authenticate` need not know `tryAgain()`, and throws in an outage too. */
+  mayBeOutage(token: string): boolean {
+    const { isStrict, clock } = this.#options
+    return this.#hasThrown && !isStrict && !isExpiredJwt(token, clock.wall())
   }
 
   guardCanWatch(canWatch: CanWatch): TopicCheck {

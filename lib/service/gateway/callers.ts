@@ -24,6 +24,8 @@ export interface Credentials {
   readonly tokens: readonly string[]
   readonly authenticate?: TokenCheck | undefined
   readonly throttle?: TokenThrottle
+  /** Whether the refusal of `token` may say nothing about it. */
+  readonly mayBeOutage?: (token: string) => boolean
 }
 
 export interface Identity {

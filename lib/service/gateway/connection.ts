@@ -6,7 +6,7 @@
 
 import type { ErrorCode } from '../../api/errors.js'
 import type { RefusalReason } from '../../api/service-status.js'
-import { throttledText } from '../../calls/access.js'
+import { throttledText, uncertainText } from '../../calls/access.js'
 import type { Codec } from '../../calls/codec.js'
 import type { Link, LinkHandler } from '../../calls/link.js'
 import {
@@ -27,6 +27,7 @@ import {
   waitsFeature,
 } from '../../calls/messages.js'
 import type { ClockPort } from '../../ports/clock.js'
+import { millis } from '../../util/branded.js'
 import type { WaitingCall } from '../replicated/effects/tables.js'
 import type { Answer } from '../replicated/machine.js'
 import { hookDeadlineMs } from './access-hooks.js'
@@ -76,6 +77,9 @@ const maxRepliesBytes = 1_048_576
 /** Calls are cheap below these averages. A window of them then takes about 20 ms. */
 const cheapMs = 0.02
 const cheapBytes = 4_096
+
+/** Short, because the client's window does not move meanwhile. */
+const postponeMs = millis(50)
 
 /** What decoding a message costs of a turn's budget. */
 const readCost = 512
@@ -234,7 +238,10 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
   }
 
   onAnswer(answer: Answer, request: Request, measured: Waited): void {
-    this.#queueReply(measured.answerBytes, () => this.#sendAnswer(answer, request, measured))
+    const send = () => this.#sendAnswer(answer, request, measured)
+    if (answer.type === 'replies' && answer.isPostponed)
+      this.#shared.clock.setTimer(postponeMs, send)
+    else this.#queueReply(measured.answerBytes, send)
   }
 
   #queueReply(bytes: number, send: () => void): void {
@@ -349,14 +356,19 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
     }
     const given = { token, address: this.#link.remoteAddress ?? '', timeoutMs: hookDeadlineMs }
     const found = this.#isLocal ? { caller: undefined } : identify(given, this.#shared.credentials)
-    if (found instanceof Promise) void found.then((identity) => this.#admit(identity, pair))
-    else this.#admit(found, pair)
+    if (found instanceof Promise)
+      void found.then((identity) => this.#admit(identity, { pair, token }))
+    else this.#admit(found, { pair, token })
   }
 
-  #admit(identity: Admission, pair: string): void {
-    const { clients, inputBytes } = this.#shared
+  #admit(identity: Admission, { pair, token }: Record<'pair' | 'token', string>): void {
+    const { clients, inputBytes, credentials } = this.#shared
     if (this.#isClosed) return
-    if (typeof identity === 'string') return this.#refuse(...denials[identity])
+    if (typeof identity === 'string') {
+      const [code, text, reason] = denials[identity]
+      const isUncertain = text === wrongToken && credentials.mayBeOutage?.(token)
+      return this.#refuse(code, isUncertain ? uncertainText : text, reason)
+    }
     if (pair !== '' && pair !== this.#shared.pair) {
       const text = `it is ${this.#shared.pair}, not ${pair}; give the client the hosts' partitions file`
       return this.#refuse('ERR_HOTPAIR_PARTITIONS', text)

@@ -37,7 +37,7 @@ import { broadcast, TurnBudget } from './turn-budget.js'
 
 export interface GatewayOptions
   extends ConnectionOptions,
-    Pick<SupervisorOptions, 'guardRejections' | 'hasStandby'> {
+    Pick<SupervisorOptions, 'guardRejections' | 'killsHung' | 'isStrict'> {
   /** Returns an ID that no other start of a member has. */
   readonly createId: () => string
   readonly service:

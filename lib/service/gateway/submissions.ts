@@ -22,6 +22,7 @@ import { Progress } from './request-order.js'
 /** What a service needs from its member. Production and the simulator both provide it. */
 export interface ServiceMember {
   readonly role: string
+  readonly mode?: string | undefined
   readonly epoch: number
   readonly history: string | undefined
   /** The `Program.names` of a connected peer whose code differs. */
@@ -34,7 +35,7 @@ export interface ServiceMember {
     | undefined
   readonly server: {
     readonly maySend: boolean
-    readonly suspects?: ReadGuard
+    readonly suspects?: ReadGuard & { readonly hasPeerFailedBetweenCalls: boolean }
     readonly hasDiverged?: boolean
     readonly reads?: Pick<Reads<unknown>, 'add' | 'areAllowed' | 'accepted' | 'awaitsDisk'>
     readonly storage?: { sync(): Promise<unknown> } | undefined

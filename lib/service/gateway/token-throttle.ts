@@ -89,7 +89,7 @@ function increment(counts: Map<string, number>, key: string): void {
 }
 
 /** A restarted member has seen no token before, but one that states its own expiry is no useful guess. */
-function isExpiredJwt(token: string, wallMs: number): boolean {
+export function isExpiredJwt(token: string, wallMs: number): boolean {
   const payload = /^eyJ[\w-]+\.([\w-]+)\.[\w-]+$/.exec(token)?.[1] ?? ''
   if (payload === '') return false
   try {

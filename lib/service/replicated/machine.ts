@@ -51,6 +51,8 @@ export type Answer =
       readonly type: 'replies'
       readonly replies: readonly string[]
       readonly faults: readonly PairError[]
+      /** A query must be made again, but not at once. */
+      readonly isPostponed?: boolean
     }
   | { readonly type: 'opened'; readonly session: number }
   /** The session is unknown, and nothing has run. */
@@ -178,6 +180,7 @@ export class Machine<State> {
     const rules = rulesAt(tables, scope.ctx)
     let seq = request.first
     let bytes = 0
+    let isPostponed = false
     for (const call of request.calls) {
       const isNew = seq === nextSeq(session)
       const kept = isNew ? undefined : session.replies[seq - session.first]
@@ -194,12 +197,13 @@ export class Machine<State> {
       seq += 1
       if (!isAwaited) continue
       const explained = reply && explainSuspect(reply, sent[index] ?? call, call)
+      isPostponed ||= explained === retryReply
       replies.push((hasRoom ? explained : undefined) ?? (isQuery ? retryReply : this.#evicted()))
       // The rest may be endless too, so they wait for a later turn.
       if (isQuery && scope.run.faults.at(-1)?.code === 'ERR_HOTPAIR_SUSPECT') queryBytes = -1
       if (hasRoom) bytes += reply?.length ?? 0
     }
-    return { type: 'replies', replies, faults: scope.run.faults }
+    return { type: 'replies', replies, faults: scope.run.faults, isPostponed }
   }
 
   #run(

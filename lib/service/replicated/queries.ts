@@ -60,9 +60,10 @@ export function runQuery<State>(
   const run = () =>
     replies.run(name, handler, { ...call, state: views ? views.read(state) : state })
   try {
-    // An interrupt would leave a change to the state half done, and on one member only.
-    if (guard === undefined || service.queryMode === 'logged') return run()
+    if (guard === undefined) return run()
     const named = { kind: 'query', name, args: encoded, caller } as const
+    // An interrupt would leave a change to the state half done, and on one member only.
+    if (service.queryMode === 'logged') return guard.runLogged(named, run)
     let reply = ''
     const outcome = guard.read(named, () => {
       reply = run()

@@ -14,6 +14,7 @@ import {
   isFailure,
   readFailure,
   readRequest,
+  retryReply,
 } from '../../calls/messages.js'
 import { attempt } from '../../util/attempt.js'
 import type { ParsedService } from '../definition.js'
@@ -41,19 +42,21 @@ export function callsOf<State>({
     queries: [...queries.keys()],
     list: (data) =>
       requestOf(data)?.calls.map((call) => (hasHandler(call) ? namedCall(call) : undefined)) ?? [],
-    remove(data, root, isRefused) {
+    remove(data, root, judge) {
       const request = requestOf(data)
       const { keys }: Tables = Reflect.get(Object(root), 'tables')
       // A known idempotency key is answered without its handler.
-      const isRemoved = (call: EncodedCall) =>
-        hasHandler(call) &&
-        !(call.kind === callKinds.command && keys.has(call.key)) &&
-        isRefused(namedCall(call))
-      if (!request?.calls.some(isRemoved)) return undefined
-      const encode = (args: string) => {
-        const calls = request.calls.map((call) =>
-          isRemoved(call) ? { ...call, name: '', args } : call,
-        )
+      const removals = request?.calls.map((call) =>
+        hasHandler(call) && !(call.kind === callKinds.command && keys.has(call.key))
+          ? judge(namedCall(call))
+          : undefined,
+      )
+      if (!request || !removals?.some(Boolean)) return undefined
+      const encode = (padding: string) => {
+        const calls = request.calls.map((call, at) => {
+          const args = (removals[at] === 'postponed' ? retryReply : '') + padding
+          return removals[at] ? { ...call, name: '', args } : call
+        })
         return Buffer.from(codec.messages.encode(fieldsOfCalls({ ...request, calls })))
       }
       // The member that has submitted the request notices the change by its size.
@@ -72,7 +75,8 @@ export function explainSuspect(reply: string, sent: EncodedCall, logged: Encoded
   if (sent.name === logged.name || !isFailure(reply)) return reply
   // A repeated call gets the reply of its first attempt, which may have run.
   const isUnknown = readFailure(codec, reply).code === 'ERR_HOTPAIR_UNKNOWN_COMMAND'
-  return isUnknown ? refusedReply(namedCall(sent)) : reply
+  if (!isUnknown) return reply
+  return logged.args.startsWith(retryReply) ? retryReply : refusedReply(namedCall(sent))
 }
 
 export function refusedReply(call: NamedCall): string {

@@ -89,7 +89,7 @@ export class CrashWatch {
     return suspect
   }
 
-  /** Holds all suspects for a while, because a hung member is killed only if its peer takes over. */
+  /** Holds all suspects for up to `maxStandbyWaitMs`. */
   awaitStandby(hasStandby: () => boolean): void {
     const { clock } = this.#options
     const deadline = clock.now() + maxStandbyWaitMs

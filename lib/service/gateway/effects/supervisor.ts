@@ -33,8 +33,9 @@ export type RoleChange = Pick<RoleEvent, 'cause' | 'verdict'>
 export interface SupervisorOptions extends RunnerOptions {
   readonly effects: ReadonlyMap<string, ParsedEffect>
   readonly submissions: Submissions
-  /** Given only with `onHang: 'kill'`, under which a hung peer soon returns. */
-  readonly hasStandby?: (() => boolean) | undefined
+  /** `onHang: 'kill'`, under which a hung peer soon returns. */
+  readonly killsHung?: boolean | undefined
+  readonly isStrict?: boolean | undefined
 }
 
 /** The work of one period as primary. */
@@ -84,7 +85,7 @@ export class EffectSupervisor {
 
   /** Call after each change of the role, and periodically. */
   update(change?: RoleChange): void {
-    const { member, clock, hasStandby } = this.#options
+    const { member, clock } = this.#options
     if (change)
       this.#isPlanned =
         change.cause === 'switchover' || (change.cause === 'takeover' && !change.verdict)
@@ -95,7 +96,8 @@ export class EffectSupervisor {
       this.#work?.watch.stop(this.#isClosed)
       this.#work = tables && this.#begin(tables)
     }
-    if (change?.verdict === 'hung' && hasStandby) this.#work?.watch.awaitStandby(hasStandby)
+    if (change?.verdict && this.#needsStandby(change))
+      this.#work?.watch.awaitStandby(() => member.mode === 'paired')
     for (const text of Object.values(this.#missing)) {
       if (text === undefined || !this.#reported.admits(text, clock.now())) continue
       clock.defer(() => member.report(new PairError('ERR_HOTPAIR_UNKNOWN_EFFECT', text)))
@@ -124,6 +126,17 @@ export class EffectSupervisor {
   close(): void {
     this.#isClosed = true
     this.update()
+  }
+
+  /**
+   * Whether a second failure in an inherited effect would be fatal. A hung member is killed only if its
+   * peer takes over, and without storage this member has the only copy of the state.
+   */
+  #needsStandby({ verdict }: RoleChange): boolean {
+    const { killsHung, isStrict, member } = this.#options
+    if (verdict === 'hung' && killsHung) return true
+    const { storage, suspects } = member.server
+    return Boolean(isStrict && !storage && suspects?.hasPeerFailedBetweenCalls)
   }
 
   get #timers(): ProblemMessages {
