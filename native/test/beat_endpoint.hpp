@@ -8,6 +8,7 @@
 #include <netinet/in.h>
 #include <poll.h>
 #include <sys/socket.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include <cstdlib>
@@ -27,20 +28,28 @@ namespace hotpair::test {
 
 namespace heartbeat = hotpair::heartbeat;
 
-// A control port P for TCP and UDP with P + 1 free too; the system gives it and it is let go at
-// once.
+inline constexpr int kBlockPorts = 200;
+
+// The first of the ports that this process may use. They lie below the ephemeral range, so no
+// outgoing connection takes one, and an abstract socket keeps other tests away.
+inline const int kFirstPort = [] {
+  static const UniqueFd lock(::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0));
+  for (int first = 2'000; first < 10'000; first += kBlockPorts) {
+    sockaddr_un name{};
+    name.sun_family = AF_UNIX;
+    const std::string text = "hotpair-test-ports-" + std::to_string(first);
+    text.copy(&name.sun_path[1], text.size());
+    if (::bind(lock.get(), reinterpret_cast<sockaddr*>(&name), sizeof(name)) == 0) return first;
+  }
+  check_failed("a block of ports is free", __FILE__, __LINE__);
+}();
+
+// A control port P for TCP and UDP with P + 1 free too. Consecutive calls give different ports.
 inline std::uint16_t free_port() {
-  for (int attempt = 0; attempt < 100; ++attempt) {
-    UniqueFd probe(::socket(AF_INET, SOCK_STREAM, 0));
-    sockaddr_in any{};
-    any.sin_family = AF_INET;
-    any.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-    socklen_t length = sizeof(any);
-    if (::bind(probe.get(), reinterpret_cast<sockaddr*>(&any), length) != 0) continue;
-    ::getsockname(probe.get(), reinterpret_cast<sockaddr*>(&any), &length);
-    const std::uint16_t port = ntohs(any.sin_port);
-    if (port > 65'000) continue;
-    probe.reset();
+  static int offset = 0;
+  for (int attempt = 0; attempt < kBlockPorts / 2; ++attempt) {
+    const auto port = static_cast<std::uint16_t>(kFirstPort + offset);
+    offset = (offset + 2) % kBlockPorts;
     const auto control = heartbeat::parse_address("127.0.0.1", port);
     const auto data = heartbeat::parse_address("127.0.0.1", static_cast<std::uint16_t>(port + 1));
     if (heartbeat::open_listener(*control).ok() && heartbeat::open_udp(*control).ok() &&
