@@ -1,0 +1,110 @@
+/** The tables of a service (docs/TABLES.md). Types only. */
+
+/** Keys sort by type in this order, and then by value. Strings sort by code point. */
+export type TableKey = number | bigint | Date | string | readonly TableKey[]
+
+/** What an indexed field may hold. A missing field counts as `null`, which sorts first. */
+export type IndexValue = null | boolean | number | bigint | Date | string | readonly IndexValue[]
+
+/** A row as a table returns it. */
+export type Frozen<Value> = unknown extends Value
+  ? Value
+  : Value extends string | number | bigint | boolean | Date | Uint8Array
+    ? Value
+    : Value extends ReadonlyMap<infer Key, infer Item>
+      ? ReadonlyMap<Frozen<Key>, Frozen<Item>>
+      : Value extends ReadonlySet<infer Item>
+        ? ReadonlySet<Frozen<Item>>
+        : { readonly [Field in keyof Value]: Frozen<Value[Field]> }
+
+type FieldOf<Row> = unknown extends Row ? string : Row extends unknown ? keyof Row & string : never
+
+/** The fields by which an index sorts. `null` removes the index that had this name. */
+export type IndexDeclaration<Row = unknown> =
+  | readonly FieldOf<Row>[]
+  | { readonly fields: readonly FieldOf<Row>[]; readonly unique?: boolean }
+  | null
+
+/** The argument of `table()`. */
+export interface TableOptions<Row = unknown, Key extends TableKey = TableKey> {
+  readonly indexes?: Readonly<Record<string, IndexDeclaration<Row>>>
+  /** The format of the rows, from 1 to 255. Raise it to rewrite them with `migrate`. Default 1. */
+  readonly version?: number
+  /** Converts a row of an earlier version. It may run several times, and must give the same result. */
+  migrate?(row: unknown, fromVersion: number, key: Key): Frozen<Row>
+}
+
+/** What `table()` returns. */
+export interface TableDeclaration<Row = unknown, Key extends TableKey = TableKey>
+  extends TableOptions<unknown, Key> {
+  /** Only a type. */
+  readonly types?: { readonly row: Row; readonly key: Key }
+}
+
+/** Selects rows by their keys or, in an index, by the values of its first fields. */
+export interface RangeOptions<Bound = TableKey> {
+  /** The lower bound, which is included. */
+  readonly from?: Bound | undefined
+  /** The upper bound, which is excluded. */
+  readonly to?: Bound | undefined
+  /** An array of the first elements or fields, or the start of a string. */
+  readonly prefix?: string | readonly Bound[] | undefined
+  /** Yields the same range from its upper end. */
+  readonly reverse?: boolean | undefined
+  readonly limit?: number | undefined
+}
+
+/** Rows in order. An iteration sees the changes that are made ahead of its position. */
+export interface OrderedRows<Row, Key, Bound> extends Iterable<[Key, Frozen<Row>]> {
+  /** @throws PairError `ERR_HOTPAIR_TABLE_KEY` if an option is invalid. */
+  range(options?: RangeOptions<Bound>): IterableIterator<[Key, Frozen<Row>]>
+  keys(options?: RangeOptions<Bound>): IterableIterator<Key>
+  values(options?: RangeOptions<Bound>): IterableIterator<Frozen<Row>>
+}
+
+/** The rows of a table in the order of some fields, and then of their keys. */
+export interface TableIndex<Row = unknown, Key = TableKey>
+  extends OrderedRows<Row, Key, IndexValue> {
+  /** The first row with this value in the first field, or with an array's values in the first fields. */
+  get(value: IndexValue): Frozen<Row> | undefined
+}
+
+/** A table as a query gets it. An invalid key throws `ERR_HOTPAIR_TABLE_KEY`. */
+export interface ReadonlyTable<Row = unknown, Key extends TableKey = TableKey>
+  extends OrderedRows<Row, Key, TableKey> {
+  readonly size: number
+  get(key: Key): Frozen<Row> | undefined
+  has(key: Key): boolean
+  by(index: string): TableIndex<Row, Key>
+}
+
+/** A table as a command gets it. A method that throws has changed nothing. */
+export interface Table<Row = unknown, Key extends TableKey = TableKey>
+  extends ReadonlyTable<Row, Key> {
+  /**
+   * Stores a copy of `row`.
+   *
+   * @throws PairError `ERR_HOTPAIR_TABLE_KEY`, `ERR_HOTPAIR_DUPLICATE`, `ERR_HOTPAIR_ROW_TOO_LARGE`,
+   * `ERR_HOTPAIR_TRANSACTION_TOO_LARGE`, `ERR_HOTPAIR_TABLES_FULL`, or `ERR_HOTPAIR_STATE` unless the
+   * row is plain data.
+   */
+  set(key: Key, row: Frozen<Row>): void
+  /**
+   * Stores and returns the result of `change`, which gets the row, or `initial` if there is none.
+   *
+   * @throws PairError `ERR_HOTPAIR_NO_ROW` if there is neither, or what `set` throws.
+   */
+  update(key: Key, change: (row: Frozen<Row>) => Frozen<Row>, initial?: Frozen<Row>): Frozen<Row>
+  /** Returns whether there was a row. */
+  delete(key: Key): boolean
+}
+
+/** The further `limits` of a service with tables. */
+export interface TableLimits {
+  /** One encoded row. Default 1 MiB, at most 8 MiB. */
+  readonly rowBytes: number
+  /** One handler's changes, events, outputs, effects and result. Default 8 MiB, at most 16 MiB. */
+  readonly transactionBytes: number
+  /** All keys, rows and index entries. Default: 40 % of the memory that the process may use. */
+  readonly tableBytes: number
+}
