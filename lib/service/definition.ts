@@ -1,19 +1,14 @@
-/** `defineService` and `validated`, and the validation of a definition. */
+/** `validated`, and the validation of a definition. */
 
 import { CallError, ConfigError } from '../api/errors.js'
 import type {
   AnyDeclarations,
   Command,
-  CommandContext,
-  Declarations,
   Query,
-  QueryContext,
   SchemaIssue,
   Service,
   ServiceLimits,
   StandardSchema,
-  Testable,
-  TestContext,
 } from '../api/service.js'
 import { maxNameLength } from '../calls/messages.js'
 import {
@@ -26,8 +21,8 @@ import {
 } from '../config/check.js'
 import { isThenable } from '../util/thenable.js'
 import { checkHandler, entriesOf, parseErrors, parseEvents } from './declarations.js'
-import { type Effects, type ParsedEffect, parseEffects } from './effect-definition.js'
-import { callerOf, setSourceFile, wrappedHandler } from './fingerprint.js'
+import { type ParsedEffect, parseEffects } from './effect-definition.js'
+import { wrappedHandler } from './fingerprint.js'
 import { invalidArguments, isRefusalOf } from './replicated/thrown.js'
 import { parseSafeguards, type Safeguards } from './strict.js'
 
@@ -35,18 +30,6 @@ import { parseSafeguards, type Safeguards } from './strict.js'
 export type Commands<State, Context = never> = Readonly<Record<string, Command<State, Context>>>
 export type Queries<State, Context = never> = Readonly<Record<string, Query<State, Context>>>
 export type AnyService<State> = Service<State, Commands<State>, Queries<State>, AnyDeclarations>
-
-/** The handlers' types may depend only on the names of the effects, whose `done` is a handler too. */
-type ContextOf<Errors, Events, EffectName extends string> = CommandContext<
-  Declarations<Errors, Events, Readonly<Record<EffectName, unknown>>>
->
-
-/** As the default of `EffectMap` itself, this would leave effects untyped under TypeScript 5. */
-type EffectsOrDefault<EffectMap> = string extends keyof EffectMap
-  ? unknown extends EffectMap[keyof EffectMap]
-    ? Declarations['effects']
-    : EffectMap
-  : EffectMap
 
 /** A validated definition. The maps keep names such as `constructor` from finding anything. */
 export interface ParsedService<State> extends Safeguards {
@@ -109,47 +92,6 @@ const definitionKeys: ReadonlySet<string> = new Set([
 
 const maxIssues = 20
 const maxIssueLength = 200
-
-/**
- * Validates a service and infers its types. Pass the result to `openService`, and its type to
- * `connect`.
- *
- * @throws ConfigError
- */
-export function defineService<
-  State,
-  CommandMap extends Commands<State, ContextOf<Errors, Events, EffectName>>,
-  QueryMap extends Queries<State, QueryContext<Declarations<Errors>>> = Record<never, never>,
-  Errors extends Declarations['errors'] = Declarations['errors'],
-  Events extends Declarations['events'] = Declarations['events'],
-  EffectName extends string = string,
-  EffectMap = Readonly<Record<string, unknown>>,
->(
-  service: Service<
-    State,
-    CommandMap & Commands<State, ContextOf<Errors, Events, EffectName>>,
-    QueryMap & Queries<State, QueryContext<Declarations<Errors>>>,
-    Declarations<
-      Errors,
-      Events,
-      EffectMap &
-        Record<EffectName, unknown> &
-        Effects<State, ContextOf<Errors, Events, EffectName>>
-    >,
-    ContextOf<Errors, Events, EffectName>
-  >,
-): Service<
-  State,
-  Testable<CommandMap> & CommandMap,
-  Testable<QueryMap> & QueryMap,
-  Declarations<Errors, Events, EffectsOrDefault<EffectMap>>,
-  TestContext
->
-export function defineService<State>(service: AnyService<State>): AnyService<State> {
-  parseService(service)
-  setSourceFile(service, callerOf(defineService))
-  return service
-}
 
 /**
  * Returns a command or query that checks its arguments with a Standard Schema, such as one of Zod,

@@ -36,8 +36,23 @@ export type {
   ServiceTable,
   Usage,
 } from '../api/service-status.js'
+export type {
+  Frozen,
+  IndexDeclaration,
+  IndexValue,
+  OrderedRows,
+  RangeOptions,
+  ReadonlyTable,
+  Table,
+  TableDeclaration,
+  TableIndex,
+  TableKey,
+  TableLimits,
+  TableOptions,
+} from '../api/tables.js'
 export { error, event } from './declarations.js'
-export { defineService, validated } from './definition.js'
+export { defineService, table } from './define.js'
+export { validated } from './definition.js'
 export { effect } from './effect-definition.js'
 export { type Authenticate, type CanWatch, tryAgain } from './gateway/access-hooks.js'
 export type { CallTrace } from './gateway/tracing.js'
