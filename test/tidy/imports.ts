@@ -114,6 +114,11 @@ const table: Readonly<Record<string, Allowed>> = {
     values: ['config/check', 'runtime/clock', 'wire/packet'],
     packages: /^(@msgpack\/msgpack|node:(net|util))$/,
   },
+  tables: {
+    values: ['calls', 'config/check', 'runtime/late-errors'],
+    types: ['ports'],
+    packages: /^node:util$/,
+  },
   partitions: {
     values: ['config', 'connectors/nats', 'health', 'operator', 'runtime/clock'],
     packages: anyOfNode,
@@ -467,12 +472,35 @@ const includes: Readonly<Record<string, readonly string[]>> = {
   outbox: ['outbox', 'base'],
   ipc: ['ipc', 'base'],
   disk: ['disk', 'base'],
+  tables: ['tables', 'base'],
   vigil: ['vigil', 'base'],
   // Joins the parts for a process apart; each of them stays ignorant of the others.
   unit: ['unit', 'heartbeat', 'ipc', 'vigil', 'base'],
-  addon: ['addon', 'disk', 'unit', 'heartbeat', 'snapshot', 'outbox', 'ipc', 'vigil', 'base'],
-  test: ['test', 'unit', 'heartbeat', 'snapshot', 'outbox', 'ipc', 'vigil', 'base'],
-  fuzz: ['fuzz', 'test', 'unit', 'heartbeat', 'snapshot', 'outbox', 'ipc', 'vigil', 'base'],
+  addon: [
+    'addon',
+    'disk',
+    'unit',
+    'heartbeat',
+    'snapshot',
+    'outbox',
+    'tables',
+    'ipc',
+    'vigil',
+    'base',
+  ],
+  test: ['test', 'unit', 'heartbeat', 'snapshot', 'outbox', 'tables', 'ipc', 'vigil', 'base'],
+  fuzz: [
+    'fuzz',
+    'test',
+    'unit',
+    'heartbeat',
+    'snapshot',
+    'outbox',
+    'tables',
+    'ipc',
+    'vigil',
+    'base',
+  ],
 }
 
 export const includeTable: Rule = {
