@@ -31,7 +31,7 @@ export type FileCall = readonly [
 export type FileFacts = readonly [descriptor: number, device: bigint, inode: bigint, size: number]
 
 /** The required `Binding.abi`. Raise it, here and in C++, with every incompatible change. */
-export const bindingAbi = 15
+export const bindingAbi = 16
 
 /**
  * The addon's exports. Methods of the handles that it returns throw a TypeError if `this` is not
@@ -104,6 +104,32 @@ export interface Binding {
   openChunkWriter(snapshot: Uint8Array, chunkBytes: number): ChunkWriterHandle
   /** Allocates the staging buffer. Throws `ERR_HOTPAIR_NO_MEMORY`. */
   openChunkReader(snapshotBytes: number): ChunkReaderHandle
+  openRowStore(): RowStoreHandle
+}
+
+/**
+ * See `RowStore` in ports/rows.ts. The methods of this handle and of its snapshots ignore `this`.
+ * Writes return the new `RowStore.bytes`, or undefined for refused input. They end the process if
+ * the system refuses memory.
+ */
+export interface RowStoreHandle {
+  get(space: number, key: string): string | undefined
+  set(space: number, key: string, value: string | undefined): number
+  count(space: number): number
+  /** Returns records. */
+  scan(space: number, from: string, to: string, reverse: boolean, limit: number): string
+  apply(changes: Uint8Array): number | undefined
+  load(page: Uint8Array): number | undefined
+  digest(): bigint
+  memoryBytes(): number
+  snapshot(): RowSnapshotHandle
+  close(): void
+}
+
+export interface RowSnapshotHandle {
+  read(into: Uint8Array): number
+  clone(): RowSnapshotHandle
+  close(): void
 }
 
 /** See native/vigil/keeper.hpp. */

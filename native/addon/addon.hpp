@@ -12,7 +12,7 @@
 namespace hotpair::addon {
 
 // The contract of lib/native/binding.ts (`bindingAbi`) that this addon carries out.
-inline constexpr int kAbi = 15;
+inline constexpr int kAbi = 16;
 
 struct DiskThreads;
 class HeartbeatThread;
@@ -55,6 +55,7 @@ void register_keeper(Napi::Env env, Napi::Object exports);
 void register_watchdog(Napi::Env env, Napi::Object exports, Napi::Object facts);
 void register_process_one(Napi::Env env, Napi::Object exports);
 void register_region(Napi::Env env, Napi::Object exports, Napi::Object facts);
+void register_row_store(Napi::Env env, Napi::Object exports);
 void register_snapshot(Napi::Env env, Napi::Object exports, Napi::Object facts);
 
 }  // namespace hotpair::addon

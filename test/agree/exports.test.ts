@@ -230,6 +230,15 @@ t.test('the handles have the members of the contract and require their arguments
   }
 })
 
+t.test('the bound handles have the members of the contract', async (t) => {
+  const store = binding.openRowStore()
+  const snapshot = store.snapshot()
+  t.strictSame(ownNames(store), namesOf(membersOf('RowStoreHandle')))
+  t.strictSame(ownNames(snapshot), namesOf(membersOf('RowSnapshotHandle')))
+  snapshot.close()
+  store.close()
+})
+
 t.test('the open functions require their arguments', async (t) => {
   const valid: Record<string, unknown[]> = {
     openOutbox: [1 << 16],
@@ -244,6 +253,7 @@ t.test('the open functions require their arguments', async (t) => {
     tryLock: [2 ** 30],
     callFile: [0, [6, 0, 0, '.', '', []], () => {}],
     openKeeper: [],
+    openRowStore: [],
     openWatchdog: [callWords, [], '', ''],
     reapOrphans: [],
     openUnit: [socketPath(), noManager, () => {}],
