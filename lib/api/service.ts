@@ -2,6 +2,7 @@
 
 import type { CallError } from './errors.js'
 import type { AppHooks, DeliverBatch, MessageHeaders, ProcessContext } from './options.js'
+import type { ReadonlyTablesOf, TableLimits, TablesOf } from './tables.js'
 
 /** What `error<Data>()` returns. */
 export interface ErrorDeclaration<Data = unknown> {
@@ -262,6 +263,73 @@ export interface Service<
   migrate?(state: unknown, fromVersion: string): NoInfer<State>
   readonly limits?: Partial<ServiceLimits>
 }
+
+/** Like `NoInfer`, which would stay in the type and keep a union from being distributed. */
+export type NotFromContext<Type> = [Type][Type extends unknown ? 0 : never]
+
+/** The options that a service with tables cannot choose. */
+export interface FixedByTables {
+  readonly init?: never
+  readonly snapshot?: never
+  readonly restore?: never
+  readonly atomic?: never
+  readonly queryMode?: never
+  readonly strict?: true
+}
+
+/** A service whose state is rows. Its handlers run on the primary alone (docs/TABLES.md). */
+export interface TableService<
+  Tables,
+  Commands,
+  Queries,
+  Of extends AnyDeclarations = Declarations,
+  Context = CommandContext,
+> extends FixedByTables,
+    Omit<
+      Service<TablesOf<Tables>, Commands, Queries, Of, Context>,
+      keyof FixedByTables | 'migrate'
+    > {
+  /** Each the result of `table()`. */
+  readonly tables: Tables
+  /** Fills the tables from the state of a former version that had `init`. */
+  migrate?(state: unknown, fromVersion: string, tables: NoInfer<TablesOf<Tables>>): void
+  readonly limits?: Partial<ServiceLimits & TableLimits>
+}
+
+/**
+ * Lets one signature take both kinds of service; overloads would report a mistake at the wrong line.
+ * Without tables, `Tables` is `unknown`, or `never` while a nested call such as `validated` is inferred.
+ */
+export type IfTables<Tables, Then, Else> = unknown extends Tables
+  ? Else
+  : [Tables] extends [never]
+    ? Else
+    : Then
+
+/** Equal to `State`. As a bare branch, what a handler's annotation says of it would rank below `init`. */
+type Inferable<State, Tables> = State | IfTables<Tables, never, never>
+
+export type CommandState<State, Tables> = IfTables<
+  Tables,
+  TablesOf<NotFromContext<Tables>>,
+  Inferable<State, Tables>
+>
+export type QueryState<State, Tables> = IfTables<
+  Tables,
+  ReadonlyTablesOf<NotFromContext<Tables>>,
+  Inferable<State, Tables>
+>
+
+/**
+ * Adds nothing to a parameter, but infers as `Shape` does, so that the type of a whole handler counts
+ * as much as `init`. It is distributive, so that a nested `defineService` infers nothing from it.
+ */
+export type AlsoInferring<Tables, Shape> = Tables extends unknown ? unknown : Shape
+
+/** A service of either kind as a parameter. */
+export type EitherService<State, Tables, Commands, Queries, Of extends AnyDeclarations> =
+  | Service<State, Commands, Queries, Of>
+  | IfTables<Tables, TableService<Tables, Commands, Queries, Of>, never>
 
 /** The bounds of a service's replicated tables. They are part of its code. */
 export interface ServiceLimits {

@@ -6,7 +6,7 @@ export type TableKey = number | bigint | Date | string | readonly TableKey[]
 /** What an indexed field may hold. A missing field counts as `null`, which sorts first. */
 export type IndexValue = null | boolean | number | bigint | Date | string | readonly IndexValue[]
 
-/** A row as a table returns it. */
+/** A row as a table returns it. Arrays have their own case, so that a row's type may be recursive. */
 export type Frozen<Value> = unknown extends Value
   ? Value
   : Value extends string | number | bigint | boolean | Date | Uint8Array
@@ -15,7 +15,11 @@ export type Frozen<Value> = unknown extends Value
       ? ReadonlyMap<Frozen<Key>, Frozen<Item>>
       : Value extends ReadonlySet<infer Item>
         ? ReadonlySet<Frozen<Item>>
-        : { readonly [Field in keyof Value]: Frozen<Value[Field]> }
+        : Value extends readonly (infer Item)[]
+          ? Item[] extends Value
+            ? readonly Frozen<Item>[]
+            : { readonly [At in keyof Value]: Frozen<Value[At]> }
+          : { readonly [Field in keyof Value]: Frozen<Value[Field]> }
 
 type FieldOf<Row> = unknown extends Row ? string : Row extends unknown ? keyof Row & string : never
 
@@ -27,11 +31,11 @@ export type IndexDeclaration<Row = unknown> =
 
 /** The argument of `table()`. */
 export interface TableOptions<Row = unknown, Key extends TableKey = TableKey> {
-  readonly indexes?: Readonly<Record<string, IndexDeclaration<Row>>>
+  readonly indexes?: Readonly<Record<string, NoInfer<IndexDeclaration<Row>>>>
   /** The format of the rows, from 1 to 255. Raise it to rewrite them with `migrate`. Default 1. */
   readonly version?: number
   /** Converts a row of an earlier version. It may run several times, and must give the same result. */
-  migrate?(row: unknown, fromVersion: number, key: Key): Frozen<Row>
+  migrate?(row: unknown, fromVersion: number, key: Key): Row | Frozen<Row>
 }
 
 /** What `table()` returns. */
@@ -88,16 +92,35 @@ export interface Table<Row = unknown, Key extends TableKey = TableKey>
    * `ERR_HOTPAIR_TRANSACTION_TOO_LARGE`, `ERR_HOTPAIR_TABLES_FULL`, or `ERR_HOTPAIR_STATE` unless the
    * row is plain data.
    */
-  set(key: Key, row: Frozen<Row>): void
+  set(key: Key, row: Row | Frozen<Row>): void
   /**
    * Stores and returns the result of `change`, which gets the row, or `initial` if there is none.
    *
    * @throws PairError `ERR_HOTPAIR_NO_ROW` if there is neither, or what `set` throws.
    */
-  update(key: Key, change: (row: Frozen<Row>) => Frozen<Row>, initial?: Frozen<Row>): Frozen<Row>
+  update(
+    key: Key,
+    change: (row: Frozen<Row>) => Row | Frozen<Row>,
+    initial?: Row | Frozen<Row>,
+  ): Frozen<Row>
   /** Returns whether there was a row. */
   delete(key: Key): boolean
 }
+
+/** The first argument of a command, as in `TablesOf<typeof tables>`. */
+export type TablesOf<Tables> = {
+  readonly [Name in keyof Tables]: Table<RowOf<Tables[Name]>, KeyOf<Tables[Name]>>
+}
+
+/** The first argument of a query. A `TablesOf` is assignable to it. */
+export type ReadonlyTablesOf<Tables> = {
+  readonly [Name in keyof Tables]: ReadonlyTable<RowOf<Tables[Name]>, KeyOf<Tables[Name]>>
+}
+
+type RowOf<Declaration> =
+  Declaration extends TableDeclaration<infer Row, infer _Key> ? Row : unknown
+type KeyOf<Declaration> =
+  Declaration extends TableDeclaration<infer _Row, infer Key> ? Key : TableKey
 
 /** The further `limits` of a service with tables. */
 export interface TableLimits {

@@ -1,14 +1,28 @@
 /** `defineService` and `table`, which infer the types of a service. */
 
 import type {
+  AlsoInferring,
+  AnyDeclarations,
   CommandContext,
+  CommandState,
   Declarations,
+  FixedByTables,
+  IfTables,
   QueryContext,
+  QueryState,
   Service,
+  ServiceLimits,
+  TableService,
   Testable,
   TestContext,
 } from '../api/service.js'
-import type { TableDeclaration, TableKey, TableOptions } from '../api/tables.js'
+import type {
+  TableDeclaration,
+  TableKey,
+  TableLimits,
+  TableOptions,
+  TablesOf,
+} from '../api/tables.js'
 import { type AnyService, type Commands, parseService, type Queries } from './definition.js'
 import type { Effects } from './effect-definition.js'
 import { callerOf, setSourceFile } from './fingerprint.js'
@@ -25,6 +39,43 @@ type EffectsOrDefault<EffectMap> = string extends keyof EffectMap
     : EffectMap
   : EffectMap
 
+/** The options of both kinds of service. */
+interface Definition<State, Tables, CommandMap, QueryMap, Of extends AnyDeclarations, Context>
+  extends Omit<
+    Service<CommandState<State, Tables>, CommandMap, QueryMap, Of, Context>,
+    'init' | 'migrate' | 'limits'
+  > {
+  /** Returns the initial state of a new history. Changed code also calls it to check a state. */
+  readonly init?: () => State
+  /** Takes the place of `init` (docs/TABLES.md): each the result of `table()`. */
+  readonly tables?: Tables
+  /** As on `app`. With `tables`, it fills them from the state of a former version that had `init`. */
+  migrate?(
+    state: unknown,
+    fromVersion: string,
+    ...rest: IfTables<Tables, [tables: NoInfer<TablesOf<Tables>>], []>
+  ): IfTables<Tables, void, NoInfer<State>>
+  readonly limits?: Partial<IfTables<Tables, ServiceLimits & TableLimits, ServiceLimits>>
+}
+
+interface WithInit<State> {
+  readonly init: () => State
+}
+
+/** Rejects `table<Row>` without its parentheses. */
+type NotFunction = object & { readonly call?: never }
+
+interface WithTables<Names extends PropertyKey> extends FixedByTables {
+  readonly tables: Readonly<Record<Names, TableDeclaration & NotFunction>>
+}
+
+type Defined<State, Tables, CommandMap, QueryMap, Of extends AnyDeclarations> = IfTables<
+  Tables,
+  // The index keeps an expected `Service` from being matched against this branch.
+  [TableService<Tables, CommandMap, QueryMap, Of, TestContext>][Tables extends unknown ? 0 : never],
+  Service<State, CommandMap, QueryMap, Of, TestContext>
+>
+
 /**
  * Validates a service and infers its types. Pass the result to `openService`, and its type to
  * `connect`.
@@ -33,35 +84,51 @@ type EffectsOrDefault<EffectMap> = string extends keyof EffectMap
  */
 export function defineService<
   State,
-  CommandMap extends Commands<State, ContextOf<Errors, Events, EffectName>>,
-  QueryMap extends Queries<State, QueryContext<Declarations<Errors>>> = Record<never, never>,
+  CommandMap extends Commands<CommandState<State, Tables>, ContextOf<Errors, Events, EffectName>>,
+  QueryMap extends Queries<QueryState<State, Tables>, QueryContext<Declarations<Errors>>> = Record<
+    never,
+    never
+  >,
   Errors extends Declarations['errors'] = Declarations['errors'],
   Events extends Declarations['events'] = Declarations['events'],
   EffectName extends string = string,
   EffectMap = Readonly<Record<string, unknown>>,
+  Tables = unknown,
 >(
-  service: Service<
+  service: Definition<
     State,
-    CommandMap & Commands<State, ContextOf<Errors, Events, EffectName>>,
-    QueryMap & Queries<State, QueryContext<Declarations<Errors>>>,
+    Tables,
+    CommandMap & Commands<CommandState<State, Tables>, ContextOf<Errors, Events, EffectName>>,
+    QueryMap & Queries<QueryState<State, Tables>, QueryContext<Declarations<Errors>>>,
     Declarations<
       Errors,
       Events,
       EffectMap &
         Record<EffectName, unknown> &
-        Effects<State, ContextOf<Errors, Events, EffectName>>
+        Effects<CommandState<State, Tables>, ContextOf<Errors, Events, EffectName>>
     >,
     ContextOf<Errors, Events, EffectName>
-  >,
-): Service<
+  > &
+    IfTables<Tables, WithTables<keyof NoInfer<Tables>>, WithInit<State>> &
+    AlsoInferring<
+      Tables,
+      Service<
+        State,
+        Commands<State>,
+        Queries<State>,
+        Declarations<unknown, unknown, Effects<State, never>>
+      >
+    >,
+): Defined<
   State,
+  Tables,
   Testable<CommandMap> & CommandMap,
   Testable<QueryMap> & QueryMap,
-  Declarations<Errors, Events, EffectsOrDefault<EffectMap>>,
-  TestContext
+  Declarations<Errors, Events, EffectsOrDefault<EffectMap>>
 >
-export function defineService<State>(service: AnyService<State>): AnyService<State> {
-  parseService(service)
+export function defineService(service: object): object {
+  // `parseService` validates both kinds.
+  parseService(service as AnyService<unknown>)
   setSourceFile(service, callerOf(defineService))
   return service
 }

@@ -1,6 +1,6 @@
 /** `effect`, and the defaults and validation of a service's `effects`. */
 
-import type { CommandContext, Effect, EffectResult } from '../api/service.js'
+import type { CommandContext, Effect, EffectResult, NotFromContext } from '../api/service.js'
 import { checkFunction, checkNumber, checkObject } from '../config/check.js'
 import { checkHandler, entriesOf } from './declarations.js'
 import { wrappedHandler } from './fingerprint.js'
@@ -15,9 +15,6 @@ export type Effects<State, Context> = Readonly<
     | (() => Effect<State, Loose, Loose, unknown, Context>)
   >
 >
-
-/** Like `NoInfer`, which would stay in the type and keep a union from being distributed. */
-type NotFromContext<Type> = [Type][Type extends unknown ? 0 : never]
 
 type AnyEffect = Effect<unknown>
 type Retry = NonNullable<AnyEffect['retry']>

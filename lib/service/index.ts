@@ -24,6 +24,7 @@ export type {
   ShapeOf,
   StartedEffect,
   StartOptions,
+  TableService,
   Testable,
   TestContext,
   Watched,
@@ -43,12 +44,14 @@ export type {
   OrderedRows,
   RangeOptions,
   ReadonlyTable,
+  ReadonlyTablesOf,
   Table,
   TableDeclaration,
   TableIndex,
   TableKey,
   TableLimits,
   TableOptions,
+  TablesOf,
 } from '../api/tables.js'
 export { error, event } from './declarations.js'
 export { defineService, table } from './define.js'

@@ -10,9 +10,12 @@ import type {
   AnyDeclarations,
   CallerOption,
   CommandContext,
+  CommandState,
   Declarations,
+  EitherService,
   FullCaller,
   QueryContext,
+  QueryState,
   Service,
   ShapeOf,
 } from '../api/service.js'
@@ -33,7 +36,13 @@ import { guardRejections } from '../runtime/stray-rejections.js'
 import type { Address } from '../util/net.js'
 import { appOf } from './app.js'
 import { certificateProblems, type ServiceCertificate } from './certificate.js'
-import { type Commands, type ParsedService, parseService, type Queries } from './definition.js'
+import {
+  type AnyService,
+  type Commands,
+  type ParsedService,
+  parseService,
+  type Queries,
+} from './definition.js'
 import { fingerprintOf } from './fingerprint.js'
 import { AccessHooks } from './gateway/access-hooks.js'
 import { parseExpose } from './gateway/callers.js'
@@ -86,20 +95,23 @@ export interface ServiceServer<
  */
 export async function openService<
   State,
-  CommandMap extends Commands<State, CommandContext>,
-  QueryMap extends Queries<State, QueryContext> = Record<never, never>,
+  CommandMap extends Commands<CommandState<State, Tables>, CommandContext>,
+  QueryMap extends Queries<QueryState<State, Tables>, QueryContext> = Record<never, never>,
   Of extends AnyDeclarations = Declarations,
+  Tables = unknown,
 >(
-  service: Service<State, CommandMap, QueryMap, Of>,
+  service: EitherService<State, Tables, CommandMap, QueryMap, Of>,
   options: ServiceOptions,
-): Promise<ServiceServer<State, CommandMap, QueryMap, Of>> {
-  return await openServiceHost<State, CommandMap, QueryMap, Of>(service, options)
+): Promise<ServiceServer<QueryState<State, Tables>, CommandMap, QueryMap, Of>> {
+  // `parseService` tells the two kinds apart.
+  const hooks = service as Service<QueryState<State, Tables>, CommandMap, QueryMap, Of>
+  return await openServiceHost(hooks, options)
 }
 
 /** `openService` for `hotpair run`, which also uses the member's internal methods. */
 export async function openServiceHost<
   State,
-  CommandMap extends Commands<State>,
+  CommandMap extends Commands<never>,
   QueryMap extends Queries<State>,
   Of extends AnyDeclarations,
 >(
@@ -110,7 +122,8 @@ export async function openServiceHost<
     member: PairMember<ServiceState<State>, State>
   }
 > {
-  const host = new ServiceHost(parseService<State>(service), options)
+  // With tables, `State` is what a query gets, and commands get more.
+  const host = new ServiceHost(parseService(service as unknown as AnyService<State>), options)
   await host.open()
   const client = host.client.typed<ShapeOf<CommandMap, QueryMap, Of>>()
   // The types are those of `service`.

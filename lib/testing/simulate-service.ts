@@ -1,15 +1,18 @@
 /** A service on a simulated pair, with clients in virtual time. */
 
 import type {
+  AlsoInferring,
   AnyDeclarations,
   CallerOption,
   CallOptions,
   Client,
   CommandContext,
+  CommandState,
   Declarations,
+  EitherService,
   FullCaller,
   QueryContext,
-  Service,
+  QueryState,
   ShapeOf,
 } from '../api/service.js'
 import { maxNameLength } from '../calls/messages.js'
@@ -18,6 +21,7 @@ import { checkTimeout, defaultTimeoutMs } from '../client/options.js'
 import { checkFunction, checkOneOf, checkString } from '../config/check.js'
 import { appOf } from '../service/app.js'
 import {
+  type AnyService,
   type Commands,
   type ParsedService,
   parseService,
@@ -49,14 +53,15 @@ export type SimulatedServiceOptions = Omit<SimulatedPairOptions<unknown>, 'app'>
  */
 export async function simulateService<
   State,
-  CommandMap extends Commands<State, CommandContext>,
-  QueryMap extends Queries<State, QueryContext> = Record<never, never>,
+  CommandMap extends Commands<CommandState<State, Tables>, CommandContext>,
+  QueryMap extends Queries<QueryState<State, Tables>, QueryContext> = Record<never, never>,
   Of extends AnyDeclarations = Declarations,
+  Tables = unknown,
 >(
-  service: Service<State, CommandMap, QueryMap, Of>,
+  service: EitherService<State, Tables, CommandMap, QueryMap, Of>,
   options: SimulatedServiceOptions = {},
-): Promise<SimulatedService<State, CommandMap, QueryMap, Of>> {
-  const pair = new SimulatedService(service, options)
+): Promise<SimulatedService<State, CommandMap, QueryMap, Of, Tables>> {
+  const pair = new SimulatedService<State, CommandMap, QueryMap, Of, Tables>(service, options)
   pair.start('a')
   pair.start('b')
   await pair.until(() => pair.isPaired)
@@ -66,9 +71,10 @@ export async function simulateService<
 /** A simulated pair with the fault injection of `SimulatedPair`, and clients in place of `feed`. */
 export class SimulatedService<
   State,
-  CommandMap extends Commands<State>,
-  QueryMap extends Queries<State>,
+  CommandMap extends Commands<CommandState<State, Tables>>,
+  QueryMap extends Queries<QueryState<State, Tables>>,
   Of extends AnyDeclarations = Declarations,
+  Tables = unknown,
 > extends PairSimulation<ServiceState<State>> {
   /** Runs a command as `server.call` does, and advances time until it is answered. */
   readonly call: FullCaller<ShapeOf<CommandMap, QueryMap, Of>, CallerOption>['call']
@@ -80,10 +86,11 @@ export class SimulatedService<
 
   /** Creates a pair with both members down. {@link simulateService} also starts them. */
   constructor(
-    service: Service<State, CommandMap, QueryMap, Of>,
+    service: EitherService<State, Tables, CommandMap, QueryMap, Of>,
     options: SimulatedServiceOptions = {},
   ) {
-    const parsed = parseService<State>(service)
+    // `parseService` tells the two kinds apart.
+    const parsed = parseService(service as AnyService<State>)
     checkStubs(parsed.effects, options.effects)
     if (options.canWatch !== undefined) checkFunction('canWatch', options.canWatch)
     checkOneOf('trap', options.trap ?? 'off', ['off', 'report', 'throw'])
@@ -111,7 +118,8 @@ export class SimulatedService<
   }
 
   /** The live state of `id`, or undefined if it has none. Do not modify it. */
-  state(id: MemberId): State | undefined {
+  state(id: MemberId): QueryState<State, Tables> | undefined
+  state(id: MemberId): unknown {
     return this.wholeState(id)?.state
   }
 
@@ -146,22 +154,26 @@ export class SimulatedService<
   }
 
   /** Sets the version that `id` runs from its next start, to test an upgrade (docs/UPGRADING.md). */
-  install<Next>(
+  install<Next, NextTables = unknown>(
     id: MemberId,
     version: {
-      readonly service: Service<
+      readonly service: EitherService<
         Next,
-        Commands<Next, CommandContext>,
-        Queries<Next, QueryContext>,
+        NextTables,
+        Commands<CommandState<Next, NextTables>, CommandContext>,
+        Queries<QueryState<Next, NextTables>, QueryContext>,
         AnyDeclarations
-      >
+      > &
+        AlsoInferring<NextTables, AnyService<Next>>
       readonly appVersion?: string
       /** Default: the pair's option. */
       readonly onResultsDiffer?: 'wait' | 'continue'
     },
   ): void {
     // `migrate` converts between the states of the two versions.
-    const service = parseService(version.service) as unknown as ParsedService<State>
+    const service = parseService(
+      version.service as AnyService<Next>,
+    ) as unknown as ParsedService<State>
     checkStubs(service.effects, this.#stubs)
     this.#network.services[id] = service
     const { appVersion = service.hooks.version ?? '', onResultsDiffer } = version

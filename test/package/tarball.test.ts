@@ -98,9 +98,11 @@ t.test('the shipped declarations are complete', async (t) => {
   const lines = entries.map((name, at) => `export * as entry${at} from 'hotpair${name.slice(1)}'`)
   // The inferred type of an exported service must be nameable from the entry points.
   lines.push(
-    "import { defineService, effect, error } from 'hotpair/service'",
+    "import { defineService, effect, error, table } from 'hotpair/service'",
     `export const service = defineService({ init: () => ({}), errors: { NO: error() },
       commands: { go: (_state, _args, ctx) => ctx.start('go') }, effects: { go: effect({ run() {} }) } })`,
+    `export const rows = defineService({ tables: { rows: table<{ tags: string[] }>() },
+      commands: { drop: ({ rows }, _args, ctx) => rows.delete(ctx.now) }, queries: { all: ({ rows }) => [...rows] } })`,
   )
   app.write('entries.mts', lines.join('\n'))
   const flags = `--noEmit --declaration --strict --module nodenext --types node --typeRoots ${root}node_modules/@types`

@@ -14,13 +14,7 @@ import {
 import { simulateService } from 'hotpair/testing'
 import * as web from 'hotpair/web'
 import { z } from 'zod'
-
-type Same<One, Other> =
-  (<T>() => T extends One ? 1 : 2) extends <T>() => T extends Other ? 1 : 2 ? true : false
-declare function is<Expected>(): <Actual>(
-  value: Actual,
-  ...proof: Same<Expected, Actual> extends true ? [] : [never]
-) => void
+import { is } from './is.js'
 
 interface Order {
   id: string
