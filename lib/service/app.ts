@@ -13,12 +13,12 @@ import {
 } from '../server/replica/application.js'
 import type { ParsedService } from './definition.js'
 import { fingerprintOf } from './fingerprint.js'
+import { createBookkeeping } from './replicated/bookkeeping.js'
 import type { ServiceState } from './replicated/handlers.js'
 import { Machine, type Observer } from './replicated/machine.js'
 import { announcementFor } from './replicated/rules.js'
 import { ServiceShapes } from './replicated/state-shape.js'
 import { callsOf } from './replicated/suspect-calls.js'
-import { createTables } from './replicated/tables.js'
 
 /** Without an observer the service answers nobody, which is enough for a replay. */
 export function appOf<State>(
@@ -34,7 +34,7 @@ export function appOf<State>(
   const machine = new Machine(service, observer)
   return {
     [program]: programOf(service, code),
-    init: () => ({ state: checkInitial(hooks.init()), tables: createTables() }),
+    init: () => ({ state: checkInitial(hooks.init()), tables: createBookkeeping() }),
     process: outsideRequests((root, frame, ctx) => machine.process(root, frame, contextOf(ctx))),
     [skipFrame]: (root, frame, ctx) => machine.skip(root, frame, contextOf(ctx)),
     [announcements]: {

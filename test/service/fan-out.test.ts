@@ -5,7 +5,7 @@ import { Codec } from '#lib/calls/codec.js'
 import { callKinds, fieldsOfCalls, readResponse, requestTypes } from '#lib/calls/messages.js'
 import { parseService } from '#lib/service/definition.js'
 import { Gateway } from '#lib/service/gateway/gateway.js'
-import { addEvent, createTables, endOf } from '#lib/service/replicated/tables.js'
+import { addEvent, createBookkeeping, endOf } from '#lib/service/replicated/bookkeeping.js'
 import { HandClock } from '../peer/hand-clock.js'
 import { ledger } from './ledger.js'
 
@@ -15,7 +15,7 @@ const codec = new Codec()
 /** A gateway whose member accepts everything, and whose turns the test ends. */
 function setUp({ limits = {} } = {}) {
   const service = parseService({ ...ledger, limits })
-  const tables = createTables()
+  const tables = createBookkeeping()
   const later = []
   const handling = { reply: '', tookMs: 0, accepted: undefined, count: 0 }
   const clock = Object.assign(new HandClock(), {

@@ -5,6 +5,12 @@ import t from 'tap'
 import { Slots } from '#lib/service/gateway/slots.js'
 import { Semaphore } from '#lib/service/http/semaphore.js'
 import {
+  addReply,
+  createBookkeeping,
+  limitReplies,
+  openSession,
+} from '#lib/service/replicated/bookkeeping.js'
+import {
   addKey,
   makeRoomForKey,
   refusesKeys,
@@ -12,19 +18,13 @@ import {
   settleKey,
   usageOfKeys,
 } from '#lib/service/replicated/keys.js'
-import {
-  addReply,
-  createTables,
-  limitReplies,
-  openSession,
-} from '#lib/service/replicated/tables.js'
 import { failureOf } from './support.js'
 
 const counter = { init: () => ({ count: 0 }), commands: { add: (state) => ++state.count } }
 
 function keyTable(changes: object) {
   const limits = { keys: 16, keyBytes: 1e6, keyRetentionMs: 60_000, ...changes }
-  const tables = createTables()
+  const tables = createBookkeeping()
   let count = 0
   /** Returns the key, or false if it is refused. */
   const add = (owner: string, { now = 0, rules = 2, reply = '1' } = {}): string | false => {
@@ -101,7 +101,7 @@ t.test('replies count by caller, however many sessions hold them', async (t) => 
     [1, 0],
     [2, 30],
   ]) {
-    const tables = createTables()
+    const tables = createBookkeeping()
     for (const [id, caller] of ['modest', ...Array(8).fill('greedy')].entries()) {
       const bounds = { limits: { sessions: 100 }, rules: 2 }
       const session = openSession(tables, { client: `${id}`, id, caller }, bounds)

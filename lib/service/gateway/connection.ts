@@ -28,7 +28,7 @@ import {
 } from '../../calls/messages.js'
 import type { ClockPort } from '../../ports/clock.js'
 import { millis } from '../../util/branded.js'
-import type { WaitingCall } from '../replicated/effects/tables.js'
+import type { WaitingCall } from '../replicated/effects/pending.js'
 import type { Answer } from '../replicated/machine.js'
 import { hookDeadlineMs } from './access-hooks.js'
 import type { CallCosts } from './call-costs.js'

@@ -16,10 +16,10 @@ import type { Timer } from '../../ports/clock.js'
 import { millis } from '../../util/branded.js'
 import type { ParsedService } from '../definition.js'
 import type { AccessMonitor } from '../replicated/atomic/draft.js'
+import type { Bookkeeping } from '../replicated/bookkeeping.js'
 import type { Starts } from '../replicated/effects/starts.js'
 import { refusesKeys } from '../replicated/keys.js'
 import type { Awaited, Observer } from '../replicated/machine.js'
-import type { Tables } from '../replicated/tables.js'
 import { CallCosts } from './call-costs.js'
 import { CommandNames, type ServiceNames } from './command-names.js'
 import { Connection, type ConnectionOptions, type Shared } from './connection.js'
@@ -31,7 +31,7 @@ import { EventPolls } from './events/polls.js'
 import { Load } from './load/load.js'
 import { QueryReads } from './reads/query-reads.js'
 import { Slots } from './slots.js'
-import { Statistics, usageOfTables } from './statistics.js'
+import { Statistics, usageOfBookkeeping } from './statistics.js'
 import { type ServiceMember, Submissions } from './submissions.js'
 import { broadcast, TurnBudget } from './turn-budget.js'
 
@@ -102,8 +102,9 @@ export class Gateway implements Observer {
 
   get problems(): ProblemMessages {
     const { member, clock, clients, maxClients } = this.#shared
-    const tables = member.current?.state.tables
-    const hasFullKeys = tables && refusesKeys(tables, { now: clock.wall(), limits: this.#limits })
+    const bookkeeping = member.current?.state.tables
+    const hasFullKeys =
+      bookkeeping && refusesKeys(bookkeeping, { now: clock.wall(), limits: this.#limits })
     return {
       ...this.#effects.problems,
       ...this.load.problems,
@@ -125,7 +126,7 @@ export class Gateway implements Observer {
       shed: { ...this.load.shed },
       subscriptions: polls.subscriptionCount,
       eventsDelivered: polls.deliveredCount,
-      tables: usageOfTables(member.current?.state.tables, this.#limits),
+      tables: usageOfBookkeeping(member.current?.state.tables, this.#limits),
     }
   }
 
@@ -140,8 +141,8 @@ export class Gateway implements Observer {
     return this.#shared.submissions.claim(frame)
   }
 
-  monitorFrame(tables: Tables, frameNo: number): AccessMonitor | undefined {
-    return this.#shared.reads?.monitorFrame(tables, frameNo)
+  monitorFrame(bookkeeping: Bookkeeping, frameNo: number): AccessMonitor | undefined {
+    return this.#shared.reads?.monitorFrame(bookkeeping, frameNo)
   }
 
   onEvents(): void {

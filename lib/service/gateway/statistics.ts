@@ -9,8 +9,8 @@ import {
   isPending,
   retryReply,
 } from '../../calls/messages.js'
+import type { Bookkeeping } from '../replicated/bookkeeping.js'
 import { usageOfKeys } from '../replicated/keys.js'
-import type { Tables } from '../replicated/tables.js'
 import type { ServiceNames } from './command-names.js'
 
 const latencyBoundsMs = [0.1, 0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 10_000]
@@ -82,21 +82,21 @@ function listCalls(
   })
 }
 
-export function usageOfTables(
-  tables: Tables | undefined,
+export function usageOfBookkeeping(
+  bookkeeping: Bookkeeping | undefined,
   limits: ServiceLimits,
 ): ServiceStatus['tables'] {
   const usage = (name: keyof ServiceLimits, used = 0) => ({ used, limit: limits[name] })
-  const held = tables && usageOfKeys(tables, limits)
+  const held = bookkeeping && usageOfKeys(bookkeeping, limits)
   return {
-    sessions: usage('sessions', tables?.sessions.size),
-    replyBytes: usage('replyBytes', tables?.replyBytes),
+    sessions: usage('sessions', bookkeeping?.sessions.size),
+    replyBytes: usage('replyBytes', bookkeeping?.replyBytes),
     keys: usage('keys', held?.keys),
     keyBytes: usage('keyBytes', held?.bytes),
-    events: usage('events', tables?.events.values.length),
-    eventBytes: usage('eventBytes', tables?.events.bytes),
-    effects: usage('effects', tables?.effects?.pending.size),
-    effectBytes: usage('effectBytes', tables?.effects?.bytes),
-    answerBytes: usage('replyBytes', tables?.effects?.answerBytes),
+    events: usage('events', bookkeeping?.events.values.length),
+    eventBytes: usage('eventBytes', bookkeeping?.events.bytes),
+    effects: usage('effects', bookkeeping?.effects?.pending.size),
+    effectBytes: usage('effectBytes', bookkeeping?.effects?.bytes),
+    answerBytes: usage('replyBytes', bookkeeping?.effects?.answerBytes),
   }
 }

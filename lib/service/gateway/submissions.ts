@@ -15,8 +15,8 @@ import { Codec } from '../../calls/codec.js'
 import { type Request, requestTypes } from '../../calls/messages.js'
 import type { ClockPort } from '../../ports/clock.js'
 import type { Reads } from '../../server/reads/reads.js'
+import type { Bookkeeping } from '../replicated/bookkeeping.js'
 import type { Answer, Awaited } from '../replicated/machine.js'
-import type { Tables } from '../replicated/tables.js'
 import { Progress } from './request-order.js'
 
 /** What a service needs from its member. Production and the simulator both provide it. */
@@ -29,7 +29,7 @@ export interface ServiceMember {
   readonly peerNames?: ReadonlySet<string> | undefined
   readonly current:
     | {
-        readonly state: { readonly state?: unknown; readonly tables: Tables }
+        readonly state: { readonly state?: unknown; readonly tables: Bookkeeping }
         readonly frameNo: number
       }
     | undefined
@@ -77,10 +77,10 @@ class Submission implements Awaited, Measured {
   answerBytes = 0
   hasRoom = true
   tookMs = 0
-  processed: { readonly answer: Answer; readonly tables: Tables } | undefined
-  /** With the tables that this member had when it learned of the acceptance. */
+  processed: { readonly answer: Answer; readonly bookkeeping: Bookkeeping } | undefined
+  /** With the bookkeeping that this member had when it learned of the acceptance. */
   accepted:
-    | { readonly frameNo: number | undefined; readonly tables: Tables | undefined }
+    | { readonly frameNo: number | undefined; readonly bookkeeping: Bookkeeping | undefined }
     | undefined
   readonly #onProcessed: (submission: Submission) => void
 
@@ -96,8 +96,8 @@ class Submission implements Awaited, Measured {
     this.#onProcessed = onProcessed
   }
 
-  answer(answer: Answer, tables: Tables): void {
-    this.processed = { answer, tables }
+  answer(answer: Answer, bookkeeping: Bookkeeping): void {
+    this.processed = { answer, bookkeeping }
     this.#onProcessed(this)
   }
 }
@@ -138,7 +138,7 @@ export class Submissions {
     this.bytes += data.length
     member.receive(data, id, forward).then(
       ({ frameNo }) => {
-        submission.accepted = { frameNo, tables: member.current?.state.tables }
+        submission.accepted = { frameNo, bookkeeping: member.current?.state.tables }
         this.#check(submission)
       },
       () => {
@@ -185,17 +185,17 @@ export class Submissions {
     const { accepted, processed, submitter } = submission
     if (accepted === undefined) return
     const { current } = this.#member
-    const tables = current?.state.tables
-    if (processed !== undefined && processed.tables === tables) {
+    const bookkeeping = current?.state.tables
+    if (processed !== undefined && processed.bookkeeping === bookkeeping) {
       // The answer waits until this state is replaced, or takes over.
       if (this.#member.server?.hasDiverged) return
       if (!this.#remove(submission)) return
       // In a new history, a refusal would not show that the request has never run.
-      if (tables.history !== submission.history) return submitter.onLost()
+      if (bookkeeping.history !== submission.history) return submitter.onLost()
       return submitter.onAnswer(processed.answer, submission.request, submission)
     }
     const isAhead = current !== undefined && (accepted.frameNo ?? 0) > current.frameNo
-    if (isAhead && accepted.tables === tables) return
+    if (isAhead && accepted.bookkeeping === bookkeeping) return
     if (this.#remove(submission)) submitter.onLost()
   }
 

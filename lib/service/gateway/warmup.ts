@@ -8,7 +8,7 @@ import type { Frame } from '../../api/options.js'
 import { LocalLink } from '../../calls/link.js'
 import { ServiceClient } from '../../client/client.js'
 import { systemClock } from '../../runtime/clock.js'
-import { createTables } from '../replicated/tables.js'
+import { createBookkeeping } from '../replicated/bookkeeping.js'
 import { Gateway, type GatewayOptions } from './gateway.js'
 import type { ServiceMember } from './submissions.js'
 
@@ -16,10 +16,10 @@ const name = 'warm-up'
 const callCount = 3
 
 export async function warmUpGateway(limits: GatewayOptions['service']['limits']): Promise<void> {
-  const tables = createTables()
+  const bookkeeping = createBookkeeping()
   const member: ServiceMember = {
-    ...{ role: 'primary', epoch: 1, history: tables.history },
-    current: { state: { tables }, frameNo: 0 },
+    ...{ role: 'primary', epoch: 1, history: bookkeeping.history },
+    current: { state: { tables: bookkeeping }, frameNo: 0 },
     server: { maySend: false },
     async receive(data, id) {
       const { source, seq } = id ?? {}
@@ -28,7 +28,7 @@ export async function warmUpGateway(limits: GatewayOptions['service']['limits'])
       const replies = { type: 'replies', replies: ['0'], faults: [] } as const
       awaited?.answer(
         awaited.request.type === 'open' ? { type: 'opened', session: 1 } : replies,
-        tables,
+        bookkeeping,
       )
       return { frameNo: 0, epoch: 1, duplicate: false }
     },

@@ -14,18 +14,18 @@ import type { ParsedService } from '../definition.js'
 import { cloneValue } from './atomic/clone.js'
 import { type AccessMonitor, rawOf } from './atomic/draft.js'
 import { Transaction } from './atomic/transaction.js'
+import { addEvent, type Bookkeeping } from './bookkeeping.js'
 import { Causes, type Origin } from './effects/causes.js'
 import { EffectStarts, parseStartOptions, type Starts } from './effects/starts.js'
 import { addFailure, forgetFailures, type TimerSetting } from './failed-timers.js'
 import { checkSize, declaredError, type ReplyScope } from './replies.js'
 import { keyTableAt, rulesAt } from './rules.js'
-import { addEvent, type Tables } from './tables.js'
 import { StartError } from './thrown.js'
 
 interface ScopeParts<State> {
   readonly service: ParsedService<State>
   readonly codec: Codec
-  readonly root: { readonly state: State; readonly tables: Tables }
+  readonly root: { readonly state: State; readonly tables: Bookkeeping }
   readonly input: Frame
   readonly frame: FrameContext
   readonly monitor: AccessMonitor | undefined
@@ -197,7 +197,7 @@ export class HandlerScope<State> implements ReplyScope {
       throw new StartError('ERR_HOTPAIR_ARGUMENTS', text)
     }
     this.#starts ??= new EffectStarts({
-      tables: root.tables,
+      bookkeeping: root.tables,
       limits: service.limits,
       input,
       frame,

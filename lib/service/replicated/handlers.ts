@@ -20,7 +20,7 @@ import { isThenable } from '../../util/thenable.js'
 import { otherNamesOf } from '../declarations.js'
 import type { ParsedService } from '../definition.js'
 import type { AccessMonitor } from './atomic/draft.js'
-import type { Starts } from './effects/starts.js'
+import { type Bookkeeping, type Owner, ownerOf } from './bookkeeping.js'
 import {
   addAnswer,
   addWaitingCall,
@@ -28,19 +28,20 @@ import {
   type PendingEffect,
   pendingKeyOf,
   removeEffect,
-} from './effects/tables.js'
+} from './effects/pending.js'
+import type { Starts } from './effects/starts.js'
 import { HandlerScope } from './handler-scope.js'
 import { addKey, isReleased, makeRoomForKey, settleKey } from './keys.js'
 import { runQuery } from './queries.js'
 import { Replies } from './replies.js'
 import { rulesAt } from './rules.js'
-import { type Owner, ownerOf, type Tables } from './tables.js'
 import { bugNames, readEffectResult } from './thrown.js'
 
 /** The state of a service's member. */
 export interface ServiceState<State> {
   readonly state: State
-  readonly tables: Tables
+  /** Snapshots and digests have it under this name. */
+  readonly tables: Bookkeeping
 }
 
 /** What one member's frames share. */
@@ -125,7 +126,7 @@ export class FrameRun<State> {
     }
     const known = key === '' ? undefined : this.#replyForKey(key, { name, args, digest }, caller)
     if (known !== undefined) return known
-    const { tables } = this.#root
+    const bookkeeping = this.#root.tables
     const at = this.#frame.now
     const state = this.#scope.begin('command')
     // As `this`, through which one handler can call another.
@@ -133,8 +134,9 @@ export class FrameRun<State> {
     const context = this.#scope.commandContext(caller)
     const reply = this.#replies.run(name, handler, { owner, state, args, context, isNeeded: true })
     if (key !== '' && !this.#replies.wasRefused)
-      addKey(tables, key, { digest, at, reply, owner: this.#ownerOf(caller) })
-    if (isPending(reply)) addWaitingCall(tables, ticketOf(reply), { name, at, key, callers: 0 })
+      addKey(bookkeeping, key, { digest, at, reply, owner: this.#ownerOf(caller) })
+    if (isPending(reply))
+      addWaitingCall(bookkeeping, ticketOf(reply), { name, at, key, callers: 0 })
     return reply
   }
 
@@ -196,8 +198,8 @@ export class FrameRun<State> {
 
   /** Ends an effect without its `done`, which would hang or crash this member too. */
   skipResult(request: ResultRequest): void {
-    const { tables } = this.#root
-    const pending = removeEffect(tables, pendingKeyOf(tables, request))
+    const bookkeeping = this.#root.tables
+    const pending = removeEffect(bookkeeping, pendingKeyOf(bookkeeping, request))
     const text = "the former primary hung or crashed in the effect's done(), so that was skipped"
     if (pending)
       this.#answer(pending, this.#handlers.failure('ERR_HOTPAIR_SUSPECT', 'executed', text))
@@ -206,10 +208,10 @@ export class FrameRun<State> {
   /** Returns whether a caller waits for `reply`. */
   #answer({ ticket, caller }: PendingEffect, reply: string): boolean {
     if (ticket === undefined) return false
-    const { tables } = this.#root
-    const call = addAnswer(tables, { ticket, reply }, this.#handlers.service.limits.replyBytes)
+    const bookkeeping = this.#root.tables
+    const call = addAnswer(bookkeeping, { ticket, reply }, this.#handlers.service.limits.replyBytes)
     if (call)
-      settleKey(tables, call.key, { at: this.#frame.now, reply, owner: this.#ownerOf(caller) })
+      settleKey(bookkeeping, call.key, { at: this.#frame.now, reply, owner: this.#ownerOf(caller) })
     this.answered = ticket
     return call !== undefined && call.callers > 0
   }
@@ -264,10 +266,10 @@ export class FrameRun<State> {
     }: { readonly name: string; readonly args: unknown; readonly digest: string },
     caller: string | undefined,
   ): string | undefined {
-    const { tables } = this.#root
-    const entry = tables.keys.get(key)
+    const bookkeeping = this.#root.tables
+    const entry = bookkeeping.keys.get(key)
     if (entry?.digest === digest) return entry.reply
-    const rules = rulesAt(tables, this.#frame)
+    const rules = rulesAt(bookkeeping, this.#frame)
     if (entry !== undefined && isReleased(entry) && rules >= 2) {
       const text = 'the call with this idempotency key has been answered, and its reply released'
       return this.#handlers.failure('ERR_HOTPAIR_EVICTED', 'unknown', text)
@@ -280,7 +282,8 @@ export class FrameRun<State> {
     }
     const { limits } = this.#handlers.service
     const owner = ownerOf(caller, rules)
-    if (makeRoomForKey(tables, { now: this.#frame.now, limits, rules, owner })) return undefined
+    if (makeRoomForKey(bookkeeping, { now: this.#frame.now, limits, rules, owner }))
+      return undefined
     const text =
       'too many idempotency keys were used within limits.keyRetentionMs; try again later, ' +
       'or raise limits.keys and limits.keyBytes of the service'

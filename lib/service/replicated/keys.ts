@@ -8,8 +8,8 @@
 
 import type { ServiceLimits } from '../../api/service.js'
 import { isPending } from '../../calls/messages.js'
+import { type Bookkeeping, type KeyEntry, keptShare, type Owner } from './bookkeeping.js'
 import { isWithinShare } from './shares.js'
-import { type KeyEntry, keptShare, type Owner, type Tables } from './tables.js'
 
 /** What a tombstone counts towards `limits.keyBytes`, which alone bounds their number. */
 const tombstoneBytes = 256
@@ -23,7 +23,7 @@ interface Held {
   bytes: number
 }
 
-/** Derived from the entries, because release 0.3.0 would not keep it current in the tables. */
+/** Derived from the entries, because release 0.3.0 would not keep it current. */
 class Holdings {
   /** Nobody counts with more than the limit, which replies that arrive late can exceed by far. */
   readonly total: Held = { keys: 0, bytes: 0 }
@@ -32,7 +32,7 @@ class Holdings {
   /** In pair time. Only for the status. */
   refusedAt = Number.NEGATIVE_INFINITY
 
-  constructor({ keys }: Tables, maxBytes: number) {
+  constructor({ keys }: Bookkeeping, maxBytes: number) {
     this.maxBytes = maxBytes
     for (const [key, entry] of keys) this.count(key, entry, 1)
   }
@@ -50,19 +50,23 @@ class Holdings {
   }
 }
 
-const holdings = new WeakMap<Tables['keys'], Holdings>()
+const holdings = new WeakMap<Bookkeeping['keys'], Holdings>()
 
-function holdingsOf(tables: Tables, { keyBytes }: ServiceLimits): Holdings {
-  const known = holdings.get(tables.keys)
+function holdingsOf(bookkeeping: Bookkeeping, { keyBytes }: ServiceLimits): Holdings {
+  const known = holdings.get(bookkeeping.keys)
   if (known?.maxBytes === keyBytes) return known
-  const counted = new Holdings(tables, keyBytes)
-  holdings.set(tables.keys, counted)
+  const counted = new Holdings(bookkeeping, keyBytes)
+  holdings.set(bookkeeping.keys, counted)
   return counted
 }
 
-function count(tables: Tables, [key, entry]: readonly [string, KeyEntry], sign: 1 | -1): void {
-  tables.keyBytes += sign * (key.length + entry.reply.length)
-  holdings.get(tables.keys)?.count(key, entry, sign)
+function count(
+  bookkeeping: Bookkeeping,
+  [key, entry]: readonly [string, KeyEntry],
+  sign: 1 | -1,
+): void {
+  bookkeeping.keyBytes += sign * (key.length + entry.reply.length)
+  holdings.get(bookkeeping.keys)?.count(key, entry, sign)
 }
 
 export function isReleased({ digest }: KeyEntry): boolean {
@@ -70,27 +74,35 @@ export function isReleased({ digest }: KeyEntry): boolean {
 }
 
 /** An entry without an owner has no such property, as in release 0.3.0. */
-export function addKey(tables: Tables, key: string, { digest, at, reply, owner }: KeyEntry): void {
+export function addKey(
+  bookkeeping: Bookkeeping,
+  key: string,
+  { digest, at, reply, owner }: KeyEntry,
+): void {
   const entry = owner === undefined ? { digest, at, reply } : { digest, at, reply, owner }
-  tables.keys.set(key, entry)
-  count(tables, [key, entry], 1)
+  bookkeeping.keys.set(key, entry)
+  count(bookkeeping, [key, entry], 1)
 }
 
 /** Replaces a pending reply. The key's retention begins anew. */
-export function settleKey(tables: Tables, key: string, final: Omit<KeyEntry, 'digest'>): void {
-  const entry = tables.keys.get(key)
+export function settleKey(
+  bookkeeping: Bookkeeping,
+  key: string,
+  final: Omit<KeyEntry, 'digest'>,
+): void {
+  const entry = bookkeeping.keys.get(key)
   if (entry === undefined) return
-  tables.keys.delete(key)
-  count(tables, [key, entry], -1)
-  addKey(tables, key, { ...final, digest: entry.digest })
+  bookkeeping.keys.delete(key)
+  count(bookkeeping, [key, entry], -1)
+  addKey(bookkeeping, key, { ...final, digest: entry.digest })
 }
 
 /** The client has the key's reply, and will not ask again. */
-export function releaseKey(tables: Tables, key: string): void {
-  const entry = tables.keys.get(key)
+export function releaseKey(bookkeeping: Bookkeeping, key: string): void {
+  const entry = bookkeeping.keys.get(key)
   if (entry === undefined || isPending(entry.reply)) return
-  count(tables, [key, entry], -1)
-  addKey(tables, key, { ...entry, digest: '', reply: '' })
+  count(bookkeeping, [key, entry], -1)
+  addKey(bookkeeping, key, { ...entry, digest: '', reply: '' })
 }
 
 interface Moment {
@@ -101,27 +113,27 @@ interface Moment {
 
 /** Forgets old keys if the table is full. Returns false if that leaves no room for `owner`. */
 export function makeRoomForKey(
-  tables: Tables,
+  bookkeeping: Bookkeeping,
   request: Moment & { readonly rules: number; readonly owner: Owner },
 ): boolean {
   const { now, limits, rules, owner } = request
-  if (isBelow(tables, limits, 1)) return true
-  const fits = () => rules >= 2 && hasShare(tables, limits, owner)
+  if (isBelow(bookkeeping, limits, 1)) return true
+  const fits = () => rules >= 2 && hasShare(bookkeeping, limits, owner)
   const intervalMs = Math.min(maxCutIntervalMs, limits.keyRetentionMs / 16)
-  if (Math.abs(now - (tables.keysCutAt ?? 0)) < intervalMs && fits()) return true
-  if (rules >= 2) tables.keysCutAt = now
-  forgetExpired(tables, request)
-  if (isBelow(tables, limits, 1) || fits()) return true
-  holdingsOf(tables, limits).refusedAt = now
+  if (Math.abs(now - (bookkeeping.keysCutAt ?? 0)) < intervalMs && fits()) return true
+  if (rules >= 2) bookkeeping.keysCutAt = now
+  forgetExpired(bookkeeping, request)
+  if (isBelow(bookkeeping, limits, 1) || fits()) return true
+  holdingsOf(bookkeeping, limits).refusedAt = now
   return false
 }
 
-function isBelow({ keys, keyBytes }: Tables, limits: ServiceLimits, share: number): boolean {
+function isBelow({ keys, keyBytes }: Bookkeeping, limits: ServiceLimits, share: number): boolean {
   return keys.size < limits.keys * share && keyBytes < limits.keyBytes * share
 }
 
-function hasShare(tables: Tables, limits: ServiceLimits, owner: Owner): boolean {
-  const { total, byOwner } = holdingsOf(tables, limits)
+function hasShare(bookkeeping: Bookkeeping, limits: ServiceLimits, owner: Owner): boolean {
+  const { total, byOwner } = holdingsOf(bookkeeping, limits)
   const { keys = 0, bytes = 0 } = byOwner.get(owner) ?? {}
   return (
     isWithinShare({ limit: limits.keys, total: total.keys, own: keys }) &&
@@ -129,31 +141,34 @@ function hasShare(tables: Tables, limits: ServiceLimits, owner: Owner): boolean 
   )
 }
 
-function forgetExpired(tables: Tables, { now, limits }: Moment): void {
-  for (const item of tables.keys) {
+function forgetExpired(bookkeeping: Bookkeeping, { now, limits }: Moment): void {
+  for (const item of bookkeeping.keys) {
     const [key, { at, reply }] = item
-    if (isBelow(tables, limits, keptShare) || now - at < limits.keyRetentionMs) break
+    if (isBelow(bookkeeping, limits, keptShare) || now - at < limits.keyRetentionMs) break
     // A retry would start the effect again.
     if (isPending(reply)) continue
-    tables.keys.delete(key)
-    count(tables, item, -1)
+    bookkeeping.keys.delete(key)
+    count(bookkeeping, item, -1)
   }
 }
 
 /** What counts towards `limits.keys` and `limits.keyBytes`. */
-export function usageOfKeys(tables: Tables, limits: ServiceLimits): Readonly<Held> {
-  const { keys, bytes } = holdingsOf(tables, limits).total
-  return { keys, bytes: Math.max(bytes, tables.keyBytes) }
+export function usageOfKeys(bookkeeping: Bookkeeping, limits: ServiceLimits): Readonly<Held> {
+  const { keys, bytes } = holdingsOf(bookkeeping, limits).total
+  return { keys, bytes: Math.max(bytes, bookkeeping.keyBytes) }
 }
 
 /** Whether a new key has just been refused, or the table is full of keys that it must keep. */
-export function refusesKeys(tables: Tables, { now, limits }: Moment): boolean {
-  if (isBelow(tables, limits, keptShare)) return false
-  const { total, refusedAt } = holdingsOf(tables, limits)
+export function refusesKeys(bookkeeping: Bookkeeping, { now, limits }: Moment): boolean {
+  if (isBelow(bookkeeping, limits, keptShare)) return false
+  const { total, refusedAt } = holdingsOf(bookkeeping, limits)
   if (Math.abs(now - refusedAt) < Math.min(refusalMemoryMs, limits.keyRetentionMs)) return true
-  if (isBelow(tables, limits, 1) || (total.keys < limits.keys && total.bytes < limits.keyBytes))
+  if (
+    isBelow(bookkeeping, limits, 1) ||
+    (total.keys < limits.keys && total.bytes < limits.keyBytes)
+  )
     return false
-  for (const { at, reply } of tables.keys.values())
+  for (const { at, reply } of bookkeeping.keys.values())
     if (!isPending(reply)) return now - at < limits.keyRetentionMs
   return true
 }

@@ -19,14 +19,9 @@ import {
 import type { FrameContext } from '../../server/replica/application.js'
 import type { ParsedService } from '../definition.js'
 import type { AccessMonitor } from './atomic/draft.js'
-import type { Starts } from './effects/starts.js'
-import { noteKey, releaseAnswer, setNote } from './effects/tables.js'
-import { FrameRun, Handlers, type ServiceState } from './handlers.js'
-import { releaseKey } from './keys.js'
-import { adoptRules, rulesAt } from './rules.js'
-import { explainSuspect, namedCall, skippedReply } from './suspect-calls.js'
 import {
   addReply,
+  type Bookkeeping,
   confirmReplies,
   endOf,
   endSession,
@@ -34,9 +29,14 @@ import {
   limitReplies,
   nextSeq,
   openSession,
-  type Tables,
   useSession,
-} from './tables.js'
+} from './bookkeeping.js'
+import { noteKey, releaseAnswer, setNote } from './effects/pending.js'
+import type { Starts } from './effects/starts.js'
+import { FrameRun, Handlers, type ServiceState } from './handlers.js'
+import { releaseKey } from './keys.js'
+import { adoptRules, rulesAt } from './rules.js'
+import { explainSuspect, namedCall, skippedReply } from './suspect-calls.js'
 
 /**
  * Calls that share a frame were cheap until now, but each may return `limits.resultBytes`. These
@@ -68,7 +68,7 @@ export interface Awaited {
   readonly bytes?: number
   /** False while the member holds too many answers. Queries are then made again later. */
   readonly hasRoom?: boolean
-  answer(answer: Answer, tables: Tables): void
+  answer(answer: Answer, bookkeeping: Bookkeeping): void
 }
 
 /** The local, unreplicated side of a service. It is called inside frames, and must not throw. */
@@ -76,7 +76,7 @@ export interface Observer {
   /** Returns undefined unless this member submitted `frame`. */
   claim(frame: Frame): Awaited | undefined
   /** Called before each frame. The monitor learns what its atomic handlers change. */
-  monitorFrame?(tables: Tables, frameNo: number): AccessMonitor | undefined
+  monitorFrame?(bookkeeping: Bookkeeping, frameNo: number): AccessMonitor | undefined
   /** The event log has changed. */
   onEvents(): void
   /** A handler has called `ctx.start`. */
@@ -95,11 +95,11 @@ export class Machine<State> {
   }
 
   process(root: ServiceState<State>, frame: Frame, ctx: FrameContext): unknown {
-    const { tables } = root
-    const eventsEnd = endOf(tables.events)
-    this.#handlers.monitor = this.#observer?.monitorFrame?.(tables, frame.frameNo)
+    const bookkeeping = root.tables
+    const eventsEnd = endOf(bookkeeping.events)
+    this.#handlers.monitor = this.#observer?.monitorFrame?.(bookkeeping, frame.frameNo)
     const run = new FrameRun(this.#handlers, root, frame, ctx)
-    if (tables.history !== ctx.history) enterHistory(tables, ctx.history)
+    if (bookkeeping.history !== ctx.history) enterHistory(bookkeeping, ctx.history)
     let returned: unknown
     const { timer, topic, data, isRetained = false, headers } = frame
     if (timer !== undefined) returned = run.timer(timer, data)
@@ -107,20 +107,20 @@ export class Machine<State> {
       returned = run.message(
         headers ? { topic, data, isRetained, headers } : { topic, data, isRetained },
       )
-    } else this.#request({ tables, ctx, run, isSkipped: false }, frame)
+    } else this.#request({ bookkeeping, ctx, run, isSkipped: false }, frame)
     if (run.starts) this.#observer?.onStarted?.(run.starts)
-    if (endOf(tables.events) !== eventsEnd) this.#observer?.onEvents()
+    if (endOf(bookkeeping.events) !== eventsEnd) this.#observer?.onEvents()
     return returned
   }
 
   /** Fails the calls of a skipped frame. Their clients would otherwise send them again. */
   skip(root: ServiceState<State>, frame: Frame, ctx: FrameContext): void {
-    const { tables } = root
+    const bookkeeping = root.tables
     const run = new FrameRun(this.#handlers, root, frame, ctx)
-    if (tables.history !== ctx.history) enterHistory(tables, ctx.history)
+    if (bookkeeping.history !== ctx.history) enterHistory(bookkeeping, ctx.history)
     if (frame.topic !== undefined) return
     try {
-      this.#request({ tables, ctx, run, isSkipped: true }, frame)
+      this.#request({ bookkeeping, ctx, run, isSkipped: true }, frame)
     } catch {
       // The frame was no request, so nobody waits for it.
     }
@@ -130,12 +130,12 @@ export class Machine<State> {
     const awaited = this.#observer?.claim(frame)
     const isChanged = (awaited?.bytes ?? frame.data.length) !== frame.data.length
     const request = awaited && !isChanged ? awaited.request : this.#read(frame.data)
-    const { tables, ctx, run } = scope
-    let answer: Answer = { type: 'done', eventsEnd: endOf(tables.events) }
+    const { bookkeeping, ctx, run } = scope
+    let answer: Answer = { type: 'done', eventsEnd: endOf(bookkeeping.events) }
     if (request.type === 'calls') {
       answer = this.#calls(scope, request, awaited)
     } else if (request.type === 'result' && request.key === noteKey) {
-      if (rulesAt(tables, ctx) >= 2) setNote(tables, request.reply)
+      if (rulesAt(bookkeeping, ctx) >= 2) setNote(bookkeeping, request.reply)
     } else if (request.type === 'result') {
       if (scope.isSkipped) run.skipResult(request)
       else run.result(request)
@@ -143,15 +143,15 @@ export class Machine<State> {
     } else if (request.type === 'barrier') {
       // A client's request has a source.
       if (request.announcement && frame.source === undefined)
-        adoptRules(tables, request.announcement, ctx.history)
+        adoptRules(bookkeeping, request.announcement, ctx.history)
     } else if (request.type === 'open') {
-      const bounds = { limits: this.#handlers.service.limits, rules: rulesAt(tables, ctx) }
+      const bounds = { limits: this.#handlers.service.limits, rules: rulesAt(bookkeeping, ctx) }
       const id = Math.floor(ctx.random() * 2 ** 48)
-      answer = { type: 'opened', session: openSession(tables, { ...request, id }, bounds).id }
-    } else if (request.type === 'end' && useSession(tables, request.client, request.session)) {
-      endSession(tables, request.client)
+      answer = { type: 'opened', session: openSession(bookkeeping, { ...request, id }, bounds).id }
+    } else if (request.type === 'end' && useSession(bookkeeping, request.client, request.session)) {
+      endSession(bookkeeping, request.client)
     }
-    awaited?.answer(answer, tables)
+    awaited?.answer(answer, bookkeeping)
   }
 
   #read(data: Uint8Array): Request {
@@ -165,19 +165,19 @@ export class Machine<State> {
   #calls(scope: Scope<State>, request: CallsRequest, awaited: Awaited | undefined): Answer {
     const isAwaited = awaited !== undefined
     let queryBytes = awaited?.hasRoom === false ? -1 : maxBytesBeforeQuery
-    const { tables } = scope
-    const session = useSession(tables, request.client, request.session)
+    const { bookkeeping } = scope
+    const session = useSession(bookkeeping, request.client, request.session)
     if (session === undefined) return { type: 'evicted' }
     if (request.unanswered > nextSeq(session)) {
       // The client has replies that this state never gave: it was on the losing side of a split brain.
-      endSession(tables, request.client)
+      endSession(bookkeeping, request.client)
       return { type: 'evicted' }
     }
     if (request.first > nextSeq(session)) return { type: 'gap' }
-    confirmReplies(tables, session, request.unanswered)
+    confirmReplies(bookkeeping, session, request.unanswered)
     const replies: string[] = []
     const sent = awaited?.request.type === 'calls' ? awaited.request.calls : request.calls
-    const rules = rulesAt(tables, scope.ctx)
+    const rules = rulesAt(bookkeeping, scope.ctx)
     let seq = request.first
     let bytes = 0
     let isPostponed = false
@@ -192,8 +192,9 @@ export class Machine<State> {
       if (mayRun && hasHandler) scope.ctx.markCall(namedCall(call), index)
       const reply = kept ?? (mayRun ? this.#run(scope, call, isAwaited && hasRoom) : undefined)
       // A query can be run again, unless it was skipped.
-      if (isNew) addReply(tables, session, isQuery && !scope.isSkipped ? null : (reply ?? null))
-      limitReplies(tables, this.#handlers.service.limits.replyBytes, rules)
+      if (isNew)
+        addReply(bookkeeping, session, isQuery && !scope.isSkipped ? null : (reply ?? null))
+      limitReplies(bookkeeping, this.#handlers.service.limits.replyBytes, rules)
       seq += 1
       if (!isAwaited) continue
       const explained = reply && explainSuspect(reply, sent[index] ?? call, call)
@@ -207,17 +208,17 @@ export class Machine<State> {
   }
 
   #run(
-    { tables, ctx, run, isSkipped }: Scope<State>,
+    { bookkeeping, ctx, run, isSkipped }: Scope<State>,
     call: EncodedCall,
     isAwaited: boolean,
   ): string {
     if (call.kind === callKinds.cancel) {
-      releaseAnswer(tables, call.args)
-      if (call.key !== '' && rulesAt(tables, ctx) >= 2) releaseKey(tables, call.key)
+      releaseAnswer(bookkeeping, call.args)
+      if (call.key !== '' && rulesAt(bookkeeping, ctx) >= 2) releaseKey(bookkeeping, call.key)
       return ''
     }
     if (call.kind === callKinds.position) {
-      return this.#handlers.codec.encode([tables.history, endOf(tables.events)])
+      return this.#handlers.codec.encode([bookkeeping.history, endOf(bookkeeping.events)])
     }
     if (!isSkipped)
       return call.kind === callKinds.command ? run.command(call) : run.query(call, isAwaited)
@@ -231,7 +232,7 @@ export class Machine<State> {
 }
 
 interface Scope<State> {
-  readonly tables: Tables
+  readonly bookkeeping: Bookkeeping
   readonly ctx: FrameContext
   readonly run: FrameRun<State>
   /** No handler may run. */

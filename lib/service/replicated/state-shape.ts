@@ -29,29 +29,29 @@ export class ServiceShapes<State> implements InitShapes {
     this.#code = code
   }
 
-  record({ state, tables }: ServiceState<unknown>): void {
+  record({ state, tables: bookkeeping }: ServiceState<unknown>): void {
     // After `migrate`, what commands had deleted before must remain optional.
-    const all = [...shapeOf(state), ...(this.#shapes.get(tables) ?? [])]
+    const all = [...shapeOf(state), ...(this.#shapes.get(bookkeeping) ?? [])]
     const distinct = new Map(all.map((property) => [idOf(property), property]))
-    this.#shapes.set(tables, [...distinct.values()].slice(0, 2 * maxProperties))
+    this.#shapes.set(bookkeeping, [...distinct.values()].slice(0, 2 * maxProperties))
   }
 
-  save({ tables }: ServiceState<unknown>): unknown {
-    return this.#shapes.get(tables)
+  save({ tables: bookkeeping }: ServiceState<unknown>): unknown {
+    return this.#shapes.get(bookkeeping)
   }
 
-  load({ tables }: ServiceState<unknown>, saved: unknown): void {
-    if (isShape(saved)) this.#shapes.set(tables, saved)
+  load({ tables: bookkeeping }: ServiceState<unknown>, saved: unknown): void {
+    if (isShape(saved)) this.#shapes.set(bookkeeping, saved)
   }
 
-  findMisfit({ state, tables }: ServiceState<unknown>, from: string): string | undefined {
-    const former = this.#shapes.get(tables)
+  findMisfit({ state, tables: bookkeeping }: ServiceState<unknown>, from: string): string | undefined {
+    const former = this.#shapes.get(bookkeeping)
     const isSameInit = hasSameInit(this.#code, from)
     if (isSameInit && spellsOut(String(this.#hooks.init), former ?? shapeOf(state)))
       return undefined
     const shape = this.#shapeOfInit()
     if (shape === undefined) return undefined
-    this.#shapes.set(tables, shape)
+    this.#shapes.set(bookkeeping, shape)
     // Releases before 0.4.0 store no shape.
     const known = new Set((former ?? (isSameInit ? shape : [])).map(idOf))
     // Where the text is the same, a nested property is probably data that `init` reads.

@@ -18,7 +18,7 @@ import {
 } from '../../calls/messages.js'
 import { attempt } from '../../util/attempt.js'
 import type { ParsedService } from '../definition.js'
-import type { Tables } from './tables.js'
+import type { Bookkeeping } from './bookkeeping.js'
 
 const codec = new Codec()
 
@@ -44,7 +44,7 @@ export function callsOf<State>({
       requestOf(data)?.calls.map((call) => (hasHandler(call) ? namedCall(call) : undefined)) ?? [],
     remove(data, root, judge) {
       const request = requestOf(data)
-      const { keys }: Tables = Reflect.get(Object(root), 'tables')
+      const { keys }: Bookkeeping = Reflect.get(Object(root), 'tables')
       // A known idempotency key is answered without its handler.
       const removals = request?.calls.map((call) =>
         hasHandler(call) && !(call.kind === callKinds.command && keys.has(call.key))

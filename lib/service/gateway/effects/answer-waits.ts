@@ -6,7 +6,7 @@
 import type { Codec } from '../../../calls/codec.js'
 import { failureReply } from '../../../calls/messages.js'
 import type { ClockPort } from '../../../ports/clock.js'
-import type { EffectTables, StoredAnswer, WaitingCall } from '../../replicated/effects/tables.js'
+import type { PendingEffects, StoredAnswer, WaitingCall } from '../../replicated/effects/pending.js'
 import type { ServiceMember, Submissions } from '../submissions.js'
 
 export interface Waiter {
@@ -61,14 +61,14 @@ export class AnswerWaits {
     this.check(this.#waiters.keys())
   }
 
-  get #tables(): EffectTables | undefined {
+  get #effects(): PendingEffects | undefined {
     return this.#options.member.current?.state.tables.effects
   }
 
   #confirm(): void {
-    const tables = this.#tables
-    const tickets = [...this.#due].filter((ticket) => !tables?.waiting.has(ticket))
-    const seen = tickets.map((ticket) => tables?.answers.get(ticket))
+    const effects = this.#effects
+    const tickets = [...this.#due].filter((ticket) => !effects?.waiting.has(ticket))
+    const seen = tickets.map((ticket) => effects?.answers.get(ticket))
     this.#due.clear()
     this.#isBusy = tickets.length > 0
     if (!this.#isBusy) return
@@ -88,8 +88,8 @@ export class AnswerWaits {
 
   /** Returns false unless the tables still have what was `seen` before the barrier. */
   #serve(ticket: string, seen: StoredAnswer | undefined): boolean {
-    const tables = this.#tables
-    if (tables?.waiting.has(ticket) || tables?.answers.get(ticket) !== seen) return false
+    const effects = this.#effects
+    if (effects?.waiting.has(ticket) || effects?.answers.get(ticket) !== seen) return false
     const message = "the pair no longer has the answer of the call's effect"
     const reply =
       seen?.reply ??

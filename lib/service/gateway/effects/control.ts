@@ -38,7 +38,7 @@ export class EffectOperations implements EffectControl {
   async change(action: EffectAction, change: EffectChange): Promise<EffectChangeAnswer> {
     const { clock, member } = this.#options
     const work = this.#work()
-    const pending = work.tables.effects?.pending
+    const pending = work.bookkeeping.effects?.pending
     const selected = this.#select(change).map((each) => ({
       ...each,
       entry: pending?.get(each.key),
@@ -75,11 +75,11 @@ export class EffectOperations implements EffectControl {
   }
 
   #select(filter: EffectFilter): EffectStatus[] {
-    const { tables, runners } = this.#work()
+    const { bookkeeping, runners } = this.#work()
     const given = (['name', 'key', 'caller', 'state'] as const).filter(
       (each) => filter[each] !== undefined,
     )
-    return Array.from(tables.effects?.pending ?? [], ([key, pending]): EffectStatus => {
+    return Array.from(bookkeeping.effects?.pending ?? [], ([key, pending]): EffectStatus => {
       const effect = this.#options.effects.get(pending.name)
       const { name } = effect ?? pending
       const idle = pending.note?.state === 'parked' ? 'parked' : 'queued'

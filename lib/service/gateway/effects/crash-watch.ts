@@ -12,7 +12,7 @@
 
 import type { Timer } from '../../../ports/clock.js'
 import { millis } from '../../../util/branded.js'
-import type { CrashNote } from '../../replicated/effects/tables.js'
+import type { CrashNote } from '../../replicated/effects/pending.js'
 import { type InputOptions, NoteWriter, pollMs } from './notes.js'
 
 /** After so many crashes, effects start one after another, run one at a time, and are parked. */

@@ -4,7 +4,7 @@ import type { Codec } from '../../../calls/codec.js'
 import { packTexts, type ResultRequest, requestTypes } from '../../../calls/messages.js'
 import type { ClockPort } from '../../../ports/clock.js'
 import { millis } from '../../../util/branded.js'
-import { type CrashNote, noteKey } from '../../replicated/effects/tables.js'
+import { type CrashNote, noteKey } from '../../replicated/effects/pending.js'
 import type { ServiceMember } from '../submissions.js'
 
 /** The wait for a closed gate to open, or for room in the member's queue. */

@@ -12,10 +12,10 @@ import { nameOfCall } from '../../../api/program.js'
 import { millis } from '../../../util/branded.js'
 import { RepeatFilter } from '../../../util/repeat-filter.js'
 import type { ParsedEffect } from '../../effect-definition.js'
+import type { Bookkeeping } from '../../replicated/bookkeeping.js'
 import type { Starts } from '../../replicated/effects/starts.js'
 import { timerProblems } from '../../replicated/failed-timers.js'
 import { rulesAt } from '../../replicated/rules.js'
-import type { Tables } from '../../replicated/tables.js'
 import type { Submissions } from '../submissions.js'
 import { CrashWatch } from './crash-watch.js'
 import { pollMs } from './notes.js'
@@ -40,7 +40,7 @@ export interface SupervisorOptions extends RunnerOptions {
 
 /** The work of one period as primary. */
 export interface Work {
-  readonly tables: Tables
+  readonly bookkeeping: Bookkeeping
   /** By the effect's present name. */
   readonly runners: Map<string, EffectRunner>
   /** The keys that no runner has yet, each with when it became pending on the monotonic clock. */
@@ -90,11 +90,11 @@ export class EffectSupervisor {
       this.#isPlanned =
         change.cause === 'switchover' || (change.cause === 'takeover' && !change.verdict)
     const isActive = member.role === 'primary' && !this.#isClosed
-    const tables = isActive ? member.current?.state.tables : undefined
-    if (this.#work?.tables !== tables) {
+    const bookkeeping = isActive ? member.current?.state.tables : undefined
+    if (this.#work?.bookkeeping !== bookkeeping) {
       for (const runner of this.#work?.runners.values() ?? []) runner.stop()
       this.#work?.watch.stop(this.#isClosed)
-      this.#work = tables && this.#begin(tables)
+      this.#work = bookkeeping && this.#begin(bookkeeping)
     }
     if (change?.verdict && this.#needsStandby(change))
       this.#work?.watch.awaitStandby(() => member.mode === 'paired')
@@ -114,7 +114,7 @@ export class EffectSupervisor {
       work.refusal = {
         name: refused,
         at: now,
-        pendingCount: work.tables.effects?.pending.size ?? 0,
+        pendingCount: work.bookkeeping.effects?.pending.size ?? 0,
       }
     }
     for (const key of keys) work.unconfirmed.set(key, now)
@@ -141,15 +141,17 @@ export class EffectSupervisor {
 
   get #timers(): ProblemMessages {
     const { history = '', epoch } = this.#options.member
-    const tables = this.#work?.tables
-    return tables && rulesAt(tables, { history, epoch }) >= 2 ? timerProblems(tables) : {}
+    const bookkeeping = this.#work?.bookkeeping
+    return bookkeeping && rulesAt(bookkeeping, { history, epoch }) >= 2
+      ? timerProblems(bookkeeping)
+      : {}
   }
 
   get #full(): string | undefined {
     const { clock, limits } = this.#options
-    const { tables, refusal } = this.#work ?? {}
-    if (tables?.effects === undefined) return undefined
-    const { pending, counts } = tables.effects
+    const { bookkeeping, refusal } = this.#work ?? {}
+    if (bookkeeping?.effects === undefined) return undefined
+    const { pending, counts } = bookkeeping.effects
     const isRefusing =
       refusal &&
       clock.now() - refusal.at < refusalShownMs &&
@@ -180,18 +182,18 @@ export class EffectSupervisor {
     return { 'effect-unknown': own, 'standby-unusable': ofPeer }
   }
 
-  #begin(tables: Tables): Work {
+  #begin(bookkeeping: Bookkeeping): Work {
     const { clock } = this.#options
     const [now, wall] = [clock.now(), clock.wall()]
     const work: Work = {
-      tables,
+      bookkeeping,
       runners: new Map(),
       unconfirmed: new Map(),
-      inherited: new Set(tables.effects?.pending.keys()),
+      inherited: new Set(bookkeeping.effects?.pending.keys()),
       watch: new CrashWatch(this.#options),
       isConfirming: false,
     }
-    for (const [key, { at }] of tables.effects?.pending ?? []) {
+    for (const [key, { at }] of bookkeeping.effects?.pending ?? []) {
       work.unconfirmed.set(key, now - Math.max(0, wall - at))
     }
     this.#scheduleConfirm(work)
@@ -222,7 +224,7 @@ export class EffectSupervisor {
     for (const [key, since] of batch) {
       work.unconfirmed.delete(key)
       const isInherited = work.inherited.delete(key)
-      const pending = work.tables.effects?.pending.get(key)
+      const pending = work.bookkeeping.effects?.pending.get(key)
       const effect = pending && this.#options.effects.get(pending.name)
       if (pending === undefined || effect === undefined) continue
       const runner =

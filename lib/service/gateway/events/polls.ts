@@ -12,7 +12,7 @@
 import type { ServiceLimits } from '../../../api/service.js'
 import { type PollRequest, packTexts, responseTypes } from '../../../calls/messages.js'
 import type { ClockPort } from '../../../ports/clock.js'
-import type { Tables } from '../../replicated/tables.js'
+import type { Bookkeeping } from '../../replicated/bookkeeping.js'
 import type { ServiceMember, Submissions } from '../submissions.js'
 import { messageCost, smallBytes, type TurnBudget } from '../turn-budget.js'
 import type { Backlog, Reader } from './backlog.js'
@@ -58,7 +58,7 @@ interface ClientPolls {
 
 /** The part of one state's log that may be sent. */
 interface SafeLog {
-  readonly tables: Tables
+  readonly bookkeeping: Bookkeeping
   readonly history: string
   readonly index: TopicIndex
   end: number
@@ -184,9 +184,9 @@ export class EventPolls {
     this.#isStale = false
     submissions.barrier({
       onAnswer: (answer) => {
-        const tables = member.current?.state.tables
-        if (tables && answer.type === 'done')
-          this.#advance(tables, answer.eventsEnd).barrierNo = barrierNo
+        const bookkeeping = member.current?.state.tables
+        if (bookkeeping && answer.type === 'done')
+          this.#advance(bookkeeping, answer.eventsEnd).barrierNo = barrierNo
         this.#isBarrierPending = false
         this.#resume(this.#unconfirmed)
       },
@@ -200,15 +200,15 @@ export class EventPolls {
   }
 
   /** Extends the safe log to `end`, and wakes the quiet polls that this concerns. */
-  #advance(tables: Tables, end: number): SafeLog {
+  #advance(bookkeeping: Bookkeeping, end: number): SafeLog {
     const { budget, limits } = this.#options
-    const { history, events: log } = tables
+    const { history, events: log } = bookkeeping
     const safe = this.#safe
     this.#last = undefined
-    if (safe?.tables !== tables || safe.history !== history) {
+    if (safe?.bookkeeping !== bookkeeping || safe.history !== history) {
       this.#wakeAll(safe?.end ?? 0)
       const index = new TopicIndex(log, budget)
-      this.#safe = { tables, history, index, end, barrierNo: 0, mark: end, bytesSinceMark: 0 }
+      this.#safe = { bookkeeping, history, index, end, barrierNo: 0, mark: end, bytesSinceMark: 0 }
       return this.#safe
     }
     const isFar = () =>
@@ -264,16 +264,16 @@ export class EventPolls {
     if (poll.client.subscriber.isCongested) return poll.client.congested
     const safe = this.#safe
     const { id, history } = poll.request
-    const tables = this.#options.member.current?.state.tables
+    const bookkeeping = this.#options.member.current?.state.tables
     const isCurrent =
-      safe !== undefined && safe.tables === tables && safe.history === tables.history
+      safe !== undefined && safe.bookkeeping === bookkeeping && safe.history === bookkeeping.history
     const isKnown = isCurrent && history === safe.history && poll.scanned <= safe.end
     // Without a barrier after the poll, this member may simply be behind the client.
     if (!isCurrent || (!isKnown && safe.barrierNo <= poll.barrierNo)) {
       this.#isStale = true
       return this.#unconfirmed
     }
-    if (isKnown && poll.scanned >= tables.events.first) return this.#deliver(poll, safe)
+    if (isKnown && poll.scanned >= bookkeeping.events.first) return this.#deliver(poll, safe)
     const text = isKnown
       ? 'fell behind the event log; read faster, or raise limits.events and limits.eventBytes'
       : 'has ended, because the pair continues from another state'

@@ -3,7 +3,7 @@
  * and is built in blocks as subscribers need them.
  */
 
-import type { EventLog } from '../../replicated/tables.js'
+import type { EventLog } from '../../replicated/bookkeeping.js'
 import type { TurnBudget } from '../turn-budget.js'
 
 const blockLength = 4_096

@@ -15,10 +15,10 @@ import type { ClockPort } from '../../../ports/clock.js'
 import { outsideRequests } from '../../../runtime/async-context.js'
 import { withGlobals } from '../../../runtime/replicated-globals.js'
 import type { AccessMonitor } from '../../replicated/atomic/draft.js'
+import { type Bookkeeping, endOf } from '../../replicated/bookkeeping.js'
 import { type Answer, maxBytesBeforeQuery } from '../../replicated/machine.js'
 import { runQuery } from '../../replicated/queries.js'
 import type { ReplyParts } from '../../replicated/replies.js'
-import { endOf, type Tables } from '../../replicated/tables.js'
 import { Progress } from '../request-order.js'
 import type { ServiceMember, Submissions, Submitter } from '../submissions.js'
 import { RecentChanges } from './recent-changes.js'
@@ -48,7 +48,7 @@ interface Outcome {
 export class QueryReads {
   readonly #parts: ReadParts
   /** By state, since a join may build a second one. */
-  readonly #changes = new WeakMap<Tables, RecentChanges>()
+  readonly #changes = new WeakMap<Bookkeeping, RecentChanges>()
 
   constructor(parts: ReadParts) {
     this.#parts = parts
@@ -59,15 +59,15 @@ export class QueryReads {
   }
 
   /** See `Observer.monitorFrame`. */
-  monitorFrame(tables: Tables, frameNo: number): AccessMonitor | undefined {
+  monitorFrame(bookkeeping: Bookkeeping, frameNo: number): AccessMonitor | undefined {
     const { service, member } = this.#parts
     const { reads } = member.server
     if (!service.isAtomic || service.queryMode !== 'read-only' || !reads?.awaitsDisk)
       return undefined
-    let changes = this.#changes.get(tables)
+    let changes = this.#changes.get(bookkeeping)
     if (changes?.frameNo !== frameNo - 1) {
       changes = new RecentChanges(frameNo - 1)
-      this.#changes.set(tables, changes)
+      this.#changes.set(bookkeeping, changes)
     }
     changes.forget(reads.accepted)
     changes.beginFrame(frameNo)
@@ -78,7 +78,7 @@ export class QueryReads {
   submit(request: CallsRequest, bytes: number, submitter: Submitter): Progress {
     const { member, submissions, clock } = this.#parts
     const progress = new Progress()
-    const tables = member.current?.state.tables
+    const bookkeeping = member.current?.state.tables
     const measured = { submittedAt: clock.now(), tookMs: 0, answerBytes: 0 }
     let answer: Answer | undefined
     const end = (final: Answer | undefined) => {
@@ -92,7 +92,7 @@ export class QueryReads {
     member.server.reads?.add({
       run: (now) => {
         const startedAt = clock.now()
-        const outcome = this.#run(request, tables, now)
+        const outcome = this.#run(request, bookkeeping, now)
         submissions.answerBytes += outcome.answerBytes - measured.answerBytes
         measured.answerBytes = outcome.answerBytes
         measured.tookMs = clock.now() - startedAt
@@ -107,7 +107,7 @@ export class QueryReads {
   }
 
   readonly #run = outsideRequests(
-    (request: CallsRequest, expected: Tables | undefined, now: number): Outcome => {
+    (request: CallsRequest, expected: Bookkeeping | undefined, now: number): Outcome => {
       const { service, member, random } = this.#parts
       const { current } = member
       // Another state may lack the commands that the client has made before.
@@ -126,17 +126,17 @@ export class QueryReads {
 
   #read({ calls }: CallsRequest, current: Current, now: number): Outcome {
     const { codec, clock, member, submissions } = this.#parts
-    const { state, tables } = current.state
-    const changes = this.#changes.get(tables)
+    const { state, tables: bookkeeping } = current.state
+    const changes = this.#changes.get(bookkeeping)
     const deadline = clock.now() + maxRequestMs
     const guard = member.server.suspects
     const faults: PairError[] = []
     const replies: string[] = []
     let answerBytes = 0
     const replyTo = (call: EncodedCall, monitor: AccessMonitor | undefined) => {
-      // The tables enter a history only with its first frame.
+      // The bookkeeping enters a history only with its first frame.
       if (call.kind === callKinds.position)
-        return codec.encode([member.history, endOf(tables.events)])
+        return codec.encode([member.history, endOf(bookkeeping.events)])
       if (call.kind !== callKinds.query) return ''
       const isSpent =
         replies.length > 0 && (answerBytes > maxBytesBeforeQuery || clock.now() > deadline)

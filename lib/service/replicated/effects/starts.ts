@@ -11,18 +11,18 @@ import type { ServiceLimits, StartedEffect as Started, StartOptions } from '../.
 import { checkKey } from '../../../calls/messages.js'
 import { checkObject } from '../../../config/check.js'
 import type { FrameContext } from '../../../server/replica/application.js'
+import type { Bookkeeping } from '../bookkeeping.js'
 import { rulesAt } from '../rules.js'
-import type { Tables } from '../tables.js'
 import { StartError } from '../thrown.js'
 import { type Causes, digestOf, type Origin } from './causes.js'
+import { addEffect, holdingsOf, type PendingEffect } from './pending.js'
 import { bytesOf, fitsReserve, Holdings, units } from './room.js'
-import { addEffect, holdingsOf, type PendingEffect } from './tables.js'
 
 /** Only a command can be repeated by its caller, so the others may use this multiple of the limits. */
 const hookFactor = 2
 
 interface StartsParts {
-  readonly tables: Tables
+  readonly bookkeeping: Bookkeeping
   readonly limits: ServiceLimits
   readonly input: Frame
   readonly frame: FrameContext
@@ -103,9 +103,9 @@ export class EffectStarts implements Starts {
   }
 
   end(hasSucceeded: boolean): void {
-    const { tables, frame } = this.#parts
+    const { bookkeeping, frame } = this.#parts
     for (const { key, effect } of hasSucceeded ? this.#new.values() : []) {
-      addEffect(tables, key, effect)
+      addEffect(bookkeeping, key, effect)
       const { id, name, args } = effect
       // Whoever finds another key, such as release 0.3.0 in a replay, must notice that.
       frame.results?.add('effect', name, id === undefined ? args : `${args}\n${key}`)
@@ -123,16 +123,16 @@ export class EffectStarts implements Starts {
   }
 
   #findRoom(start: Start, factor: number): { isInReserve: true } | undefined {
-    const { tables, limits, frame } = this.#parts
-    const count = (tables.effects?.pending.size ?? 0) + this.#new.size
-    const bytes = (tables.effects?.bytes ?? 0) + this.#newBytes + bytesOf(start)
+    const { bookkeeping, limits, frame } = this.#parts
+    const count = (bookkeeping.effects?.pending.size ?? 0) + this.#new.size
+    const bytes = (bookkeeping.effects?.bytes ?? 0) + this.#newBytes + bytesOf(start)
     const needed = { effects: count + 1, effectBytes: bytes }
     const exceeded = units.filter((unit) => needed[unit] > factor * limits[unit])
     const [limit] = exceeded
     if (limit === undefined) return undefined
-    if (rulesAt(tables, frame) >= 2) {
+    if (rulesAt(bookkeeping, frame) >= 2) {
       this.#newHoldings ??= new Holdings(Array.from(this.#new.values(), ({ effect }) => effect))
-      const table = { limits, holdings: [holdingsOf(tables), this.#newHoldings] }
+      const table = { limits, holdings: [holdingsOf(bookkeeping), this.#newHoldings] }
       if (exceeded.every((unit) => fitsReserve(start, unit, table))) return { isInReserve: true }
     }
     this.refused = start.name
@@ -141,7 +141,7 @@ export class EffectStarts implements Starts {
   }
 
   #isPending(key: string): boolean {
-    return this.#newKeys.has(key) || this.#parts.tables.effects?.pending.has(key) === true
+    return this.#newKeys.has(key) || this.#parts.bookkeeping.effects?.pending.has(key) === true
   }
 
   /**

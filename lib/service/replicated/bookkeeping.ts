@@ -1,5 +1,5 @@
 /**
- * The replicated tables of a service: sessions with their replies, idempotency keys, and the event
+ * The replicated bookkeeping of a service: sessions with their replies, idempotency keys, and the event
  * log. They are plain data inside the member's state, so snapshots and journals hold them: keep the
  * field names. Both members change them identically, evictions included.
  *
@@ -10,10 +10,10 @@
 import { createHash } from 'node:crypto'
 import type { ServiceLimits } from '../../api/service.js'
 import { maxPendingCalls, type OpenRequest } from '../../calls/messages.js'
-import type { EffectTables } from './effects/tables.js'
+import type { PendingEffects } from './effects/pending.js'
 import type { Announced, KeyTable } from './rules.js'
 
-export interface Tables {
+export interface Bookkeeping {
   /** The history in which the sessions and event positions are valid. */
   history: string
   /** By client ID, from the longest idle to the most recently used. */
@@ -25,8 +25,8 @@ export interface Tables {
   /** When expired keys were last looked for, in pair time. From version 2 of the rules. */
   keysCutAt?: number
   readonly events: EventLog
-  /** Absent until the first effect, so that other services have the tables of release 0.2.0. */
-  effects?: EffectTables
+  /** Absent until the first effect, so that other services have the fields of release 0.2.0. */
+  effects?: PendingEffects
   /** Absent until a primary announces a version of the effect keys. */
   effectKeys?: KeyTable
   /** Absent until a primary announces a version of the rules. */
@@ -78,7 +78,7 @@ export interface EventLog {
 /** What a cut leaves of a limit. */
 export const keptShare: number = 15 / 16
 
-export function createTables(): Tables {
+export function createBookkeeping(): Bookkeeping {
   const events = { first: 0, topics: [], values: [], bytes: 0 }
   return { history: '', sessions: new Map(), replyBytes: 0, keys: new Map(), keyBytes: 0, events }
 }
@@ -87,11 +87,11 @@ export function createTables(): Tables {
  * A new history may continue from an older state than clients have seen, so its sessions and event
  * positions would mislead them. The keys still describe the state.
  */
-export function enterHistory(tables: Tables, history: string): void {
-  tables.history = history
-  tables.sessions.clear()
-  tables.replyBytes = 0
-  dropEvents(tables.events, tables.events.values.length)
+export function enterHistory(bookkeeping: Bookkeeping, history: string): void {
+  bookkeeping.history = history
+  bookkeeping.sessions.clear()
+  bookkeeping.replyBytes = 0
+  dropEvents(bookkeeping.events, bookkeeping.events.values.length)
 }
 
 // Sessions
@@ -102,36 +102,36 @@ interface Bounds {
 }
 
 export function openSession(
-  tables: Tables,
+  bookkeeping: Bookkeeping,
   { client, caller, id }: OpenRequest & { readonly id: number },
   bounds: Bounds,
 ): Session {
-  const known = tables.sessions.get(client)
+  const known = bookkeeping.sessions.get(client)
   if (known !== undefined) return known
-  if (tables.sessions.size >= bounds.limits.sessions) cutSessions(tables, bounds)
+  if (bookkeeping.sessions.size >= bounds.limits.sessions) cutSessions(bookkeeping, bounds)
   const owner = ownerOf(caller, bounds.rules)
   const session = { id, first: 0, replies: [], bytes: 0, ...(owner !== undefined && { owner }) }
-  tables.sessions.set(client, session)
+  bookkeeping.sessions.set(client, session)
   return session
 }
 
 /** Evicts the longest idle, but first those that a caller has beyond a quarter of the table. */
-function cutSessions(tables: Tables, { limits, rules }: Bounds): void {
-  const { sessions } = tables
-  const counts = sumByOwner(tables, () => 1)
+function cutSessions(bookkeeping: Bookkeeping, { limits, rules }: Bounds): void {
+  const { sessions } = bookkeeping
+  const counts = sumByOwner(bookkeeping, () => 1)
   for (const spared of rules >= 2 ? [limits.sessions / 4, 0] : [0]) {
     for (const [client, { owner }] of sessions) {
       if (sessions.size < limits.sessions * keptShare) return
       const count = counts.get(owner) ?? 0
       if (count <= spared) continue
       counts.set(owner, count - 1)
-      endSession(tables, client)
+      endSession(bookkeeping, client)
     }
   }
 }
 
 function sumByOwner(
-  { sessions }: Tables,
+  { sessions }: Bookkeeping,
   sizeOf: (session: Session) => number,
 ): Map<Owner, number> {
   const sums = new Map<Owner, number>()
@@ -140,13 +140,17 @@ function sumByOwner(
   return sums
 }
 
-export function endSession(tables: Tables, client: string): void {
-  tables.replyBytes -= tables.sessions.get(client)?.bytes ?? 0
-  tables.sessions.delete(client)
+export function endSession(bookkeeping: Bookkeeping, client: string): void {
+  bookkeeping.replyBytes -= bookkeeping.sessions.get(client)?.bytes ?? 0
+  bookkeeping.sessions.delete(client)
 }
 
 /** Returns the session if it exists, and makes it the most recently used. */
-export function useSession({ sessions }: Tables, client: string, id: number): Session | undefined {
+export function useSession(
+  { sessions }: Bookkeeping,
+  client: string,
+  id: number,
+): Session | undefined {
   const session = sessions.get(client)
   if (session?.id !== id) return undefined
   sessions.delete(client)
@@ -159,37 +163,41 @@ export function nextSeq({ first, replies }: Session): number {
   return first + replies.length
 }
 
-export function addReply(tables: Tables, session: Session, reply: string | null): void {
+export function addReply(bookkeeping: Bookkeeping, session: Session, reply: string | null): void {
   session.replies.push(reply)
   session.bytes += reply?.length ?? 0
-  tables.replyBytes += reply?.length ?? 0
+  bookkeeping.replyBytes += reply?.length ?? 0
 }
 
 /** Drops the replies before `unanswered`, and those that a client keeping to its window has seen. */
-export function confirmReplies(tables: Tables, session: Session, unanswered: number): void {
+export function confirmReplies(
+  bookkeeping: Bookkeeping,
+  session: Session,
+  unanswered: number,
+): void {
   const count = Math.max(unanswered - session.first, session.replies.length - maxPendingCalls)
   if (count <= 0) return
   let bytes = 0
   for (const reply of session.replies.splice(0, count)) bytes += reply?.length ?? 0
   session.first += count
   session.bytes -= bytes
-  tables.replyBytes -= bytes
+  bookkeeping.replyBytes -= bytes
 }
 
 /** Evicts the oldest replies of the largest callers' largest sessions, so that others keep theirs. */
-export function limitReplies(tables: Tables, maxBytes: number, rules: number): void {
-  if (tables.replyBytes <= maxBytes) return
-  const sums = sumByOwner(tables, ({ bytes }) => (rules >= 2 ? bytes : 0))
+export function limitReplies(bookkeeping: Bookkeeping, maxBytes: number, rules: number): void {
+  if (bookkeeping.replyBytes <= maxBytes) return
+  const sums = sumByOwner(bookkeeping, ({ bytes }) => (rules >= 2 ? bytes : 0))
   const held = ({ owner }: Session) => sums.get(owner) ?? 0
-  const largestFirst = [...tables.sessions.values()].sort(
+  const largestFirst = [...bookkeeping.sessions.values()].sort(
     (one, other) => held(other) - held(one) || other.bytes - one.bytes,
   )
   for (const session of largestFirst) {
     for (const [index, reply] of session.replies.entries()) {
-      if (tables.replyBytes <= maxBytes * keptShare) return
+      if (bookkeeping.replyBytes <= maxBytes * keptShare) return
       session.replies[index] = null
       session.bytes -= reply?.length ?? 0
-      tables.replyBytes -= reply?.length ?? 0
+      bookkeeping.replyBytes -= reply?.length ?? 0
     }
   }
 }

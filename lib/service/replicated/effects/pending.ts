@@ -1,11 +1,11 @@
 /**
- * The replicated tables of effects, and of the calls that wait for them. Snapshots hold them, so keep
+ * The pending effects, and the calls that wait for them. Snapshots hold them, so keep
  * the field names. Unlike sessions, they outlast a change of the history.
  */
 
 import { bytesOf, Holdings } from './room.js'
 
-export interface EffectTables {
+export interface PendingEffects {
   /** By key, oldest first. */
   readonly pending: Map<string, PendingEffect>
   /** How many are pending, by name. */
@@ -64,13 +64,13 @@ export interface StoredAnswer extends WaitingCall {
 }
 
 interface Holder {
-  effects?: EffectTables
+  effects?: PendingEffects
 }
 
 /** Counted for each answer, so that the number of small ones is bounded too. */
 const answerOverheadBytes = 512
 
-function tablesOf(holder: Holder): EffectTables {
+function effectsOf(holder: Holder): PendingEffects {
   holder.effects ??= {
     pending: new Map(),
     counts: new Map(),
@@ -83,12 +83,12 @@ function tablesOf(holder: Holder): EffectTables {
 }
 
 /** Only of tables that have been full, so that other starts pay nothing for them. */
-const holdings = new WeakMap<EffectTables, Holdings>()
+const holdings = new WeakMap<PendingEffects, Holdings>()
 
-export function holdingsOf({ effects: tables }: Holder): Holdings {
-  if (tables === undefined) return new Holdings([])
-  const known = holdings.get(tables) ?? new Holdings(tables.pending.values())
-  holdings.set(tables, known)
+export function holdingsOf({ effects }: Holder): Holdings {
+  if (effects === undefined) return new Holdings([])
+  const known = holdings.get(effects) ?? new Holdings(effects.pending.values())
+  holdings.set(effects, known)
   return known
 }
 
@@ -100,11 +100,11 @@ export function setNote({ effects }: Holder, json: string): void {
 }
 
 export function addEffect(holder: Holder, key: string, effect: PendingEffect): void {
-  const tables = tablesOf(holder)
-  tables.pending.set(key, effect)
-  tables.counts.set(effect.name, (tables.counts.get(effect.name) ?? 0) + 1)
-  tables.bytes += bytesOf(effect)
-  holdings.get(tables)?.count(effect, 1)
+  const effects = effectsOf(holder)
+  effects.pending.set(key, effect)
+  effects.counts.set(effect.name, (effects.counts.get(effect.name) ?? 0) + 1)
+  effects.bytes += bytesOf(effect)
+  holdings.get(effects)?.count(effect, 1)
 }
 
 /**
@@ -120,21 +120,21 @@ export function pendingKeyOf(
   return key
 }
 
-export function removeEffect({ effects: tables }: Holder, key: string): PendingEffect | undefined {
-  const effect = tables?.pending.get(key)
-  if (tables === undefined || effect === undefined) return undefined
-  const count = (tables.counts.get(effect.name) ?? 0) - 1
-  if (count > 0) tables.counts.set(effect.name, count)
-  else tables.counts.delete(effect.name)
-  tables.pending.delete(key)
-  tables.bytes -= bytesOf(effect)
-  holdings.get(tables)?.count(effect, -1)
-  if (tables.pending.size === 0) holdings.delete(tables)
+export function removeEffect({ effects }: Holder, key: string): PendingEffect | undefined {
+  const effect = effects?.pending.get(key)
+  if (effects === undefined || effect === undefined) return undefined
+  const count = (effects.counts.get(effect.name) ?? 0) - 1
+  if (count > 0) effects.counts.set(effect.name, count)
+  else effects.counts.delete(effect.name)
+  effects.pending.delete(key)
+  effects.bytes -= bytesOf(effect)
+  holdings.get(effects)?.count(effect, -1)
+  if (effects.pending.size === 0) holdings.delete(effects)
   return effect
 }
 
 export function addWaitingCall(holder: Holder, ticket: string, call: WaitingCall): void {
-  tablesOf(holder).waiting.set(ticket, call)
+  effectsOf(holder).waiting.set(ticket, call)
 }
 
 export function joinWaitingCall({ effects }: Holder, ticket: string): void {
@@ -148,30 +148,30 @@ export function addAnswer(
   { ticket, reply }: Readonly<Record<'ticket' | 'reply', string>>,
   maxBytes: number,
 ): WaitingCall | undefined {
-  const tables = tablesOf(holder)
-  const call = tables.waiting.get(ticket)
-  tables.waiting.delete(ticket)
+  const effects = effectsOf(holder)
+  const call = effects.waiting.get(ticket)
+  effects.waiting.delete(ticket)
   if (call === undefined || call.callers <= 0) return call
-  tables.answerBytes += reply.length + answerOverheadBytes
+  effects.answerBytes += reply.length + answerOverheadBytes
   // A fraction at once, because finding the first entry of a large Map is slow after deletions.
-  for (const oldest of tables.answerBytes > maxBytes ? tables.answers.keys() : []) {
-    if (tables.answerBytes <= maxBytes - maxBytes / 16) break
-    removeAnswer(tables, oldest)
+  for (const oldest of effects.answerBytes > maxBytes ? effects.answers.keys() : []) {
+    if (effects.answerBytes <= maxBytes - maxBytes / 16) break
+    removeAnswer(effects, oldest)
   }
-  tables.answers.set(ticket, { ...call, reply })
+  effects.answers.set(ticket, { ...call, reply })
   return call
 }
 
 /** One caller has its answer, or has given up. */
-export function releaseAnswer({ effects: tables }: Holder, ticket: string): void {
-  const call = tables?.answers.get(ticket) ?? tables?.waiting.get(ticket)
-  if (tables === undefined || call === undefined) return
+export function releaseAnswer({ effects }: Holder, ticket: string): void {
+  const call = effects?.answers.get(ticket) ?? effects?.waiting.get(ticket)
+  if (effects === undefined || call === undefined) return
   call.callers = Math.max(0, call.callers - 1)
-  if (call.callers === 0) removeAnswer(tables, ticket)
+  if (call.callers === 0) removeAnswer(effects, ticket)
 }
 
-function removeAnswer(tables: EffectTables, ticket: string): void {
-  const answer = tables.answers.get(ticket)
-  if (answer) tables.answerBytes -= answer.reply.length + answerOverheadBytes
-  tables.answers.delete(ticket)
+function removeAnswer(effects: PendingEffects, ticket: string): void {
+  const answer = effects.answers.get(ticket)
+  if (answer) effects.answerBytes -= answer.reply.length + answerOverheadBytes
+  effects.answers.delete(ticket)
 }
