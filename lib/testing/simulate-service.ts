@@ -23,7 +23,6 @@ import { appOf } from '../service/app.js'
 import {
   type AnyService,
   type Commands,
-  type ParsedService,
   parseService,
   type Queries,
 } from '../service/definition.js'
@@ -171,9 +170,7 @@ export class SimulatedService<
     },
   ): void {
     // `migrate` converts between the states of the two versions.
-    const service = parseService(
-      version.service as AnyService<Next>,
-    ) as unknown as ParsedService<State>
+    const service = parseService(version.service as unknown as AnyService<State>)
     checkStubs(service.effects, this.#stubs)
     this.#network.services[id] = service
     const { appVersion = service.hooks.version ?? '', onResultsDiffer } = version
