@@ -100,6 +100,7 @@ const groups = [
     'peer',
     'arbiter',
     'web',
+    'tables',
   ].map((folder) => `${folder}/`),
   '(agree|api|calls|config|health|memory|mqtt|nats|nemesis|receiver|storage|unit|util)/',
   'native/(any-words|crc32c|outbox|sent-marks|siphash|snapshot.test)',

@@ -137,6 +137,16 @@ export const errorCodes = {
   ERR_HOTPAIR_EFFECT: "an effect's `run` failed; it is retried, or its `done` gets the error",
   ERR_HOTPAIR_KEY_REUSED:
     'the idempotency key belongs to a call with another name or arguments, or to a pending effect',
+  ERR_HOTPAIR_TABLE_KEY: 'a key, a range or the value of an indexed field is invalid or too long',
+  ERR_HOTPAIR_DUPLICATE: 'another row has the same values in a unique index',
+  ERR_HOTPAIR_NO_ROW: '`update` has found no row with its key',
+  ERR_HOTPAIR_ROW_TOO_LARGE: 'the row exceeds `limits.rowBytes`',
+  ERR_HOTPAIR_TRANSACTION_TOO_LARGE:
+    "the handler's changes and results exceed `limits.transactionBytes`",
+  ERR_HOTPAIR_TABLES_FULL: 'the tables have reached `limits.tableBytes`; deletions still work',
+  ERR_HOTPAIR_TABLE_VERSION: 'the table has a later version than this code declares',
+  ERR_HOTPAIR_INDEX_PENDING:
+    'an index is still being built; a call that needs it waits, and runs again',
   ERR_HOTPAIR_KEYS_FULL: 'the table of idempotency keys is full of unexpired keys',
   ERR_HOTPAIR_EVICTED:
     "the pair no longer has the call's session or reply, and will not run it again",

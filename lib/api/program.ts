@@ -12,6 +12,59 @@ export interface Program {
   readonly names: readonly string[]
   readonly shapes: InitShapes
   readonly calls: ProgramCalls
+  readonly tables?: TableProgram | undefined
+}
+
+/** The setting `state` of a service with tables. It has the version of all their formats. */
+export const tablesSetting = 'tables 1'
+
+/** A service with tables, whose handlers run on the primary alone (docs/PROTOCOL.md#32). */
+export interface TableProgram<State = unknown> {
+  /** The peer's `Program.names`, whose indexes a primary builds ahead. */
+  peerNames: ReadonlySet<string> | undefined
+  /** Takes the state of a service with `init`. Throws `ERR_HOTPAIR_MIGRATE`. */
+  migrate(data: unknown, fromVersion: string): State
+  /** Frees the tables. */
+  close(state: State): void
+  /** Lets `process` run the handlers of one frame, and returns their outcome. */
+  execute(state: State, process: () => void): Uint8Array
+  /** Lets `process` apply an outcome instead. Throws before that if it is missing or malformed. */
+  replay(state: State, outcome: Uint8Array | undefined, process: () => void): void
+  /** The input for the next step of work in the background, if there is any. */
+  nextStep(state: State): Uint8Array | undefined
+  /** False while this must wait for such work, or for other code. */
+  admits(
+    state: State,
+    input: 'timer' | { readonly source?: string | undefined; readonly data: Uint8Array },
+  ): boolean
+  /** Whether an index is being built. */
+  isBuilding(state: State): boolean
+  memoryBytes(state: State): number
+  /** A small value that stands for the state in digests. */
+  summary(state: State): unknown
+  capture(state: State): StatePages
+  receive(): IncomingPages<State>
+}
+
+/** The tables and the bookkeeping as of one frame. Until it is closed, it keeps replaced rows in memory. */
+export interface StatePages {
+  /** An estimate. */
+  readonly bytes: number
+  /** The next page, which may be the start of `into`. */
+  read(into: Uint8Array): Uint8Array | undefined
+  /** Only before the first `read`. */
+  clone(): StatePages
+  close(): void
+}
+
+/** Builds a state beside the current one. Its methods throw `ERR_HOTPAIR_LOAD`. */
+export interface IncomingPages<State = unknown> {
+  /** Copies `page`. */
+  push(page: Uint8Array): void
+  /** `check` may throw to refuse the state. */
+  take(check: (state: State) => void): State
+  /** Frees the state, unless it was taken. */
+  close(): void
 }
 
 export interface NamedCall {
@@ -72,4 +125,9 @@ export function nameOfCall(kind: 'command' | 'query' | 'effect', name: string): 
 
 export function programOf(app: object & WithProgram): Program | undefined {
   return app[program]
+}
+
+export function tableProgramOf<State>(app: object & WithProgram): TableProgram<State> | undefined {
+  // A program describes the state of its own application.
+  return app[program]?.tables as TableProgram<State> | undefined
 }

@@ -269,6 +269,8 @@ export class Handover<State> {
     const isOpen =
       versions.isVerifiable && this.#isPaired && check.verifiedAt < attempt.startFrameNo
     const hasTime = attempt.preparedMs < comparisonShare * (attempt.deadline - attempt.startedAt)
+    // The peer's code may need that index for its first call.
+    if (hasTime && versions.differences && this.#parts.server.isBuildingIndex) return
     if (isOpen && hasTime) return check.isRunning ? undefined : switchover.verify(true)
     if (isOpen) check.cancel()
     attempt.phase = 'delivering'

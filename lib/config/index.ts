@@ -8,7 +8,7 @@ import { ConfigError } from '../api/errors.js'
 import { settingsOfFingerprint } from '../api/fingerprint.js'
 import type { App, DeliverBatch, Limits, MemberOptions } from '../api/options.js'
 import type { ProblemMessages } from '../api/problems.js'
-import { programOf } from '../api/program.js'
+import { programOf, tablesSetting } from '../api/program.js'
 import type { ServiceStatus } from '../api/service-status.js'
 import { SharedState } from '../api/shared-state.js'
 import { bufferedInputOverheadBytes } from '../server/input/standby-buffer.js'
@@ -215,7 +215,17 @@ export function parseMemberOptions<State>(options: MemberOptions<State>): Config
     limits,
     signal: checkSignal(options.signal),
   } as const
+  if (programOf(config.app)?.tables) checkTableOptions(config)
   return { ...config, settings: handshakeSettings(config) }
+}
+
+function checkTableOptions({ journal, limits }: Pick<Config<unknown>, 'journal' | 'limits'>): void {
+  // A frame must fit into a packet together with its outcome.
+  checkNumber('limits.inputBytes', limits.inputBytes, 1, 8 * MiB, true)
+  if (journal === undefined) return
+  const text =
+    'a service with tables has no journal, because its handlers are never replayed; use storage'
+  throw new ConfigError('journal', text)
 }
 
 /** The minimum catches a figure that was meant as megabytes or kilobytes. */
@@ -354,7 +364,8 @@ function checkSignal(signal: unknown): AbortSignal | undefined {
 function handshakeSettings<State>(config: Omit<Config<State>, 'settings'>): Record<string, string> {
   const { limits } = config
   const { state } = config.app
-  const code = programOf(config.app)?.code
+  const { code, tables } = programOf(config.app) ?? {}
+  const unshared = tables ? tablesSetting : 'plain'
   return {
     appVersion: config.appVersion,
     ...settingsOfFingerprint(code),
@@ -377,7 +388,7 @@ function handshakeSettings<State>(config: Omit<Config<State>, 'settings'>): Reco
     sources: String(limits.sources),
     channels: String(limits.channels),
     timers: String(limits.timers),
-    state: state === undefined ? 'plain' : `shared ${state.bytes} ${state.digest}`,
+    state: state === undefined ? unshared : `shared ${state.bytes} ${state.digest}`,
   }
 }
 

@@ -18,8 +18,7 @@ import {
   oldestProtocolVersion,
   protocolVersion,
 } from '../wire/hello.js'
-import { maxPacketBytes, packetLimit } from '../wire/limits.js'
-import { certificateSetting } from '../wire/settings.js'
+import { certificateSetting, packetLimitOf } from '../wire/settings.js'
 import { Resolver } from './address.js'
 import type { Certificates } from './certificates.js'
 import type { Paths } from './data-path.js'
@@ -315,8 +314,7 @@ export class Peer implements PeerPort {
     this.#connection = connection
     const { pair, member, incarnation, settings } = hello
     // The peer replicates inputs up to its own limit.
-    const peerLimit = Math.min(maxPacketBytes, packetLimit(Number(settings['inputBytes']))) || 0
-    connection.limit = Math.max(this.#options.maxPacketBytes, peerLimit)
+    connection.limit = Math.max(this.#options.maxPacketBytes, packetLimitOf(settings))
     const protocol = commonProtocol(this.#context.localHello, hello) ?? hello.protocol
     const link = new Link(
       connection,

@@ -67,7 +67,9 @@ export class LogRun {
     const recorder = this.#recorder
     const { service } = module
     const code = programOf(module.app)?.code
-    const app: App<unknown> = service ? appOf(parseService(service), recorder, code) : module.app
+    const app: App<unknown> = service
+      ? appOf(parseService(service), recorder, { code })
+      : module.app
     const memory = app.state && allocateMemory(app.state.bytes)
     const limits = limitsOf(written)
     const outbox = openOutbox(outboxCapacity(limits.outboxBytes))

@@ -6,6 +6,8 @@
  * frames is written to the link before it is processed, so that the acknowledgement travels while
  * this member works. One number, `committed`, then determines which inputs are answered and which
  * outputs may leave (docs/PROTOCOL.md#5).
+ *
+ * With tables, a frame is processed first, because it carries the outcome (docs/PROTOCOL.md#32).
  */
 
 import type { ClockPort, Timer } from '../ports/clock.js'
@@ -325,27 +327,71 @@ export class Primary<State> {
     for (let at = now; remaining > 0 && this.isActive && elapsed(now, at) < turnMs; ) {
       if (!this.#sequencer.mayHaveWork) return
       if (this.#flowControl.mustWaitForLink(this.#outbound, !this.isSolo)) return
-      const frames = this.#numberBatch(Math.min(remaining, this.#flowControl.maxPerBatch), now)
-      if (frames.length === 0) return
-      this.#outbound?.pump()
-      this.#durability.beforeBatch()
-      at = this.#processBatch(frames)
-      this.#durability.afterBatch()
-      remaining -= frames.length
+      const [first, maxFrames] = [
+        this.#lastNumbered,
+        Math.min(remaining, this.#flowControl.maxPerBatch),
+      ]
+      at = this.#replica.tables
+        ? this.#executeBatch(maxFrames, now)
+        : this.#runBatch(maxFrames, now)
+      if (this.#lastNumbered === first) return
+      remaining -= this.#lastNumbered - first
     }
+  }
+
+  /** Returns the time at its end. */
+  #runBatch(maxFrames: number, now: Instant): Instant {
+    const frames = this.#numberBatch(maxFrames, now)
+    if (frames.length === 0) return now
+    this.#outbound?.pump()
+    this.#durability.beforeBatch()
+    const endedAt = this.#processBatch(frames)
+    this.#durability.afterBatch()
+    return endedAt
+  }
+
+  /** The same for a service with tables. */
+  #executeBatch(maxFrames: number, now: Instant): Instant {
+    const endedAt = this.#measure((startedAt) => {
+      let count = 0
+      for (
+        let at = now;
+        count < maxFrames && this.isActive && elapsed(now, at) < turnMs;
+        count += 1
+      ) {
+        const frame = this.#nextFrame(count === 0)
+        if (frame === undefined) break
+        const executed = this.#replica.execute(frame)
+        // The time of a slow handler must not count against the follower's acknowledgement.
+        at = this.#options.clock.now()
+        this.#append(executed, at)
+        this.#afterFrame(frame, startedAt)
+      }
+      return count
+    })
+    this.#reportProgress(endedAt)
+    this.#outbound?.pump()
+    this.#durability.flush()
+    return endedAt
   }
 
   /** Numbers up to `maxFrames` frames, as flow control allows, and queues them for the follower. */
   #numberBatch(maxFrames: number, now: Instant): readonly LoggedFrame[] {
     const frames: LoggedFrame[] = []
-    while (frames.length < maxFrames && !this.#isThrottled()) {
-      const first = frames.length === 0 ? this.#announcement() : undefined
-      const frame = first ?? this.#sequencer.next(this.#lastNumbered + 1)
+    while (frames.length < maxFrames) {
+      const frame = this.#nextFrame(frames.length === 0)
       if (frame === undefined) break
       this.#append(frame, now)
       frames.push(frame)
     }
     return frames
+  }
+
+  #nextFrame(isFirst: boolean): LoggedFrame | undefined {
+    if (this.#isThrottled()) return undefined
+    return (
+      (isFirst ? this.#announcement() : undefined) ?? this.#sequencer.next(this.#lastNumbered + 1)
+    )
   }
 
   /** It waits for other work, so that an idle primary has no frame that its peer lacks. */
@@ -373,24 +419,36 @@ export class Primary<State> {
 
   /** Returns the time at its end. */
   #processBatch(frames: readonly LoggedFrame[]): Instant {
+    return this.#measure((startedAt) => {
+      for (const frame of frames) {
+        this.#replica.apply(frame)
+        this.#afterFrame(frame, startedAt)
+      }
+      return frames.length
+    })
+  }
+
+  #afterFrame({ frameNo }: LoggedFrame, batchStartedAt: Instant): void {
     const { ledger, results } = this.#replica
+    const outbound = this.#outbound
+    if (outbound?.isCompared || outbound?.isMonitored)
+      outbound.results(frameNo, digestsOf(results.all))
+    if (!outbound?.isCompared && !this.check.isRunning)
+      this.digests.afterFrame(outbound, batchStartedAt)
+    if (ledger.isBatchLarge) this.flushOutputs()
+  }
+
+  /** `process` returns the number of its frames. */
+  #measure(process: (startedAt: Instant) => number): Instant {
+    const { ledger } = this.#replica
     const startedAt = this.#options.clock.now()
     const { addedBytes, addedCount } = ledger
-    for (const frame of frames) {
-      this.#replica.apply(frame)
-      const outbound = this.#outbound
-      if (outbound?.isCompared || outbound?.isMonitored) {
-        outbound.results(frame.frameNo, digestsOf(results.all))
-      }
-      if (!outbound?.isCompared && !this.check.isRunning)
-        this.digests.afterFrame(outbound, startedAt)
-      if (ledger.isBatchLarge) this.flushOutputs()
-    }
+    const frameCount = process(startedAt)
     this.flushOutputs()
     const endedAt = this.#options.clock.now()
     this.#durability.addWork(endedAt - startedAt)
     this.#flowControl.recordBatch(
-      frames.length,
+      frameCount,
       ledger.addedBytes - addedBytes,
       elapsed(startedAt, endedAt),
       ledger.addedCount - addedCount,

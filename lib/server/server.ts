@@ -289,7 +289,10 @@ export class Server<State> implements ServerPort {
     // First, or this member could be in sync before its peer knows that it is unfit to take over.
     this.shareProblems({ ...this.#sharedCauses, 'peer-refused': undefined })
     this.standby.onLinkUp(link)
-    if (this.versions.match !== 'equal' && supports(link.hello, 'results')) this.#sendNames()
+    const { tables } = this.#replica
+    if (tables && this.versions.peerNames === undefined) tables.peerNames = undefined
+    if ((tables || this.versions.match !== 'equal') && supports(link.hello, 'results'))
+      this.#sendNames()
   }
 
   #sendNames(): void {
@@ -298,6 +301,14 @@ export class Server<State> implements ServerPort {
       const names = rest.splice(0, maxNames)
       this.peer.send({ type: 'names', names, isLast: rest.length === 0 })
     }
+  }
+
+  #onNames({ names, isLast }: Extract<Message, { type: 'names' }>): void {
+    const { tables } = this.#replica
+    this.versions.addPeerNames(names, isLast)
+    if (tables === undefined || this.isPeerObserver) return
+    tables.peerNames = this.versions.peerNames
+    this.#primary.schedule()
   }
 
   linkDown(): void {
@@ -338,6 +349,7 @@ export class Server<State> implements ServerPort {
       case 'begin-load':
       case 'chunk':
       case 'log':
+      case 'rows':
       case 'end-log':
       case 'begin-files':
         this.standby.receiver.onMessage(message)
@@ -375,7 +387,7 @@ export class Server<State> implements ServerPort {
         this.switchover.onNumbers(message)
         return true
       case 'names':
-        this.versions.addPeerNames(message.names, message.isLast)
+        this.#onNames(message)
         return true
       case 'arbiter':
         this.onPeerArbiter?.(message.identity)
@@ -540,9 +552,11 @@ export class Server<State> implements ServerPort {
     return this.#storageClosed ?? Promise.resolve(false)
   }
 
-  /** Frees the region. That takes up to a second, so call it after the last heartbeat has left. */
+  /** Frees the region or the tables. That takes up to a second, so call it after the last heartbeat has left. */
   releaseRegion(): void {
     this.#options.region?.close()
+    const { tables, current } = this.#replica
+    if (current) tables?.close(current.state)
   }
 
   // Status
@@ -560,6 +574,12 @@ export class Server<State> implements ServerPort {
   /** Whether this follower's results are known to be wrong, so that it must not answer with them. */
   get hasDiverged(): boolean {
     return this.standby.divergence.cause !== undefined
+  }
+
+  /** See `TableProgram.isBuilding`. */
+  get isBuildingIndex(): boolean {
+    const { tables, current } = this.#replica
+    return current !== undefined && tables?.isBuilding(current.state) === true
   }
 
   /** Whether the peer is an observer, which never becomes primary. */

@@ -40,6 +40,8 @@ import type { VersionComparison } from './versions/version-comparison.js'
 /** Bytes of inputs forwarded at once: what a link carries in a few milliseconds. */
 const maxForwardBytes = 1_048_576
 
+const otherKind = 'the kind of state (init or tables)'
+
 type Drained = ReturnType<InboundStream['drain']>
 
 export class Standby<State> implements StandbyPort {
@@ -153,6 +155,7 @@ export class Standby<State> implements StandbyPort {
 
   /** Returns false for a protocol violation. */
   onMessage(message: Message): boolean {
+    if (message.type === 'frame' && this.#versions.hasOtherKind) return this.#refuseFrame(message)
     if (message.type === 'results') {
       const check = this.resultCheck.isActive ? this.resultCheck : this.divergence
       if (message.epoch === this.#inbound.epoch) check.expect(message.frames)
@@ -165,6 +168,15 @@ export class Standby<State> implements StandbyPort {
     if (message.type !== 'refuse-forward') return this.#inbound.onMessage(message)
     const { source, seq, code, expected } = message
     this.#inputs.reject(source, seq, forwardRefusedError(code, expected))
+    return true
+  }
+
+  /** The states were equal for a handover, and only the peer's code can continue from there. */
+  #refuseFrame(frame: LoggedFrame & { readonly epoch: Epoch }): true {
+    if (frame.epoch !== this.#inbound.epoch) return true
+    this.resultCheck.difference = otherKind
+    this.abandonTransfer()
+    this.#loseSync(this.#onDifference(frame))
     return true
   }
 
@@ -275,6 +287,7 @@ export class Standby<State> implements StandbyPort {
       this.#durability.mark('altered')
       this.#hasDiverged = true
     }
+    if (this.#versions.hasOtherKind) this.resultCheck.difference = otherKind
     const diverged = this.#hasDiverged ? 'divergence' : undefined
     this.receiver.request(
       highest,

@@ -10,6 +10,7 @@ import { loadWithGlobals } from '../runtime/replicated-globals.js'
 import { appOf } from './app.js'
 import { type AnyService, looksLikeService, parseService } from './definition.js'
 import { fingerprintOf, setSourceFile } from './fingerprint.js'
+import { systemTableHost } from './table-app/host.js'
 
 export interface AppModule {
   readonly app: App<unknown>
@@ -37,12 +38,14 @@ export async function loadAppModule(path: string): Promise<AppModule> {
   if (service) setSourceFile(service, resolve(path))
   const parsed = service && parseService(service)
   if (parsed?.isStrict) replicate()
-  const app = parsed ? appOf(parsed, undefined, fingerprintOf(parsed.hooks, true)) : plainApp
+  const app = parsed
+    ? appOf(parsed, undefined, { code: fingerprintOf(parsed.hooks, true), host: systemTableHost() })
+    : plainApp
   if (app === undefined) {
     throw new ConfigError(
       'module',
       `${path} exports no application: it must export \`app\`, with init (or state) and process, ` +
-        'or a service, with init and commands',
+        'or a service, with init (or tables) and commands',
     )
   }
   const { appVersion: given = service?.version } = all

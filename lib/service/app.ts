@@ -11,6 +11,7 @@ import {
   type SkipAware,
   skipFrame,
 } from '../server/replica/application.js'
+import { indexesOf, nameOfIndex } from '../tables/schema.js'
 import type { ParsedService } from './definition.js'
 import { fingerprintOf } from './fingerprint.js'
 import { createBookkeeping } from './replicated/bookkeeping.js'
@@ -19,12 +20,19 @@ import { Machine, type Observer } from './replicated/machine.js'
 import { announcementFor } from './replicated/rules.js'
 import { ServiceShapes } from './replicated/state-shape.js'
 import { callsOf } from './replicated/suspect-calls.js'
+import { heapTableHost, ServiceTables, type TableHost } from './table-app/program.js'
+
+interface AppOptions {
+  /** The fingerprint. */
+  readonly code?: string | undefined
+  readonly host?: TableHost
+}
 
 /** Without an observer the service answers nobody, which is enough for a replay. */
 export function appOf<State>(
   service: ParsedService<State>,
   observer?: Observer,
-  code: string = fingerprintOf(service.hooks, false),
+  { code = fingerprintOf(service.hooks, false), host = heapTableHost }: AppOptions = {},
 ): PlainApp<ServiceState<State>> &
   SkipAware<ServiceState<State>> &
   Announcing<ServiceState<State>> &
@@ -32,13 +40,18 @@ export function appOf<State>(
   const { hooks } = service
   const { snapshot, restore, migrate, deliver, deliverBatch, wasReceived, prepare } = hooks
   const machine = new Machine(service, observer)
+  const rows = service.tables && new ServiceTables({ ...service.tables, service, code, host })
   return {
-    [program]: programOf(service, code),
-    init: () => ({ state: checkInitial(hooks.init()), tables: createBookkeeping() }),
+    [program]: { ...programOf(service, code), tables: rows },
+    init: () =>
+      rows
+        ? partsOf(rows.init())
+        : { state: checkInitial(hooks.init()), tables: createBookkeeping() },
     process: outsideRequests((root, frame, ctx) => machine.process(root, frame, contextOf(ctx))),
     [skipFrame]: (root, frame, ctx) => machine.skip(root, frame, contextOf(ctx)),
     [announcements]: {
-      next: ({ tables }, info) => announcementFor(tables, info, service.effects.size > 0),
+      next: (root, info) =>
+        announcementFor(root.tables, info, service.effects.size > 0) ?? rows?.urgentStep(root),
       hasAny: ({ tables }) => tables.rules !== undefined,
     },
     replicateGlobals: service.replicatesGlobals,
@@ -73,7 +86,7 @@ function partsOf(data: unknown): ServiceState<never> {
 }
 
 function programOf<State>(
-  { hooks, commands, queries, effects, isStrict }: ParsedService<State>,
+  { hooks, commands, queries, effects, isStrict, tables }: ParsedService<State>,
   code: string,
 ): Program {
   return {
@@ -83,6 +96,7 @@ function programOf<State>(
       ...Array.from(commands.keys(), (name) => nameOfCall('command', name)),
       ...Array.from(queries.keys(), (name) => nameOfCall('query', name)),
       ...Array.from(effects.keys(), (name) => nameOfCall('effect', name)),
+      ...[...(tables?.schema.values() ?? [])].flatMap(indexesOf).map(nameOfIndex),
     ],
     calls: callsOf({ commands, queries }),
     shapes: new ServiceShapes(hooks, code),

@@ -10,6 +10,7 @@ import type {
   ServiceLimits,
   StandardSchema,
 } from '../api/service.js'
+import type { TableLimits } from '../api/tables.js'
 import { maxNameLength } from '../calls/messages.js'
 import {
   checkFunction,
@@ -19,12 +20,13 @@ import {
   invalidValue,
   rejectUnknownKeys,
 } from '../config/check.js'
+import { parseSchema, type Schema } from '../tables/schema.js'
 import { isThenable } from '../util/thenable.js'
 import { checkHandler, entriesOf, parseErrors, parseEvents } from './declarations.js'
 import { type ParsedEffect, parseEffects } from './effect-definition.js'
 import { wrappedHandler } from './fingerprint.js'
 import { invalidArguments, isRefusalOf } from './replicated/thrown.js'
-import { parseSafeguards, type Safeguards } from './strict.js'
+import { parseSafeguards, type Safeguards, safeguardsOfTables } from './strict.js'
 
 /** Without a `Context`, these admit the handlers of any service. */
 export type Commands<State, Context = never> = Readonly<Record<string, Command<State, Context>>>
@@ -43,6 +45,14 @@ export interface ParsedService<State> extends Safeguards {
   /** The present name by the former one. `commands`, `queries` and `effects` have both. */
   readonly renamed: ReadonlyMap<string, string>
   readonly limits: ServiceLimits
+  /** Undefined for a service with `init`. */
+  readonly tables: ParsedTables | undefined
+}
+
+export interface ParsedTables {
+  readonly schema: Schema
+  /** The default of `tableBytes` depends on the member. */
+  readonly limits: Omit<TableLimits, 'tableBytes'> & { readonly tableBytes: number | undefined }
 }
 
 const MiB = 1_048_576
@@ -62,6 +72,12 @@ export const serviceLimitBounds: Readonly<
   effectBytes: [64 * MiB, 1_024, 1_024 * MiB],
 }
 
+const tableLimitBounds = {
+  rowBytes: [MiB, 16, 8 * MiB],
+  transactionBytes: [8 * MiB, 1_024, 16 * MiB],
+  tableBytes: [undefined, 1_024, 2 ** 48],
+} as const
+
 const hookKeys = [
   'onTimer',
   'onMessage',
@@ -75,6 +91,7 @@ const hookKeys = [
 ] as const
 const definitionKeys: ReadonlySet<string> = new Set([
   'init',
+  'tables',
   'version',
   'commands',
   'queries',
@@ -146,7 +163,12 @@ function argumentsError(found: readonly SchemaIssue[], handler: unknown): CallEr
 
 /** Whether `value` is meant as a service. `parseService` says whether it is a valid one. */
 export function looksLikeService(value: unknown): value is AnyService<unknown> {
-  return typeof value === 'object' && value !== null && 'commands' in value && 'init' in value
+  return (
+    typeof value === 'object' &&
+    value !== null &&
+    'commands' in value &&
+    ('init' in value || 'tables' in value)
+  )
 }
 
 /** Throws ConfigError. */
@@ -155,7 +177,9 @@ export function parseService<State>(hooks: AnyService<State>): ParsedService<Sta
     throw invalidValue('service', 'must be the result of defineService()', hooks)
   }
   rejectUnknownKeys(hooks, definitionKeys, '')
-  checkFunction('init', hooks.init)
+  const declared: unknown = Reflect.get(hooks, 'tables')
+  const hasTables = declared !== undefined
+  if (!hasTables) checkFunction('init', hooks.init)
   for (const key of hookKeys) if (hooks[key] !== undefined) checkFunction(key, hooks[key])
   if ((hooks.snapshot === undefined) !== (hooks.restore === undefined)) {
     throw new ConfigError('snapshot', 'set both snapshot and restore, or neither')
@@ -172,25 +196,40 @@ export function parseService<State>(hooks: AnyService<State>): ParsedService<Sta
     effects: withFormerNames(effects, renamed),
     errors: parseErrors(hooks.errors ?? {}),
     events: parseEvents(hooks.events ?? {}),
-    ...parseSafeguards(hooks),
+    ...(hasTables ? safeguardsOfTables(hooks) : parseSafeguards(hooks)),
     renamed,
-    limits: parseServiceLimits(hooks.limits ?? {}),
+    limits: parseServiceLimits(hooks.limits ?? {}, hasTables),
+    tables: hasTables ? parseTables(declared, Object(hooks.limits)) : undefined,
   }
+}
+
+function parseTables(declared: unknown, given: Partial<TableLimits>): ParsedTables {
+  const limit = (key: keyof TableLimits) => {
+    const [defaultValue, min, max] = tableLimitBounds[key]
+    return checkNumber(`limits.${key}`, given[key] ?? defaultValue, min, max, true)
+  }
+  const tableBytes = given.tableBytes === undefined ? undefined : limit('tableBytes')
+  const limits = {
+    rowBytes: limit('rowBytes'),
+    transactionBytes: limit('transactionBytes'),
+    tableBytes,
+  }
+  return { schema: parseSchema(declared), limits }
 }
 
 function parseRenamed(
   option: Readonly<Record<string, string>>,
-  tables: readonly ReadonlyMap<string, unknown>[],
+  kinds: readonly ReadonlyMap<string, unknown>[],
 ): Map<string, string> {
   if (typeof option !== 'object' || option === null || Array.isArray(option)) {
     throw invalidValue('renamed', "must be an object such as { old: 'new' }", option)
   }
   for (const [former, present] of Object.entries(option)) {
     const key = `renamed.${checkString('a name in renamed', former, 1, maxNameLength)}`
-    const owners = tables.filter((table) => table.has(present))
+    const owners = kinds.filter((kind) => kind.has(present))
     if (owners.length === 0)
       throw invalidValue(key, 'must name a command, a query or an effect', present)
-    if (owners.some((table) => table.has(former))) {
+    if (owners.some((kind) => kind.has(former))) {
       throw new ConfigError(
         key,
         `${key} is still defined under its former name; remove one of them`,
@@ -220,8 +259,9 @@ function parseHandlers<Handler>(
   return new Map(Object.entries(handlers))
 }
 
-function parseServiceLimits(option: Partial<ServiceLimits>): ServiceLimits {
-  const given = checkObject<ServiceLimits>('limits', option, Object.keys(serviceLimitBounds))
+function parseServiceLimits(option: Partial<ServiceLimits>, hasTables: boolean): ServiceLimits {
+  const keys = Object.keys({ ...serviceLimitBounds, ...(hasTables && tableLimitBounds) })
+  const given = checkObject<ServiceLimits>('limits', option, keys)
   const limit = (key: keyof ServiceLimits) => {
     const [defaultValue, min, max] = serviceLimitBounds[key]
     return checkNumber(`limits.${key}`, given[key] ?? defaultValue, min, max, true)

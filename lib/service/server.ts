@@ -62,6 +62,7 @@ import { Listener } from './listeners.js'
 import { type Access, accessKeys, parseAccess, type ServiceOptions } from './options.js'
 import type { ServiceState } from './replicated/handlers.js'
 import type { Observer } from './replicated/machine.js'
+import { systemTableHost } from './table-app/host.js'
 
 /** One member of a service. Its own calls work on the primary and on the standby. */
 export interface ServiceServer<
@@ -160,7 +161,10 @@ function parseOptions<State>(
   const { listen, http, token, tls, maxClients, maxQueueMs, authenticate, expose, ...rest } =
     options
   const { canWatch, origins, behindTlsProxy, maxViewers, lenientArguments, ...memberOptions } = rest
-  const app = appOf(service, observer, fingerprintOf(service.hooks, true))
+  const app = appOf(service, observer, {
+    code: fingerprintOf(service.hooks, true),
+    host: systemTableHost(options.memoryLimitBytes),
+  })
   const { appVersion = service.hooks.version ?? '', trap = service.trap } = memberOptions
   const config = parseMemberOptions({ ...memberOptions, appVersion, trap, app })
   if (config.connector?.hasInput && service.hooks.onMessage === undefined) {

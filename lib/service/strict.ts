@@ -47,6 +47,26 @@ export function parseSafeguards(given: Given): Safeguards {
   }
 }
 
+/** What a service with tables may say about these options, if anything. */
+const fixedByTables = {
+  init: undefined,
+  snapshot: undefined,
+  strict: true,
+  atomic: true,
+  queryMode: 'read-only',
+}
+
+/** Tables are strict, but their handlers need not be deterministic. Throws ConfigError. */
+export function safeguardsOfTables(given: Given): Safeguards {
+  for (const [key, fixed] of Object.entries(fixedByTables)) {
+    if ((Reflect.get(given, key) ?? fixed) === fixed) continue
+    const text = `${key} cannot be combined with tables, which hold the whole state and are always strict and atomic`
+    throw new ConfigError(key, text)
+  }
+  const { replicateGlobals = false } = given
+  return { ...parseSafeguards({ strict: true, replicateGlobals }), trap: 'off' }
+}
+
 function parseQueryMode({ queryMode, strict, snapshot }: Given): Safeguards['queryMode'] {
   if (queryMode === undefined) return strict && snapshot === undefined ? 'read-only' : 'logged'
   if (!queryModes.includes(queryMode)) {

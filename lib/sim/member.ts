@@ -7,7 +7,7 @@
 import { agreementOf, settingsOf } from '../api/agreement.js'
 import { asPairError } from '../api/errors.js'
 import type { Received } from '../api/member.js'
-import { programOf as serviceProgramOf } from '../api/program.js'
+import { programOf as serviceProgramOf, tablesSetting } from '../api/program.js'
 import type { Agreement } from '../api/status.js'
 import { Assembly, type AssemblyOptions, type CoreSettings } from '../assembly/assembly.js'
 import type { State } from '../core/state.js'
@@ -28,9 +28,14 @@ import { settingsDigest } from '../unit/keys.js'
 import { type Incarnation, type MemberId, millis } from '../util/branded.js'
 import { crc32c } from '../wire/crc32c.js'
 import { protocolVersion } from '../wire/hello.js'
-import { packetLimit } from '../wire/limits.js'
 import { PacketDecoder } from '../wire/packet.js'
-import { codeKey, continueSetting, migrateSetting, observeSetting } from '../wire/settings.js'
+import {
+  codeKey,
+  continueSetting,
+  migrateSetting,
+  observeSetting,
+  packetLimitOf,
+} from '../wire/settings.js'
 import { processClock, type SimTime } from './clock.js'
 import type { SimHost } from './host.js'
 import type { SimEndOwner } from './network.js'
@@ -281,8 +286,8 @@ export class SimMember<App> implements SimEndOwner {
     const link = this.#pair.options.wraps?.link?.(end, this.id) ?? end
     this.#socket = socket
     this.#link = link
-    const limits = [this.hello, socket.hello].map(({ settings }) => Number(settings['inputBytes']))
-    this.#decoder = new PacketDecoder(packetLimit(Math.max(...limits)))
+    const limits = [this.hello, socket.hello].map(({ settings }) => packetLimitOf(settings))
+    this.#decoder = new PacketDecoder(Math.max(...limits))
     this.#assembly.linkUp(link)
   }
 
@@ -462,12 +467,13 @@ function programOf<App>(options: SimOptions<App>, member: SimMember<App>): Progr
     node: '',
   }
   const { arbiter, node, ...configured } = { ...defaults, ...options.overrides?.(id) }
-  const code = serviceProgramOf(app)?.code
+  const { code, tables } = serviceProgramOf(app) ?? {}
   const settings = {
     appVersion,
     arbiter,
     node,
     ...settingsOf(configured),
+    state: tables ? tablesSetting : 'plain',
     ...(code !== undefined && { [codeKey]: code }),
     ...(canMigrate &&
       (options.onResultsDiffer?.(id) === 'continue' ? continueSetting : migrateSetting)),

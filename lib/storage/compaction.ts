@@ -9,6 +9,7 @@ import type { ClockPort } from '../ports/clock.js'
 import type { SnapshotJob, StorageOptions, StoragePlace } from '../ports/storage.js'
 import type { Replica } from '../server/replica/replica.js'
 import type { Room } from '../server/replica/room.js'
+import { hasTables } from '../wire/settings.js'
 import type { CompactionTurns } from './compaction-turns.js'
 import { StorageFolder, sizeOf } from './folder.js'
 import type { StorageLog } from './log.js'
@@ -22,6 +23,8 @@ import { blocksOf, type StateSnapshot, writeSnapshotFile } from './snapshot-file
  */
 const growthByReplay = 1
 const growthInline = 4
+/** A snapshot of tables causes no pause, and loads far faster than a log of its size. */
+const growthOfTables = 0.125
 /** Pauses take at most 1 % of the time, unless the log grows to this many times its limit. */
 const restFactor = 100
 const maxOvergrowth = 4
@@ -52,6 +55,7 @@ interface Attempt {
   way: Way
   /** Set while the other process runs. */
   deadline?: number | undefined
+  snapshot?: StateSnapshot | undefined
 }
 
 type CompactionOptions = StorageOptions & {
@@ -101,7 +105,8 @@ export class Compaction {
 
   /** A shorter log would not repay the cost of a snapshot. */
   get #minBytes(): number {
-    return (this.#usesReplay ? growthByReplay : growthInline) * (this.#folder.snapshot?.bytes ?? 0)
+    const inline = hasTables(this.#options.head.settings) ? growthOfTables : growthInline
+    return (this.#usesReplay ? growthByReplay : inline) * (this.#folder.snapshot?.bytes ?? 0)
   }
 
   get #limitBytes(): number {
@@ -119,7 +124,8 @@ export class Compaction {
   }
 
   get #usesReplay(): boolean {
-    return this.#options.buildSnapshot !== undefined && !this.#hasReplayFailed
+    const { buildSnapshot, head } = this.#options
+    return buildSnapshot !== undefined && !hasTables(head.settings) && !this.#hasReplayFailed
   }
 
   /** Starts a compaction if one is due, and watches a running one. Call it between frames. */
@@ -173,6 +179,7 @@ export class Compaction {
         }
       })
       .finally(() => {
+        attempt.snapshot?.pages?.close()
         this.#running = undefined
       })
     this.#running = { done, attempt }
@@ -226,6 +233,7 @@ export class Compaction {
     const { clock } = this.#options
     const startedAt = clock.now()
     const snapshot = byReplay ? undefined : this.#capture()
+    attempt.snapshot = snapshot
     this.#restUntil = startedAt + restFactor * (clock.now() - startedAt)
     if (!byReplay && snapshot === undefined) return
     const { frames } = this.#log

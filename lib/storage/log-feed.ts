@@ -10,7 +10,7 @@ import type { OutboundStream } from '../server/replication/outbound.js'
 import type { Transfer, TransferMethod } from '../server/transfer/method.js'
 import { millis } from '../util/branded.js'
 import { type Message, writeMessage } from '../wire/message.js'
-import { PacketWriter, slabBytes } from '../wire/packet.js'
+import { PacketWriter, slabBytes, slabRing } from '../wire/packet.js'
 import { storageStart } from '../wire/storage-entries.js'
 import type { StorageFolder } from './folder.js'
 import type { LogOffset, StorageLog } from './log.js'
@@ -46,8 +46,7 @@ export class LogFeed implements TransferMethod {
   // New buffers at the speed of a disk would make V8 collect the whole heap, which pauses the primary.
   // The follower has applied the messages in a slab before its turn comes again.
   readonly #readBuffer = new Uint8Array(messageBytes)
-  readonly #slabs: Buffer[] = []
-  readonly #writer = new PacketWriter(slabBytes, () => this.#nextSlab())
+  readonly #writer = new PacketWriter(slabBytes, slabRing(windowMessages + 1))
   #transfer: Transfer | undefined
   #unappliedMessages = 0
   #onApplied: (() => void) | undefined
@@ -188,13 +187,6 @@ export class LogFeed implements TransferMethod {
       writeMessage(this.#writer, create())
       this.#transfer?.link.write(this.#writer.take())
     })
-  }
-
-  #nextSlab(): Buffer {
-    const oldest = this.#slabs.length > windowMessages ? this.#slabs.shift() : undefined
-    const slab = oldest ?? Buffer.allocUnsafeSlow(slabBytes)
-    this.#slabs.push(slab)
-    return slab
   }
 
   async #untilUnapplied(count: number): Promise<void> {

@@ -316,13 +316,18 @@ export class StorageLog {
     for (const batch of this.#batches) batch.settle?.(undefined)
     this.#batches = []
     this.#bodies = []
-    this.#rebase = undefined
+    this.#endRebase()
     this.#generation += 1
     this.queuedBytes = 0
     this.durable = nowhere
     this.completedFrames = 0
     this.hasWritten = false
     this.#isUnsealed = false
+  }
+
+  #endRebase(): void {
+    this.#rebase?.snapshot.pages?.close()
+    this.#rebase = undefined
   }
 
   #run(): void {
@@ -340,7 +345,11 @@ export class StorageLog {
     const stale = this.#error === undefined ? undefined : this.#owner.flags.stale
     if (stale) return () => this.#revoke(stale)
     if (this.hasGap) return undefined
-    if (rebase !== undefined) return () => this.#writeRebase(rebase)
+    if (rebase !== undefined) {
+      // A failed attempt is repeated from the first page.
+      const snapshot = { ...rebase.snapshot, pages: rebase.snapshot.pages?.clone() }
+      return () => this.#writeRebase(rebase, snapshot).finally(() => snapshot.pages?.close())
+    }
     if (this.#batches.length === 0 && this.#isFlushWanted) {
       this.#isFlushWanted = false
       if (this.#hasNews()) this.#seal()
@@ -416,7 +425,7 @@ export class StorageLog {
     batch.settle?.(segment && { no: segment.no, bytes: segment.bytes })
   }
 
-  async #writeRebase(rebase: Rebase): Promise<void> {
+  async #writeRebase(rebase: Rebase, snapshot: StateSnapshot): Promise<void> {
     const { place } = this.#folder
     const onProgress = () => {
       this.writes += 1
@@ -430,7 +439,7 @@ export class StorageLog {
     const isProcessed = rebase.completed === rebase.end.frames
     const options = { mark: () => ({ ...rebase.end, ...flags, isProcessed }), onProgress }
     await this.#folder.addSnapshot(this.#folder.reserveNo(), (path) =>
-      writeSnapshotFile(place, path, blocksOf(place, rebase.snapshot), options),
+      writeSnapshotFile(place, path, blocksOf(place, snapshot), options),
     )
     this.#owner.flags.onStored(flags)
     await this.#folder.trustMarks()
@@ -439,7 +448,7 @@ export class StorageLog {
     await this.#folder.removeNote()
     this.#keepsFiles = false
     if (rebase !== this.#rebase) return
-    this.#rebase = undefined
+    this.#endRebase()
     this.#onWritten(rebase, flags)
   }
 

@@ -4,8 +4,9 @@
  * missing log all use the player.
  */
 
-import { PairError } from '../api/errors.js'
+import { PairError, reasonOf } from '../api/errors.js'
 import { otherFingerprint } from '../api/fingerprint.js'
+import type { IncomingPages } from '../api/program.js'
 import { partBytes } from '../files/log-file.js'
 import type { LoggedFrame } from '../server/replica/frame-log.js'
 import type { Replica } from '../server/replica/replica.js'
@@ -13,7 +14,7 @@ import { sealSnapshot } from '../server/replica/state-store.js'
 import { toLocalTimerFrame } from '../server/versions/mixed-version.js'
 import { epochOf, instant } from '../util/branded.js'
 import type { JournalBegin } from '../wire/journal.js'
-import { codeKey, quote, type Settings, versionKeys } from '../wire/settings.js'
+import { codeKey, hasTables, quote, type Settings, versionKeys } from '../wire/settings.js'
 import type { InputEntry, SentMark, StorageEntry } from '../wire/storage-entries.js'
 import { type ResultDifference, ResultVerifier } from './logged-results.js'
 import type { StateSnapshot } from './snapshot-file.js'
@@ -37,6 +38,7 @@ export function captureSnapshot<State>(
     frameNo: replica.frameNo,
     snapshot: snapshot ?? replica.snapshot(replica.epoch, (each) => replica.ledger.pending(each)),
     before: region === undefined ? [] : [...pagesOf(region)],
+    pages: replica.capturePages(),
     after: [],
   }))
 }
@@ -83,12 +85,13 @@ export class LogPlayer<State> {
   /** The last frame that other code has written. */
   #lastForeignFrame = 0
   #incoming: { readonly begin: JournalBegin; readonly bytes: Uint8Array; at: number } | undefined
+  #pages: IncomingPages<State> | undefined
 
   constructor(replica: Replica<State>, options: PlayerOptions) {
     this.#replica = replica
     this.#options = options
     this.#written = options.settings
-    this.#writtenCode = options.settings[codeKey]
+    this.#writtenCode = replica.tables ? undefined : options.settings[codeKey]
   }
 
   /** How many of the last frames other code may have answered, although the log lacks their digests. */
@@ -131,6 +134,8 @@ export class LogPlayer<State> {
           entry.bytes,
           entry.offset,
         )
+      case 'rows':
+        return this.#addPage(entry.bytes)
       case 'begin':
         this.#incoming = { begin: entry, bytes: new Uint8Array(entry.snapshotBytes), at: 0 }
         return
@@ -141,18 +146,47 @@ export class LogPlayer<State> {
     }
   }
 
-  #beginFile(settings: Settings): void {
-    this.#written = settings
-    this.#writtenCode = settings[codeKey]
-    this.#otherCode = otherFingerprint(this.#options.settings, settings)
-    if (settings['state'] === this.#options.settings['state']) return
-    throw versionError('has another layout of the shared state; start the version that wrote it')
+  /** Frees the pages of an incomplete snapshot. */
+  close(): void {
+    this.#pages?.close()
+    this.#pages = undefined
   }
 
-  /** The application's version that wrote the current file, if that is not this member's. */
+  #beginFile(settings: Settings): void {
+    const own = this.#options.settings
+    // Whichever code has written the frames of tables, they apply in the same way.
+    const isNeutral = hasTables(own) && hasTables(settings)
+    this.#written = isNeutral ? own : settings
+    if (isNeutral) return
+    this.#writtenCode = settings[codeKey]
+    this.#otherCode = otherFingerprint(own, settings)
+    const { state = 'plain' } = settings
+    if (state === (own['state'] ?? 'plain') || (hasTables(own) && state === 'plain')) return
+    const kind = state.startsWith('tables')
+      ? 'tables that this code cannot read'
+      : 'another layout of the shared state'
+    throw versionError(`has ${kind}; start the version that wrote it`)
+  }
+
+  /** The current file is that of a service with `init`, and this one has tables. */
+  get #movesToTables(): boolean {
+    return hasTables(this.#options.settings) && !hasTables(this.#written)
+  }
+
+  /** The application's version that wrote the current file, if its state needs a migration. */
   get #otherVersion(): string | undefined {
     const { appVersion = '' } = this.#written
-    return appVersion === (this.#options.settings['appVersion'] ?? '') ? undefined : appVersion
+    const isSame = appVersion === (this.#options.settings['appVersion'] ?? '')
+    return isSame && !this.#movesToTables ? undefined : appVersion
+  }
+
+  #addPage(page: Uint8Array): void {
+    this.#pages ??= this.#replica.tables?.receive()
+    try {
+      this.#pages?.push(page)
+    } catch (cause) {
+      throw new PairError('ERR_HOTPAIR_STORAGE_DAMAGED', reasonOf(cause), { cause })
+    }
   }
 
   #verify(bytes: Uint8Array): void {
@@ -166,7 +200,7 @@ export class LogPlayer<State> {
   /** Another version of Node.js may compute other results, but that is no reason to refuse. */
   #noteVersions(): void {
     const { settings } = this.#options
-    this.isAltered ||= this.#otherCode !== undefined
+    this.isAltered ||= this.#otherCode !== undefined || this.#movesToTables
     this.isAltered ||= versionKeys.some((key) => this.#written[key] !== settings[key])
   }
 
@@ -181,7 +215,8 @@ export class LogPlayer<State> {
     const isShared = this.#options.region !== undefined
     const snapshot = isShared ? sealSnapshot(incoming.bytes, storedPages.arrived) : incoming.bytes
     const from = { version: this.#otherVersion, code: this.#otherCode }
-    replica.restore(snapshot, incoming.begin, instant(0), storedPages, from)
+    replica.restore(snapshot, incoming.begin, instant(0), this.#pages ?? storedPages, from)
+    this.close()
     this.results.clear()
     replica.clock.replayed(0)
     this.frameEpoch = replica.frameEpoch
@@ -195,8 +230,16 @@ export class LogPlayer<State> {
       const text = `the frames from ${replica.frames + 1} to ${entry.position - 1} are missing`
       throw new PairError('ERR_HOTPAIR_STORAGE_DAMAGED', text)
     }
-    const { stamp, kind, source, seq, data } = entry
-    const logged: LoggedFrame = { frameNo: replica.frameNo + 1, stamp, kind, source, seq, data }
+    const { stamp, kind, source, seq, data, outcome } = entry
+    const logged: LoggedFrame = {
+      frameNo: replica.frameNo + 1,
+      stamp,
+      kind,
+      source,
+      seq,
+      data,
+      outcome,
+    }
     const frame = entry.isMixed ? toLocalTimerFrame(logged, replica.timers) : logged
     this.#options.onFrame?.(frame)
     this.isAltered ||= entry.isMixed || isSkipped

@@ -94,7 +94,7 @@ export class Recovery<State> {
       this.#states = new StateVerifier(this.#replica, await findLoggedSlices(this.#folder))
     }
     try {
-      await this.#replay()
+      await this.#replay().finally(() => this.#player.close())
       await this.#checkLastFrames()
       await this.#checkState()
     } catch (error) {

@@ -138,7 +138,8 @@ export class Startup<State> {
     const recovery = new Recovery(folder, context.replica, player, {
       clock,
       onSuspect: options.onSuspect ?? 'retry',
-      verifiesState: codeKey in settings && context.options.digestEvery > 0,
+      verifiesState:
+        codeKey in settings && !context.replica.tables && context.options.digestEvery > 0,
       onBlocked: (error, isSalvageable) => this.#block(error, isSalvageable),
     })
     this.#recovery = recovery

@@ -70,7 +70,8 @@ export class Storage<State> implements StoragePort<State> {
   readonly #compaction: Compaction
   readonly #results = new ResultRecorder((bytes) => this.log.append({ type: 'part', bytes }))
   readonly #states: StateRecorder
-  readonly #isService: boolean
+  /** The log has the digests of a service's results. With tables, a replay cannot give others. */
+  readonly #logsResults: boolean
   readonly #isAlways: boolean
   /** The member has recovered from a crash, and has had no peer since. A frame may have caused it. */
   #isAfterCrash = false
@@ -106,7 +107,7 @@ export class Storage<State> implements StoragePort<State> {
     this.#soloLog = owner.soloLog
     this.#owner = owner
     this.#isAlways = options.sync === 'always'
-    this.#isService = codeKey in options.head.settings
+    this.#logsResults = codeKey in options.head.settings && replica.tables === undefined
     const flags = new Flags(options.sync, () => this.#committedFrames === this.log.frames)
     const folder = new StorageFolder(options, (change) => this.#onFilesLost(change))
     const log = new StorageLog(folder, options, clock, {
@@ -139,7 +140,7 @@ export class Storage<State> implements StoragePort<State> {
     })
     replica.isOriginProtected = true
     replica.checkSuccessor = (next) => this.#refuseOlderState(next)
-    if (!this.#isService) return
+    if (!this.#logsResults) return
     replica.onLoggedResults = (position, results) => {
       if (!this.#startup.isRecovering && !this.#isAltered) this.#results.add(position, results)
     }
@@ -259,7 +260,7 @@ export class Storage<State> implements StoragePort<State> {
     const isLarge = (Number.isFinite(stateBytes) ? stateBytes : folder.bytes) > inlineStateBytes
     const isWhole = log.hasWritten && log.failure === undefined && this.#isLogCurrent
     // Only a service logs the results that other code must match.
-    const isComparable = match === 'compared' && this.#isService && this.#compaction.canReplay
+    const isComparable = match === 'compared' && this.#logsResults && this.#compaction.canReplay
     if (!isLarge || !isWhole || (match !== 'equal' && !isComparable)) return undefined
     return fileSender(this.#sourceFor(isComparable), {
       epochs: () => this.#replica.epochHistory.epochs,
@@ -336,8 +337,9 @@ export class Storage<State> implements StoragePort<State> {
    * write. So no recovery can skip a frame that was accepted, or lack the results of one.
    */
   get #awaitsProof(): boolean {
-    const isCareful = this.#options.onSuspect === 'skip' || (this.#isService && this.#isAfterCrash)
-    return this.#isAlways && isCareful
+    const isCareful =
+      this.#options.onSuspect === 'skip' || (this.#logsResults && this.#isAfterCrash)
+    return this.#isAlways && isCareful && this.#replica.tables === undefined
   }
 
   get durableFrameNo(): number {
@@ -402,11 +404,11 @@ export class Storage<State> implements StoragePort<State> {
    * A frame that crashes the process is then missing from this log, until `#awaitsProof` holds.
    */
   beforeBatch(): void {
-    if (!this.#isService || this.#awaitsProof) this.flush()
+    if (!this.#logsResults || this.#awaitsProof) this.flush()
   }
 
   afterBatch(): void {
-    if (!this.#isService || !this.#isAlways) return
+    if (!this.#logsResults || !this.#isAlways) return
     this.#logState(true)
     if (!this.#awaitsProof) this.flush()
   }
@@ -416,7 +418,7 @@ export class Storage<State> implements StoragePort<State> {
   }
 
   #logState(isCallWaiting: boolean): void {
-    if (!this.#isService || this.#flags.isClosing) return
+    if (!this.#logsResults || this.#flags.isClosing) return
     if (this.#replica.frames > this.#snapshotFrames) this.#states.log({ isCallWaiting })
   }
 

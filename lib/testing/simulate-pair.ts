@@ -327,7 +327,7 @@ export class PairSimulation<State> {
     const reported = this.faults.find(({ error }) => error.code === 'ERR_HOTPAIR_DIVERGED')
     if (reported !== undefined)
       return [`${reported.member} reported: ${reported.error.message} ${help}`]
-    if (this.#pair.members.some(({ server }) => server.mixed !== undefined)) return []
+    if (this.#pair.members.some(({ server }) => server.versions.match !== 'equal')) return []
     const [a, b] = ids.map((id) => this.#pair.member(id)?.server.stateData())
     if (areEqualByValue(a, b)) return []
     const where = `the states of a and b differ after frame ${this.frameNo('a')}`

@@ -23,6 +23,7 @@ const firstVersions = {
   /** Heartbeats name a service's running call, and a primary may remove a call from a request. */
   callMarks: 4,
   readIndex: 4,
+  tables: 4,
 } as const
 
 export type Capability = keyof typeof firstVersions

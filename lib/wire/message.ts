@@ -70,6 +70,8 @@ export interface LoggedFrame {
   /** An input's sequence number, or a timer's setting number. */
   readonly seq: number
   readonly data: Uint8Array
+  /** What the handlers of a service with tables have done with `data` on the primary. */
+  readonly outcome?: Uint8Array | undefined
 }
 
 /** A frame replicated to the follower. */
@@ -298,8 +300,23 @@ export function writeFrame(
   frame: Omit<FrameMessage, 'type' | 'epoch'>,
 ): void {
   writer.begin(messageType.frame).u48(epoch).u48(frame.frameNo).f64(frame.stamp)
-  writer.u8(frameKinds.indexOf(frame.kind))
-  writer.string(frame.source).u48(frame.seq).raw(frame.data).end()
+  writeFrameContent(writer.u8(kindByteOf(frame)), frame)
+}
+
+type FrameContent = Omit<LoggedFrame, 'frameNo' | 'stamp'>
+
+/** In the byte of a frame's kind: an outcome precedes the data. */
+export const outcomeBit = 0x80
+
+export function kindByteOf({ kind, outcome }: FrameContent): number {
+  return frameKinds.indexOf(kind) | (outcome ? outcomeBit : 0)
+}
+
+/** Ends a frame, on the link or in a log. */
+export function writeFrameContent(writer: PacketWriter, frame: FrameContent): void {
+  writer.string(frame.source).u48(frame.seq)
+  if (frame.outcome) writer.bytes(frame.outcome)
+  writer.raw(frame.data).end()
 }
 
 export function writeDigest(

@@ -306,3 +306,13 @@ export class PacketWriter {
     this.#at = 0
   }
 }
+
+/** Reuses each of `count` slabs in turn. Its packets must have been written by then. */
+export function slabRing(count: number): () => Buffer {
+  const slabs: Buffer[] = []
+  return () => {
+    const slab = (slabs.length >= count && slabs.shift()) || allocateSlab()
+    slabs.push(slab)
+    return slab
+  }
+}

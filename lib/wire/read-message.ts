@@ -14,6 +14,7 @@ import {
   type Message,
   maxReasonBytes,
   messageType,
+  outcomeBit,
   type SentNotice,
   type StateDigest,
 } from './message.js'
@@ -123,11 +124,14 @@ function readFrame(reader: BodyReader): Message | undefined {
   const epoch = epochOf(reader.u48())
   const frameNo = reader.u48()
   const stamp = reader.f64()
-  const kind = frameKinds[reader.u8()]
+  const kindByte = reader.u8()
+  const kind = frameKinds[kindByte & ~outcomeBit]
   const source = reader.string(maxSourceNameBytes)
   const seq = reader.u48()
+  const outcome = kindByte & outcomeBit ? reader.raw(reader.u32()) : undefined
   const data = reader.rest()
   if (kind === undefined) return undefined
+  if (outcome) return { type: 'frame', epoch, frameNo, stamp, kind, source, seq, data, outcome }
   return { type: 'frame', epoch, frameNo, stamp, kind, source, seq, data }
 }
 

@@ -4,8 +4,10 @@
  */
 
 import { modulesKey } from '../api/fingerprint.js'
+import { tablesSetting } from '../api/program.js'
 import type { MemberId } from '../util/branded.js'
 import { supports } from './capabilities.js'
+import { maxPacketBytes, packetLimit } from './limits.js'
 
 export type Settings = Readonly<Record<string, string>>
 
@@ -78,6 +80,16 @@ export function canMigrate({ settings }: Pick<Sender, 'settings'>): boolean {
   return Object.hasOwn(settings, migrateKey)
 }
 
+export function hasTables(settings: Settings): boolean {
+  return settings['state'] === tablesSetting
+}
+
+/** The largest packet of a member with these settings. An outcome may be far larger than its input. */
+export function packetLimitOf(settings: Settings): number {
+  if (hasTables(settings)) return maxPacketBytes
+  return Math.min(maxPacketBytes, packetLimit(Number(settings['inputBytes']))) || 0
+}
+
 /** One message per mismatched key, sorted by key, with its remedy. Member `a` is named first. */
 export function describeDifferences(local: Sender, peer: Sender): string[] {
   const [a, b] = local.member === 'a' ? [local, peer] : [peer, local]
@@ -95,6 +107,8 @@ export function describeDifferences(local: Sender, peer: Sender): string[] {
 function mayDiffer(key: string, a: Sender, b: Sender): boolean {
   const isFlexible = supports(a, 'settingChanges') && supports(b, 'settingChanges')
   if (isFlexible && isNegotiable(key, a, b)) return true
+  if (key === 'appVersion' && hasTables(a.settings) && hasTables(b.settings)) return true
+  if (key === 'state') return movesToTables(a, b) || movesToTables(b, a)
   if (versionKeys.some((each) => each === key)) return canMigrate(a) || canMigrate(b)
   if (
     [migrateKey, observeKey, connectorKey, 'storage', codeKey, modulesKey, clientsKey].includes(key)
@@ -103,6 +117,11 @@ function mayDiffer(key: string, a: Sender, b: Sender): boolean {
   }
   if (laterKeys.includes(key)) return [a, b].some(({ settings }) => !Object.hasOwn(settings, key))
   return key === certificateKey && [a, b].some(({ settings }) => settings[key] === 'offered')
+}
+
+function movesToTables(from: Sender, to: Sender): boolean {
+  const isService = from.settings['state'] === 'plain' && codeKey in from.settings
+  return isService && supports(from, 'tables') && hasTables(to.settings) && canMigrate(to)
 }
 
 /** Whether members of protocol version 3 pair although they differ in `key`. */
@@ -124,6 +143,8 @@ const remedies: ReadonlyMap<string, string> = new Map([
 
 function remedyFor(key: string, a: Sender, b: Sender): string {
   if (isNegotiable(key, a, b)) return 'upgrade hotpair on both members first, then change this'
+  if (key === 'state' && [a, b].some(({ settings }) => hasTables(settings)))
+    return 'to move a service from init to tables, upgrade hotpair on both members first, and define migrate'
   return remedies.get(key) ?? 'configure the same on both'
 }
 

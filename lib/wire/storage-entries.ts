@@ -12,7 +12,7 @@ import { bitsOf, historyToBytes, readHistory } from './fields.js'
 import { blockHeaderBytes, type JournalEntry, writeEntry } from './journal.js'
 import { maxSourceNameBytes } from './limits.js'
 import type { LoggedFrame } from './message.js'
-import { frameKinds } from './message.js'
+import { frameKinds, kindByteOf, outcomeBit, writeFrameContent } from './message.js'
 import type { PacketWriter } from './packet.js'
 import { BlockReader, readJournalEntry } from './read-journal.js'
 
@@ -109,11 +109,22 @@ export type StorageEntry =
   | MarkEntry
   /** Bytes of a shared state. Those of no entry are zero. */
   | { readonly type: 'pages'; readonly offset: number; readonly bytes: Uint8Array }
+  /** A page of a service's tables. */
+  | { readonly type: 'rows'; readonly bytes: Uint8Array }
 
 const renumberKinds = ['history', 'series', 'adopt'] as const
 
 /** Type bytes, clear of the journal's. Append only. */
-const entryType = { link: 32, input: 33, epoch: 34, sent: 35, renumber: 36, mark: 37, pages: 38 }
+const entryType = {
+  link: 32,
+  input: 33,
+  epoch: 34,
+  sent: 35,
+  renumber: 36,
+  mark: 37,
+  pages: 38,
+  rows: 39,
+}
 
 export function writeStorageEntry(writer: PacketWriter, entry: StorageEntry): void {
   switch (entry.type) {
@@ -143,6 +154,9 @@ export function writeStorageEntry(writer: PacketWriter, entry: StorageEntry): vo
     case 'pages':
       writer.begin(entryType.pages).u48(entry.offset).raw(entry.bytes)
       break
+    case 'rows':
+      writer.begin(entryType.rows).raw(entry.bytes)
+      break
     default:
       return writeEntry(writer, entry)
   }
@@ -157,8 +171,16 @@ export function writeInput(
   isMixed: boolean,
 ): void {
   writer.begin(entryType.input).u48(position).f64(frame.stamp)
-  writer.u8(frameKinds.indexOf(frame.kind)).u8(Number(isMixed))
-  writer.string(frame.source).u48(frame.seq).raw(frame.data).end()
+  writeFrameContent(writer.u8(kindByteOf(frame)).u8(Number(isMixed)), frame)
+}
+
+/** The length and the type of an entry. */
+export const entryHeadBytes = 5
+
+/** Makes a `rows` entry of the page that follows `entryHeadBytes` in `buffer`, without a copy. */
+export function rowsEntryIn(buffer: Buffer, pageBytes: number): Uint8Array {
+  buffer.writeUInt8(entryType.rows, buffer.writeUInt32LE(1 + pageBytes))
+  return buffer.subarray(0, entryHeadBytes + pageBytes)
 }
 
 /**
@@ -220,6 +242,8 @@ function readStorageEntry(type: number, reader: BodyReader): StorageEntry | unde
       return readMark(reader)
     case entryType.pages:
       return { type: 'pages', offset: reader.u48(), bytes: reader.rest() }
+    case entryType.rows:
+      return { type: 'rows', bytes: reader.rest() }
     default:
       return readJournalEntry(type, reader)
   }
@@ -232,11 +256,16 @@ function readPosition(reader: BodyReader): LogPosition {
 function readInput(reader: BodyReader): InputEntry | undefined {
   const position = reader.u48()
   const stamp = reader.f64()
-  const kind = frameKinds[reader.u8()]
+  const kindByte = reader.u8()
+  const kind = frameKinds[kindByte & ~outcomeBit]
   const isMixed = reader.u8() === 1
   const source = reader.string(maxSourceNameBytes)
   const seq = reader.u48()
-  return kind && { type: 'input', position, stamp, kind, isMixed, source, seq, data: reader.rest() }
+  const outcome = kindByte & outcomeBit ? reader.raw(reader.u32()) : undefined
+  const data = reader.rest()
+  if (kind === undefined) return undefined
+  if (outcome) return { type: 'input', position, stamp, kind, isMixed, source, seq, data, outcome }
+  return { type: 'input', position, stamp, kind, isMixed, source, seq, data }
 }
 
 function readRenumber(reader: BodyReader): RenumberEntry | undefined {

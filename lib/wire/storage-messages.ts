@@ -1,4 +1,4 @@
-/** The data link's messages about `storage` (docs/PROTOCOL.md#26). All need protocol version 2, those about files 3, and `turn` 4. */
+/** The data link's messages about `storage` (docs/PROTOCOL.md#26). All need protocol version 2, those about files 3, and `turn` and `rows` 4. */
 
 import { type Epoch, epochOf, type HistoryId } from '../util/branded.js'
 import type { BodyReader } from './body.js'
@@ -14,6 +14,7 @@ const messageType = {
   'begin-files': 46,
   files: 47,
   turn: 52,
+  rows: 55,
 } as const
 
 /**
@@ -69,6 +70,14 @@ export interface TurnMessage {
   readonly isGrant: boolean
 }
 
+/** A page of a service's tables or a part of one, as a view of the packet. `log-read` answers it. */
+export interface RowsMessage {
+  readonly type: 'rows'
+  readonly ask: number
+  readonly endsPage: boolean
+  readonly bytes: Uint8Array
+}
+
 export type StorageMessage =
   /**
    * From a primary with `sync: 'always'`: its disk has the frames up to `frameNo`. From a follower,
@@ -83,6 +92,7 @@ export type StorageMessage =
   | EndLogMessage
   | BeginFilesMessage
   | TurnMessage
+  | RowsMessage
   | { readonly type: 'files'; readonly ask: number; readonly step: (typeof fileSteps)[number] }
 
 export function writeStorageMessage(writer: PacketWriter, message: StorageMessage): void {
@@ -93,6 +103,7 @@ export function writeStorageMessage(writer: PacketWriter, message: StorageMessag
     writer.raw(historyToBytes(message.history)).raw(historyToBytes(message.series))
     writer.u48(message.epoch).u48(message.processed).u48(message.logged)
   }
+  if (message.type === 'rows') writer.u8(Number(message.endsPage)).raw(message.bytes)
   if (message.type === 'log') writer.raw(message.bytes)
   if (message.type === 'end-log') writer.u48(message.epoch).u48(message.frameNo).u48(message.stamp)
   if (message.type === 'turn') writer.u8(Number(message.isGrant))
@@ -114,6 +125,12 @@ export function readStorageMessage(type: number, reader: BodyReader): StorageMes
       return readPosition(first, reader)
     case messageType.log:
       return { type: 'log', ask: first, bytes: reader.rest() }
+    case messageType.rows: {
+      const endsPage = [false, true][reader.u8()]
+      return endsPage === undefined
+        ? undefined
+        : { type: 'rows', ask: first, endsPage, bytes: reader.rest() }
+    }
     case messageType['log-read']:
       return { type: 'log-read', ask: first }
     case messageType['end-log']: {

@@ -95,6 +95,11 @@ export class InputQueue {
     return input
   }
 
+  /** What `shift` would return. */
+  get first(): Input | undefined {
+    return this.#waiting.first
+  }
+
   /** Answers `input` when its frame `frameNo` commits. */
   awaitCommit(input: Input, frameNo: number): void {
     this.#uncommitted.push({ input, frameNo, isDuplicate: false, isOwnFrame: true })

@@ -32,6 +32,8 @@ export class Sequencer<State> {
   #turnStartedAt: Instant = instant(0)
   #turnWall = 0
   #turnStamp: number | undefined
+  /** A turn takes one step of the work in the background. */
+  #dueStep: Uint8Array | undefined
   #areTimersStopped = false
   /** Wakes the primary when the earliest timer is due, at the pair time `due`. */
   #wakeUp: { readonly due: number; readonly timer: Timer } | undefined
@@ -56,14 +58,16 @@ export class Sequencer<State> {
     this.#hasOlderPeer = hasOlderPeer
   }
 
-  /** Whether an input is waiting or a timer is due. */
+  /** Whether an input is waiting, or a timer or a step in the background is due. */
   get hasWork(): boolean {
-    return this.#queue.waitingCount > 0 || this.#isTimerDue
+    return this.#isInputDue || this.#isTimerDue || this.#step !== undefined
   }
 
   /** False if `next` would certainly return undefined. */
   get mayHaveWork(): boolean {
-    return this.#queue.waitingCount > 0 || this.#replica.timers.size > 0
+    return (
+      this.#queue.waitingCount > 0 || this.#replica.timers.size > 0 || this.#dueStep !== undefined
+    )
   }
 
   beginTurn(maxFrames: number, now: Instant): void {
@@ -71,10 +75,13 @@ export class Sequencer<State> {
     this.#turnStartedAt = now
     this.#turnWall = this.#clock.wall()
     this.#turnStamp = undefined
+    this.#dueStep = this.#step
   }
 
   /** Returns the next frame, numbered `frameNo`, or undefined if there is no work. */
   next(frameNo: number): LoggedFrame | undefined {
+    const step = this.#dueStep
+    if (step) return this.own(frameNo, step)
     const frame = this.#nextTimer(frameNo) ?? this.#nextInput(frameNo)
     return frame && this.#soloLog.addFrame(frame)
   }
@@ -87,6 +94,7 @@ export class Sequencer<State> {
 
   /** A frame with an input of the member's own, which nobody waits for. */
   own(frameNo: number, data: Uint8Array): LoggedFrame {
+    this.#dueStep = undefined
     const stamp = this.#stamp()
     return this.#soloLog.addFrame({ frameNo, stamp, kind: 'input', source: '', seq: 0, data })
   }
@@ -120,10 +128,23 @@ export class Sequencer<State> {
     this.clearWakeUp()
   }
 
+  get #step(): Uint8Array | undefined {
+    return this.#areTimersStopped ? undefined : this.#replica.nextStep
+  }
+
+  get #isInputDue(): boolean {
+    const { first } = this.#queue
+    return first !== undefined && this.#replica.admits(first)
+  }
+
   get #isTimerDue(): boolean {
     if (this.#areTimersStopped || this.#replica.timers.size === 0) return false
     const { earliest } = this.#replica.timers
-    return earliest !== undefined && earliest <= this.#replica.clock.last
+    return (
+      earliest !== undefined &&
+      earliest <= this.#replica.clock.last &&
+      this.#replica.admits('timer')
+    )
   }
 
   #stamp(): number {
@@ -134,6 +155,7 @@ export class Sequencer<State> {
   #nextTimer(frameNo: number): LoggedFrame | undefined {
     const { timers } = this.#replica
     if (timers.size === 0 || this.#areTimersStopped || this.#timerBudget === 0) return undefined
+    if (!this.#replica.admits('timer')) return undefined
     const stamp = this.#stamp()
     const entry = timers.takeDue(stamp)
     if (entry === undefined) return undefined
@@ -143,7 +165,9 @@ export class Sequencer<State> {
   }
 
   #nextInput(frameNo: number): LoggedFrame | undefined {
-    for (let input = this.#queue.shift(); input; input = this.#queue.shift()) {
+    while (this.#isInputDue) {
+      const input = this.#queue.shift()
+      if (input === undefined) break
       const { source, seq, data } = input
       if (source !== undefined && !this.#admit(input, source, frameNo - 1)) continue
       const stamp = this.#stamp()

@@ -57,7 +57,12 @@ export class Reads<State> {
     const hasPeer = this.index.needsPeer
       ? this.index.epoch !== undefined
       : primary.outbound !== undefined
-    return !hasPeer || (versions.match === 'equal' && versions.peerSupports('readIndex'))
+    // With tables, a standby is in sync whatever its code, but only the primary's code may answer.
+    const isServingCode = primary.isActive || versions.differences === undefined
+    return (
+      !hasPeer ||
+      (versions.match === 'equal' && isServingCode && versions.peerSupports('readIndex'))
+    )
   }
 
   /** The last frame that this member knows to be accepted. On a follower it may be infinite. */

@@ -63,5 +63,5 @@ export class FrameLog {
 }
 
 function sizeOf(frame: LoggedFrame): number {
-  return frame.data.length + frame.source.length + frameOverheadBytes
+  return frame.data.length + (frame.outcome?.length ?? 0) + frame.source.length + frameOverheadBytes
 }

@@ -9,7 +9,13 @@
 import { asPairError, PairError } from '../../api/errors.js'
 import type { SkippedFrame } from '../../api/events.js'
 import type { App } from '../../api/options.js'
-import { type NamedCall, programOf } from '../../api/program.js'
+import {
+  type NamedCall,
+  programOf,
+  type StatePages,
+  type TableProgram,
+  tableProgramOf,
+} from '../../api/program.js'
 import type { JournalPort } from '../../ports/journal.js'
 import type { OutboxPort } from '../../ports/outbox.js'
 import type { LoopPort, ServerEvents } from '../../ports/server.js'
@@ -71,6 +77,8 @@ export class Replica<State> {
   readonly ledger: Ledger
   readonly digests: StateDigests
   readonly suspects: Suspects
+  /** Undefined unless the application is a service with tables. */
+  readonly tables: TableProgram<State> | undefined
   /** Called before each call of a service, with its index in the frame. */
   onCall: ((index: number) => void) | undefined
   /** Those of the last frame. */
@@ -111,6 +119,7 @@ export class Replica<State> {
     stateStore: StateStore<State> = createStateStore(app, undefined),
     journal?: JournalPort,
   ) {
+    this.tables = tableProgramOf(app)
     this.#stateStore = stateStore
     this.#journal = journal
     this.#configuredLimits = limits
@@ -286,8 +295,8 @@ export class Replica<State> {
     // Clearing a large existing state, or converting a large new one, can take long.
     const isQuick = this.current === undefined && !this.#stateStore.isConverted
     const state = isQuick ? init() : this.runBlocking(init)
+    this.release()
     this.#application.begin(history, state)
-    this.digests.cancelPass()
     this.clearPosition()
     this.#origin = history
     this.#formerOutputs.clear()
@@ -304,6 +313,8 @@ export class Replica<State> {
 
   /** Frees the application's state. A replacement is still checked against its position. */
   release(): void {
+    const { tables, current } = this
+    if (tables && current) this.runBlocking(() => tables.close(current.state))
     this.#application.release()
     this.digests.cancelPass()
   }
@@ -368,6 +379,35 @@ export class Replica<State> {
 
   /** Processes the next frame. Its outputs wait in the ledger until that is flushed. */
   apply(frame: LoggedFrame): void {
+    const { tables, current } = this
+    if (!tables || !current) return this.#apply(frame)
+    tables.replay(current.state, frame.outcome, () => this.#apply(frame))
+  }
+
+  /** On the primary of a service with tables, this takes the place of `apply`, and adds the outcome. */
+  execute(frame: LoggedFrame): LoggedFrame {
+    const { frameNo, stamp, kind, source, seq, data } = frame
+    const outcome =
+      this.current && this.tables?.execute(this.current.state, () => this.#apply(frame))
+    return { frameNo, stamp, kind, source, seq, data, outcome }
+  }
+
+  /** See `TableProgram.nextStep`. */
+  get nextStep(): Uint8Array | undefined {
+    return this.tables && this.current && this.tables.nextStep(this.current.state)
+  }
+
+  /** See `TableProgram.admits`. */
+  admits(input: Parameters<TableProgram['admits']>[1]): boolean {
+    return !this.tables || !this.current || this.tables.admits(this.current.state, input)
+  }
+
+  /** What a snapshot of tables lacks. The caller must close it. */
+  capturePages(): StatePages | undefined {
+    return this.current && this.tables?.capture(this.current.state)
+  }
+
+  #apply(frame: LoggedFrame): void {
     if (this.#journal?.isFull) this.#rotateJournal(this.#journal)
     if (frame.kind === 'skip') return this.skip(frame)
     const { frameNo } = frame
@@ -385,6 +425,8 @@ export class Replica<State> {
 
   /** Counts and reports `frame` without calling `process`. A skipped timer counts as fired. */
   skip(frame: LoggedFrame): void {
+    // Its handlers have ended, and later frames build on their changes.
+    if (frame.outcome && frame.kind !== 'skip') return this.apply(frame)
     const { kind, source, seq } = frame
     this.#frameNo = frame.frameNo
     this.results.beginFrame()
@@ -439,7 +481,7 @@ export class Replica<State> {
     snapshot: Uint8Array,
     expected: { history: HistoryId; frameNo: number },
     now: Instant,
-    pages?: ReceivedPages,
+    pages?: ReceivedPages<State>,
     from?: OtherProgram,
   ): void {
     const check = (meta: SnapshotMeta) => {
@@ -491,8 +533,8 @@ export class Replica<State> {
     snapshot: Uint8Array | undefined,
     now: Instant,
   ): void {
+    this.release()
     this.#application.begin(restored.meta.history, restored.state)
-    this.digests.cancelPass()
     const journal = this.#journal
     if (journal) this.runBlocking(() => this.#beginRestoredSegment(journal, restored, snapshot))
     this.#restoreMeta(restored.meta, now)

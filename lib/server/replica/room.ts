@@ -58,6 +58,8 @@ export class Room {
   }
 
   fitsSnapshot(scannedBytes: number): boolean {
+    // A snapshot of tables is no copy.
+    if (this.#replica.tables) return true
     const { freeBytes, dataBytes } = this.#now
     const bytes = Math.min(dataBytes, snapshotPerScannedByte * scannedBytes)
     return bytes <= Math.max(negligibleBytes, freeBytes)
@@ -81,6 +83,9 @@ export class Room {
   /** Whether another state and its snapshot fit. Without `snapshotBytes`, it is taken to be like this one. */
   fitsSecondState(snapshotBytes?: number): boolean {
     const { freeBytes, freeHeapBytes, heapBytes, dataBytes } = this.#now
+    const { tables, current } = this.#replica
+    if (tables)
+      return !current || tables.memoryBytes(current.state) <= Math.max(negligibleBytes, freeBytes)
     const mostBytes = heapPerSnapshotByte * (snapshotBytes ?? Infinity)
     if (mostBytes <= negligibleBytes) return true
     const like = (ownBytes: number) => Math.min(mostBytes, Math.max(ownBytes, snapshotBytes ?? 0))

@@ -1,16 +1,22 @@
 /**
- * The two ways to store the application's state: a plain JavaScript value, or a shared state in a
- * memory region.
+ * The ways to store the application's state: a plain JavaScript value, a shared state in a memory
+ * region, or the tables of a service.
  *
  * They differ in initialization, digest and snapshot. The snapshot of a plain state contains the
- * state. That of a shared state contains only its digest, because the pages use a side connection.
+ * state. The others contain only its digest, because their pages travel separately.
  * A snapshot is fully validated before anything changes.
  */
 
 import { serialize } from 'node:v8'
 import { PairError, reasonOf } from '../../api/errors.js'
 import type { App, PlainApp, SharedApp } from '../../api/options.js'
-import { type InitShapes, programOf } from '../../api/program.js'
+import {
+  type IncomingPages,
+  type InitShapes,
+  programOf,
+  type TableProgram,
+  tableProgramOf,
+} from '../../api/program.js'
 import type { IncomingTransfer, RegionPort } from '../../ports/region.js'
 import { withGlobals } from '../../runtime/replicated-globals.js'
 import { historyId } from '../../util/branded.js'
@@ -45,8 +51,10 @@ const maxCheckedSnapshotBytes = 4 * 1_048_576
 /** The version of `checks`, which a plain state adds to the metadata. Readers skip any other. */
 const checksVersion = 1
 
-/** The pages received for a region, staged until they are installed. */
-export type ReceivedPages = Pick<IncomingTransfer, 'arrived' | 'install'>
+/** The pages received for a region or for tables, staged until they are installed. */
+export type ReceivedPages<State = unknown> =
+  | Pick<IncomingTransfer, 'arrived' | 'install'>
+  | IncomingPages<State>
 
 /** The memory of a shared state. */
 export type StateMemory = Pick<RegionPort, 'buffer' | 'digest' | 'mark'>
@@ -105,7 +113,7 @@ export interface StateStore<State> {
   restore(
     snapshot: Uint8Array,
     check: (meta: SnapshotMeta) => void,
-    pages: ReceivedPages | undefined,
+    pages: ReceivedPages<State> | undefined,
     from?: OtherProgram,
   ): RestoredSnapshot<State>
 }
@@ -127,6 +135,8 @@ export function createStateStore<State>(
   region: StateMemory | undefined,
   options: PlainOptions = {},
 ): StateStore<State> {
+  const tables = tableProgramOf<State>(app)
+  if (app.state === undefined && tables) return new TableStateStore(app, tables)
   if (app.state === undefined) return new PlainStateStore(app, options)
   if (region !== undefined) return new SharedStateStore(app, region)
   throw new PairError('ERR_HOTPAIR_INVARIANT', 'a shared state has no region')
@@ -416,8 +426,9 @@ class SharedStateStore<State> implements StateStore<State> {
   restore(
     snapshot: Uint8Array,
     check: (meta: SnapshotMeta) => void,
-    pages: ReceivedPages | undefined,
+    received: ReceivedPages | undefined,
   ): RestoredSnapshot<State> {
+    const pages = received && 'arrived' in received ? received : undefined
     const [packed, digest] = partsOf(snapshot)
     if (!(packed instanceof Uint8Array) || typeof digest !== 'bigint') throw formatError()
     const meta = unpackMeta(deserializeSnapshot(packed))
@@ -430,6 +441,63 @@ class SharedStateStore<State> implements StateStore<State> {
     pages.install()
     this.#isZeroed = false
     return { meta, state: this.#state }
+  }
+}
+
+class TableStateStore<State> implements StateStore<State> {
+  readonly isInSnapshot = false
+  readonly isConverted = false
+  readonly hasOmittedDigest = false
+  readonly #app: PlainApp<State>
+  readonly #tables: TableProgram<State>
+
+  constructor(app: PlainApp<State>, tables: TableProgram<State>) {
+    this.#app = app
+    this.#tables = tables
+  }
+
+  init(): State {
+    return this.#app.init()
+  }
+
+  dataOf(state: State): unknown {
+    return this.#tables.summary(state)
+  }
+
+  findDataLoss(): undefined {}
+
+  reload(state: State): State {
+    return state
+  }
+
+  digest(state: State | undefined, timers: TimerTable): bigint {
+    return digestOf([state && this.dataOf(state), timers.settings, timers.entries.length])
+  }
+
+  mark(): void {}
+
+  snapshot(meta: Omit<SnapshotMeta, 'digest'>, state: State | undefined): Uint8Array {
+    return serialize(packMeta({ ...meta, digest: this.digest(state, meta.timers) }))
+  }
+
+  /** A `version` means that the snapshot is that of a service with `init`. */
+  restore(
+    snapshot: Uint8Array,
+    check: (meta: SnapshotMeta) => void,
+    pages: ReceivedPages<State> | undefined,
+    { version }: OtherProgram = {},
+  ): RestoredSnapshot<State> {
+    if (version !== undefined) {
+      const { meta, state } = new PlainStateStore(this.#app, {}).restore(snapshot, check, undefined)
+      return { meta, state: this.#tables.migrate(state, version) }
+    }
+    const meta = unpackMeta(deserializeSnapshot(snapshot))
+    check(meta)
+    if (!pages || !('take' in pages)) throw snapshotRejected('its pages have not arrived')
+    const verify = (state: State) => {
+      if (this.digest(state, meta.timers) !== meta.digest) throw digestMismatch(meta)
+    }
+    return { meta, state: pages.take(verify) }
   }
 }
 

@@ -22,7 +22,7 @@ const patienceMs = 5_000
 
 const refusal = 'the same call is refused for up to 10 minutes'
 
-type FrameData = Pick<LoggedFrame, 'kind' | 'source' | 'data'>
+type FrameData = Pick<LoggedFrame, 'kind' | 'source' | 'data' | 'outcome'>
 
 interface SuspectsOptions {
   /** Undefined unless the application is a service. */
@@ -221,6 +221,7 @@ export class Suspects implements ReadGuard {
   }
 }
 
-function isRequest({ kind, source }: FrameData): boolean {
-  return kind === 'input' && sourceKindOf(source) === 'sender'
+/** A frame with an outcome runs no handler. */
+function isRequest({ kind, source, outcome }: FrameData): boolean {
+  return !outcome && kind === 'input' && sourceKindOf(source) === 'sender'
 }

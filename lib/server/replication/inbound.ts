@@ -140,8 +140,11 @@ export class InboundStream {
       this.#handlers.lostSync('gap')
       return true
     }
-    const { frameNo, stamp, kind, source, seq, data } = message
-    const frame: LoggedFrame = { frameNo, stamp, kind, source, seq, data: this.#arena.copy(data) }
+    const { frameNo, stamp, kind, source, seq, outcome } = message
+    const data = this.#arena.copy(message.data)
+    const frame: LoggedFrame = outcome
+      ? { frameNo, stamp, kind, source, seq, data, outcome: this.#arena.copy(outcome) }
+      : { frameNo, stamp, kind, source, seq, data }
     this.#backlog.push(frame)
     this.#lastReceived = frameNo
     this.#handlers.frameReceived(frame, message.epoch)

@@ -334,7 +334,7 @@ export class OutboundStream {
     this.#waitingSince ??= now
     this.#unacked.push(frame)
     this.#lastPushed = frame.frameNo
-    this.#unreportedBytes += frame.data.length
+    this.#unreportedBytes += frame.data.length + (frame.outcome?.length ?? 0)
   }
 
   /**

@@ -1,6 +1,6 @@
 /**
  * The interface between a state transfer and its methods (docs/PROTOCOL.md#4): a snapshot
- * (`snapshot.ts`), the pages of a shared state (`pages.ts`), the primary's log
+ * (`snapshot.ts`), the pages of a shared state (`pages.ts`) or of tables (`rows.ts`), the primary's log
  * (`lib/storage/log-transfer.ts`), and its snapshot file with that log (`file-transfer.ts` there).
  */
 

@@ -23,6 +23,7 @@ import {
   type TransferStorage,
 } from './method.js'
 import { PageReceiver } from './pages.js'
+import { RowReceiver } from './rows.js'
 
 const lastingCodes: readonly string[] = [
   'ERR_HOTPAIR_NO_MEMORY',
@@ -32,7 +33,17 @@ const lastingCodes: readonly string[] = [
 
 type TransferMessage = Extract<
   Message,
-  { type: 'begin-pages' | 'begin-load' | 'chunk' | 'log' | 'end-log' | 'begin-files' | 'files' }
+  {
+    type:
+      | 'begin-pages'
+      | 'begin-load'
+      | 'chunk'
+      | 'rows'
+      | 'log'
+      | 'end-log'
+      | 'begin-files'
+      | 'files'
+  }
 >
 
 /** Where a completed transfer has left the replica. */
@@ -62,6 +73,8 @@ export class TransferReceiver<State> {
   readonly #owner: ReceiverOwner
   /** Undefined unless the state is a shared one. */
   readonly #pages: PageReceiver | undefined
+  /** The tables that precede a snapshot. */
+  #rows: RowReceiver<State> | undefined
   #requestNo = 0
   /** What has arrived for the latest request. Undefined once that is installed or cancelled. */
   #current:
@@ -122,6 +135,9 @@ export class TransferReceiver<State> {
   }
 
   cancel(): void {
+    const rows = this.#rows
+    if (rows) this.#context.replica.runBlocking(() => rows.pages.close())
+    this.#rows = undefined
     this.#pages?.cancel()
     if (this.#current?.type === 'snapshot') this.#current.reader.close()
     if (this.#current?.type === 'files') this.#current.files.close()
@@ -132,7 +148,7 @@ export class TransferReceiver<State> {
   onLinkDown(): void {
     this.failure = undefined
     this.#pages?.cancel()
-    if (this.#current?.type === 'files') this.cancel()
+    if (this.#current?.type === 'files' || this.#rows) this.cancel()
   }
 
   onMessage(message: TransferMessage): void {
@@ -173,10 +189,20 @@ export class TransferReceiver<State> {
     if (current.type === 'files') return this.#takeFiles(message, current.files)
     if (message.type === 'begin-files') return this.#beginFiles(message)
     if (message.type === 'files') return undefined
+    if (message.type === 'rows') return this.#takeRows(message)
     if (message.type === 'begin-load') return this.#beginSnapshot(message)
     if (message.type !== 'begin-pages') return this.#takeLog(message)
     if (link) this.#pages?.begin(message.ask, link)
     return undefined
+  }
+
+  #takeRows(message: Extract<Message, { type: 'rows' }>): undefined {
+    const { replica, peer } = this.#context
+    if (replica.tables === undefined) return
+    if (this.#rows === undefined) this.#makeRoom()
+    this.#rows ??= new RowReceiver(replica.tables.receive())
+    this.#rows.push(message)
+    peer.send({ type: 'log-read', ask: message.ask })
   }
 
   #beginSnapshot({ epoch, history, frameNo, snapshotBytes }: BeginLoadMessage): undefined {
@@ -195,7 +221,7 @@ export class TransferReceiver<State> {
   /** Drops the state from memory if another does not fit beside it. Throws if it must be kept. */
   #makeRoom(snapshotBytes?: number): void {
     const { replica, room, events, options } = this.#context
-    if (options.region || room.fitsSecondState(snapshotBytes)) return
+    if (options.region || this.#rows || room.fitsSecondState(snapshotBytes)) return
     room.collect()
     if (!replica.hasState || room.fitsSecondState(snapshotBytes)) return
     this.#storage?.prepareRelease()
@@ -209,7 +235,7 @@ export class TransferReceiver<State> {
   #install(snapshot: Uint8Array, header: Installed): Installed {
     const { replica, soloLog, versions, events, options } = this.#context
     const startedAt = options.clock.now()
-    const pages = this.#pages?.arrivalFor(this.#requestNo)
+    const pages = this.#rows?.pages ?? this.#pages?.arrivalFor(this.#requestNo)
     const { peerProgram, match } = versions
     // No file keeps the state, so it stays until nothing is likely to fail.
     if (!this.#storage && match === 'equal') this.#makeRoom(snapshot.length)

@@ -16,6 +16,7 @@ import type { Primary } from '../primary.js'
 import type { OutboundStream, StreamStart } from '../replication/outbound.js'
 import type { Transfer, TransferMethod, TransferStorage } from './method.js'
 import { PageSender } from './pages.js'
+import { RowSender } from './rows.js'
 import { SnapshotSender, Snapshots } from './snapshot.js'
 
 const postponedReason = 'not at the moment'
@@ -165,12 +166,13 @@ export class TransferSender<State> implements SenderPort {
     const isReadable =
       versions.peerSupports('brokerMetadata') || replica.sources.streams().length === 0
     const canReplay = isReadable && !(versions.hasOlderPeer && replica.hasAnnounced)
-    const mayUseLog = canReplay && position && this.failureCount === 0 && !versions.differences
+    const mayUseLog = canReplay && position && this.failureCount === 0 && versions.match === 'equal'
     const log = mayUseLog ? this.#storage?.sendLog(position) : undefined
     const files =
       log || !canReplay ? undefined : this.#files(requestNo, mayUseLog ? position : undefined)
     this.#hasSentFiles = files !== undefined
     if (log ?? files) return log ?? files
+    if (replica.tables) return new RowSender(snapshots, () => replica.capturePages())
     if (region) return new PageSender({ region, replica, snapshots, throttle: this.#throttle })
     return snapshots.isBackingOff && !this.#primary.isHeld
       ? undefined
@@ -182,6 +184,7 @@ export class TransferSender<State> implements SenderPort {
     const { isHeld, digests } = this.#primary
     // While the input is held, a pause costs nothing more.
     if (this.#filesRequestNo !== requestNo || options.region || isHeld) return undefined
+    if (this.#context.replica.tables) return undefined
     if (this.#hasSentFiles && this.failureCount > 0) return undefined
     return this.#storage?.sendFiles({
       position,

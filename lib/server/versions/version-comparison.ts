@@ -8,6 +8,7 @@ import {
   canMigrate,
   codeKey,
   continuesIfResultsDiffer,
+  hasTables,
   isObserver,
   type Settings,
   versionKeys,
@@ -15,7 +16,7 @@ import {
 import type { OtherProgram } from '../replica/state-store.js'
 
 /**
- * - `equal`: the members run the same program, so their states must be equal.
+ * - `equal`: the members run the same program, or both have tables, so their states must be equal.
  * - `compared`: their states may differ, but the results of each frame must be equal.
  * - `mixed`: their outputs may differ too.
  */
@@ -25,7 +26,9 @@ export class VersionComparison {
   /** The peer's versions that differ from the local ones; undefined if none does. */
   differences: Settings | undefined
   match: ProgramMatch = 'equal'
-  /** The peer's `Program.names`. Known only if its code differs. */
+  /** Only one of the members has tables, so neither can process the other's frames. */
+  hasOtherKind = false
+  /** The peer's `Program.names`. Known only if its code differs, or it has tables. */
   peerNames: ReadonlySet<string> | undefined
   readonly #local: Settings
   readonly #canMigrate: boolean
@@ -50,7 +53,9 @@ export class VersionComparison {
     if (this.#differs('trap') && traps.includes('throw')) keys.push('trap')
     const entries = keys.map((key) => [key, key === codeKey ? code : hello.settings[key]])
     this.differences = keys.length === 0 ? undefined : Object.fromEntries(entries)
-    this.match = keys.length === 0 ? 'equal' : this.#matchOf(hello)
+    this.hasOtherKind = hasTables(this.#local) !== hasTables(hello.settings)
+    if (this.hasOtherKind) this.match = 'compared'
+    else this.match = keys.length === 0 || hasTables(this.#local) ? 'equal' : this.#matchOf(hello)
   }
 
   addPeerNames(names: readonly string[], isLast: boolean): void {
@@ -122,16 +127,23 @@ export class VersionComparison {
 
   /** What a snapshot of the peer must be migrated from or checked against. */
   get peerProgram(): OtherProgram {
+    if (this.hasOtherKind) return { version: this.#peer?.settings['appVersion'] ?? '' }
+    if (this.match === 'equal') return { version: undefined, code: undefined }
     return { version: this.differences?.['appVersion'], code: this.differences?.[codeKey] }
   }
 
   /** Whether this member can use the peer's state, as far as the versions show. */
   get canTakeState(): boolean {
+    if (this.hasOtherKind) return hasTables(this.#local)
     return this.peerProgram.version === undefined || this.#canMigrate
   }
 
   /** Why the peer cannot use this member's state; undefined if it can. */
   get migrationError(): PairError | undefined {
+    if (this.hasOtherKind && hasTables(this.#local)) {
+      const text = 'the state has moved into tables, so the peer needs the code with tables too'
+      return new PairError('ERR_HOTPAIR_MIGRATE', text)
+    }
     const { version } = this.peerProgram
     if (version === undefined || this.#peer === undefined) return undefined
     if (canMigrate(this.#peer)) return undefined

@@ -24,6 +24,7 @@ import type { Exposed } from './callers.js'
 import type { ServiceMember } from './submissions.js'
 
 export type ServiceNames = Pick<ParsedService<never>, 'renamed'> & {
+  readonly tables?: unknown
   readonly commands: ReadonlyMap<string, unknown>
   readonly queries: ReadonlyMap<string, unknown>
 }
@@ -45,7 +46,11 @@ export class CommandNames {
     const isHidden = (call: EncodedCall) => isNamed(call) && exposed?.has(call.name) === false
     const isPlain = (call: EncodedCall) =>
       (call.kind !== callKinds.command || commands.has(call.name)) && !isHidden(call)
-    if (this.#member.peerNames === undefined && request.calls.every(isPlain)) return request
+    if (
+      (this.#service.tables || this.#member.peerNames === undefined) &&
+      request.calls.every(isPlain)
+    )
+      return request
     const calls = request.calls.map((call) => (isHidden(call) ? replace(call) : this.#settle(call)))
     return calls.every((call, at) => call === request.calls[at]) ? request : { ...request, calls }
   }
@@ -77,7 +82,8 @@ export class CommandNames {
   }
 
   #settle(call: EncodedCall): EncodedCall {
-    if (call.kind !== callKinds.command) return call
+    // With tables, only the primary looks a name up.
+    if (call.kind !== callKinds.command || this.#service.tables) return call
     const { peerNames, role } = this.#member
     const isOwn = (name: string) => this.#service.commands.has(name)
     const isPeers = (name: string) => peerNames?.has(nameOfCall('command', name)) ?? isOwn(name)

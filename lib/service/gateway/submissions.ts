@@ -17,6 +17,7 @@ import type { ClockPort } from '../../ports/clock.js'
 import type { Reads } from '../../server/reads/reads.js'
 import type { Bookkeeping } from '../replicated/bookkeeping.js'
 import type { Answer, Awaited } from '../replicated/machine.js'
+import type { TableState } from '../replicated/table-state.js'
 import { Progress } from './request-order.js'
 
 /** What a service needs from its member. Production and the simulator both provide it. */
@@ -29,7 +30,11 @@ export interface ServiceMember {
   readonly peerNames?: ReadonlySet<string> | undefined
   readonly current:
     | {
-        readonly state: { readonly state?: unknown; readonly tables: Bookkeeping }
+        readonly state: {
+          readonly state?: unknown
+          readonly tables: Bookkeeping
+          readonly rows?: TableState
+        }
         readonly frameNo: number
       }
     | undefined

@@ -1,6 +1,7 @@
 /**
  * The `ctx` of the handlers in one frame, and what the running one has done. Its events, outputs and
  * effects count only if it succeeds. With `atomic`, so do its changes to the state and the timers.
+ * With tables, the primary records all of that in the frame's outcome, and the others repeat it.
  */
 
 import { PairError, reasonOf } from '../../api/errors.js'
@@ -18,14 +19,16 @@ import { addEvent, type Bookkeeping } from './bookkeeping.js'
 import { Causes, type Origin } from './effects/causes.js'
 import { EffectStarts, parseStartOptions, type Starts } from './effects/starts.js'
 import { addFailure, forgetFailures, type TimerSetting } from './failed-timers.js'
+import { type Action, bytesOfActions, type Outcome } from './outcome.js'
 import { checkSize, declaredError, type ReplyScope } from './replies.js'
 import { keyTableAt, rulesAt } from './rules.js'
+import type { TableState } from './table-state.js'
 import { StartError } from './thrown.js'
 
 interface ScopeParts<State> {
   readonly service: ParsedService<State>
   readonly codec: Codec
-  readonly root: { readonly state: State; readonly tables: Bookkeeping }
+  readonly root: { readonly state: State; readonly tables: Bookkeeping; readonly rows?: TableState }
   readonly input: Frame
   readonly frame: FrameContext
   readonly monitor: AccessMonitor | undefined
@@ -45,6 +48,10 @@ export class HandlerScope<State> implements ReplyScope {
   #hasSucceeded = false
   /** What `onTimer` has last done to the timer that has fired. */
   #ownTimer: TimerSetting | 'cleared' | undefined
+  /** With tables, the other timers that it has set or cleared. */
+  #changedTimers: Set<string> | undefined
+  /** Set while a handler runs on tables. */
+  #actions: Action[] | undefined
 
   constructor(parts: ScopeParts<State>) {
     const table = keyTableAt(parts.root.tables, parts.frame)
@@ -53,7 +60,7 @@ export class HandlerScope<State> implements ReplyScope {
   }
 
   get isAtomic(): boolean {
-    return this.#transaction !== undefined
+    return this.#parts.service.isAtomic
   }
 
   get isCommand(): boolean {
@@ -73,13 +80,52 @@ export class HandlerScope<State> implements ReplyScope {
     this.#hasSucceeded = false
     if (!service.isAtomic) return root.state
     frame.beginAtomic()
+    if (root.rows) {
+      if (root.rows.outcome?.isReplayed) return root.state
+      root.rows.database.begin(origin === 'command' ? 'command' : 'hook')
+      this.#actions = []
+      return root.state
+    }
     this.#transaction = new Transaction(service, this.#parts.monitor)
     return this.#transaction.read(root.state)
   }
 
-  succeed(): void {
+  succeed(reply = ''): void {
+    const database = this.#parts.root.rows?.database
+    if (this.#actions && database) {
+      // The handler has caught the error, and gone on without the index.
+      if (database.lacksIndex) throw database.awaitIndex()
+      database.transaction?.checkSize(reply.length + bytesOfActions(this.#actions))
+    }
     this.#transaction?.commit()
     this.#hasSucceeded = true
+  }
+
+  /** Adds the handler that has just run on tables to `outcome`, or undoes its changes. */
+  record(outcome: Outcome, reply: string, isRefused: boolean): void {
+    const { root, input } = this.#parts
+    const all = this.#actions ?? []
+    const isOwnTimer = ([type, name]: Action) => type.endsWith('Timer') && name === input.timer
+    const actions = this.#hasSucceeded ? all : all.filter(isOwnTimer).slice(-1)
+    const ending = this.#hasSucceeded ? 'succeeded' : isRefused ? 'refused' : 'failed'
+    const isPlain = this.#hasSucceeded && actions.length === 0
+    outcome.addChanges(root.rows?.database.end(this.#hasSucceeded) ?? '')
+    outcome.add(isPlain ? reply : [reply, ending, actions], reply.length + bytesOfActions(actions))
+  }
+
+  /** Does what the primary's handler has done with its `ctx`. */
+  repeat(actions: readonly Action[], caller: string | undefined): void {
+    const started: StartedEffect[] = []
+    for (const action of actions) {
+      const [type, name] = action
+      if (action[0] === 'publish') this.#addEvent(name, action[2])
+      else if (action[0] === 'send') this.#send(Buffer.from(action[2], 'base64'), { channel: name })
+      else if (action[0] === 'setTimer') this.#setTimer(name, action[3], action[2])
+      else if (action[0] === 'start') {
+        started.push(this.#addStart({ name, args: action[2], caller }, action[3] ?? undefined))
+      } else if (type === 'clearTimer') this.#clearTimer(name)
+      else this.ticketFor(started.find(({ key }) => key === name))
+    }
   }
 
   /** Does nothing without a `begin`. */
@@ -95,17 +141,23 @@ export class HandlerScope<State> implements ReplyScope {
         frame.results?.add('event', topic, value)
       }
     }
-    if (this.#transaction) frame.endAtomic(this.#hasSucceeded)
-    this.#causes?.end(this.#hasSucceeded || !this.#transaction)
+    if (this.isAtomic) frame.endAtomic(this.#hasSucceeded)
+    this.#causes?.end(this.#hasSucceeded || !this.isAtomic)
     this.#starts?.end(this.#hasSucceeded)
+    if (this.#hasSucceeded)
+      this.#changedTimers?.forEach((name) => void forgetFailures(root.tables, name))
     if (input.timer !== undefined) this.#endTimer(input.timer)
     this.#origin = undefined
     this.#transaction = undefined
     this.#events = undefined
+    this.#actions = undefined
+    this.#changedTimers = undefined
   }
 
   ticketFor(result: unknown): string | undefined {
-    return this.#starts?.ticketFor(result)
+    const ticket = this.#starts?.ticketFor(result)
+    if (ticket !== undefined) this.#actions?.push(['await', Object(result).key])
+    return ticket
   }
 
   encode(value: unknown): string {
@@ -128,22 +180,16 @@ export class HandlerScope<State> implements ReplyScope {
         if (!hooks.deliver && !hooks.deliverBatch && !hooks.onMessage) {
           throw new PairError('ERR_HOTPAIR_OUTPUT', 'the service has no deliver')
         }
-        frame.send(rawOf(data), options)
-        frame.checkLastChannel()
+        this.#send(rawOf(data), options)
       },
       setTimer: (name, delayMs, value) => {
         if (toleratesLateUse) this.#running('setTimer')
         if (!hooks.onTimer) throw new PairError('ERR_HOTPAIR_TIMER', 'the service has no onTimer')
-        const data = Buffer.from(this.#encode(value))
-        frame.setTimer(name, delayMs, data)
-        this.#onTimerChange(name, { delayMs, data })
-        this.#causes?.onTimerSet(name, this.#origin ?? 'command')
+        this.#setTimer(name, delayMs, this.#encode(value))
       },
       clearTimer: (name) => {
         if (toleratesLateUse) this.#running('clearTimer')
-        frame.clearTimer(name)
-        this.#onTimerChange(name, 'cleared')
-        this.#causes?.onTimerCleared(name)
+        this.#clearTimer(name)
       },
       start: (name, value, options) => this.#start(name, { value, options }, caller),
       clone: (value) => (this.#transaction ? this.#transaction.clone(value) : cloneValue(value)),
@@ -153,9 +199,36 @@ export class HandlerScope<State> implements ReplyScope {
     return this.#context
   }
 
+  #send(data: Uint8Array, options: { readonly channel?: string } | undefined): void {
+    const { frame } = this.#parts
+    frame.send(data, options)
+    frame.checkLastChannel()
+    this.#actions?.push([
+      'send',
+      frame.outputs.at(-1)?.channel ?? '',
+      Buffer.from(data).toString('base64'),
+    ])
+  }
+
+  #setTimer(name: string, delayMs: number, value: string): void {
+    const data = Buffer.from(value)
+    this.#parts.frame.setTimer(name, delayMs, data)
+    this.#onTimerChange(name, { delayMs, data })
+    this.#causes?.onTimerSet(name, this.#origin ?? 'command')
+    this.#actions?.push(['setTimer', name, value, Number(delayMs)])
+  }
+
+  #clearTimer(name: string): void {
+    this.#parts.frame.clearTimer(name)
+    this.#onTimerChange(name, 'cleared')
+    this.#causes?.onTimerCleared(name)
+    this.#actions?.push(['clearTimer', name])
+  }
+
   #onTimerChange(name: string, change: TimerSetting | 'cleared'): void {
     const { root, input, frame } = this.#parts
     if (name === input.timer) this.#ownTimer = change
+    else if (root.rows) this.#changedTimers = (this.#changedTimers ?? new Set()).add(name)
     else if (rulesAt(root.tables, frame) >= 2) forgetFailures(root.tables, name)
   }
 
@@ -163,7 +236,7 @@ export class HandlerScope<State> implements ReplyScope {
     const { service, root, input, frame } = this.#parts
     if (rulesAt(root.tables, frame) < 2) return
     const count = forgetFailures(root.tables, name)
-    if (this.#hasSucceeded || !this.#transaction) return
+    if (this.#hasSucceeded || !this.isAtomic) return
     const retried = service.isStrict ? input.data : undefined
     const next = addFailure(root.tables, { name, count, own: this.#ownTimer, retried })
     if (next === undefined) return
@@ -183,9 +256,8 @@ export class HandlerScope<State> implements ReplyScope {
     { value, options }: { readonly value: unknown; readonly options: unknown },
     caller: string | undefined,
   ): StartedEffect<Name> {
-    const { service, root, input, frame } = this.#parts
-    const origin = this.#running('start')
-    if (!service.effects.has(name)) {
+    this.#running('start')
+    if (!this.#parts.service.effects.has(name)) {
       const shown = JSON.stringify(String(name).slice(0, maxNameLength))
       throw new StartError('ERR_HOTPAIR_UNKNOWN_EFFECT', `the service has no effect ${shown}`)
     }
@@ -196,6 +268,14 @@ export class HandlerScope<State> implements ReplyScope {
       const text = `the arguments of effect ${JSON.stringify(name)} cannot be stored: ${reasonOf(cause)}`
       throw new StartError('ERR_HOTPAIR_ARGUMENTS', text)
     }
+    return this.#addStart({ name, args, caller }, parseStartOptions(options))
+  }
+
+  #addStart<Name extends string>(
+    start: { readonly name: Name; readonly args: string; readonly caller: string | undefined },
+    key: string | undefined,
+  ): StartedEffect<Name> {
+    const { service, root, input, frame } = this.#parts
     this.#starts ??= new EffectStarts({
       bookkeeping: root.tables,
       limits: service.limits,
@@ -203,7 +283,9 @@ export class HandlerScope<State> implements ReplyScope {
       frame,
       causes: this.#causes,
     })
-    return this.#starts.add({ name, args, caller }, origin, parseStartOptions(options))
+    const started = this.#starts.add(start, this.#running('start'), key)
+    this.#actions?.push(['start', start.name, start.args, key ?? null])
+    return started
   }
 
   #publish(topic: string, value: unknown): void {
@@ -215,12 +297,17 @@ export class HandlerScope<State> implements ReplyScope {
       )
     }
     try {
-      this.#events ??= []
-      this.#events.push([topic, this.encode(value)])
+      this.#addEvent(topic, this.encode(value))
     } catch (cause) {
       const text = `the event cannot be published: ${reasonOf(cause)}`
       throw new PairError('ERR_HOTPAIR_OUTPUT', text, { cause })
     }
+  }
+
+  #addEvent(topic: string, value: string): void {
+    this.#events ??= []
+    this.#events.push([topic, value])
+    this.#actions?.push(['publish', topic, value])
   }
 
   #running(method: string): Origin {

@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto'
 import { type CallOutcome, type ErrorCode, PairError } from '../../api/errors.js'
 import type { Frame } from '../../api/options.js'
-import type { BrokerMessage, CommandContext } from '../../api/service.js'
+import type { BrokerMessage, CommandContext, ServiceLimits } from '../../api/service.js'
 import { Codec } from '../../calls/codec.js'
 import {
   type EncodedCall,
@@ -12,6 +12,7 @@ import {
   isPending,
   type ResultRequest,
   readFailure,
+  retryReply,
   ticketOf,
 } from '../../calls/messages.js'
 import { MessagePack } from '../../calls/msgpack.js'
@@ -32,9 +33,11 @@ import {
 import type { Starts } from './effects/starts.js'
 import { HandlerScope } from './handler-scope.js'
 import { addKey, isReleased, makeRoomForKey, settleKey } from './keys.js'
+import type { Outcome } from './outcome.js'
 import { runQuery } from './queries.js'
 import { Replies } from './replies.js'
 import { rulesAt } from './rules.js'
+import type { TableState } from './table-state.js'
 import { bugNames, readEffectResult } from './thrown.js'
 
 /** The state of a service's member. */
@@ -42,11 +45,12 @@ export interface ServiceState<State> {
   readonly state: State
   /** Snapshots and digests have it under this name. */
   readonly tables: Bookkeeping
+  readonly rows?: TableState
 }
 
 /** What one member's frames share. */
 export class Handlers<State> {
-  readonly service: ParsedService<State>
+  service: ParsedService<State>
   readonly codec: Codec = new Codec()
   /** Learns what the current frame changes. */
   monitor: AccessMonitor | undefined
@@ -54,6 +58,11 @@ export class Handlers<State> {
 
   constructor(service: ParsedService<State>) {
     this.service = service
+  }
+
+  /** With tables, a member follows the limits of the primary's code. */
+  useLimits(limits: ServiceLimits | undefined): void {
+    if (limits && limits !== this.service.limits) this.service = { ...this.service, limits }
   }
 
   /** Identifies a keyed call, whatever the order of its arguments' properties. */
@@ -67,16 +76,26 @@ export class Handlers<State> {
   }
 }
 
+/** A command that may run. */
+interface Admitted {
+  readonly args: unknown
+  /** Empty without an idempotency key. */
+  readonly digest: string
+}
+
 export class FrameRun<State> {
   /** Failures that the application's author should see, with their stack as `cause`. */
   readonly faults: PairError[] = []
   /** The ticket whose answer this frame has produced. */
   answered: string | undefined
+  /** This member answers the frame's request. */
+  isAwaited = false
   readonly #handlers: Handlers<State>
   readonly #root: ServiceState<State>
   readonly #frame: FrameContext
   readonly #scope: HandlerScope<State>
   readonly #replies: Replies<State>
+  readonly #outcome: Outcome | undefined
 
   constructor(
     handlers: Handlers<State>,
@@ -87,6 +106,7 @@ export class FrameRun<State> {
     const { service, codec } = handlers
     this.#handlers = handlers
     this.#root = root
+    this.#outcome = root.rows?.outcome
     this.#frame = frame
     this.#scope = new HandlerScope({
       service,
@@ -99,11 +119,16 @@ export class FrameRun<State> {
     this.#replies = new Replies(handlers, this.#scope, this.faults)
   }
 
+  /** The frame has an outcome, so no handler runs. */
+  get isReplayed(): boolean {
+    return this.#outcome?.isReplayed === true
+  }
+
   get starts(): Starts | undefined {
     return this.#scope.starts
   }
 
-  /** Runs a command, unless its idempotency key is known. */
+  /** Runs a command, unless its idempotency key is known. After `retryReply`, it must be sent again. */
   command(call: EncodedCall): string {
     const reply = this.#command(call)
     this.#record('command', call.name, reply)
@@ -112,10 +137,38 @@ export class FrameRun<State> {
     return reply
   }
 
-  #command({ name, args: encoded, key, caller }: EncodedCall): string {
+  #command(call: EncodedCall): string {
+    const { name, key, caller } = call
+    const admitted = this.#outcome ? this.#admitOnce(call, this.#outcome) : this.#admit(call)
+    if (typeof admitted === 'string') return admitted
+    const refusal = key === '' ? undefined : this.#makeRoomForKey(caller)
+    if (refusal !== undefined) return refusal
+    const { args, digest } = admitted
+    const { commands, hooks } = this.#handlers.service
+    const bookkeeping = this.#root.tables
+    const at = this.#frame.now
+    const state = this.#scope.begin('command')
+    // As `this`, through which one handler can call another.
+    const owner = hooks.commands
+    const context = this.#scope.commandContext(caller)
+    const reply = this.#run(name, commands.get(name), {
+      owner,
+      state,
+      args,
+      context,
+      isNeeded: true,
+    })
+    if (key !== '' && !this.#replies.wasRefused)
+      addKey(bookkeeping, key, { digest, at, reply, owner: this.#ownerOf(caller) })
+    if (isPending(reply))
+      addWaitingCall(bookkeeping, ticketOf(reply), { name, at, key, callers: 0 })
+    return reply
+  }
+
+  /** Returns the reply if the handler must not run. It changes nothing. */
+  #admit({ name, args: encoded, key }: EncodedCall): Admitted | string {
     const { service, codec } = this.#handlers
-    const handler = service.commands.get(name)
-    if (handler === undefined) return this.#replies.unknown(name, 'command')
+    if (!service.commands.has(name)) return this.#replies.unknown(name, 'command')
     let args: unknown
     let digest = ''
     try {
@@ -124,19 +177,52 @@ export class FrameRun<State> {
     } catch (error) {
       return this.#replies.malformed(error)
     }
-    const known = key === '' ? undefined : this.#replyForKey(key, { name, args, digest }, caller)
-    if (known !== undefined) return known
-    const bookkeeping = this.#root.tables
-    const at = this.#frame.now
-    const state = this.#scope.begin('command')
-    // As `this`, through which one handler can call another.
-    const owner = service.hooks.commands
-    const context = this.#scope.commandContext(caller)
-    const reply = this.#replies.run(name, handler, { owner, state, args, context, isNeeded: true })
-    if (key !== '' && !this.#replies.wasRefused)
-      addKey(bookkeeping, key, { digest, at, reply, owner: this.#ownerOf(caller) })
-    if (isPending(reply))
-      addWaitingCall(bookkeeping, ticketOf(reply), { name, at, key, callers: 0 })
+    return (
+      (key === '' ? undefined : this.#replyForKey(key, { name, args, digest })) ?? { args, digest }
+    )
+  }
+
+  /** `#admit` on the primary of a service with tables. The note is `=` and a reply, or `+` and a digest. */
+  #admitOnce(call: EncodedCall, outcome: Outcome): Admitted | string {
+    let args: unknown
+    const note = outcome.decide(() => {
+      const admitted = outcome.isFull ? retryReply : this.#admit(call)
+      if (typeof admitted === 'string') return `=${admitted}`
+      args = admitted.args
+      return `+${admitted.digest}`
+    })
+    return note.startsWith('=') ? note.slice(1) : { args, digest: note.slice(1) }
+  }
+
+  /** Runs a command or `done`, or repeats what the primary's has done. Only that needs no `handler`. */
+  #run(
+    name: string,
+    handler: Parameters<Replies<State>['run']>[1] | undefined,
+    call: Parameters<Replies<State>['run']>[2] & { readonly context: CommandContext },
+  ): string {
+    const [outcome, { rows }] = [this.#outcome, this.#root]
+    if (outcome?.isReplayed) return this.#repeat(outcome, call.context.caller)
+    if (handler === undefined)
+      throw new PairError('ERR_HOTPAIR_INVARIANT', `${name} has no handler`)
+    let reply = this.#replies.run(name, handler, call)
+    if (!outcome || !rows) return reply
+    if (rows.database.lacksIndex && this.#scope.isCommand) {
+      rows.isIndexAwaited = true
+      this.#replies.wasRefused = true
+      reply = retryReply
+    } else if (reply.length > rows.database.limits.transactionBytes) {
+      const text = `the error of ${name} exceeds limits.transactionBytes`
+      reply = this.#handlers.failure('ERR_HOTPAIR_TRANSACTION_TOO_LARGE', 'executed', text)
+    }
+    this.#scope.record(outcome, reply, this.#replies.wasRefused)
+    return reply
+  }
+
+  #repeat(outcome: Outcome, caller: string | undefined): string {
+    const [reply, ending, actions] = outcome.nextHandler()
+    if (actions.length > 0) this.#scope.repeat(actions, caller)
+    if (ending === 'succeeded') this.#scope.succeed()
+    this.#replies.wasRefused = ending === 'refused'
     return reply
   }
 
@@ -145,11 +231,22 @@ export class FrameRun<State> {
    * `isNeeded` says, encodes the result or runs any other query, unless results are compared.
    */
   query(call: EncodedCall, isNeeded: boolean): string {
+    const outcome = this.#outcome
+    if (outcome === undefined) return this.#query(call, isNeeded)
+    // With tables, the primary runs it, and the frame has the reply if the standby needs that.
+    const isOwn = this.isAwaited && !outcome.isReplayed
+    const isSpent = outcome.isFull || this.faults.at(-1)?.code === 'ERR_HOTPAIR_SUSPECT'
+    const reply = outcome.decide(() => (isOwn || isSpent ? retryReply : this.#query(call, true)))
+    return isOwn ? this.#query(call, isNeeded) : reply
+  }
+
+  #query(call: EncodedCall, isNeeded: boolean): string {
     const isKnown = this.#handlers.service.queries.has(call.name)
     const isCompared = isKnown && this.#frame.results?.comparesQuery(call.name) === true
     if (!isNeeded && !isCompared && this.#handlers.service.queryMode !== 'logged') return ''
     const given = {
       state: this.#root.state,
+      rows: this.#root.rows,
       now: this.#frame.now,
       faults: this.faults,
       isNeeded: isNeeded || isCompared,
@@ -167,15 +264,16 @@ export class FrameRun<State> {
     const pendingKey = pendingKeyOf(this.#root.tables, request)
     const pending = this.#root.tables.effects?.pending.get(pendingKey)
     const effect = pending && service.effects.get(pending.name)
-    if (pending === undefined || effect === undefined) return
+    const lookUp = () => (effect ? '+' : '')
+    if (pending === undefined || (this.#outcome?.decide(lookUp) ?? lookUp()) === '') return
     removeEffect(this.#root.tables, pendingKey)
     const name = `done() of effect ${JSON.stringify(pending.name)}`
     const handler = (state: State, _args: unknown, ctx: CommandContext) =>
-      effect.done(state, codec.decode(pending.args), readEffectResult(codec, outcome), ctx)
+      effect?.done(state, codec.decode(pending.args), readEffectResult(codec, outcome), ctx)
     const state = this.#scope.begin({ key, ticket: pending.ticket })
     const context = this.#scope.commandContext(pending.caller)
     const isNeeded = pending.ticket !== undefined
-    const reply = this.#replies.run(name, handler, {
+    const reply = this.#run(name, handler, {
       owner: undefined,
       state,
       args: undefined,
@@ -224,8 +322,10 @@ export class FrameRun<State> {
 
   message(message: BrokerMessage): unknown {
     const { hooks } = this.#handlers.service
-    if (!hooks.onMessage) throw new Error('the service has no onMessage')
-    return this.#runHook((state, ctx) => hooks.onMessage?.(state, message, ctx))
+    return this.#runHook((state, ctx) => {
+      if (!hooks.onMessage) throw new Error('the service has no onMessage')
+      return hooks.onMessage(state, message, ctx)
+    })
   }
 
   /** The wording of an error counts only if it is the application's, not ours or the engine's. */
@@ -242,12 +342,15 @@ export class FrameRun<State> {
 
   /** Nobody waits for a timer or message, so a failure is left to the member, which reports it. */
   #runHook(hook: (state: State, ctx: CommandContext) => unknown): unknown {
-    const scope = this.#scope
+    const [scope, outcome] = [this.#scope, this.#outcome]
     try {
-      const returned = hook(scope.begin('hook'), scope.commandContext(undefined))
+      const state = scope.begin('hook')
+      if (outcome?.isReplayed) return this.#repeat(outcome, undefined)
+      const returned = hook(state, scope.commandContext(undefined))
       if (!isThenable(returned)) scope.succeed()
       return returned
     } finally {
+      if (outcome?.isReplayed === false) scope.record(outcome, '', false)
       scope.end()
     }
   }
@@ -256,7 +359,7 @@ export class FrameRun<State> {
     return ownerOf(caller, rulesAt(this.#root.tables, this.#frame))
   }
 
-  /** Returns undefined if the command may run. */
+  /** Returns undefined if the key is new. */
   #replyForKey(
     key: string,
     {
@@ -264,7 +367,6 @@ export class FrameRun<State> {
       args,
       digest,
     }: { readonly name: string; readonly args: unknown; readonly digest: string },
-    caller: string | undefined,
   ): string | undefined {
     const bookkeeping = this.#root.tables
     const entry = bookkeeping.keys.get(key)
@@ -280,6 +382,13 @@ export class FrameRun<State> {
       const text = 'the idempotency key was used with another command or other arguments'
       return this.#handlers.failure('ERR_HOTPAIR_KEY_REUSED', 'not-executed', text)
     }
+    return undefined
+  }
+
+  /** Returns the refusal if there is none. */
+  #makeRoomForKey(caller: string | undefined): string | undefined {
+    const bookkeeping = this.#root.tables
+    const rules = rulesAt(bookkeeping, this.#frame)
     const { limits } = this.#handlers.service
     const owner = ownerOf(caller, rules)
     if (makeRoomForKey(bookkeeping, { now: this.#frame.now, limits, rules, owner }))

@@ -18,7 +18,7 @@ import {
 } from '../../calls/messages.js'
 import type { FrameContext } from '../../server/replica/application.js'
 import type { ParsedService } from '../definition.js'
-import type { AccessMonitor } from './atomic/draft.js'
+import { type AccessMonitor, allKeys } from './atomic/draft.js'
 import {
   addReply,
   type Bookkeeping,
@@ -37,6 +37,7 @@ import { FrameRun, Handlers, type ServiceState } from './handlers.js'
 import { releaseKey } from './keys.js'
 import { adoptRules, rulesAt } from './rules.js'
 import { explainSuspect, namedCall, skippedReply } from './suspect-calls.js'
+import { type TableState, writesTo } from './table-state.js'
 
 /**
  * Calls that share a frame were cheap until now, but each may return `limits.resultBytes`. These
@@ -57,7 +58,7 @@ export type Answer =
   | { readonly type: 'opened'; readonly session: number }
   /** The session is unknown, and nothing has run. */
   | { readonly type: 'evicted' }
-  /** Earlier calls are missing, and nothing has run. */
+  /** Earlier calls are missing, or the frame could not take all. The client must send them again. */
   | { readonly type: 'gap' }
   | { readonly type: 'done'; readonly eventsEnd: number }
 
@@ -98,6 +99,7 @@ export class Machine<State> {
     const bookkeeping = root.tables
     const eventsEnd = endOf(bookkeeping.events)
     this.#handlers.monitor = this.#observer?.monitorFrame?.(bookkeeping, frame.frameNo)
+    if (root.rows) this.#prepareTables(root.rows, frame)
     const run = new FrameRun(this.#handlers, root, frame, ctx)
     if (bookkeeping.history !== ctx.history) enterHistory(bookkeeping, ctx.history)
     let returned: unknown
@@ -111,6 +113,17 @@ export class Machine<State> {
     if (run.starts) this.#observer?.onStarted?.(run.starts)
     if (endOf(bookkeeping.events) !== eventsEnd) this.#observer?.onEvents()
     return returned
+  }
+
+  /** Only the primary's own frames change the catalog, each by one step of maintenance. */
+  #prepareTables({ database, maintenance, outcome }: TableState, { source, timer }: Frame): void {
+    const { monitor } = this.#handlers
+    const isStep = source === undefined && timer === undefined
+    if (isStep || outcome?.isReplayed) monitor?.onWrite(database, allKeys)
+    if (isStep && outcome?.isReplayed) database.onCatalogChange()
+    else if (isStep) outcome?.addChanges(maintenance.step())
+    database.monitor = monitor && writesTo(monitor)
+    this.#handlers.useLimits(database.catalog.limits)
   }
 
   /** Fails the calls of a skipped frame. Their clients would otherwise send them again. */
@@ -133,7 +146,11 @@ export class Machine<State> {
     const { bookkeeping, ctx, run } = scope
     let answer: Answer = { type: 'done', eventsEnd: endOf(bookkeeping.events) }
     if (request.type === 'calls') {
+      run.isAwaited = awaited !== undefined
       answer = this.#calls(scope, request, awaited)
+      // With tables, no other member knows of these faults.
+      const isUnanswered = this.#handlers.service.tables && (!awaited || answer.type === 'gap')
+      if (isUnanswered && run.faults.length > 0) this.#observer?.onDone?.(undefined, run.faults)
     } else if (request.type === 'result' && request.key === noteKey) {
       if (rulesAt(bookkeeping, ctx) >= 2) setNote(bookkeeping, request.reply)
     } else if (request.type === 'result') {
@@ -189,8 +206,9 @@ export class Machine<State> {
       const mayRun = isNew || isQuery
       const index = seq - request.first
       const hasHandler = call.kind <= callKinds.query && call.name !== '' && !scope.isSkipped
-      if (mayRun && hasHandler) scope.ctx.markCall(namedCall(call), index)
+      if (mayRun && hasHandler && !scope.run.isReplayed) scope.ctx.markCall(namedCall(call), index)
       const reply = kept ?? (mayRun ? this.#run(scope, call, isAwaited && hasRoom) : undefined)
+      if (reply === retryReply && !isQuery) return { type: 'gap' }
       // A query can be run again, unless it was skipped.
       if (isNew)
         addReply(bookkeeping, session, isQuery && !scope.isSkipped ? null : (reply ?? null))

@@ -2,16 +2,18 @@
 
 import { PairError } from '../../api/errors.js'
 import { labelOf, type ReadGuard } from '../../api/program.js'
-import type { EncodedCall } from '../../calls/messages.js'
+import { type EncodedCall, retryReply } from '../../calls/messages.js'
 import { cloneValue } from './atomic/clone.js'
 import type { AccessMonitor } from './atomic/draft.js'
 import { StoreError } from './atomic/store-check.js'
 import { Transaction } from './atomic/transaction.js'
 import { checkSize, declaredError, Replies, type ReplyParts, type ReplyScope } from './replies.js'
 import { refusedReply, suspectReply } from './suspect-calls.js'
+import { readsTo, type TableState } from './table-state.js'
 
 interface QueryInput<State> {
   readonly state: State
+  readonly rows?: TableState | undefined
   readonly now: number
   readonly faults: PairError[]
   /** Whether to encode the result. */
@@ -34,11 +36,27 @@ export const readOnly: AccessMonitor = {
 /** Returns the reply. */
 export function runQuery<State>(
   parts: ReplyParts<State>,
+  call: EncodedCall,
+  input: QueryInput<State>,
+): string {
+  if (input.rows === undefined) return runHandler(parts, call, input)
+  const { database } = input.rows
+  const outer = database.monitor
+  database.lacksIndex = false
+  database.monitor = input.monitor && readsTo(input.monitor, database)
+  const reply = runHandler(parts, call, input)
+  database.monitor = outer
+  return database.lacksIndex ? retryReply : reply
+}
+
+function runHandler<State>(
+  parts: ReplyParts<State>,
   { name, args: encoded, caller }: EncodedCall,
   { state, now, faults, isNeeded, monitor = readOnly, guard }: QueryInput<State>,
 ): string {
   const { service, codec } = parts
-  const views = service.queryMode === 'read-only' ? new Transaction(service, monitor) : undefined
+  const needsViews = service.queryMode === 'read-only' && !service.tables
+  const views = needsViews ? new Transaction(service, monitor) : undefined
   const scope: ReplyScope = {
     isAtomic: views !== undefined,
     isCommand: false,

@@ -3,6 +3,7 @@
 import { type CallOutcome, type ErrorCode, PairError, reasonOf } from '../../api/errors.js'
 import type { Codec } from '../../calls/codec.js'
 import { type Failure, failureReply, isFailure, pendingReply } from '../../calls/messages.js'
+import { TableError } from '../../tables/table-error.js'
 import { isThenable } from '../../util/thenable.js'
 import type { ParsedService } from '../definition.js'
 import { StoreError } from './atomic/store-check.js'
@@ -23,11 +24,11 @@ export interface ReplyParts<State> {
 
 /** The surroundings of the running handler. */
 export interface ReplyScope {
-  /** The handler sees the state through views. */
+  /** A failure undoes the handler's changes. */
   readonly isAtomic: boolean
   readonly isCommand: boolean
   /** If this throws, the handler has failed. */
-  succeed?(): void
+  succeed?(reply: string): void
   /** If `result` is an effect that the handler has started, the ticket of its answer. */
   ticketFor?(result: unknown): string | undefined
   /** Throws if `value` cannot be encoded, or is too large. */
@@ -101,7 +102,7 @@ export class Replies<State> {
       // Only a `validated` handler checks the type of its arguments.
       const result = handler.call(call.owner, call.state, call.args as never, call.context as never)
       const reply = this.#replyOf(name, result, call.isNeeded)
-      if (!isFailure(reply)) this.#scope.succeed?.()
+      if (!isFailure(reply)) this.#scope.succeed?.(reply)
       return reply
     } catch (thrown) {
       return this.#threw(name, handler, thrown)
@@ -153,6 +154,7 @@ export class Replies<State> {
         return failureReply(codec, { code, outcome, message, issues })
       }
       if (cause instanceof StartError) return this.#notStarted(name, cause)
+      if (cause instanceof TableError) return this.#refusedByTable(name, cause)
       if (cause instanceof StoreError) return this.#bug(cause.code, `${name} failed: ${message}`)
       const thrown = propertiesOf(cause)
       if (isEffectError(cause)) {
@@ -163,7 +165,11 @@ export class Replies<State> {
         const declared = { name: cause.code, data: cause.encodedData }
         return failureReply(codec, { ...failure, thrown, declared })
       }
-      if (this.#scope.isAtomic && thrown['name'] === 'DataCloneError') {
+      if (
+        this.#scope.isAtomic &&
+        !this.#parts.service.tables &&
+        thrown['name'] === 'DataCloneError'
+      ) {
         const text = `${name} threw a DataCloneError; with atomic, copy the state with ctx.clone()`
         return this.#bug('ERR_HOTPAIR_HANDLER', text)
       }
@@ -181,6 +187,17 @@ export class Replies<State> {
 
   #notStarted(name: string, { code, message }: StartError): string {
     if (code !== 'ERR_HOTPAIR_EFFECTS_FULL') return this.#bug(code, `${name} failed: ${message}`)
+    return this.#refusal(code, message)
+  }
+
+  #refusedByTable(name: string, { code, message }: TableError): string {
+    const isBug = code === 'ERR_HOTPAIR_STATE' || code === 'ERR_HOTPAIR_MIGRATE'
+    if (isBug) return this.#bug(code, messageOf(`${name} failed: ${message}`))
+    const mayPass = code === 'ERR_HOTPAIR_TABLES_FULL' || code === 'ERR_HOTPAIR_TABLE_VERSION'
+    return mayPass ? this.#refusal(code, message) : this.#failure(code, 'executed', message)
+  }
+
+  #refusal(code: ErrorCode, message: string): string {
     this.wasRefused = this.#scope.isAtomic && this.#scope.isCommand
     return this.#failure(code, this.wasRefused ? 'not-executed' : 'executed', message)
   }

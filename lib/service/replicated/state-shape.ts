@@ -44,7 +44,10 @@ export class ServiceShapes<State> implements InitShapes {
     if (isShape(saved)) this.#shapes.set(bookkeeping, saved)
   }
 
-  findMisfit({ state, tables: bookkeeping }: ServiceState<unknown>, from: string): string | undefined {
+  findMisfit(
+    { state, tables: bookkeeping }: ServiceState<unknown>,
+    from: string,
+  ): string | undefined {
     const former = this.#shapes.get(bookkeeping)
     const isSameInit = hasSameInit(this.#code, from)
     if (isSameInit && spellsOut(String(this.#hooks.init), former ?? shapeOf(state)))

@@ -126,13 +126,14 @@ export class QueryReads {
 
   #read({ calls }: CallsRequest, current: Current, now: number): Outcome {
     const { codec, clock, member, submissions } = this.#parts
-    const { state, tables: bookkeeping } = current.state
+    const { state, tables: bookkeeping, rows } = current.state
     const changes = this.#changes.get(bookkeeping)
     const deadline = clock.now() + maxRequestMs
     const guard = member.server.suspects
     const faults: PairError[] = []
     const replies: string[] = []
     let answerBytes = 0
+    let isPostponed = false
     const replyTo = (call: EncodedCall, monitor: AccessMonitor | undefined) => {
       // The bookkeeping enters a history only with its first frame.
       if (call.kind === callKinds.position)
@@ -141,7 +142,10 @@ export class QueryReads {
       const isSpent =
         replies.length > 0 && (answerBytes > maxBytesBeforeQuery || clock.now() > deadline)
       if (isSpent || !submissions.hasRoom) return retryReply
-      return runQuery(this.#parts, call, { state, now, faults, isNeeded: true, monitor, guard })
+      const given = { state, rows, now, faults, isNeeded: true, monitor, guard }
+      const reply = runQuery(this.#parts, call, given)
+      isPostponed ||= reply === retryReply
+      return reply
     }
     const replyToAll = (monitor?: AccessMonitor) => {
       for (const call of calls) {
@@ -155,6 +159,6 @@ export class QueryReads {
       changes?.frameNo === current.frameNo && calls.every(({ kind }) => kind !== callKinds.position)
     if (isTraced) changes.forget(member.server.reads?.accepted ?? 0)
     const frameNo = isTraced ? changes.trace(replyToAll) : replyToAll()
-    return { answer: { type: 'replies', replies, faults }, frameNo, answerBytes }
+    return { answer: { type: 'replies', replies, faults, isPostponed }, frameNo, answerBytes }
   }
 }

@@ -1,0 +1,116 @@
+/**
+ * What the handlers of a service with tables have done in one frame (docs/PROTOCOL.md#32). The primary
+ * records it, and every other copy of the state applies it and runs no handler.
+ *
+ *     u8 version │ u32 length │ the changes of the store │ the notes, as JSON
+ *
+ * A *note* is the result of a step that depends on the application's code. All members keep the
+ * bookkeeping by the same steps in the same order, so the notes need no names.
+ */
+
+import { PairError } from '../../api/errors.js'
+import type { ByteString } from '../../ports/rows.js'
+import type { Database } from '../../tables/database.js'
+import { attempt } from '../../util/attempt.js'
+
+const outcomeVersion = 1
+const headBytes = 5
+/** Beyond this, a frame takes no further call. With the largest one, it still fits into a packet. */
+const fullBytes = 1_048_576
+
+/** A use of `ctx`, with its values encoded. */
+export type Action =
+  | readonly ['publish', topic: string, value: string]
+  | readonly ['send', channel: string, base64: string]
+  | readonly ['setTimer', name: string, value: string, delayMs: number]
+  | readonly ['clearTimer', name: string]
+  | readonly ['start', name: string, args: string, key: string | null]
+  /** The handler has returned the effect with this key. */
+  | readonly ['await', key: string]
+
+/** A `refused` command has left no trace, so its idempotency key stays unused. */
+export type Ending = 'succeeded' | 'failed' | 'refused'
+
+/** The reply alone stands for a success without actions. */
+export type HandlerNote = string | readonly [reply: string, Ending, actions: readonly Action[]]
+
+export class Outcome {
+  /** The notes are read, and not written. */
+  readonly isReplayed: boolean
+  readonly #notes: unknown[]
+  #changes: ByteString = ''
+  #bytes = 0
+  #readCount = 0
+
+  constructor(notes?: unknown[]) {
+    this.isReplayed = notes !== undefined
+    this.#notes = notes ?? []
+  }
+
+  get isFull(): boolean {
+    return this.#bytes > fullBytes
+  }
+
+  /** The result of `compute` on the primary. */
+  decide(compute: () => string): string {
+    if (this.isReplayed) return String(this.#next())
+    const text = compute()
+    this.add(text, text.length)
+    return text
+  }
+
+  add(note: HandlerNote, bytes: number): void {
+    this.#notes.push(note)
+    this.#bytes += bytes
+  }
+
+  addChanges(changes: ByteString): void {
+    this.#changes += changes
+    this.#bytes += changes.length
+  }
+
+  nextHandler(): Exclude<HandlerNote, string> {
+    const note = this.#next()
+    return Array.isArray(note) ? [note[0], note[1], note[2]] : [String(note), 'succeeded', []]
+  }
+
+  #next(): unknown {
+    if (this.#readCount < this.#notes.length) return this.#notes[this.#readCount++]
+    throw malformedOutcome()
+  }
+
+  encode(): Uint8Array {
+    const json = JSON.stringify(this.#notes)
+    const notesAt = headBytes + this.#changes.length
+    const bytes = Buffer.allocUnsafe(notesAt + Buffer.byteLength(json))
+    bytes[0] = outcomeVersion
+    bytes.writeUInt32LE(this.#changes.length, 1)
+    bytes.write(this.#changes, headBytes, 'latin1')
+    bytes.write(json, notesAt)
+    return bytes
+  }
+}
+
+/** Applies the changes in `encoded`, and returns its notes. If it throws, nothing has changed. */
+export function applyOutcome(database: Database, encoded: Uint8Array): Outcome {
+  const bytes = Buffer.from(encoded.buffer, encoded.byteOffset, encoded.length)
+  if (bytes.length < headBytes || bytes[0] !== outcomeVersion) throw malformedOutcome()
+  const notesAt = headBytes + bytes.readUInt32LE(1)
+  const notes: unknown = attempt(() => JSON.parse(bytes.toString('utf8', notesAt)))
+  if (Array.isArray(notes) && database.apply(bytes.subarray(headBytes, notesAt)))
+    return new Outcome(notes)
+  throw malformedOutcome()
+}
+
+export function malformedOutcome(): PairError {
+  return new PairError('ERR_HOTPAIR_STORAGE_DAMAGED', "a frame's outcome is missing or malformed")
+}
+
+/** Counts characters. Their JSON takes at most three bytes for each. */
+export function bytesOfActions(actions: readonly Action[]): number {
+  let bytes = 0
+  for (const [, name, value = '', more = ''] of actions) {
+    bytes += 16 + 2 * (name.length + String(more).length) + value.length
+  }
+  return bytes
+}

@@ -1,0 +1,25 @@
+/** The part of a member's state that only a service with tables has. */
+
+import type { Database, RowMonitor } from '../../tables/database.js'
+import type { Maintenance } from '../../tables/maintenance.js'
+import { type AccessMonitor, allKeys } from './atomic/draft.js'
+import type { Outcome } from './outcome.js'
+
+export interface TableState {
+  readonly database: Database
+  readonly maintenance: Maintenance
+  /** Set during a frame. */
+  outcome: Outcome | undefined
+  /** A command waits for an index. Its client sends it again, so further requests wait too. */
+  isIndexAwaited: boolean
+}
+
+export function writesTo(monitor: AccessMonitor): RowMonitor {
+  return { onWrite: (table, key) => monitor.onWrite(table, key ?? allKeys) }
+}
+
+/** A change that is not reported by row is one of the whole database, on which every query depends. */
+export function readsTo(monitor: AccessMonitor, database: Database): RowMonitor | undefined {
+  monitor.onRead?.(database, allKeys)
+  return monitor.onRead && { onRead: (table, key) => monitor.onRead?.(table, key ?? allKeys) }
+}

@@ -1,0 +1,10 @@
+/** Where a real member keeps its tables. */
+
+import { memoryLimit } from '../../memory/limits.js'
+import { openRowStore } from '../../native/row-store.js'
+import type { TableHost } from './program.js'
+
+/** `memoryLimitBytes` is the member's option. */
+export function systemTableHost(memoryLimitBytes: number = Infinity): TableHost {
+  return { openStore: openRowStore, memoryBytes: () => Math.min(memoryLimitBytes, memoryLimit()) }
+}

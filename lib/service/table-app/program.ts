@@ -1,0 +1,181 @@
+/** Gives a member what it needs to run, copy and store a service with tables. */
+
+import { PairError, reasonOf } from '../../api/errors.js'
+import type { IncomingPages, StatePages, TableProgram } from '../../api/program.js'
+import { Codec } from '../../calls/codec.js'
+import { readRequest, requestTypes } from '../../calls/messages.js'
+import type { RowStore } from '../../ports/rows.js'
+import { Database } from '../../tables/database.js'
+import { HeapRowStore } from '../../tables/heap-store.js'
+import { Maintenance } from '../../tables/maintenance.js'
+import { tablesOf } from '../../tables/table.js'
+import { attempt } from '../../util/attempt.js'
+import { isThenable } from '../../util/thenable.js'
+import { sourceKindOf } from '../../wire/broker-input.js'
+import type { ParsedService, ParsedTables } from '../definition.js'
+import { type Bookkeeping, createBookkeeping, endOf } from '../replicated/bookkeeping.js'
+import type { ServiceState } from '../replicated/handlers.js'
+import { applyOutcome, malformedOutcome, Outcome } from '../replicated/outcome.js'
+import { capturePages, PageLoader } from './pages.js'
+
+export interface TableHost {
+  openStore(): RowStore
+  /** What the process may use. */
+  memoryBytes(): number
+}
+
+export const heapTableHost: TableHost = {
+  openStore: () => new HeapRowStore(),
+  memoryBytes: () => Infinity,
+}
+
+/** The rest is for the store's overhead and reserve, what a snapshot keeps, and the heap. */
+const defaultMemoryShare = 0.4
+
+const codec = new Codec()
+/** The primary's own barrier runs a step of maintenance. */
+const stepInput = codec.messages.encode([requestTypes.barrier]).slice()
+
+type Root = Required<ServiceState<unknown>>
+
+interface ProgramParts extends ParsedTables {
+  readonly service: Pick<ParsedService<unknown>, 'limits'> & { readonly hooks: object }
+  readonly code: string
+  readonly host: TableHost
+}
+
+export class ServiceTables implements TableProgram<Root> {
+  peerNames: ReadonlySet<string> | undefined
+  readonly #parts: ProgramParts
+
+  constructor(parts: ProgramParts) {
+    this.#parts = parts
+  }
+
+  init(): Root {
+    return this.#rootOf(this.#parts.host.openStore(), createBookkeeping())
+  }
+
+  #rootOf(store: RowStore, bookkeeping: Bookkeeping): Root {
+    const { schema, limits, service, code, host } = this.#parts
+    const tableBytes = limits.tableBytes ?? Math.floor(defaultMemoryShare * host.memoryBytes())
+    const database = new Database(store, schema, { ...limits, tableBytes })
+    const options = { code, limits: service.limits, peerNames: () => this.peerNames }
+    const maintenance = new Maintenance(database, options)
+    const rows = { database, maintenance, outcome: undefined, isIndexAwaited: false }
+    return { state: tablesOf(database), tables: bookkeeping, rows }
+  }
+
+  migrate(data: unknown, fromVersion: string): Root {
+    const { service, host } = this.#parts
+    const { state, tables: bookkeeping }: ServiceState<unknown> = Object(data)
+    const root = this.#rootOf(host.openStore(), bookkeeping)
+    const { database, maintenance } = root.rows
+    try {
+      const migrate: unknown = Reflect.get(service.hooks, 'migrate')
+      if (!bookkeeping?.sessions) throw new Error('that version is not a service')
+      if (typeof migrate !== 'function') throw new Error('define migrate(state, version, tables)')
+      maintenance.step()
+      database.begin('migration')
+      const returned: unknown = migrate.call(service.hooks, state, fromVersion, root.state)
+      database.end(true)
+      if (returned === undefined || returned === root.state) return root
+      // An unhandled rejection would end the process.
+      if (isThenable(returned)) returned.then(undefined, () => {})
+      throw new Error(
+        'migrate must fill the tables in its third argument at once, and return nothing',
+      )
+    } catch (cause) {
+      database.end(true)
+      this.close(root)
+      const text = `the state of version ${JSON.stringify(fromVersion)} cannot be moved into tables: ${reasonOf(cause)}`
+      throw new PairError('ERR_HOTPAIR_MIGRATE', text, { cause })
+    }
+  }
+
+  close({ rows }: Root): void {
+    rows.database.store.close()
+  }
+
+  // Frames
+
+  execute({ rows }: Root, process: () => void): Uint8Array {
+    const outcome = new Outcome()
+    rows.outcome = outcome
+    process()
+    rows.outcome = undefined
+    return outcome.encode()
+  }
+
+  replay({ rows }: Root, outcome: Uint8Array | undefined, process: () => void): void {
+    if (outcome === undefined) throw malformedOutcome()
+    rows.outcome = applyOutcome(rows.database, outcome)
+    process()
+    rows.outcome = undefined
+  }
+
+  /** The input that must precede any other, if there is one. */
+  urgentStep({ rows }: ServiceState<unknown>): Uint8Array | undefined {
+    return rows?.maintenance.isUrgent ? stepInput : undefined
+  }
+
+  nextStep({ rows }: Root): Uint8Array | undefined {
+    return rows.maintenance.hasWork ? stepInput : undefined
+  }
+
+  /** Nobody would repeat a timer, a message or an effect's result that fails, so those wait. */
+  admits({ rows }: Root, input: Parameters<TableProgram['admits']>[1]): boolean {
+    const { hasPendingIndex, isOutdated } = rows.maintenance
+    rows.isIndexAwaited &&= hasPendingIndex
+    if (!hasPendingIndex && !isOutdated) return true
+    if (input === 'timer' || sourceKindOf(input.source ?? '') !== 'sender') return false
+    const type = attempt(() => readRequest(codec, input.data))?.type
+    return type !== 'result' && !(type === 'calls' && rows.isIndexAwaited)
+  }
+
+  isBuilding({ rows }: Root): boolean {
+    return rows.maintenance.isBuilding
+  }
+
+  // Copies
+
+  memoryBytes({ rows }: Root): number {
+    return rows.database.store.memoryBytes
+  }
+
+  /** Snapshots hold a digest of this, so keep it as it is. */
+  summary({ tables: bookkeeping, rows }: Root): unknown {
+    const { sessions, replyBytes, keys, keyBytes, events, effects } = bookkeeping
+    const { pending, waiting, answers } = effects ?? {}
+    const sizes = [sessions, keys, pending, waiting, answers].map((map) => map?.size ?? 0)
+    const counts = [
+      ...sizes,
+      replyBytes,
+      keyBytes,
+      events.topics.length,
+      endOf(events),
+      events.bytes,
+    ]
+    return { state: rows.database.store.digest(), counts }
+  }
+
+  capture({ tables: bookkeeping, rows }: Root): StatePages {
+    return capturePages(bookkeeping, rows.database.store)
+  }
+
+  receive(): IncomingPages<Root> {
+    const store = this.#parts.host.openStore()
+    const loader = new PageLoader(store)
+    let isTaken = false
+    return {
+      push: (page) => loader.push(page),
+      take: (check) => {
+        const root = this.#rootOf(store, loader.bookkeeping)
+        check(root)
+        isTaken = true
+        return root
+      },
+      close: () => (isTaken ? undefined : store.close()),
+    }
+  }
+}

@@ -1,0 +1,65 @@
+/** Iterates over a range of a table or an index, while the handler may change it. */
+
+import type { RangeOptions } from '../api/tables.js'
+import type { ByteString, ScanRange } from '../ports/rows.js'
+import type { Database } from './database.js'
+import { afterAll, keyError, successorOf } from './keys.js'
+
+const firstBatch = 8
+const maxBatch = 256
+const optionNames = ['from', 'to', 'prefix', 'reverse', 'limit']
+
+export interface BoundCodec {
+  bound(value: unknown): ByteString
+  prefix(value: string | readonly unknown[]): ByteString
+}
+
+/** Throws `ERR_HOTPAIR_TABLE_KEY`. A mistake must not silently select every row. */
+export function parseRange(options: RangeOptions<unknown>, codec: BoundCodec): ScanRange {
+  const isObject = Object.prototype.toString.call(options) === '[object Object]'
+  if (!isObject || Object.keys(options).some((name) => !optionNames.includes(name))) {
+    throw keyError(`a range must be an object with only ${optionNames.join(', ')}`)
+  }
+  const { prefix, reverse = false, limit = Infinity } = options
+  if (typeof reverse !== 'boolean') throw keyError('reverse must be a boolean')
+  if (limit !== Infinity && !(Number.isInteger(limit) && limit >= 0)) {
+    throw keyError('the limit of a range must be a whole number')
+  }
+  if (prefix !== undefined && typeof prefix !== 'string' && !Array.isArray(prefix)) {
+    throw keyError('a prefix must be an array or a string')
+  }
+  const first = prefix === undefined ? '' : codec.prefix(prefix)
+  const last = first + afterAll
+  const from = options.from === undefined ? first : codec.bound(options.from)
+  const to = options.to === undefined ? last : codec.bound(options.to)
+  return { from: from > first ? from : first, to: to < last ? to : last, reverse, limit }
+}
+
+/** Reads ahead in growing batches, and drops a batch when the store changes. */
+export function* iterate<Item>(
+  database: Database,
+  { space, ...range }: ScanRange & { readonly space: number | undefined },
+  itemOf: (key: ByteString, value: ByteString) => Item,
+): Generator<Item, undefined> {
+  const { reverse } = range
+  let { from, to, limit: remaining } = range
+  for (let size = firstBatch; space !== undefined && remaining > 0 && from < to; ) {
+    const { revision } = database
+    const batch = database.store.scan(space, {
+      from,
+      to,
+      reverse,
+      limit: Math.min(size, remaining),
+    })
+    if (batch.length === 0) return
+    let key = ''
+    for (let at = 0; at < batch.length && revision === database.revision; at += 2) {
+      key = batch[at] ?? ''
+      remaining -= 1
+      yield itemOf(key, batch[at + 1] ?? '')
+    }
+    if (reverse) to = key
+    else from = successorOf(key)
+    size = revision === database.revision ? Math.min(maxBatch, 4 * size) : 1
+  }
+}

@@ -1,0 +1,64 @@
+/**
+ * Encodes rows (docs/PROTOCOL.md#table-formats): one byte for the table's version, and then JSON in
+ * ASCII, or a mark and either JSON in UTF-8 or MessagePack. Stored data has this format.
+ */
+
+import { reasonOf } from '../api/errors.js'
+import { isJson } from '../calls/codec.js'
+import { MessagePack } from '../calls/msgpack.js'
+import type { ByteString } from '../ports/rows.js'
+import { TableError } from './table-error.js'
+
+const utf8Mark = '\x01'
+const packedMark = '\x02'
+const notAscii = /[\u0080-\uffff]/
+const packer = new MessagePack()
+
+/** Throws `ERR_HOTPAIR_STATE`. */
+export function encodeRow(row: unknown, version: number): ByteString {
+  const head = String.fromCharCode(version)
+  try {
+    if (row === undefined) throw new Error('it is undefined')
+    if (isJson(row)) {
+      const json = JSON.stringify(row)
+      return head + (notAscii.test(json) ? utf8Mark + Buffer.from(json).toString('latin1') : json)
+    }
+    const { buffer, byteOffset, length } = packer.encode(row)
+    return head + packedMark + Buffer.from(buffer, byteOffset, length).toString('latin1')
+  } catch (cause) {
+    throw new TableError('ERR_HOTPAIR_STATE', `the row cannot be stored: ${reasonOf(cause)}`)
+  }
+}
+
+export function versionOfRow(bytes: ByteString): number {
+  return bytes.charCodeAt(0)
+}
+
+/** Each call returns a new copy. */
+export function decodeRow(bytes: ByteString): unknown {
+  const mark = bytes[1]
+  if (mark !== utf8Mark && mark !== packedMark) return JSON.parse(bytes.slice(1))
+  const body = Buffer.from(bytes.slice(2), 'latin1')
+  return mark === utf8Mark ? JSON.parse(body.toString()) : packer.decode(body)
+}
+
+const refusal = {
+  value(): never {
+    throw new TypeError('a row is read-only; change a copy, and store that with set()')
+  },
+}
+const readOnlyMethods = { set: refusal, add: refusal, delete: refusal, clear: refusal }
+
+/** Freezes a decoded row at every level. JavaScript cannot freeze dates and bytes. */
+export function freeze(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value
+  if (Array.isArray(value)) value.forEach(freeze)
+  else if (value instanceof Map || value instanceof Set) {
+    for (const item of value) freeze(item)
+    Object.defineProperties(value, readOnlyMethods)
+  } else {
+    // Any object can be indexed by its own keys.
+    for (const key in value) freeze((value as Record<string, unknown>)[key])
+  }
+  return Object.freeze(value)
+}
