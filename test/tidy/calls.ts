@@ -15,8 +15,8 @@ function scriptsIn(sources: readonly Source[], folder: RegExp): readonly Source[
 const clocks = new RegExp(
   [
     String.raw`(?<![.\w])(?:performance|set(?:Timeout|Interval|Immediate))\b(?!:)`,
-    // With something to convert it reads no clock.
-    String.raw`(?<![.\w])Date\b(?!:|\.parse\(|\([^)])`,
+    // With something to convert, or as a type in a union, it reads no clock.
+    String.raw`(?<![.\w])Date\b(?!:| \| |\.parse\(|\([^)])`,
     // Handed over and not called, chance is what a part gets from outside.
     String.raw`\bMath\.random\(|\bprocess\.hrtime\b`,
   ].join('|'),
@@ -36,6 +36,7 @@ export const timeAndChance: Rule = {
     { 'lib/runtime/clock.ts': 'export const now = () => performance.now()' },
     { 'lib/member/host.ts': 'new Peer({ clock: systemClock, random: Math.random })' },
     { 'lib/peer/link.ts': "// Date.now() goes back.\nclock.setTimeout('Date', 5)" },
+    { 'lib/api/tables.ts': 'type Key = number | Date | string' },
     { 'lib/config/crl.ts': 'new Date(Date.parse(text)).toISOString()' },
   ],
   check: (sources) =>
