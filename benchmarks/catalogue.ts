@@ -20,6 +20,7 @@ import { service } from './service/service.js'
 import { storage } from './storage/storage.js'
 import type { Benchmark } from './support/findings.js'
 import { switchover } from './switchover/switchover.js'
+import { tables } from './tables/tables.js'
 import { backlog } from './takeover/backlog.js'
 import { takeover } from './takeover/takeover.js'
 
@@ -35,6 +36,7 @@ export const benchmarks: readonly Benchmark[] = [
   release,
   overload,
   queries,
+  tables,
   storage,
   partitions,
   outbox,

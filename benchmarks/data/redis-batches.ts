@@ -1,6 +1,10 @@
 /** Groups the writes of one run of code, so that one `WAIT 1` confirms them all. */
 
+import { Redis } from 'ioredis'
+
 const maxBatch = 100
+/** A `WAIT` blocks its connection. */
+const connectionCount = 16
 
 /** Returns a function that takes one write. `send` calls the resolvers once a replica has them. */
 export function batched<Write>(
@@ -19,4 +23,27 @@ export function batched<Write>(
       if (resolvers.push(resolve) === maxBatch) flush()
       else if (resolvers.length === 1) process.nextTick(flush)
     })
+}
+
+/** Returns a function that sets a key through ioredis, and resolves once `replicas` have it. */
+export function confirmedWrites(
+  port: number,
+  createValue: () => string,
+  replicas = 1,
+): (key: string) => Promise<void> {
+  // A benchmark may restart the server while nothing is written.
+  const connect = () => new Redis(port, '127.0.0.1').on('error', () => {})
+  const connections = Array.from({ length: connectionCount }, connect)
+  let batches = 0
+  return batched<string>((keys, resolvers) => {
+    const batch = connections[batches++ % connectionCount]?.pipeline()
+    for (const key of keys) batch?.set(key, createValue())
+    void batch
+      ?.wait(replicas, 0)
+      .exec()
+      .then((replies) => {
+        if (!(Number(replies?.at(-1)?.[1]) >= replicas)) throw new Error(`Redis replied ${replies}`)
+        for (const resolve of resolvers) resolve()
+      })
+  })
 }

@@ -2,14 +2,19 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { onePort } from '../support/ports.js'
 
-const startTimeoutMs = 20_000
+const startTimeoutMs = 120_000
+
+type Role = 'primary' | 'replica'
 
 export class Redis {
+  readonly ports: Record<Role, number> = { primary: 0, replica: 0 }
+  readonly #byRole = new Map<Role, ChildProcess | undefined>()
+  #logOptions: readonly string[] = []
   readonly #folder = mkdtempSync(join(tmpdir(), 'hotpair-bench-'))
   readonly #servers: ChildProcess[] = []
   readonly #kill = () => {
@@ -17,23 +22,41 @@ export class Redis {
   }
 
   /** Resolves with the primary's port once the replica is in sync. Default: in memory only. */
-  async start({ isDurable = false } = {}): Promise<number> {
+  async start({ isDurable = false, fsync = 'always' } = {}): Promise<number> {
     process.once('exit', this.#kill)
-    const port = await onePort()
-    const log = (name: string) =>
-      isDurable ? ['--appendonly', 'yes', '--appendfsync', 'always', '--appenddirname', name] : []
-    const replica = ['--replicaof', '127.0.0.1', `${port}`, ...log('replica')]
-    await this.#serve(
-      port,
-      ['--repl-diskless-sync-delay', '0', ...log('primary')],
-      /Ready to accept/,
-    )
-    await this.#serve(await onePort(), replica, /with success/)
-    return port
+    if (isDurable) this.#logOptions = ['--appendonly', 'yes', '--appendfsync', fsync]
+    for (const role of ['primary', 'replica'] as const) {
+      this.ports[role] = await onePort()
+      await this.startAs(role)
+    }
+    return this.ports.primary
   }
 
-  get primaryPid(): number | undefined {
-    return this.#servers[0]?.pid
+  /** Resolves when the primary takes writes, or the replica is in sync. */
+  startAs(role: Role): Promise<void> {
+    const folder = join(this.#folder, role)
+    const [own, ready] =
+      role === 'primary'
+        ? [['--repl-diskless-sync-delay', '0'], /Ready to accept/]
+        : [['--replicaof', '127.0.0.1', `${this.ports.primary}`], /with success/]
+    mkdirSync(folder, { recursive: true })
+    const started = this.#serve(
+      this.ports[role],
+      [...own, '--dir', folder, ...this.#logOptions],
+      ready,
+    )
+    this.#byRole.set(role, this.#servers.at(-1))
+    return started
+  }
+
+  async kill(role: Role, { losesDisk = false } = {}): Promise<void> {
+    const server = this.#byRole.get(role)
+    if (server?.kill('SIGKILL')) await once(server, 'exit')
+    if (losesDisk) rmSync(join(this.#folder, role), { recursive: true })
+  }
+
+  pidOf(role: Role): number | undefined {
+    return this.#byRole.get(role)?.pid
   }
 
   /** Starts three Sentinels for the primary at `port`, and resolves once they know each other. */

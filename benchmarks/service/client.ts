@@ -4,7 +4,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { Socket } from 'node:net'
 import { connect } from 'hotpair/client'
 import { Redis } from 'ioredis'
-import { batched } from '../data/redis-batches.js'
+import { confirmedWrites } from '../data/redis-batches.js'
 import { type Block, nextKey, pingPong, pipeline, steadily, value } from '../data/work.js'
 import { serve } from '../support/serve.js'
 import type { store } from './store.js'
@@ -45,19 +45,7 @@ serve({
       client.call('transfer', { from: any(entries), to: any(entries), amount: 1 })
   },
   redis(port: number) {
-    const connections = Array.from({ length: connectionCount }, () => new Redis(port, '127.0.0.1'))
-    let batches = 0
-    const write = batched<string>((keys, resolvers) => {
-      const batch = connections[batches++ % connectionCount]?.pipeline()
-      for (const key of keys) batch?.set(key, value)
-      void batch
-        ?.wait(1, 0)
-        .exec()
-        .then((replies) => {
-          if (replies?.at(-1)?.[1] !== 1) throw new Error(`Redis replied ${replies}`)
-          for (const resolve of resolvers) resolve()
-        })
-    })
+    const write = confirmedWrites(port, () => value)
     set = () => write(nextKey())
     const reader = new Redis(port, '127.0.0.1', { lazyConnect: true, enableAutoPipelining: true })
     get = () => reader.get(nextKey())

@@ -29,6 +29,8 @@ export interface ServicePair {
 export class Stage {
   /** What the paths of the programs are relative to. They import the hotpair that is installed there. */
   base: string = import.meta.url
+  /** Whether `store.js` there is the `storage.module`. */
+  hasModule = true
   readonly #running: { end(): Promise<void> }[] = []
   readonly #nextFolder: () => string
   readonly #namespace: Namespace | undefined
@@ -87,7 +89,7 @@ export class Stage {
       folder: join(root, `record-${member}`),
       storage: {
         folder: folderOf(member),
-        module: new URL('store.js', this.base).href,
+        ...(this.hasModule && { module: new URL('store.js', this.base).href }),
         ...(sync && { sync }),
       },
     }))

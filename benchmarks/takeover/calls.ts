@@ -85,7 +85,7 @@ async function sentinelPauses(fault: string, { scale, signal }: Run) {
       const ports = await redis.startSentinels(await redis.start())
       const client = await stage.child('client.js', ['sentinel', ports])
       await client.ask('ping', warmUp(scale))
-      pauses.push(await client.ask<number>('pause', { pid: redis.primaryPid, fault }))
+      pauses.push(await client.ask<number>('pause', { pid: redis.pidOf('primary'), fault }))
     })
   }
   return pauses

@@ -1,0 +1,51 @@
+/** The client process: the same writes through `hotpair/client` or through ioredis. */
+
+import { type Client, connect } from 'hotpair/client'
+import { confirmedWrites } from '../data/redis-batches.js'
+import { pipeline, steadily } from '../data/work.js'
+import { serve } from '../support/serve.js'
+import { anyBelow, createOrder, keyOf } from './rows.js'
+
+const fillRows = 1_000
+
+let client: Client
+let set: (index: number) => Promise<unknown>
+let fill: (first: number, end: number) => Promise<unknown>
+let stop: () => Promise<Float64Array>
+
+serve({
+  async hotpair(endpoints: readonly string[]) {
+    void client?.close()
+    client = await connect({ endpoints, timeoutMs: 600_000 })
+    set = (index) => client.call('set', { key: keyOf(index), order: createOrder() })
+    fill = (first, end) => client.call('fill', { first, end })
+  },
+  redis({ port, replicas }: Record<'port' | 'replicas', number>) {
+    const write = confirmedWrites(port, () => JSON.stringify(createOrder()), replicas)
+    set = (index) => write(keyOf(index))
+    fill = (first, end) =>
+      Promise.all(Array.from({ length: end - first }, (_, at) => set(first + at)))
+  },
+  async fill(rows: number) {
+    for (let first = 0; first < rows; first += fillRows)
+      await fill(first, Math.min(rows, first + fillRows))
+  },
+  set: () => set(0),
+  size: () => client.query('size'),
+  start({ rows, perSecond }: Record<'rows' | 'perSecond', number>) {
+    const times: number[] = []
+    const end = steadily(async () => {
+      const began = performance.now()
+      await set(anyBelow(rows))
+      times.push(performance.now() - began)
+    }, perSecond)
+    stop = () => end().then(() => Float64Array.from(times))
+  },
+  /** Returns how many milliseconds each write has taken. */
+  stop: () => stop(),
+  transfers({ rows, count }: Record<'rows' | 'count', number>) {
+    const transfer = () =>
+      client.call('transfer', { from: keyOf(anyBelow(rows)), to: keyOf(anyBelow(rows)) })
+    return pipeline(transfer, count, { bytes: 8, depth: 1_024 })
+  },
+})

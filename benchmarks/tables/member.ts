@@ -1,0 +1,71 @@
+/** One member of a service with tables or, with the setting `atomic`, with a `Map`. */
+
+import type { Member } from 'hotpair'
+import { defineService, openService, type ServiceOptions, table } from 'hotpair/service'
+import type { StoreSettings } from '../service/store.js'
+import { serve } from '../support/serve.js'
+import { createOrder, keyOf, type Order } from './rows.js'
+
+type Transfer = Record<'from' | 'to', string>
+
+const settings: StoreSettings = JSON.parse(process.env['BENCH_STORE'] ?? '{}')
+const { entries = 0, version = '1', reply = 'OK', atomic } = settings
+
+const withTables = defineService({
+  version,
+  tables: { orders: table<Order, string>() },
+  commands: {
+    fill({ orders }, { first, end }: Record<'first' | 'end', number>) {
+      for (let index = first; index < end; index++) orders.set(keyOf(index), createOrder())
+    },
+    set({ orders }, { key, order }: { key: string; order: Order }) {
+      orders.set(key, order)
+      return reply
+    },
+    transfer({ orders }, { from, to }: Transfer) {
+      orders.update(to, (row) => ({ ...row, quantity: row.quantity + 1 }))
+      return orders.update(from, (row) => ({ ...row, quantity: row.quantity - 1 })).quantity
+    },
+  },
+  queries: { size: ({ orders }) => orders.size },
+})
+
+const withMap = defineService({
+  atomic: true,
+  init: () => ({
+    orders: new Map(Array.from({ length: entries }, (_, index) => [keyOf(index), createOrder()])),
+  }),
+  commands: {
+    transfer({ orders }, { from, to }: Transfer) {
+      const [source, target] = [orders.get(from), orders.get(to)]
+      if (source === undefined || target === undefined) throw new Error('no such entry')
+      target.quantity += 1
+      source.quantity -= 1
+      return source.quantity
+    },
+  },
+})
+
+let member: Member<unknown> | undefined
+let roleChanges = 0
+
+serve({
+  async open(given: ServiceOptions) {
+    // A late write must count as late, as it does for Redis, and not be refused.
+    const options = { ...given, maxQueueMs: Infinity }
+    member = (await (atomic ? openService(withMap, options) : openService(withTables, options)))
+      .member
+    // The benchmark kills both members.
+    member.on(
+      'fault',
+      ({ error }) => error.code === 'ERR_HOTPAIR_STORAGE_LOSS' || console.error(error),
+    )
+    member.on('role', () => roleChanges++)
+  },
+  counts: () => ({ roleChanges, compactions: member?.status().storage?.compactions }),
+  switchover: () => member?.switchover(),
+  async paired() {
+    await member?.until('paired')
+    return member?.role
+  },
+})

@@ -1,0 +1,230 @@
+/** `tables`: a large state beside Redis and beside a `Map`, and how its costs grow. */
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { pairedRatio } from '../data/subjects.js'
+import { Stage } from '../service/stage.js'
+import type { Child } from '../support/child.js'
+import {
+  atLeast,
+  atMost,
+  type Benchmark,
+  type Findings,
+  type Row,
+  type Scale,
+  type Target,
+} from '../support/findings.js'
+import { isInstalled, untilIdle } from '../support/machine.js'
+import { median, percentile, summarize } from '../support/statistics.js'
+import { openPair, openRedis, type Subject, timeOf } from './subjects.js'
+
+const perSecond = 10_000
+
+interface Plan {
+  readonly rows: number
+  readonly writeMs: number
+  readonly rounds: number
+  /** Waits for an idle machine, and throws after an interrupt. */
+  rest(): Promise<void>
+}
+
+type Part = Pick<Findings, 'rows' | 'targets'>
+type Measured = Awaited<ReturnType<typeof measure>>
+
+function onStage<Result>(run: (stage: Stage) => Promise<Result>): Promise<Result> {
+  return Stage.use((stage) =>
+    run(Object.assign(stage, { base: import.meta.url, hasModule: false })),
+  )
+}
+
+/** Returns the result of `work`, and the sorted times of the writes meanwhile. */
+async function whileWriting<Result>(client: Child, rows: number, work: () => Promise<Result>) {
+  await client.ask('start', { rows, perSecond })
+  const result = await work()
+  const times = (await client.ask<Float64Array>('stop')).sort()
+  return { result, times, longest: percentile(times, 1) }
+}
+
+async function measure(subject: Subject, name: string, { rows, writeMs, rounds, rest }: Plan) {
+  const { client } = subject
+  await client.ask('fill', rows)
+  await rest()
+  await whileWriting(client, rows, () => sleep(writeMs / 20))
+  const { result, times } = await whileWriting(client, rows, () => subject.compactWithin(writeMs))
+  const peakMiB = await subject.peakMiB()
+  const [restarts, joins, joinPauses]: [number[], number[], number[]] = [[], [], []]
+  for (let round = 0; round < rounds; round++) {
+    // Each restart finds a log of another length.
+    await whileWriting(client, rows, () => sleep(writeMs / 12))
+    await rest()
+    restarts.push(await subject.restart())
+  }
+  await whileWriting(client, rows, () => sleep(writeMs / 20))
+  for (let round = 0; round < rounds; round++) {
+    const writer = await subject.dropStandby()
+    await rest()
+    const joined = await whileWriting(writer, rows, () => timeOf(subject.startStandby))
+    joins.push(joined.result)
+    joinPauses.push(joined.longest)
+  }
+  if ((await subject.size()) !== rows) throw new Error(`${name} has lost rows`)
+  const label = `${name}, ${rows.toLocaleString('en')} rows`
+  return {
+    label,
+    times,
+    p999: percentile(times, 0.999),
+    peakMiB,
+    restarts,
+    joins,
+    joinPauses,
+    ...result,
+  }
+}
+
+function rowsOf(all: readonly Measured[]): Row[] {
+  const rows = (name: string, unit: Row['unit'], pick: (each: Measured) => Iterable<number>) =>
+    all.map((each) => ({ subject: each.label, case: name, unit, ...summarize(pick(each)) }))
+  return [
+    ...rows('one write', 'ms', (each) => each.times).map((row, at) => ({
+      ...row,
+      p999: all[at]?.p999 ?? 0,
+    })),
+    ...rows('restart of both', 'ms', (each) => each.restarts),
+    ...rows('join', 'ms', (each) => each.joins),
+    ...rows('longest write in a join', 'ms', (each) => each.joinPauses),
+    ...rows('peak memory', 'MiB', (each) => [each.peakMiB]),
+  ]
+}
+
+function besideRedis(own: Measured, redis: Measured): Target[] {
+  return [
+    atMost('p99.9: tables / Redis', own.p999 / redis.p999, 0.5),
+    atMost('peak memory: tables / Redis', own.peakMiB / redis.peakMiB, 1),
+    atMost('restart: tables / Redis', median(own.restarts) / median(redis.restarts), 0.5),
+    atMost('join: tables / Redis', median(own.joins) / median(redis.joins), 1),
+  ]
+}
+
+function growth(small: Measured, large: Measured): Target[] {
+  const what = 'at ten times the rows'
+  return [
+    atMost(`p99.9 ${what}`, large.p999 / small.p999, 1),
+    atMost(
+      `longest write in a join ${what}`,
+      median(large.joinPauses) / median(small.joinPauses),
+      1,
+    ),
+    atMost(`peak memory ${what}`, large.peakMiB / small.peakMiB, 10),
+    atMost(`restart ${what}`, median(large.restarts) / median(small.restarts), 10),
+  ]
+}
+
+/** Each switchover goes to a restarted standby, which has other code every second time. */
+async function deployments(stage: Stage, { rows, rounds, rest }: Plan): Promise<Part> {
+  const { members, client, primary, start } = await stage.deployedPair()
+  const pauses = { switchover: [] as number[], deployment: [] as number[] }
+  await client.ask('fill', rows)
+  for (let round = 2; round <= 2 * rounds; round++) {
+    for (const kind of ['deployment', 'switchover'] as const) {
+      const from = await primary()
+      const to = from === 'a' ? 'b' : 'a'
+      await members[to].end()
+      await start(to, { version: `${round}`, reply: `OK ${round}` })
+      await primary()
+      await rest()
+      await whileWriting(client, rows, () => sleep(1_000))
+      const { longest } = await whileWriting(client, rows, () =>
+        sleep(200)
+          .then(() => members[from].ask('switchover'))
+          .then(() => sleep(200)),
+      )
+      pauses[kind].push(longest)
+    }
+  }
+  return {
+    rows: Object.entries(pauses).map(([subject, values]) => ({
+      subject,
+      case: 'longest write',
+      unit: 'ms',
+      ...summarize(values),
+    })),
+    targets: [
+      atMost(
+        'pause: deployment / switchover',
+        median(pauses.deployment) / median(pauses.switchover),
+        2,
+      ),
+    ],
+  }
+}
+
+/** Without storage, so that no compaction of the `Map` falls into a block. */
+async function transfers(stage: Stage, { rows, rounds, rest }: Plan): Promise<Part> {
+  const patient = { hangAfterMs: 30_000, ackTimeoutMs: 30_000 }
+  const open = async (subject: string, atomic: boolean) => {
+    const { client } = await stage.pair(patient, { atomic, entries: rows })
+    if (!atomic) await client.ask('fill', rows)
+    return { subject, client, rates: [] as number[] }
+  }
+  const both = [await open('tables', false), await open('atomic Map', true)] as const
+  for (let block = -1; block < 3 * rounds; block++) {
+    for (const { client, rates } of both) {
+      await rest()
+      const rate = await client.ask<number>('transfers', { rows, count: rows / 10 })
+      if (block >= 0) rates.push(rate)
+    }
+  }
+  return {
+    rows: both.map(({ subject, rates }) => ({
+      subject,
+      case: 'pipelined transfers',
+      unit: '/s',
+      ...summarize(rates),
+    })),
+    targets: [
+      atLeast('transfers: tables / atomic Map', pairedRatio(both[0].rates, both[1].rates), 1),
+    ],
+  }
+}
+
+async function run({ isQuick, seconds, n }: Scale, signal: AbortSignal): Promise<Findings> {
+  const planFor = (factor: number): Plan => ({
+    rows: factor * (isQuick ? 1_000 : 1_000_000),
+    writeMs: 1_000 * (seconds ?? (isQuick ? 0.5 : 60)),
+    rounds: n ?? (isQuick ? 1 : 3),
+    async rest() {
+      signal.throwIfAborted()
+      if (!isQuick) await untilIdle()
+    },
+  })
+  const withTables = (factor: number) =>
+    onStage(async (stage) => measure(await openPair(stage), 'tables', planFor(factor)))
+  const own = await withTables(3)
+  const redis = isInstalled('redis-server')
+    ? await onStage(async (stage) => measure(await openRedis(stage), 'Redis', planFor(3)))
+    : undefined
+  const [small, large] = [await withTables(1), await withTables(10)]
+  const all = [own, ...(redis ? [redis] : []), small, large]
+  const parts = [
+    await onStage((stage) => deployments(stage, planFor(1))),
+    await onStage((stage) => transfers(stage, planFor(1))),
+  ]
+  return {
+    rows: [...rowsOf(all), ...parts.flatMap(({ rows }) => rows)],
+    targets: [
+      ...(redis ? besideRedis(own, redis) : []),
+      atMost('role changes during the writes', Math.max(...all.map((each) => each.roleChanges)), 0),
+      ...parts.flatMap(({ targets }) => targets),
+      ...growth(small, large),
+    ],
+    skipped: redis ? [] : [{ subject: 'Redis', reason: 'redis-server is not installed' }],
+    notes: [
+      `Compactions per member during the writes, in the order above: ${all.map((each) => each.compactions).join(', ')}.`,
+    ],
+  }
+}
+
+export const tables: Benchmark = {
+  name: 'tables',
+  what: 'latency, memory, restarts and joins with millions of rows',
+  run,
+}
