@@ -5,23 +5,14 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { freePorts } from '../demo/ports.js'
+import { until } from '../demo/until.js'
 import { mqttTraffic, natsTraffic, type Traffic } from './traffic.js'
 
 const examples: Readonly<Record<string, () => Promise<Traffic>>> = {
   mqtt: mqttTraffic,
   nats: natsTraffic,
-}
-const timeoutMs = 30_000
-
-async function until(holds: () => boolean, what: string): Promise<void> {
-  const deadline = Date.now() + timeoutMs
-  while (!holds()) {
-    if (Date.now() > deadline) throw new Error(`timeout while waiting for ${what}`)
-    await sleep(10)
-  }
 }
 
 async function run(traffic: Traffic, members: Map<string, ChildProcess>): Promise<boolean> {

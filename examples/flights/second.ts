@@ -1,0 +1,40 @@
+/** The next release of first.ts: rows in kilometres, an index on those, and another reply of `add`. */
+
+import { randomBytes } from 'node:crypto'
+import { defineService, table } from 'hotpair/service'
+import type { Flight } from './first.js'
+
+function toMetric({ distance, ...rest }: Flight & { addedAt: number }) {
+  return { ...rest, km: Math.round(distance * 1.609344) }
+}
+
+export const service = defineService({
+  tables: {
+    flights: table<ReturnType<typeof toMetric>, string>({
+      indexes: { delay: ['delay'], km: ['km', 'delay'] },
+      version: 2,
+      migrate: toMetric,
+    }),
+    delayByHour: table<number, number>(),
+  },
+  commands: {
+    add({ flights, delayByHour }, batch: Flight[]) {
+      const ids = batch.map((flight) => {
+        const id = randomBytes(12).toString('hex')
+        flights.set(id, toMetric({ ...flight, addedAt: Date.now() }))
+        delayByHour.update(Math.floor(flight.time), (sum) => sum + flight.delay, 0)
+        return id
+      })
+      return { ids, count: flights.size }
+    },
+  },
+  queries: {
+    get: ({ flights }, ids: string[]) => ids.map((id) => flights.get(id)),
+    report: ({ flights, delayByHour }) => ({
+      count: flights.size,
+      delayByHour: [...delayByHour],
+      mostDelayed: [...flights.by('delay').keys({ reverse: true, limit: 100 })],
+      around1000Km: [...flights.by('km').keys({ from: [990], to: [1_010] })],
+    }),
+  },
+})
