@@ -46,11 +46,7 @@ export class CommandNames {
     const isHidden = (call: EncodedCall) => isNamed(call) && exposed?.has(call.name) === false
     const isPlain = (call: EncodedCall) =>
       (call.kind !== callKinds.command || commands.has(call.name)) && !isHidden(call)
-    if (
-      (this.#service.tables || this.#member.peerNames === undefined) &&
-      request.calls.every(isPlain)
-    )
-      return request
+    if (this.#member.peerNames === undefined && request.calls.every(isPlain)) return request
     const calls = request.calls.map((call) => (isHidden(call) ? replace(call) : this.#settle(call)))
     return calls.every((call, at) => call === request.calls[at]) ? request : { ...request, calls }
   }
@@ -82,8 +78,8 @@ export class CommandNames {
   }
 
   #settle(call: EncodedCall): EncodedCall {
-    // With tables, only the primary looks a name up.
-    if (call.kind !== callKinds.command || this.#service.tables) return call
+    if (this.#service.tables) return isNamed(call) ? this.#rename(call) : call
+    if (call.kind !== callKinds.command) return call
     const { peerNames, role } = this.#member
     const isOwn = (name: string) => this.#service.commands.has(name)
     const isPeers = (name: string) => peerNames?.has(nameOfCall('command', name)) ?? isOwn(name)
@@ -92,6 +88,15 @@ export class CommandNames {
     const isKnown = role === 'primary' ? isOwn(name) : isPeers(name)
     if (!isKnown) return replace(call)
     return name === call.name ? call : { ...call, name }
+  }
+
+  /** With tables, the primary alone refuses a name, and it runs the standby's queries too. */
+  #rename(call: EncodedCall): EncodedCall {
+    const kind = call.kind === callKinds.query ? 'query' : 'command'
+    const isPeers = (name: string) => this.#member.peerNames?.has(nameOfCall(kind, name))
+    if (isPeers(call.name)) return call
+    const name = otherNamesOf(this.#service, call.name).find(isPeers)
+    return name === undefined ? call : { ...call, name }
   }
 }
 
