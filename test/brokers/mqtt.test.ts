@@ -12,6 +12,7 @@ import t from 'tap'
 import { maxUnacknowledged } from '#lib/connectors/mqtt/subscriber.js'
 import { freePort } from '../free-port.js'
 import { codeOf } from '../member/support.js'
+import { ProcessPair } from '../support/process-pair.js'
 import { eventually, soon } from '../support/timing.js'
 import {
   kindsOf,
@@ -28,6 +29,7 @@ import {
   untilText,
 } from './mqtt-support.js'
 import { takeovers } from './mqtt-takeovers.js'
+import { readChain } from './programs/chain.js'
 
 t.jobs = 3
 const shared = skip ? undefined : await startBroker(t)
@@ -48,6 +50,22 @@ async function switchOver(primary) {
 
 test('a kill and a freeze lose and double no reading', (t) =>
   takeovers(t, { faults: 2, withIds: true, perTick: 1 }))
+
+test('with tables, only one run of each reading has an effect through a kill', async (t) => {
+  const site = await Site.create(t, await startBroker(t))
+  const program = fileURLToPath(new URL('./programs/chain.js', import.meta.url))
+  const pair = await ProcessPair.create(t, program, { pair: site.name, mqtt: site.section })
+  await pair.startBoth()
+  await site.untilSubscribed()
+  const sensor = site.startSensor(5)
+  await site.untilOutputs(20)
+  await pair.kill((await pair.untilPaired()).primary)
+  await site.untilOutputs(sensor.count + 20)
+  const readings = await sensor.stop()
+  await site.untilOutputs(readings.length)
+  t.strictSame(readChain(site.outputTexts), readings)
+  t.notOk(site.verdicts.includes('fork'))
+})
 
 for (const retained of ['initial', 'ignore']) {
   test(`retained: '${retained}', and the topic in the frame`, async (t) => {

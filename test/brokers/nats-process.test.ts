@@ -2,6 +2,7 @@
 
 import { assertCleanExit, assertNoConflict, processesOf } from './nats-processes.js'
 import { ids, test } from './nats-site.js'
+import { readChain } from './programs/chain.js'
 
 test('a kill of the primary, of both members, and a clean stop, under traffic', async (t) => {
   const { site, pair, work } = await processesOf(t)
@@ -20,6 +21,16 @@ test('a kill of the primary, of both members, and a clean stop, under traffic', 
   await work()
   await stop()
   await site.assertExact('the outputs are those of one uninterrupted process')
+  assertNoConflict(t, pair)
+})
+
+test('with tables, only one run of each message has an effect through a kill', async (t) => {
+  const { site, pair, work } = await processesOf(t, {}, './programs/chain.js')
+  const stop = site.traffic(() => pair.pause(20))
+  await pair.kill(await work())
+  await site.untilStored(site.sent.length + 20)
+  await stop()
+  t.strictSame(readChain(await site.texts(site.sent.length)), site.sent)
   assertNoConflict(t, pair)
 })
 

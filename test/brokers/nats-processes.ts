@@ -9,10 +9,10 @@ import { ids, Site } from './nats-site.js'
 
 const pathOf = (name) => fileURLToPath(new URL(name, import.meta.url))
 
-export async function processesOf(t, settings = {}) {
+export async function processesOf(t, settings = {}, program = './nats-app.js') {
   const site = await Site.create(t)
   const common = { nats: site.natsOptions, storage: { sync: 'interval', compactBytes: 1_048_576 } }
-  const pair = await ProcessPair.create(t, pathOf('./nats-app.js'), { ...common, ...settings })
+  const pair = await ProcessPair.create(t, pathOf(program), { ...common, ...settings })
   /** Resolves with the primary, once the members are paired and have published new outputs. */
   const work = async () => {
     const { primary } = await pair.untilPaired()
