@@ -5,6 +5,7 @@ import { ConfigError, isPairError, reasonOf } from '../api/errors.js'
 import { Warmup } from '../member/warmup.js'
 import { parseLayout } from '../partitions/layout.js'
 import { PartitionRunner, type RunnerOwner } from '../partitions/runner.js'
+import { membersOn } from '../partitions/settings.js'
 import { type Assignment, lostInputCode, type StartFailure } from '../partitions/supervisor.js'
 import { systemClock } from '../runtime/clock.js'
 import { type AppModule, loadAppModule } from '../service/app-module.js'
@@ -16,6 +17,8 @@ import { RunningMember } from './running-member.js'
 
 const runners = new Map<number, PartitionRunner<MemberSettings>>()
 let module: Promise<AppModule> | undefined
+/** By the latest assignment. */
+let membersOnHost = 1
 const stopping = new AbortController()
 // Each member that is being opened listens.
 setMaxListeners(0, stopping.signal)
@@ -33,10 +36,15 @@ async function assign(assignment: Assignment): Promise<void> {
   const hasInput = loaded.service === undefined || loaded.service.onMessage !== undefined
   const plan = { ...assignment, layout, hasInput }
   const { path, isQuiet, isJson } = assignment
+  membersOnHost = Math.max(1, membersOn(layout, assignment.host).length)
   const ownerOf = (partition: number): RunnerOwner<MemberSettings> => ({
     check: checkMemberSettings,
     open: (settings) =>
-      RunningMember.open(loaded, { path, settings, isQuiet, isJson, partition }, stopping.signal),
+      RunningMember.open(
+        loaded,
+        { path, settings, isQuiet, isJson, partition, membersOnHost },
+        stopping.signal,
+      ),
     startFailed: reportStartFailure,
     warn: printWarning,
   })

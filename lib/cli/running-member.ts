@@ -60,6 +60,8 @@ export interface RunOptions {
   readonly isJson: boolean
   /** Begins each line, if this process has several members. */
   readonly partition?: number
+  /** How many members share this host's memory. Default 1. */
+  readonly membersOnHost?: number
 }
 
 export class RunningMember {
@@ -134,9 +136,9 @@ export class RunningMember {
       ...(storage && { storage: { module: resolve(path), ...storage } }),
       ...(settings.mqtt && { connector: mqtt({ ...settings.mqtt, messageId }) }),
     }
+    const serviceOptions = { ...memberOptions, ...settings.service, ...hooks }
     const server =
-      service &&
-      (await openServiceHost(service, { ...memberOptions, ...settings.service, ...hooks }))
+      service && (await openServiceHost(service, serviceOptions, options.membersOnHost))
     const member = server?.member ?? (await openPairMember({ ...memberOptions, app }))
     const running = new RunningMember(member, server, options)
     void running.#run(feed)

@@ -118,13 +118,15 @@ export async function openServiceHost<
 >(
   service: Service<State, CommandMap, QueryMap, Of>,
   options: ServiceOptions,
+  membersOnHost = 1,
 ): Promise<
   ServiceServer<State, CommandMap, QueryMap, Of> & {
     member: PairMember<ServiceState<State>, State>
   }
 > {
   // With tables, `State` is what a query gets, and commands get more.
-  const host = new ServiceHost(parseService(service as unknown as AnyService<State>), options)
+  const parsed = parseService(service as unknown as AnyService<State>)
+  const host = new ServiceHost(parsed, options, membersOnHost)
   await host.open()
   const client = host.client.typed<ShapeOf<CommandMap, QueryMap, Of>>()
   // The types are those of `service`.
@@ -151,7 +153,7 @@ const createId = () => randomBytes(12).toString('base64url')
 function parseOptions<State>(
   service: ParsedService<State>,
   options: ServiceOptions,
-  observer: Observer,
+  { observer, membersOnHost }: { readonly observer: Observer; readonly membersOnHost: number },
 ) {
   if (typeof options !== 'object' || options === null) {
     throw invalidValue('options', 'must be an object', options)
@@ -163,7 +165,7 @@ function parseOptions<State>(
   const { canWatch, origins, behindTlsProxy, maxViewers, lenientArguments, ...memberOptions } = rest
   const app = appOf(service, observer, {
     code: fingerprintOf(service.hooks, true),
-    host: systemTableHost(options.memoryLimitBytes),
+    host: systemTableHost(options.memoryLimitBytes, membersOnHost),
   })
   const { appVersion = service.hooks.version ?? '', trap = service.trap } = memberOptions
   const config = parseMemberOptions({ ...memberOptions, appVersion, trap, app })
@@ -204,14 +206,15 @@ class ServiceHost<State> {
   #closed: Promise<void> | undefined
   #hasWarned = false
 
-  constructor(service: ParsedService<State>, options: ServiceOptions) {
-    const { config, access, exposed } = parseOptions(service, options, {
+  constructor(service: ParsedService<State>, options: ServiceOptions, membersOnHost: number) {
+    const observer: Observer = {
       claim: (frame) => this.#gateway.claim(frame),
       monitorFrame: (tables, frameNo) => this.#gateway.monitorFrame(tables, frameNo),
       onEvents: () => this.#gateway.onEvents(),
       onStarted: (...args) => this.#gateway.onStarted(...args),
       onDone: (ticket, faults) => this.#gateway.onDone(ticket, faults),
-    })
+    }
+    const { config, access, exposed } = parseOptions(service, options, { observer, membersOnHost })
     const { inputBytes, queueBytes } = config.limits
     this.#access = access
     this.#wait = config
