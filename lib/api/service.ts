@@ -103,9 +103,10 @@ export interface CommandContext<Of extends AnyDeclarations = Declarations>
 }
 
 /**
- * Changes `state` in place and returns the caller's result. It runs on both members, so it must be
- * synchronous and deterministic. If it throws, the caller gets the error, and its events, outputs and
- * effects are dropped. With `atomic`, so are its changes to the state and the timers.
+ * Changes `state` in place and returns the caller's result. It must be synchronous. With `init`, it
+ * runs on both members, so it must also be deterministic. If it throws, the caller gets the error, and
+ * its events, outputs and effects are dropped. With `atomic` or `tables`, so are its changes to the
+ * state and the timers.
  */
 export type Command<State, Context = CommandContext> = (
   state: State,
@@ -174,7 +175,7 @@ export interface Effect<
   /** Runs on the primary, at least once. */
   run(args: Args, context: EffectContext): Value | PromiseLike<Value>
   /**
-   * Runs on both members, exactly once, under the same rules as a command. Default: returns the value
+   * Takes effect exactly once, under the same rules as a command. Default: returns the value
    * or throws the error.
    */
   done?(state: State, args: Args, result: EffectResult<Value>, ctx: Context): Result
@@ -331,7 +332,7 @@ export type EitherService<State, Tables, Commands, Queries, Of extends AnyDeclar
   | Service<State, Commands, Queries, Of>
   | IfTables<Tables, TableService<Tables, Commands, Queries, Of>, never>
 
-/** The bounds of a service's replicated tables. They are part of its code. */
+/** The bounds of a service's replicated bookkeeping. They are part of its code. */
 export interface ServiceLimits {
   /** Sessions, one per client. The longest-idle one is evicted. Default 10,000. */
   readonly sessions: number
