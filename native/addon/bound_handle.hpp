@@ -50,7 +50,7 @@ class BoundHandle {
       if (!bind(env, object, each, owner)) return nullptr;
     }
     return bind(env, object, {"close", &close}, owner) ? object : nullptr;
-  }
+  }  // NOLINT(clang-analyzer-cplusplus.NewDeleteLeaks): the finalizers own it now.
 
  private:
   using Owner = SharedPtr<std::optional<T>>;

@@ -145,15 +145,21 @@ BlockHeap::Slot* BlockHeap::take_slot(SizeClass& size_class) {
     size_class.holes.pop_back();
     return hole;
   }
-  if (size_class.slot_count % (kSegmentBytes / size_class.slot_bytes) == 0) {
-    if (spare_segments_.empty()) spare_segments_.push_back(map_or_abort(kSegmentBytes));
-    size_class.segments.push_back(std::move(spare_segments_.back()));
-    spare_segments_.pop_back();
-    ASAN_POISON_MEMORY_REGION(size_class.segments.back().data(), kSegmentBytes);
-  }
+  if (size_class.slot_count % (kSegmentBytes / size_class.slot_bytes) == 0) add_segment(size_class);
   ++size_class.slot_count;
   memory_bytes_ += size_class.slot_bytes;
   return last_slot(size_class);
+}
+
+void BlockHeap::add_segment(SizeClass& size_class) {
+  if (spare_segments_.empty()) {
+    MappedRegion& segment = spare_segments_.emplace_back(map_or_abort(kSegmentBytes));
+    // Page faults are the largest cost of a load. A class's first segment may stay almost empty.
+    if (!size_class.segments.empty()) segment.populate(kSegmentBytes - size_class.slot_bytes);
+  }
+  size_class.segments.push_back(std::move(spare_segments_.back()));
+  spare_segments_.pop_back();
+  ASAN_POISON_MEMORY_REGION(size_class.segments.back().data(), kSegmentBytes);
 }
 
 BlockHeap::Slot* BlockHeap::last_slot(const SizeClass& size_class) noexcept {

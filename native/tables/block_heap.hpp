@@ -88,6 +88,7 @@ class BlockHeap {
   void place(BlockId id, std::size_t size);
   void vacate(BlockId id);
   Slot* take_slot(SizeClass& size_class);
+  void add_segment(SizeClass& size_class);
   static Slot* last_slot(const SizeClass& size_class) noexcept;
   void remove_hole(SizeClass& size_class);
 

@@ -114,6 +114,7 @@ void Node::write_payload(std::uint8_t* cell_start, const Cell& cell) noexcept {
 void release_node(BlockHeap& heap, BlockId id) {
   if (!heap.is_shared(id)) {
     const Node node(heap, id);
+    node.prefetch();
     for (std::size_t at = 0; at < node.count(); ++at) {
       const BlockId reference = node.reference(at);
       if (!node.is_leaf()) {

@@ -9,9 +9,9 @@ RowSnapshot::RowSnapshot(const Tree& tree) : heap_(tree.heap()), unread_{tree.ro
   heap_->retain(tree.root());
 }
 
-RowSnapshot::RowSnapshot(const RowSnapshot& other)
-    : heap_(other.heap_), unread_(other.unread_), index_(other.index_) {
-  for (const BlockId id : unread_) heap_->retain(id);
+RowSnapshot::RowSnapshot(const RowSnapshot& other) : heap_(other.heap_), index_(other.index_) {
+  // The vector's copy constructor would need GLIBCXX_3.4.29.
+  for (const BlockId id : other.unread_) heap_->retain(unread_.emplace_back(id));
 }
 
 RowSnapshot::~RowSnapshot() {
