@@ -28,7 +28,7 @@ export interface TableProgram<State = unknown> {
   close(state: State): void
   /** Lets `process` run the handlers of one frame, and returns their outcome. */
   execute(state: State, process: () => void): Uint8Array
-  /** Lets `process` apply an outcome instead. Throws before that if it is missing or malformed. */
+  /** Lets `process` apply an outcome instead. Throws if it is missing or malformed, perhaps after changes. */
   replay(state: State, outcome: Uint8Array | undefined, process: () => void): void
   /** The input for the next step of work in the background, if there is any. */
   nextStep(state: State): Uint8Array | undefined
@@ -92,7 +92,25 @@ export interface ProgramCalls {
   ): Uint8Array | undefined
 }
 
+/** One run of the application's code that may change tables. */
+export interface HandlerRun {
+  readonly kind: 'command' | 'onTimer' | 'onMessage' | 'done' | 'migrate'
+  /** Of the command, timer, topic, effect or table. */
+  readonly name: string
+  /** What tells it from other runs with this name, and is the same on the next primary. */
+  readonly input: string | Uint8Array
+}
+
+export interface HandlerGuard {
+  /** Says why `handler` must not run, if it has hung or crashed a member. */
+  refusalOf(handler: HandlerRun): string | undefined
+  /** A hang or crash in `run` names `handler`. Runs must not be nested. */
+  run<Result>(handler: HandlerRun, run: () => Result): Result
+}
+
 export interface ReadGuard {
+  /** Only with tables. */
+  readonly handlers?: HandlerGuard | undefined
   /** Runs a query that cannot change the state, unless it is in quarantine. */
   read(call: NamedCall, run: () => void): 'done' | 'refused' | 'interrupted'
   /** Runs a logged query. One that is known to be slow does not count as a hang. */
@@ -102,6 +120,12 @@ export interface ReadGuard {
 /** Names a call in a message. Its arguments may be confidential. */
 export function labelOf({ kind, name }: Pick<NamedCall, 'kind' | 'name'>): string {
   return `${kind} ${JSON.stringify(name)}`
+}
+
+export function labelOfHandler({ kind, name }: HandlerRun): string {
+  if (kind === 'command') return labelOf({ kind, name })
+  const owner = { onTimer: 'timer', onMessage: 'topic', done: 'effect', migrate: 'table' }[kind]
+  return `${kind}() of ${owner} ${JSON.stringify(name)}`
 }
 
 /** Remembers for each state what `init()` had created. `data` is a state as a snapshot holds it. */

@@ -5,7 +5,7 @@
 
 import { asPairError, type PairError } from '../api/errors.js'
 import type { Orphans } from '../api/events.js'
-import type { NamedCall } from '../api/program.js'
+import type { HandlerRun, NamedCall } from '../api/program.js'
 import type { CoreInput } from '../core/event.js'
 import type { CoreConfig } from '../core/state.js'
 import { step } from '../core/step.js'
@@ -23,7 +23,7 @@ import { Storage } from '../storage/storage.js'
 import { AnnouncedBlocks } from '../unit/announced-blocks.js'
 import { Unit } from '../unit/unit.js'
 import { epochOf, millis } from '../util/branded.js'
-import { frameOf } from '../wire/call-mark.js'
+import { type CallMark, frameOf } from '../wire/call-mark.js'
 import { supports } from '../wire/capabilities.js'
 import { coreInputsFromServer } from './core-inputs.js'
 import { Handover } from './handover.js'
@@ -221,6 +221,10 @@ export class Assembly<State> implements LoopPort {
     return this.marks.runRead(call, run) ? undefined : this.server.agreement.hangAfterMs
   }
 
+  runHandler<Result>(handler: HandlerRun, mark: CallMark, run: () => Result): Result {
+    return this.marks.runHandler(handler, mark, run)
+  }
+
   now(): number {
     return this.#clock.now()
   }
@@ -238,10 +242,18 @@ export class Assembly<State> implements LoopPort {
     hasCrashed: boolean,
   ): number {
     const { state } = this.runtime
-    const frameNo = mark ? frameOf(mark, this.server.current?.frameNo ?? 0) : peerInFrame
+    const frameNo = mark ? this.#frameOf(mark) : peerInFrame
     const isFollowed = 'primary' in state && state.primary === peerIncarnation
     this.server.suspects.onPeerHung(isFollowed ? frameNo : 0, mark, hasCrashed)
     return frameNo
+  }
+
+  /** A handler on tables has no frame yet, so the first one that this member lacks stands for it. */
+  #frameOf(mark: CallMark): number {
+    const { current, standby, suspects } = this.server
+    const processed = current?.frameNo ?? 0
+    if (!suspects.isHandler(mark)) return frameOf(mark, processed)
+    return ([...standby.backlog].at(-1)?.frameNo ?? processed) + 1
   }
 
   /** The peer can continue without the arbiter only after a heartbeat without the permit. */

@@ -1,6 +1,6 @@
 /** Tells the heartbeat thread and the watchdog which frame and call the event loop is running. */
 
-import type { NamedCall } from '../api/program.js'
+import type { HandlerRun, NamedCall } from '../api/program.js'
 import type { HeartbeatPort } from '../ports/heartbeat.js'
 import type { WatchdogPort } from '../ports/server.js'
 import { type CallMark, markOfCall, markOfRead } from '../wire/call-mark.js'
@@ -32,12 +32,25 @@ export class LoopMarks {
       run()
       return true
     } finally {
-      this.heartbeat?.markFrame(this.#frameNo)
-      this.watchdog?.leave()
+      this.#leave()
     }
   }
 
-  #enter(call: NamedCall, mark: CallMark): void {
+  runHandler<Result>(handler: HandlerRun, mark: CallMark, run: () => Result): Result {
+    this.#enter(handler, mark)
+    try {
+      return run()
+    } finally {
+      this.#leave()
+    }
+  }
+
+  #leave(): void {
+    this.heartbeat?.markFrame(this.#frameNo)
+    this.watchdog?.leave()
+  }
+
+  #enter(call: NamedCall | HandlerRun, mark: CallMark): void {
     if (this.doesPeerReadCalls) this.heartbeat?.markCall(mark)
     this.watchdog?.enter(call, mark)
   }

@@ -6,7 +6,7 @@
 import { readFile, rm, stat } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { labelOf, type NamedCall, type Program } from '../api/program.js'
+import { type HandlerRun, labelOf, type NamedCall, type Program } from '../api/program.js'
 import type { WatchdogHandle } from '../native/binding.js'
 import { callNative } from '../native/failure.js'
 import { loadBinding } from '../native/load.js'
@@ -16,7 +16,7 @@ import { quarantineMs } from '../server/replica/quarantine.js'
 import type { Suspects } from '../server/replica/suspects.js'
 import { attempt } from '../util/attempt.js'
 import { printable } from '../util/printable.js'
-import type { CallMark } from '../wire/call-mark.js'
+import { type CallMark, handlerKinds } from '../wire/call-mark.js'
 
 const noteName = 'suspects.note'
 const noteVersion = 1
@@ -49,7 +49,8 @@ export class CallWatchdog implements WatchdogPort {
 
   /** @throws NativeError if the thread cannot be started. */
   constructor({ program, folder, hangAfterMs }: WatchdogOptions) {
-    const labels: string[] = []
+    // The names of timers and topics are not known ahead, so only calls are named in full.
+    const labels = handlerKinds.map((kind) => `${kind}()`)
     const add = (kind: NamedCall['kind'], name: string) =>
       this.#labels[kind].set(name, labels.push(printable(labelOf({ kind, name }))) - 1)
     for (const name of program.calls.commands) add('command', name)
@@ -89,10 +90,11 @@ export class CallWatchdog implements WatchdogPort {
     }
   }
 
-  enter({ kind, name }: NamedCall, { high, low }: CallMark): void {
+  enter({ kind, name }: NamedCall | HandlerRun, { high, low }: CallMark): void {
     const words = this.#words
     const at = this.#at
-    words[at.label] = this.#labels[kind].get(name) ?? -1
+    const isCall = kind === 'command' || kind === 'query'
+    words[at.label] = isCall ? (this.#labels[kind].get(name) ?? -1) : handlerKinds.indexOf(kind)
     words[at.high] = high
     words[at.low] = low
     words[at.hangAfterMs] = this.#hangAfterMs()

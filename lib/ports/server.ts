@@ -12,7 +12,7 @@ import type {
   Verdict,
 } from '../api/events.js'
 import type { App, DeliverBatch, InDoubtPolicy, Limits } from '../api/options.js'
-import type { NamedCall } from '../api/program.js'
+import type { HandlerRun, NamedCall } from '../api/program.js'
 import type { Agreement } from '../api/status.js'
 import type { HistoryStart, Suspect } from '../core/effect.js'
 import type { SyncLossReason } from '../core/event.js'
@@ -29,7 +29,7 @@ import type { StorageOptions } from './storage.js'
 /** A thread that watches a service's calls. */
 export interface WatchdogPort {
   /** The call runs until the next `enter` or `leave`. */
-  enter(call: NamedCall, mark: CallMark): void
+  enter(call: NamedCall | HandlerRun, mark: CallMark): void
   leave(): void
   /** Runs the entered call. Returns false if it was interrupted shortly before `hangAfterMs`. */
   run(read: () => void): boolean
@@ -43,6 +43,8 @@ export interface LoopPort {
   markCall?(call: NamedCall, index: number): void
   /** Runs a query that cannot change the state. Returns `hangAfterMs` if it was interrupted. */
   runRead?(call: NamedCall, run: () => void): number | undefined
+  /** Runs a handler on tables under `mark`. */
+  runHandler?<Result>(handler: HandlerRun, mark: CallMark, run: () => Result): Result
   /** Monotonic time in milliseconds. */
   now?(): number
   /**

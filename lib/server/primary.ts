@@ -118,7 +118,8 @@ export class Primary<State> {
         return agreed.current.outboxBytes
       },
       get onSuspect() {
-        return agreed.current.onSuspect
+        // With tables, waiting for the link would not bring the standby a suspect frame.
+        return replica.tables ? undefined : agreed.current.onSuspect
       },
     }
     this.#flowControl = new FlowControl(flowOptions, replica.ledger)
@@ -309,13 +310,17 @@ export class Primary<State> {
     this.#sequencer.setWakeUp(() => this.schedule())
     if (!isGateOpen || !this.#sequencer.hasWork) return
     // Work is left. If throttled, the acknowledgement or delivery that makes room schedules a turn.
-    const { isLinkStalled } = this.#flowControl
-    if (!isLinkStalled && !this.#isThrottled() && this.delivery.room > 0) return this.schedule(true)
-    if (!isLinkStalled && !this.throttle.isActive) return
+    const mustPoll = this.#flowControl.isLinkStalled || this.#isAwaitingPeer
+    if (!mustPoll && !this.#isThrottled() && this.delivery.room > 0) return this.schedule(true)
+    if (!mustPoll && !this.throttle.isActive) return
     this.#throttlePoll ??= this.#options.clock.setTimer(throttlePollMs, () => {
       this.#throttlePoll = undefined
       this.schedule()
     })
+  }
+
+  get #isAwaitingPeer(): boolean {
+    return this.#replica.suspects.handlers?.isAwaitingPeer === true
   }
 
   /** Numbers, replicates and processes batches until the turn's frames or time are used up. */
@@ -325,7 +330,7 @@ export class Primary<State> {
     // Deliveries may have made room for outputs that did not fit into the outbox before.
     this.flushOutputs()
     for (let at = now; remaining > 0 && this.isActive && elapsed(now, at) < turnMs; ) {
-      if (!this.#sequencer.mayHaveWork) return
+      if (!this.#sequencer.mayHaveWork || this.#isAwaitingPeer) return
       if (this.#flowControl.mustWaitForLink(this.#outbound, !this.isSolo)) return
       const [first, maxFrames] = [
         this.#lastNumbered,

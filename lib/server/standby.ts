@@ -7,7 +7,7 @@
  * Divergence or a full outbox is only reported here; the core decides what follows.
  */
 
-import { PairError } from '../api/errors.js'
+import { asPairError, PairError } from '../api/errors.js'
 import type { SyncLossReason } from '../core/event.js'
 import type { PeerLink } from '../ports/peer.js'
 import type { ServerEvents, ServerOptions, StandbyPort } from '../ports/server.js'
@@ -440,12 +440,27 @@ export class Standby<State> implements StandbyPort {
   }
 
   #process(frame: LoggedFrame): SyncLossReason | undefined {
-    this.#replica.apply(this.divergence.toLocalFrame(frame))
+    try {
+      this.#replica.apply(this.divergence.toLocalFrame(frame))
+    } catch (error) {
+      if (!this.#replica.tables) throw error
+      this.#onMalformedOutcome(frame, error)
+      return 'state'
+    }
     if (this.#isClosed) return undefined
     this.divergence.checkResults(frame.frameNo)
     if (this.resultCheck.isFirstDifference(frame.frameNo)) return this.#onDifference(frame)
     const { ledger } = this.#replica
     return ledger.isBatchLarge && !ledger.store() ? 'overflow' : undefined
+  }
+
+  /** Later frames build on this one, so they must never be applied, not even by a forced takeover. */
+  #onMalformedOutcome(frame: LoggedFrame, error: unknown): void {
+    this.#endStream()
+    this.#replica.sources.markDiscarded([frame, ...this.#inbound.reset()])
+    this.abandonTransfer()
+    this.#events.fault(asPairError(error, 'ERR_HOTPAIR_STORAGE_DAMAGED'), frame.frameNo)
+    this.#loseSync('state')
   }
 
   /** Compares the state with the primary's digests for the last frame processed. */

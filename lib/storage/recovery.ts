@@ -242,6 +242,8 @@ export class Recovery<State> {
   }
 
   async #onSuspect(entry: InputEntry): Promise<void> {
+    // It runs no handler, so the deaths have another cause, such as a lack of memory.
+    if (entry.outcome) return
     const { onSuspect } = this.#options
     const { suspects, frameNo } = this.#replica
     const { position } = entry

@@ -1,9 +1,11 @@
 /** One copy of a service's tables: the store, its catalog, and the running handler's transaction. */
 
+import type { HandlerGuard, HandlerRun } from '../api/program.js'
 import type { TableLimits } from '../api/tables.js'
 import type { ByteString, RowStore } from '../ports/rows.js'
 import { tolerate } from '../runtime/late-errors.js'
 import { type Catalog, readCatalog } from './catalog.js'
+import { resetRowEncoder } from './rows.js'
 import type { Schema } from './schema.js'
 import { TableError } from './table-error.js'
 import { type Change, RowTransaction, tablesFull } from './transaction.js'
@@ -26,6 +28,7 @@ export class Database {
   /** The running handler has needed an index that is not ready. */
   lacksIndex = false
   monitor: RowMonitor | undefined
+  guard: HandlerGuard | undefined
   transaction: RowTransaction | undefined
   #catalog: Catalog | undefined
 
@@ -51,6 +54,17 @@ export class Database {
 
   onCatalogChange(): void {
     this.#catalog = undefined
+  }
+
+  /** A query was ended at any point, perhaps while it converted a row. */
+  onInterrupt(): void {
+    this.revision += 1
+    resetRowEncoder()
+  }
+
+  /** See `HandlerGuard.run`. */
+  runGuarded<Result>(handler: HandlerRun, run: () => Result): Result {
+    return this.guard ? this.guard.run(handler, run) : run()
   }
 
   /** Maintenance bounds its own steps, and a migration fills a store that is discarded if it fails. */

@@ -211,7 +211,7 @@ export class Maintenance {
     const from = this.#batch(space, progress.from, (key, before) => {
       let after = before
       try {
-        after = rows.upgrade(key, before)
+        after = this.#database.runGuarded(rows.migration, () => rows.upgrade(key, before))
       } catch (cause) {
         failures += 1
         error ??= reasonOf(cause).slice(0, maxErrorLength)

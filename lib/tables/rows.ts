@@ -30,6 +30,10 @@ export function encodeRow(row: unknown, version: number): ByteString {
   }
 }
 
+export function resetRowEncoder(): void {
+  packer.reset()
+}
+
 export function versionOfRow(bytes: ByteString): number {
   return bytes.charCodeAt(0)
 }

@@ -1,6 +1,7 @@
 /** Reads and writes the rows of one declared table by their encoded keys, and keeps its indexes. */
 
 import { reasonOf } from '../api/errors.js'
+import type { HandlerRun } from '../api/program.js'
 import type { ByteString } from '../ports/rows.js'
 import { isThenable } from '../util/thenable.js'
 import { isReady, type StoredIndex, type StoredTable } from './catalog.js'
@@ -17,6 +18,8 @@ export class TableRows {
   readonly declared: DeclaredTable
   /** Names the table in a message. Keys and rows may be confidential. */
   readonly label: string
+  /** The same for all rows, because a `migrate` that is fatal for one is likely to be for many. */
+  readonly migration: HandlerRun
   /** The last lookup, since a write usually follows a read of its row. */
   #lastKey = ''
   #lastValue: ByteString | undefined
@@ -26,6 +29,7 @@ export class TableRows {
     this.database = database
     this.declared = declared
     this.label = `table ${JSON.stringify(declared.name)}`
+    this.migration = { kind: 'migrate', name: declared.name, input: String(declared.version) }
   }
 
   /** Undefined until a primary has declared the table. Throws if this code is too old for it. */
@@ -82,6 +86,8 @@ export class TableRows {
     const { version, migrate } = this.declared
     const from = versionOfRow(value)
     if (from === version) return value
+    const refusal = this.database.guard?.refusalOf(this.migration)
+    if (refusal) throw new TableError('ERR_HOTPAIR_MIGRATE', refusal)
     try {
       const row = migrate?.(decodeRow(value), from, decodeKey(key))
       // An unhandled rejection would end the process.

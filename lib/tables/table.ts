@@ -89,6 +89,8 @@ class Table extends OrderedRows implements Api.Table {
 
   update(key: unknown, change: (row: unknown) => unknown, initial?: unknown): unknown {
     const rows = this.#rows
+    // Any other error would end the process if this is a late callback.
+    rows.database.checkWritable()
     const encoded = encodeKey(key)
     if (typeof change !== 'function') {
       throw new TypeError('update() takes a function, such as (row) => ({ ...row, isPaid: true })')

@@ -5,9 +5,14 @@
  *     high   bit 31: set; bit 30: a read; bits 24 to 29: the call's index in its frame;
  *            bits 0 to 23: a query's digest, or 0 for a command
  *     low    the frame number modulo 2³², or a hash of a read's name
+ *
+ * With tables, any mark but a read's is that of a handler, whose frame no other process has:
+ *
+ *     high   bit 31: set; bits 24 to 29: a counter; bits 21 to 23: its kind; bits 0 to 20: a digest
+ *     low    32 more bits of that digest
  */
 
-import type { NamedCall } from '../api/program.js'
+import type { HandlerRun, NamedCall } from '../api/program.js'
 
 export interface CallMark {
   readonly high: number
@@ -19,6 +24,16 @@ const readBit = 0x4000_0000
 const indexShift = 24
 const indexMask = 0x3f
 const digestMask = 0xff_ffff
+const kindShift = 21
+
+/** A mark has 1 + the index. */
+export const handlerKinds: readonly HandlerRun['kind'][] = [
+  'command',
+  'onTimer',
+  'onMessage',
+  'done',
+  'migrate',
+]
 
 /** FNV-1a over UTF-16 code units. */
 export function hashOf(text: string, seed = 0x811c_9dc5): number {
@@ -45,6 +60,27 @@ export function markOfCall(call: NamedCall, index: number, frameNo: number): Cal
 export function markOfRead(call: NamedCall, count: number): CallMark {
   const { high, low } = markOfCall(call, count, hashOf(call.name))
   return { high: high + readBit, low }
+}
+
+/** `text` stands for the handler's input. A query's 24 bits would soon match an innocent command. */
+export function markOfHandler({ kind, name }: HandlerRun, text: string, count: number): CallMark {
+  let low = (hashOf(name) + name.length) | 0
+  let more = low
+  for (let at = 0; at < text.length; at += 1) {
+    const unit = text.charCodeAt(at)
+    low = Math.imul(low ^ unit, 0x0100_0193)
+    more = Math.imul(more ^ (more >>> 15) ^ unit, 0x9e37_79b1)
+  }
+  const digest = ((1 + handlerKinds.indexOf(kind)) << kindShift) | (more >>> (32 - kindShift))
+  return { high: (callBit | ((count & indexMask) << indexShift) | digest) >>> 0, low: low >>> 0 }
+}
+
+export function handlerKindOf({ high }: CallMark): HandlerRun['kind'] | undefined {
+  return handlerKinds[((high & digestMask) >>> kindShift) - 1]
+}
+
+export function isSameHandler(one: CallMark, other: CallMark): boolean {
+  return one.low === other.low && ((one.high ^ other.high) & digestMask) === 0
 }
 
 export function partsOf({ high }: CallMark): { isRead: boolean; index: number; digest: number } {

@@ -6,7 +6,13 @@ import { digestOf } from '../../wire/call-mark.js'
 /** Long enough for a supervisor to replace the failed member, and for clients to give up. */
 export const quarantineMs = 600_000
 /** The calls of two full frames. */
-const maxEntries = 128
+export const maxEntries = 128
+
+/** A call that has ended after all is refused for this many times its duration. */
+export const pauseFactor = 10
+
+/** How long a logged query or a handler waits for the former primary to show that it ends. */
+export const patienceMs = 5_000
 
 export interface QuarantineEntry {
   readonly digest: number

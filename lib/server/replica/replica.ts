@@ -149,6 +149,7 @@ export class Replica<State> {
     this.#application = new Application(app, parts)
     this.suspects = new Suspects({
       calls: programOf(app)?.calls,
+      hasTables: this.tables !== undefined,
       loop,
       fault: events.fault,
       now: () => loop.now?.() ?? 0,

@@ -12,13 +12,8 @@ import type { LoopPort, ServerEvents } from '../../ports/server.js'
 import { sourceKindOf } from '../../wire/broker-input.js'
 import { type CallMark, digestOf, frameOf, hashOf, partsOf } from '../../wire/call-mark.js'
 import type { LoggedFrame } from './frame-log.js'
-import { Quarantine, type QuarantineEntry } from './quarantine.js'
-
-/** A call that has ended after all is refused for this many times its duration. */
-const pauseFactor = 10
-
-/** How long a logged query waits for the former primary to show that it ends. */
-const patienceMs = 5_000
+import { patienceMs, pauseFactor, Quarantine, type QuarantineEntry } from './quarantine.js'
+import { SuspectHandlers } from './suspect-handlers.js'
 
 const refusal = 'the same call is refused for up to 10 minutes'
 
@@ -27,6 +22,7 @@ type FrameData = Pick<LoggedFrame, 'kind' | 'source' | 'data' | 'outcome'>
 interface SuspectsOptions {
   /** Undefined unless the application is a service. */
   readonly calls: ProgramCalls | undefined
+  readonly hasTables?: boolean
   readonly loop: LoopPort
   readonly fault: ServerEvents['fault']
   now(): number
@@ -55,6 +51,7 @@ interface Hang {
 export class Suspects implements ReadGuard {
   /** The calls in which earlier processes of this member have hung or crashed. */
   readonly inherited: CallMark[] = []
+  readonly handlers: SuspectHandlers | undefined
   readonly #options: SuspectsOptions
   readonly #quarantine: Quarantine
   /** The logged queries from which the former primary has just returned. */
@@ -67,6 +64,13 @@ export class Suspects implements ReadGuard {
     this.#options = options
     this.#quarantine = new Quarantine(options.now)
     this.#slow = new Quarantine(options.now)
+    const report = (text: string) => this.#report(text)
+    this.handlers = options.hasTables ? new SuspectHandlers({ ...options, report }) : undefined
+  }
+
+  /** Whether `mark` is that of a handler on tables. */
+  isHandler(mark: CallMark | undefined): boolean {
+    return this.handlers !== undefined && mark !== undefined && !partsOf(mark).isRead
   }
 
   /** The peer has just hung or crashed outside any call, as it would in an effect. */
@@ -78,7 +82,8 @@ export class Suspects implements ReadGuard {
   onPeerHung(frameNo: number, mark: CallMark | undefined, hasCrashed: boolean): void {
     const isInCall = frameNo > 0 || mark !== undefined
     this.#hang = { since: this.#options.now(), hasCrashed, isInCall, entries: [] }
-    this.#primaryAt = frameNo > 0 ? { frameNo, mark } : undefined
+    this.#primaryAt = frameNo > 0 && !this.handlers ? { frameNo, mark } : undefined
+    this.handlers?.onPeerHung(this.isHandler(mark) ? mark : undefined, hasCrashed)
     if (mark === undefined || !partsOf(mark).isRead) return
     this.#add({ digest: partsOf(mark).digest })
     const name = this.#options.calls?.queries.find((each) => hashOf(each) === mark.low)
@@ -96,6 +101,7 @@ export class Suspects implements ReadGuard {
       entry.until = Math.min(entry.until, isAwaited ? now : now + pauseFactor * (now - since))
     }
     this.#hang = undefined
+    this.handlers?.onPeerResumed()
     this.forgetFrame()
   }
 
@@ -107,7 +113,8 @@ export class Suspects implements ReadGuard {
   inherit(mark: CallMark, label: string, ms: number): void {
     const { digest } = partsOf(mark)
     const text = `an earlier start of this member hung or crashed in ${label}`
-    if (digest === 0) return this.#report(text)
+    if (this.isHandler(mark)) this.handlers?.inherit(mark, ms)
+    if (digest === 0 || this.isHandler(mark)) return this.#report(text)
     this.inherited.push(mark)
     this.#quarantine.add({ digest }, ms)
     this.#report(`${text}; ${refusal}`)
@@ -175,7 +182,8 @@ export class Suspects implements ReadGuard {
 
   /** Returns `frame` itself unless it has calls that are refused. */
   screen<Frame extends FrameData>(frame: Frame): Frame {
-    if (this.#quarantine.isEmpty || !isRequest(frame)) return frame
+    // With tables, each call is checked where it runs.
+    if (this.handlers || this.#quarantine.isEmpty || !isRequest(frame)) return frame
     const { calls, state } = this.#options
     const data = calls?.remove(frame.data, state(), (call) => {
       const entry = this.#quarantine.find(call)

@@ -3,6 +3,7 @@
 import { createHash } from 'node:crypto'
 import { type CallOutcome, type ErrorCode, PairError } from '../../api/errors.js'
 import type { Frame } from '../../api/options.js'
+import type { HandlerRun } from '../../api/program.js'
 import type { BrokerMessage, CommandContext, ServiceLimits } from '../../api/service.js'
 import { Codec } from '../../calls/codec.js'
 import {
@@ -119,11 +120,6 @@ export class FrameRun<State> {
     this.#replies = new Replies(handlers, this.#scope, this.faults)
   }
 
-  /** The frame has an outcome, so no handler runs. */
-  get isReplayed(): boolean {
-    return this.#outcome?.isReplayed === true
-  }
-
   get starts(): Starts | undefined {
     return this.#scope.starts
   }
@@ -157,6 +153,7 @@ export class FrameRun<State> {
       args,
       context,
       isNeeded: true,
+      identity: this.#outcome && { kind: 'command', name, input: call.args },
     })
     if (key !== '' && !this.#replies.wasRefused)
       addKey(bookkeeping, key, { digest, at, reply, owner: this.#ownerOf(caller) })
@@ -198,14 +195,21 @@ export class FrameRun<State> {
   #run(
     name: string,
     handler: Parameters<Replies<State>['run']>[1] | undefined,
-    call: Parameters<Replies<State>['run']>[2] & { readonly context: CommandContext },
+    call: Parameters<Replies<State>['run']>[2] & {
+      readonly context: CommandContext
+      readonly identity: HandlerRun | undefined
+    },
   ): string {
     const [outcome, { rows }] = [this.#outcome, this.#root]
     if (outcome?.isReplayed) return this.#repeat(outcome, call.context.caller)
     if (handler === undefined)
       throw new PairError('ERR_HOTPAIR_INVARIANT', `${name} has no handler`)
-    let reply = this.#replies.run(name, handler, call)
-    if (!outcome || !rows) return reply
+    const { identity } = call
+    if (!outcome || !rows || !identity) return this.#replies.run(name, handler, call)
+    const refusal = rows.database.guard?.refusalOf(identity)
+    let reply = refusal
+      ? this.#replies.refusal('ERR_HOTPAIR_SUSPECT', refusal)
+      : rows.database.runGuarded(identity, () => this.#replies.run(name, handler, call))
     if (rows.database.lacksIndex && this.#scope.isCommand) {
       rows.isIndexAwaited = true
       this.#replies.wasRefused = true
@@ -279,6 +283,7 @@ export class FrameRun<State> {
       args: undefined,
       context,
       isNeeded,
+      identity: this.#outcome && { kind: 'done', name: pending.name, input: key },
     })
     this.#record('done', pending.name, reply)
     this.#scope.end()
@@ -317,12 +322,15 @@ export class FrameRun<State> {
   timer(name: string, data: Uint8Array): unknown {
     const { service, codec } = this.#handlers
     const timer = { name, value: codec.decode(Buffer.from(data).toString()) }
-    return this.#runHook((state, ctx) => service.hooks.onTimer?.(state, timer, ctx))
+    return this.#runHook({ kind: 'onTimer', name, input: '' }, (state, ctx) =>
+      service.hooks.onTimer?.(state, timer, ctx),
+    )
   }
 
   message(message: BrokerMessage): unknown {
     const { hooks } = this.#handlers.service
-    return this.#runHook((state, ctx) => {
+    const identity = { kind: 'onMessage', name: message.topic, input: message.data } as const
+    return this.#runHook(identity, (state, ctx) => {
       if (!hooks.onMessage) throw new Error('the service has no onMessage')
       return hooks.onMessage(state, message, ctx)
     })
@@ -341,12 +349,16 @@ export class FrameRun<State> {
   }
 
   /** Nobody waits for a timer or message, so a failure is left to the member, which reports it. */
-  #runHook(hook: (state: State, ctx: CommandContext) => unknown): unknown {
+  #runHook(identity: HandlerRun, hook: (state: State, ctx: CommandContext) => unknown): unknown {
     const [scope, outcome] = [this.#scope, this.#outcome]
     try {
       const state = scope.begin('hook')
       if (outcome?.isReplayed) return this.#repeat(outcome, undefined)
-      const returned = hook(state, scope.commandContext(undefined))
+      const database = this.#root.rows?.database
+      const refusal = database?.guard?.refusalOf(identity)
+      if (refusal) throw new PairError('ERR_HOTPAIR_SUSPECT', refusal)
+      const run = () => hook(state, scope.commandContext(undefined))
+      const returned = database ? database.runGuarded(identity, run) : run()
       if (!isThenable(returned)) scope.succeed()
       return returned
     } finally {

@@ -99,7 +99,7 @@ export class Machine<State> {
     const bookkeeping = root.tables
     const eventsEnd = endOf(bookkeeping.events)
     this.#handlers.monitor = this.#observer?.monitorFrame?.(bookkeeping, frame.frameNo)
-    if (root.rows) this.#prepareTables(root.rows, frame)
+    if (root.rows) this.#prepareTables(root.rows, frame, ctx)
     const run = new FrameRun(this.#handlers, root, frame, ctx)
     if (bookkeeping.history !== ctx.history) enterHistory(bookkeeping, ctx.history)
     let returned: unknown
@@ -116,7 +116,12 @@ export class Machine<State> {
   }
 
   /** Only the primary's own frames change the catalog, each by one step of maintenance. */
-  #prepareTables({ database, maintenance, outcome }: TableState, { source, timer }: Frame): void {
+  #prepareTables(
+    { database, maintenance, outcome }: TableState,
+    { source, timer }: Frame,
+    ctx: FrameContext,
+  ): void {
+    database.guard = ctx.readGuard?.handlers
     const { monitor } = this.#handlers
     const isStep = source === undefined && timer === undefined
     if (isStep || outcome?.isReplayed) monitor?.onWrite(database, allKeys)
@@ -206,7 +211,9 @@ export class Machine<State> {
       const mayRun = isNew || isQuery
       const index = seq - request.first
       const hasHandler = call.kind <= callKinds.query && call.name !== '' && !scope.isSkipped
-      if (mayRun && hasHandler && !scope.run.isReplayed) scope.ctx.markCall(namedCall(call), index)
+      // With tables, a handler is marked where it runs.
+      if (mayRun && hasHandler && !this.#handlers.service.tables)
+        scope.ctx.markCall(namedCall(call), index)
       const reply = kept ?? (mayRun ? this.#run(scope, call, isAwaited && hasRoom) : undefined)
       if (reply === retryReply && !isQuery) return { type: 'gap' }
       // A query can be run again, unless it was skipped.

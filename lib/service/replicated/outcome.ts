@@ -51,6 +51,11 @@ export class Outcome {
     return this.#bytes > fullBytes
   }
 
+  /** A replay has read exactly the notes that the primary has written. */
+  get isUsedUp(): boolean {
+    return this.#readCount === this.#notes.length
+  }
+
   /** The result of `compute` on the primary. */
   decide(compute: () => string): string {
     if (this.isReplayed) return String(this.#next())
@@ -75,7 +80,8 @@ export class Outcome {
   }
 
   #next(): unknown {
-    if (this.#readCount < this.#notes.length) return this.#notes[this.#readCount++]
+    this.#readCount += 1
+    if (this.#readCount <= this.#notes.length) return this.#notes[this.#readCount - 1]
     throw malformedOutcome()
   }
 
@@ -97,9 +103,19 @@ export function applyOutcome(database: Database, encoded: Uint8Array): Outcome {
   if (bytes.length < headBytes || bytes[0] !== outcomeVersion) throw malformedOutcome()
   const notesAt = headBytes + bytes.readUInt32LE(1)
   const notes: unknown = attempt(() => JSON.parse(bytes.toString('utf8', notesAt)))
-  if (Array.isArray(notes) && database.apply(bytes.subarray(headBytes, notesAt)))
+  if (
+    Array.isArray(notes) &&
+    notes.every(isNote) &&
+    database.apply(bytes.subarray(headBytes, notesAt))
+  )
     return new Outcome(notes)
   throw malformedOutcome()
+}
+
+function isNote(note: unknown): boolean {
+  if (typeof note === 'string') return true
+  const [reply, , actions] = Array.isArray(note) ? note : []
+  return typeof reply === 'string' && Array.isArray(actions) && actions.every(Array.isArray)
 }
 
 export function malformedOutcome(): PairError {

@@ -43,6 +43,7 @@ export function runQuery<State>(
   const { database } = input.rows
   const outer = database.monitor
   database.lacksIndex = false
+  database.guard = input.guard?.handlers
   database.monitor = input.monitor && readsTo(input.monitor, database)
   const reply = runHandler(parts, call, input)
   database.monitor = outer
@@ -52,7 +53,7 @@ export function runQuery<State>(
 function runHandler<State>(
   parts: ReplyParts<State>,
   { name, args: encoded, caller }: EncodedCall,
-  { state, now, faults, isNeeded, monitor = readOnly, guard }: QueryInput<State>,
+  { state, rows, now, faults, isNeeded, monitor = readOnly, guard }: QueryInput<State>,
 ): string {
   const { service, codec } = parts
   const needsViews = service.queryMode === 'read-only' && !service.tables
@@ -88,6 +89,7 @@ function runHandler<State>(
     })
     if (outcome !== 'interrupted') return outcome === 'done' ? reply : refusedReply(named)
     codec.messages.reset()
+    rows?.database.onInterrupt()
     const text = `${labelOf(named)} was interrupted after 3/4 of hangAfterMs; make it faster, or raise hangAfterMs`
     faults.push(new PairError('ERR_HOTPAIR_SUSPECT', text))
     return suspectReply(text)

@@ -187,17 +187,17 @@ export class Replies<State> {
 
   #notStarted(name: string, { code, message }: StartError): string {
     if (code !== 'ERR_HOTPAIR_EFFECTS_FULL') return this.#bug(code, `${name} failed: ${message}`)
-    return this.#refusal(code, message)
+    return this.refusal(code, message)
   }
 
   #refusedByTable(name: string, { code, message }: TableError): string {
     const isBug = code === 'ERR_HOTPAIR_STATE' || code === 'ERR_HOTPAIR_MIGRATE'
     if (isBug) return this.#bug(code, messageOf(`${name} failed: ${message}`))
     const mayPass = code === 'ERR_HOTPAIR_TABLES_FULL' || code === 'ERR_HOTPAIR_TABLE_VERSION'
-    return mayPass ? this.#refusal(code, message) : this.#failure(code, 'executed', message)
+    return mayPass ? this.refusal(code, message) : this.#failure(code, 'executed', message)
   }
 
-  #refusal(code: ErrorCode, message: string): string {
+  refusal(code: ErrorCode, message: string): string {
     this.wasRefused = this.#scope.isAtomic && this.#scope.isCommand
     return this.#failure(code, this.wasRefused ? 'not-executed' : 'executed', message)
   }

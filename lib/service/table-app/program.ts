@@ -109,9 +109,11 @@ export class ServiceTables implements TableProgram<Root> {
 
   replay({ rows }: Root, outcome: Uint8Array | undefined, process: () => void): void {
     if (outcome === undefined) throw malformedOutcome()
-    rows.outcome = applyOutcome(rows.database, outcome)
+    const notes = applyOutcome(rows.database, outcome)
+    rows.outcome = notes
     process()
     rows.outcome = undefined
+    if (!notes.isUsedUp) throw malformedOutcome()
   }
 
   /** The input that must precede any other, if there is one. */

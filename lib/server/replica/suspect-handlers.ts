@@ -1,0 +1,132 @@
+/**
+ * Keeps a handler on tables that has hung or crashed one process from doing it to the next
+ * (docs/PROTOCOL.md#suspect-handlers). Its frame never left that process, so only its digest is known.
+ *
+ * Nothing here is replicated. The primary records a refusal in the outcome, like any other failure.
+ */
+
+import { crc32 } from 'node:zlib'
+import { type HandlerGuard, type HandlerRun, labelOfHandler } from '../../api/program.js'
+import type { LoopPort } from '../../ports/server.js'
+import { type CallMark, handlerKindOf, isSameHandler, markOfHandler } from '../../wire/call-mark.js'
+import { maxEntries, patienceMs, pauseFactor, quarantineMs } from './quarantine.js'
+
+/** Beyond this, a native checksum is faster than a hash in JavaScript. */
+const maxHashedLength = 256
+const sampleLength = 32
+
+const consequences = {
+  command: 'the same call is refused for up to 10 minutes',
+  onTimer: 'that timer fails on this member',
+  onMessage: 'the message is dropped',
+  done: 'the effect ends without it',
+  migrate: 'the remaining rows of earlier versions cannot be read on this member',
+} as const
+
+interface Entry {
+  readonly mark: CallMark
+  until: number
+  /** The peer has returned from it, so it may run here, and take as long. */
+  isSlow?: boolean
+  isReported?: boolean
+}
+
+interface Options {
+  readonly loop: LoopPort
+  now(): number
+  report(text: string): void
+}
+
+export class SuspectHandlers implements HandlerGuard {
+  readonly #options: Options
+  #entries: readonly Entry[] = []
+  #hang: { readonly entry: Entry; readonly since: number } | undefined
+  #awaitedUntil: number | undefined
+  #count = 0
+
+  constructor(options: Options) {
+    this.#options = options
+  }
+
+  /** No frame may run, because the peer may still show that its handler was only slow. */
+  get isAwaitingPeer(): boolean {
+    if (this.#awaitedUntil !== undefined && this.#options.now() >= this.#awaitedUntil)
+      this.#awaitedUntil = undefined
+    return this.#awaitedUntil !== undefined
+  }
+
+  /** `mark` is undefined outside a handler. */
+  onPeerHung(mark: CallMark | undefined, hasCrashed: boolean): void {
+    const since = this.#options.now()
+    const kind = mark && handlerKindOf(mark)
+    // A refused command or timer can be repeated, so those are not worth a pause.
+    const isFinal = kind === 'onMessage' || kind === 'done' || kind === 'migrate'
+    this.#awaitedUntil = isFinal && !hasCrashed ? since + patienceMs : undefined
+    this.#hang = mark && { entry: this.#add(mark, quarantineMs), since }
+  }
+
+  onPeerResumed(): void {
+    if (this.#hang === undefined) return
+    const { entry, since } = this.#hang
+    const now = this.#options.now()
+    entry.isSlow = now - since < patienceMs
+    entry.until =
+      now + Math.min(quarantineMs, entry.isSlow ? Infinity : pauseFactor * (now - since))
+    this.#hang = undefined
+    this.#awaitedUntil = undefined
+  }
+
+  /** An earlier process of this member has hung or crashed at `mark`. */
+  inherit(mark: CallMark, ms: number): void {
+    this.#add(mark, Math.min(ms, quarantineMs))
+  }
+
+  refusalOf(handler: HandlerRun): string | undefined {
+    const entry = this.#entries.length > 0 ? this.#find(markOf(handler, 0)) : undefined
+    if (entry === undefined || entry.isSlow) return undefined
+    const text = `${labelOfHandler(handler)} has blocked or crashed a member, so ${consequences[handler.kind]}`
+    if (!entry.isReported) this.#options.report(text)
+    entry.isReported = true
+    return text
+  }
+
+  run<Result>(handler: HandlerRun, run: () => Result): Result {
+    const { loop } = this.#options
+    this.#count = (this.#count + 1) | 0
+    const mark = markOf(handler, this.#count)
+    const endBlock = this.#find(mark)?.isSlow ? loop.announceBlock(2 * patienceMs) : undefined
+    try {
+      return loop.runHandler ? loop.runHandler(handler, mark, run) : run()
+    } finally {
+      endBlock?.()
+    }
+  }
+
+  #add(mark: CallMark, ms: number): Entry {
+    const kind = handlerKindOf(mark)
+    // No caller ever gives up on these, so they would end a process each time that the refusal expired.
+    const recurs = kind === 'onTimer' || kind === 'migrate'
+    const entry = { mark, until: recurs ? Infinity : this.#options.now() + ms }
+    const others = this.#entries.filter((each) => !isSameHandler(each.mark, mark))
+    this.#entries = [...others, entry].slice(-maxEntries)
+    return entry
+  }
+
+  /** Also forgets what has expired. */
+  #find(mark: CallMark): Entry | undefined {
+    if (this.#entries.length === 0) return undefined
+    const now = this.#options.now()
+    this.#entries = this.#entries.filter(({ until }) => until > now)
+    return this.#entries.find((entry) => isSameHandler(entry.mark, mark))
+  }
+}
+
+function markOf(handler: HandlerRun, count: number): CallMark {
+  return markOfHandler(handler, shorten(handler.input), count)
+}
+
+function shorten(input: string | Uint8Array): string {
+  if (typeof input !== 'string') return `${input.length} ${crc32(input)}`
+  if (input.length <= maxHashedLength) return input
+  return `${input.length} ${crc32(input)} ${input.slice(0, sampleLength)}${input.slice(-sampleLength)}`
+}

@@ -1,0 +1,92 @@
+/** Handlers on tables that never end, end their process, or misuse it. */
+
+import { connect } from 'hotpair/client'
+import t from 'tap'
+import { failureOf } from '../service/support.js'
+import { ids, ProcessPair } from '../support/process-pair.js'
+import { eventually, shortTiming, soon } from '../support/timing.js'
+
+t.jobs = 2
+
+const refused = 'SUSPECT not-executed'
+const smallHeap = {
+  env: { NODE_OPTIONS: '--max-old-space-size=96' },
+  launcher: ['sh', '-c', 'ulimit -c 0; exec "$@"', 'sh'],
+}
+
+const source = `import { table } from '${import.meta.resolve('hotpair/service')}'
+function add({ rows }, how) {
+  const count = rows.update('count', (count) => count + 1, 0)
+  const recurse = (depth) => rows.set(depth, 0) + recurse(depth + 1)
+  if (how === 'exit') process.exit(9)
+  if (how === 'abort') process.abort()
+  if (how === 'stack') recurse(0)
+  if (how === 'late') setImmediate(() => rows.update('missing', () => 0))
+  if (how?.killed === process.pid) process.kill(process.pid, 'SIGKILL')
+  for (const kept = []; how === 'heap'; ) kept.push(new Array(1e6).fill(0.5))
+  while (how === 'block') Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)
+  return count
+}
+export default {
+  tables: { rows: table() },
+  commands: { add, later: (_, how, ctx) => ctx.setTimer(how, 50) },
+  onTimer: (tables, { name }) => void add(tables, name),
+  queries: {
+    all({ rows }, isEndless) {
+      while (isEndless) for (const _ of rows);
+      return [...rows]
+    },
+  },
+}`
+
+async function setUp(t, settings = {}) {
+  const pair = await ProcessPair.create(t, '', { ...shortTiming, service: {}, ...settings })
+  pair.module = pair.write('service.mjs', source)
+  await pair.startBoth(smallHeap)
+  const client = await connect({ endpoints: ids.map((id) => pair.listen[id]), timeoutMs: 60_000 })
+  t.teardown(() => void client.close())
+  /** Makes the fatal call between two innocent ones. */
+  const refuses = async (how: string, meanwhile = async () => {}) => {
+    const count = await client.call('add')
+    const calls = ['', how, ''].map((each) => failureOf(client.call('add', each)))
+    await meanwhile()
+    t.same(await Promise.all(calls), [{ result: count + 1 }, refused, { result: count + 2 }], how)
+  }
+  return { pair, client, refuses }
+}
+
+t.test('a fatal command stops only the primary, and a kill refuses nothing', async (t) => {
+  const { pair, client, refuses } = await setUp(t)
+  const overHttp = async () => {
+    const { standby } = await pair.untilPaired()
+    const url = `http://${pair.http[standby]}/commands/add`
+    const response = await fetch(url, { method: 'POST', body: '"abort"' })
+    t.match(await response.text(), 'ERR_HOTPAIR_SUSPECT')
+  }
+  for (const fail of [() => refuses('heap'), () => refuses('block'), overHttp]) {
+    const { primary } = await pair.untilPaired()
+    await fail()
+    await pair.kill(primary)
+    pair.start(primary, smallHeap)
+  }
+  const { primary } = await pair.untilPaired()
+  t.equal(await client.call('add', { killed: pair.running[primary].child.pid }), 7)
+})
+
+t.test('a solo primary with storage needs one restart, or none', async (t) => {
+  const { pair, client, refuses } = await setUp(t, { storage: { sync: 'always' } })
+  const { primary, standby } = await pair.untilPaired()
+  await pair.stop(standby)
+  const restart = async () => {
+    await soon(pair.running[primary].ended, 'the handler ends the process')
+    pair.start(primary)
+  }
+  await refuses('exit', restart)
+  await Promise.all([client.call('later', 'exit'), restart()])
+  const isTimer = ({ error }) => error.message.includes('onTimer() of timer "exit"')
+  await eventually(() => pair.lines('fault').some(isTimer), 'the timer is refused')
+  t.match(await failureOf(client.call('add', 'stack')), /^(HANDLER|STATE) executed/)
+  t.equal(await client.call('add', 'late'), 4)
+  t.equal(await failureOf(client.query('all', true)), refused)
+  t.same(await client.query('all'), [['count', 4]])
+})
