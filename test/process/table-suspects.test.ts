@@ -22,7 +22,7 @@ function add({ rows }, how) {
   if (how === 'abort') process.abort()
   if (how === 'stack') recurse(0)
   if (how === 'late') setImmediate(() => rows.update('missing', () => 0))
-  if (how?.killed === process.pid) process.kill(process.pid, 'SIGKILL')
+  if (how?.pid === process.pid) process.kill(process.pid, how.signal)
   for (const kept = []; how === 'heap'; ) kept.push(new Array(1e6).fill(0.5))
   while (how === 'block') Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)
   return count
@@ -55,7 +55,7 @@ async function setUp(t, settings = {}) {
   return { pair, client, refuses }
 }
 
-t.test('a fatal command stops only the primary, and a kill refuses nothing', async (t) => {
+t.test('a fatal command stops only the primary, and a signal refuses nothing', async (t) => {
   const { pair, client, refuses } = await setUp(t)
   const overHttp = async () => {
     const { standby } = await pair.untilPaired()
@@ -69,8 +69,11 @@ t.test('a fatal command stops only the primary, and a kill refuses nothing', asy
     await pair.kill(primary)
     pair.start(primary, smallHeap)
   }
-  const { primary } = await pair.untilPaired()
-  t.equal(await client.call('add', { killed: pair.running[primary].child.pid }), 7)
+  for (const [at, signal] of ['SIGSTOP', 'SIGKILL'].entries()) {
+    const { child } = pair.running[(await pair.untilPaired()).primary]
+    t.equal(await client.call('add', { pid: child.pid, signal }), 7 + at, signal)
+    child.kill('SIGCONT')
+  }
 })
 
 t.test('a solo primary with storage needs one restart, or none', async (t) => {

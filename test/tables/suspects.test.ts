@@ -10,14 +10,14 @@ const refused = 'SUSPECT not-executed'
 const keysOf = ({ rows }) => [...rows.keys()]
 
 /** The first run with a text that includes 'bad' hangs its member for `hangMs`. */
-async function setUp({ hangMs = 3_600_000, ...options } = {}) {
+async function setUp({ hangMs = 3_600_000, losesFrame = true, ...options } = {}) {
   const runs: string[] = []
   const risk = (text: string): string => {
     const id = pair.primary
     if (!text.includes('bad') || runs.push(id) > 1) return text
     pair.hang(id, hangMs)
     // The rest of the simulated turn still runs, and would send the frame.
-    pair.breakLink()
+    if (losesFrame) pair.breakLink()
     pair.disconnectClients(id)
     return text
   }
@@ -27,7 +27,7 @@ async function setUp({ hangMs = 3_600_000, ...options } = {}) {
       add,
       later: (_, name, ctx) => ctx.setTimer(name, 10),
       start: (_, text, ctx) => ctx.start('work', text),
-      fill: fill(600, (key) => (key === 300 || key === 400 ? 'bad' : 'good')),
+      fill: fill(600, (key) => (key === 300 || key === 590 ? 'bad' : 'good')),
     },
     onTimer: (tables, { name }) => void add(tables, name),
     onMessage: (tables, { data }) => void add(tables, Buffer.from(data).toString()),
@@ -112,9 +112,12 @@ for (const [kind, trigger] of Object.entries(triggers)) {
 }
 
 t.test('an endless migrate leaves the remaining rows to corrected code', async (t) => {
-  const { pair, parts, risk, runs, read, install, switchover, messages } = await setUp()
+  const { pair, parts, risk, runs, read, install, switchover, messages } = await setUp({
+    losesFrame: false,
+  })
   const withMigrate = (migrate) => ({ ...parts, tables: { rows: table({ version: 2, migrate }) } })
   await pair.call('fill')
+  // Both members get the code before a rewrite succeeds.
   let isArmed = false
   const fatal = withMigrate((row) => {
     if (!isArmed) throw new Error('not yet')
@@ -127,11 +130,11 @@ t.test('an endless migrate leaves the remaining rows to corrected code', async (
   pair.switchover()
   await pair.until(() => runs.length > 0)
   await pair.until(() => messages().some((text) => text.includes('SUSPECT migrate()')))
-  t.equal(await failureOf(read(({ rows }) => rows.get(400))), 'MIGRATE executed')
+  t.equal(await failureOf(read(({ rows }) => rows.get(590))), 'MIGRATE executed')
   t.same([await pair.call('add', 'new'), runs.length], [1, 1])
   await install(withMigrate(() => 'fixed'))
   await switchover()
-  t.equal(await read(({ rows }) => rows.get(400)), 'fixed')
+  t.equal(await read(({ rows }) => rows.get(590)), 'fixed')
 })
 
 const withNotes = (notes: string) => Buffer.from(`\x01\0\0\0\0${notes}`)
