@@ -23,6 +23,7 @@ import { appOf } from '../service/app.js'
 import {
   type AnyService,
   type Commands,
+  type ParsedService,
   parseService,
   type Queries,
 } from '../service/definition.js'
@@ -67,6 +68,12 @@ export async function simulateService<
   return pair
 }
 
+/** Tables need no replicated globals, but a repeatable simulation does. */
+function parseSimulated<State>(service: AnyService<State>): ParsedService<State> {
+  const parsed = parseService(service)
+  return parsed.tables ? { ...parsed, replicatesGlobals: service.replicateGlobals ?? true } : parsed
+}
+
 /** A simulated pair with the fault injection of `SimulatedPair`, and clients in place of `feed`. */
 export class SimulatedService<
   State,
@@ -89,7 +96,7 @@ export class SimulatedService<
     options: SimulatedServiceOptions = {},
   ) {
     // `parseService` tells the two kinds apart.
-    const parsed = parseService(service as AnyService<State>)
+    const parsed = parseSimulated(service as AnyService<State>)
     checkStubs(parsed.effects, options.effects)
     if (options.canWatch !== undefined) checkFunction('canWatch', options.canWatch)
     checkOneOf('trap', options.trap ?? 'off', ['off', 'report', 'throw'])
@@ -170,7 +177,7 @@ export class SimulatedService<
     },
   ): void {
     // `migrate` converts between the states of the two versions.
-    const service = parseService(version.service as unknown as AnyService<State>)
+    const service = parseSimulated(version.service as unknown as AnyService<State>)
     checkStubs(service.effects, this.#stubs)
     this.#network.services[id] = service
     const { appVersion = service.hooks.version ?? '', onResultsDiffer } = version
