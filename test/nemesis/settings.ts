@@ -8,6 +8,7 @@ import { isPartition, serviceFaults } from './service/faults.js'
 
 export interface Settings extends NemesisSettings {
   readonly isStrict?: boolean
+  readonly hasTables?: boolean
   readonly json: boolean
 }
 
@@ -21,6 +22,7 @@ Injects process and network faults into a running pair and checks its roles and 
   --unit WHERE     embedded (default), or process to run each unit as a separate process
   --service        run a service with storage and real clients; requires an arbiter
   --strict         with --service, make it strict, so that queries bypass the log
+  --tables         with --service, give it tables and nondeterministic handlers
   --storage SYNC   the sync mode with --service: always (default) or interval
   --arbiter WHICH  none (default), witness (default with --service) or etcd
   --rate N         records or calls per second, 500 to 10,000 (default 2000; with --service 500)
@@ -55,6 +57,7 @@ export function parseSettings(args: readonly string[], machine: Machine): Settin
       service: { type: 'boolean', default: false },
       storage: { type: 'string' },
       strict: { type: 'boolean' },
+      tables: { type: 'boolean' },
       arbiter: { type: 'string' },
       rate: { type: 'string' },
       'hang-after': { type: 'string' },
@@ -94,6 +97,7 @@ export function parseSettings(args: readonly string[], machine: Machine): Settin
     faults,
     hasNetwork,
     ...(values.strict && { isStrict: true }),
+    ...(values.tables && { hasTables: true }),
     json: values.json,
   }
 }
@@ -107,6 +111,7 @@ export function commandOf(settings: Settings): string {
     .map(([name, value]) => `--${name} ${value}`)
   if (settings.storage !== undefined) flags.push(`--service --storage ${settings.storage}`)
   if (settings.isStrict) flags.push('--strict')
+  if (settings.hasTables) flags.push('--tables')
   return `npm run nemesis -- ${flags.join(' ')} --faults ${faults.join(',')}`
 }
 
@@ -115,12 +120,14 @@ function parseStorage(values: {
   readonly service: boolean
   readonly storage?: string
   readonly strict?: boolean
+  readonly tables?: boolean
   readonly arbiter: string
   readonly unit: string
 }): SyncMode | undefined {
   if (!values.service) {
     if (values.storage !== undefined) throw new Error('--storage needs --service')
     if (values.strict) throw new Error('--strict needs --service')
+    if (values.tables) throw new Error('--tables needs --service')
     return undefined
   }
   // Without an arbiter, a pause or a partition may rightly lose answered calls.

@@ -22,6 +22,7 @@ export type SyncMode = 'always' | 'interval'
 export interface PairSettings {
   readonly storage: SyncMode
   readonly isStrict?: boolean
+  readonly hasTables?: boolean
   readonly arbiter: ArbiterKind
   readonly windowMs: number
   readonly hangAfterMs: number | undefined
@@ -70,9 +71,9 @@ export class Cluster {
       passing: () => true,
       comment() {},
     }
-    const module = fileURLToPath(
-      new URL(this.#settings.isStrict ? './strict-app.js' : './app.js', import.meta.url),
-    )
+    const { isStrict, hasTables } = this.#settings
+    const app = hasTables ? 'tables-app' : isStrict ? 'strict-app' : 'app'
+    const module = fileURLToPath(new URL(`./${app}.js`, import.meta.url))
     const pair = await ProcessPair.create(scope, module, {
       ...{ pair: name, secret, arbiter: this.arbiter.option, folder: 'record', warmup: true },
       ...{ ...windowOf(windowMs), hangAfterMs },

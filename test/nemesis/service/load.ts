@@ -31,6 +31,9 @@ export class Load {
   /** What a subscriber has received, and why it ended early, if it did. */
   readonly events: string[] = []
   eventsError: string | undefined
+  /** With tables: the calls whose final row has another receipt than their answer. */
+  readonly altered = new Set<string>()
+  readonly #receipts = new Map<string, string>()
   readonly #records = new Records()
   readonly #callers: Caller[] = []
   readonly #random: Random
@@ -85,7 +88,11 @@ export class Load {
     let ids: string[] = []
     for (let length = -1; length < ids.length; ) {
       length = ids.length
-      ids = ids.concat(await this.#reader.query('page', length, { signal }))
+      const page = await this.#reader.query('page', length, { signal })
+      ids = ids.concat(page.map((entry) => entry.id ?? entry))
+      for (const { id, receipt } of page) {
+        if ((this.#receipts.get(id) ?? receipt) !== receipt) this.altered.add(id)
+      }
     }
     const hasEvents = () => this.eventsError !== undefined || this.events.at(-1) === ids.at(-1)
     await eventually(hasEvents, 'the subscriber has caught up', { signal })
@@ -118,7 +125,7 @@ export class Load {
     const ended =
       random.next() < 0.2
         ? this.#records.query({ query: (name) => client.query(name, undefined, { signal }) })
-        : this.#records.append(client, id, { idempotencyKey, signal })
+        : this.#records.append(this.#withoutReceipts(client), id, { idempotencyKey, signal })
     const operation = this.operations.at(-1)
     operation.beganAt = performance.now()
     caller.pending++
@@ -130,6 +137,15 @@ export class Load {
       this.#longestGapMs = Math.max(this.#longestGapMs, operation.endedAt - this.#lastAnswerAt)
       this.#lastAnswerAt = operation.endedAt
     })
+  }
+
+  #withoutReceipts(client: Client) {
+    const call = async (name: string, id: string, options) => {
+      const reply = await client.call(name, id, options)
+      if (reply.receipt) this.#receipts.set(id, reply.receipt)
+      return reply.position ?? reply
+    }
+    return { call }
   }
 
   async #follow(subscription: AsyncIterable<string>): Promise<void> {

@@ -151,7 +151,9 @@ class ServiceNemesis {
   }
 
   #judge(ids: readonly string[]): void {
-    const { operations, events, eventsError } = this.#load
+    const { operations, events, eventsError, altered } = this.#load
+    for (const id of [...altered].slice(0, 10))
+      this.violations.push(`${id} was answered with another receipt than its row has`)
     this.#judgement = judge(operations, ids, this.#lossWindows)
     if (eventsError === 'ERR_HOTPAIR_EVENTS_LOST' && this.#lossWindows.length > 0) return
     if (eventsError !== undefined) this.violations.push(`the subscriber failed with ${eventsError}`)
