@@ -14,6 +14,7 @@ import { parseExpose } from '../service/gateway/callers.js'
 import { Gateway } from '../service/gateway/gateway.js'
 import type { ServiceMember } from '../service/gateway/submissions.js'
 import type { ServiceState } from '../service/replicated/handlers.js'
+import { heapTableHost, type TableHost } from '../service/table-app/program.js'
 import type { VirtualClock } from '../sim/clock.js'
 import type { SimMember } from '../sim/member.js'
 import { type MemberId, millis } from '../util/branded.js'
@@ -54,7 +55,10 @@ export class ClientNetwork<State> implements MemberHooks<ServiceState<State>> {
     this.#random = seededRandom((options.seed ?? 1) + 1)
   }
 
-  appOf(member: SimMember<ServiceState<State>>): SimulatedApp<ServiceState<State>> {
+  appOf(
+    member: SimMember<ServiceState<State>>,
+    host: TableHost = heapTableHost,
+  ): SimulatedApp<ServiceState<State>> {
     const service = this.services[member.id]
     const { canWatch } = this.#options
     const hooks = new AccessHooks({
@@ -75,7 +79,7 @@ export class ClientNetwork<State> implements MemberHooks<ServiceState<State>> {
       maxClients: Number.POSITIVE_INFINITY,
     })
     this.#sites.set(member.id, { member, gateway, connections: new Set() })
-    const app = appOf(service, gateway)
+    const app = appOf(service, gateway, { host })
     const { trap: mode = service.trap } = this.#options
     if (mode === 'off') return app
     // A simulation has no end, so the trap stays set. Outside a frame it only forwards calls.

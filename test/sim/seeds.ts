@@ -8,7 +8,7 @@ import { scriptOf } from './swarm/generate.js'
 import { runScript } from './swarm/trial.js'
 import type { Outcome } from './world.js'
 
-export type Mode = 'plain' | 'storage' | 'deploy' | 'hidden' | 'reads'
+export type Mode = 'plain' | 'storage' | 'deploy' | 'hidden' | 'reads' | 'tables'
 
 export function runSeed(mode: Mode, seed: number, name?: string): Promise<Outcome> {
   if (mode === 'plain') return runScript(scriptOf(seed), canaries[name]?.())

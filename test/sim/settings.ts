@@ -124,6 +124,8 @@ export const calm = {
   hasOrders: false,
   /** The service is strict, and each member has a client that queries only it. */
   isStrict: false,
+  /** The service has tables, from its start or from its first deployment. */
+  tables: undefined as 'always' | 'later' | undefined,
   /** A connector's inputs come beside the others. */
   broker: undefined as 'stream' | 'messages' | undefined,
   /** The service also has commands that depend on this. */

@@ -39,6 +39,7 @@ import { ChainWorkload } from './storage/workload.js'
 import type { Order } from './swarm/order.js'
 import type { Action } from './swarm/script.js'
 import { LogWorkload } from './swarm/workload.js'
+import { TableView } from './tables/view.js'
 import { CustomWorkload, type Workload } from './workload.js'
 
 export const ids = ['a', 'b'] as const
@@ -149,6 +150,7 @@ export class World<State = unknown> extends EventEmitter {
       samples: this.#bounds.samples + doubts.met,
       events: clock.count,
       ...(this.workload.readers && { reads: this.workload.readers.answeredCount }),
+      ...this.workload.tables?.counts,
       ...this.availability.counts,
     }
     return { violations: this.findings.violations, counts, trail: this.trail }
@@ -156,6 +158,7 @@ export class World<State = unknown> extends EventEmitter {
 
   stateOf(member = this.pair.primary): State | undefined {
     const state = member?.server.current?.state
+    if (this.settings.tables && state?.rows) return new TableView(state.rows.database)
     return this.settings.kind === 'service' ? state?.state : state
   }
 
@@ -195,9 +198,9 @@ export class World<State = unknown> extends EventEmitter {
   }
 
   /** Deploys a release of the service, which takes effect at the member's next start. */
-  install(id: MemberId, name: ReleaseName): void {
-    this.network.services[id] = this.workload.service(name, id)
-    this.versions[id] = releases[name].version ?? ''
+  install(id: MemberId, name: ReleaseName, format?: number): void {
+    this.network.services[id] = this.workload.service(name, id, format)
+    this.versions[id] = (releases[name] ?? this.network.services[id].hooks).version ?? ''
   }
 
   /** Tells the checkers of a fault that is about to be injected. */

@@ -11,6 +11,7 @@ import type { Mode } from '../seeds.js'
 import { changing, withoutHeard } from '../swarm/availability-canaries.js'
 import { canaries } from '../swarm/canaries.js'
 import { over } from '../swarm/over.js'
+import { tableCanaries } from '../tables/canaries.js'
 import { ids, type World } from '../world.js'
 import type { State } from './judge.js'
 
@@ -175,6 +176,7 @@ function leakOutbox({ pair }: World): void {
 }
 
 export const storageCanaries: Readonly<Record<string, Canary>> = {
+  ...tableCanaries,
   'fsync-skipped': {
     breaks: 'S2',
     plant: ({ disks }) => {

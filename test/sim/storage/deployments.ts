@@ -5,6 +5,7 @@
 
 import type { SimOverrides } from '#lib/sim/options.js'
 import { type MemberId, peerOf } from '#lib/util/branded.js'
+import { tableReleases } from '../tables/service.js'
 import { ids, type World } from '../world.js'
 import type { Dice } from './dice.js'
 import type { Faults } from './faults.js'
@@ -12,6 +13,8 @@ import { type ReleaseName, releases } from './releases.js'
 
 interface Setup {
   readonly release: ReleaseName
+  /** The version of the table that is rewritten. */
+  readonly format?: number
   readonly overrides: SimOverrides
 }
 
@@ -20,26 +23,38 @@ export class Deployments {
   readonly #dice: Dice
   readonly #faults: Faults
   /** What both members run between two deployments. */
-  #current: Setup = { release: 'first', overrides: {} }
+  #current: Setup
   #witnesses = 0
+  /** How many more faults may hit the maintenance of tables in this deployment. */
+  #interruptions = 0
 
   constructor(world: World, dice: Dice, faults: Faults) {
     this.#world = world
     this.#dice = dice
     this.#faults = faults
+    this.#current = { release: world.workload.firstRelease, overrides: {} }
+    world.on('maintenance', () => {
+      if (this.#interruptions === 0 || dice.oneOf(false, false, true)) return
+      this.#interruptions -= 1
+      world.injectedFaults += 1
+      faults.interrupt()
+    })
   }
 
   /** Resolves with the number of faults, once both members have the same setup again. */
   async deploy(): Promise<number> {
     const [world, dice, former] = [this.#world, this.#dice, this.#current]
-    const next = this.#nextSetup()
+    const next = world.settings.tables ? this.#nextTables() : this.#nextSetup()
     const isNewWitness = next.overrides.arbiter !== former.overrides.arbiter
     const first = dice.oneOf(
       peerOf(world.lastPrimary),
       peerOf(world.lastPrimary),
       world.lastPrimary,
     )
-    const isRolledBack = !isNewWitness && dice.oneOf(false, false, true)
+    // Only a further version undoes a rewrite, and nothing undoes the move to tables.
+    const isFinal = isNewWitness || next.format !== former.format
+    this.#interruptions = 2
+    const isRolledBack = !isFinal && dice.oneOf(false, false, true)
     // Members that both start with different witnesses would wait for each other.
     if (isNewWitness) for (const id of ids) world.overrides[id] = next.overrides
     let count = 2 + (await this.#replace(first, next, former))
@@ -50,9 +65,20 @@ export class Deployments {
     count += isRolledBack
       ? await this.#replace(first, former, next)
       : await this.#replace(peerOf(first), next, former)
+    this.#interruptions = 0
     this.#current = isRolledBack ? former : next
     await world.until(() => world.pair.isPaired)
     return count
+  }
+
+  #nextTables(): Setup {
+    const [dice, { release, format, overrides }] = [this.#dice, this.#current]
+    const isNewFormat = release === 'first' || dice.oneOf(false, false, true)
+    return {
+      release: dice.oneOf(...Object.keys(tableReleases).filter((name) => name !== release)),
+      format: isNewFormat ? (format ?? 1) + 1 : format,
+      overrides: dice.oneOf(overrides, overrides, { ...overrides, ...this.#someSettings() }),
+    }
   }
 
   #nextSetup(): Setup {
@@ -93,6 +119,7 @@ export class Deployments {
     const member = world.pair.member(id)
     let count = dice.oneOf(false, false, true) ? faults.overlap() : 0
     await world.run(dice.upTo(0, 5, 200))
+    if (!faults.mayStop(id)) await world.until(() => faults.mayStop(id))
     this.#configure(id, setup)
     world[dice.oneOf('beginClose', 'beginClose', 'beginClose', 'kill')](id)
     await world.until(() => !member?.isAlive, 60_000)
@@ -113,10 +140,10 @@ export class Deployments {
     return count + (await this.#replace(id, setup, former))
   }
 
-  #configure(id: MemberId, { release, overrides }: Setup): void {
-    this.#world.note(`deploy ${release} ${JSON.stringify(overrides)} to ${id}`)
+  #configure(id: MemberId, { release, format, overrides }: Setup): void {
+    this.#world.note(`deploy ${release} ${JSON.stringify({ format, ...overrides })} to ${id}`)
     this.#world.overrides[id] = overrides
-    this.#world.install(id, release)
+    this.#world.install(id, release, format)
   }
 
   /** As `/readyz` on both members. */

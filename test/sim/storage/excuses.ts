@@ -31,6 +31,7 @@ export class Excuses {
   /** The members may be unable to tell that nothing is lost. */
   isInDoubt = false
   readonly #clock: VirtualClock
+  /** Without storage, the faults spare the last copy, so no crash is an excuse either. */
   readonly #isAlways: boolean
   /** The interval, and the steps of the write that is running and of the next. */
   readonly #lossMs: number
@@ -41,7 +42,7 @@ export class Excuses {
 
   constructor(clock: VirtualClock, { sync, diskMs }: { sync: string; diskMs: number }) {
     this.#clock = clock
-    this.#isAlways = sync === 'always'
+    this.#isAlways = sync !== 'interval'
     this.#lossMs = 100 + 40 * diskMs
   }
 

@@ -45,6 +45,26 @@ export class Faults {
     return starts.length
   }
 
+  /** Starts one fault before the next step of maintenance. */
+  interrupt(): void {
+    const dice = this.#dice
+    const stop: Fault = (id, ms) => this.#stop(id, ms)
+    const fault = dice.oneOf(dice.oneOf(...this.#chosen), stop, stop, () => this.stopBoth())
+    this.#after(dice.upTo(0.5, 12), () => fault(this.#victim(), 20 + dice.upTo(30, 150, 700)))
+  }
+
+  /** Without storage, a member may end only while its peer can continue with the state. */
+  mayStop(id: MemberId): boolean {
+    const { pair, settings, availability } = this.#world
+    if (settings.sync !== undefined) return true
+    if (!availability.health.areBothHealthy) return false
+    if (pair.members.some(({ state }) => state.claim)) return false
+    return (
+      pair.isPaired ||
+      (pair.member(peerOf(id)).mode === 'solo' && pair.member(id).role === 'loading')
+    )
+  }
+
   /** The second member may outlive the first, and take over meanwhile. */
   stopBoth(): number {
     const dice = this.#dice
@@ -96,7 +116,10 @@ export class Faults {
           this.#stop(id, ms, how),
     )
     const failDisk: Fault = (id, ms) => this.#failDisk(id, 3 * ms)
-    const others = [failDisk, failDisk, ...this.#disturbances()]
+    const others = [
+      ...(this.#world.settings.sync ? [failDisk, failDisk] : []),
+      ...this.#disturbances(),
+    ]
     const some = (from: readonly Fault[], length: number) =>
       Array.from({ length }, () => dice.oneOf(...from))
     if (dice.oneOf(false, false, true)) return [...stops, ...others]
@@ -107,7 +130,12 @@ export class Faults {
     ]
   }
 
-  readonly #stall: Fault = (id, ms) => this.#during(ms, () => this.#world.pause(id, ms))
+  readonly #stall: Fault = (id, ms) => {
+    const { arbiter, settings, pair } = this.#world
+    // Otherwise a restarted peer would hear nobody, and begin with an empty state by design.
+    if (arbiter || settings.sync || (pair.isPaired && this.mayStop(id)))
+      this.#during(ms, () => this.#world.pause(id, ms))
+  }
 
   #disturbances(): readonly Fault[] {
     const world = this.#world
@@ -154,7 +182,7 @@ export class Faults {
     const member = world.pair.member(id)
     const restart = () =>
       member?.isAlive ? this.#after(10, restart) : this.#after(ms, () => world.start(id))
-    if (member === undefined) return
+    if (member === undefined || !this.mayStop(id)) return
     world[how](id)
     restart()
   }

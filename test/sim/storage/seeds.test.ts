@@ -8,7 +8,13 @@ import { storageCanaries } from './canaries.js'
 
 Error.stackTraceLimit = 0
 
-for (const [mode, count] of Object.entries({ storage: 15, deploy: 15, hidden: 10, reads: 10 })) {
+for (const [mode, count] of Object.entries({
+  storage: 15,
+  deploy: 15,
+  hidden: 10,
+  reads: 10,
+  tables: 8,
+})) {
   t.test(`the first seeds of --${mode} are clean and repeatable`, async (t) => {
     const results = []
     for (let seed = 1; seed <= count; seed += 1) {

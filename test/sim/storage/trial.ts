@@ -5,12 +5,14 @@
  * With `--deploy`, most rounds are deployments. With `--hidden`, the service is not deterministic, and
  * half of the rounds are planned handovers. With `--reads`, the service is strict, and every fifth seed
  * deploys. Each seed ends with long outages; with `--reads`, about every third does.
+ * `--tables` is like `--reads`, but two thirds of its seeds deploy, and a fifth have no storage.
  */
 
 import { millis } from '#lib/util/branded.js'
 import { streamOf } from '../random.js'
 import type { Mode } from '../seeds.js'
 import { type Settings, withStorage } from '../settings.js'
+import { flakyText } from '../tables/service.js'
 import { ids, type Outcome, World } from '../world.js'
 import type { Canary } from './canaries.js'
 import { Deployments } from './deployments.js'
@@ -22,6 +24,8 @@ import { Outages } from './outages.js'
 const roundsPerSeed = 7
 /** With deployments or readers, a round costs more. */
 const costlyRounds = 4
+/** A seed with tables ends after two rounds, or as soon as it has enough faults. */
+const tableRounds = 2
 
 /** Faults that the injected ones cause. */
 const expectedCodes = new Set(
@@ -72,12 +76,25 @@ function settingsOf(seed: number, mode: Mode): Partial<Settings> {
     digestSliceWork: dice.oneOf(16, 3_072),
     ...(seed % 4 === 1 && { memory: littleMemory(streamOf(seed, 'memory')) }),
     ...(mode === 'reads' && { kind: 'service', isStrict: true }),
+    ...(mode === 'tables' && tableSettingsOf(dice)),
     // A handover compares a state exactly only if it has few slices.
     ...(mode === 'hidden' && {
       kind: 'service',
       hiddenInput: dice.oneOf('random', 'rare', 'file', 'host'),
       ...(seed % 3 === 0 && { digestSliceWork: 3_072 }),
     }),
+  }
+}
+
+function tableSettingsOf(dice: Dice): Partial<Settings> {
+  const deploys = dice.oneOf(false, true, true)
+  const hasStorage = dice.upTo(5) > 1
+  return {
+    ...{ kind: 'service', isStrict: true, deploys, paceMs: dice.oneOf(20, 60, 100) },
+    tables: deploys && hasStorage && dice.upTo(5) < 1 ? 'later' : 'always',
+    // One frame fills a table.
+    maxQueuedBytes: dice.oneOf(131_072, 1_048_576),
+    ...(!hasStorage && { sync: undefined, memory: undefined }),
   }
 }
 
@@ -119,9 +136,11 @@ class Rounds {
     // A source that the state does not know may start at any number, which would hide a loss.
     await world.until(() => pair.isPaired && judge.acceptedCount > 2)
     await world.run(300)
-    const { deploys, isStrict, seed } = world.settings
-    const rounds = deploys || isStrict ? costlyRounds : roundsPerSeed
-    for (let round = 0; round < rounds && findings.violations.length === 0; round += 1) {
+    const { deploys, isStrict, seed, sync, tables } = world.settings
+    const rounds = tables ? tableRounds : deploys || isStrict ? costlyRounds : roundsPerSeed
+    const isDue = (round: number) =>
+      round < rounds || (tables && world.injectedFaults <= costlyRounds)
+    for (let round = 0; isDue(round) && findings.violations.length === 0; round += 1) {
       await world.run(this.#dice.upTo(5, 50, 300))
       world.injectedFaults += await (world.workload.quotes ? this.#hiddenRound() : this.#round())
       await world.until(() => this.#faults.areOver, 60_000)
@@ -129,7 +148,7 @@ class Rounds {
       if (this.#dice.oneOf(false, true, true)) await world.until(() => pair.isPaired, 3_000)
     }
     const isShort = world.injectedFaults <= rounds
-    if (!isStrict || isShort || seed % 3 === 0) await this.#injectOutages()
+    if (sync && (!isStrict || isShort || seed % (tables ? 6 : 3) === 0)) await this.#injectOutages()
     if (findings.violations.length === 0) await world.finish()
     this.#checkFaults()
   }
@@ -166,6 +185,7 @@ class Rounds {
     }
     const canIsolate = this.#world.settings.isStrict && this.#world.arbiter !== undefined
     if (canIsolate && this.#dice.oneOf(false, false, true)) return faults.isolate()
+    if (this.#world.settings.sync === undefined) return faults.overlap()
     const kind = this.#dice.oneOf(
       'overlap',
       'overlap',
@@ -233,9 +253,10 @@ class Rounds {
     const world = this.#world
     const isSound = () =>
       world.pair.isPaired &&
-      world.pair.members.every(({ server }) => server.storage?.status.state === 'ok')
+      world.pair.members.every(({ server }) => (server.storage?.status.state ?? 'ok') === 'ok')
     await world.until(isSound)
     await world.run(300)
+    if (isSound() && world.workload.tables) await world.workload.tables.inspect()
     if (isSound()) world.judge.onSound()
     return isSound()
   }
@@ -262,7 +283,8 @@ class Rounds {
       if (code === 'ERR_HOTPAIR_FOLDER' && /has taken more/.test(message)) continue
       if (code === 'ERR_HOTPAIR_FOLDER' && isFolderBroken) continue
       if (code === 'ERR_HOTPAIR_NO_MEMORY' && /the disk cannot keep/.test(message)) continue
-      if (settings.deploys && deployCodes.includes(code)) continue
+      if (settings.deploys && settings.tables !== 'always' && deployCodes.includes(code)) continue
+      if (settings.tables && message.includes(flakyText)) continue
       if (settings.hiddenInput && hiddenCodes.includes(code)) continue
       const isSideBroken = settings.kind === 'shared' && !/log/.test(message)
       if (code === 'ERR_HOTPAIR_LOAD' && (isSideBroken || isUnreadable)) continue

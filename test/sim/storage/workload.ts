@@ -12,6 +12,9 @@ import type { SimMember } from '#lib/sim/member.js'
 import { ClientNetwork } from '#lib/testing/client-network.js'
 import { type MemberId, millis } from '#lib/util/branded.js'
 import { streamOf } from '../random.js'
+import { Auditors } from '../tables/auditors.js'
+import { TableCheck } from '../tables/check.js'
+import { tableReleases, tableServiceOf } from '../tables/service.js'
 import type { Workload } from '../workload.js'
 import type { World } from '../world.js'
 import { BrokerMessages, BrokerStream } from './broker.js'
@@ -34,6 +37,8 @@ const layout = sharedState({
 export class ChainWorkload implements Workload<State> {
   readonly quotes: Quotes | undefined
   readonly readers: Readers | undefined
+  readonly tables: TableCheck | undefined
+  readonly firstRelease: ReleaseName
   promotions = 0
   onPromotion: (member: SimMember<State>) => void = () => {}
   readonly #world: World<State>
@@ -47,13 +52,15 @@ export class ChainWorkload implements Workload<State> {
   #feedTimer: Timer
 
   constructor(world: World<State>) {
-    const { seed, kind, hasOrders, broker, hiddenInput } = world.settings
+    const { seed, kind, hasOrders, broker, hiddenInput, tables } = world.settings
     const effects = { charge: (id, context) => orders.provide(id, context) }
     const create = (Class, use: string) => new Class(world, streamOf(seed, use))
     this.#world = world
     this.#random = streamOf(seed, 'pace')
-    world.network = new ClientNetwork(this.service('first', 'a'), { seed, effects })
-    world.network.services.b = this.service('first', 'b')
+    this.tables = tables && new TableCheck(world)
+    this.firstRelease = tables === 'always' ? 'tables' : 'first'
+    world.network = new ClientNetwork(this.service(this.firstRelease, 'a'), { seed, effects })
+    world.network.services.b = this.service(this.firstRelease, 'b')
     const isService = kind === 'service'
     const clients = isService
       ? [create(ServiceClients, 'clients')]
@@ -63,7 +70,10 @@ export class ChainWorkload implements Workload<State> {
       broker && create(broker === 'stream' ? BrokerStream : BrokerMessages, 'broker')
     this.quotes = hiddenInput && create(Quotes, 'quotes')
     this.readers = world.settings.isStrict ? create(Readers, 'readers') : undefined
-    this.#loads = [...clients, orders, connector, this.quotes, this.readers].filter(Boolean)
+    const auditors = tables && create(Auditors, 'auditors')
+    this.#loads = [...clients, orders, connector, this.quotes, this.readers, auditors].filter(
+      Boolean,
+    )
     world.on('event', (member, event) => {
       if (event.type === 'mode') this.#onMode(member, event)
       if (event.type === 'role') this.#onRole(member, event)
@@ -96,6 +106,7 @@ export class ChainWorkload implements Workload<State> {
 
   compare(primary: State, standby: State, when: string): void {
     this.#world.judge.compare(primary, standby, when)
+    this.tables?.sample()
   }
 
   async finish(): Promise<void> {
@@ -106,6 +117,7 @@ export class ChainWorkload implements Workload<State> {
     // A repair may be due later.
     const isRepaired = ({ server }) => server.standby.divergence.cause === undefined
     await world.until(() => pair.isPaired && pair.members.every(isRepaired), 60_000)
+    await this.tables?.finish()
     const states = pair.members.flatMap((member) => world.stateOf(member) ?? [])
     judge.atEnd(states, settings.kind === 'service', world.sink.streams)
     const inputs = judge.inputsOf(states[0])
@@ -115,6 +127,7 @@ export class ChainWorkload implements Workload<State> {
 
   app(member: SimMember<State>): App<State> {
     const deliver = (output: Output) => this.#deliver(output, member)
+    if (this.tables) return { ...this.#tableApp(member), deliver }
     if (this.#world.settings.kind === 'service')
       return { ...this.#world.network.appOf(member), deliver }
     const common = {
@@ -132,9 +145,38 @@ export class ChainWorkload implements Workload<State> {
     return { ...common, init, ...(kind === 'converted' && converted) }
   }
 
-  service(name: ReleaseName, id: MemberId) {
+  /** Between two steps of maintenance, time passes and the world emits `maintenance`. */
+  #tableApp(member: SimMember<State>): App<State> {
+    const world = this.#world
+    const app = world.network.appOf(member, this.tables.hostOf(member))
+    const process = (root, frame, ctx) => {
+      const returned = app.process(root, frame, ctx)
+      const isStep = frame.source === undefined && frame.timer === undefined
+      if (isStep && root.rows?.outcome.isReplayed === false && root.rows.maintenance.hasWork) {
+        world.emit('maintenance')
+        world.clock.defer(() => world.pause(member.id, 10, 'block'))
+      }
+      return returned
+    }
+    return { ...app, process }
+  }
+
+  service(name: ReleaseName, id: MemberId, format = 1) {
     const { isTight, deploys: canMigrate, hasOrders, isStrict } = this.#world.settings
     const process = this.#process.bind(this)
+    if (name in tableReleases) {
+      const report = (text: string) => this.#world.judge.report('S5', text)
+      // A pass over 520 rows takes three steps of maintenance.
+      const stockRows = canMigrate ? 520 : 20
+      return tableServiceOf(name, {
+        stockRows,
+        format,
+        isTight,
+        process,
+        random: this.#random,
+        report,
+      })
+    }
     return serviceOf(name, {
       init: () => ({ ...numbers }),
       process,

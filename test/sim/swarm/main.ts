@@ -26,6 +26,7 @@ const usage = `npm run sim -- [options]
   --deploy         as --storage, while an operator deploys code and changes settings
   --hidden         as --storage, with commands that depend on hidden input
   --reads          as --storage or --deploy, with a strict service and queries at both members
+  --tables         as --reads, with tables and nondeterministic handlers, also without storage
   --json           print the result as JSON on the last line
   --trace          print every step and event (with --seeds 1 or --replay)
   --canary NAME    inject a known bug and stop when it is found
@@ -44,6 +45,7 @@ const { values } = parseArgs({
     deploy: { type: 'boolean' },
     hidden: { type: 'boolean' },
     reads: { type: 'boolean' },
+    tables: { type: 'boolean' },
     json: { type: 'boolean', default: false },
     trace: { type: 'boolean', default: false },
     canary: { type: 'string' },
@@ -64,8 +66,11 @@ const count = integer(values.seeds, 'seeds')
 const first = integer(values.seed, 'seed')
 const threads = Math.max(1, Math.min(integer(values.workers, 'workers'), count))
 const { canary } = values
-const mode = ['deploy', 'hidden', 'reads', 'storage'].find((flag) => values[flag]) ?? 'plain'
-const canaryNames = Object.keys(mode === 'plain' ? canaries : storageCanaries)
+const mode =
+  ['tables', 'deploy', 'hidden', 'reads', 'storage'].find((flag) => values[flag]) ?? 'plain'
+const canaryNames = Object.keys(mode === 'plain' ? canaries : storageCanaries).filter(
+  (name) => mode !== 'tables' || storageCanaries[name].mode === mode,
+)
 const wraps = () => canaries[canary]?.()
 const print = (text: string) => process.stdout.write(`${text}\n`)
 const replayOf = (seed: number) =>

@@ -1,0 +1,48 @@
+/** Known bugs, which the seeds of `--tables` must find. */
+
+import { tableProgramOf } from '#lib/api/program.js'
+import type { Canary } from '../storage/canaries.js'
+
+/** Replaces a method of the table program by one that also gets the original. */
+function replacing(method: string, replacement): Pick<Canary, 'mode' | 'wraps'> {
+  const app = (given) => {
+    const tables = tableProgramOf(given)
+    if (tables) tables[method] = replacement.bind(tables, tables[method].bind(tables))
+    return given
+  }
+  return { mode: 'tables', wraps: { app } }
+}
+
+/** A recovery runs the handlers again, as it does without tables. */
+function rerunInRecovery(app, member) {
+  function replay(own, root, outcome, process) {
+    const isRerun = member.role === 'starting' && !root.rows.maintenance.isUrgent
+    return isRerun ? this.execute(root, process) : own(root, outcome, process)
+  }
+  return replacing('replay', replay).wraps.app(app)
+}
+
+/** Both members keep the entry, so their digests agree. */
+function keepIndexEntries(execute, root, process) {
+  const { database } = root.rows
+  const { write } = Object.getPrototypeOf(database)
+  const isKept = ({ after }, at) => at === 0 || after !== undefined
+  database.write = (changes) => write.call(database, changes.filter(isKept))
+  return execute(root, process)
+}
+
+/** The sizes, which the members compare, stay the same. */
+function forgetKeyTimes(replay, root, outcome, process) {
+  replay(root, outcome, process)
+  for (const entry of root.tables.keys.values()) entry.at = 0
+}
+
+export const tableCanaries: Readonly<Record<string, Canary>> = {
+  'recovery-reruns-handlers': { breaks: 'S2', mode: 'tables', wraps: { app: rerunInRecovery } },
+  'index-entry-kept': { breaks: 'S5', ...replacing('execute', keepIndexEntries) },
+  'standby-bookkeeping-altered': { breaks: 'S5', ...replacing('replay', forgetKeyTimes) },
+  'snapshot-left-open': {
+    breaks: 'S8',
+    ...replacing('capture', (capture, root) => ({ ...capture(root), close() {} })),
+  },
+}

@@ -1,0 +1,130 @@
+/** Checks the members' stores and bookkeeping from the inside (S5), and that none is left open (S8). */
+
+import { isDeepStrictEqual } from 'node:util'
+import type { RowSnapshot, RowStore } from '#lib/ports/rows.js'
+import { heapTableHost, type TableHost } from '#lib/service/table-app/program.js'
+import type { SimMember } from '#lib/sim/member.js'
+import { catalogSpace, isReady, readCatalog } from '#lib/tables/catalog.js'
+import { encodeField } from '#lib/tables/keys.js'
+import { decodeRow } from '#lib/tables/rows.js'
+import type { World } from '../world.js'
+import { entriesOf } from './view.js'
+
+type Member = SimMember<unknown>
+
+const rootOf = ({ server }: Member) => server.current?.state
+
+export class TableCheck {
+  /** Full comparisons, and promotions in the middle of a build, rewrite or removal. */
+  readonly counts = { comparisons: 0, resumed: 0 }
+  readonly #world: World
+  readonly #open = new Map<Member, Set<RowStore | RowSnapshot>>()
+
+  constructor(world: World) {
+    this.#world = world
+    world.on('event', (member, { type, role }) => {
+      const tables = rootOf(member)?.rows?.database.catalog.tables
+      if (type === 'role' && role === 'primary' && tables)
+        this.counts.resumed += Number([...tables.values()].some(isInMaintenance))
+    })
+  }
+
+  hostOf(member: Member): TableHost {
+    const open = new Set<RowStore | RowSnapshot>()
+    const track = (held, copy: 'snapshot' | 'clone') => {
+      const [close, take] = [held.close.bind(held), held[copy].bind(held)]
+      open.add(held)
+      held.close = () => open.delete(held) && close()
+      held[copy] = () => track(take(), 'clone')
+      return held
+    }
+    this.#open.set(member, open)
+    return { ...heapTableHost, openStore: () => track(heapTableHost.openStore(), 'snapshot') }
+  }
+
+  /** Cheap enough for any moment. */
+  sample(): void {
+    const { pair, findings } = this.#world
+    if (!this.#areLevel) return
+    const [one, other] = pair.members.map((each) => rootOf(each).rows.database.store.digest())
+    if (one !== other) findings.report('S5', 'the stores have different digests')
+  }
+
+  /** Call when no fault is running. */
+  async inspect(): Promise<void> {
+    const world = this.#world
+    const { pair, findings } = world
+    if (!(await world.until(() => this.#areLevel, 200, 1))) return
+    this.counts.comparisons += 1
+    const roots = pair.members.map(rootOf)
+    const [one, other] = roots.map(({ rows }) => contentsOf(rows.database.store))
+    if (JSON.stringify(one) !== JSON.stringify(other)) findings.report('S5', 'the rows differ')
+    for (const key of Object.keys({ ...roots[0].tables, ...roots[1].tables })) {
+      if (!isDeepStrictEqual(...roots.map(({ tables }) => inOrder(tables[key]))))
+        findings.report('S5', `the bookkeeping differs in ${key}`)
+    }
+    for (const text of flawsOf(roots[0].rows.database.store, one)) findings.report('S5', text)
+    for (const member of pair.members) {
+      // A compaction may be running.
+      if (!(await world.until(() => this.#open.get(member).size === 1)))
+        findings.report('S8', `${member.id} has left a store or a snapshot open`)
+    }
+  }
+
+  async finish(): Promise<void> {
+    const world = this.#world
+    const { pair, findings } = world
+    const database = rootOf(pair.primary).rows?.database
+    if (!database) return
+    if (!this.#areLevel) findings.report('S5', 'the members end at different frames')
+    await this.inspect()
+    if ([...database.catalog.tables.values()].some(isInMaintenance))
+      findings.report('S6', 'the maintenance has not ended')
+    const view = world.stateOf()
+    const sum = view.rowsOf('stock').reduce((all, [, row]) => all + row.amount / row.format, 0)
+    if (sum !== view.moves) findings.report('S2', `the stock has ${sum} of ${view.moves} moves`)
+  }
+
+  get #areLevel(): boolean {
+    const { isPaired, members } = this.#world.pair
+    if (!isPaired || !members.every((each) => rootOf(each)?.rows)) return false
+    return members[0].server.current.frameNo === members[1].server.current.frameNo
+  }
+}
+
+function isInMaintenance({ rewrite, dropped, indexes }): boolean {
+  const isDone = (index) => isReady(index) && index.checkFrom === undefined
+  return rewrite !== undefined || dropped.length > 0 || !indexes.every(isDone)
+}
+
+/** The order of a map decides what is evicted. */
+function inOrder(value: unknown): unknown {
+  if (value instanceof Map) return [...value]
+  if (value?.constructor !== Object) return value
+  return Object.fromEntries(Object.entries(value).map(([key, each]) => [key, inOrder(each)]))
+}
+
+/** The entries of each space that the catalog knows. */
+function contentsOf(store: RowStore) {
+  const spaces = [...readCatalog(store).tables.values()].flatMap(({ space, dropped, indexes }) => [
+    ...[space, ...dropped],
+    ...indexes.map((index) => index.space),
+  ])
+  return Object.fromEntries([catalogSpace, ...spaces].map((each) => [each, entriesOf(store, each)]))
+}
+
+function* flawsOf(store: RowStore, contents: ReturnType<typeof contentsOf>): Generator<string> {
+  const all = Object.values(contents).flat()
+  if (all.reduce((sum, [key, value]) => sum + key.length + value.length + 8, 0) !== store.bytes)
+    yield 'the store has entries that belong to no table or index'
+  for (const { name, space, indexes, version, rewrite } of readCatalog(store).tables.values()) {
+    const rows = contents[space].map(([key, value]) => [key, decodeRow(value)])
+    if (!rewrite && rows.some(([, { format = 1 }]) => format !== version))
+      yield `the rewrite of ${name} has missed a row`
+    for (const index of indexes.filter(({ buildFrom }) => buildFrom === undefined)) {
+      const entryOf = ([key, row]) => index.fields.map((at) => encodeField(row[at])).join('') + key
+      if (rows.map(entryOf).sort().join() !== contents[index.space].map(([key]) => key).join())
+        yield `the index ${index.name} differs from the rows of ${name}`
+    }
+  }
+}
