@@ -37,12 +37,15 @@ export type HandlerNote = string | readonly [reply: string, Ending, actions: rea
 export class Outcome {
   /** The notes are read, and not written. */
   readonly isReplayed: boolean
+  /** The records that a replay has applied. */
+  readonly applied: Uint8Array | undefined
   readonly #notes: unknown[]
   #changes: ByteString = ''
   #bytes = 0
   #readCount = 0
 
-  constructor(notes?: unknown[]) {
+  constructor(notes?: unknown[], applied?: Uint8Array) {
+    this.applied = applied
     this.isReplayed = notes !== undefined
     this.#notes = notes ?? []
   }
@@ -102,13 +105,10 @@ export function applyOutcome(database: Database, encoded: Uint8Array): Outcome {
   const bytes = Buffer.from(encoded.buffer, encoded.byteOffset, encoded.length)
   if (bytes.length < headBytes || bytes[0] !== outcomeVersion) throw malformedOutcome()
   const notesAt = headBytes + bytes.readUInt32LE(1)
+  const records = bytes.subarray(headBytes, notesAt)
   const notes: unknown = attempt(() => JSON.parse(bytes.toString('utf8', notesAt)))
-  if (
-    Array.isArray(notes) &&
-    notes.every(isNote) &&
-    database.apply(bytes.subarray(headBytes, notesAt))
-  )
-    return new Outcome(notes)
+  if (Array.isArray(notes) && notes.every(isNote) && database.apply(records))
+    return new Outcome(notes, records)
   throw malformedOutcome()
 }
 
