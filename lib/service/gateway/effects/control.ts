@@ -11,7 +11,7 @@ import type {
 } from '../../../api/effects.js'
 import { PairError } from '../../../api/errors.js'
 import { millis } from '../../../util/branded.js'
-import { pollMs } from './notes.js'
+import { areEffectsHeld, heldError, pollMs } from './notes.js'
 import type { EffectSupervisor, SupervisorOptions, Work } from './supervisor.js'
 
 /** So that cancelling a full table does not look like a hang. */
@@ -38,6 +38,7 @@ export class EffectOperations implements EffectControl {
   async change(action: EffectAction, change: EffectChange): Promise<EffectChangeAnswer> {
     const { clock, member } = this.#options
     const work = this.#work()
+    if (areEffectsHeld(member)) throw heldError(member)
     const pending = work.bookkeeping.effects?.pending
     const selected = this.#select(change).map((each) => ({
       ...each,

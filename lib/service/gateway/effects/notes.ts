@@ -1,5 +1,6 @@
 /** Submits the primary's own inputs about effects: their results, and the notes of `crash-watch.ts`. */
 
+import { PairError } from '../../../api/errors.js'
 import type { Codec } from '../../../calls/codec.js'
 import { packTexts, type ResultRequest, requestTypes } from '../../../calls/messages.js'
 import type { ClockPort } from '../../../ports/clock.js'
@@ -17,13 +18,35 @@ export interface InputOptions {
 }
 
 /**
+ * Whether `done` cannot run on the tables now. A result would wait in the member's queue, and every
+ * call behind it (docs/PROTOCOL.md#32).
+ */
+export function areEffectsHeld({ current }: ServiceMember): boolean {
+  const maintenance = current?.state.rows?.maintenance
+  return maintenance !== undefined && (maintenance.hasPendingIndex || maintenance.isOutdated)
+}
+
+export function heldError({ current }: ServiceMember): PairError {
+  return current?.state.rows?.maintenance.isOutdated
+    ? new PairError(
+        'ERR_HOTPAIR_TABLE_VERSION',
+        'effects wait, because the code is older than a table; deploy the newer code',
+      )
+    : new PairError(
+        'ERR_HOTPAIR_INDEX_PENDING',
+        'effects wait while an index is built; try again when it is ready',
+      )
+}
+
+/**
  * The input has no source, so it is never forwarded. A former primary's failure could otherwise
- * overtake the success of the present one's attempt.
+ * overtake the success of the present one's attempt. After a rejection, the caller tries again.
  */
 export function submitResult(
   { member, codec }: InputOptions,
   { key, reply, id }: Pick<ResultRequest, 'key' | 'reply'> & { readonly id?: string | undefined },
 ): Promise<unknown> {
+  if (areEffectsHeld(member)) return Promise.reject(heldError(member))
   const fields = [requestTypes.result, key, ...packTexts([reply])]
   if (id !== undefined) fields.push(id)
   return member.receive(Buffer.from(codec.messages.encode(fields)))

@@ -13,7 +13,7 @@ import { RepeatFilter } from '../../../util/repeat-filter.js'
 import type { ParsedEffect } from '../../effect-definition.js'
 import { effectFailure } from '../../replicated/thrown.js'
 import { type CrashWatch, graceMs, type Inherited, type Suspect } from './crash-watch.js'
-import { type InputOptions, pollMs, submitResult } from './notes.js'
+import { areEffectsHeld, type InputOptions, pollMs, submitResult } from './notes.js'
 import { Turns } from './turns.js'
 
 /** So that the backlog of a new primary does not look like a hang. */
@@ -167,18 +167,23 @@ export class EffectRunner {
     return !this.#isStopped && !this.#ready.isEmpty && this.#runningCount < this.#effect.concurrency
   }
 
+  /** No event announces a change of this, so it is polled. */
+  get #isAllowed(): boolean {
+    const { member } = this.#options
+    return member.server.maySend && !areEffectsHeld(member)
+  }
+
   #schedule(): void {
     if (this.#isScheduled || !this.#mayStart) return
-    const { clock, member } = this.#options
+    const { clock } = this.#options
     this.#isScheduled = true
-    if (member.server.maySend) clock.nextTurn(this.#startReady)
+    if (this.#isAllowed) clock.nextTurn(this.#startReady)
     else clock.setTimer(millis(pollMs), this.#startReady)
   }
 
   readonly #startReady = outsideRequests((): void => {
-    const { server } = this.#options.member
     this.#isScheduled = false
-    for (let count = 0; count < maxStartsPerTurn && this.#mayStart && server.maySend; count += 1) {
+    for (let count = 0; count < maxStartsPerTurn && this.#mayStart && this.#isAllowed; count += 1) {
       const run = this.#ready.shift()
       if (run?.state === 'queued') this.#start(run)
     }
