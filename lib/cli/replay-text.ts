@@ -28,8 +28,9 @@ export function logReportText(report: LogReport): string {
     .join('\n\n')
 }
 
-function stateLine({ path, appVersion, state, error }: ReportedApp): string {
+function stateLine({ path, appVersion, state, error, hasTables }: ReportedApp): string {
   if (error) return `${path} cannot use the state: ${error.message} (${error.code})`
+  if (hasTables) return `${path} migrated the state into tables.`
   if (state === 'migrated')
     return `${path} migrated the state to version ${JSON.stringify(appVersion)}.`
   return `${path} loaded the state${state === 'checked' ? ', which fits its init()' : ''}.`
@@ -37,7 +38,7 @@ function stateLine({ path, appVersion, state, error }: ReportedApp): string {
 
 function resultLines(report: LogReport): readonly string[] {
   const { apps, frames, commands, queries } = report
-  if (apps.some(({ error }) => error)) return ['Nothing was replayed.']
+  if (apps.some(({ error, hasTables }) => error || hasTables)) return ['Nothing was replayed.']
   const isService = apps.some((app) => app.isService)
   const calls = `${counted(commands, 'command')} and ${count(queries)} ${queries === 1 ? 'query' : 'queries'}`
   return [

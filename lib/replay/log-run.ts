@@ -3,7 +3,7 @@
 import { type ErrorCode, isPairError, PairError } from '../api/errors.js'
 import { modulesKey, otherFingerprint, settingsOfFingerprint } from '../api/fingerprint.js'
 import type { App } from '../api/options.js'
-import { programOf } from '../api/program.js'
+import { programOf, tablesSetting } from '../api/program.js'
 import { openOutbox } from '../native/outbox.js'
 import { outboxCapacity } from '../server/input/flow-control.js'
 import type { LoggedFrame } from '../server/replica/frame-log.js'
@@ -13,8 +13,9 @@ import { createStateStore } from '../server/replica/state-store.js'
 import { appOf } from '../service/app.js'
 import type { AppModule } from '../service/app-module.js'
 import { parseService } from '../service/definition.js'
+import { systemTableHost } from '../service/table-app/host.js'
 import { LogPlayer } from '../storage/player.js'
-import { codeKey, type Settings } from '../wire/settings.js'
+import { codeKey, hasTables, type Settings } from '../wire/settings.js'
 import { decodeResults, type StorageEntry } from '../wire/storage-entries.js'
 import { FrameRecorder, type ReplayedFrame } from './frame-recorder.js'
 import { allocateMemory } from './player.js'
@@ -23,6 +24,8 @@ import { allocateMemory } from './player.js'
 export interface RunSummary {
   readonly appVersion: string
   readonly isService: boolean
+  /** Such a service only migrates the snapshot. */
+  readonly hasTables?: true
   /** `checked`: changed code has found in the state what its `init()` creates. */
   state: 'loaded' | 'checked' | 'migrated' | 'rejected'
   /** Why the state was rejected. */
@@ -68,7 +71,7 @@ export class LogRun {
     const { service } = module
     const code = programOf(module.app)?.code
     const app: App<unknown> = service
-      ? appOf(parseService(service), recorder, { code })
+      ? appOf(parseService(service), recorder, { code, host: systemTableHost() })
       : module.app
     const memory = app.state && allocateMemory(app.state.bytes)
     const limits = limitsOf(written)
@@ -83,6 +86,7 @@ export class LogRun {
     this.#summary = {
       appVersion: settings['appVersion'] ?? '',
       isService: service !== undefined,
+      ...(hasTables(settings) && { hasTables: true }),
       state: treatmentOf(settings, written),
       framesDifferingFromLog: 0,
       checkedOutputs: 0,
@@ -113,6 +117,7 @@ export class LogRun {
     try {
       for (const entry of entries) {
         const hadState = this.#replica.current !== undefined
+        if (hadState && summary.hasTables) break
         if (entry.type === 'part' && hadState) logged.push(decodeResults(entry.bytes))
         this.#apply(entry)
         if (!hadState) this.#checkKind()
@@ -147,8 +152,8 @@ export class LogRun {
     const { current } = this.#replica
     const { state, isService } = this.#summary
     if (current === undefined || state === 'migrated') return
-    const hasTables = Reflect.get(Object(current.state), 'tables')?.sessions instanceof Map
-    if (isService ? hasTables : !this.#isLogOfService) return
+    const hasSessions = Reflect.get(Object(current.state), 'tables')?.sessions instanceof Map
+    if (isService ? hasSessions : !this.#isLogOfService) return
     const [found, given] = isService ? ['an app', 'a service'] : ['a service', 'an app']
     const text = `the state is that of ${found}, but the module exports ${given}`
     throw new PairError('ERR_HOTPAIR_MIGRATE', text)
@@ -158,18 +163,20 @@ export class LogRun {
 /** The settings of a member that runs `module` in place of the one that wrote the log. */
 function settingsOf({ app, appVersion }: AppModule, written: Settings): Settings {
   const { [codeKey]: _code, [modulesKey]: _modules, ...others } = written
-  const code = programOf(app)?.code
+  const { code, tables } = programOf(app) ?? {}
+  const unshared = tables ? tablesSetting : 'plain'
   return {
     ...others,
     // A module without a version gets it from the settings file, which is assumed to be unchanged.
     ...(appVersion !== undefined && { appVersion }),
     ...settingsOfFingerprint(code),
-    state: app.state === undefined ? 'plain' : `shared ${app.state.bytes} ${app.state.digest}`,
+    state: app.state === undefined ? unshared : `shared ${app.state.bytes} ${app.state.digest}`,
   }
 }
 
 /** What `Replica.restore` will do with the snapshot. */
 function treatmentOf(own: Settings, written: Settings): RunSummary['state'] {
+  if (hasTables(own)) return 'migrated'
   if (own['state'] !== 'plain') return 'loaded'
   if ((own['appVersion'] ?? '') !== (written['appVersion'] ?? '')) return 'migrated'
   return otherFingerprint(own, written) ? 'checked' : 'loaded'

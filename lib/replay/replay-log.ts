@@ -5,6 +5,7 @@
 
 import { isPairError, PairError } from '../api/errors.js'
 import type { Millis } from '../util/branded.js'
+import { hasTables } from '../wire/settings.js'
 import type { StorageEntry } from '../wire/storage-entries.js'
 import { type DifferingResult, ResultComparison, type ResultCount } from './compare-results.js'
 import type { PlayedEntries, RunSummary } from './log-run.js'
@@ -56,6 +57,10 @@ export function replayLog(
 ): Promise<LogReport> {
   return readStoredLog(stored, async (log) => {
     const { settings } = log.head
+    if (hasTables(settings)) {
+      const text = `${log.path} is that of a service with tables, whose handlers are never replayed, so there is nothing to compare; 'hotpair backup' verifies a folder`
+      throw new PairError('ERR_HOTPAIR_JOURNAL', text)
+    }
     const options = { settings, timeout, seed: 1, timeZone: settings['timeZone'] ?? 'UTC' }
     const runners: Runner[] = []
     const runs: VersionRun[] = []
@@ -149,6 +154,10 @@ function reportOf(log: OpenLog, apps: readonly ReportedApp[], found: ResultCompa
 /** What could not be compared, and how to compare it. */
 function gapNotes(log: OpenLog, apps: readonly ReportedApp[], found: ResultComparison): string[] {
   const { frames, comparedFrames, commands, queries, faults } = found
+  if (apps.at(-1)?.hasTables)
+    return [
+      'only migrate has run, on the snapshot, because the handlers of a service with tables are never replayed',
+    ]
   const isService = apps.some((app) => app.isService)
   if (frames === 0 || (isService && commands + queries + found.counts.length === 0)) {
     const what = isService ? 'calls' : 'inputs'
