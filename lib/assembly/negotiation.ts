@@ -3,6 +3,7 @@
  * timing and policies, and lets a solo primary change to the witness of a joining peer.
  */
 
+import { tablesSetting } from '../api/program.js'
 import { noArbiter, shouldChangeArbiter } from '../core/roles/new-arbiter.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { PeerHello } from '../ports/peer.js'
@@ -49,7 +50,9 @@ export class Negotiation<State> {
   /** The digest of the settings that no agreement can bridge. */
   get fixedSettings(): bigint {
     const { links = '', state = '', timeZone = '' } = this.#parts.settings ?? {}
-    return settingsDigest({ links, state, timeZone, arbiter: this.arbiter })
+    // A service can move from `init` to tables, so the handshake decides that case.
+    const layout = state === tablesSetting ? 'plain' : state
+    return settingsDigest({ links, state: layout, timeZone, arbiter: this.arbiter })
   }
 
   /** Describes the settings that differ from those of the connected peer. */

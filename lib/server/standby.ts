@@ -171,7 +171,7 @@ export class Standby<State> implements StandbyPort {
     return true
   }
 
-  /** The states were equal for a handover, and only the peer's code can continue from there. */
+  /** The states were equal after a transfer, and only the peer's code can continue from there. */
   #refuseFrame(frame: LoggedFrame & { readonly epoch: Epoch }): true {
     if (frame.epoch !== this.#inbound.epoch) return true
     this.resultCheck.difference = otherKind
@@ -287,7 +287,9 @@ export class Standby<State> implements StandbyPort {
       this.#durability.mark('altered')
       this.#hasDiverged = true
     }
-    if (this.#versions.hasOtherKind) this.resultCheck.difference = otherKind
+    // Code with tables takes the state once now, so that a failing `migrate` shows before the primary stops.
+    if (this.#versions.hasOtherKind && !this.#replica.tables)
+      this.resultCheck.difference = otherKind
     const diverged = this.#hasDiverged ? 'divergence' : undefined
     this.receiver.request(
       highest,
@@ -489,12 +491,16 @@ export class Standby<State> implements StandbyPort {
   get differenceText(): string | undefined {
     const { difference } = this.resultCheck
     if (difference === undefined) return undefined
-    const remedy = this.#versions.canTakeState
+    const { hasOtherKind, canTakeState, passesOutputs } = this.#versions
+    if (hasOtherKind && !canTakeState)
+      return 'the state has moved into tables, so this member is not in sync and does not take over; restart it with the code of the primary'
+    const remedy = canTakeState
       ? 'switch over to it, which pauses calls while it copies the state, or restart it with the code of the primary'
       : 'it has no migrate function for the state of the primary, so restart it with one, or with the code of the primary'
-    const option = this.#versions.passesOutputs
-      ? ". To fail over anyway, set onResultsDiffer: 'continue' for a new version with migrate"
-      : ''
+    const option =
+      passesOutputs && !hasOtherKind
+        ? ". To fail over anyway, set onResultsDiffer: 'continue' for a new version with migrate"
+        : ''
     return `${difference} differs from the primary's, so this member is not in sync and does not take over after a failure; ${remedy}${option}`
   }
 

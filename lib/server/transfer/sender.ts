@@ -184,7 +184,7 @@ export class TransferSender<State> implements SenderPort {
     const { isHeld, digests } = this.#primary
     // While the input is held, a pause costs nothing more.
     if (this.#filesRequestNo !== requestNo || options.region || isHeld) return undefined
-    if (this.#context.replica.tables) return undefined
+    if (this.#context.replica.tables || versions.hasOtherKind) return undefined
     if (this.#hasSentFiles && this.failureCount > 0) return undefined
     return this.#storage?.sendFiles({
       position,
