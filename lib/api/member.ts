@@ -69,7 +69,7 @@ export interface Member<State> {
   position(source: string): number | undefined
   /**
    * Returns `reader(state, frameNo)` on either member, or undefined while this member has no state.
-   * Do not modify the state.
+   * Do not modify the state. Closing frees tables and a shared state, so the member then has none.
    */
   read<Result>(reader: (state: State, frameNo: number) => Result): Result | undefined
   /**

@@ -39,6 +39,12 @@ export const problemKinds = [
   'keys-full',
   'clients-full',
   'overloaded',
+  'tables-high',
+  'tables-full',
+  'code-outdated',
+  'index-pending',
+  'index-duplicates',
+  'migrate-failed',
 ] as const
 
 /** The kind of a problem. docs/MONITORING.md#problems gives the cause and the remedy of each. */

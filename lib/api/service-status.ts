@@ -33,6 +33,41 @@ export type ServiceTable =
 /** A missing or wrong credential, too many wrong tokens, a reached limit, or a malformed request. */
 export type RefusalReason = 'unauthorized' | 'throttled' | 'overloaded' | 'invalid'
 
+/** An index that the stored table has, or that this member's code declares. */
+export interface IndexStatus {
+  readonly name: string
+  readonly fields: readonly string[]
+  readonly isUnique: boolean
+  /** False while it is built, or while a rewrite changes its entries. */
+  readonly isReady: boolean
+  /** Rows from before `unique` have the same values. */
+  readonly hasDuplicates: boolean
+}
+
+/** A table that the state has, or that this member's code declares. */
+export interface TableStatus {
+  readonly name: string
+  readonly rows: number
+  /** Of the stored table. */
+  readonly version: number
+  /** In this member's code; undefined if that lacks the table. */
+  readonly declaredVersion: number | undefined
+  /** Some rows have yet to be rewritten to `version`. */
+  readonly isRewriting: boolean
+  /** The rows for which `migrate` has failed in the last rewrite. */
+  readonly failedRows: number
+  readonly indexes: readonly IndexStatus[]
+}
+
+/** One member's copy of the `tables` of a service. */
+export interface DatabaseStatus {
+  /** All keys, rows and index entries, of `limits.tableBytes`. */
+  readonly bytes: Usage
+  /** The memory that they take, with what a running snapshot keeps. */
+  readonly memoryBytes: number
+  readonly tables: readonly TableStatus[]
+}
+
 /** One member's view of its service. Clients cannot add to any of its names. */
 export interface ServiceStatus {
   /** Every command and query, also those that were never called. */
@@ -57,8 +92,10 @@ export interface ServiceStatus {
    * `maxQueueMs`, or `dropped` because nobody would get the answer. Absent before 0.4.0.
    */
   readonly shed?: Readonly<Record<'refused' | 'dropped', number>>
-  /** The replicated tables. They count as empty while this member has no state. */
+  /** The replicated sessions, keys, events and effects. They count as empty while this member has no state. */
   readonly tables: Readonly<Record<ServiceTable, Usage>>
+  /** Present if the service declares `tables`, and this member has a state. */
+  readonly database?: DatabaseStatus
   /** Undefined without the option `tls`. */
   readonly certificate: CertificateStatus | undefined
 }

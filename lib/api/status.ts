@@ -112,7 +112,7 @@ export interface MixedStatus {
    * or `code`, the fingerprint of a service.
    */
   readonly versions: Readonly<Record<string, string>>
-  /** The standby's comparison; undefined on the primary. */
+  /** The standby's comparison; undefined on the primary, and with tables. */
   readonly compared: Compared | undefined
   /**
    * The results of the member that is not primary have differed. It is not in sync, but a switchover

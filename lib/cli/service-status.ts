@@ -10,6 +10,7 @@ export function serviceLines({
   calls,
   omittedCount,
   tables,
+  database,
 }: ServiceSummary): readonly string[] {
   const used = tables
     .filter(({ used, limit }) => used >= 0.01 * limit)
@@ -18,6 +19,9 @@ export function serviceLines({
     '',
     ...alignColumns([['service', 'a', 'b'], ...figures]),
     `table usage: ${used.join(', ') || 'all below 1 %'}`,
+    ...(database.length === 0
+      ? []
+      : ['', ...alignColumns([['table', 'rows', 'version', 'indexes'], ...database])]),
     ...(calls.length === 0
       ? []
       : ['', ...alignColumns([['', 'calls', 'errors', 'mean', 'p99'], ...calls])]),
@@ -25,12 +29,12 @@ export function serviceLines({
   ]
 }
 
-/** Each line follows the member's name. The certificate's expiry is among the problems. */
+/** Each line follows the member's name. The certificate's expiry and `tableBytes` are among the problems. */
 export function serviceWarnings({ service }: MemberStatus): readonly string[] {
   if (service === undefined) return []
   const { certificate } = service
   const lines = resourcesOf(service)
-    .filter(([name, usage]) => isScarce(name, usage))
+    .filter(([name, usage]) => name !== 'tableBytes' && isScarce(name, usage))
     .map(([name, { used, limit }]) => `is at ${percent(used / limit)} of a service limit: ${name}`)
   if (certificate?.isFailing)
     lines.push(`cannot reload its service's certificate ${certificate.path}`)

@@ -10,20 +10,21 @@ import type { MemberId } from '../util/branded.js'
 
 /**
  * The primary answers `calls`, accepts `connections`, uses its `broker`, runs its `effects`, writes
- * to its `disk`, and has its `claims` granted by the arbiter. It has `room` for every caller.
+ * to its `disk`, and has its `claims` granted by the arbiter. It has `room` for every caller, and
+ * its code can read all `tables`.
  *
  * The standby would serve after a crash (`takeover`), a `switchover` or a `cleanStop` of the primary,
  * with the `sameResults`. A peer can `join` now, could `resync` if it lost sync, and could `rejoin`
  * after a failover.
  */
 export type Ability =
-  | ('calls' | 'connections' | 'broker' | 'effects' | 'disk' | 'claims' | 'room')
+  | ('calls' | 'connections' | 'broker' | 'effects' | 'disk' | 'claims' | 'room' | 'tables')
   | ('takeover' | 'switchover' | 'cleanStop' | 'sameResults' | 'join' | 'resync' | 'rejoin')
 
 /** By the role of the member that reports the problem. */
 type Row = { readonly [Role in 'primary' | 'standby' | 'either']?: readonly Ability[] }
 
-const serving = ['calls', 'connections', 'broker', 'effects'] as const
+const serving = ['calls', 'connections', 'broker', 'effects', 'tables'] as const
 const failover = ['takeover', 'switchover'] as const
 const unusable = [...failover, 'cleanStop'] as const
 
@@ -65,6 +66,13 @@ const table: Readonly<Record<ProblemKind, Row>> = {
   'many-timers': {},
   'loop-stalls': {},
   overloaded: { either: ['room'] },
+  'tables-high': {},
+  'tables-full': { either: ['room'] },
+  // A standby that alone is outdated reports `standby-unusable` instead.
+  'code-outdated': { primary: ['tables'] },
+  'index-pending': { primary: ['room'] },
+  'index-duplicates': {},
+  'migrate-failed': { primary: ['room'] },
 }
 
 /**

@@ -56,6 +56,7 @@ function judgeWithPrimary(lead: View, views: readonly View[]): PairHealth {
   const primary = lead.role === 'primary' ? lead.member : peerOf(lead.member)
   const problems = views.flatMap((view) => view.problems ?? [])
   const prevents = preventedBy(problems, primary)
+  const wouldPrevent = preventedBy(problems, peerOf(primary))
   const notReady = [lead, ...views].find(({ readiness }) => !readiness.isReady)
   const isDown = prevents('calls') || (lead.role === 'primary' && lead.readiness.isBlocked)
   const isUnexplained = notReady !== undefined && !prevents(...essentials)
@@ -70,8 +71,7 @@ function judgeWithPrimary(lead: View, views: readonly View[]): PairHealth {
   const hasSuccessor = needsCopy ? !prevents('join', 'resync') : failover !== 'no'
   const canClaim = !prevents('claims') && lead.arbiter?.isReachable !== false
   // A primary without a disk steps down instead, for any standby that has one.
-  const mayStepDown =
-    prevents('calls') && lead.mode === 'paired' && !preventedBy(problems, peerOf(primary))('disk')
+  const mayStepDown = prevents('calls') && lead.mode === 'paired' && !wouldPrevent('disk')
   const canSwitchOver =
     mayStepDown || (hasSuccessor && canClaim && !prevents('switchover', 'calls'))
 
@@ -79,7 +79,8 @@ function judgeWithPrimary(lead: View, views: readonly View[]): PairHealth {
   const { because } = (notReady ?? lead).readiness
   const health: PairHealth = { state, primary, ruler: primary, because, failover, canSwitchOver }
   if (failover !== 'yes') return health
-  if (canSwitchOver && prevents('calls', 'connections', 'effects'))
+  const hasNewerStandby = prevents('tables') && !wouldPrevent('tables')
+  if (canSwitchOver && (hasNewerStandby || prevents('calls', 'connections', 'effects')))
     return { ...health, remedy: 'switchover' }
   return prevents('broker') && !isDown ? { ...health, blockedBy: 'broker' } : health
 }

@@ -7,6 +7,7 @@ import {
   type ProblemKind,
   type ProblemMessages,
 } from '../api/problems.js'
+import { programOf } from '../api/program.js'
 import type { Config } from '../config/index.js'
 import type { State as CoreState } from '../core/state.js'
 import { isInterrupted } from '../health/readiness.js'
@@ -130,6 +131,12 @@ export class Health<State> {
       isAccepting: server.isPrimary,
       isAckOverdue: server.isAckOverdue,
     })
+  }
+
+  /** Only with tables, because released programs can switch over to an unusable standby. */
+  get switchoverRefusal(): string | undefined {
+    if (!this.#owner.server.isPrimary || !programOf(this.#config.app)?.tables) return undefined
+    return this.#config.serviceProblems?.()['standby-unusable']
   }
 
   has(kind: ProblemKind): boolean {

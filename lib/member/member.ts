@@ -125,6 +125,7 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
       untilPeerIsPrimary: (signal) =>
         this.#waitFor(() => this.role === 'loading', signal).then(() => this.epoch),
       isArbiterUnavailable: () => this.#host.isArbiterUnavailable,
+      refusal: () => this.#host.health.switchoverRefusal,
     })
   }
 

@@ -27,6 +27,8 @@ interface ResourceSources {
   memory(): MemorySample
   /** An estimate of the serialized state, or 0. */
   stateBytes(): number
+  /** The state is outside the heap, and its snapshots are no copies. */
+  readonly hasTables?: boolean
   timers(): ResourceStatus['timers']
   hangAfterMs(): number
   /** Whether a hang would cost this member its role. */
@@ -35,6 +37,16 @@ interface ResourceSources {
   announcedMs(): number
   /** The total time that the event loop has waited for a processor. */
   starvedMs(): number
+}
+
+const plainAdvice = {
+  heap: 'shrink the state',
+  memory: 'which leaves little room for a snapshot; raise the memory limit or shrink the state',
+}
+const tableAdvice = {
+  heap: 'lower the limits of replies, keys, events and effects (rows are not on the heap)',
+  memory:
+    'and the process may be killed at that limit; raise it, or delete rows and lower limits.tableBytes',
 }
 
 /** 0 where the kernel does not tell. */
@@ -69,12 +81,13 @@ export class Resources {
 
   get problems(): ProblemMessages {
     const { heapBytes, memoryBytes, timers, stallMs } = this.status
+    const advice = this.#sources.hasTables ? tableAdvice : plainAdvice
     return {
       ...(heapBytes.used > highHeapShare * heapBytes.limit && {
-        'heap-high': `the heap holds ${megabytes(heapBytes)}, and the process ends when it is full; raise --max-old-space-size or shrink the state`,
+        'heap-high': `the heap holds ${megabytes(heapBytes)}, and the process ends when it is full; raise --max-old-space-size or ${advice.heap}`,
       }),
       ...(this.#highSamples >= minHighSamples && {
-        'memory-high': `${megabytes(memoryBytes)} of memory are in use, which leaves little room for a snapshot; raise the memory limit or shrink the state`,
+        'memory-high': `${megabytes(memoryBytes)} of memory are in use, ${advice.memory}`,
       }),
       ...(timers.used > highShare * timers.limit && {
         'many-timers': `${timers.used} of ${timers.limit} timers are set, and setTimer fails beyond that; raise limits.timers`,

@@ -25,7 +25,9 @@ export function statusOf<State>(
   const stallMs = heartbeat?.peerLoopStallMs ?? 0
   const isHung = peer?.hungIn !== undefined && peer.condition === 'alive'
   const conditions = {
-    ...{ role, problems, mixed, observer: observerOf(config, host) },
+    ...{ role, problems, observer: observerOf(config, host) },
+    // Members with tables stay in sync whatever their code.
+    mixed: server.versions.match === 'equal' ? undefined : mixed,
     isArbiterUnreachable: arbitration.isArbiterUnreachable,
     isRecordLost: arbitration.isRecordLost,
     lacksRecordedState: host.lacksRecordedState,

@@ -59,6 +59,8 @@ interface SwitchoverOwner {
   untilPeerIsPrimary(signal: AbortSignal): Promise<number>
   /** The arbiter is unreachable or cannot write. */
   isArbiterUnavailable(): boolean
+  /** Why the standby must not become primary, although it is in sync. */
+  refusal?(): string | undefined
 }
 
 interface Times {
@@ -89,6 +91,8 @@ export class Switchovers {
     if (isFirst && this.#owner.stepDownIfBlocked()) return await this.#awaitTakeover(times)
     // Fail at once, or the primary would pause intake until the deadline for nothing.
     if (isFirst && this.#owner.isArbiterUnavailable()) throw this.#errorFor('not-possible')
+    const refusal = isFirst && this.#owner.refusal?.()
+    if (refusal) throw new PairError('ERR_HOTPAIR_SWITCHOVER_STATE', `no switchover: ${refusal}`)
     const result = new Promise<SwitchoverResult>((resolve, reject) => {
       this.#callers.push({ ...times, resolve, reject })
     })

@@ -43,10 +43,10 @@ function histogramOf(call: CallStatus, labels: string, bounds: readonly string[]
   ].join('')
 }
 
-function heading(name: string, { help, type }: Record<'help' | 'type', string>): string {
+export function heading(name: string, { help, type }: Record<'help' | 'type', string>): string {
   return `\n# HELP ${name} ${help}\n# TYPE ${name} ${type}\n`
 }
 
-function quote(value: string): string {
+export function quote(value: string): string {
   return `"${value.replace(/["\\]/g, '\\$&').replaceAll('\n', '\\n')}"`
 }

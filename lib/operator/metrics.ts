@@ -17,6 +17,7 @@ import type { Usage } from '../api/service-status.js'
 import { callMetrics } from './call-metrics.js'
 import type { Entry, EventLog } from './event-log.js'
 import type { MemberStatus } from './status.js'
+import { tableMetrics } from './table-metrics.js'
 import { resourcesOf } from './text/service.js'
 
 type Client = typeof import('prom-client')
@@ -303,7 +304,8 @@ export class Metrics {
       return void response.writeHead(501, { 'content-type': 'text/plain' }).end(text)
     }
     this.#scraped = this.#status()
-    const text = (await this.#registry.metrics()) + callMetrics(this.#scraped)
+    const text =
+      (await this.#registry.metrics()) + callMetrics(this.#scraped) + tableMetrics(this.#scraped)
     const headers = { 'content-type': this.#registry.contentType, 'cache-control': 'no-store' }
     response.writeHead(200, headers).end(text)
   }

@@ -160,6 +160,7 @@ export class Server<State> implements ServerPort {
   #isInputStopped = false
   /** Once set, the outbox and the region must not be accessed. */
   #isClosed = false
+  #isReleased = false
   #storageClosed: Promise<boolean> | undefined
 
   constructor(
@@ -557,6 +558,7 @@ export class Server<State> implements ServerPort {
     this.#options.region?.close()
     const { tables, current } = this.#replica
     if (current) tables?.close(current.state)
+    this.#isReleased = true
   }
 
   // Status
@@ -591,6 +593,7 @@ export class Server<State> implements ServerPort {
   get current(): { readonly state: State; readonly frameNo: number } | undefined {
     const current = this.#replica.current
     if (this.#isClosed && this.#options.region) return undefined
+    if (this.#isReleased && this.#replica.tables) return undefined
     return current && { state: current.state, frameNo: this.#replica.frameNo }
   }
 
@@ -653,7 +656,13 @@ export class Server<State> implements ServerPort {
       .filter((name) => name.startsWith(prefix) && peerNames?.has(name) === false)
       .map((name) => name.slice(prefix.length))
     const { awaitsHandover, isPrimary } = this
-    return { versions, compared: isPrimary ? undefined : compared, awaitsHandover, missingCommands }
+    const isCompared = !isPrimary && this.#replica.tables === undefined
+    return {
+      versions,
+      compared: isCompared ? compared : undefined,
+      awaitsHandover,
+      missingCommands,
+    }
   }
 
   /** See `MixedStatus.awaitsHandover`. */

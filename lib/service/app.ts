@@ -12,6 +12,7 @@ import {
   skipFrame,
 } from '../server/replica/application.js'
 import { indexesOf, nameOfIndex } from '../tables/schema.js'
+import { nameOfTable } from '../tables/versions.js'
 import type { ParsedService } from './definition.js'
 import { fingerprintOf } from './fingerprint.js'
 import { createBookkeeping } from './replicated/bookkeeping.js'
@@ -97,6 +98,7 @@ function programOf<State>(
       ...Array.from(queries.keys(), (name) => nameOfCall('query', name)),
       ...Array.from(effects.keys(), (name) => nameOfCall('effect', name)),
       ...[...(tables?.schema.values() ?? [])].flatMap(indexesOf).map(nameOfIndex),
+      ...Array.from(tables?.schema.values() ?? [], nameOfTable),
     ],
     calls: callsOf({ commands, queries }),
     shapes: new ServiceShapes(hooks, code),

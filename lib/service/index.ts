@@ -32,9 +32,12 @@ export type {
 } from '../api/service.js'
 export type {
   CallStatus,
+  DatabaseStatus,
+  IndexStatus,
   RefusalReason,
   ServiceStatus,
   ServiceTable,
+  TableStatus,
   Usage,
 } from '../api/service-status.js'
 export type {

@@ -30,6 +30,9 @@ export class Database {
   monitor: RowMonitor | undefined
   guard: HandlerGuard | undefined
   transaction: RowTransaction | undefined
+  /** Another object after each handler for which the tables had no room. Not replicated. */
+  lastRefusal: { readonly storeBytes: number } | undefined
+  #wasRefused = false
   #catalog: Catalog | undefined
 
   constructor(store: RowStore, schema: Schema, limits: TableLimits) {
@@ -85,7 +88,12 @@ export class Database {
 
   write(changes: readonly Change[]): void {
     this.revision += 1
-    this.checkWritable().write(changes)
+    try {
+      this.checkWritable().write(changes)
+    } catch (error) {
+      this.#wasRefused ||= error instanceof TableError && error.code === 'ERR_HOTPAIR_TABLES_FULL'
+      throw error
+    }
   }
 
   /** Returns the changes that remain. */
@@ -94,6 +102,8 @@ export class Database {
     this.transaction = undefined
     if (!hasSucceeded) transaction?.rollBack()
     this.revision += 1
+    if (this.#wasRefused) this.lastRefusal = { storeBytes: this.store.bytes }
+    this.#wasRefused = false
     return transaction?.records ?? ''
   }
 

@@ -128,6 +128,8 @@ async function runRounds(pair: PairStatus, plan: Plan): Promise<Outcome> {
   const [primary] = primariesOf(pair)
   if (primary === undefined) return { steps, because: 'no primary is reachable' }
   if (pair.outlook.state !== 'ok') return { steps, because: pair.outlook.because }
+  const oneWay = findOneWayChange(pair)
+  if (oneWay !== undefined) return { steps, because: oneWay }
   let isInterrupted = false
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     process.once(signal, () => {
@@ -147,6 +149,24 @@ async function runRounds(pair: PairStatus, plan: Plan): Promise<Outcome> {
   } catch (error) {
     return { steps, because: reasonOf(error) }
   }
+}
+
+/** A primary raises a table's version for good, after which older code cannot have the role back. */
+function findOneWayChange({ members }: PairStatus): string | undefined {
+  const [a, b] = [members.a, members.b].map((each) =>
+    isSeen(each) ? each.service?.database?.tables : undefined,
+  )
+  const isMixed = [members.a, members.b].some((each) => isSeen(each) && each.mixed)
+  if (!a !== !b && isMixed)
+    return "the members run different code, and the versions of one member's tables are unknown"
+  const changed = a?.find(({ name, declaredVersion: own }) => {
+    const other = b?.find((each) => each.name === name)?.declaredVersion
+    return own !== undefined && other !== undefined && own !== other
+  })
+  return (
+    changed &&
+    `the members declare different versions of table ${JSON.stringify(changed.name)}, so the roles could not change back; finish the deployment first`
+  )
 }
 
 async function switchWhenReady(

@@ -293,7 +293,10 @@ function currentWarnings(status: MemberStatus): readonly string[] {
   const lines = comparisonLines(status)
   if (status.role === 'primary' && mixed?.missingCommands?.length) {
     const names = mixed.missingCommands.slice(0, 5).join(', ')
-    lines.push(`has commands that its peer lacks; a call takes the peer out of sync: ${names}`)
+    const effect = status.service?.database
+      ? 'they would fail after a failover'
+      : 'a call takes the peer out of sync'
+    lines.push(`has commands that its peer lacks; ${effect}: ${names}`)
   }
   if (arbiter?.isReachable === false) lines.push(`cannot reach the arbiter (${arbiter.name})`)
   if (record?.isFailing) lines.push(`cannot write its record in ${record.path}`)

@@ -12,12 +12,14 @@ export function showService(pair: PairStatus): void {
   const summary = summarizeService(pair, maxCalls)
   section.hidden = summary === undefined
   if (summary === undefined) return
-  const { figures, tables, calls, omittedCount } = summary
+  const { figures, tables, database, calls, omittedCount } = summary
   setRows(find(section, '#connections tbody'), figures)
   setBars(
     find(section, '.queues ul'),
     tables.map((table) => ({ ...table, usage: table.used / table.limit })),
   )
+  find(section, '#tables').hidden = database.length === 0
+  setRows(find(section, '#tables tbody'), database)
   setRows(find(section, '#calls tbody'), calls)
   const omitted =
     omittedCount === 0 ? '' : `The metrics have ${counted(omittedCount, 'more name')}.`

@@ -1,6 +1,12 @@
 /** Summarizes the service of a pair for `hotpair status` and the status page. */
 
-import type { CallStatus, ServiceStatus, Usage } from '../../api/service-status.js'
+import type {
+  CallStatus,
+  IndexStatus,
+  ServiceStatus,
+  TableStatus,
+  Usage,
+} from '../../api/service-status.js'
 import type { CertificateStatus } from '../../api/status.js'
 import type { PairStatus } from '../status.js'
 import { count, day, duration, size } from './format.js'
@@ -22,6 +28,8 @@ export interface ServiceSummary {
   readonly omittedCount: number
   /** The primary's, if it has responded. */
   readonly tables: readonly TableUsage[]
+  /** The same member's tables of rows: name, rows, version and indexes. */
+  readonly database: readonly Row[]
 }
 
 /** These make room by dropping their oldest entries, so a busy service keeps them full. */
@@ -31,6 +39,7 @@ const highUsage = 0.8
 const figures: readonly (readonly [string, (service: ServiceStatus) => string | undefined])[] = [
   ['clients', ({ clients }) => usageText(clients, count)],
   ['viewers', ({ viewers }) => usageText(viewers, count)],
+  ['tables', ({ database }) => database && usageText(database.bytes, size)],
   ['subscriptions', ({ subscriptions }) => count(subscriptions)],
   ['events sent', ({ eventsDelivered }) => count(eventsDelivered)],
   ['HTTP bodies', ({ bodyBytes }) => usageText(bodyBytes, size)],
@@ -57,7 +66,8 @@ export function summarizeService(
       ]),
     calls: called.slice(0, maxCalls).map(callRow),
     omittedCount: Math.max(0, called.length - maxCalls),
-    tables: Object.entries(leading.tables).map(([name, usage]) => ({
+    database: leading.database?.tables.map(tableRow) ?? [],
+    tables: Object.entries(replicatedUsage(leading)).map(([name, usage]) => ({
       ...usage,
       name,
       text: usageText(usage, name.endsWith('Bytes') ? size : count),
@@ -68,8 +78,39 @@ export function summarizeService(
 
 /** Everything that has a limit. The names are metric labels and must not change. */
 export function resourcesOf(service: ServiceStatus): readonly (readonly [string, Usage])[] {
-  const { clients, viewers, bodyBytes, tables } = service
-  return Object.entries({ clients, viewers, bodyBytes, ...tables })
+  const { clients, viewers, bodyBytes } = service
+  return Object.entries({ clients, viewers, bodyBytes, ...replicatedUsage(service) })
+}
+
+function replicatedUsage({ tables, database }: ServiceStatus): Readonly<Record<string, Usage>> {
+  return { ...(database && { tableBytes: database.bytes }), ...tables }
+}
+
+function tableRow(table: TableStatus): Row {
+  const { name, rows, version, declaredVersion, isRewriting, failedRows, indexes } = table
+  const notes = [
+    declaredVersion !== version && `code has ${declaredVersion ?? 'none'}`,
+    isRewriting && 'rewriting',
+    failedRows > 0 && `${count(failedRows)} failed`,
+  ]
+  return [
+    name,
+    count(rows),
+    withNotes(String(version), notes),
+    indexes.map(indexText).join(', ') || 'none',
+  ]
+}
+
+function indexText({ name, isUnique, isReady, hasDuplicates }: IndexStatus): string {
+  return withNotes(name, [
+    isUnique && 'unique',
+    !isReady && 'pending',
+    hasDuplicates && 'duplicates',
+  ])
+}
+
+function withNotes(text: string, notes: readonly (string | false)[]): string {
+  return notes.some(Boolean) ? `${text} (${notes.filter(Boolean).join(', ')})` : text
 }
 
 /** Whether a resource is near a limit at which clients or calls fail. */

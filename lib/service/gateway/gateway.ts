@@ -13,6 +13,7 @@ import { Codec } from '../../calls/codec.js'
 import type { Link, LinkHandler } from '../../calls/link.js'
 import { statusIntervalMs } from '../../calls/messages.js'
 import type { Timer } from '../../ports/clock.js'
+import { statusOfDatabase } from '../../tables/status.js'
 import { millis } from '../../util/branded.js'
 import type { ParsedService } from '../definition.js'
 import type { AccessMonitor } from '../replicated/atomic/draft.js'
@@ -33,6 +34,7 @@ import { QueryReads } from './reads/query-reads.js'
 import { Slots } from './slots.js'
 import { Statistics, usageOfBookkeeping } from './statistics.js'
 import { type ServiceMember, Submissions } from './submissions.js'
+import { TableProblems } from './table-problems.js'
 import { broadcast, TurnBudget } from './turn-budget.js'
 
 export interface GatewayOptions
@@ -54,6 +56,7 @@ export class Gateway implements Observer {
   readonly #limits: ServiceLimits
   readonly #shared: Shared
   readonly #effects: EffectSupervisor
+  readonly #tableProblems: TableProblems
   #statusTimer: Timer | undefined
 
   constructor(member: ServiceMember, options: GatewayOptions) {
@@ -65,6 +68,7 @@ export class Gateway implements Observer {
     this.statistics = new Statistics(service)
     this.load = new Load(options)
     this.#limits = limits
+    this.#tableProblems = new TableProblems(member, clock)
     const budget = new TurnBudget(clock)
     const { backlog, statistics } = this
     const polls = new EventPolls({ member, submissions, clock, budget, backlog, limits })
@@ -108,6 +112,7 @@ export class Gateway implements Observer {
     return {
       ...this.#effects.problems,
       ...this.load.problems,
+      ...this.#tableProblems.problems,
       ...(hasFullKeys && {
         'keys-full':
           'the table of idempotency keys is full, so the callers with the most keys are refused; raise limits.keys and limits.keyBytes',
@@ -120,6 +125,7 @@ export class Gateway implements Observer {
 
   get status(): Omit<ServiceStatus, 'acceptsClients' | 'viewers' | 'bodyBytes' | 'certificate'> {
     const { clients, maxClients, polls, member } = this.#shared
+    const rows = member.current?.state.rows
     return {
       ...this.statistics.status,
       clients: { used: clients.size, limit: maxClients },
@@ -127,6 +133,7 @@ export class Gateway implements Observer {
       subscriptions: polls.subscriptionCount,
       eventsDelivered: polls.deliveredCount,
       tables: usageOfBookkeeping(member.current?.state.tables, this.#limits),
+      ...(rows && { database: statusOfDatabase(rows.database) }),
     }
   }
 
