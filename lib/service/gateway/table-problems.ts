@@ -3,10 +3,11 @@
 import type { ProblemMessages } from '../../api/problems.js'
 import type { ClockPort } from '../../ports/clock.js'
 import { isReady, type StoredIndex, type StoredTable } from '../../tables/catalog.js'
-import type { Database } from '../../tables/database.js'
 import { findNewerTable } from '../../tables/versions.js'
 import type { TableState } from '../replicated/table-state.js'
 import type { ServiceMember } from './submissions.js'
+
+type Database = TableState['database']
 
 const highShare = 0.8
 /** The tables seldom reach their limit exactly, because the write that would cross it is refused. */
