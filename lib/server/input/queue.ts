@@ -9,7 +9,7 @@
 import { InputError } from '../../api/errors.js'
 import type { Received } from '../../api/member.js'
 import { Deque } from '../../util/deque.js'
-import { isForwardable } from '../../wire/broker-input.js'
+import { isForwardable, sourceKindOf } from '../../wire/broker-input.js'
 
 /** Counted for each queued input, so that the number of empty inputs is bounded too. */
 const inputOverheadBytes = 128
@@ -36,6 +36,11 @@ export function bufferedSourceOf({ source, seq }: Input): string | undefined {
   return source !== undefined && isForwardable(source, seq) ? source : undefined
 }
 
+/** Says whether an input may run now. It must say the same for all messages and results of effects. */
+interface InputGate {
+  admits(input: Input): boolean
+}
+
 /** An input whose answer waits for `frameNo` to commit. */
 interface Uncommitted {
   readonly input: Input
@@ -51,6 +56,8 @@ interface Uncommitted {
 export class InputQueue {
   readonly #maxBytes: number
   readonly #waiting = new Deque<Input>()
+  /** Messages and results of effects that cannot run yet. They keep their order, but let calls pass. */
+  readonly #postponed = new Deque<Input>()
   readonly #uncommitted = new Deque<Uncommitted>()
   #waitingBytes = 0
   /** Duplicates and rejections make no frames, so flow control does not bound them; this does. */
@@ -62,7 +69,7 @@ export class InputQueue {
 
   /** The inputs that are not numbered yet. */
   get waitingCount(): number {
-    return this.#waiting.length
+    return this.#waiting.length + this.#postponed.length
   }
 
   get waitingBytes(): number {
@@ -75,7 +82,7 @@ export class InputQueue {
 
   /** Whether every input has been answered. */
   get isEmpty(): boolean {
-    return this.#waiting.length === 0 && this.#uncommitted.length === 0
+    return this.waitingCount === 0 && this.#uncommitted.length === 0
   }
 
   /** Queues an input, or rejects it if the queue is full. */
@@ -89,15 +96,28 @@ export class InputQueue {
   }
 
   /** Removes the next input to be numbered. Pass it to one of the three `await` methods. */
-  shift(): Input | undefined {
-    const input = this.#waiting.shift()
+  shift(gate?: InputGate): Input | undefined {
+    const input = (gate ? this.#dueLine(gate) : this.#waiting)?.shift()
     if (input) this.#waitingBytes -= sizeOf(input)
     return input
   }
 
-  /** What `shift` would return. */
-  get first(): Input | undefined {
-    return this.#waiting.first
+  /** Whether `shift` would return an input. */
+  hasDue(gate: InputGate): boolean {
+    return this.#dueLine(gate) !== undefined
+  }
+
+  #dueLine(gate: InputGate): Deque<Input> | undefined {
+    const oldest = this.#postponed.first
+    if (oldest && gate.admits(oldest)) return this.#postponed
+    for (let input = this.#waiting.first; input; input = this.#waiting.first) {
+      if (gate.admits(input)) return this.#waiting
+      // The later inputs of a sender would find a gap.
+      if (input.source !== undefined && sourceKindOf(input.source) === 'sender') break
+      this.#postponed.push(input)
+      this.#waiting.shift()
+    }
+    return undefined
   }
 
   /** Answers `input` when its frame `frameNo` commits. */
@@ -154,7 +174,8 @@ export class InputQueue {
 
   /** Removes the inputs that are not numbered. The caller must answer them. */
   takeWaiting(): readonly Input[] {
-    const inputs = [...this.#waiting]
+    const inputs = [...this.#postponed, ...this.#waiting]
+    this.#postponed.clear()
     this.#waiting.clear()
     this.#waitingBytes = 0
     return inputs

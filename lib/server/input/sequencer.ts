@@ -34,6 +34,8 @@ export class Sequencer<State> {
   #turnStamp: number | undefined
   /** A turn takes one step of the work in the background. */
   #dueStep: Uint8Array | undefined
+  /** The last turn has had no time or room left after its step. */
+  #hasEndedWithStep = false
   #areTimersStopped = false
   /** Wakes the primary when the earliest timer is due, at the pair time `due`. */
   #wakeUp: { readonly due: number; readonly timer: Timer } | undefined
@@ -60,7 +62,7 @@ export class Sequencer<State> {
 
   /** Whether an input is waiting, or a timer or a step in the background is due. */
   get hasWork(): boolean {
-    return this.#isInputDue || this.#isTimerDue || this.#step !== undefined
+    return this.#isOtherWorkDue || this.#step !== undefined
   }
 
   /** False if `next` would certainly return undefined. */
@@ -75,12 +77,15 @@ export class Sequencer<State> {
     this.#turnStartedAt = now
     this.#turnWall = this.#clock.wall()
     this.#turnStamp = undefined
-    this.#dueStep = this.#step
+    // Steps that each take a whole turn would otherwise hold up all other work.
+    this.#dueStep = this.#hasEndedWithStep && this.#isOtherWorkDue ? undefined : this.#step
+    this.#hasEndedWithStep = false
   }
 
   /** Returns the next frame, numbered `frameNo`, or undefined if there is no work. */
   next(frameNo: number): LoggedFrame | undefined {
     const step = this.#dueStep
+    this.#hasEndedWithStep = step !== undefined
     if (step) return this.own(frameNo, step)
     const frame = this.#nextTimer(frameNo) ?? this.#nextInput(frameNo)
     return frame && this.#soloLog.addFrame(frame)
@@ -132,9 +137,8 @@ export class Sequencer<State> {
     return this.#areTimersStopped ? undefined : this.#replica.nextStep
   }
 
-  get #isInputDue(): boolean {
-    const { first } = this.#queue
-    return first !== undefined && this.#replica.admits(first)
+  get #isOtherWorkDue(): boolean {
+    return this.#queue.hasDue(this.#replica) || this.#isTimerDue
   }
 
   get #isTimerDue(): boolean {
@@ -165,9 +169,8 @@ export class Sequencer<State> {
   }
 
   #nextInput(frameNo: number): LoggedFrame | undefined {
-    while (this.#isInputDue) {
-      const input = this.#queue.shift()
-      if (input === undefined) break
+    const gate = this.#replica
+    for (let input = this.#queue.shift(gate); input; input = this.#queue.shift(gate)) {
       const { source, seq, data } = input
       if (source !== undefined && !this.#admit(input, source, frameNo - 1)) continue
       const stamp = this.#stamp()

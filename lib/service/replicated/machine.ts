@@ -115,21 +115,27 @@ export class Machine<State> {
     return returned
   }
 
-  /** Only the primary's own frames change the catalog, each by one step of maintenance. */
+  /** Only the primary's own barriers change the catalog, each by one step of maintenance. */
   #prepareTables(
     { database, maintenance, outcome }: TableState,
-    { source, timer }: Frame,
+    frame: Frame,
     ctx: FrameContext,
   ): void {
     database.guard = ctx.readGuard?.handlers
     const { monitor } = this.#handlers
-    const isStep = source === undefined && timer === undefined
+    const isStep = this.#isOwnBarrier(frame)
     if (isStep) monitor?.onWrite(database, allKeys)
     else if (monitor && outcome?.applied) reportApplied(monitor, database, outcome.applied)
     if (isStep && outcome?.isReplayed) database.onCatalogChange()
     else if (isStep) outcome?.addChanges(maintenance.step())
     database.monitor = monitor && writesTo(monitor)
     this.#handlers.useLimits(database.catalog.limits)
+  }
+
+  /** An effect's result has no source either, and a step could take an index away from its `done`. */
+  #isOwnBarrier({ source, timer, topic, data }: Frame): boolean {
+    if (source !== undefined || timer !== undefined || topic !== undefined) return false
+    return this.#read(data).type === 'barrier'
   }
 
   /** Fails the calls of a skipped frame. Their clients would otherwise send them again. */

@@ -1,0 +1,63 @@
+/** How calls and the results of effects take turns with the maintenance of tables. */
+
+import { table } from 'hotpair/service'
+import t from 'tap'
+import { faultsOf, fill, simulate } from './support.js'
+
+const effects = {
+  mail: {
+    run() {},
+    done: ({ rows, notes }) => notes.set(notes.size, rows.by('size').get(0)),
+  },
+}
+const stubs = { effects: { mail() {} } }
+const versionOf = (options = {}) => ({
+  tables: { rows: table({ indexes: { size: ['size'] }, ...options }), notes: table() },
+  effects,
+})
+const mail = (_tables, ctx) => void ctx.start('mail', null)
+const countNotes = ({ notes }) => notes.size
+
+t.test('older code answers calls while a result waits for the newer code', async (t) => {
+  const { pair, write, read, install, switchover } = await simulate(versionOf(), stubs)
+  await write(fill(3, (size) => ({ size })))
+  await install(versionOf({ version: 2, migrate: (row) => row }))
+  await switchover()
+  await switchover()
+  await write(mail)
+  await pair.advance(100)
+  t.equal(await write(countNotes), 0)
+  await switchover()
+  await pair.assertWhole()
+  t.equal(await read(countNotes), 1)
+})
+
+t.test('the frame of a result does not advance a rewrite under its done()', async (t) => {
+  const { pair, write, read, install, switchover } = await simulate(versionOf(), stubs)
+  await write(fill(8_000, (size) => ({ size })))
+  // The index is usable until the rewrite reaches a late row.
+  const migrate = ({ size }) => {
+    pair.clock.spend(0.002)
+    return { size: size < 7_000 ? size : -size }
+  }
+  await install(versionOf({ version: 2, migrate }))
+  await switchover()
+  await write((tables, ctx) => Array.from({ length: 30 }, () => mail(tables, ctx)).length)
+  await pair.assertWhole()
+  t.equal(await read(countNotes), 30)
+  t.same(faultsOf(pair), [])
+})
+
+t.test('calls run between the steps of a rewrite, even if each takes a whole turn', async (t) => {
+  const { pair, write, install, switchover } = await simulate(versionOf(), stubs)
+  await write(fill(5_000, (size) => ({ size })))
+  let rewritten = 0
+  const migrate = (row) => {
+    rewritten += 1
+    pair.clock.spend(0.05)
+    return row
+  }
+  await install(versionOf({ version: 2, migrate }))
+  await switchover()
+  t.ok((await write(() => rewritten)) < 5_000)
+})
