@@ -58,7 +58,8 @@ export class Deployments {
     // Members that both start with different witnesses would wait for each other.
     if (isNewWitness) for (const id of ids) world.overrides[id] = next.overrides
     let count = 2 + (await this.#replace(first, next, former))
-    if (dice.oneOf(false, false, true)) {
+    // A second switchover gives the older code what the newer one has made of the tables.
+    for (let left = dice.oneOf(0, world.settings.tables ? 2 : 0, 1); left > 0; left -= 1) {
       world.switchover(2_000)
       await world.run(dice.upTo(5, 300))
     }

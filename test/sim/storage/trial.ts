@@ -90,7 +90,7 @@ function tableSettingsOf(dice: Dice): Partial<Settings> {
   const deploys = dice.oneOf(false, true, true)
   const hasStorage = dice.upTo(5) > 1
   return {
-    ...{ kind: 'service', isStrict: true, deploys, paceMs: dice.oneOf(20, 60, 100) },
+    ...{ kind: 'service', isStrict: true, deploys, paceMs: dice.oneOf(30, 80, 150) },
     tables: deploys && hasStorage && dice.upTo(5) < 1 ? 'later' : 'always',
     // One frame fills a table.
     maxQueuedBytes: dice.oneOf(131_072, 1_048_576),
