@@ -5,6 +5,7 @@ import type { TableLimits } from '../api/tables.js'
 import type { ByteString, RowStore } from '../ports/rows.js'
 import { tolerate } from '../runtime/late-errors.js'
 import { type Catalog, readCatalog } from './catalog.js'
+import { parseRecords } from './records.js'
 import { resetRowEncoder } from './rows.js'
 import type { Schema } from './schema.js'
 import { TableError } from './table-error.js'
@@ -111,6 +112,17 @@ export class Database {
   apply(records: Uint8Array): boolean {
     this.revision += 1
     return this.store.apply(records)
+  }
+
+  /** Tells the monitor of the rows that `apply` has changed. A read of an index depends on all rows. */
+  reportApplied(applied: Uint8Array): void {
+    const { monitor } = this
+    if (monitor === undefined) return
+    const records = parseRecords(applied) ?? []
+    for (const [name, declared] of this.schema) {
+      const own = this.catalog.tables.get(name)?.space
+      for (const { space, key } of records) if (space === own) monitor.onWrite?.(declared, key)
+    }
   }
 
   /** Returns the error that ends a handler which must wait for an index. */

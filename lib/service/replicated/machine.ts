@@ -37,7 +37,7 @@ import { FrameRun, Handlers, type ServiceState } from './handlers.js'
 import { releaseKey } from './keys.js'
 import { adoptRules, rulesAt } from './rules.js'
 import { explainSuspect, namedCall, skippedReply } from './suspect-calls.js'
-import { reportApplied, type TableState, writesTo } from './table-state.js'
+import { type TableState, writesTo } from './table-state.js'
 
 /**
  * Calls that share a frame were cheap until now, but each may return `limits.resultBytes`. These
@@ -125,10 +125,10 @@ export class Machine<State> {
     const { monitor } = this.#handlers
     const isStep = this.#isOwnBarrier(frame)
     if (isStep) monitor?.onWrite(database, allKeys)
-    else if (monitor && outcome?.applied) reportApplied(monitor, database, outcome.applied)
     if (isStep && outcome?.isReplayed) database.onCatalogChange()
     else if (isStep) outcome?.addChanges(maintenance.step())
     database.monitor = monitor && writesTo(monitor)
+    if (!isStep && outcome?.applied) database.reportApplied(outcome.applied)
     this.#handlers.useLimits(database.catalog.limits)
   }
 

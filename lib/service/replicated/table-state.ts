@@ -2,7 +2,6 @@
 
 import type { Database, RowMonitor } from '../../tables/database.js'
 import type { Maintenance } from '../../tables/maintenance.js'
-import { parseRecords } from '../../tables/records.js'
 import { type AccessMonitor, allKeys } from './atomic/draft.js'
 import type { Outcome } from './outcome.js'
 
@@ -17,20 +16,6 @@ export interface TableState {
 
 export function writesTo(monitor: AccessMonitor): RowMonitor {
   return { onWrite: (table, key) => monitor.onWrite(table, key ?? allKeys) }
-}
-
-/** Reports the primary's changes by row. A read of an index depends on all rows of its table. */
-export function reportApplied(
-  monitor: AccessMonitor,
-  database: Database,
-  applied: Uint8Array,
-): void {
-  const records = parseRecords(applied) ?? []
-  for (const [name, declared] of database.schema) {
-    const stored = database.catalog.tables.get(name)
-    for (const { space, key } of records)
-      if (space === stored?.space) monitor.onWrite(declared, key)
-  }
 }
 
 /** A change that is not reported by row is one of the whole database, on which every query depends. */
