@@ -267,6 +267,7 @@ export const suites = {
       command('deployment seeds 16 to 500', `${sim} --deploy --seed 16 --seeds 485`),
       command('seeds 11 to 300 with hidden input', `${sim} --hidden --seed 11 --seeds 290`),
       command('seeds 11 to 300 with strict queries', `${sim} --reads --seed 11 --seeds 290`),
+      command('seeds 11 to 300 with tables', `${sim} --tables --seed 11 --seeds 290`),
     ],
   },
 }

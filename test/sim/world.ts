@@ -441,6 +441,7 @@ export class World<State = unknown> extends EventEmitter {
       onExit: (id) => {
         this.judge.excuses.onExit(id, !this.#isKilling)
         this.availability.onExit(id)
+        if (!this.#isKilling) this.workload.tables?.onClosed(id)
         this.network?.onExit(id)
       },
     }

@@ -18,14 +18,21 @@ const versionOf = (options = {}) => ({
 const mail = (_tables, ctx) => void ctx.start('mail', null)
 const countNotes = ({ notes }) => notes.size
 
-t.test('older code answers calls while a result waits for the newer code', async (t) => {
-  const { pair, write, read, install, switchover } = await simulate(versionOf(), stubs)
+/** The primary's code is too old for the table that `done` reads. */
+async function withWaitingResult() {
+  const simulation = await simulate(versionOf(), stubs)
+  const { pair, write, install, switchover } = simulation
   await write(fill(3, (size) => ({ size })))
   await install(versionOf({ version: 2, migrate: (row) => row }))
   await switchover()
   await switchover()
   await write(mail)
   await pair.advance(100)
+  return simulation
+}
+
+t.test('older code answers calls while a result waits for the newer code', async (t) => {
+  const { pair, write, read, switchover } = await withWaitingResult()
   t.equal(await write(countNotes), 0)
   await switchover()
   await pair.assertWhole()
@@ -60,4 +67,13 @@ t.test('calls run between the steps of a rewrite, even if each takes a whole tur
   await install(versionOf({ version: 2, migrate }))
   await switchover()
   t.ok((await write(() => rewritten)) < 5_000)
+})
+
+t.test('a closing primary does not wait for a result that it cannot run', async (t) => {
+  const { pair, read, standby } = await withWaitingResult()
+  const next = standby()
+  pair.close(pair.primary)
+  await pair.advance(500)
+  t.equal(pair.primary, next)
+  t.equal(await read(countNotes), 1)
 })

@@ -13,7 +13,7 @@ for (const [mode, count] of Object.entries({
   deploy: 15,
   hidden: 10,
   reads: 10,
-  tables: 8,
+  tables: 10,
 })) {
   t.test(`the first seeds of --${mode} are clean and repeatable`, async (t) => {
     const results = []

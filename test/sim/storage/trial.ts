@@ -149,6 +149,7 @@ class Rounds {
     }
     const isShort = world.injectedFaults <= rounds
     if (sync && (!isStrict || isShort || seed % (tables ? 6 : 3) === 0)) await this.#injectOutages()
+    if (tables) await world.until(() => judge.acceptedCount >= 20)
     if (findings.violations.length === 0) await world.finish()
     this.#checkFaults()
   }
