@@ -1,7 +1,7 @@
 /** Reads and verifies the blocks of one snapshot, log or backup (docs/PROTOCOL.md#framing). */
 
 import { PairError, reasonOf } from '../api/errors.js'
-import type { StoragePlace } from '../ports/storage.js'
+import type { FileReader, StoragePlace } from '../ports/storage.js'
 import type { Block, LongBlock } from '../wire/read-journal.js'
 import {
   type StorageEntry,
@@ -12,11 +12,15 @@ import {
 } from '../wire/storage-entries.js'
 
 const readBytes = 1_048_576
+/** Two pages of tables, with their headers. */
+const pageReadBytes = readBytes + 64
 
 /** The first `bytes` of a file. */
 interface FilePart {
   readonly path: string
   readonly bytes: number
+  /** A page of tables is valid only until the next block is asked for. */
+  readonly reusesPages?: boolean
 }
 
 export interface FileBlock extends Block<StorageEntry> {
@@ -43,9 +47,9 @@ export async function* readSnapshotFile(
 /** Yields the blocks up to the first that is not intact, and returns where that begins. */
 export async function* readBlocks(
   { disk, crc32c }: Pick<StoragePlace, 'disk' | 'crc32c'>,
-  { path, bytes }: FilePart,
+  { path, bytes, reusesPages }: FilePart,
 ): AsyncGenerator<FileBlock, { end: number; hasMark: boolean; isEnded: boolean }> {
-  const blocks = storageBlocks(crc32c)
+  let blocks = storageBlocks(crc32c)
   const unreadable = (cause: unknown) => {
     throw damageError(path, blocks.offset, `it cannot be read (${reasonOf(cause)})`)
   }
@@ -57,16 +61,24 @@ export async function* readBlocks(
     }
     return block.isIntact
   }
-  let [hasMark, isEnded] = [false, false]
+  const read: FileReader['read'] = (at, length, spare) =>
+    reader.read(at, Math.min(length, bytes - at), spare).catch(unreadable)
+  let [hasMark, isEnded, isInPages] = [false, false, false]
   try {
     const start = await reader.read(0, storageStart.length).catch(unreadable)
     checkVersion(path, start)
     if (storageVersionOf(start) !== storageVersion) return { end: 0, hasMark, isEnded }
     for (let at = storageStart.length; at < bytes && !blocks.isDamaged; at += readBytes) {
-      blocks.push(await reader.read(at, Math.min(readBytes, bytes - at)).catch(unreadable))
+      if (isInPages && reusesPages) {
+        at = yield* readPages({ path, read, crc32c }, blocks.offset)
+        blocks = storageBlocks(crc32c, at)
+        isInPages = false
+      }
+      blocks.push(await read(at, readBytes))
       for (let block = blocks.next(); block; block = blocks.next()) {
         hasMark ||= block.entries[0]?.type === 'mark'
         isEnded = block.entries[0]?.type === 'end'
+        isInPages = isPage(block)
         yield { path, ...block }
       }
       const long = blocks.takeLongBlock()
@@ -75,6 +87,36 @@ export async function* readBlocks(
     return { end: blocks.offset, hasMark, isEnded }
   } finally {
     await reader.close()
+  }
+}
+
+function isPage({ entries }: Block<StorageEntry>): boolean {
+  return entries.every(({ type }) => type === 'rows')
+}
+
+/**
+ * Yields the pages from `offset` on, and returns where the first other, long or damaged block begins.
+ * Two buffers take turns, because new memory would cost as much as loading the pages.
+ */
+async function* readPages(
+  { path, read, crc32c }: Pick<FileReader, 'read'> & Pick<StoragePlace, 'crc32c'> & Pick<FilePart, 'path'>,
+  offset: number,
+): AsyncGenerator<FileBlock, number> {
+  const buffers = [new Uint8Array(pageReadBytes), new Uint8Array(pageReadBytes)]
+  let at = offset
+  for (let reading = read(at, pageReadBytes, buffers[0]); ; ) {
+    const blocks = storageBlocks(crc32c, at)
+    const pages: FileBlock[] = []
+    blocks.push(await reading)
+    for (let block = blocks.next(); block && isPage(block); block = blocks.next()) {
+      pages.push({ path, ...block })
+      at = blocks.offset
+    }
+    if (pages.length === 0) return at
+    reading = read(at, pageReadBytes, buffers.reverse()[0])
+    // The consumer may end before this read is awaited.
+    reading.catch(() => {})
+    yield* pages
   }
 }
 

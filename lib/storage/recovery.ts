@@ -128,7 +128,7 @@ export class Recovery<State> {
   async #replay(): Promise<void> {
     const { clock } = this.#options
     let turnStartedAt = clock.now()
-    for await (const block of this.#folder.read()) {
+    for await (const block of this.#folder.read(Infinity, true)) {
       if (clock.now() - turnStartedAt >= turnMs) {
         await new Promise<void>((resolve) => clock.nextTurn(resolve))
         turnStartedAt = clock.now()
