@@ -67,6 +67,7 @@ export class Link implements PeerLink, PacketReceiver {
     this.since = this.#clock.now()
     connection.receiver = this
     connection.deferTeardown()
+    connection.reuseReadBuffer()
   }
 
   get bufferedBytes(): number {

@@ -33,6 +33,8 @@ const lingerMs = millis(250)
 // Destroying a socket runs about 1.5 ms of rarely used code in Node.js. A takeover is over by then.
 const teardownDelayMs = millis(10)
 
+const readBufferBytes = 65_536
+
 export class PacketSocket {
   readonly remote: Address
   receiver: PacketReceiver
@@ -46,6 +48,7 @@ export class PacketSocket {
   /** The socket may be destroyed without a delay. */
   #isFinishing = false
   #isTeardownDue = false
+  #wantsOwnBuffer = false
   readonly #onBody = (body: Uint8Array): void => this.receiver.body(body)
   readonly #onData = (chunk: Buffer): void => this.#read(chunk)
   readonly #onDrain = (): void => void (this.#isClosed || this.receiver.drained())
@@ -141,6 +144,14 @@ export class PacketSocket {
     getSystemErrorName(-1)
   }
 
+  /**
+   * Node.js 26 may allocate 64 KiB for each TLS record, which causes several full garbage collections a
+   * second. After this, the socket reads into one buffer, and cannot be released.
+   */
+  reuseReadBuffer(): void {
+    this.#wantsOwnBuffer = true
+  }
+
   /** Destroys the socket now if that was deferred. */
   completeTeardown(): void {
     if (!this.#isTeardownDue) return
@@ -170,6 +181,10 @@ export class PacketSocket {
     this.#chunkCount++
     const fault = this.#decoder.push(chunk, this.#onBody)
     if (fault !== undefined && !this.#isClosed) this.receiver.fault(fault)
+    // Later data must not overtake what the stream still holds.
+    if (!this.#wantsOwnBuffer || this.#isClosed || this.#socket.readableLength > 0) return
+    this.#wantsOwnBuffer = false
+    readIntoOneBuffer(this.#socket)
   }
 
   #scheduleTeardown(): void {
@@ -221,4 +236,17 @@ export class PacketSocket {
     const endWhenQuiet = (): void => this.whenQuiet(() => this.#socket.destroy())
     this.#linger ??= this.#clock.setTimer(lingerMs, endWhenQuiet)
   }
+}
+
+/** The option `onread`, which Node.js ignores for TLS on an existing socket. Does nothing if its internals differ. */
+function readIntoOneBuffer(socket: Socket): void {
+  const handle: { useUserBuffer?(buffer: Buffer): void } | null = Reflect.get(socket, '_handle')
+  const [bufferKey, callbackKey] = ['kBuffer', 'kBufferCb'].map((name) =>
+    Object.getOwnPropertySymbols(socket).find(({ description }) => description === name),
+  )
+  if (!bufferKey || !callbackKey || typeof handle?.useUserBuffer !== 'function') return
+  const buffer = Buffer.allocUnsafeSlow(readBufferBytes)
+  const onRead = (length: number) => void socket.emit('data', buffer.subarray(0, length))
+  Object.assign(socket, { [bufferKey]: buffer, [callbackKey]: onRead })
+  handle.useUserBuffer(buffer)
 }
