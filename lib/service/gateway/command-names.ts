@@ -42,11 +42,12 @@ export class CommandNames {
 
   /** Returns `request` itself if nothing needs to change. */
   settle(request: CallsRequest, exposed: Exposed): CallsRequest {
-    const { commands } = this.#service
+    const { commands, tables, renamed } = this.#service
+    const keepsNames = this.#member.peerNames === undefined || (tables && renamed.size === 0)
     const isHidden = (call: EncodedCall) => isNamed(call) && exposed?.has(call.name) === false
     const isPlain = (call: EncodedCall) =>
       (call.kind !== callKinds.command || commands.has(call.name)) && !isHidden(call)
-    if (this.#member.peerNames === undefined && request.calls.every(isPlain)) return request
+    if (keepsNames && request.calls.every(isPlain)) return request
     const calls = request.calls.map((call) => (isHidden(call) ? replace(call) : this.#settle(call)))
     return calls.every((call, at) => call === request.calls[at]) ? request : { ...request, calls }
   }
