@@ -47,7 +47,7 @@ export function canServe(state: State, self: MemberId, conditions: ServingCondit
 
   const prevents = preventedBy(problems, peerOf(self))
   // While neither member has the broker, a rollout makes nothing worse.
-  if (prevents('cleanStop') || (asPrimary('broker') && !prevents('broker'))) return false
+  if (prevents('cleanStop', 'indexes') || (asPrimary('broker') && !prevents('broker'))) return false
   // Other code can fall out of sync at any frame. Returning takes a transfer and the arbiter's grant.
   const mayLoseSync = mixed !== undefined || prevents('sameResults')
   if (mayLoseSync && (isRecordLost || prevents('resync'))) return false

@@ -14,12 +14,13 @@ import type { MemberId } from '../util/branded.js'
  * its code can read all `tables`.
  *
  * The standby would serve after a crash (`takeover`), a `switchover` or a `cleanStop` of the primary,
- * with the `sameResults`. A peer can `join` now, could `resync` if it lost sync, and could `rejoin`
+ * with the `sameResults` and the `indexes` of its code. A peer can `join` now, could `resync` if it lost sync, and could `rejoin`
  * after a failover.
  */
 export type Ability =
   | ('calls' | 'connections' | 'broker' | 'effects' | 'disk' | 'claims' | 'room' | 'tables')
   | ('takeover' | 'switchover' | 'cleanStop' | 'sameResults' | 'join' | 'resync' | 'rejoin')
+  | 'indexes'
 
 /** By the role of the member that reports the problem. */
 type Row = { readonly [Role in 'primary' | 'standby' | 'either']?: readonly Ability[] }
@@ -70,7 +71,7 @@ const table: Readonly<Record<ProblemKind, Row>> = {
   'tables-full': { either: ['room'] },
   // A standby that alone is outdated reports `standby-unusable` instead.
   'code-outdated': { primary: ['tables'] },
-  'index-pending': { primary: ['room'] },
+  'index-pending': { either: ['room'], standby: ['indexes'] },
   'index-duplicates': {},
   'migrate-failed': { primary: ['room'] },
 }

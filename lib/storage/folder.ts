@@ -196,7 +196,10 @@ export class StorageFolder {
    * Yields the blocks of the chain, without the logs from `before` on. Throws
    * `ERR_HOTPAIR_STORAGE_DAMAGED` once it reaches damage.
    */
-  async *read(before: number = Number.POSITIVE_INFINITY, reusesPages = false): AsyncGenerator<FileBlock> {
+  async *read(
+    before: number = Number.POSITIVE_INFINITY,
+    reusesPages = false,
+  ): AsyncGenerator<FileBlock> {
     const { snapshot, chain } = this
     const missing = (path: string) => damageError(path, 0, 'the file is missing')
     if (snapshot === undefined) throw missing(this.pathOf(chain[0]?.no ?? 1, 'snapshot'))

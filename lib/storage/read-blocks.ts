@@ -99,7 +99,11 @@ function isPage({ entries }: Block<StorageEntry>): boolean {
  * Two buffers take turns, because new memory would cost as much as loading the pages.
  */
 async function* readPages(
-  { path, read, crc32c }: Pick<FileReader, 'read'> & Pick<StoragePlace, 'crc32c'> & Pick<FilePart, 'path'>,
+  {
+    path,
+    read,
+    crc32c,
+  }: Pick<FileReader, 'read'> & Pick<StoragePlace, 'crc32c'> & Pick<FilePart, 'path'>,
   offset: number,
 ): AsyncGenerator<FileBlock, number> {
   const buffers = [new Uint8Array(pageReadBytes), new Uint8Array(pageReadBytes)]

@@ -24,8 +24,8 @@ const untilKinds = (server, kinds: string) =>
   eventually(() => kindsOf(server).join() === kinds, `the problems are '${kinds}'`)
 const verdictOf = (...servers) => judge(servers.map(({ member }) => member.status()))
 
-async function openFilled(t, count: number) {
-  const { primary, standby, ports } = await openServers(t, withRows({}))
+async function openFilled(t, count: number, limits = {}) {
+  const { primary, standby, ports } = await openServers(t, define({ limits }))
   await on(primary).write(fill(count, (key) => ({ group: Math.max(1, key) })))
   const restart = async (server, service) => {
     await server.close()
@@ -122,4 +122,16 @@ t.test('a pending index, duplicates and failed rows are reported while they last
   await faulty.member.switchover()
   await eventually(() => !tableOf(fixed).isRewriting && verdictOf(faulty, fixed).state === 'ok')
   t.equal(tableOf(fixed).failedRows, 0)
+})
+
+t.test('a standby is in sync but not ready until its index is built', async (t) => {
+  // The build stops when the primary's tables are full.
+  const { primary, standby, restart } = await openFilled(t, 3_000, { tableBytes: 120_000 })
+  const next = await restart(standby, withRows({ indexes: { group: ['group'] } }))
+  await untilKinds(next, 'index-pending')
+  t.has(next.member.status(), { role: 'standby', canServe: false })
+  await on(primary).write(({ rows }) =>
+    Array.from(rows.keys({ from: 100 }), (key) => rows.delete(key)),
+  )
+  await eventually(() => verdictOf(primary, next).state === 'ok')
 })

@@ -77,3 +77,34 @@ t.test('a closing primary does not wait for a result that it cannot run', async 
   t.equal(pair.primary, next)
   t.equal(await read(countNotes), 1)
 })
+
+t.test(
+  'a command waits for its index, and holds up only the later calls of its client',
+  async (t) => {
+    const { pair, on, write, install, switchover } = await simulate(versionOf(), stubs)
+    await write(fill(5_000, (size) => ({ size })))
+    const migrate = ({ size }) => {
+      pair.clock.spend(0.1)
+      return { size: -size }
+    }
+    await install(versionOf({ version: 2, migrate }))
+    const waiting = on(pair.connect())
+    await pair.run(waiting.write(countNotes))
+    await switchover()
+    const answers = Promise.all([
+      waiting.write(({ rows, notes }) => {
+        notes.set(notes.size, 'once')
+        try {
+          return rows.by('size').get(-4_999)
+        } catch {
+          return 'went on without the index'
+        }
+      }),
+      waiting.read(countNotes),
+    ])
+    await pair.advance(100)
+    t.equal(await write(countNotes), 0)
+    t.same(await pair.run(answers), [{ size: -4_999 }, 1])
+    await pair.assertWhole()
+  },
+)

@@ -26,7 +26,7 @@ import {
   ticketOf,
   waitsFeature,
 } from '../../calls/messages.js'
-import type { ClockPort } from '../../ports/clock.js'
+import type { ClockPort, Timer } from '../../ports/clock.js'
 import { millis } from '../../util/branded.js'
 import type { WaitingCall } from '../replicated/effects/pending.js'
 import type { Answer } from '../replicated/machine.js'
@@ -80,6 +80,8 @@ const cheapBytes = 4_096
 
 /** Short, because the client's window does not move meanwhile. */
 const postponeMs = millis(50)
+/** A command that needs a pending index is sent again this often, over a new connection. */
+const indexRetryMs = millis(200)
 
 /** What decoding a message costs of a turn's budget. */
 const readCost = 512
@@ -160,6 +162,7 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
   #isAccepted = false
   #isPaused = false
   #isClosed = false
+  #resendTimer: Timer | undefined
 
   constructor(shared: Shared, link: Link, isLocal: boolean) {
     this.#shared = shared
@@ -254,7 +257,7 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
   }
 
   #sendAnswer(answer: Answer, request: Request, measured: Waited): void {
-    if (answer.type === 'gap') this.drop()
+    if (answer.type === 'gap') this.#requestResend()
     else if (request.type === 'open' && answer.type === 'opened') {
       this.send([responseTypes.opened, request.client, answer.session])
     } else if (request.type === 'calls' && answer.type === 'evicted') {
@@ -262,7 +265,7 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
     } else if (request.type === 'calls' && answer.type === 'replies') {
       const explained = this.#shared.names.explain(request, answer.replies, this.#exposed)
       const replies = correctRefusals(request, explained, this.#shared)
-      if (!this.#isClosed) this.#sendReplies(request, replies, measured)
+      if (!this.#isClosed && !this.#resendTimer) this.#sendReplies(request, replies, measured)
       const { statistics, clock } = this.#shared
       statistics.add(request.calls, replies, clock.now() - measured.submittedAt)
       this.#tracer?.onReplies(request, replies)
@@ -288,6 +291,13 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
       Math.max(0, clock.wall() - call.at),
     )
     this.#tracer?.onAnswer({ ...call, caller: this.#caller }, reply)
+  }
+
+  /** Meanwhile, no reply may leave: a later query of this client has not seen the waiting command. */
+  #requestResend(): void {
+    const { member, clock } = this.#shared
+    if (!member.current?.state.rows?.maintenance.hasPendingIndex) return this.drop()
+    this.#resendTimer ??= clock.setTimer(indexRetryMs, () => this.drop())
   }
 
   onLost(): void {
@@ -320,6 +330,7 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
   drop(): void {
     const { connections, clients, waiting, polls } = this.#shared
     this.#isClosed = true
+    this.#resendTimer?.clear()
     for (const set of [connections, clients, waiting]) set.delete(this)
     for (const ticket of this.#tickets.keys()) this.#shared.waits.remove(this, ticket)
     this.#tickets.clear()

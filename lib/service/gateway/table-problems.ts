@@ -35,7 +35,7 @@ export class TableProblems {
     return {
       ...this.#sizeProblems(rows.database),
       ...versionProblems(rows.database, this.#member),
-      ...(role === 'primary' && maintenanceProblems(rows)),
+      ...(role === 'primary' ? maintenanceProblems(rows) : preparationProblems(rows.database)),
     }
   }
 
@@ -75,6 +75,18 @@ function versionProblems({ catalog, schema }: Database, member: ServiceMember): 
   const effect =
     role === 'primary' ? ', so calls on it fail, and timers, messages and effects wait' : ''
   return { 'code-outdated': `the ${role}'s ${tooOld(own)}${effect}; deploy the newer code` }
+}
+
+/** An index that no primary has declared is being built for the standby's code. */
+function preparationProblems({ catalog }: Database): ProblemMessages {
+  const pending = findIndex(
+    [...catalog.tables.values()],
+    (each) => !each.isAdopted && !isReady(each),
+  )
+  if (pending === undefined) return {}
+  return {
+    'index-pending': `the primary is building ${pending}, unless its tables are full; after a failover now, the calls that need it would wait`,
+  }
 }
 
 function maintenanceProblems({ database, maintenance }: TableState): ProblemMessages {

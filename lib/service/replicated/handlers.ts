@@ -211,7 +211,6 @@ export class FrameRun<State> {
       ? this.#replies.refusal('ERR_HOTPAIR_SUSPECT', refusal)
       : rows.database.runGuarded(identity, () => this.#replies.run(name, handler, call))
     if (rows.database.lacksIndex && this.#scope.isCommand) {
-      rows.isIndexAwaited = true
       this.#replies.wasRefused = true
       reply = retryReply
     } else if (reply.length > rows.database.limits.transactionBytes) {

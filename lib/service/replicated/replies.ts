@@ -121,7 +121,9 @@ export class Replies<State> {
     try {
       return ticket === undefined ? this.#scope.encode(result) : pendingReply(ticket)
     } catch (cause) {
-      const text = `the result of ${name} cannot be sent: ${reasonOf(cause)}`
+      const isRange = this.#parts.service.tables && typeof Object(result).next === 'function'
+      const reason = isRange ? 'it is an iterator; return [...range]' : reasonOf(cause)
+      const text = `the result of ${name} cannot be sent: ${reason}`
       return this.#bug('ERR_HOTPAIR_RESULT', messageOf(text))
     }
   }

@@ -10,8 +10,6 @@ export interface TableState {
   readonly maintenance: Maintenance
   /** Set during a frame. */
   outcome: Outcome | undefined
-  /** A command waits for an index. Its client sends it again, so further requests wait too. */
-  isIndexAwaited: boolean
 }
 
 export function writesTo(monitor: AccessMonitor): RowMonitor {

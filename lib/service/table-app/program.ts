@@ -62,7 +62,7 @@ export class ServiceTables implements TableProgram<Root> {
     const database = new Database(store, schema, { ...limits, tableBytes })
     const options = { code, limits: service.limits, peerNames: () => this.peerNames }
     const maintenance = new Maintenance(database, options)
-    const rows = { database, maintenance, outcome: undefined, isIndexAwaited: false }
+    const rows = { database, maintenance, outcome: undefined }
     return { state: tablesOf(database), tables: bookkeeping, rows }
   }
 
@@ -128,11 +128,9 @@ export class ServiceTables implements TableProgram<Root> {
   /** Nobody would repeat a timer, a message or an effect's result that fails, so those wait. */
   admits({ rows }: Root, input: Parameters<TableProgram['admits']>[1]): boolean {
     const { hasPendingIndex, isOutdated } = rows.maintenance
-    rows.isIndexAwaited &&= hasPendingIndex
     if (!hasPendingIndex && !isOutdated) return true
     if (input === 'timer' || sourceKindOf(input.source ?? '') !== 'sender') return false
-    const type = attempt(() => readRequest(codec, input.data))?.type
-    return type !== 'result' && !(type === 'calls' && rows.isIndexAwaited)
+    return attempt(() => readRequest(codec, input.data))?.type !== 'result'
   }
 
   isBuilding({ rows }: Root): boolean {
