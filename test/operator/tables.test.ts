@@ -110,9 +110,14 @@ t.test('a pending index, duplicates and failed rows are reported while they last
   }
   const tableOf = ({ member }) => member.status().service.database.tables[0]
   const faulty = await restart(standby, withRows({ version: 2, migrate, indexes }))
+  await primary.member.switchover()
+  await eventually(() => seen.length > 0)
   await primary.close()
   await untilKinds(faulty, 'index-duplicates,migrate-failed')
-  t.has(seen, [['index-pending'], { isRewriting: true, indexes: [{ isReady: false }] }])
+  t.has(seen, [
+    ['standby-unusable', 'index-pending', 'migrate-failed'],
+    { isRewriting: true, indexes: [{ isReady: false }] },
+  ])
   t.has(tableOf(faulty), { version: 2, failedRows: 1, indexes: [{ hasDuplicates: true }] })
   await on(faulty).write(({ rows }) => rows.delete(0))
   await untilKinds(faulty, 'migrate-failed')
