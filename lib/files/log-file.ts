@@ -47,6 +47,10 @@ export class LogFile {
     return this.#writer.truncate(this.bytes)
   }
 
+  dropCache(): Promise<void> | undefined {
+    return this.#writer.dropCache?.()
+  }
+
   close(): Promise<void> {
     return this.#writer.close()
   }

@@ -18,7 +18,7 @@ import { loadBinding } from './load.js'
 /** The system calls, in the order of `Operation` in native/disk/file_call.hpp. */
 const fileOperations = [
   ...['open', 'close', 'write', 'read', 'fsync', 'ftruncate'],
-  ...['stat', 'rename', 'unlink', 'scandir'],
+  ...['stat', 'rename', 'unlink', 'scandir', 'fadvise'],
 ] as const
 
 interface CallArguments {
@@ -118,6 +118,10 @@ export class ThreadFile implements FileStats {
 
   sync(): Promise<void> {
     return this.#call('fsync', {})
+  }
+
+  dropCache(): Promise<void> {
+    return this.#call('fadvise', {})
   }
 
   truncate(length: number): Promise<void> {

@@ -7,6 +7,8 @@ import type { LoggedSlice } from '../wire/verification.js'
 export interface JournalWriter {
   /** If it rejects, any prefix of `parts` may have been written. */
   append(parts: readonly Uint8Array[]): Promise<void>
+  /** Frees the page cache of what is on the disk. */
+  dropCache?(): Promise<void>
   truncate(length: number): Promise<void>
   close(): Promise<void>
 }

@@ -72,6 +72,8 @@ export async function writeSnapshotFile(
       bytes += body.length
       if (bytes < (body === writeNow ? 1 : writeBytes)) continue
       await file.append(bodies.splice(0))
+      // Tables are written often and whole. Growing the page cache by that much stalls other work.
+      if (body === writeNow) await file.dropCache()
       bytes = 0
       onProgress?.()
     }

@@ -62,7 +62,8 @@ export function freeze(value: unknown): unknown {
     Object.defineProperties(value, readOnlyMethods)
   } else {
     // Any object can be indexed by its own keys.
-    for (const key in value) freeze((value as Record<string, unknown>)[key])
+    const fields = value as Record<string, unknown>
+    for (const key in fields) if (typeof fields[key] === 'object') freeze(fields[key])
   }
   return Object.freeze(value)
 }

@@ -22,9 +22,10 @@ enum class Operation : std::uint8_t {
   kRename,
   kRemove,
   kList,
+  kDropCache,
 };
 
-inline constexpr unsigned kOperations = static_cast<unsigned>(Operation::kList) + 1;
+inline constexpr unsigned kOperations = static_cast<unsigned>(Operation::kDropCache) + 1;
 
 struct FileCall {
   Operation operation = Operation::kClose;

@@ -109,6 +109,12 @@ int attempt(FileCall& call) noexcept {
       return error_of(::unlink(call.path.c_str()));
     case Operation::kList:
       return list_folder(call);
+    case Operation::kDropCache:
+      // Only advice, so a failure does not matter.
+#if defined(POSIX_FADV_DONTNEED)
+      ::posix_fadvise(call.fd, 0, 0, POSIX_FADV_DONTNEED);
+#endif
+      return 0;
   }
   return EINVAL;
 }
