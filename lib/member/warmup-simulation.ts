@@ -31,7 +31,7 @@ const simulatedUnit: SimUnitOptions = {
 
 /** One run: a takeover, a switchover and another takeover. */
 export class Simulation {
-  readonly #clock: ClockPort
+  readonly #clock: Pick<ClockPort, 'now' | 'nextTurn'>
   readonly #isCancelled: () => boolean
   readonly #virtualClock = new VirtualClock()
   readonly #pair: SimPair<{ frames: number }>
@@ -40,7 +40,7 @@ export class Simulation {
   #seq = 0
 
   constructor(
-    clock: ClockPort,
+    clock: Pick<ClockPort, 'now' | 'nextTurn'>,
     isCancelled: () => boolean,
     { hasUnit, hasArbiter }: { readonly hasUnit?: boolean; readonly hasArbiter?: boolean },
   ) {

@@ -17,6 +17,8 @@ import { millis } from '../util/branded.js'
 
 /** The least time between runs, short enough that V8 keeps the compiled code. */
 const intervalMs = 30_000
+/** Between the slices of a later run. Calls wait for this member, and need the processor more. */
+const restMs = millis(4)
 
 /** What the member's takeover involves besides the core and the server. */
 export interface WarmupParts {
@@ -60,6 +62,8 @@ export class Warmup {
 
   #scheduleNext(): void {
     if (this.#isClosed) return
+    // Only now, or a collection that the run has caused would ask for the next.
+    this.#canary = new WeakRef({})
     this.#timer = this.#clock.setTimer(millis(intervalMs), () => {
       if (this.#isWanted() && this.#canary.deref() === undefined) this.start()
       else this.#scheduleNext()
@@ -67,9 +71,15 @@ export class Warmup {
   }
 
   async #runOnce(): Promise<void> {
-    this.#canary = new WeakRef({})
     const { Simulation } = await import('./warmup-simulation.js')
-    const simulation = new Simulation(this.#clock, () => this.#isClosed, this.#parts)
+    const clock = this.#clock
+    const nextTurn = (run: () => void) =>
+      this.count === 0 ? clock.nextTurn(run) : void clock.setTimer(restMs, run)
+    const simulation = new Simulation(
+      { now: () => clock.now(), nextTurn },
+      () => this.#isClosed,
+      this.#parts,
+    )
     // Without memory for its outboxes a run fails, which only makes a takeover slower.
     if (await simulation.run().catch(() => false)) this.count += 1
     simulation.close()

@@ -21,7 +21,7 @@ async function collectGarbage(): Promise<void> {
   runInNewContext('gc')()
 }
 
-/** Real turns of the event loop; timers wait until they are fired here. */
+/** Real turns of the event loop; long timers wait until they are fired here. */
 function setUp(isWanted = () => true, parts: WarmupParts = {}) {
   const timers: { readonly delay: number; readonly fire: () => void }[] = []
   let turns = 0
@@ -34,6 +34,7 @@ function setUp(isWanted = () => true, parts: WarmupParts = {}) {
     },
     wall: () => 0,
     setTimer(delay, fire) {
+      if (delay < 1_000) return systemClock.setTimer(0, fire)
       const timer = { delay, fire }
       timers.push(timer)
       return { clear: () => timers.splice(timers.indexOf(timer), 1) }
@@ -62,9 +63,11 @@ t.test(
       [30_000],
     )
     await collectGarbage()
+    const turnsBefore = turns()
     timers.shift()?.fire()
     t.ok(await eventually(() => timers.length > 0))
     t.equal(warmup.count, 2)
+    t.equal(turns(), turnsBefore, 'a later run rests between its slices')
   },
 )
 
