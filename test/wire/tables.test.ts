@@ -1,6 +1,13 @@
 /** What tables add to the link, the files and the handshake. */
 
 import t from 'tap'
+import {
+  handlerKindOf,
+  handlerKinds,
+  isSameHandler,
+  markOfHandler,
+  partsOf,
+} from '#lib/wire/call-mark.js'
 import { crc32c } from '#lib/wire/crc32c.js'
 import { blockHeader } from '#lib/wire/journal.js'
 import { maxPacketBytes, packetLimit } from '#lib/wire/limits.js'
@@ -83,5 +90,20 @@ t.test('a ring reuses a slab only after all others', async (t) => {
   t.same(
     slabs.map((slab) => slabs.indexOf(slab)),
     [0, 1, 2, 0, 1],
+  )
+})
+
+t.test("a handler's mark tells its kind, name and input, whatever its counter", async (t) => {
+  const markOf = ({ kind = 'command', name = 'a', input = '1', count = 0 }) =>
+    markOfHandler({ kind, name }, input, count)
+  t.same(
+    handlerKinds.map((kind) => handlerKindOf(markOf({ kind, count: 63 }))),
+    handlerKinds,
+  )
+  t.notOk(partsOf(markOf({ count: 64 })).isRead)
+  const others = [{ count: 1 }, { kind: 'done' }, { name: 'b' }, { input: '2' }]
+  t.same(
+    others.map((other) => isSameHandler(markOf({}), markOf(other))),
+    [true, false, false, false],
   )
 })
