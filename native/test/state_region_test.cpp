@@ -135,8 +135,9 @@ TEST(a_load_puts_the_same_region_in_place_at_the_same_address) {
     EXPECT_EQ(load(sender, receiver, Wanted::kAll), kPages);
     EXPECT(receiver.region->bytes().data() == address);
     // And once more, to see that what is there afterwards can be loaded too.
-    sender.write(5 * kPageBytes, 1);
-    sender.write(6 * kPageBytes, 1);
+    for (const std::size_t at : {5 * kPageBytes, 6 * kPageBytes}) {
+      sender.write(at, static_cast<std::uint8_t>(address[at] + 1));
+    }
     EXPECT_EQ(load(sender, receiver, Wanted::kDifference), 2u);
     EXPECT(receiver.region->bytes().data() == address);
   }
