@@ -115,6 +115,7 @@ export class Recovery<State> {
   cancel(): void {
     this.#isCancelled = true
     this.#states = undefined
+    this.#player.close()
   }
 
   async #block(error: PairError, isSalvageable: boolean): Promise<void> {
