@@ -117,10 +117,10 @@ export class Deployments {
   /** Restarts `id` with `setup`, and waits until it is ready. Resolves with the number of faults. */
   async #replace(id: MemberId, setup: Setup, former: Setup): Promise<number> {
     const [world, dice, faults] = [this.#world, this.#dice, this.#faults]
-    const member = world.pair.member(id)
     let count = dice.oneOf(false, false, true) ? faults.overlap() : 0
     await world.run(dice.upTo(0, 5, 200))
     if (!faults.mayStop(id)) await world.until(() => faults.mayStop(id))
+    const member = world.pair.member(id)
     this.#configure(id, setup)
     world[dice.oneOf('beginClose', 'beginClose', 'beginClose', 'kill')](id)
     await world.until(() => !member?.isAlive, 60_000)
