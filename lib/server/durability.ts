@@ -18,6 +18,8 @@ export interface Durability {
   readonly isSoloOnDisk: boolean
   /** Whether inputs must wait for the disk. */
   readonly isCongested: boolean
+  /** The disk has failed, and no frame can be accepted without it. */
+  readonly isBlocked: boolean
   /** Call when the primary numbers a frame, and when a follower receives it. */
   append(frame: LoggedFrame): void
   /** Call on the primary when the receiver has confirmed these outputs. */
@@ -54,6 +56,7 @@ export const memoryOnly: Durability = {
   mayCommit: true,
   isSoloOnDisk: false,
   isCongested: false,
+  isBlocked: false,
   append() {},
   onSent() {},
   flush() {},

@@ -525,6 +525,7 @@ export class Primary<State> {
     this.#reportDurable()
     this.commit()
     this.schedule()
+    if (this.#durability.isBlocked) this.drain.check()
   }
 
   /** Says what the follower may count as accepted. Nothing is, until the epoch is on the disk. */
@@ -552,6 +553,7 @@ export class Primary<State> {
       areFramesAcked: outbound?.acked === last && this.#replica.frameNo === last,
       isGateOpen: this.#options.isGateOpen(),
       isOutboxFull: this.#replica.ledger.isFull,
+      isDiskBlocked: this.#durability.isBlocked,
       isSolo: this.isSolo,
       hasLink: outbound?.hasLink === true,
       areOutputsHeld: this.areOutputsHeld,
@@ -568,6 +570,7 @@ interface DrainState {
   readonly isGateOpen: boolean
   /** Outputs are waiting for room in the outbox, so delivery does not count them yet. */
   readonly isOutboxFull: boolean
+  readonly isDiskBlocked: boolean
   readonly isSolo: boolean
   readonly hasLink: boolean
   readonly areOutputsHeld: boolean
@@ -644,6 +647,10 @@ class DrainTracker {
     if (!isGateOpen) return true
     // A stopped member resumes no stream, so no more acknowledgements will come.
     if (!isSolo && !this.#getState().hasLink && this.#delivery.count('pending') === 0) return true
+    // No more frames commit here, and the standby can answer them.
+    if (!isSolo && this.#getState().isDiskBlocked) {
+      return this.#delivery.maxInDoubt === 0 && areNoticesAcked
+    }
     if (this.#getState().hasReads) return false
     // A closing member never releases held inputs.
     const hasInput = isInputHeld ? this.#queue.hasUncommitted : !this.#queue.isEmpty

@@ -85,8 +85,6 @@ export interface StoragePort<State> extends Durability, TransferStorage<State> {
   readonly turns: { onMessage(message: TurnMessage): void }
   readonly status: StorageStatus
   readonly problems: ProblemMessages
-  /** The disk has failed, and no frame can be accepted without it. */
-  readonly isBlocked: boolean
   /** The log still ends with a clean close. If solo, it starts alone even without a record. */
   readonly isClosedOnDisk: boolean
   /** Resolves once the disk has every accepted frame, or has failed. */

@@ -110,3 +110,14 @@ for (const settings of [{ hasArbiter: false }, { sync: 'interval' }]) {
     await assertOneHistory(t, world)
   })
 }
+
+t.test('a closing primary does not wait for frames that its disk has refused', async (t) => {
+  const world = await storedPair({ sync: 'always', hasArbiter: true, paceMs: 5 }, 200)
+  world.failDisk('a', 'broken')
+  t.ok(await world.until(() => storageOf(world, 'a').isBlocked, 1_000, 1))
+  world.beginClose('a')
+  t.ok(await world.until(() => world.pair.primary?.id === 'b', 500), 'b takes over')
+  t.ok(await world.until(() => !world.pair.member('a')?.isAlive, 10_000), 'a has closed')
+  world.failDisk('a', undefined)
+  await assertOneHistory(t, world)
+})
