@@ -22,10 +22,12 @@ import type { Benchmark } from './support/findings.js'
 import { switchover } from './switchover/switchover.js'
 import { tables } from './tables/tables.js'
 import { backlog } from './takeover/backlog.js'
+import { failover } from './takeover/calls.js'
 import { takeover } from './takeover/takeover.js'
 
 export const benchmarks: readonly Benchmark[] = [
   takeover,
+  failover,
   backlog,
   switchover,
   latency,

@@ -82,6 +82,14 @@ serve({
     }
     return longest
   },
+  /** Kills `pid` during a call, and returns when it did so and when the reply came. */
+  async kill(pid: number) {
+    const call = set()
+    const killedAt = process.hrtime.bigint()
+    process.kill(pid, 'SIGKILL')
+    await call
+    return [killedAt, process.hrtime.bigint()]
+  },
   startCalling(perSecond: number) {
     stopCalling = steadily(() => set(), perSecond)
   },

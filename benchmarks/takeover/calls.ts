@@ -1,12 +1,19 @@
 /**
- * The first rows of `takeover`: the longest call that a client sees when the primary fails, beside
- * Redis with Sentinel. No process is pinned.
+ * What a client sees when the primary fails: beside Redis with Sentinel in the first rows of
+ * `takeover`, and beside its floors in `failover`. No process is pinned.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ServiceOptions } from 'hotpair/service'
 import { deployed, type ServicePair, Stage, withoutDisk } from '../service/stage.js'
-import { atMost, countOf, type Findings, type Row, type Scale } from '../support/findings.js'
+import {
+  atMost,
+  type Benchmark,
+  countOf,
+  type Findings,
+  type Row,
+  type Scale,
+} from '../support/findings.js'
 import { isInstalled } from '../support/machine.js'
 import { Namespace } from '../support/namespace.js'
 import { secret } from '../support/orders.js'
@@ -26,19 +33,19 @@ interface Run {
 
 const warmUp = ({ isQuick }: Scale) => ({ count: isQuick ? 100 : 3_000, bytes: 256, depth: 1 })
 
-/** Calls `fail` for the primary, restarts that member, and returns the longest call. */
-async function failOver(
+/** Calls `fail` for the primary, restarts that member, and returns the result. */
+async function failOver<Result>(
   pair: ServicePair,
   { scale, signal }: Run,
-  fail: (victim: 'a' | 'b') => Promise<number>,
-): Promise<number> {
+  fail: (victim: 'a' | 'b') => Promise<Result>,
+): Promise<Result> {
   const victim = await pair.primary()
   await sleep(settleMs, undefined, { signal })
   await pair.client.ask('ping', warmUp(scale))
-  const pause = await fail(victim)
+  const result = await fail(victim)
   await pair.members[victim].end()
   await pair.start(victim)
-  return pause
+  return result
 }
 
 /** The pairs take turns. */
@@ -53,6 +60,20 @@ async function signalled(pairs: readonly ServicePair[], fault: string, count: nu
     }
   }
   return pauses
+}
+
+/** The times from each kill to the client's first reply, and to the `exit` event in this process. */
+async function firstReplies(pair: ServicePair, run: Run) {
+  const fail = async (victim: 'a' | 'b') => {
+    const { pid, ended } = pair.members[victim]
+    const exitedAt = ended.then(() => process.hrtime.bigint())
+    const [killedAt, repliedAt] = await pair.client.ask<[bigint, bigint]>('kill', pid)
+    const since = (at: bigint) => Number(at - killedAt) / 1e6
+    return { reply: since(repliedAt), exit: since(await exitedAt) }
+  }
+  const kills: { reply: number; exit: number }[] = []
+  while (kills.length < countOf(run.scale, 21, 1)) kills.push(await failOver(pair, run, fail))
+  return { replies: kills.map(({ reply }) => reply), exits: kills.map(({ exit }) => exit) }
 }
 
 /** The primary's packets are dropped, and its process then stands still. */
@@ -91,16 +112,19 @@ async function sentinelPauses(fault: string, { scale, signal }: Run) {
   return pauses
 }
 
+function rowOf(name: string, subject: string, times: readonly number[]): Row {
+  return { subject, case: name, unit: 'ms', ...summarize(times) }
+}
+
 export async function measureCalls(scale: Scale, signal: AbortSignal): Promise<Findings> {
   const run = { scale, signal }
   const rows: Row[] = []
   const add = (name: string, subject: string, pauses: readonly number[] = []) => {
-    const row: Row = { subject, case: name, unit: 'ms', ...summarize(pauses) }
+    const row = rowOf(name, subject, pauses)
     rows.push(row)
     return row.p50
   }
   const hasRedis = isInstalled('redis-server')
-  const obstacle = scale.isQuick ? 'a quick run has no timeouts' : Namespace.obstacle
   const kills = await Stage.use(async (stage) =>
     signalled([await stage.deployedPair(), await stage.pair({ secret })], 'SIGKILL', 15, run),
   )
@@ -110,9 +134,6 @@ export async function measureCalls(scale: Scale, signal: AbortSignal): Promise<F
     const peer = add(killed, sentinel, await sentinelPauses('SIGKILL', run))
     targets.push(atMost(`${killed}, deployed: % of Sentinel's`, (100 * own) / peer, 0.4))
   }
-  if (obstacle === undefined) {
-    targets.push(atMost(`${lost}: p50, ms`, add(lost, deployed, await hostLosses(run)), 40))
-  }
   if (!scale.isQuick) {
     const [stops] = await Stage.use(async (stage) =>
       signalled([await stage.deployedPair()], 'SIGSTOP', 5, run),
@@ -120,9 +141,24 @@ export async function measureCalls(scale: Scale, signal: AbortSignal): Promise<F
     add(frozen, deployed, stops)
     if (hasRedis) add(frozen, sentinel, await sentinelPauses('SIGSTOP', run))
   }
-  const skipped = [
-    ...(hasRedis ? [] : [{ subject: sentinel, reason: 'redis-server is not installed' }]),
-    ...(obstacle === undefined ? [] : [{ subject: lost, reason: obstacle }]),
-  ]
+  const skipped = hasRedis ? [] : [{ subject: sentinel, reason: 'redis-server is not installed' }]
   return { rows, targets, skipped, notes: [] }
+}
+
+export const failover: Benchmark = {
+  name: 'failover',
+  what: 'the pause of a deployed service after kill -9 and after the loss of a host',
+  async run(scale, signal) {
+    const run = { scale, signal }
+    const kills = await Stage.use(async (stage) => firstReplies(await stage.deployedPair(), run))
+    const reply = rowOf('first reply after kill -9', deployed, kills.replies)
+    const exit = rowOf(reply.case, 'the parent seeing the exit', kills.exits)
+    const rows = [reply, exit]
+    const targets = [atMost(`${reply.case} / ${exit.subject}`, reply.p50 / exit.p50, 2.5)]
+    const reason = scale.isQuick ? 'a quick run has no timeouts' : Namespace.obstacle
+    if (reason) return { rows, targets, skipped: [{ subject: lost, reason }], notes: [] }
+    const loss = rowOf(lost, deployed, await hostLosses(run))
+    targets.push(atMost('loss of a host at 10/30 ms / windowMs', loss.p50 / short.windowMs, 1.4))
+    return { rows: [...rows, loss], targets, skipped: [], notes: [] }
+  },
 }
