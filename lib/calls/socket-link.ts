@@ -3,6 +3,7 @@
 import type { Socket } from 'node:net'
 import { systemClock } from '../runtime/clock.js'
 import { millis } from '../util/branded.js'
+import { readIntoOneBuffer } from '../util/net.js'
 import { PacketDecoder, packetHeaderBytes } from '../wire/packet.js'
 import type { Link, LinkHandler } from './link.js'
 
@@ -11,6 +12,12 @@ const initialLimit = 4_096
 const congestedBytes = 1_048_576
 /** How long a closed link waits for its last messages to be read. */
 const lingerMs = millis(1_000)
+
+/**
+ * Each read is consumed before the next, so all connections share it. Node.js 26 would allocate 64 KiB
+ * for each TLS record, which causes several full garbage collections a second.
+ */
+export const readBuffer: Uint8Array = new Uint8Array(65_536)
 
 export class SocketLink implements Link {
   handler: LinkHandler | undefined
@@ -32,6 +39,16 @@ export class SocketLink implements Link {
     })
     // Waiting for `close` would add a turn of the event loop to every failover.
     socket.on('end', this.#onEnd).on('close', this.#onEnd)
+  }
+
+  /** For a socket that a server has just accepted. A client passes `readBuffer` as `onread`. */
+  static accept(socket: Socket): SocketLink {
+    const link = new SocketLink(socket)
+    if (socket.readableLength === 0)
+      readIntoOneBuffer(socket, readBuffer, (length) =>
+        link.receive(readBuffer.subarray(0, length)),
+      )
+    return link
   }
 
   get isCongested(): boolean {

@@ -6,7 +6,7 @@ import { type ConnectionOptions, connect as connectTls, createSecureContext } fr
 import { ConfigError, PairError, reasonOf } from '../api/errors.js'
 import type { Dial } from '../calls/link.js'
 import { maxTokenLength } from '../calls/messages.js'
-import { SocketLink } from '../calls/socket-link.js'
+import { readBuffer, SocketLink } from '../calls/socket-link.js'
 import { isLoopback, parseHostPort } from '../config/addresses.js'
 import { checkSecretString, invalidType } from '../config/check.js'
 import { createLookup } from '../peer/address.js'
@@ -96,9 +96,6 @@ function parseTls(tls: AccessOptions['tls']): ConnectionOptions | undefined {
   }
 }
 
-/** Each read is consumed before the next, so all connections share it. */
-const buffer = new Uint8Array(65_536)
-
 function dialer({ host, port }: Address, tls: ConnectionOptions | undefined): Dial {
   const name = isIP(host) === 0 ? { servername: host } : {}
   const lookup = createLookup()
@@ -109,7 +106,7 @@ function dialer({ host, port }: Address, tls: ConnectionOptions | undefined): Di
       link.receive(filled.subarray(0, length))
       return true
     }
-    const options = { host, port, onread: { buffer, callback } }
+    const options = { host, port, onread: { buffer: readBuffer, callback } }
     const socket = tls
       ? connectTls({ lookup, ...name, ...tls, ...options })
       : connectTcp({ lookup, ...options })

@@ -11,7 +11,7 @@ import type { Socket } from 'node:net'
 import { getSystemErrorName } from 'node:util'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
-import { type Address, formatAddress } from '../util/net.js'
+import { type Address, formatAddress, readIntoOneBuffer } from '../util/net.js'
 import { PacketDecoder, type PacketFault } from '../wire/packet.js'
 
 /** Receives the events of a `PacketSocket`. */
@@ -184,7 +184,8 @@ export class PacketSocket {
     // Later data must not overtake what the stream still holds.
     if (!this.#wantsOwnBuffer || this.#isClosed || this.#socket.readableLength > 0) return
     this.#wantsOwnBuffer = false
-    readIntoOneBuffer(this.#socket)
+    const buffer = Buffer.allocUnsafeSlow(readBufferBytes)
+    readIntoOneBuffer(this.#socket, buffer, (length) => this.#read(buffer.subarray(0, length)))
   }
 
   #scheduleTeardown(): void {
@@ -236,17 +237,4 @@ export class PacketSocket {
     const endWhenQuiet = (): void => this.whenQuiet(() => this.#socket.destroy())
     this.#linger ??= this.#clock.setTimer(lingerMs, endWhenQuiet)
   }
-}
-
-/** The option `onread`, which Node.js ignores for TLS on an existing socket. Does nothing if its internals differ. */
-function readIntoOneBuffer(socket: Socket): void {
-  const handle: { useUserBuffer?(buffer: Buffer): void } | null = Reflect.get(socket, '_handle')
-  const [bufferKey, callbackKey] = ['kBuffer', 'kBufferCb'].map((name) =>
-    Object.getOwnPropertySymbols(socket).find(({ description }) => description === name),
-  )
-  if (!bufferKey || !callbackKey || typeof handle?.useUserBuffer !== 'function') return
-  const buffer = Buffer.allocUnsafeSlow(readBufferBytes)
-  const onRead = (length: number) => void socket.emit('data', buffer.subarray(0, length))
-  Object.assign(socket, { [bufferKey]: buffer, [callbackKey]: onRead })
-  handle.useUserBuffer(buffer)
 }

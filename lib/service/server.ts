@@ -379,7 +379,7 @@ class ServiceHost<State> {
   }
 
   #accept(socket: Socket): void {
-    const link = new SocketLink(socket)
+    const link = SocketLink.accept(socket)
     link.handler = this.#gateway.accept(link)
   }
 

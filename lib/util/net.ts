@@ -1,6 +1,6 @@
 /** Addresses and listening sockets, for every server of this package. */
 
-import type { Server } from 'node:net'
+import type { Server, Socket } from 'node:net'
 import { NativeError } from '../api/errors.js'
 
 export interface Address {
@@ -48,4 +48,22 @@ export function listen(server: Server, address: Address, name: string): Promise<
     })
     server.listen({ host, port, exclusive: true }, resolve)
   })
+}
+
+/**
+ * The option `onread`, which Node.js lacks for accepted sockets and for TLS on an existing one. The
+ * stream must hold no data. If the internals of Node.js differ, `data` events continue instead.
+ */
+export function readIntoOneBuffer(
+  socket: Socket,
+  buffer: Uint8Array,
+  onRead: (length: number) => void,
+): void {
+  const handle: { useUserBuffer?(buffer: Uint8Array): void } | null = Reflect.get(socket, '_handle')
+  const [bufferKey, callbackKey] = ['kBuffer', 'kBufferCb'].map((name) =>
+    Object.getOwnPropertySymbols(socket).find(({ description }) => description === name),
+  )
+  if (!bufferKey || !callbackKey || typeof handle?.useUserBuffer !== 'function') return
+  Object.assign(socket, { [bufferKey]: buffer, [callbackKey]: onRead })
+  handle.useUserBuffer(buffer)
 }
