@@ -253,6 +253,7 @@ export class Assembly<State> implements LoopPort {
     const { current, standby, suspects } = this.server
     const processed = current?.frameNo ?? 0
     if (!suspects.isHandler(mark)) return frameOf(mark, processed)
+    standby.recallAcknowledgements()
     return ([...standby.backlog].at(-1)?.frameNo ?? processed) + 1
   }
 

@@ -27,11 +27,59 @@ export interface SideRequest {
   failed(reason: string): void
 }
 
+/** The follower's position after all packets that it has been given, and how far it may lag. */
+export interface AckGrant {
+  readonly epoch: number
+  /** The last frame received, and the last processed. */
+  readonly received: number
+  readonly processed: number
+  /** The last progress message, and the last with notices. */
+  readonly progressNo: number
+  readonly awaitedProgressNo: number
+  /** The last acknowledgement. It counts only in the first grant after a revocation. */
+  readonly acked: Acknowledged
+  /** No later frame is acknowledged. */
+  readonly maxFrameNo: number
+  /** No frame is acknowledged once more than this has followed. Negative if the backlog is full. */
+  readonly roomBytes: number
+}
+
+export interface Acknowledged {
+  readonly frameNo: number
+  readonly progressNo: number
+}
+
+/**
+ * A thread that buffers a standby's packets, acknowledges them and answers `ask-index`, whatever the
+ * event loop does (docs/PROTOCOL.md#33). It halts at a packet that is out of order, malformed or not
+ * one of `streamTypes`, until the first grant after that packet's delivery.
+ */
+export interface Acknowledger {
+  /**
+   * Starts the thread or moves its limits, and returns the last frame acknowledged. Until `revoke`, the
+   * caller sends no acknowledgement, and packets may reach it up to 2 ms late. Returns undefined if the
+   * thread cannot be used now. Inside `packet`, it changes nothing.
+   */
+  grant(grant: AckGrant): number | undefined
+  /**
+   * No acknowledgement follows. Passes every packet that one has covered to `packet` before it returns,
+   * even inside that callback. A link does so itself before it goes down, except for a protocol
+   * violation. Returns the last acknowledgement, also afterwards.
+   */
+  revoke(): Acknowledged
+  /** Somebody waits for packets, so none is delayed in the next 20 ms. A write implies this. */
+  hurry(): void
+  /** The last `ask-index` that the thread has answered, or 0. */
+  readonly answeredAsk: number
+}
+
 /** One authenticated connection to the peer. */
 export interface PeerLink {
   /** The remote `host:port`. */
   readonly address: string
   readonly hello: PeerHello
+  /** Only a native link has one. */
+  readonly acknowledger?: Acknowledger | undefined
   /**
    * Writes whole packets (`PacketWriter.take`) and takes ownership of `bytes`. Returns false above
    * the high-water mark: write only replies until `drained`. Once the link is down, it does nothing

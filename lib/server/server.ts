@@ -329,8 +329,10 @@ export class Server<State> implements ServerPort {
   onPacket(link: PeerLink, body: Uint8Array): void {
     if (link !== this.peer.link) return
     const message = readMessage(body)
-    if (message !== undefined && this.#onMessage(message, link.hello.incarnation))
+    if (message !== undefined && this.#onMessage(message, link.hello.incarnation)) {
+      this.standby.afterPacket()
       return this.reads.update()
+    }
     const text =
       message === undefined
         ? `the peer sent a malformed or unknown packet of type ${body[0]}`
@@ -368,7 +370,7 @@ export class Server<State> implements ServerPort {
         this.peerCauses = message.causes
         return true
       case 'in-sync':
-        if (message.epoch === this.standby.epoch) this.storage?.mark('in-sync')
+        if (message.epoch === this.standby.epoch) this.standby.onInSync()
         events.inSyncReceived(message.incarnation, from, message.epoch)
         return true
       case 'durable':

@@ -40,6 +40,12 @@ import type { VersionComparison } from './versions/version-comparison.js'
 /** Bytes of inputs forwarded at once: what a link carries in a few milliseconds. */
 const maxForwardBytes = 1_048_576
 
+/**
+ * A standby that has not caught up for this long acknowledges between its turns. That paces the
+ * primary, whereas the link's thread would let the lag, and so the next takeover, grow to the limit.
+ */
+const maxBehindMs = 100
+
 const otherKind = 'the kind of state (init or tables)'
 
 type Drained = ReturnType<InboundStream['drain']>
@@ -81,6 +87,13 @@ export class Standby<State> implements StandbyPort {
   #isStored = false
   /** When the first frame since the last turn arrived. The others share this clock read. */
   #arrivedAt: Instant | undefined
+  /** Until then, acknowledgements tell the primary how a join is going, so none is delegated. */
+  #isInSync = false
+  /** Since when every turn has left frames to process, and whether that is over `maxBehindMs`. */
+  #behindSince: Instant | undefined
+  #isTooSlow = false
+  /** The link's thread has been told since the last turn that an input waits for its frame. */
+  #hasHurried = false
 
   constructor(context: ServerContext<State>, storage?: TransferStorage<State>) {
     const { options, replica, peer } = context
@@ -153,6 +166,22 @@ export class Standby<State> implements StandbyPort {
     this.receiver.onLinkDown()
   }
 
+  onInSync(): void {
+    this.#durability.mark('in-sync')
+    this.#isInSync = true
+    if (this.#peer.link?.acknowledger) this.#schedule(false)
+  }
+
+  /** The link's thread may have halted at that packet, and the next turn lets it continue. */
+  afterPacket(): void {
+    if (this.#inbound.delegate) this.#schedule(false)
+  }
+
+  /** Makes `acked` and `backlog` exact until the next turn. */
+  recallAcknowledgements(): void {
+    this.#inbound.recall()
+  }
+
   /** Returns false for a protocol violation. */
   onMessage(message: Message): boolean {
     if (message.type === 'frame' && this.#versions.hasOtherKind) return this.#refuseFrame(message)
@@ -212,6 +241,8 @@ export class Standby<State> implements StandbyPort {
       return this.bufferInput(input, source)
     }
     this.#inputs.add(input, source, this.#options.clock.now())
+    if (!this.#hasHurried) this.#inbound.delegate?.hurry()
+    this.#hasHurried = true
     // If the link is down or congested, `forwardOverdue` sends it later.
     const hasRoom = (this.#peer.link?.bufferedBytes ?? maxForwardBytes) < maxForwardBytes
     if (!input.forward || !hasRoom || this.#inbound.epoch === undefined) return
@@ -343,6 +374,7 @@ export class Standby<State> implements StandbyPort {
     this.#isDedupCurrent = true
     this.#replica.suspects.forgetFrame()
     this.#isStored = isStored
+    this.#isInSync = false
     this.resultCheck.begin(this.#replica.frameNo, this.#versions)
     this.#primaryDurable = reportsDurableFrames ? -1 : Number.POSITIVE_INFINITY
     this.#defersAnswers = Number.isFinite(this.durableFrameNo)
@@ -350,6 +382,7 @@ export class Standby<State> implements StandbyPort {
   }
 
   #endStream(): void {
+    this.#inbound.recall()
     this.#isDedupCurrent = false
     this.#deferred.clear()
   }
@@ -396,12 +429,14 @@ export class Standby<State> implements StandbyPort {
   /** Acknowledges before processing, so that the primary does not wait for the application. */
   #turn(): void {
     this.#arrivedAt = undefined
+    this.#hasHurried = false
     this.#durability.flush()
     this.#turnBudget.begin()
     this.#isScheduled = false
     this.#acknowledge()
     const isLoggedWork = this.#durability.isPersistent && this.#inbound.hasFrameDue
     if (this.#processFrames(this.#turnBudget)) {
+      this.#checkPace()
       this.#acknowledge()
       if (this.#inbound.hasFrameDue) this.#schedule(true)
     }
@@ -411,10 +446,18 @@ export class Standby<State> implements StandbyPort {
     this.#updateReads()
   }
 
+  #checkPace(): void {
+    const now = this.#inbound.hasFrameDue ? this.#options.clock.now() : undefined
+    this.#behindSince = now === undefined ? undefined : (this.#behindSince ?? now)
+    this.#isTooSlow = (now ?? 0) - (this.#behindSince ?? 0) > maxBehindMs
+  }
+
   #acknowledge(): void {
     // Until the snapshot is on the disk, acknowledgements only pace the transfer.
     const stored = this.#isStored ? this.#durability.durableFrameNo : Number.POSITIVE_INFINITY
-    this.#inbound.acknowledge(Math.min(stored, this.resultCheck.matched))
+    const mayDelegate =
+      this.#isInSync && !this.#isTooSlow && !this.#defersAnswers && !this.#versions.hasOtherKind
+    this.#inbound.acknowledge(Math.min(stored, this.resultCheck.matched), mayDelegate)
   }
 
   /**
@@ -514,8 +557,8 @@ export class Standby<State> implements StandbyPort {
     this.#soloLog.markReplicated()
     this.#replica.beginEpoch(epoch)
     this.#durability.beginEpoch('follower', this.#versions.match)
-    this.#durability.mark('in-sync')
     this.#beginStream(true)
+    this.onInSync()
     this.abandonTransfer()
     this.#inbound.start(epoch, frameNo, { isAcknowledged: true })
     return this.receiver.requestNo

@@ -176,6 +176,7 @@ export class Takeover<State> {
    * itself, so that is every frame it has processed.
    */
   #lastReleasedFrame(): number {
+    this.#standby.recallAcknowledgements()
     return this.#standby.epoch === undefined ? this.#context.replica.frameNo : this.#standby.acked
   }
 

@@ -48,6 +48,20 @@ export const messageType = {
   digestSlice: 35,
 } as const
 
+/**
+ * The messages that a standby's thread may acknowledge past. None of them ends a stream or changes a
+ * role. The numbers are `results`, `compare`, `ask-index` and `index`.
+ */
+export const streamTypes: readonly number[] = [
+  messageType.frame,
+  messageType.progress,
+  messageType.digest,
+  messageType.digestSlice,
+  messageType.said,
+  messageType.problems,
+  ...[41, 48, 53, 54],
+]
+
 /** The maximum length of an error code or reason, in UTF-8 bytes. */
 export const maxReasonBytes = 1_024
 

@@ -83,8 +83,11 @@ export class ReadIndex<State> {
   }
 
   onMessage(message: IndexMessage): void {
-    if (message.type === 'ask-index') this.#asked = { message, link: this.#context.peer.link }
-    else if (message.ask === this.#round?.ask) this.#round.index = message.frameNo
+    const { link } = this.#context.peer
+    if (message.type === 'ask-index') {
+      const isAnswered = message.ask <= (link?.acknowledger?.answeredAsk ?? 0)
+      this.#asked = isAnswered ? undefined : { message, link }
+    } else if (message.ask === this.#round?.ask) this.#round.index = message.frameNo
   }
 
   /** Answers the peer's request, if there is one and this member may. */

@@ -6,9 +6,13 @@
  * processed it, so that a fatal input cannot kill both members at once (docs/PROTOCOL.md#13). A
  * notice is applied once the frames before it are processed. A large backlog delays
  * acknowledgements, which slows the primary; above `lagFrames` the follower has lost sync.
+ *
+ * A standby may *delegate* acknowledgements to its link's thread. Whatever stops the stream first
+ * *recalls* them, which brings every acknowledged frame into the backlog (docs/PROTOCOL.md#33).
  */
 
 import type { SyncLossReason } from '../../core/event.js'
+import type { Acknowledged, Acknowledger } from '../../ports/peer.js'
 import { Arena } from '../../util/arena.js'
 import type { Epoch, HistoryId } from '../../util/branded.js'
 import { Deque } from '../../util/deque.js'
@@ -68,6 +72,8 @@ export class InboundStream {
   #progressNo = 0
   /** The last of them whose acknowledgement the primary waits for. */
   #awaitedProgressNo = 0
+  /** The thread that sends the acknowledgements at present. */
+  #delegate: Acknowledger | undefined
 
   constructor(peer: PeerConnection, limits: InboundLimits, handlers: InboundHandlers) {
     this.#peer = peer
@@ -80,7 +86,10 @@ export class InboundStream {
     return this.#epoch
   }
 
-  /** The last frame acknowledged. A paired primary cannot have sent outputs of later frames. */
+  /**
+   * The last frame acknowledged, which is exact after `recall`. A paired primary cannot have sent
+   * outputs of later frames.
+   */
   get acked(): number {
     return this.#acks.frameNo
   }
@@ -88,6 +97,10 @@ export class InboundStream {
   /** False once the core has stopped acknowledgements, and between links. */
   get isAcknowledging(): boolean {
     return this.#acks.isOpen
+  }
+
+  get delegate(): Pick<Acknowledger, 'hurry'> | undefined {
+    return this.#delegate
   }
 
   get backlog(): Pick<FrameLog, 'length' | 'spanMs'> & Iterable<LoggedFrame> {
@@ -102,6 +115,7 @@ export class InboundStream {
 
   onLinkDown(): void {
     this.#acks.pause()
+    this.recall()
     this.#reports.detach()
   }
 
@@ -171,6 +185,7 @@ export class InboundStream {
     // The stream was abandoned after the request was sent.
     if (this.#epoch === undefined) return true
     if (message.epoch !== this.#epoch || message.frameNo !== this.#lastReceived) return false
+    this.recall()
     this.#progressNo = 0
     this.#awaitedProgressNo = 0
     this.#acks.resume()
@@ -181,16 +196,58 @@ export class InboundStream {
   // Acknowledging and processing
 
   /** `allowed` is the last frame that the disk and the comparison of results allow. */
-  acknowledge(allowed: number): void {
+  acknowledge(allowed: number, mayDelegate = false): void {
+    const isDelegating = mayDelegate && allowed === Number.POSITIVE_INFINITY
+    if (this.#delegate && isDelegating && this.#grant()) return
+    this.recall()
     const epoch = this.#epoch
     if (epoch === undefined || this.#peer.link === undefined) return
-    const { unacknowledgedBytes, lagFrames } = this.#limits
-    // A slow follower withholds acknowledgements, which slows the primary to its pace.
-    const maxFrameNo = Math.min(this.#lastReceived, this.#lastProcessed + lagFrames / 2, allowed)
-    const isBacklogFull = this.#backlog.bytes > unacknowledgedBytes
-    const frameNo = isBacklogFull ? this.acked : Math.max(this.acked, Math.floor(maxFrameNo))
-    if (!this.#acks.advance(frameNo, this.#awaitedProgressNo)) return
-    this.#peer.send({ type: 'acknowledge', epoch, frameNo, progressNo: this.#progressNo })
+    const maxFrameNo = Math.min(this.#lastReceived, this.#maxAcked, allowed)
+    const frameNo = this.#roomBytes < 0 ? this.acked : Math.max(this.acked, maxFrameNo)
+    if (this.#acks.advance(frameNo, this.#awaitedProgressNo))
+      this.#peer.send({ type: 'acknowledge', epoch, frameNo, progressNo: this.#progressNo })
+    if (isDelegating) this.#grant()
+  }
+
+  /** A slow follower withholds acknowledgements, which slows the primary to its pace. */
+  get #maxAcked(): number {
+    return this.#lastProcessed + Math.floor(this.#limits.lagFrames / 2)
+  }
+
+  get #roomBytes(): number {
+    return this.#limits.unacknowledgedBytes - this.#backlog.bytes
+  }
+
+  #grant(): boolean {
+    const thread = this.#peer.link?.acknowledger
+    if (thread === undefined || this.#epoch === undefined || !this.#acks.isOpen) return false
+    const frameNo = thread.grant({
+      epoch: this.#epoch,
+      received: this.#lastReceived,
+      processed: this.#lastProcessed,
+      progressNo: this.#progressNo,
+      awaitedProgressNo: this.#awaitedProgressNo,
+      acked: this.#acks,
+      maxFrameNo: this.#maxAcked,
+      roomBytes: this.#roomBytes,
+    })
+    if (frameNo === undefined) return false
+    this.#delegate = thread
+    this.#acks.frameNo = Math.min(frameNo, this.#lastReceived)
+    return true
+  }
+
+  /** Takes the acknowledgements back from the thread, with all frames and notices that they cover. */
+  recall(): void {
+    if (this.#delegate === undefined) return
+    const { frameNo, progressNo } = this.#delegate.revoke()
+    this.#delegate = undefined
+    this.#acks.frameNo = Math.min(frameNo, this.#lastReceived)
+    this.#acks.progressNo = Math.min(progressNo, this.#awaitedProgressNo)
+    // The link has ended at a malformed packet, and what followed it was acknowledged.
+    if (frameNo > this.#lastReceived || progressNo > this.#progressNo)
+      this.#handlers.lostSync('gap')
+    this.#handlers.changed()
   }
 
   /** Whether the primary has processed the first frame of the backlog. */
@@ -228,6 +285,7 @@ export class InboundStream {
 
   /** Follows `epoch` after `frameNo`. `isAcknowledged`: the primary knows that it has that frame. */
   start(epoch: Epoch, frameNo: number, { isAcknowledged }: { isAcknowledged: boolean }): void {
+    this.recall()
     this.#epoch = epoch
     this.#lastReceived = frameNo
     this.#primaryProcessed = frameNo
@@ -238,10 +296,12 @@ export class InboundStream {
 
   stopAcknowledging(): void {
     this.#acks.stop()
+    this.recall()
   }
 
   /** Stops following, and returns the backlog, which will never be taken. */
   reset(): readonly LoggedFrame[] {
+    this.stopAcknowledging()
     const frames = [...this.#backlog]
     this.#stop()
     this.#backlog.clear()
@@ -253,6 +313,7 @@ export class InboundStream {
     frames: LoggedFrame[]
     reports: OutputReport[]
   } {
+    this.stopAcknowledging()
     const frames = [...this.#backlog].filter(({ frameNo }) => frameNo < end)
     this.#backlog.trim(end - 1)
     const reports = this.#reports.drain()
@@ -262,7 +323,6 @@ export class InboundStream {
 
   /** Later messages of the stream are ignored. */
   #stop(): void {
-    this.stopAcknowledging()
     this.#epoch = undefined
     this.#reports.clear()
     this.#digests.clear()
@@ -270,18 +330,14 @@ export class InboundStream {
 }
 
 /** The last acknowledgement, and whether another may and must be sent. */
-class AckState {
-  #frameNo = 0
-  #progressNo = 0
+class AckState implements Acknowledged {
+  frameNo = 0
+  progressNo = 0
   #isEnabled = false
   /** Set between links, because the next link would misread the old progress numbers. */
   #isPaused = false
   /** The next acknowledgement is sent even if nothing has changed. */
   #isForced = false
-
-  get frameNo(): number {
-    return this.#frameNo
-  }
 
   get isOpen(): boolean {
     return this.#isEnabled && !this.#isPaused
@@ -289,8 +345,8 @@ class AckState {
 
   /** Enables acknowledgements for the frames after `frameNo`. */
   start(frameNo: number, isForced: boolean): void {
-    this.#frameNo = frameNo
-    this.#progressNo = 0
+    this.frameNo = frameNo
+    this.progressNo = 0
     this.#isEnabled = true
     this.#isPaused = false
     this.#isForced = isForced
@@ -307,17 +363,17 @@ class AckState {
   /** Repeats the last acknowledgement, which may have been lost with the old link. */
   resume(): void {
     this.#isPaused = false
-    this.#progressNo = 0
+    this.progressNo = 0
     this.#isForced = true
   }
 
   /** Returns whether to send this acknowledgement, and if so records it as sent. */
   advance(frameNo: number, progressNo: number): boolean {
     if (!this.isOpen) return false
-    const isUnchanged = frameNo === this.#frameNo && progressNo === this.#progressNo
+    const isUnchanged = frameNo === this.frameNo && progressNo === this.progressNo
     if (isUnchanged && !this.#isForced) return false
-    this.#frameNo = frameNo
-    this.#progressNo = progressNo
+    this.frameNo = frameNo
+    this.progressNo = progressNo
     this.#isForced = false
     return true
   }
