@@ -6,6 +6,7 @@ import { falseAlarms } from './alarms/false-alarms.js'
 import { beats } from './beats/beats.js'
 import { commit } from './data/commit.js'
 import { throughput } from './data/throughput.js'
+import { deployed } from './deployed/deployed.js'
 import { ipc } from './ipc/ipc.js'
 import { load } from './load/load.js'
 import { reload } from './load/reload.js'
@@ -15,7 +16,6 @@ import { partitions } from './partitions/partitions.js'
 import { latency } from './pauses/latency.js'
 import { rejoin } from './pauses/rejoin.js'
 import { queries } from './service/queries.js'
-import { release } from './service/release.js'
 import { service } from './service/service.js'
 import { storage } from './storage/storage.js'
 import type { Benchmark } from './support/findings.js'
@@ -34,8 +34,8 @@ export const benchmarks: readonly Benchmark[] = [
   rejoin,
   commit,
   throughput,
+  deployed,
   service,
-  release,
   overload,
   queries,
   tables,

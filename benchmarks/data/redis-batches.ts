@@ -1,6 +1,6 @@
 /** Groups the writes of one run of code, so that one `WAIT 1` confirms them all. */
 
-import { Redis } from 'ioredis'
+import { type ChainableCommander, Redis } from 'ioredis'
 
 const maxBatch = 100
 /** A `WAIT` blocks its connection. */
@@ -25,23 +25,24 @@ export function batched<Write>(
     })
 }
 
-/** Returns a function that sets a key through ioredis, and resolves once `replicas` have it. */
-export function confirmedWrites(
+/** Returns a function that writes through ioredis, and resolves once `replicas` have it. */
+export function confirmedWrites<Write>(
   port: number,
-  createValue: () => string,
+  add: (batch: ChainableCommander, write: Write) => unknown,
   replicas = 1,
-): (key: string) => Promise<void> {
+): (write: Write) => Promise<void> {
   // A benchmark may restart the server while nothing is written.
   const connect = () => new Redis(port, '127.0.0.1').on('error', () => {})
   const connections = Array.from({ length: connectionCount }, connect)
   let batches = 0
-  return batched<string>((keys, resolvers) => {
+  return batched<Write>((writes, resolvers) => {
     const batch = connections[batches++ % connectionCount]?.pipeline()
-    for (const key of keys) batch?.set(key, createValue())
+    if (batch) for (const write of writes) add(batch, write)
     void batch
       ?.wait(replicas, 0)
       .exec()
       .then((replies) => {
+        for (const [error] of replies ?? []) if (error) throw error
         if (!(Number(replies?.at(-1)?.[1]) >= replicas)) throw new Error(`Redis replied ${replies}`)
         for (const resolve of resolvers) resolve()
       })

@@ -1,6 +1,6 @@
 /** A Redis primary with one replica, started from the system's `redis-server`. */
 
-import { type ChildProcess, spawn } from 'node:child_process'
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -8,6 +8,8 @@ import { join } from 'node:path'
 import { onePort } from '../support/ports.js'
 
 const startTimeoutMs = 120_000
+const certificateRequest = `req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes
+  -subj /CN=bench -keyout key.pem -out cert.pem`
 
 type Role = 'primary' | 'replica'
 
@@ -15,6 +17,8 @@ export class Redis {
   readonly ports: Record<Role, number> = { primary: 0, replica: 0 }
   readonly #byRole = new Map<Role, ChildProcess | undefined>()
   #logOptions: readonly string[] = []
+  /** The primary's port for replication over TLS. Clients use plain TCP, as hotpair's do. */
+  #tlsPort: number | undefined
   readonly #folder = mkdtempSync(join(tmpdir(), 'hotpair-bench-'))
   readonly #servers: ChildProcess[] = []
   readonly #kill = () => {
@@ -22,9 +26,13 @@ export class Redis {
   }
 
   /** Resolves with the primary's port once the replica is in sync. Default: in memory only. */
-  async start({ isDurable = false, fsync = 'always' } = {}): Promise<number> {
+  async start({ isDurable = false, fsync = 'always', hasTls = false } = {}): Promise<number> {
     process.once('exit', this.#kill)
     if (isDurable) this.#logOptions = ['--appendonly', 'yes', '--appendfsync', fsync]
+    if (hasTls) {
+      execFileSync('openssl', certificateRequest.split(/\s+/), { cwd: this.#folder, stdio: 'pipe' })
+      this.#tlsPort = await onePort()
+    }
     for (const role of ['primary', 'replica'] as const) {
       this.ports[role] = await onePort()
       await this.startAs(role)
@@ -38,11 +46,11 @@ export class Redis {
     const [own, ready] =
       role === 'primary'
         ? [['--repl-diskless-sync-delay', '0'], /Ready to accept/]
-        : [['--replicaof', '127.0.0.1', `${this.ports.primary}`], /with success/]
+        : [['--replicaof', '127.0.0.1', `${this.#tlsPort ?? this.ports.primary}`], /with success/]
     mkdirSync(folder, { recursive: true })
     const started = this.#serve(
       this.ports[role],
-      [...own, '--dir', folder, ...this.#logOptions],
+      [...own, '--dir', folder, ...this.#logOptions, ...this.#tlsOptions(role)],
       ready,
     )
     this.#byRole.set(role, this.#servers.at(-1))
@@ -85,6 +93,14 @@ export class Redis {
     this.#kill()
     await Promise.all(running.map((server) => once(server, 'exit')))
     rmSync(this.#folder, { recursive: true, force: true })
+  }
+
+  #tlsOptions(role: Role): string[] {
+    if (this.#tlsPort === undefined) return []
+    const [cert, key] = [join(this.#folder, 'cert.pem'), join(this.#folder, 'key.pem')]
+    const own =
+      role === 'primary' ? ['--tls-port', `${this.#tlsPort}`] : ['--tls-replication', 'yes']
+    return [...own, '--tls-cert-file', cert, '--tls-key-file', key, '--tls-ca-cert-file', cert]
   }
 
   #serve(port: number, args: readonly string[], ready: RegExp, file?: string): Promise<void> {

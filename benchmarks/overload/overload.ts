@@ -1,14 +1,13 @@
 /** A service at three times its capacity, and afterwards (docs/BENCHMARKS.md#overload). */
 
 import { Stage } from '../service/stage.js'
-import { atLeast, atMost, type Benchmark, type Findings, type Scale } from '../support/findings.js'
+import { atLeast, atMost, type Benchmark, type Part, type Scale } from '../support/findings.js'
 import { secret } from '../support/orders.js'
 import { controlPorts } from '../support/ports.js'
 import { median, summarize } from '../support/statistics.js'
 import type { Sample, Setup } from './callers.js'
 
 type Case = Pick<Setup, 'transport' | 'method'> & { readonly strict: boolean }
-type Part = Pick<Findings, 'rows' | 'targets'>
 
 const workMs = 5
 /** Calls per second, if they cost nothing but their handler. */

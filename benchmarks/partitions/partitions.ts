@@ -3,19 +3,21 @@
  * of many, and the pause when a broker node fails. All hosts and servers share this machine.
  */
 
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type JetStreamManager, jetstreamManager } from '@nats-io/jetstream'
 import { connect, type NatsConnection } from '@nats-io/transport-node'
 import { type BrokerServer, startEtcd, startNats } from '../../examples/brokers/servers.js'
 import { pairedRatio } from '../data/subjects.js'
 import { Child } from '../support/child.js'
+import { threadsCpuMs } from '../support/cpu.js'
 import {
   atLeast,
   atMost,
   type Benchmark,
   countOf,
   type Findings,
+  type Part,
   type Row,
   type Scale,
 } from '../support/findings.js'
@@ -23,8 +25,6 @@ import { secret } from '../support/orders.js'
 import { summarize } from '../support/statistics.js'
 import type { Order } from './plain.js'
 import { Site } from './site.js'
-
-type Part = Pick<Findings, 'rows' | 'targets'>
 
 const payload = new Uint8Array(256).fill(120)
 const hosts = ['h1', 'h2', 'h3']
@@ -139,15 +139,6 @@ async function throughput(stage: Stage): Promise<Part> {
   }
 }
 
-function cpuMs(pids: readonly number[]): number {
-  const threads = pids.flatMap((pid) =>
-    readdirSync(`/proc/${pid}/task`).map((thread) => `/proc/${pid}/task/${thread}/schedstat`),
-  )
-  return (
-    threads.reduce((sum, path) => sum + Number.parseInt(readFileSync(path, 'utf8'), 10), 0) / 1e6
-  )
-}
-
 /** The proportional set size, which counts a page that processes share only once. */
 function memoryMiB(pids: readonly number[]): number {
   const sizeOf = (pid: number) =>
@@ -166,10 +157,10 @@ async function idleRows(stage: Stage, partitions: number): Promise<Row[]> {
   const sampleMs = stage.scale.isQuick ? 500 : 30_000
   await sleep(sampleMs / 3, undefined, { signal: stage.signal })
   for (let sample = 0; sample < (stage.scale.isQuick ? 1 : 2); sample++) {
-    const before = groups.map(({ pids }) => cpuMs(pids))
+    const before = groups.map(({ pids }) => threadsCpuMs(pids))
     await sleep(sampleMs, undefined, { signal: stage.signal })
     for (const [at, { pids, cpu, memory }] of groups.entries()) {
-      cpu.push((1_000 * (cpuMs(pids) - (before[at] ?? 0))) / sampleMs)
+      cpu.push((1_000 * (threadsCpuMs(pids) - (before[at] ?? 0))) / sampleMs)
       memory.push(memoryMiB(pids))
     }
   }

@@ -7,6 +7,7 @@ import { Redis } from 'ioredis'
 import { confirmedWrites } from '../data/redis-batches.js'
 import { type Block, nextKey, pingPong, pipeline, steadily, value } from '../data/work.js'
 import { serve } from '../support/serve.js'
+import { feeAccount, nextPayment, type Payment, payScript } from './payment.js'
 import type { store } from './store.js'
 
 const connectionCount = 16
@@ -14,6 +15,7 @@ const retryMs = 5
 const callsAfterKill = 100
 
 let set: () => Promise<unknown>
+let pay: () => Promise<unknown>
 let get: () => Promise<unknown>
 let scan: () => Promise<unknown>
 let transfer: (entries: number) => Promise<unknown>
@@ -38,17 +40,23 @@ serve({
     endpoints = addresses
     const client = await connect<typeof store>({ endpoints, timeoutMs: 600_000 })
     set = () => client.call('set', { key: nextKey(), value })
+    pay = () => client.call('pay', nextPayment())
     get = () => client.query('get', nextKey())
     scan = () => client.query('scan')
     const any = (entries: number) => Math.floor(Math.random() * entries)
     transfer = (entries) =>
       client.call('transfer', { from: any(entries), to: any(entries), amount: 1 })
   },
-  redis(port: number) {
-    const write = confirmedWrites(port, () => value)
+  async redis(port: number) {
+    const write = confirmedWrites<string>(port, (batch, key) => batch.set(key, value))
     set = () => write(nextKey())
     const reader = new Redis(port, '127.0.0.1', { lazyConnect: true, enableAutoPipelining: true })
     get = () => reader.get(nextKey())
+    const script = String(await reader.script('LOAD', payScript))
+    const run = confirmedWrites<Payment>(port, (batch, { from, to, amount }) =>
+      batch.evalsha(script, 3, from, to, feeAccount, amount),
+    )
+    pay = () => run(nextPayment())
   },
   /** After a failover there is no replica to wait for, so these writes have no `WAIT`. */
   sentinel(ports: readonly number[]) {
@@ -65,6 +73,8 @@ serve({
   },
   ping: ({ count, bytes }: Block) => pingPong(() => set(), count, bytes),
   stream: (block: Block) => pipeline(() => set(), block.count, block),
+  payment: ({ count, bytes }: Block) => pingPong(() => pay(), count, bytes),
+  payments: (block: Block) => pipeline(() => pay(), block.count, block),
   get: ({ count, bytes }: Block) => pingPong(() => get(), count, bytes),
   gets: (block: Block) => pipeline(() => get(), block.count, block),
   scan: ({ count, bytes }: Block) => pingPong(() => scan(), count, bytes),

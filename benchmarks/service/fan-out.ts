@@ -1,12 +1,11 @@
 /** Events of a deployed pair: their rate beside Redis Pub/Sub, and how their cost grows. */
 
 import { pairedRatio } from '../data/subjects.js'
-import { atLeast, atMost, type Findings, type Row, type Scale } from '../support/findings.js'
+import { atLeast, atMost, type Part, type Row, type Scale } from '../support/findings.js'
 import { isInstalled } from '../support/machine.js'
 import { summarize } from '../support/statistics.js'
 import { deployed, Stage } from './stage.js'
 
-type Part = Pick<Findings, 'rows' | 'targets'>
 type Measure = () => Promise<number>
 
 /** The values of each of `measures`, from alternating blocks after a warm-up. */

@@ -1,20 +1,31 @@
 /** One member of the measured service. */
 
-import { serialize } from 'node:v8'
+import { GCProfiler, serialize } from 'node:v8'
 import type { Member } from 'hotpair'
 import { openService, type ServiceOptions } from 'hotpair/service'
 import { type Block, nextKey, pingPong, value } from '../data/work.js'
 import { serve } from '../support/serve.js'
-import { store } from './store.js'
+import { settings, store } from './store.js'
+
+interface Server {
+  readonly member: Member<unknown>
+  call(name: 'set', entry: Record<'key' | 'value', string>): Promise<unknown>
+}
 
 let member: Member<unknown> | undefined
 let set: () => Promise<unknown>
 let differs: Promise<void> | undefined
+let roleChanges = 0
+const profiler = new GCProfiler()
 
 serve({
   async open(options: ServiceOptions) {
-    const server = await openService(store, options)
+    // This program also runs on a release that has no tables.
+    const server: Server = settings.hasTables
+      ? await openService((await import('./table-store.js')).tableStore, options)
+      : await openService(store, options)
     member = server.member
+    member.on('role', () => roleChanges++)
     set = () => server.call('set', { key: nextKey(), value })
     differs = new Promise((resolve) => {
       member?.on('fault', ({ error }) => error.code === 'ERR_HOTPAIR_RESULTS_DIFFER' && resolve())
@@ -22,6 +33,15 @@ serve({
   },
   ping: ({ count, bytes }: Block) => pingPong(() => set(), count, bytes),
   cpuMs: () => (process.cpuUsage().user + process.cpuUsage().system) / 1_000,
+  roleChanges: () => roleChanges,
+  watchCollections: () => profiler.start(),
+  fullCollections: () =>
+    profiler.stop().statistics.filter(({ gcType }) => gcType === 'MarkSweepCompact').length,
+  /** Keeps the event loop and a CPU busy, as a garbage collection does. */
+  block(ms: number) {
+    const end = performance.now() + ms
+    while (performance.now() < end);
+  },
   differs: () => differs,
   switchover: (deadlineMs: number) => member?.switchover({ deadlineMs }),
   /** Returns the time of one serialization in milliseconds. */

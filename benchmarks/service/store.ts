@@ -2,6 +2,7 @@
 
 import { defineService } from 'hotpair/service'
 import { createOrders } from '../support/orders.js'
+import { type Payment, pay } from './payment.js'
 
 /** Given as JSON in the environment variable `BENCH_STORE`. */
 export interface StoreSettings {
@@ -12,11 +13,17 @@ export interface StoreSettings {
   readonly atomic?: boolean
   /** Makes the service strict. */
   readonly queryMode?: 'read-only' | 'unchecked' | 'logged'
+  /** Runs the service of `table-store.ts` instead. */
+  readonly hasTables?: boolean
 }
 
-const settings: StoreSettings = JSON.parse(process.env['BENCH_STORE'] ?? '{}')
+export const settings: StoreSettings = JSON.parse(process.env['BENCH_STORE'] ?? '{}')
 const { entries = 0, version = '1', reply = 'OK', atomic = false, queryMode } = settings
-const init = () => ({ values: new Map<string, string>(), orders: createOrders(entries) })
+const init = () => ({
+  values: new Map<string, string>(),
+  balances: new Map<string, number>(),
+  orders: createOrders(entries),
+})
 
 export const store = defineService({
   version,
@@ -36,6 +43,7 @@ export const store = defineService({
       values.set(key, value)
       return reply
     },
+    pay: ({ balances }, payment: Payment) => pay(balances, payment),
     publish: (_state, { topic, value }: Record<'topic' | 'value', string>, ctx) =>
       ctx.publish(topic, value),
     /** One event for each of `count` topics. */

@@ -12,6 +12,7 @@ import {
   type Benchmark,
   countOf,
   type Findings,
+  type Part,
   type Row,
   type Scale,
 } from '../support/findings.js'
@@ -21,8 +22,6 @@ import { controlPorts } from '../support/ports.js'
 import { median, summarize } from '../support/statistics.js'
 import { optionsOfMember, withFolders } from '../support/storage.js'
 import type { Order } from './recovering.js'
-
-type Part = Pick<Findings, 'rows' | 'targets'>
 
 interface Run {
   readonly scale: Scale

@@ -45,10 +45,21 @@ export interface Skipped {
 
 export interface Findings {
   readonly rows: readonly Row[]
+  /** Figures that do not fit the columns of a row, as Markdown. */
+  readonly tables?: readonly string[]
   readonly targets: readonly Target[]
   readonly skipped: readonly Skipped[]
   /** What a reader of the figures must know; sentences. */
   readonly notes: readonly string[]
+}
+
+export type Part = Pick<Findings, 'rows' | 'targets'>
+
+export function joined(parts: readonly Part[]): Part {
+  return {
+    rows: parts.flatMap(({ rows }) => rows),
+    targets: parts.flatMap(({ targets }) => targets),
+  }
 }
 
 /** How much is measured. */

@@ -60,7 +60,7 @@ function tableOf(unit: Unit, rows: readonly Row[]): string {
 
 /** Everything that was found, a table for each unit. Targets are plans, so the manual omits them. */
 export function findingsText(
-  { rows, targets, skipped, notes }: Findings,
+  { rows, tables = [], targets, skipped, notes }: Findings,
   { showsTargets = true } = {},
 ): string {
   const units = [...new Set(rows.map(({ unit }) => unit))]
@@ -70,6 +70,7 @@ export function findingsText(
       rows.filter((row) => row.unit === unit),
     ),
   )
+  parts.push(...tables)
   if (targets.length > 0) {
     const lines = targets.map(({ what, figure: value, target, isMet }) => {
       return [what, figure(value), target, isMet ? 'met' : 'missed']

@@ -21,7 +21,11 @@ serve({
     fill = (first, end) => client.call('fill', { first, end })
   },
   redis({ port, replicas }: Record<'port' | 'replicas', number>) {
-    const write = confirmedWrites(port, () => JSON.stringify(createOrder()), replicas)
+    const write = confirmedWrites<string>(
+      port,
+      (batch, key) => batch.set(key, JSON.stringify(createOrder())),
+      replicas,
+    )
     set = (index) => write(keyOf(index))
     fill = (first, end) =>
       Promise.all(Array.from({ length: end - first }, (_, at) => set(first + at)))

@@ -9,6 +9,7 @@ import {
   atMost,
   type Benchmark,
   type Findings,
+  type Part,
   type Row,
   type Scale,
   type Target,
@@ -27,7 +28,6 @@ interface Plan {
   rest(): Promise<void>
 }
 
-type Part = Pick<Findings, 'rows' | 'targets'>
 type Measured = Awaited<ReturnType<typeof measure>>
 
 function onStage<Result>(run: (stage: Stage) => Promise<Result>): Promise<Result> {

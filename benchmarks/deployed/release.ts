@@ -1,0 +1,25 @@
+/** Installs the last release from `test/kept`, so that it can run the same benchmark programs. */
+
+import { execFileSync } from 'node:child_process'
+import { cpSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+
+export const version = '0.3.0'
+const root = fileURLToPath(new URL('../../..', import.meta.url))
+
+/** Returns the `Stage.base` of a copy of the benchmarks that imports the release. */
+export function installRelease(folder: string): string {
+  const modules = join(folder, 'node_modules')
+  mkdirSync(modules, { recursive: true })
+  const kept = join(root, 'test/kept')
+  for (const archive of readdirSync(kept).filter((name) => name.startsWith(`hotpair-${version}`))) {
+    execFileSync('tar', ['-xf', join(kept, archive), '-C', modules])
+  }
+  for (const name of ['node-gyp-build', '@msgpack', 'jsonc-parser', 'ioredis']) {
+    symlinkSync(join(root, 'node_modules', name), join(modules, name))
+  }
+  cpSync(join(root, 'build-dev/benchmarks'), folder, { recursive: true })
+  writeFileSync(join(folder, 'package.json'), '{ "type": "module" }')
+  return pathToFileURL(join(folder, 'service/')).href
+}
