@@ -76,6 +76,7 @@ export class Maintenance {
   /** A step is due even without calls. */
   get hasWork(): boolean {
     const { changed, jobs } = this.#plan
+    if (changed.length === 0 && jobs.length === 0) return false
     return changed.some(({ space }) => this.#database.store.count(space) > 0) || jobs.some(canRun)
   }
 

@@ -12,11 +12,14 @@ import { TableError } from './table-error.js'
 const utf8Mark = '\x01'
 const packedMark = '\x02'
 const notAscii = /[\u0080-\uffff]/
+const maxExactDigits = 15
 const packer = new MessagePack()
 
 /** Throws `ERR_HOTPAIR_STATE`. */
 export function encodeRow(row: unknown, version: number): ByteString {
   const head = String.fromCharCode(version)
+  // Starting the JSON serializer or parser costs several times as much as a counter does.
+  if (Number.isFinite(row)) return head + row
   try {
     if (row === undefined) throw new Error('it is undefined')
     if (isJson(row)) {
@@ -41,9 +44,23 @@ export function versionOfRow(bytes: ByteString): number {
 /** Each call returns a new copy. */
 export function decodeRow(bytes: ByteString): unknown {
   const mark = bytes[1]
-  if (mark !== utf8Mark && mark !== packedMark) return JSON.parse(bytes.slice(1))
+  if (mark !== utf8Mark && mark !== packedMark)
+    return integerIn(bytes) ?? JSON.parse(bytes.slice(1))
   const body = Buffer.from(bytes.slice(2), 'latin1')
   return mark === utf8Mark ? JSON.parse(body.toString()) : packer.decode(body)
+}
+
+/** Undefined unless the row is a whole number that is short enough to be exact. */
+function integerIn(bytes: ByteString): number | undefined {
+  const start = bytes[1] === '-' ? 2 : 1
+  if (bytes.length <= start || bytes.length > start + maxExactDigits) return undefined
+  let value = 0
+  for (let at = start; at < bytes.length; at += 1) {
+    const digit = bytes.charCodeAt(at) - 0x30
+    if (digit < 0 || digit > 9) return undefined
+    value = 10 * value + digit
+  }
+  return start === 1 ? value : -value
 }
 
 const refusal = {

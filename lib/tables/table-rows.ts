@@ -4,10 +4,10 @@ import { reasonOf } from '../api/errors.js'
 import type { HandlerRun } from '../api/program.js'
 import type { ByteString } from '../ports/rows.js'
 import { isThenable } from '../util/thenable.js'
-import { isReady, type StoredIndex, type StoredTable } from './catalog.js'
+import { type Catalog, isReady, type StoredIndex, type StoredTable } from './catalog.js'
 import type { Database } from './database.js'
 import { checkedValuesOf, hasNull, keysWith, valuesOf } from './index-entries.js'
-import { decodeKey } from './keys.js'
+import { decodeKey, encodeKey } from './keys.js'
 import { decodeRow, encodeRow, freeze, versionOfRow } from './rows.js'
 import { type DeclaredIndex, type DeclaredTable, hasFields } from './schema.js'
 import { TableError } from './table-error.js'
@@ -24,6 +24,11 @@ export class TableRows {
   #lastKey = ''
   #lastValue: ByteString | undefined
   #lastRevision = -1
+  #givenKey: unknown = 0
+  #encodedKey = encodeKey(0)
+  /** This table's entry in `#catalog`. */
+  #stored: StoredTable | undefined
+  #catalog: Catalog | undefined
 
   constructor(database: Database, declared: DeclaredTable) {
     this.database = database
@@ -35,7 +40,12 @@ export class TableRows {
   /** Undefined until a primary has declared the table. Throws if this code is too old for it. */
   get stored(): StoredTable | undefined {
     const { name, version } = this.declared
-    const stored = this.database.catalog.tables.get(name)
+    const { catalog } = this.database
+    if (catalog !== this.#catalog) {
+      this.#stored = catalog.tables.get(name)
+      this.#catalog = catalog
+    }
+    const stored = this.#stored
     if (stored === undefined || stored.version <= version) return stored
     const text = `${this.label} has version ${stored.version}, but this code knows only version ${version}; deploy the newer code`
     throw new TableError('ERR_HOTPAIR_TABLE_VERSION', text)
@@ -59,6 +69,16 @@ export class TableRows {
     const isCurrent = stored?.version === this.declared.version
     if (size === 0 || (index && isCurrent && isReady(index))) return index?.space
     throw this.database.awaitIndex()
+  }
+
+  /** Remembers the last key, unless that is an array or a date, which may change. */
+  encodeKey(key: unknown): ByteString {
+    if (typeof key === 'object') return encodeKey(key)
+    if (key !== this.#givenKey) {
+      this.#encodedKey = encodeKey(key)
+      this.#givenKey = key
+    }
+    return this.#encodedKey
   }
 
   find(key: ByteString): ByteString | undefined {

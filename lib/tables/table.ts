@@ -76,22 +76,22 @@ class Table extends OrderedRows implements Api.Table {
   }
 
   get(key: unknown): unknown {
-    return this.#rows.get(encodeKey(key))
+    return this.#rows.get(this.#rows.encodeKey(key))
   }
 
   has(key: unknown): boolean {
-    return this.#rows.find(encodeKey(key)) !== undefined
+    return this.#rows.find(this.#rows.encodeKey(key)) !== undefined
   }
 
   set(key: unknown, row: unknown): void {
-    this.#rows.put(encodeKey(key), this.#rows.encode(row))
+    this.#rows.put(this.#rows.encodeKey(key), this.#rows.encode(row))
   }
 
   update(key: unknown, change: (row: unknown) => unknown, initial?: unknown): unknown {
     const rows = this.#rows
     // Any other error would end the process if this is a late callback.
     rows.database.checkWritable()
-    const encoded = encodeKey(key)
+    const encoded = rows.encodeKey(key)
     if (typeof change !== 'function') {
       throw new TypeError('update() takes a function, such as (row) => ({ ...row, isPaid: true })')
     }
@@ -107,7 +107,7 @@ class Table extends OrderedRows implements Api.Table {
   }
 
   delete(key: unknown): boolean {
-    return this.#rows.put(encodeKey(key), undefined)
+    return this.#rows.put(this.#rows.encodeKey(key), undefined)
   }
 
   by(name: string): Api.TableIndex {

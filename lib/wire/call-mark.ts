@@ -62,11 +62,22 @@ export function markOfRead(call: NamedCall, count: number): CallMark {
   return { high: high + readBit, low }
 }
 
-/** `text` stands for the handler's input. A query's 24 bits would soon match an innocent command. */
-export function markOfHandler({ kind, name }: HandlerRun, text: string, count: number): CallMark {
-  let low = (hashOf(name) + name.length) | 0
-  let more = low
-  for (let at = 0; at < text.length; at += 1) {
+/** Of a text that comes with a checksum, only this many characters at each end are hashed. */
+const sampleLength = 32
+
+/** `text` and `checksum` stand for the handler's input. A query's 24 bits would soon match an innocent command. */
+export function markOfHandler(
+  { kind, name }: HandlerRun,
+  text: string,
+  count: number,
+  checksum?: number,
+): CallMark {
+  const { length } = text
+  const gapAt = checksum === undefined ? -1 : sampleLength
+  let more = (hashOf(name) + name.length + length) | 0
+  let low = more ^ (checksum ?? 0)
+  for (let at = 0; at < length; at += 1) {
+    if (at === gapAt) at = Math.max(at, length - sampleLength)
     const unit = text.charCodeAt(at)
     low = Math.imul(low ^ unit, 0x0100_0193)
     more = Math.imul(more ^ (more >>> 15) ^ unit, 0x9e37_79b1)

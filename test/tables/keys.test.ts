@@ -73,3 +73,11 @@ t.test('any other key is refused', async (t) => {
   ]
   for (const key of invalid) t.throws(() => encodeKey(key), { code: 'ERR_HOTPAIR_TABLE_KEY' })
 })
+
+t.test('a row that is a number is its JSON', async (t) => {
+  const numbers = [0, -0, 7, 0.5, 1e-7, 1e21, 10 ** 15 - 1, 2 ** 53 - 1, 2 ** 63]
+  for (const row of numbers.flatMap((each) => [each, -each])) {
+    const json = JSON.stringify(row)
+    t.strictSame([encodeRow(row, 3), decodeRow(`\x03${json}`)], [`\x03${json}`, JSON.parse(json)])
+  }
+})

@@ -94,16 +94,16 @@ t.test('a ring reuses a slab only after all others', async (t) => {
 })
 
 t.test("a handler's mark tells its kind, name and input, whatever its counter", async (t) => {
-  const markOf = ({ kind = 'command', name = 'a', input = '1', count = 0 }) =>
-    markOfHandler({ kind, name }, input, count)
+  const markOf = ({ kind = 'command', name = 'a', input = '1', count = 0, checksum }) =>
+    markOfHandler({ kind, name }, input, count, checksum)
   t.same(
     handlerKinds.map((kind) => handlerKindOf(markOf({ kind, count: 63 }))),
     handlerKinds,
   )
   t.notOk(partsOf(markOf({ count: 64 })).isRead)
-  const others = [{ count: 1 }, { kind: 'done' }, { name: 'b' }, { input: '2' }]
+  const others = [{ count: 1 }, { kind: 'done' }, { name: 'b' }, { input: '2' }, { checksum: 1 }]
   t.same(
     others.map((other) => isSameHandler(markOf({}), markOf(other))),
-    [true, false, false, false],
+    [true, false, false, false, false],
   )
 })

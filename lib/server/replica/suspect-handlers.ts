@@ -13,7 +13,6 @@ import { maxEntries, patienceMs, pauseFactor, quarantineMs } from './quarantine.
 
 /** Beyond this, a native checksum is faster than a hash in JavaScript. */
 const maxHashedLength = 256
-const sampleLength = 32
 
 const consequences = {
   command: 'the same call is refused for up to 10 minutes',
@@ -122,11 +121,13 @@ export class SuspectHandlers implements HandlerGuard {
 }
 
 function markOf(handler: HandlerRun, count: number): CallMark {
-  return markOfHandler(handler, shorten(handler.input), count)
-}
-
-function shorten(input: string | Uint8Array): string {
-  if (typeof input !== 'string') return `${input.length} ${crc32(input)}`
-  if (input.length <= maxHashedLength) return input
-  return `${input.length} ${crc32(input)} ${input.slice(0, sampleLength)}${input.slice(-sampleLength)}`
+  const { input } = handler
+  if (typeof input !== 'string')
+    return markOfHandler(handler, `${input.length}`, count, crc32(input))
+  return markOfHandler(
+    handler,
+    input,
+    count,
+    input.length > maxHashedLength ? crc32(input) : undefined,
+  )
 }
