@@ -153,6 +153,8 @@ export function useSession(
 ): Session | undefined {
   const session = sessions.get(client)
   if (session?.id !== id) return undefined
+  // Emptying a Map would allocate its table anew.
+  if (sessions.size === 1) return session
   sessions.delete(client)
   sessions.set(client, session)
   return session
@@ -177,8 +179,10 @@ export function confirmReplies(
 ): void {
   const count = Math.max(unanswered - session.first, session.replies.length - maxPendingCalls)
   if (count <= 0) return
+  const { replies } = session
   let bytes = 0
-  for (const reply of session.replies.splice(0, count)) bytes += reply?.length ?? 0
+  if (count >= replies.length) while (replies.length > 0) bytes += replies.pop()?.length ?? 0
+  else for (const reply of replies.splice(0, count)) bytes += reply?.length ?? 0
   session.first += count
   session.bytes -= bytes
   bookkeeping.replyBytes -= bytes
@@ -186,7 +190,10 @@ export function confirmReplies(
 
 /** Evicts the oldest replies of the largest callers' largest sessions, so that others keep theirs. */
 export function limitReplies(bookkeeping: Bookkeeping, maxBytes: number, rules: number): void {
-  if (bookkeeping.replyBytes <= maxBytes) return
+  if (bookkeeping.replyBytes > maxBytes) evictReplies(bookkeeping, maxBytes, rules)
+}
+
+function evictReplies(bookkeeping: Bookkeeping, maxBytes: number, rules: number): void {
   const sums = sumByOwner(bookkeeping, ({ bytes }) => (rules >= 2 ? bytes : 0))
   const held = ({ owner }: Session) => sums.get(owner) ?? 0
   const largestFirst = [...bookkeeping.sessions.values()].sort(

@@ -103,14 +103,18 @@ export class HandlerScope<State> implements ReplyScope {
 
   /** Adds the handler that has just run on tables to `outcome`, or undoes its changes. */
   record(outcome: Outcome, reply: string, isRefused: boolean): void {
-    const { root, input } = this.#parts
-    const all = this.#actions ?? []
-    const isOwnTimer = ([type, name]: Action) => type.endsWith('Timer') && name === input.timer
-    const actions = this.#hasSucceeded ? all : all.filter(isOwnTimer).slice(-1)
+    outcome.addChanges(this.#parts.root.rows?.database.end(this.#hasSucceeded) ?? '')
+    if (this.#hasSucceeded && !this.#actions?.length) return outcome.add(reply, reply.length)
+    const actions = this.#lastingActions()
     const ending = this.#hasSucceeded ? 'succeeded' : isRefused ? 'refused' : 'failed'
-    const isPlain = this.#hasSucceeded && actions.length === 0
-    outcome.addChanges(root.rows?.database.end(this.#hasSucceeded) ?? '')
-    outcome.add(isPlain ? reply : [reply, ending, actions], reply.length + bytesOfActions(actions))
+    outcome.add([reply, ending, actions], reply.length + bytesOfActions(actions))
+  }
+
+  #lastingActions(): readonly Action[] {
+    const all = this.#actions ?? []
+    const { timer } = this.#parts.input
+    const isOwnTimer = ([type, name]: Action) => type.endsWith('Timer') && name === timer
+    return this.#hasSucceeded ? all : all.filter(isOwnTimer).slice(-1)
   }
 
   /** Does what the primary's handler has done with its `ctx`. */
@@ -144,8 +148,8 @@ export class HandlerScope<State> implements ReplyScope {
     if (this.isAtomic) frame.endAtomic(this.#hasSucceeded)
     this.#causes?.end(this.#hasSucceeded || !this.isAtomic)
     this.#starts?.end(this.#hasSucceeded)
-    if (this.#hasSucceeded)
-      this.#changedTimers?.forEach((name) => void forgetFailures(root.tables, name))
+    if (this.#hasSucceeded && this.#changedTimers)
+      for (const name of this.#changedTimers) forgetFailures(root.tables, name)
     if (input.timer !== undefined) this.#endTimer(input.timer)
     this.#origin = undefined
     this.#transaction = undefined
@@ -165,10 +169,15 @@ export class HandlerScope<State> implements ReplyScope {
   }
 
   commandContext(caller: string | undefined): CommandContext {
-    if (this.#context !== undefined && this.#context.caller === caller) return this.#context
+    if (this.#context === undefined || this.#context.caller !== caller)
+      this.#context = this.#createContext(caller)
+    return this.#context
+  }
+
+  #createContext(caller: string | undefined): CommandContext {
     const { frame } = this.#parts
     const { hooks, toleratesLateUse } = this.#parts.service
-    this.#context = {
+    return {
       now: frame.now,
       caller,
       random: () => frame.random(),
@@ -196,7 +205,6 @@ export class HandlerScope<State> implements ReplyScope {
       error: (code: string, data?: unknown, message?: string) =>
         declaredError(this.#parts.service, this, [code, data, message]),
     }
-    return this.#context
   }
 
   #send(data: Uint8Array, options: { readonly channel?: string } | undefined): void {

@@ -140,21 +140,21 @@ export class FrameRun<State> {
     const refusal = key === '' ? undefined : this.#makeRoomForKey(caller)
     if (refusal !== undefined) return refusal
     const { args, digest } = admitted
-    const { commands, hooks } = this.#handlers.service
     const bookkeeping = this.#root.tables
     const at = this.#frame.now
     const state = this.#scope.begin('command')
-    // As `this`, through which one handler can call another.
-    const owner = hooks.commands
-    const context = this.#scope.commandContext(caller)
-    const reply = this.#run(name, commands.get(name), {
-      owner,
-      state,
-      args,
-      context,
-      isNeeded: true,
-      identity: this.#outcome && { kind: 'command', name, input: call.args },
-    })
+    const { commands, hooks } = this.#handlers.service
+    const reply = this.#outcome?.isReplayed
+      ? this.#repeat(this.#outcome, caller)
+      : this.#run(name, commands.get(name), {
+          // As `this`, through which one handler can call another.
+          owner: hooks.commands,
+          state,
+          args,
+          context: this.#scope.commandContext(caller),
+          isNeeded: true,
+          identity: this.#outcome && { kind: 'command', name, input: call.args },
+        })
     if (key !== '' && !this.#replies.wasRefused)
       addKey(bookkeeping, key, { digest, at, reply, owner: this.#ownerOf(caller) })
     if (isPending(reply))
@@ -181,27 +181,26 @@ export class FrameRun<State> {
 
   /** `#admit` on the primary of a service with tables. The note is `=` and a reply, or `+` and a digest. */
   #admitOnce(call: EncodedCall, outcome: Outcome): Admitted | string {
-    let args: unknown
-    const note = outcome.decide(() => {
-      const admitted = outcome.isFull ? retryReply : this.#admit(call)
-      if (typeof admitted === 'string') return `=${admitted}`
-      args = admitted.args
-      return `+${admitted.digest}`
-    })
-    return note.startsWith('=') ? note.slice(1) : { args, digest: note.slice(1) }
+    if (outcome.isReplayed) {
+      const note = outcome.nextText()
+      return note[0] === '=' ? note.slice(1) : { args: undefined, digest: note.slice(1) }
+    }
+    const admitted = outcome.isFull ? retryReply : this.#admit(call)
+    const note = typeof admitted === 'string' ? `=${admitted}` : `+${admitted.digest}`
+    outcome.add(note, note.length)
+    return admitted
   }
 
-  /** Runs a command or `done`, or repeats what the primary's has done. Only that needs no `handler`. */
+  /** Runs a command or `done`, and records it if the service has tables. */
   #run(
     name: string,
     handler: Parameters<Replies<State>['run']>[1] | undefined,
     call: Parameters<Replies<State>['run']>[2] & {
-      readonly context: CommandContext
       readonly identity: HandlerRun | undefined
     },
   ): string {
-    const [outcome, { rows }] = [this.#outcome, this.#root]
-    if (outcome?.isReplayed) return this.#repeat(outcome, call.context.caller)
+    const outcome = this.#outcome
+    const { rows } = this.#root
     if (handler === undefined)
       throw new PairError('ERR_HOTPAIR_INVARIANT', `${name} has no handler`)
     const { identity } = call
@@ -222,7 +221,13 @@ export class FrameRun<State> {
   }
 
   #repeat(outcome: Outcome, caller: string | undefined): string {
-    const [reply, ending, actions] = outcome.nextHandler()
+    const note = outcome.nextHandler()
+    this.#replies.wasRefused = false
+    if (typeof note === 'string') {
+      this.#scope.succeed()
+      return note
+    }
+    const [reply, ending, actions] = note
     if (actions.length > 0) this.#scope.repeat(actions, caller)
     if (ending === 'succeeded') this.#scope.succeed()
     this.#replies.wasRefused = ending === 'refused'
@@ -276,14 +281,16 @@ export class FrameRun<State> {
     const state = this.#scope.begin({ key, ticket: pending.ticket })
     const context = this.#scope.commandContext(pending.caller)
     const isNeeded = pending.ticket !== undefined
-    const reply = this.#run(name, handler, {
-      owner: undefined,
-      state,
-      args: undefined,
-      context,
-      isNeeded,
-      identity: this.#outcome && { kind: 'done', name: pending.name, input: key },
-    })
+    const reply = this.#outcome?.isReplayed
+      ? this.#repeat(this.#outcome, pending.caller)
+      : this.#run(name, handler, {
+          owner: undefined,
+          state,
+          args: undefined,
+          context,
+          isNeeded,
+          identity: this.#outcome && { kind: 'done', name: pending.name, input: key },
+        })
     this.#record('done', pending.name, reply)
     this.#scope.end()
     if (isPending(reply)) return

@@ -61,7 +61,7 @@ export class Outcome {
 
   /** The result of `compute` on the primary. */
   decide(compute: () => string): string {
-    if (this.isReplayed) return String(this.#next())
+    if (this.isReplayed) return this.nextText()
     const text = compute()
     this.add(text, text.length)
     return text
@@ -77,9 +77,13 @@ export class Outcome {
     this.#bytes += changes.length
   }
 
-  nextHandler(): Exclude<HandlerNote, string> {
+  nextText(): string {
+    return `${this.#next()}`
+  }
+
+  nextHandler(): HandlerNote {
     const note = this.#next()
-    return Array.isArray(note) ? [note[0], note[1], note[2]] : [String(note), 'succeeded', []]
+    return Array.isArray(note) ? [note[0], note[1], note[2]] : `${note}`
   }
 
   #next(): unknown {
@@ -124,6 +128,7 @@ export function malformedOutcome(): PairError {
 
 /** Counts characters. Their JSON takes at most three bytes for each. */
 export function bytesOfActions(actions: readonly Action[]): number {
+  if (actions.length === 0) return 0
   let bytes = 0
   for (const [, name, value = '', more = ''] of actions) {
     bytes += 16 + 2 * (name.length + String(more).length) + value.length

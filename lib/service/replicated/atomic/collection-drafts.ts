@@ -92,16 +92,19 @@ class CollectionDraft implements DeferringDraft {
     const { tracker, raw } = this
     const key = tracker.store(givenKey)
     const value = tracker.store(given)
-    if (this.#isInRaw(key)) {
-      const former = this.#map?.get(key)
-      tracker.onChange(raw, key, () => this.#put(key, former))
+    const former = this.#map?.get(key)
+    if ((former !== undefined || raw.has(key)) && !this.#deferred?.hides(key)) {
+      tracker.onChange(raw, key, put, former)
     } else if (this.#deferred || (isObject(key) && key === givenKey)) {
       // The commit may replace a new object, and a key cannot be replaced in its place.
       return void this.#defer(key).tail.set(key, value)
-    } else tracker.onChange(raw, key, () => raw.delete(key))
-    this.#put(key, value)
-    if (!isObject(value) || value !== given) return
-    tracker.onReplace((resolve) => this.#put(key, resolve(this.#map?.get(key))))
+    } else tracker.onChange(raw, key, remove)
+    put(this.raw, key, value)
+    if (isObject(value) && value === given) this.#onNewObject(key)
+  }
+
+  #onNewObject(key: unknown): void {
+    this.tracker.onReplace((resolve) => put(this.raw, key, resolve(this.#map?.get(key))))
   }
 
   delete(given: unknown): boolean {
@@ -131,7 +134,7 @@ class CollectionDraft implements DeferringDraft {
     this.#deferred = undefined
     if (isCleared) this.raw.clear()
     for (const key of deleted) this.raw.delete(key)
-    for (const [key, value] of tail) this.#put(resolve(key), resolve(value))
+    for (const [key, value] of tail) put(this.raw, resolve(key), resolve(value))
   }
 
   *#items<Item>(itemOf: (key: unknown) => Item): Generator<Item> {
@@ -146,17 +149,20 @@ class CollectionDraft implements DeferringDraft {
     return this.raw.has(key) && !this.#deferred?.hides(key)
   }
 
-  #put(key: unknown, value: unknown): void {
-    const { raw } = this
-    if ('get' in raw) raw.set(key, value)
-    else raw.add(key)
-  }
-
   #defer(key: unknown): Deferred {
     this.tracker.defer(this, key)
     this.#deferred ??= new Deferred(this.raw)
     return this.#deferred
   }
+}
+
+function put(raw: Collection, key: unknown, value: unknown): void {
+  if ('get' in raw) raw.set(key, value)
+  else raw.add(key)
+}
+
+function remove(raw: Collection, key: unknown): void {
+  raw.delete(key)
 }
 
 type Visit = (value: unknown, key: unknown, collection: unknown) => void

@@ -29,6 +29,9 @@ export interface AccessMonitor {
   onLeaf(raw: object): void
 }
 
+/** Reverts one change. It is given its arguments, so that the frequent changes need no closure. */
+export type Undo<Raw, Key> = (raw: Raw, key: Key, former: unknown) => void
+
 export interface Tracker {
   readonly monitor: AccessMonitor | undefined
   /** Turns a value of the state into what a handler may hold. */
@@ -38,7 +41,12 @@ export interface Tracker {
   /** Throws once the handler has ended, as the next three methods do. */
   checkOpen(): void
   /** Call before each change of an object or collection. */
-  onChange(raw: object, key: unknown, undo: () => void): void
+  onChange<Raw extends object, Key>(
+    raw: Raw,
+    key: Key,
+    undo: Undo<Raw, Key>,
+    former?: unknown,
+  ): void
   /** Call before each change of a leaf. */
   onRollback(undo: () => void): void
   /** Call before each deferred change. */

@@ -157,8 +157,7 @@ export class ObjectDraft implements DeferringDraft, ProxyHandler<object> {
 
   protected overwrite(key: Key, value: unknown): boolean {
     const { raw } = this
-    const former = raw[key]
-    this.tracker.onChange(raw, key, () => Reflect.set(raw, key, former))
+    this.tracker.onChange(raw, key, Reflect.set, raw[key])
     return assign(raw, key, this.store(key, value))
   }
 
@@ -180,12 +179,15 @@ export class ObjectDraft implements DeferringDraft, ProxyHandler<object> {
   /** Returns what to put under `key` for `value`. */
   protected store(key: PropertyKey, value: unknown): unknown {
     const stored = this.tracker.store(value)
-    if (!isObject(value) || stored !== value) return stored
+    if (isObject(value) && stored === value) this.#onNewObject(key, value)
+    return stored
+  }
+
+  #onNewObject(key: PropertyKey, value: object): void {
     this.tracker.onReplace((resolve) => {
       const place = resolve(value) === value ? undefined : this.find(value, key)
       if (place !== undefined) Reflect.set(this.raw, place, resolve(value))
     })
-    return value
   }
 
   /** Where `value`, which was put under `key`, is now. */

@@ -22,6 +22,7 @@ import {
   type Resolve,
   rawOf,
   type Tracker,
+  type Undo,
 } from './draft.js'
 import { kindOf } from './kinds.js'
 import { viewOfLeaf } from './leaves.js'
@@ -38,6 +39,14 @@ interface Listed {
   readonly raw: object
   readonly view: object
   readonly next: Listed | undefined
+}
+
+interface Change {
+  undo(raw: unknown, key: unknown, former: unknown): void
+  readonly raw: unknown
+  readonly key: unknown
+  readonly former: unknown
+  readonly earlier: Change | undefined
 }
 
 class Views {
@@ -69,7 +78,8 @@ export class Transaction implements Tracker {
   readonly monitor: AccessMonitor | undefined
   /** What the handler holds for each object that it has reached or stored. */
   readonly #views = new Views()
-  readonly #undoLog: (() => void)[] = []
+  /** The undo log. */
+  #lastChange: Change | undefined
   #added: Set<object> | undefined
   #places: ((resolve: Resolve) => void)[] | undefined
   /** By raw object. */
@@ -109,15 +119,20 @@ export class Transaction implements Tracker {
     return value
   }
 
-  onChange(raw: object, key: unknown, undo: () => void): void {
+  onChange<Raw extends object, Key>(
+    raw: Raw,
+    key: Key,
+    undo: Undo<Raw, Key>,
+    former?: unknown,
+  ): void {
     this.checkOpen()
     this.monitor?.onWrite(raw, key)
-    this.#undoLog.push(undo)
+    this.#lastChange = { undo, raw, key, former, earlier: this.#lastChange }
   }
 
   onRollback(undo: () => void): void {
     this.checkOpen()
-    this.#undoLog.push(undo)
+    this.#lastChange = { undo, raw: null, key: null, former: null, earlier: this.#lastChange }
   }
 
   defer(draft: DeferringDraft, key: unknown): void {
@@ -156,23 +171,28 @@ export class Transaction implements Tracker {
   commit(): void {
     this.#collections?.forEach(checkNotBypassed)
     const replace = this.#added && removeViews(this.#added)
-    if (this.#options.checksStoredValues && (this.#added || this.#unusual)) {
-      checkStoredValues({
-        added: this.#added,
-        unusual: this.#unusual,
-        reached: () => this.#views.objects(),
-        sourceOf: (raw) => this.#sourceOf(raw),
-      })
-    }
+    if (this.#options.checksStoredValues && (this.#added || this.#unusual)) this.#checkStored()
     this.#isOpen = false
     if (replace) for (const update of this.#places ?? []) update(replace)
     if (this.#deferring)
       for (const draft of this.#deferring.values()) draft.commit(replace ?? rawOf)
   }
 
+  #checkStored(): void {
+    checkStoredValues({
+      added: this.#added,
+      unusual: this.#unusual,
+      reached: () => this.#views.objects(),
+      sourceOf: (raw) => this.#sourceOf(raw),
+    })
+  }
+
   rollBack(): void {
     this.#isOpen = false
-    for (let undo = this.#undoLog.pop(); undo; undo = this.#undoLog.pop()) undo()
+    for (let change = this.#lastChange; change; change = this.#lastChange) {
+      this.#lastChange = change.earlier
+      change.undo(change.raw, change.key, change.former)
+    }
     if (this.#substitutes) replaceEverywhere(this.#views.objects().slice(0, 1), this.#substitutes)
   }
 
