@@ -99,11 +99,12 @@ export class CallWatchdog implements WatchdogPort {
     words[at.low] = low
     words[at.hangAfterMs] = this.#hangAfterMs()
     this.#ticket = (this.#ticket % maxTicket) + 1
-    Atomics.store(words, at.ticket, this.#ticket)
+    // No fence is needed: the thread reads the other words only after a long wait, or a signal.
+    words[at.ticket] = this.#ticket
   }
 
   leave(): void {
-    Atomics.store(this.#words, this.#at.ticket, 0)
+    this.#words[this.#at.ticket] = 0
   }
 
   run(read: () => void): boolean {

@@ -143,8 +143,6 @@ class NativeHeartbeat implements Heartbeat {
   /** The indexes in `#words` of the two halves of the current frame number. */
   readonly #frameLow: number
   readonly #frameHigh: number
-  /** The value last stored at `#frameHigh`. */
-  #markedHigh = 0
   readonly #onChange: () => void
   #rereadTimer: Timer | undefined
   #lastView: HeartbeatView
@@ -249,22 +247,15 @@ class NativeHeartbeat implements Heartbeat {
     this.#call(() => this.#handle.announceBlock(Math.ceil(ms)))
   }
 
+  /** A mark names a frame only in a hang or a crash, when it has stopped changing. So it needs no fence. */
   markFrame(frameNo: number): void {
-    if (this.#words.length === 0) return
-    // This runs twice per frame, so the upper half is stored only when it changes.
-    const high = frameNo < 2 ** 32 ? 0 : Math.floor(frameNo / 2 ** 32)
-    if (high !== this.#markedHigh) {
-      Atomics.store(this.#words, this.#frameHigh, high)
-      this.#markedHigh = high
-    }
-    Atomics.store(this.#words, this.#frameLow, frameNo | 0)
+    this.#words[this.#frameHigh] = frameNo / 2 ** 32
+    this.#words[this.#frameLow] = frameNo
   }
 
   markCall({ high, low }: CallMark): void {
-    if (this.#words.length === 0) return
-    if (high !== this.#markedHigh) Atomics.store(this.#words, this.#frameHigh, high | 0)
-    this.#markedHigh = high
-    Atomics.store(this.#words, this.#frameLow, low | 0)
+    this.#words[this.#frameHigh] = high
+    this.#words[this.#frameLow] = low
   }
 
   statistics(since?: BeatStatistics): BeatStatistics {

@@ -27,7 +27,6 @@ import { Delivery } from './output/delivery.js'
 import type { EpochCause } from './replica/epoch-history.js'
 import type { LoggedFrame } from './replica/frame-log.js'
 import type { Replica } from './replica/replica.js'
-import { digestsOf } from './replica/results.js'
 import type { SoloLog } from './replica/solo-log.js'
 import type { OutboundStream } from './replication/outbound.js'
 import { TransferThrottle } from './transfer/throttle.js'
@@ -285,11 +284,14 @@ export class Primary<State> {
   schedule(afterIo = false): void {
     if (this.#isScheduled || this.#epoch === undefined) return
     this.#isScheduled = true
-    const shouldYield = afterIo || this.#flowControl.isLoopStarved
-    this.#options.clock[shouldYield ? 'nextTurn' : 'defer'](() => this.#turn())
+    const { clock } = this.#options
+    if (afterIo || this.#flowControl.isLoopStarved) clock.nextTurn(this.#turn)
+    else clock.defer(this.#turn)
   }
 
-  #turn(): void {
+  readonly #wake = (): void => this.schedule()
+
+  readonly #turn = (): void => {
     this.#isScheduled = false
     if (this.#epoch === undefined) return
     const isGateOpen = this.#options.isGateOpen()
@@ -307,7 +309,7 @@ export class Primary<State> {
     this.commit()
     // The application may have closed the member from a callback.
     if (!this.isActive) return
-    this.#sequencer.setWakeUp(() => this.schedule())
+    this.#sequencer.setWakeUp(this.#wake)
     if (!isGateOpen || !this.#sequencer.hasWork) return
     // Work is left. If throttled, the acknowledgement or delivery that makes room schedules a turn.
     const mustPoll = this.#flowControl.isLinkStalled || this.#isAwaitingPeer
@@ -332,10 +334,8 @@ export class Primary<State> {
     for (let at = now; remaining > 0 && this.isActive && elapsed(now, at) < turnMs; ) {
       if (!this.#sequencer.mayHaveWork || this.#isAwaitingPeer) return
       if (this.#flowControl.mustWaitForLink(this.#outbound, !this.isSolo)) return
-      const [first, maxFrames] = [
-        this.#lastNumbered,
-        Math.min(remaining, this.#flowControl.maxPerBatch),
-      ]
+      const first = this.#lastNumbered
+      const maxFrames = Math.min(remaining, this.#flowControl.maxPerBatch)
       at = this.#replica.tables
         ? this.#executeBatch(maxFrames, now)
         : this.#runBatch(maxFrames, now)
@@ -357,23 +357,19 @@ export class Primary<State> {
 
   /** The same for a service with tables. */
   #executeBatch(maxFrames: number, now: Instant): Instant {
-    const endedAt = this.#measure((startedAt) => {
-      let count = 0
-      for (
-        let at = now;
-        count < maxFrames && this.isActive && elapsed(now, at) < turnMs;
-        count += 1
-      ) {
-        const frame = this.#nextFrame(count === 0)
-        if (frame === undefined) break
-        const executed = this.#replica.execute(frame)
-        // The time of a slow handler must not count against the follower's acknowledgement.
-        at = this.#options.clock.now()
-        this.#append(executed, at)
-        this.#afterFrame(frame, startedAt)
-      }
-      return count
-    })
+    const first = this.#lastNumbered
+    const startedAt = this.#flowControl.beginBatch()
+    let at = startedAt
+    do {
+      const frame = this.#nextFrame(this.#lastNumbered === first)
+      if (frame === undefined) break
+      const executed = this.#replica.execute(frame)
+      // The time of a slow handler must not count against the follower's acknowledgement.
+      at = this.#options.clock.now()
+      this.#append(executed, at)
+      this.#afterFrame(frame, startedAt)
+    } while (this.#lastNumbered - first < maxFrames && this.isActive && elapsed(now, at) < turnMs)
+    const endedAt = this.#endBatch(this.#lastNumbered - first, startedAt)
     this.#reportProgress(endedAt)
     this.#outbound?.pump()
     this.#durability.flush()
@@ -393,6 +389,7 @@ export class Primary<State> {
   }
 
   #nextFrame(isFirst: boolean): LoggedFrame | undefined {
+    if (!isFirst && this.#sequencer.endIfIdle()) return undefined
     if (this.#isThrottled()) return undefined
     return (
       (isFirst ? this.#announcement() : undefined) ?? this.#sequencer.next(this.#lastNumbered + 1)
@@ -424,53 +421,42 @@ export class Primary<State> {
 
   /** Returns the time at its end. */
   #processBatch(frames: readonly LoggedFrame[]): Instant {
-    return this.#measure((startedAt) => {
-      for (const frame of frames) {
-        this.#replica.apply(frame)
-        this.#afterFrame(frame, startedAt)
-      }
-      return frames.length
-    })
+    const startedAt = this.#flowControl.beginBatch()
+    for (const frame of frames) {
+      this.#replica.apply(frame)
+      this.#afterFrame(frame, startedAt)
+    }
+    return this.#endBatch(frames.length, startedAt)
   }
 
   #afterFrame({ frameNo }: LoggedFrame, batchStartedAt: Instant): void {
     const { ledger, results } = this.#replica
     const outbound = this.#outbound
-    if (outbound?.isCompared || outbound?.isMonitored)
-      outbound.results(frameNo, digestsOf(results.all))
+    if (outbound?.isCompared || outbound?.isMonitored) outbound.results(frameNo, results.allDigests)
     if (!outbound?.isCompared && !this.check.isRunning)
       this.digests.afterFrame(outbound, batchStartedAt)
     if (ledger.isBatchLarge) this.flushOutputs()
   }
 
-  /** `process` returns the number of its frames. */
-  #measure(process: (startedAt: Instant) => number): Instant {
-    const { ledger } = this.#replica
-    const startedAt = this.#options.clock.now()
-    const { addedBytes, addedCount } = ledger
-    const frameCount = process(startedAt)
+  #endBatch(frameCount: number, startedAt: Instant): Instant {
     this.flushOutputs()
     const endedAt = this.#options.clock.now()
     this.#durability.addWork(endedAt - startedAt)
-    this.#flowControl.recordBatch(
-      frameCount,
-      ledger.addedBytes - addedBytes,
-      elapsed(startedAt, endedAt),
-      ledger.addedCount - addedCount,
-    )
+    this.#flowControl.endBatch(frameCount, elapsed(startedAt, endedAt))
     return endedAt
   }
 
   /** Stores new outputs in the outbox and queues them for delivery. */
   flushOutputs(): void {
-    const items = this.#soloLog.addOutputs(this.#replica.ledger.flush())
-    for (const item of items) this.delivery.enqueue(item)
+    const items = this.#replica.ledger.flush()
+    if (items.length === 0) return
+    for (const item of this.#soloLog.addOutputs(items)) this.delivery.enqueue(item)
   }
 
   /** Reports to the follower which frames are processed and which outputs are delivered. */
   #reportProgress(now: Instant): void {
     const notices = this.#notices
-    this.#notices = []
+    if (notices.length > 0) this.#notices = []
     this.#outbound?.progress(this.#replica.frameNo, notices, now)
   }
 
@@ -488,10 +474,7 @@ export class Primary<State> {
     const outbound = this.#outbound
     const result = outbound?.acknowledge(message, this.#options.clock.now())
     if (outbound && typeof result === 'object') {
-      for (const [index, number] of result.notices) {
-        const channel = this.#replica.ledger.channels.at(index)
-        if (channel) this.delivery.acknowledgeNotice(channel, number)
-      }
+      if (result.notices.size > 0) this.#acknowledgeNotices(result.notices)
       if (result.hasAdvanced) {
         this.#acked = outbound.acked
         this.commit()
@@ -501,6 +484,13 @@ export class Primary<State> {
     }
     this.drain.check()
     return result !== 'invalid'
+  }
+
+  #acknowledgeNotices(lastNumbers: ReadonlyMap<number, number>): void {
+    for (const [index, number] of lastNumbers) {
+      const channel = this.#replica.ledger.channels.at(index)
+      if (channel) this.delivery.acknowledgeNotice(channel, number)
+    }
   }
 
   /**

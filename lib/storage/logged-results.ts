@@ -3,7 +3,7 @@
  * runs, so they follow it in an entry of their own. A replay compares its own results with them.
  */
 
-import { digestsOf, findDifference, type Result } from '../server/replica/results.js'
+import { findDifference, type Result } from '../server/replica/results.js'
 import { Deque } from '../util/deque.js'
 import { decodeResults, encodeResults } from '../wire/storage-entries.js'
 
@@ -20,20 +20,20 @@ export interface LoggedResults {
 export class ResultRecorder {
   readonly #append: (bytes: Uint8Array) => void
   #first = 0
-  #frames: number[][] = []
+  #frames: (readonly number[])[] = []
   #size = 0
 
   constructor(append: (bytes: Uint8Array) => void) {
     this.#append = append
   }
 
-  add(position: number, results: readonly Result[]): void {
+  add(position: number, digests: readonly number[]): void {
     if (position !== this.#first + this.#frames.length || this.#size >= maxEntryDigests) {
       this.flush()
       this.#first = position
     }
-    this.#frames.push(digestsOf(results))
-    this.#size += 1 + results.length
+    this.#frames.push(digests)
+    this.#size += 1 + digests.length
   }
 
   /** Records that the first `frames` frames have matched the primary's, as an entry without digests. */

@@ -15,6 +15,7 @@ import type { StorageOptions, StoragePlace } from '../ports/storage.js'
 import type { LoggedFrame } from '../server/replica/frame-log.js'
 import { type FrameLine, findLostFrames, type HeldFrames } from '../server/replica/lost-frames.js'
 import type { Replica } from '../server/replica/replica.js'
+import { digestsOf } from '../server/replica/results.js'
 import type { SoloLog } from '../server/replica/solo-log.js'
 import type { StorageOwner, StoragePort } from '../server/server.js'
 import type {
@@ -141,8 +142,8 @@ export class Storage<State> implements StoragePort<State> {
     replica.isOriginProtected = true
     replica.checkSuccessor = (next) => this.#refuseOlderState(next)
     if (!this.#logsResults) return
-    replica.onLoggedResults = (position, results) => {
-      if (!this.#startup.isRecovering && !this.#isAltered) this.#results.add(position, results)
+    replica.onLoggedResults = (position, digests) => {
+      if (!this.#startup.isRecovering && !this.#isAltered) this.#results.add(position, digests)
     }
   }
 
@@ -468,7 +469,8 @@ export class Storage<State> implements StoragePort<State> {
   }
 
   #logRecoveredResults(): void {
-    for (const { position, results } of this.#unloggedResults) this.#results.add(position, results)
+    for (const { position, results } of this.#unloggedResults)
+      this.#results.add(position, digestsOf(results))
     this.#unloggedResults = []
   }
 

@@ -192,9 +192,11 @@ export function rowsEntryIn(buffer: Buffer, pageBytes: number): Uint8Array {
 export function encodeResults(first: number, frames: readonly (readonly number[])[]): Uint8Array {
   const bytes = Buffer.allocUnsafe(frames.reduce((sum, { length }) => sum + 1 + 4 * length, 8))
   let at = bytes.writeUInt16LE(frames.length, bytes.writeUIntLE(first, 0, 6))
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   for (const digests of frames) {
-    at = bytes.writeUInt8(digests.length, at)
-    for (const digest of digests) at = bytes.writeUInt32LE(digest, at)
+    bytes[at++] = digests.length
+    for (let index = 0; index < digests.length; index += 1, at += 4)
+      view.setUint32(at, digests[index] ?? 0, true)
   }
   return bytes
 }

@@ -62,10 +62,11 @@ export function isUpgradeMessage(message: { readonly type: string }): message is
 }
 
 export function writeUpgradeMessage(writer: PacketWriter, message: UpgradeMessage): void {
-  writer.begin(messageType[message.type])
+  if (message.type === 'results') beginResults(writer, message.epoch, message.frames.length)
+  else writer.begin(messageType[message.type])
   switch (message.type) {
     case 'results':
-      writeFrameResults(writer.u48(message.epoch), message.frames)
+      for (const frame of message.frames) writeFrameResults(writer, frame)
       break
     case 'differs':
       writer.u48(message.ask)
@@ -108,12 +109,14 @@ export function readUpgradeMessage(type: number, reader: BodyReader): UpgradeMes
   }
 }
 
-function writeFrameResults(writer: PacketWriter, frames: readonly FrameResults[]): void {
-  writer.u16(frames.length)
-  for (const { frameNo, digests } of frames) {
-    writer.u48(frameNo).u8(digests.length)
-    for (const digest of digests) writer.u32(digest)
-  }
+/** Opens a `results` message. Call `writeFrameResults` for each of its frames, then `writer.end`. */
+export function beginResults(writer: PacketWriter, epoch: Epoch, frameCount: number): void {
+  writer.begin(messageType.results).u48(epoch).u16(frameCount)
+}
+
+export function writeFrameResults(writer: PacketWriter, { frameNo, digests }: FrameResults): void {
+  writer.u48(frameNo).u8(digests.length)
+  for (let at = 0; at < digests.length; at += 1) writer.u32(digests[at] ?? 0)
 }
 
 function readFrameResults(reader: BodyReader): readonly FrameResults[] {

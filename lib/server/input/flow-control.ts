@@ -45,6 +45,9 @@ export class FlowControl {
   #maxPerBatch = initialFrames
   #outputsPerFrame = 1
   #linkWaits = 0
+  /** The ledger's totals at the start of the batch. */
+  #addedBytes = 0
+  #addedCount = 0
   /** When `isLoopStarved` last asked the event loop for a turn, and whether that is still to come. */
   #probedAt: Instant = instant(0)
   #isProbing = false
@@ -80,6 +83,23 @@ export class FlowControl {
       this.#isProbing = false
     })
     return false
+  }
+
+  /** Returns the time. */
+  beginBatch(): Instant {
+    this.#addedBytes = this.#ledger.addedBytes
+    this.#addedCount = this.#ledger.addedCount
+    return this.#options.clock.now()
+  }
+
+  endBatch(frameCount: number, duration: Millis): void {
+    const { addedBytes, addedCount } = this.#ledger
+    this.recordBatch(
+      frameCount,
+      addedBytes - this.#addedBytes,
+      duration,
+      addedCount - this.#addedCount,
+    )
   }
 
   /**

@@ -17,6 +17,8 @@ import type { Input, InputQueue } from './queue.js'
 
 /** The shortest wait for a timer that is nearly due. With none, the primary would spin. */
 const minWakeUpMs = 1
+/** Pair time follows the wall clock only slowly, and reading that passes through the determinism guard. */
+const wallReadMs = 10
 
 export class Sequencer<State> {
   /** The last input came from the follower, whose service answers it only after processing it. */
@@ -28,9 +30,10 @@ export class Sequencer<State> {
   readonly #hasOlderPeer: () => boolean
   /** How many more timer frames the current turn may have. */
   #timerBudget = 0
-  /** The start of the turn on the monotonic and wall clocks. All its frames share this time. */
+  /** The start of the turn on the monotonic clock. All its frames share this time. */
   #turnStartedAt: Instant = instant(0)
-  #turnWall = 0
+  #wall = 0
+  #wallReadAt = Number.NEGATIVE_INFINITY
   #turnStamp: number | undefined
   /** A turn takes one step of the work in the background. */
   #dueStep: Uint8Array | undefined
@@ -75,11 +78,21 @@ export class Sequencer<State> {
   beginTurn(maxFrames: number, now: Instant): void {
     this.#timerBudget = Math.ceil(maxFrames / 2)
     this.#turnStartedAt = now
-    this.#turnWall = this.#clock.wall()
+    if (now - this.#wallReadAt >= wallReadMs) {
+      this.#wall = this.#clock.wall()
+      this.#wallReadAt = now
+    }
     this.#turnStamp = undefined
     // Steps that each take a whole turn would otherwise hold up all other work.
     this.#dueStep = this.#hasEndedWithStep && this.#isOtherWorkDue ? undefined : this.#step
     this.#hasEndedWithStep = false
+  }
+
+  /** A cheap stand-in for a call of `next` that would find no work. Returns false if there may be some. */
+  endIfIdle(): boolean {
+    if (this.mayHaveWork) return false
+    this.#hasEndedWithStep = false
+    return true
   }
 
   /** Returns the next frame, numbered `frameNo`, or undefined if there is no work. */
@@ -152,7 +165,8 @@ export class Sequencer<State> {
   }
 
   #stamp(): number {
-    this.#turnStamp ??= this.#replica.clock.stamp(this.#turnStartedAt, this.#turnWall)
+    const now = this.#turnStartedAt
+    this.#turnStamp ??= this.#replica.clock.stamp(now, this.#wall + (now - this.#wallReadAt))
     return this.#turnStamp
   }
 

@@ -35,16 +35,12 @@ export class ResultMonitor {
 
   /** Call after each frame. Describes its first result that differs. */
   findDifference(frameNo: number): string | undefined {
-    const { logged } = this.#results
-    let previous = ''
-    for (const { kind, name } of logged) {
-      if (kind !== 'command' || name === previous) continue
-      this.#commands.set(name, frameNo)
-      previous = name
-    }
+    const own = this.#results.loggedDigests
+    this.#results.noteCommands(this.#commands, frameNo)
     const expected = this.#expected.first?.frameNo === frameNo ? this.#expected.shift() : undefined
-    if (expected) return findDifference(logged, expected.digests)
-    if (logged.length > 0) this.uncomparedFrames += 1
+    if (expected && !areEqual(own, expected.digests))
+      return findDifference(this.#results.logged, expected.digests)
+    if (!expected && own.length > 0) this.uncomparedFrames += 1
     return undefined
   }
 
@@ -56,4 +52,9 @@ export class ResultMonitor {
       .slice(0, maxNames)
       .map(([name]) => JSON.stringify(name))
   }
+}
+
+function areEqual(own: readonly number[], other: readonly number[]): boolean {
+  for (let at = 0; at < own.length; at += 1) if (own[at] !== other[at]) return false
+  return own.length === other.length
 }

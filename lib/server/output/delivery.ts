@@ -147,7 +147,7 @@ export class Delivery {
    */
   get room(): number {
     let room = Number.POSITIVE_INFINITY
-    if (!this.isBoundByNotices) return room
+    if (!this.isBoundByNotices || this.#queues.size === 0) return room
     for (const { channel, ackedNotice, backlogLimit } of this.#queues.values()) {
       if (channel.sent > ackedNotice) room = Math.min(room, backlogLimit - channel.pending.length)
     }
@@ -189,6 +189,7 @@ export class Delivery {
   /** Allows the outputs of frames up to `frameNo` to start. */
   release(frameNo: number): void {
     this.#releasedFrame = frameNo
+    if (this.#queues.size === 0) return
     for (const queue of this.#queues.values()) this.#pump(queue)
   }
 

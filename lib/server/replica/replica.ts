@@ -34,7 +34,7 @@ import { type EpochCause, type EpochHistory, type EpochStart, withEpoch } from '
 import type { LoggedFrame } from './frame-log.js'
 import type { FrameLine } from './lost-frames.js'
 import { PairClock } from './pair-clock.js'
-import { type Result, Results } from './results.js'
+import { Results } from './results.js'
 import {
   type PendingEntry,
   type ReplicaLimits,
@@ -84,7 +84,7 @@ export class Replica<State> {
   /** Those of the last frame. */
   readonly results: Results = new Results()
   /** Called after each frame, with its position since `init()`. */
-  onLoggedResults: ((position: number, results: readonly Result[]) => void) | undefined
+  onLoggedResults: ((position: number, digests: readonly number[]) => void) | undefined
   /** Faults are not reported, because they were when the frames were first processed. */
   isMuted = false
   /** Refuses a snapshot that does not descend from the same `init()` as the current state. */
@@ -285,6 +285,11 @@ export class Replica<State> {
     return this.#application.hasAnnounced
   }
 
+  /** Whether a snapshot calls the application. */
+  get isConverted(): boolean {
+    return this.#stateStore.isConverted
+  }
+
   /** Whether the last snapshot lacks a digest. */
   get hasOmittedDigest(): boolean {
     return this.#stateStore.hasOmittedDigest
@@ -419,7 +424,7 @@ export class Replica<State> {
     const error = fault ?? this.#addOutputs(frameNo, outputs)
     if (error && !this.isMuted) this.#events.fault(error, frameNo)
     if (this.results.isCompared) this.#addResults(outputs, error)
-    this.onLoggedResults?.(this.frames, this.results.logged)
+    this.onLoggedResults?.(this.frames, this.results.loggedDigests)
     const outputCount = error ? 0 : outputs.length
     this.#journal?.frame(frame, { isSkipped: false, outputCount, fault: error?.code ?? '' })
   }
@@ -433,7 +438,7 @@ export class Replica<State> {
     this.results.beginFrame()
     if (kind === 'timer') this.timers.fire(source, seq)
     else this.#application.skip(frame)
-    this.onLoggedResults?.(this.frames, this.results.logged)
+    this.onLoggedResults?.(this.frames, this.results.loggedDigests)
     const skipped: SkippedFrame = {
       frameNo: frameNo(frame.frameNo),
       kind: kind === 'timer' ? 'timer' : 'input',

@@ -29,7 +29,7 @@ export interface Result {
   readonly digest: number
 }
 
-const noResults: readonly Result[] = []
+const noDigests: readonly number[] = []
 
 export class Results {
   /** Whether more than the logged results is recorded. */
@@ -39,17 +39,45 @@ export class Results {
   /** Gives `hotpair replay` the value behind each digest. It is called inside frames. */
   onAdd: ((result: Result, value: string | Uint8Array) => void) | undefined
   #peerNames: ReadonlySet<string> | undefined
-  #logged: Result[] = []
+  /** The logged results, by field. The kinds and names have stale entries at their end. */
+  #digests: number[] | undefined
+  readonly #kinds: ResultKind[] = []
+  readonly #names: string[] = []
   #others: Result[] = []
 
-  /** Later frames do not change the array. */
+  /** A copy, which only a difference or a replay needs. */
   get logged(): readonly Result[] {
-    return this.#logged.length === 0 ? noResults : this.#logged
+    return (this.#digests ?? noDigests).map((digest, at) => ({
+      kind: this.#kinds[at] ?? 'command',
+      name: this.#names[at] ?? '',
+      digest,
+    }))
   }
 
   /** The logged results, then everything else. */
   get all(): readonly Result[] {
-    return this.#others.length === 0 ? this.#logged : [...this.#logged, ...this.#others]
+    return [...this.logged, ...this.#others]
+  }
+
+  /** `digestsOf(logged)`. The log and the link share the array, which later frames do not change. */
+  get loggedDigests(): readonly number[] {
+    const digests = this.#digests ?? noDigests
+    return digests.length <= maxFrameResults ? digests : digestsOf(this.logged)
+  }
+
+  get allDigests(): readonly number[] {
+    return this.#others.length === 0 ? this.loggedDigests : digestsOf(this.all)
+  }
+
+  /** Sets the name of each command of this frame to `frameNo`. */
+  noteCommands(frames: Map<string, number>, frameNo: number): void {
+    let previous = ''
+    for (let at = 0; at < (this.#digests?.length ?? 0); at += 1) {
+      const name = this.#names[at] ?? ''
+      if (this.#kinds[at] !== 'command' || name === previous) continue
+      frames.set(name, frameNo)
+      previous = name
+    }
   }
 
   /** Call on both members after the same frame, where a replication stream begins. */
@@ -65,7 +93,7 @@ export class Results {
   }
 
   beginFrame(): void {
-    if (this.#logged.length > 0) this.#logged = []
+    this.#digests = undefined
     if (this.#others.length > 0) this.#others = []
   }
 
@@ -76,10 +104,13 @@ export class Results {
     const isCall = kind === 'command' || kind === 'query'
     const seed = isCall ? 0 : hashText(1, name)
     const digest = typeof value === 'string' ? hashText(seed, value) : hashBytes(seed, value)
-    if (isInLog) this.total = mix(this.total, digest)
-    const result = { kind, name, digest }
-    ;(isInLog ? this.#logged : this.#others).push(result)
-    this.onAdd?.(result, value)
+    this.onAdd?.({ kind, name, digest }, value)
+    if (!isInLog) return void this.#others.push({ kind, name, digest })
+    this.total = mix(this.total, digest)
+    if (this.#digests) this.#digests.push(digest)
+    else this.#digests = [digest]
+    this.#kinds[this.#digests.length - 1] = kind
+    this.#names[this.#digests.length - 1] = name
   }
 }
 

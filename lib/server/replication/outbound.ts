@@ -23,7 +23,7 @@ import {
 } from '../../wire/message.js'
 import type { MixedProgressMessage } from '../../wire/mixed-version.js'
 import { PacketWriter } from '../../wire/packet.js'
-import type { FrameResults } from '../../wire/upgrade-messages.js'
+import { beginResults, type FrameResults, writeFrameResults } from '../../wire/upgrade-messages.js'
 import type { Comparison } from '../../wire/verification.js'
 import { FrameLog, type LoggedFrame } from '../replica/frame-log.js'
 import { CatchUp } from './catch-up.js'
@@ -54,6 +54,7 @@ const maxQuietBytes = 4_096
 
 /** Shared, to save an allocation per acknowledgement. Never modified. */
 const noNotices = new Map<number, number>()
+const emptyBatch: readonly SentNotice[] = []
 
 export interface StreamStart {
   /** The follower's transfer request that this stream answers. */
@@ -338,14 +339,16 @@ export class OutboundStream {
   }
 
   /**
-   * Queues the last frame processed and the new `notices`. Takes ownership of that array.
+   * Queues the last frame processed and the new `notices`. Takes ownership of that array, unless it is empty.
    */
   progress(processed: number, notices: SentNotice[], now: Instant): void {
     if (processed === this.#processed && notices.length === 0) return
     // Unacknowledged notices stall delivery even without new frames, so they can time out too.
-    if (notices.length > 0) this.#waitingSince ??= now
+    if (notices.length > 0) {
+      this.#waitingSince ??= now
+      this.#notices.add(notices)
+    }
     this.#processed = processed
-    this.#notices.add(notices)
     this.#isProgressDue = true
   }
 
@@ -454,14 +457,15 @@ export class OutboundStream {
 
   #writeResults(): void {
     while (this.#writtenResults < this.#results.length) {
-      const frames: FrameResults[] = []
-      while (frames.length < maxResultFrames && this.#writtenResults < this.#results.length) {
+      const count = Math.min(maxResultFrames, this.#results.length - this.#writtenResults)
+      beginResults(this.#writer, this.epoch, count)
+      for (let left = count; left > 0; left -= 1) {
         const frame = this.#results.at(this.#writtenResults++)
         if (frame === undefined) break
         frame.progressNo = this.#progressNo
-        frames.push(frame)
+        writeFrameResults(this.#writer, frame)
       }
-      writeMessage(this.#writer, { type: 'results', epoch: this.epoch, frames })
+      this.#writer.end()
     }
   }
 
@@ -595,10 +599,11 @@ class NoticeQueue {
 
   /** Returns the notices for the progress message `progressNo`. */
   takeBatch(progressNo: number): readonly SentNotice[] {
+    if (!this.hasUnsent) return emptyBatch
     const isLast = this.#unsent.length <= maxNoticesPerMessage
     const batch = isLast ? this.#unsent : this.#unsent.splice(0, maxNoticesPerMessage)
     if (isLast) this.#unsent = []
-    if (batch.length > 0) this.#unacked.push({ progressNo, batch })
+    this.#unacked.push({ progressNo, batch })
     this.#unackedCount += batch.length
     return batch
   }
