@@ -47,7 +47,7 @@ set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS native/sources.tx
 find_package(Threads REQUIRED)
 add_library(core STATIC ${core_sources})
 target_include_directories(core PUBLIC native)
-target_link_libraries(core PUBLIC Threads::Threads)
+target_link_libraries(core PUBLIC Threads::Threads ${CMAKE_DL_LIBS})
 
 # The ASan build runs for every change, so it compiles the units of binding.gyp and precompiles headers.
 # The plain build must still find a missing include, and with TSan g++ 12 would warn falsely about std::string.

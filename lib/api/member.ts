@@ -263,6 +263,8 @@ export interface Status {
     | undefined
   /** Whether the data link is up. */
   readonly isLinked: boolean
+  /** What carries the data link while it is up: the addon, or the streams of Node.js. */
+  readonly dataLink?: 'native' | 'stream' | undefined
   /** The heartbeat round trip time. */
   readonly roundTripMs: number
   /** The process that sends the heartbeats: this one (`embedded`) or a separate unit. */

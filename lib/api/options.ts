@@ -218,6 +218,11 @@ export interface MemberOptions<State> {
    */
   readonly keeper?: boolean
   /**
+   * Lets the addon carry the data link if the peer does too. That is faster, and a standby's garbage
+   * collection does not delay the primary. Default `true`.
+   */
+  readonly nativeLink?: boolean
+  /**
    * Keeps the takeover code compiled by running it on a simulated pair (docs/API.md#warm-up).
    * Default `true`.
    */

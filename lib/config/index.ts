@@ -67,6 +67,7 @@ export interface Config<State> extends Policies, UnitConfig {
   readonly addressWaitMs: number
   readonly onAddressWait: ((message: string) => void) | undefined
   readonly warmup: boolean
+  readonly nativeLink: boolean
   readonly checkRestore: boolean
   readonly checkShape: boolean
   /** `app.deliverBatch`, if `batchOutputs` is on. */
@@ -153,6 +154,7 @@ export const optionKeys: ReadonlySet<string> = new Set([
   'memoryLimitBytes',
   'trap',
   'warmup',
+  'nativeLink',
   'checkRestore',
   'checkShape',
   'batchOutputs',
@@ -210,6 +212,7 @@ export function parseMemberOptions<State>(options: MemberOptions<State>): Config
     onAddressWait: checkOnAddressWait(options.onAddressWait),
     trap: checkOneOf('trap', trap, ['off', 'report', 'throw']),
     warmup: checkBoolean('warmup', warmup),
+    nativeLink: checkBoolean('nativeLink', options.nativeLink ?? true),
     checkRestore: checkBoolean('checkRestore', options.checkRestore ?? false),
     checkShape: checkBoolean('checkShape', options.checkShape ?? true),
     limits,

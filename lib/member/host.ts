@@ -26,6 +26,7 @@ import { preventedBy } from '../health/table.js'
 import { SystemMemory } from '../memory/system.js'
 import type { Heartbeat } from '../native/heartbeat.js'
 import { noStatistics } from '../native/heartbeat-statistics.js'
+import { nativeLinks } from '../native/link.js'
 import { loadBinding } from '../native/load.js'
 import { openOutbox } from '../native/outbox.js'
 import { type KeyedRegion, openRegion } from '../native/region.js'
@@ -580,6 +581,7 @@ function createPeer<State>(
     dial: addresses.peer.map(dataAddress),
     maxPacketBytes: packetLimit(limits.inputBytes),
     clock: systemClock,
+    openLink: config.nativeLink ? nativeLinks(secrets.length > 0) : undefined,
     paths: { windowMs, heartbeatCounts: receivedPerLink },
     random: Math.random,
   })

@@ -60,6 +60,7 @@ export function statusOf<State>(
       vouchAgeMs: stallMs === crashAgeMs ? 0 : stallMs,
     },
     isLinked,
+    dataLink: server.peer.link && (server.peer.link.acknowledger ? 'native' : 'stream'),
     roundTripMs: heartbeat?.roundTripMs ?? 0,
     unit: host.unit,
     keeper: host.keeper,

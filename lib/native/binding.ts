@@ -18,6 +18,7 @@
  */
 
 import type { RegionProgress } from '../api/status.js'
+import type { LinkHandle } from '../ports/link.js'
 
 export type FileCall = readonly [
   operation: number,
@@ -31,7 +32,7 @@ export type FileCall = readonly [
 export type FileFacts = readonly [descriptor: number, device: bigint, inode: bigint, size: number]
 
 /** The required `Binding.abi`. Raise it, here and in C++, with every incompatible change. */
-export const bindingAbi = 16
+export const bindingAbi = 17
 
 /**
  * The addon's exports. Methods of the handles that it returns throw a TypeError if `this` is not
@@ -72,6 +73,17 @@ export interface Binding {
    * `ERR_HOTPAIR_NATIVE`.
    */
   openRegion(options: RegionOptions, notify: () => void): RegionHandle
+  /** See `LinkRequest`. An empty `key` means no TLS. */
+  openLink(
+    descriptor: number,
+    maxBodyBytes: number,
+    streamTypes: Uint8Array,
+    key: Uint8Array,
+    isClient: boolean,
+    onReady: () => void,
+  ): LinkHandle
+  /** Whether this process has an OpenSSL that `openLink` can use. */
+  hasTls(): boolean
   /** Starts an address-space keeper. Throws `ERR_HOTPAIR_NATIVE` or `ERR_HOTPAIR_NO_MEMORY`. */
   openKeeper(): KeeperHandle
   /**

@@ -75,6 +75,7 @@ export interface MemberStatus {
   readonly stateLost?: Status['stateLost']
   readonly peer: Status['peer']
   readonly isLinked: boolean
+  readonly dataLink?: 'native' | 'stream' | null
   /** The smoothed heartbeat round trip; 0 before the first reply. */
   readonly roundTripMs: number
   readonly links: readonly LinkStatus[]
@@ -167,6 +168,7 @@ export function memberStatusOf(
     readiness: status.readiness,
     peer: status.peer,
     isLinked: status.isLinked,
+    dataLink: status.dataLink ?? null,
     roundTripMs: status.roundTripMs,
     links,
     counts: status.counts,

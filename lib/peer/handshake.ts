@@ -8,6 +8,8 @@
  *
  *     dialer    hello ─────────►           ─► (certificates) ─► accept, side, or refusal
  *     listener           ─► hello, or refusal                                ─► accepted
+ *
+ * If both offer a native link, the dialer ends with `upgrade`, and the listener with `accept`.
  */
 
 import type { Socket } from 'node:net'
@@ -25,13 +27,17 @@ import {
   encodeSide,
   type Hello,
   isAccept,
+  isUpgrade,
   type Refusal,
 } from '../wire/hello.js'
 import { maxHandshakeBytes } from '../wire/limits.js'
 import { needsCertificates } from '../wire/settings.js'
 import { CertificateExchange, type Side } from './certificate-exchange.js'
 import type { Certificates } from './certificates.js'
-import { type PacketReceiver, PacketSocket } from './packet-socket.js'
+import type { PacketReceiver } from './connection.js'
+import type { NativeConnection } from './native-connection.js'
+import type { NativeUpgrade } from './native-upgrade.js'
+import { PacketSocket } from './packet-socket.js'
 import { type PreSharedKeys, type Secured, secureAsDialer, secureAsListener } from './tls.js'
 
 // A step is one or two round trips. Only the first is open to a client without the secret, so this
@@ -45,6 +51,8 @@ export interface HandshakeContext {
   /** Announced in `localHello`, and exchanged inside the TLS connection. */
   readonly certificates: Certificates | undefined
   readonly clock: ClockPort
+  /** Set if `localHello` offers a native link. */
+  readonly upgrade?: NativeUpgrade | undefined
   /** Dialer only: the state transfer request of a side connection. Undefined for the link. */
   readonly requestNo?: number
 }
@@ -55,7 +63,8 @@ export type HandshakeOutcome =
   /** The remote end is the peer. The callback must set `connection.receiver` before it returns. */
   | {
       readonly kind: 'accepted'
-      readonly connection: PacketSocket
+      /** Only the link can be native. */
+      readonly connection: PacketSocket | NativeConnection
       readonly hello: Hello
       /** The state transfer request of a side connection. Undefined for the link. */
       readonly requestNo: number | undefined
@@ -79,13 +88,13 @@ export class Handshake implements PacketReceiver {
   readonly #context: HandshakeContext
   readonly #done: (outcome: HandshakeOutcome) => void
   #deadline: Timer | undefined
-  #connection: PacketSocket | undefined
+  #connection: PacketSocket | NativeConnection | undefined
   // Set once the peer's hello has passed the compatibility check.
   #peerHello: Hello | undefined
   #hasSent = false
   #secured: Secured | undefined
   #certificateExchange: CertificateExchange | undefined
-  // Once set, the only packet left is the dialer's `accept` or `side`.
+  // Once set, the only packet left is `accept`, `upgrade` or `side`.
   #isAuthenticated = false
   #isReleased = false
   #isSettled = false
@@ -152,6 +161,8 @@ export class Handshake implements PacketReceiver {
     else if (this.#peerHello === undefined) this.#onHello(decodeHello(body))
     else if (!this.#isAuthenticated) this.#certificateExchange?.receive(body)
     else if (isAccept(body)) this.#accept(this.#peerHello, undefined)
+    else if (this.#side === 'dialer') this.#abort('malformed')
+    else if (isUpgrade(body) && this.#peerHello.member === 'b') this.#upgrade(this.#peerHello)
     else this.#onSide(this.#peerHello, decodeSide(body))
   }
 
@@ -192,9 +203,24 @@ export class Handshake implements PacketReceiver {
     this.#isAuthenticated = true
     this.#beginStep()
     if (this.#side === 'listener') return
-    const { requestNo } = this.#context
+    const { requestNo, upgrade } = this.#context
+    if (requestNo === undefined && upgrade?.shouldRequest(hello)) return this.#upgrade(hello)
     this.#send(requestNo === undefined ? encodeAccept() : encodeSide(requestNo))
     this.#accept(hello, requestNo)
+  }
+
+  #upgrade(peer: Hello): void {
+    const { upgrade } = this.#context
+    const stream = this.#connection
+    if (upgrade === undefined || !(stream instanceof PacketSocket)) return this.#abort('malformed')
+    this.#certificateExchange?.close()
+    upgrade.run(stream, { peer, receiver: this }, (connection) => {
+      if (connection === undefined) return this.#abort('closed')
+      this.#connection = connection
+      if (this.#side === 'dialer') return
+      this.#send(encodeAccept())
+      this.#accept(peer, undefined)
+    })
   }
 
   #onSide(hello: Hello, requestNo: number | undefined): void {
@@ -239,7 +265,7 @@ export class Handshake implements PacketReceiver {
   }
 
   // Takes the connection out of the handshake, so that `#settle` leaves it open.
-  #release(): PacketSocket | undefined {
+  #release(): PacketSocket | NativeConnection | undefined {
     const connection = this.#connection
     this.#connection = undefined
     this.#isReleased = connection !== undefined

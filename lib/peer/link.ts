@@ -1,5 +1,5 @@
 /**
- * Implements `PeerLink` on an authenticated packet socket.
+ * Implements `PeerLink` on an authenticated connection.
  *
  * It adds the guarantees of a link: exactly one `linkDown` with no packet after it, backpressure at
  * a high-water mark, a hard limit on buffered bytes, and reading the remaining input at a takeover.
@@ -7,12 +7,12 @@
 
 import { isPairError, reasonOf } from '../api/errors.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
-import type { PeerHello, PeerLink, SideRequest } from '../ports/peer.js'
+import type { Acknowledger, PeerHello, PeerLink, SideRequest } from '../ports/peer.js'
 import { type Instant, millis } from '../util/branded.js'
-import type { Address } from '../util/net.js'
+import { type Address, formatAddress } from '../util/net.js'
 import { firstLinkType } from '../wire/limits.js'
 import type { PacketFault } from '../wire/packet.js'
-import type { PacketReceiver, PacketSocket } from './packet-socket.js'
+import type { Connection, PacketReceiver } from './connection.js'
 
 export interface LinkOwner {
   packet(link: Link, body: Uint8Array): void
@@ -38,8 +38,9 @@ export class Link implements PeerLink, PacketReceiver {
   /** `address` as host and port. */
   readonly remote: Address
   readonly hello: PeerHello
+  readonly acknowledger: Acknowledger | undefined
   readonly since: Instant
-  readonly #connection: PacketSocket
+  readonly #connection: Connection
   readonly #clock: ClockPort
   readonly #limits: LinkLimits
   readonly #owner: LinkOwner
@@ -53,21 +54,20 @@ export class Link implements PeerLink, PacketReceiver {
   #readOutTimer: Timer | undefined
 
   constructor(
-    connection: PacketSocket,
+    connection: Connection,
     hello: PeerHello,
     context: { readonly clock: ClockPort; readonly limits: LinkLimits; readonly owner: LinkOwner },
   ) {
     this.#connection = connection
     this.hello = hello
-    this.address = connection.address
+    this.address = formatAddress(connection.remote)
+    this.acknowledger = connection.acknowledger
     this.remote = connection.remote
     this.#clock = context.clock
     this.#limits = context.limits
     this.#owner = context.owner
     this.since = this.#clock.now()
     connection.receiver = this
-    connection.deferTeardown()
-    connection.reuseReadBuffer()
   }
 
   get bufferedBytes(): number {
@@ -109,6 +109,7 @@ export class Link implements PeerLink, PacketReceiver {
   }
 
   close(reason: string): void {
+    this.acknowledger?.revoke()
     if (this.#isDown) return
     this.#connection.finish()
     this.#goDown(reason)
@@ -150,6 +151,8 @@ export class Link implements PeerLink, PacketReceiver {
 
   #fail(reason: string, isPeersFault: boolean): void {
     if (isPeersFault) this.#owner.protocolFault()
+    // No packet may follow an invalid one, even if it was acknowledged.
+    this.#connection.destroy()
     this.#drop(reason)
   }
 
@@ -162,6 +165,7 @@ export class Link implements PeerLink, PacketReceiver {
   }
 
   #drop(reason: string): void {
+    this.acknowledger?.revoke()
     if (this.#isDown || this.#hasEnded) return
     this.#connection.destroy()
     this.#goDown(reason)

@@ -10,32 +10,15 @@
 import type { Socket } from 'node:net'
 import { getSystemErrorName } from 'node:util'
 import type { ClockPort, Timer } from '../ports/clock.js'
-import { millis } from '../util/branded.js'
 import { type Address, formatAddress, readIntoOneBuffer } from '../util/net.js'
-import { PacketDecoder, type PacketFault } from '../wire/packet.js'
+import { PacketDecoder } from '../wire/packet.js'
+import { type Connection, lingerMs, type PacketReceiver, teardownDelayMs } from './connection.js'
 
-/** Receives the events of a `PacketSocket`. */
-export interface PacketReceiver {
-  /** One packet body, valid during the call. */
-  body(body: Uint8Array): void
-  /** The framing is broken. No more bodies follow. */
-  fault(fault: PacketFault): void
-  /** The write buffer is empty again after exceeding the socket's high-water mark. */
-  drained(): void
-  /** The connection ended without a local close. Called once, after the last body. */
-  ended(reason: string): void
-}
-
-// Time allowed for flushing on close, and for reading to end after a failed write. On a working
-// network both take one round trip.
-const lingerMs = millis(250)
-
-// Destroying a socket runs about 1.5 ms of rarely used code in Node.js. A takeover is over by then.
-const teardownDelayMs = millis(10)
+export type { PacketReceiver }
 
 const readBufferBytes = 65_536
 
-export class PacketSocket {
+export class PacketSocket implements Connection {
   readonly remote: Address
   receiver: PacketReceiver
   readonly #socket: Socket
@@ -82,12 +65,10 @@ export class PacketSocket {
     return this.#socket.writableLength
   }
 
-  /** Whether a part of the next packet has arrived. */
   get isInsidePacket(): boolean {
     return this.#decoder.bufferedBytes > 0
   }
 
-  /** Whether `drained` will be called. */
   get willDrain(): boolean {
     return this.#socket.writableNeedDrain
   }
@@ -96,10 +77,7 @@ export class PacketSocket {
     this.#socket.write(bytes)
   }
 
-  /**
-   * Calls `done` after a full event loop turn in which no data arrived. Two nested turns guarantee
-   * a poll phase in between, so the kernel buffer has been read.
-   */
+  /** Two nested turns guarantee a poll phase in between, so the kernel buffer has been read. */
   whenQuiet(done: () => void): void {
     const chunkCount = this.#chunkCount
     this.#clock.nextTurn(() =>
@@ -152,7 +130,6 @@ export class PacketSocket {
     this.#wantsOwnBuffer = true
   }
 
-  /** Destroys the socket now if that was deferred. */
   completeTeardown(): void {
     if (!this.#isTeardownDue) return
     this.#isFinishing = true
@@ -160,7 +137,6 @@ export class PacketSocket {
     this.#socket.destroy()
   }
 
-  /** Closes gracefully: flushes for up to `lingerMs`, discards input and stops all callbacks. */
   finish(): void {
     if (this.#isClosed) return
     this.#stopDelivery()
@@ -171,7 +147,6 @@ export class PacketSocket {
     this.#linger ??= this.#clock.setTimer(lingerMs, () => this.#socket.destroy())
   }
 
-  /** Closes at once and stops all callbacks. */
   destroy(): void {
     this.#stopDelivery()
     this.#socket.destroy()
@@ -237,4 +212,17 @@ export class PacketSocket {
     const endWhenQuiet = (): void => this.whenQuiet(() => this.#socket.destroy())
     this.#linger ??= this.#clock.setTimer(lingerMs, endWhenQuiet)
   }
+}
+
+/** Stops Node.js from reading `socket`. Returns its descriptor, or undefined if that fails. */
+export function takeDescriptor(socket: Socket): number | undefined {
+  const handle: unknown = Reflect.get(socket, '_handle')
+  if (typeof handle !== 'object' || handle === null) return undefined
+  const descriptor: unknown = Reflect.get(handle, 'fd')
+  const readStop: unknown = Reflect.get(handle, 'readStop')
+  if (typeof descriptor !== 'number' || descriptor < 0) return undefined
+  if (typeof readStop !== 'function' || Reflect.apply(readStop, handle, []) !== 0) return undefined
+  // Node.js would restart reading unless it believes that it is already reading.
+  Reflect.set(handle, 'reading', true)
+  return descriptor
 }

@@ -8,6 +8,7 @@
 import { ClosedError } from '../api/errors.js'
 import type { CertificateStatus } from '../api/status.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
+import type { OpenLink } from '../ports/link.js'
 import type { PeerCounters, PeerHandlers, PeerPort } from '../ports/peer.js'
 import { elapsed, type Incarnation, type MemberId, millis } from '../util/branded.js'
 import type { Address } from '../util/net.js'
@@ -18,16 +19,18 @@ import {
   oldestProtocolVersion,
   protocolVersion,
 } from '../wire/hello.js'
-import { certificateSetting, packetLimitOf } from '../wire/settings.js'
+import { certificateSetting, nativeLinkSetting, packetLimitOf } from '../wire/settings.js'
 import { Resolver } from './address.js'
 import type { Certificates } from './certificates.js'
+import type { Connection } from './connection.js'
 import type { Paths } from './data-path.js'
 import { Dialer } from './dialer.js'
 import type { HandshakeContext, HandshakeOutcome } from './handshake.js'
 import { identify } from './identify.js'
 import { Link, type LinkLimits, type LinkOwner } from './link.js'
 import { Listener } from './listener.js'
-import type { PacketSocket } from './packet-socket.js'
+import { NativeUpgrade } from './native-upgrade.js'
+import { PacketSocket } from './packet-socket.js'
 import { Refusals } from './refusals.js'
 import { SideConnections } from './side-connections.js'
 import { PreSharedKeys } from './tls.js'
@@ -52,6 +55,8 @@ export interface PeerOptions {
   /** Maximum length of a packet body received on the link. */
   readonly maxPacketBytes: number
   readonly clock: ClockPort
+  /** Without it, or if the peer has none, the link uses the streams of Node.js. */
+  readonly openLink?: OpenLink | undefined
   readonly paths?: Paths
   /** Returns a number in [0, 1). */
   readonly random: () => number
@@ -99,7 +104,7 @@ export class Peer implements PeerPort {
   #handlers: PeerHandlers | undefined
   #link: Link | undefined
   /** The connection of the most recent link. */
-  #connection: PacketSocket | undefined
+  #connection: Connection | undefined
   #lastUnauthenticated: string | undefined
   #secretInUse = 0
   #staleLinkTimer: Timer | undefined
@@ -108,7 +113,7 @@ export class Peer implements PeerPort {
 
   /** @throws RangeError if the pair name or a setting is too long for a hello. */
   constructor(options: PeerOptions) {
-    const { secrets, pair, clock, certificates } = options
+    const { secrets, pair, clock, certificates, openLink: open } = options
     const { newest, oldest } = options.protocol ?? {
       newest: protocolVersion,
       oldest: oldestProtocolVersion,
@@ -122,6 +127,7 @@ export class Peer implements PeerPort {
       settings: {
         ...options.settings,
         ...(certificates && certificateSetting(certificates.isRequired)),
+        ...(open && nativeLinkSetting),
       },
     }
     // Fail now, rather than in every handshake, if the hello exceeds its limits.
@@ -133,6 +139,9 @@ export class Peer implements PeerPort {
       preSharedKeys: secrets.length === 0 ? undefined : new PreSharedKeys(secrets, pair),
       certificates,
       clock,
+      upgrade:
+        open &&
+        new NativeUpgrade({ open, clock, maxBodyBytes: (peer) => this.#maxBodyBytes(peer) }),
     }
     this.#refusals = new Refusals((refusal) => this.#handlers?.refused(refusal))
     this.#sides = new SideConnections(this.#context, options.self === 'b', {
@@ -239,7 +248,7 @@ export class Peer implements PeerPort {
     this.#addressCheck?.abort()
     this.#link?.close('this member is closing')
     this.#connection?.completeTeardown()
-    await Promise.all([stopped, closed])
+    await Promise.all([stopped, closed, this.#context.upgrade?.close()])
   }
 
   #createListener(): Listener {
@@ -299,11 +308,17 @@ export class Peer implements PeerPort {
 
   #onAccepted(outcome: Extract<HandshakeOutcome, { kind: 'accepted' }>): void {
     const { connection, hello, requestNo, secretIndex } = outcome
-    if (requestNo === undefined) this.#adopt(connection, hello, secretIndex)
-    else this.#sides.arrived(connection, hello.incarnation, requestNo)
+    if (requestNo !== undefined && connection instanceof PacketSocket)
+      this.#sides.arrived(connection, hello.incarnation, requestNo)
+    else this.#adopt(connection, hello, secretIndex)
   }
 
-  #adopt(connection: PacketSocket, hello: Hello, secretIndex: number): void {
+  /** The peer replicates inputs up to its own limit. */
+  #maxBodyBytes({ settings }: Hello): number {
+    return Math.max(this.#options.maxPacketBytes, packetLimitOf(settings))
+  }
+
+  #adopt(connection: Connection, hello: Hello, secretIndex: number): void {
     const handlers = this.#handlers
     if (handlers === undefined || this.#closing !== undefined) {
       connection.destroy()
@@ -313,8 +328,12 @@ export class Peer implements PeerPort {
     this.#connection?.completeTeardown()
     this.#connection = connection
     const { pair, member, incarnation, settings } = hello
-    // The peer replicates inputs up to its own limit.
-    connection.limit = Math.max(this.#options.maxPacketBytes, packetLimitOf(settings))
+    if (connection instanceof PacketSocket) {
+      connection.limit = this.#maxBodyBytes(hello)
+      connection.deferTeardown()
+      connection.reuseReadBuffer()
+    }
+    this.#context.upgrade?.onLinkUp()
     const protocol = commonProtocol(this.#context.localHello, hello) ?? hello.protocol
     const link = new Link(
       connection,

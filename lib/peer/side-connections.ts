@@ -17,7 +17,7 @@ import { type Incarnation, millis } from '../util/branded.js'
 import { encodeReady, isReady } from '../wire/hello.js'
 import { Handshake, type HandshakeContext } from './handshake.js'
 import type { Link } from './link.js'
-import type { PacketSocket } from './packet-socket.js'
+import { PacketSocket, takeDescriptor } from './packet-socket.js'
 
 /**
  * Well above the handshake timeout, because the peer's event loop may be blocked, and a failed
@@ -155,10 +155,11 @@ export class SideConnections {
       const context: HandshakeContext = { ...this.#context, requestNo: request.requestNo }
       const handshake = new Handshake(socket, 'dialer', context, (outcome) => {
         if (outcome.kind !== 'accepted') return this.#fail(request, notAccepted)
-        if (this.#request === request && outcome.hello.incarnation === request.incarnation) {
-          return this.#exchangeReady(request, outcome.connection)
-        }
-        outcome.connection.destroy()
+        const { connection, hello } = outcome
+        const isWanted = this.#request === request && hello.incarnation === request.incarnation
+        if (isWanted && connection instanceof PacketSocket)
+          return this.#exchangeReady(request, connection)
+        connection.destroy()
         this.#fail(request, 'the side connection reached a different process than the data link')
       })
       this.#cancelAttempt = () => handshake.cancel()
@@ -296,17 +297,4 @@ class SideSocket implements SideStream {
     this.#socket.removeAllListeners('data')
     this.#socket.destroy()
   }
-}
-
-/** Stops Node.js from reading `socket`. Returns its descriptor, or undefined if that fails. */
-function takeDescriptor(socket: Socket): number | undefined {
-  const handle: unknown = Reflect.get(socket, '_handle')
-  if (typeof handle !== 'object' || handle === null) return undefined
-  const descriptor: unknown = Reflect.get(handle, 'fd')
-  const readStop: unknown = Reflect.get(handle, 'readStop')
-  if (typeof descriptor !== 'number' || descriptor < 0) return undefined
-  if (typeof readStop !== 'function' || Reflect.apply(readStop, handle, []) !== 0) return undefined
-  // Node.js would restart reading unless it believes that it is already reading.
-  Reflect.set(handle, 'reading', true)
-  return descriptor
 }

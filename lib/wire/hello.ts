@@ -15,6 +15,7 @@
  *     ready        u8 5                  the sender of the transfer has stopped reading packets
  *     certificate  u8 6 │ bytes          a fragment of the TLS handshake with certificates
  *     proof        u8 7 │ 32 bytes       binds that handshake to this connection
+ *     upgrade      u8 8                  it is the data link, and continues in the addon
  *
  * A later protocol version may only append to the hello, so that any two versions can at least
  * report that they are incompatible.
@@ -46,6 +47,7 @@ const sideType = 4
 const readyType = 5
 const certificateDataType = 6
 const proofType = 7
+const upgradeType = 8
 
 /** The length of a channel binding proof: 256 bits. */
 export const proofBytes = 32
@@ -209,6 +211,15 @@ export function encodeAccept(): Uint8Array {
 
 export function isAccept(body: Uint8Array): boolean {
   return body.length === 1 && body[0] === acceptType
+}
+
+/** Replaces the dialer's `accept`. The listener then sends that, through the addon. */
+export function encodeUpgrade(): Uint8Array {
+  return new PacketWriter(maxHandshakeBytes).begin(upgradeType).end().take()
+}
+
+export function isUpgrade(body: Uint8Array): boolean {
+  return body.length === 1 && body[0] === upgradeType
 }
 
 /** Replaces `accept` on the side connection for a state transfer request. */

@@ -115,8 +115,8 @@ export class PacketDecoder {
   }
 }
 
-// Requires four bytes at `at`.
-function lengthAt(bytes: Uint8Array, at: number): number {
+/** The length of a packet's body. Requires four bytes at `at`. */
+export function lengthAt(bytes: Uint8Array, at: number): number {
   const low = (bytes[at] as number) | ((bytes[at + 1] as number) << 8)
   return low + (bytes[at + 2] as number) * 0x1_0000 + (bytes[at + 3] as number) * 0x100_0000
 }

@@ -34,8 +34,23 @@ export const versionKeys = ['appVersion', 'node', 'v8', 'icu', 'tz'] as const
 export const codeKey = 'code'
 /** How clients can reach a service. */
 export const clientsKey = 'clients'
+/** The version of the upgrade to a native link, if the member offers one. */
+const nativeLinkKey = 'nativeLink'
 /** Settings that protocol version 1 lacks. They are compared only if both members send them. */
-export const laterKeys: readonly string[] = ['locale', 'storage', codeKey, modulesKey, clientsKey]
+export const laterKeys: readonly string[] = [
+  'locale',
+  'storage',
+  codeKey,
+  modulesKey,
+  clientsKey,
+  nativeLinkKey,
+]
+
+export const nativeLinkSetting: Settings = { [nativeLinkKey]: '1' }
+
+export function hasNativeLink({ settings }: Pick<Sender, 'settings'>): boolean {
+  return settings[nativeLinkKey] === nativeLinkSetting[nativeLinkKey]
+}
 
 /** Settings for which members of protocol version 3 agree on a common value if theirs differ. */
 export const agreedKeys = [
@@ -111,7 +126,16 @@ function mayDiffer(key: string, a: Sender, b: Sender): boolean {
   if (key === 'state') return movesToTables(a, b) || movesToTables(b, a)
   if (versionKeys.some((each) => each === key)) return canMigrate(a) || canMigrate(b)
   if (
-    [migrateKey, observeKey, connectorKey, 'storage', codeKey, modulesKey, clientsKey].includes(key)
+    [
+      migrateKey,
+      observeKey,
+      connectorKey,
+      'storage',
+      codeKey,
+      modulesKey,
+      clientsKey,
+      nativeLinkKey,
+    ].includes(key)
   ) {
     return true
   }

@@ -20,6 +20,7 @@ Napi::Object initialise(Napi::Env env, Napi::Object exports) {
   register_snapshot(env, exports, facts);
   register_region(env, exports, facts);
   register_row_store(env, exports);
+  register_link(env, exports);
   register_unit(env, exports);
   register_file_lock(env, exports);
   register_disk(env, exports, facts);

@@ -12,7 +12,7 @@
 namespace hotpair::addon {
 
 // The contract of lib/native/binding.ts (`bindingAbi`) that this addon carries out.
-inline constexpr int kAbi = 16;
+inline constexpr int kAbi = 17;
 
 struct DiskThreads;
 class HeartbeatThread;
@@ -48,6 +48,7 @@ struct AddonData {
 void register_facts(Napi::Env env, Napi::Object exports, Napi::Object facts);
 void register_outbox(Napi::Env env, Napi::Object exports, Napi::Object facts);
 void register_heartbeat(Napi::Env env, Napi::Object exports, Napi::Object facts);
+void register_link(Napi::Env env, Napi::Object exports);
 void register_unit(Napi::Env env, Napi::Object exports);
 void register_file_lock(Napi::Env env, Napi::Object exports);
 void register_disk(Napi::Env env, Napi::Object exports, Napi::Object facts);

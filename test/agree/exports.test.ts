@@ -28,7 +28,7 @@ interface Member {
 function membersOf(name: string): Member[] {
   const [, body] = contract.match(new RegExp(`^export interface ${name} {\\n(.*?)^}`, 'ms')) ?? []
   if (body === undefined) throw new Error(`the contract has no interface ${name}`)
-  const code = body.replace(/^ *\/\*\*.*?\*\/\n/gms, '').replaceAll(/\n {4,}/g, ' ')
+  const code = body.replace(/^ *\/\*\*.*?\*\/\n/gms, '').replaceAll(/\n {4,}|\n {2}(?=\))/g, ' ')
   return code.split(/\n(?= {2}\S)/).flatMap((line) => parse(line))
 }
 
@@ -253,6 +253,8 @@ t.test('the open functions require their arguments', async (t) => {
     tryLock: [2 ** 30],
     callFile: [0, [6, 0, 0, '.', '', []], () => {}],
     openKeeper: [],
+    hasTls: [],
+    openLink: [binding.socketPair()[0], 1, new Uint8Array(0), new Uint8Array(0), false, () => {}],
     openRowStore: [],
     openWatchdog: [callWords, [], '', ''],
     reapOrphans: [],

@@ -11,7 +11,7 @@ import { Peer } from '#lib/peer/peer.js'
 import type { PeerLink } from '#lib/ports/peer.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { incarnationOf } from '#lib/util/branded.js'
-import { packetOf } from './party.js'
+import { native, packetOf } from './party.js'
 
 const [port = '', secret = '', file = '', count = '', size = ''] = process.argv.slice(2)
 const warmingBytes = 16_000_000
@@ -34,6 +34,7 @@ function writeLast(link: PeerLink): void {
 }
 
 const peer = new Peer({
+  ...native,
   pair: 'line-4',
   self: 'b',
   incarnation: incarnationOf(2n),

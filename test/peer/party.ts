@@ -6,6 +6,7 @@
 import type { Socket } from 'node:net'
 import { connect } from 'node:net'
 import type { Test } from 'tap'
+import { nativeLinks } from '#lib/native/link.js'
 import { Peer, type PeerOptions } from '#lib/peer/peer.js'
 import type { ClockPort } from '#lib/ports/clock.js'
 import type { PeerHandlers, PeerLink, PeerRefusal } from '#lib/ports/peer.js'
@@ -17,6 +18,8 @@ import { eventually } from '../support/timing.js'
 
 export const secret = 'sixteen letters and more'
 export const anyPort: Address = { host: '127.0.0.1', port: 0 }
+
+export const native: Partial<PeerOptions> = { openLink: nativeLinks(true) }
 
 /** Triples the handshake timeouts, which a busy machine might exceed. */
 const lenientClock: ClockPort = {

@@ -13,7 +13,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import t, { type Test } from 'tap'
 import type { PeerLink } from '#lib/ports/peer.js'
-import { openPair, Party, packetOf, secret } from './party.js'
+import { native, openPair, Party, packetOf, secret } from './party.js'
 
 const doomed = fileURLToPath(new URL('doomed.js', import.meta.url))
 const lastPackets = { count: 800, size: 500 }
@@ -48,11 +48,10 @@ interface Survivor {
 // A member whose peer has just been killed, with the last packets still unread.
 async function afterPeerKilled(
   t: Test,
-  options: { secret: string | undefined; hasUnreadAnswer: boolean },
+  options: { secret: string | undefined; hasUnreadAnswer: boolean; isNative?: boolean },
 ): Promise<Survivor> {
-  const a = await new Party({ secrets: options.secret === undefined ? [] : [options.secret] }).open(
-    t,
-  )
+  const secrets = options.secret === undefined ? [] : [options.secret]
+  const a = await new Party({ secrets, ...(options.isNative && native) }).open(t)
   const file = join(tmpdir(), `hotpair-${process.pid}-${a.port}`)
   t.teardown(() => rmSync(file, { force: true }))
   const { count, size } = lastPackets
@@ -78,15 +77,21 @@ async function afterPeerKilled(
   return { a, link, arrivedCount }
 }
 
-for (const [name, key] of [
-  ['plain', undefined],
-  ['with a secret', secret],
+for (const [name, key, isNative] of [
+  ['plain', undefined, false],
+  ['with a secret', secret, false],
+  ['native', undefined, true],
+  ['native with a secret', secret, true],
 ] as const) {
   for (const hasUnreadAnswer of [false, true]) {
     const how = hasUnreadAnswer ? 'a reset' : 'an end'
 
     t.test(`${name}: all that had arrived before ${how} is read out`, async (t) => {
-      const { a, link, arrivedCount } = await afterPeerKilled(t, { secret: key, hasUnreadAnswer })
+      const { a, link, arrivedCount } = await afterPeerKilled(t, {
+        secret: key,
+        hasUnreadAnswer,
+        isNative,
+      })
       await link.readOut(1_000)
       t.ok(a.bodies.length >= arrivedCount, `${a.bodies.length} of ${arrivedCount}`)
       const { length } = a.bodies
@@ -99,7 +104,11 @@ for (const [name, key] of [
     })
 
     t.test(`${name}: answers that cannot be written take nothing away, at ${how}`, async (t) => {
-      const { a, link, arrivedCount } = await afterPeerKilled(t, { secret: key, hasUnreadAnswer })
+      const { a, link, arrivedCount } = await afterPeerKilled(t, {
+        secret: key,
+        hasUnreadAnswer,
+        isNative,
+      })
       a.onPacket = () => link.write(packetOf(Buffer.from('held')))
       link.write(packetOf(Buffer.from('still there?')))
       await a.untilDown()

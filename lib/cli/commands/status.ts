@@ -101,6 +101,7 @@ const rows: readonly Row[] = [
   ['outbox', ({ counts }) => `${counted(counts.unsent, 'output')}, ${size(counts.outboxBytes)}`],
   ['peer heartbeat', heartbeatCell],
   ['data link', ({ isLinked }) => (isLinked ? 'up' : 'down')],
+  ['transport', ({ dataLink }) => dataLink ?? '-'],
   ['arbiter', arbiterCell],
   ['pid', ({ unit }) => (unit.place === 'embedded' ? `${unit.pid}` : `unit ${unit.pid}`)],
 ]

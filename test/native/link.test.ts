@@ -1,0 +1,212 @@
+/** The addon's data link on loopback: the upgrade, transport, faults and the acknowledging thread. */
+
+import { spawnSync } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import { closeSync, writeSync } from 'node:fs'
+import { Socket } from 'node:net'
+import { connect } from 'node:tls'
+import { fileURLToPath } from 'node:url'
+import { Worker } from 'node:worker_threads'
+import t from 'tap'
+import { PairError } from '#lib/api/errors.js'
+import { loadBinding } from '#lib/native/load.js'
+import { NativeConnection } from '#lib/peer/native-connection.js'
+import { systemClock } from '#lib/runtime/clock.js'
+import { readMessage } from '#lib/wire/read-message.js'
+import { anyPort, native, openPair, packetOf, secret } from '../peer/party.js'
+import { eventually } from '../support/timing.js'
+import { encode, frame, frames, grantAt, linked } from './link-pair.js'
+
+/** Blocks the event loop until the thread has acknowledged `frameNo`. */
+function blockUntilAcked(thread, frameNo, grant = grantAt(0)) {
+  const cell = new Int32Array(new SharedArrayBuffer(4))
+  while (thread.grant(grant) < frameNo) Atomics.wait(cell, 0, 0, 1)
+}
+
+const lastOf = (party) => party.bodies.length > 0 && readMessage(party.bodies.at(-1))
+const numbersOf = (party) => party.bodies.map((body) => readMessage(body).frameNo)
+
+/** Resolves once `b` has all that `a` has written, and `a` all that `b` has written by then. */
+async function roundTrip({ a, b }) {
+  for (const [from, to] of [
+    [a, b],
+    [b, a],
+  ]) {
+    from.link.write(encode({ type: 'problems', causes: {} }))
+    await to.until(() => lastOf(to)?.type === 'problems')
+    to.events.pop()
+  }
+}
+
+for (const secrets of [[], [secret]]) {
+  const name = secrets.length > 0 ? 'TLS' : 'plain'
+
+  t.test(`${name}: packets of every size arrive in order, also after a close`, async (t) => {
+    const { a, b } = await linked(t, { secrets, maxPacketBytes: 6_000_001 })
+    const sent = [0, 1, 16_379, 65_531, 1_048_571, 1_048_572, 6_000_000, 7].map((n) =>
+      randomBytes(n),
+    )
+    const results = sent.map((body) => a.link.write(packetOf(body)))
+    t.ok(results.includes(false), 'with backpressure')
+    await a.until(({ summary }) => summary.includes('drained'))
+    await b.until(({ bodies }) => bodies.length === sent.length)
+    sent.push(randomBytes(9))
+    a.link.write(packetOf(sent.at(-1)))
+    a.link.close('done')
+    await b.untilDown()
+    t.strictSame(
+      b.bodies.map((body, at) => body.subarray(1).equals(sent[at])),
+      sent.map(() => true),
+    )
+  })
+
+  t.test(`${name}: a wrong length closes that link, after the packets before it`, async (t) => {
+    const { a, b } = await linked(t, { secrets })
+    for (const [at, length] of [0, 100_001, 2 ** 32 - 1].entries()) {
+      b.link.acknowledger.grant(grantAt(at))
+      a.link.write(Buffer.concat([frames(at + 1), Buffer.from(Uint32Array.of(length).buffer)]))
+      await Promise.all([a.untilUp(at + 2), b.untilUp(at + 2)])
+    }
+    t.strictSame(numbersOf(b), [1, 2, 3])
+    t.equal(b.peer.counters().protocolFaults, 3)
+  })
+
+  t.test(`${name}: no acknowledgement lands inside a long write`, async (t) => {
+    const { a, b } = await linked(t, { secrets, maxPacketBytes: 8_000_001 })
+    const long = randomBytes(8_000_000)
+    b.link.acknowledger.grant(grantAt(0))
+    b.link.write(packetOf(long, 99))
+    a.link.write(frames(1))
+    await a.until(({ bodies }) => bodies.length === 2)
+    t.ok(a.bodies[0].subarray(1).equals(long))
+    t.match(lastOf(a), { type: 'acknowledge', frameNo: 1 })
+  })
+}
+
+t.test('the link stays with Node.js unless both ends can upgrade', async (t) => {
+  const failing = {
+    openLink() {
+      throw new Error('no memory')
+    },
+  }
+  for (const ends of [
+    { a: native },
+    { b: native },
+    { a: failing, b: native },
+    { a: native, b: failing },
+  ]) {
+    const { a, b } = await openPair(t, { ...ends, both: { secrets: [secret] } })
+    ;(await b.untilUp()).write(frames(1))
+    await a.until(({ bodies }) => bodies.length === 1)
+    t.strictSame([a.link.acknowledger, b.link.acknowledger], [undefined, undefined])
+  }
+})
+
+t.test('it speaks standard TLS 1.3, and refuses another key and forged records', async (t) => {
+  const key = randomBytes(32)
+  for (const psk of [key, randomBytes(32)]) {
+    const [descriptor, fd] = loadBinding().socketPair()
+    const events = []
+    const connection = new NativeConnection(
+      native.openLink,
+      {
+        descriptor,
+        maxBodyBytes: 100,
+        tls: { key, isClient: false },
+        remote: anyPort,
+        clock: systemClock,
+      },
+      { body: (body) => events.push(readMessage(body).frameNo), ended: (why) => events.push(why) },
+    )
+    closeSync(descriptor)
+    const pskCallback = () => ({ psk, identity: 'hotpair native link 1' })
+    const client = connect({ socket: new Socket({ fd }), pskCallback }).on('error', () => {})
+    client.write(frames(1))
+    await eventually(() => events.length > 0)
+    if (psk === key) {
+      t.equal(client.getProtocol(), 'TLSv1.3')
+      t.equal(client.getCipher().name, 'TLS_AES_128_GCM_SHA256')
+      writeSync(fd, Buffer.concat([Buffer.of(23, 3, 3, 0, 40), randomBytes(40)]))
+    }
+    await connection.closed
+    client.destroy()
+    t.strictSame(events, psk === key ? [1, 'TLS failed'] : ['TLS failed'])
+  }
+})
+
+t.test('the thread works while the loop is blocked, and not after a revocation', async (t) => {
+  const { a, b } = await linked(t)
+  const thread = b.link.acknowledger
+  a.link.write(encode({ type: 'ask-index', epoch: 5, ask: 9 }, frame(1), frame(2)))
+  blockUntilAcked(thread, 2)
+  t.strictSame([b.bodies, thread.answeredAsk], [[], 9])
+  t.strictSame(thread.revoke(), { frameNo: 2, progressNo: 0 })
+  t.strictSame(numbersOf(b), [undefined, 1, 2], 'what was acknowledged is delivered at once')
+  a.link.write(encode(frame(3), { type: 'ask-index', epoch: 5, ask: 10 }))
+  await roundTrip({ a, b })
+  t.strictSame(a.bodies.map(readMessage), [
+    { type: 'acknowledge', epoch: 5, frameNo: 2, progressNo: 0 },
+    { type: 'index', epoch: 5, ask: 9, frameNo: 0 },
+  ])
+})
+
+t.test('a close delivers what was acknowledged, even from inside a packet', async (t) => {
+  for (const isInside of [false, true]) {
+    const { a, b } = await linked(t)
+    a.link.write(encode(frame(1), frame(2), { type: 'refuse-resume' }, frame(3)))
+    blockUntilAcked(b.link.acknowledger, 2)
+    if (isInside) b.onPacket = (link) => link.close('replaced')
+    else b.link.close('replaced')
+    await b.untilDown()
+    t.strictSame(
+      b.events.map(({ what }) => what),
+      ['up', 'packet', 'packet', 'down'],
+    )
+  }
+})
+
+t.test('no packet follows an invalid one, and the revocation shows the loss', async (t) => {
+  const { a, b } = await linked(t)
+  const thread = b.link.acknowledger
+  b.onPacket = () => {
+    throw new PairError('ERR_HOTPAIR_PEER_PROTOCOL', 'invalid')
+  }
+  a.link.write(frames(1, 2))
+  blockUntilAcked(thread, 2)
+  await b.untilDown()
+  t.strictSame([numbersOf(b), thread.revoke().frameNo], [[1], 2])
+})
+
+t.test('the thread stops at a limit or an unusual packet, until the next grant', async (t) => {
+  const progress = { type: 'progress', epoch: 5, progressNo: 1, done: 1, sent: [] }
+  const cases = {
+    'a gap': [frames(3)],
+    'another epoch': [encode({ ...frame(2), epoch: 7 })],
+    'a short frame': [packetOf(frames(2).subarray(5, 30))],
+    'progress out of order': [encode({ ...progress, progressNo: 2 })],
+    'progress beyond the frames': [encode({ ...progress, done: 2 })],
+    'another message': [encode({ type: 'refuse-resume' })],
+    'the limit on frames': [encode(progress), { maxFrameNo: 1 }],
+    'the limit on bytes': [encode(progress), { roomBytes: frames(1).length }],
+  }
+  const pair = await linked(t)
+  const thread = pair.b.link.acknowledger
+  for (const [name, [bytes, limits]] of Object.entries(cases)) {
+    pair.a.link.write(frames(1))
+    blockUntilAcked(thread, 1, { ...grantAt(0), ...limits })
+    pair.a.link.write(Buffer.concat([bytes, frames(2)]))
+    await roundTrip(pair)
+    t.equal(lastOf(pair.a).frameNo, 1, name)
+    t.equal(thread.grant(grantAt(2)), 2)
+    thread.revoke()
+  }
+})
+
+t.test('a process or a worker can end while the thread is busy', async (t) => {
+  const program = fileURLToPath(new URL('link-busy.js', import.meta.url))
+  t.match(spawnSync(process.execPath, [program]), { status: 7, signal: null })
+  const worker = new Worker(program, { execArgv: [] })
+  await once(worker, 'message')
+  t.equal(await worker.terminate(), 1)
+})
