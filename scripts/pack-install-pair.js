@@ -24,6 +24,7 @@ async function runMember(side, portA, portB) {
     member: side,
     members: { a: `127.0.0.1:${portA}`, b: `127.0.0.1:${portB}` },
     arbiter: 'none',
+    secret: 'fake-secret-for-tests-only',
     app: {
       init: () => ({ total: 0 }),
       process(state, frame, ctx) {
@@ -38,7 +39,9 @@ async function runMember(side, portA, portB) {
     },
   })
   for (const name of ['role', 'mode', 'takeover']) {
-    member.on(name, ({ type, role, mode }) => process.send({ type, role, mode }))
+    member.on(name, ({ type, role, mode }) =>
+      process.send({ type, role, mode, dataLink: member.status().dataLink }),
+    )
   }
   process.on('message', ({ type, data, seq, number }) => {
     if (type === 'confirm') confirmations.get(number)?.()
@@ -117,7 +120,10 @@ async function runWorld() {
     members.set(side, child)
     child.on('message', (message) => {
       if (message.type === 'role') roles.set(side, message.role)
-      if (message.type === 'mode' && message.mode === 'paired') feed()
+      if (message.type === 'mode' && message.mode === 'paired') {
+        console.log(`data link: ${message.dataLink}`)
+        feed()
+      }
       if (message.type === 'output') take(child, side, message.output)
       if (message.type === 'refused')
         finish(1, `${side} refused ${message.seq}: ${message.message}`)

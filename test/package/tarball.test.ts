@@ -87,7 +87,7 @@ for (const version of ['this', 'the current LTS of']) {
     t.match(await app.run('node', 'connectors.mjs'), /^(ERR_HOTPAIR_MISSING_PACKAGE\s*){2}$/)
     await assertReadmeSurvivesKill(t, app.folder, node)
     cpSync(`${root}scripts/pack-install-pair.js`, app.path('pair.mjs'))
-    t.match(await app.run('node', 'pair.mjs'), '400 outputs')
+    t.match(await app.run('node', 'pair.mjs'), /data link: native.*400 outputs/s)
   })
 }
 
