@@ -164,6 +164,10 @@ export class Assembly<State> implements LoopPort {
       peerHeard: this.#owner.peerHeard,
       peerHung: (view, hasCrashed) => this.#onPeerHung(view, hasCrashed),
       peerResumed: () => this.server.suspects.onPeerResumed(),
+      peerLate: (isLate) => {
+        if (isLate && this.runtime.state.role === 'standby') this.#claims?.headStart.onPeerLate()
+        else this.#claims?.headStart.reset()
+      },
       peerMarks: (marks) => this.server.takeover.peerMarks.set(marks),
     })
     this.#unit.setFixedSettings(this.negotiation.fixedSettings)

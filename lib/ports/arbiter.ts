@@ -31,6 +31,9 @@ export type ArbiterNotice =
       readonly error: PairError | undefined
     }
 
+/** `forwarded`: the arbiter has passed the ping on, and a peer that gets it will answer. */
+export type PingListener = (progress: 'forwarded' | 'answered') => void
+
 /**
  * The arbiter of one pair.
  *
@@ -76,6 +79,9 @@ export interface ArbiterPort {
    * swapping the record with itself.
    */
   probeWrite?(): Promise<unknown>
+
+  /** Pings the other member by way of the arbiter. Failures are not reported. Ends the previous ping. */
+  pingPeer?(listener: PingListener): void
 
   /**
    * Reports the current state and later changes to `listener`, never synchronously. The arbiter is

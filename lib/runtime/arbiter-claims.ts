@@ -13,6 +13,7 @@ import type { ArbiterRecord } from '../core/state.js'
 import type { ArbiterNotice, ArbiterPort, SwapOutcome } from '../ports/arbiter.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Millis, millis } from '../util/branded.js'
+import { HeadStart } from './head-start.js'
 import { RecordAudit } from './record-audit.js'
 
 /** Bounds of the exponential back-off between attempts. */
@@ -41,6 +42,7 @@ interface PendingClaim {
 }
 
 export class ArbiterClaims {
+  readonly headStart: HeadStart
   readonly #options: ArbiterClaimsOptions
   readonly #closing = new AbortController()
   readonly #timers = new Set<Timer>()
@@ -51,6 +53,7 @@ export class ArbiterClaims {
 
   constructor(options: ArbiterClaimsOptions) {
     this.#options = options
+    this.headStart = new HeadStart(options.arbiter, options.clock)
     this.#audit = new RecordAudit({
       ...options,
       onResult: (found, newest) => {
@@ -69,6 +72,8 @@ export class ArbiterClaims {
       if (this.#lastClaim?.isInDoubt && (notice.kind === 'record' || notice.isReachable))
         this.#lastClaim.repeat?.()
       if (notice.kind === 'record') return post({ type: 'kept', kept: notice.record })
+      // The answer to a ping may have been lost with the connection.
+      this.headStart.reset()
       reach(notice)
       post({ type: 'arbiter-reach', isReachable: notice.isReachable })
     })
@@ -97,7 +102,7 @@ export class ArbiterClaims {
     )
   }
 
-  /** Swaps `expected` for `next`. `delay` precedes the first attempt. */
+  /** Swaps `expected` for `next`. `delay` is the peer's head start. */
   claim(expected: ArbiterRecord | undefined, next: ArbiterRecord, delay: Millis): void {
     const { arbiter, post, claimed } = this.#options
     const { claim } = next
@@ -130,7 +135,17 @@ export class ArbiterClaims {
     pending.repeat = () => void swap(signal).then(onReply, () => {})
     const start = () => this.#retry(swap, onReply)
     if (delay === 0) start()
-    else this.#after(delay, start)
+    else this.#afterHeadStart(delay, start)
+  }
+
+  #afterHeadStart(length: Millis, start: () => void): void {
+    const passed = this.headStart.passed(length)
+    if (passed === length) return start()
+    this.#after(millis(length - passed), () => {
+      const hasAnswered = this.headStart.passed(length) < passed
+      if (hasAnswered) this.#after(passed, start)
+      else start()
+    })
   }
 
   /** Drops the latest claim before its next attempt, unless an earlier attempt is in doubt. */

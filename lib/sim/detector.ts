@@ -104,6 +104,7 @@ export class SimDetector {
   echo: SimPacket['echo'] = { of: undefined, seq: 0 }
   marks: PeerMarks | undefined
   verdict: HeartbeatState['verdict'] = 'none'
+  #suspicion: 'alive' | 'late' = 'alive'
   #answeredSeq = 0
   #loopStallMs = 0
   #isBusy = false
@@ -127,7 +128,7 @@ export class SimDetector {
 
   view(): PeerView {
     return {
-      suspicion: this.known === undefined ? 'unheard' : 'alive',
+      suspicion: this.known === undefined ? 'unheard' : this.#suspicion,
       verdict: this.verdict,
       verdictAtMs: this.#verdictAt,
       peerIncarnation: this.known ?? 0n,
@@ -184,12 +185,14 @@ export class SimDetector {
     return true
   }
 
-  /** Declares the peer unreachable after a window of silence. True if the verdict changed. */
+  /** Declares the peer late, and unreachable after a window of silence. True if either is new. */
   checkSilence(): boolean {
     const isUndecided = this.verdict === 'none' || this.verdict === 'hung'
     if (this.known === undefined || !isUndecided) return false
-    if (this.#options.now() - this.#silentSince < this.#timing.windowMs) return false
-    this.#setVerdict('unreachable')
+    const silenceMs = this.#options.now() - this.#silentSince
+    if (silenceMs >= this.#timing.windowMs) this.#setVerdict('unreachable')
+    else if (this.#suspicion === 'late' || silenceMs < 1.5 * this.#timing.heartbeatMs) return false
+    this.#suspicion = 'late'
     return true
   }
 
@@ -222,6 +225,7 @@ export class SimDetector {
     this.presence = packet.presence
     this.#heardAt = this.#options.now()
     this.#silentSince = this.#heardAt
+    this.#suspicion = 'alive'
     this.#loopStallMs = packet.loopStallMs
     this.#isBusy = packet.isBusy
     this.#inFrame = packet.frameNo

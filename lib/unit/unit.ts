@@ -34,6 +34,8 @@ export interface UnitOptions {
   /** Learns where the peer hangs or has crashed, before that is posted. Returns the frame, or 0. */
   readonly peerHung?: (view: HeartbeatState, hasCrashed: boolean) => number
   readonly peerResumed?: () => void
+  /** A heartbeat is overdue but there is no verdict yet, or one has arrived since. */
+  readonly peerLate?: (isLate: boolean) => void
 }
 
 export class Unit implements UnitPort {
@@ -51,6 +53,8 @@ export class Unit implements UnitPort {
   /** The peer whose handshake has shown its settings to be compatible. */
   #compatiblePeer: bigint | undefined
   #answered = 0n
+  /** When the peer was last heard, while it is reported as late. */
+  #lateSinceMs: number | undefined
   #pollTimer: Timer | undefined
   #hasReportedDuplicate = false
 
@@ -139,6 +143,7 @@ export class Unit implements UnitPort {
       this.#options.post({ type: 'fenced', epoch: epochOf(Number(steppedDownEpoch)) })
     }
     if (view.sameMember > (before?.sameMember ?? 0)) this.#reportDuplicate()
+    this.#checkLateness(view)
     if (view.peerIncarnation !== 0n) this.#checkPeer(view)
   }
 
@@ -153,6 +158,13 @@ export class Unit implements UnitPort {
       this.#schedulePoll()
       this.poll()
     })
+  }
+
+  #checkLateness({ suspicion, verdict, heardAtMs }: HeartbeatState): void {
+    if (heardAtMs === this.#lateSinceMs) return
+    const isLate = (suspicion === 'late' || suspicion === 'suspect') && !isLost(verdict)
+    if (isLate || this.#lateSinceMs !== undefined) this.#options.peerLate?.(isLate)
+    this.#lateSinceMs = isLate ? heardAtMs : undefined
   }
 
   #checkPeer(view: HeartbeatState): void {

@@ -7,20 +7,18 @@ import type { BodyReader } from './body.js'
 export const members: readonly MemberId[] = ['a', 'b']
 
 const idBytes = 16
+const idBuffer = Buffer.alloc(idBytes)
 const noHistory = '0'.repeat(2 * idBytes)
 
 /** The 16 bytes of a 128-bit ID that is given as 32 hex digits. */
 export function idToBytes(hex: string): Uint8Array {
-  return Uint8Array.from({ length: idBytes }, (_, index) =>
-    Number.parseInt(hex.slice(2 * index, 2 * index + 2), 16),
-  )
+  idBuffer.write(hex, 'hex')
+  return new Uint8Array(idBuffer)
 }
 
 /** The inverse of `idToBytes`. */
 export function idFromBytes(bytes: Uint8Array): string {
-  let hex = ''
-  for (const byte of bytes) hex += byte.toString(16).padStart(2, '0')
-  return hex
+  return Buffer.from(bytes).toString('hex')
 }
 
 /** Encodes an absent history as 16 zeros. */

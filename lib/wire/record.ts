@@ -86,14 +86,15 @@ export function areSameRecords(
   other: ArbiterRecord | undefined,
 ): boolean {
   if (one === undefined || other === undefined) return one === other
-  return areSameBytes(encodeRecord(one), encodeRecord(other))
+  return one.claim === other.claim && areSameBytes(encodeRecord(one), encodeRecord(other))
 }
 
 export function areSameBytes(one: Uint8Array, other: Uint8Array): boolean {
-  return one.length === other.length && one.every((byte, index) => byte === other[index])
+  return Buffer.compare(one, other) === 0
 }
 
 function canonicalOrder(holders: readonly InSyncMember[]): readonly InSyncMember[] {
+  if (holders.length < 2) return holders
   const sorted = [...holders].sort((one, other) => (isBefore(one, other) ? -1 : 1))
   return sorted.filter((holder, index) => {
     const previous = sorted[index - 1]

@@ -13,6 +13,11 @@
  *     record   u8 6 │ u32 number │ bytes                    also answers a swap that did not apply
  *     swapped  u8 7 │ u32 number
  *     failed   u8 8 │ u32 number │ string code │ string message
+ *     ping     u8 9 │ u32 number                            forwarded to the other member
+ *     pong     u8 10 │ u32 number                           answers a ping, and is forwarded too
+ *     pinged   u8 11 │ u32 number                           the witness has forwarded the ping
+ *
+ * The last three are sent only over connections that have negotiated `pingProtocol`.
  */
 
 import { type ErrorCode, errorCodes } from '../api/errors.js'
@@ -27,6 +32,9 @@ import { maxRecordBytes } from './record.js'
 /** The witness protocol version, which must be equal on both sides. */
 export const witnessProtocol = 1
 
+/** Offered by ALPN, which releases before 0.4.0 ignore. They would refuse another version. */
+export const pingProtocol = 'hotpair-witness-ping/1'
+
 /**
  * The maximum packet body in either direction. It fits two records, a pair name or an error
  * message, and bounds what an unauthenticated client can make the witness buffer.
@@ -36,10 +44,28 @@ export const maxWitnessPacketBytes = 1_024
 const maxMessageBytes = 512
 const maxCodeBytes = 64
 const magic = Buffer.from('hotpairw')
-const types = { ask: 1, welcome: 2, refuse: 3, read: 4, swap: 5, record: 6, swapped: 7, failed: 8 }
+const types = {
+  ask: 1,
+  welcome: 2,
+  refuse: 3,
+  read: 4,
+  swap: 5,
+  record: 6,
+  swapped: 7,
+  failed: 8,
+  ping: 9,
+  pong: 10,
+  pinged: 11,
+}
+
+/** Between the members, by way of the witness. */
+export type Ping =
+  | { readonly type: 'ping'; readonly number: number }
+  | { readonly type: 'pong'; readonly number: number }
 
 /** From member to witness. Byte arrays are views of the packet; copy them to keep them. */
 export type WitnessRequest =
+  | Ping
   | {
       readonly type: 'ask'
       readonly protocol: number
@@ -56,14 +82,21 @@ export type WitnessRequest =
 
 /** From witness to member. */
 export type WitnessResponse =
+  | Ping
+  | { readonly type: 'pinged'; readonly number: number }
   | { readonly type: 'welcome' }
   | ({ readonly type: 'refuse' } & Refusal)
   | { readonly type: 'record'; readonly number: number; readonly record: Uint8Array }
   | { readonly type: 'swapped'; readonly number: number }
   | ({ readonly type: 'failed'; readonly number: number } & Refusal)
 
+/** Reused, because each writer allocates a slab. One that has thrown inside a packet is dropped. */
+let idleWriter: PacketWriter | undefined
+
 export function encodeWitness(message: WitnessRequest | WitnessResponse): Uint8Array {
-  const writer = new PacketWriter(maxWitnessPacketBytes).begin(types[message.type])
+  const writer = idleWriter ?? new PacketWriter(maxWitnessPacketBytes)
+  idleWriter = undefined
+  writer.begin(types[message.type])
   switch (message.type) {
     case 'ask':
       writer
@@ -79,6 +112,9 @@ export function encodeWitness(message: WitnessRequest | WitnessResponse): Uint8A
       break
     case 'read':
     case 'swapped':
+    case 'ping':
+    case 'pong':
+    case 'pinged':
       writer.u32(message.number)
       break
     case 'swap':
@@ -91,7 +127,8 @@ export function encodeWitness(message: WitnessRequest | WitnessResponse): Uint8A
       writer.u32(message.number).string(message.code).string(truncate(message.message))
       break
   }
-  return writer.end().take()
+  idleWriter = writer.end()
+  return writer.take()
 }
 
 /** Returns undefined if `body` is not a valid request. */
@@ -105,7 +142,7 @@ export function decodeWitnessRequest(body: Uint8Array): WitnessRequest | undefin
     const number = reader.u32()
     const expected = reader.bytes(maxRecordBytes)
     message = { type: 'swap', number, expected, next: reader.bytes(maxRecordBytes) }
-  }
+  } else message = readPing(type, reader)
   return reader.isComplete ? message : undefined
 }
 
@@ -125,8 +162,14 @@ export function decodeWitnessResponse(body: Uint8Array): WitnessResponse | undef
     const number = reader.u32()
     const failure = readFailure(reader)
     message = failure && { type: 'failed', number, ...failure }
-  }
+  } else if (type === types.pinged) message = { type: 'pinged', number: reader.u32() }
+  else message = readPing(type, reader)
   return reader.isComplete ? message : undefined
+}
+
+function readPing(type: number, reader: BodyReader): Ping | undefined {
+  if (type !== types.ping && type !== types.pong) return undefined
+  return { type: type === types.ping ? 'ping' : 'pong', number: reader.u32() }
 }
 
 function readAsk(reader: BodyReader): WitnessRequest | undefined {

@@ -1,6 +1,8 @@
 // Bookkeeping of probes; see probe.hpp.
 #include "heartbeat/probe.hpp"
 
+#include <algorithm>
+
 #include "base/check.hpp"
 
 namespace hotpair::heartbeat {
@@ -45,7 +47,7 @@ void ConnectProbe::refused(Instant now, Nanos spacing) noexcept {
 
 void ConnectProbe::ended(Instant now, Nanos spacing) noexcept {
   // The end comes within microseconds of an accept by a dying listener: look again soon then.
-  due_at_ = now + (stage_ == Stage::kConnected ? kShortestSpacing : spacing);
+  due_at_ = now + (stage_ == Stage::kConnected ? std::min(spacing, kShortestSpacing) : spacing);
   stage_ = Stage::kIdle;
 }
 

@@ -60,6 +60,7 @@ bool Suspicion::wants_round(Instant now) const noexcept {
 
 void Suspicion::begin_round(Instant now, std::uint64_t first_seq) noexcept {
   CHECK(level_ != Level::kUnheard);
+  first_spacing_ = is_asked_ ? kClosingSpacing : kShortestSpacing;
   is_asked_ = false;
   is_probing_ = true;
   round_since_ = now;
@@ -92,7 +93,7 @@ void Suspicion::find(Verdict verdict, Instant now) noexcept {
 }
 
 Nanos Suspicion::probe_spacing(Instant now) const noexcept {
-  return std::clamp(now - round_since_, kShortestSpacing, timing_.probe_period());
+  return std::clamp(now - round_since_, first_spacing_, timing_.probe_period());
 }
 
 Instant Suspicion::suspect_at() const noexcept {

@@ -52,7 +52,7 @@ class Suspicion {
   // Probes go out now; the first one has the number `first_seq`.
   void begin_round(Instant now, std::uint64_t first_seq) noexcept;
   bool is_probing() const noexcept { return is_probing_; }
-  // How long to wait until a probe of this round is repeated: 1 ms at first, because a dying peer's
+  // How long to wait until a probe of this round is repeated: briefly at first, as a dying peer's
   // kernel closes its sockets one after the other, then as long as the round has lasted, up to
   // Timing::probe_period. Meaningful while probing.
   Nanos probe_spacing(Instant now) const noexcept;
@@ -92,6 +92,7 @@ class Suspicion {
   bool is_asked_ = false;
   bool is_probing_ = false;
   Instant round_since_{};
+  Nanos first_spacing_ = kShortestSpacing;
   std::uint64_t round_first_seq_ = 0;
 };
 

@@ -15,7 +15,10 @@ namespace hotpair::heartbeat {
 // Links that one pair may have.
 inline constexpr std::size_t kMostLinks = 4;
 
-// Between two probes of one path at least: below it a dying peer's kernel is only kept busy.
+// Between the first probes after a connection has ended. A dying peer's kernel needs about this
+// long to close its other sockets.
+inline constexpr Nanos kClosingSpacing = Nanos::micros(200);
+// Between any other two probes of one path at least.
 inline constexpr Nanos kShortestSpacing = Nanos::millis(1);
 
 struct Timing {

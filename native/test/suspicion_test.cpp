@@ -219,7 +219,7 @@ TEST(probes_are_repeated_soon_at_first_and_less_often_then) {
   Suspicion suspicion = heard();
   suspicion.ask();
   suspicion.begin_round(at(1001), 11);
-  EXPECT(suspicion.probe_spacing(at(1001)) == Nanos::millis(1));
+  EXPECT(suspicion.probe_spacing(at(1001)) == kClosingSpacing);
   EXPECT(suspicion.probe_spacing(at(1002)) == Nanos::millis(1));
   EXPECT(suspicion.probe_spacing(at(1005)) == Nanos::millis(4));
   EXPECT(suspicion.probe_spacing(at(1200)) == kTiming.probe_period());

@@ -10,7 +10,7 @@
 
 import { ClosedError, PairError } from '#lib/api/errors.js'
 import type { ArbiterRecord } from '#lib/core/state.js'
-import type { ArbiterNotice, ArbiterPort, SwapOutcome } from '#lib/ports/arbiter.js'
+import type { ArbiterNotice, ArbiterPort, PingListener, SwapOutcome } from '#lib/ports/arbiter.js'
 import type { ClockPort } from '#lib/ports/clock.js'
 import type { VirtualClock } from '#lib/sim/clock.js'
 import {
@@ -20,6 +20,7 @@ import {
   type MemberId,
   type Millis,
   millis,
+  peerOf,
 } from '#lib/util/branded.js'
 import { areSameBytes, areSameRecords, decodeRecord, encodeRecord } from '#lib/wire/record.js'
 
@@ -30,6 +31,8 @@ export interface SimArbiterOptions {
   readonly timeoutMs: number
   /** Whether who watches is told of a change when it is made. */
   readonly pushesChanges: boolean
+  /** As `delay`, for pings. Without it, the arbiter forwards none. */
+  readonly pingDelay?: (() => Millis) | undefined
   /** A paused member neither polls nor reconnects. Default: always true. */
   readonly isRunning?: (id: MemberId) => boolean
 }
@@ -117,9 +120,25 @@ export class SimArbiter {
           if (error.code === 'ERR_HOTPAIR_ARBITER_UNKNOWN') this.#inDoubt.add(next.claim)
           throw error
         }),
+      pingPeer: (listener) => this.#ping(id, listener),
       watch: (listener) => this.#watch(id, listener),
       close: async () => {},
     }
+  }
+
+  #ping(id: MemberId, listener: PingListener): void {
+    const { clock, pingDelay, isRunning } = this.#options
+    if (pingDelay === undefined) return
+    const travel = (member: MemberId, arrive: () => void) => {
+      const { isCut, isConnected, heldMs } = this.#ways[member]
+      if (isCut || !isConnected || isRunning?.(member) === false) return
+      clock.setTimer(millis(heldMs + pingDelay()), arrive)
+    }
+    const peer = peerOf(id)
+    travel(id, () => {
+      travel(id, () => listener('forwarded'))
+      travel(peer, () => travel(peer, () => travel(id, () => listener('answered'))))
+    })
   }
 
   #ask<Answer>(

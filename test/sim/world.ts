@@ -335,6 +335,9 @@ export class World<State = unknown> extends EventEmitter {
         delay: this.#delay('arbiter', this.settings.arbiterMs),
         timeoutMs: this.settings.arbiterTimeoutMs,
         pushesChanges: this.settings.arbiterPushes,
+        pingDelay: this.settings.arbiterPushes
+          ? this.#delay('ping', this.settings.arbiterMs)
+          : undefined,
         isRunning: (id) =>
           this.settings.pollsWhilePaused || this.pair.member(id)?.isRunning !== false,
       })

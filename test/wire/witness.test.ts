@@ -44,7 +44,7 @@ const answers: fc.Arbitrary<WitnessResponse> = fc.oneof(
   fc.constant({ type: 'welcome' } as const),
   fc.record({ type: fc.constant('refuse' as const), ...reason }, plain),
   fc.record({ type: fc.constant('record' as const), number, record }, plain),
-  fc.record({ type: fc.constant('swapped' as const), number }, plain),
+  fc.record({ type: fc.constantFrom('swapped', 'pinged'), number }, plain),
   fc.record({ type: fc.constant('failed' as const), number, ...reason }, plain),
 )
 
@@ -128,4 +128,14 @@ t.test('a code that no witness has is none', async (t) => {
   t.notOk(forge('PEER_PAIX'))
   const closed = Buffer.from(bodyOf({ type: 'refuse', code: 'ERR_HOTPAIR_CLOSED', message: '' }))
   t.notOk(decodeWitnessResponse(closed), 'one of another part')
+})
+
+t.test('a ping and its answer decode in both directions', async (t) => {
+  for (const type of ['ping', 'pong'] as const) {
+    const body = bodyOf({ type, number: 7 })
+    for (const decode of [decodeWitnessRequest, decodeWitnessResponse]) {
+      t.strictSame(decode(body), { type, number: 7 })
+      t.equal(decode(body.subarray(0, -1)), undefined)
+    }
+  }
 })

@@ -11,12 +11,18 @@ import type { PairError } from '../../api/errors.js'
 import { Resolver } from '../../peer/address.js'
 import { Backoff } from '../../peer/backoff.js'
 import { type PacketReceiver, PacketSocket } from '../../peer/packet-socket.js'
-import type { ArbiterNotice, ArbiterPort, ArbiterRecord, SwapOutcome } from '../../ports/arbiter.js'
+import type {
+  ArbiterNotice,
+  ArbiterPort,
+  ArbiterRecord,
+  PingListener,
+  SwapOutcome,
+} from '../../ports/arbiter.js'
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import { type MemberId, type Millis, millis } from '../../util/branded.js'
 import { type Address, formatAddress } from '../../util/net.js'
-import { decodeRecord, encodeRecord } from '../../wire/record.js'
-import { decodeWitnessResponse } from '../../wire/witness.js'
+import { areSameBytes, decodeRecord, encodeRecord } from '../../wire/record.js'
+import { decodeWitnessResponse, encodeWitness } from '../../wire/witness.js'
 import { closedError, invalidRecordError, unreachableError } from '../failures.js'
 import { Watchers } from '../watchers.js'
 import { Dial } from './dial.js'
@@ -39,6 +45,11 @@ export interface WitnessClientOptions {
   readonly random: () => number
 }
 
+interface EncodedRecord {
+  readonly record: ArbiterRecord
+  readonly bytes: Uint8Array
+}
+
 export class WitnessClient implements ArbiterPort, PacketReceiver {
   readonly name: string
   readonly #options: WitnessClientOptions
@@ -56,6 +67,12 @@ export class WitnessClient implements ArbiterPort, PacketReceiver {
   #channel: PacketSocket | undefined
   #backoffTimer: Timer | undefined
   #pollTimer: Timer | undefined
+  #carriesPings = false
+  #pingNumber = 0
+  #pingListener: PingListener | undefined
+  /** The records last received and last proposed. A takeover then converts only one, and once. */
+  #received: EncodedRecord | undefined
+  #proposed: EncodedRecord | undefined
   #isClosed = false
 
   constructor(options: WitnessClientOptions) {
@@ -81,14 +98,22 @@ export class WitnessClient implements ArbiterPort, PacketReceiver {
     next: ArbiterRecord,
     signal?: AbortSignal,
   ): Promise<SwapOutcome> {
-    const before = expected === undefined ? new Uint8Array(0) : encodeRecord(expected)
+    const before = expected === undefined ? new Uint8Array(0) : this.#bytesOf(expected)
     const after = encodeRecord(next)
+    this.#proposed = { record: next, bytes: after }
     const response = await this.#request(
       (number) => ({ type: 'swap', number, expected: before, next: after }),
       signal,
     )
     if (response.type === 'swapped') return { isSwapped: true }
     return { isSwapped: false, found: this.#decode(response.record) }
+  }
+
+  pingPeer(listener: PingListener): void {
+    if (!this.#carriesPings) return
+    this.#pingNumber = (this.#pingNumber + 1) >>> 0
+    this.#pingListener = listener
+    this.#channel?.write(encodeWitness({ type: 'ping', number: this.#pingNumber }))
   }
 
   watch(listener: (notice: ArbiterNotice) => void): () => void {
@@ -128,6 +153,7 @@ export class WitnessClient implements ArbiterPort, PacketReceiver {
     const options = { ...this.#options, name: this.name, key, resolver: this.#resolver }
     this.#requests.onConnecting()
     this.#dial = new Dial(options, (result) => {
+      this.#carriesPings = this.#dial?.carriesPings === true
       this.#dial = undefined
       if (result instanceof PacketSocket) this.#onConnected(result)
       else if (this.#switchKey(result)) this.#connect()
@@ -191,6 +217,12 @@ export class WitnessClient implements ArbiterPort, PacketReceiver {
   body(body: Uint8Array): void {
     const response = decodeWitnessResponse(body)
     if (response === undefined) return this.#disconnect('it sent an invalid packet')
+    if (response.type === 'ping')
+      return this.#channel?.write(encodeWitness({ type: 'pong', number: response.number }))
+    if (response.type === 'pinged' || response.type === 'pong') {
+      if (response.number !== this.#pingNumber) return
+      return this.#pingListener?.(response.type === 'pong' ? 'answered' : 'forwarded')
+    }
     if (response.type === 'record' && response.number === 0) return this.#publish(response.record)
     const request = this.#requests.complete(response)
     if (request === undefined) return this.#disconnect('it sent an unexpected response')
@@ -217,15 +249,28 @@ export class WitnessClient implements ArbiterPort, PacketReceiver {
     this.#disconnect(reason)
   }
 
+  #bytesOf(record: ArbiterRecord): Uint8Array {
+    return record === this.#received?.record ? this.#received.bytes : encodeRecord(record)
+  }
+
+  #recordOf(bytes: Uint8Array): ArbiterRecord | undefined {
+    if (bytes === this.#proposed?.bytes) this.#received = this.#proposed
+    else if (this.#received === undefined || !areSameBytes(bytes, this.#received.bytes)) {
+      const record = decodeRecord(bytes)
+      this.#received = record && { record, bytes: new Uint8Array(bytes) }
+    }
+    return this.#received?.record
+  }
+
   #publish(bytes: Uint8Array): void {
     if (bytes.length === 0) return this.#watchers.reportRecord(undefined)
-    const record = decodeRecord(bytes)
+    const record = this.#recordOf(bytes)
     if (record !== undefined) this.#watchers.reportRecord(record)
   }
 
   #decode(bytes: Uint8Array): ArbiterRecord | undefined {
     if (bytes.length === 0) return undefined
-    const record = decodeRecord(bytes)
+    const record = this.#recordOf(bytes)
     if (record !== undefined) return record
     const remedy = 'check the hotpair version of the witness and both members'
     throw invalidRecordError(this.name, 'its format is not supported', remedy)

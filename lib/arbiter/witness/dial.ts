@@ -19,7 +19,7 @@ import {
   witnessProtocol,
 } from '../../wire/witness.js'
 import { refusedError, unreachableError } from '../failures.js'
-import { type PreSharedKey, secureAsMember } from './tls.js'
+import { carriesPings, type PreSharedKey, secureAsMember } from './tls.js'
 
 interface DialOptions {
   /** Identifies the witness in error messages. */
@@ -42,6 +42,8 @@ const checkAddress = 'check arbiter.witness.address'
 const checkPairs = `${checkAddress} and "pairs" in the witness's configuration`
 
 export class Dial implements PacketReceiver {
+  /** Known once the attempt has succeeded. */
+  carriesPings = false
   readonly #options: DialOptions
   readonly #done: (outcome: DialResult) => void
   #deadline: Timer | undefined
@@ -101,8 +103,10 @@ export class Dial implements PacketReceiver {
     this.#beginStep()
     secureAsMember(raw, key, (outcome) => {
       if (this.#isSettled) return
-      if (typeof outcome !== 'string') this.#sendHandshake(outcome)
-      else if (outcome === 'wrong-secret')
+      if (typeof outcome !== 'string') {
+        this.carriesPings = carriesPings(outcome)
+        this.#sendHandshake(outcome)
+      } else if (outcome === 'wrong-secret')
         this.#refuse('wrong secret', 'give the witness and both members the same secret')
       else if (outcome === 'ended') this.#fail('the connection was closed during the TLS handshake')
       else this.#refuse('it does not serve this pair, or is not a witness', checkPairs)

@@ -61,13 +61,23 @@ export class RecordKeeper {
    * Compare-and-swap. Resolves with undefined if it was applied, otherwise with the current record.
    * Rejects like `read`, and after a failed write with `ERR_HOTPAIR_ARBITER_UNKNOWN` if the record
    * may have changed, or `ERR_HOTPAIR_ARBITER_UNREACHABLE` if it has not.
+   *
+   * `onStored` is called as soon as the record is durable, before `onChange`: a takeover waits for it.
    */
-  swap(expected: Uint8Array, next: Uint8Array): Promise<Uint8Array | undefined> {
+  swap(
+    expected: Uint8Array,
+    next: Uint8Array,
+    onStored?: (record: Uint8Array) => void,
+  ): Promise<Uint8Array | undefined> {
     return this.#enqueue(async () => {
       const current = await this.#current()
       if (!areSameBytes(current, expected)) return current
       await this.#assertUnmodified(current)
-      await this.#save(next)
+      const record = new Uint8Array(next)
+      await this.#save(record)
+      onStored?.(record)
+      // Members probe the disk by swapping the record with itself.
+      if (!areSameBytes(current, record)) this.#onChange(record)
       return undefined
     })
   }
@@ -115,8 +125,7 @@ export class RecordKeeper {
     throw new PairError('ERR_HOTPAIR_ARBITER_UNREACHABLE', message)
   }
 
-  async #save(next: Uint8Array): Promise<void> {
-    const record = Uint8Array.from(next)
+  async #save(record: Uint8Array): Promise<void> {
     try {
       await this.#file.save(encodeRecordFile('witness', this.#pair, record))
       this.#isUnwritable = false
@@ -131,9 +140,6 @@ export class RecordKeeper {
       const message = `the record may have been changed, writing it has failed: ${reasonOf(cause)}`
       throw new PairError('ERR_HOTPAIR_ARBITER_UNKNOWN', message, { cause })
     }
-    // Members probe the disk by swapping the record with itself.
-    const isProbe = areSameBytes(this.#cached ?? noRecord, record)
     this.#cached = record
-    if (!isProbe) this.#onChange(record)
   }
 }

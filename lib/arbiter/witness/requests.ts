@@ -16,7 +16,7 @@ import type { Refusal } from '../../wire/hello.js'
 import { encodeWitness, type WitnessRequest, type WitnessResponse } from '../../wire/witness.js'
 import { closedError, unknownOutcomeError, unreachableError } from '../failures.js'
 
-export type RecordRequest = Exclude<WitnessRequest, { readonly type: 'ask' }>
+export type RecordRequest = Extract<WitnessRequest, { readonly type: 'read' | 'swap' }>
 type Success = Extract<WitnessResponse, { readonly type: 'record' | 'swapped' }>
 
 interface Pending {
@@ -99,7 +99,8 @@ export class PendingRequests {
    * no request ever made. `next` is the new record of a swap that its caller has not aborted.
    */
   complete(response: WitnessResponse): { readonly next: Uint8Array | undefined } | undefined {
-    if (response.type === 'welcome' || response.type === 'refuse') return undefined
+    if (response.type !== 'record' && response.type !== 'swapped' && response.type !== 'failed')
+      return undefined
     const { type, number } = response
     if (number === 0 || number > this.#lastNumber) return undefined
     const request = this.#pending.get(number)?.request

@@ -17,13 +17,14 @@ import {
   decodeWitnessRequest,
   encodeWitness,
   maxWitnessPacketBytes,
+  type Ping,
   type WitnessRequest,
   type WitnessResponse,
   witnessProtocol,
 } from '../../wire/witness.js'
 import type { RecordKeeper } from './record-keeper.js'
 import type { RecordRequest } from './requests.js'
-import { type PairKeys, secureAsWitness } from './tls.js'
+import { carriesPings, type PairKeys, secureAsWitness } from './tls.js'
 
 /** A member sends its first bytes without waiting for the witness. */
 const firstBytesTimeoutMs = millis(1_000)
@@ -42,6 +43,8 @@ export interface SessionHost {
   /** Undefined: clients are not authenticated, which is allowed only on loopback. */
   readonly keys: PairKeys | undefined
   keeperOf(pair: string): RecordKeeper | undefined
+  /** The sessions of the other member of the pair. */
+  peersOf(session: Session): readonly Session[]
   /** The session has completed its handshake. */
   admitted(session: Session, pair: string): void
   /** The session has ended. `reason` is set if the client was refused. */
@@ -59,6 +62,9 @@ export class Session implements PacketReceiver {
   /** The pair that TLS authenticated; undefined without TLS. */
   #authenticatedPair: string | undefined
   #keeper: RecordKeeper | undefined
+  /** The last record that this member stored. It needs no notification of that. */
+  #ownRecord: Uint8Array | undefined
+  #carriesPings = false
   #pendingCount = 0
   #isClosed = false
 
@@ -80,7 +86,7 @@ export class Session implements PacketReceiver {
 
   /** Notifies the member of a changed record. */
   sendChange(record: Uint8Array): void {
-    this.#send({ type: 'record', number: 0, record })
+    if (record !== this.#ownRecord) this.#send({ type: 'record', number: 0, record })
   }
 
   close(): void {
@@ -92,6 +98,7 @@ export class Session implements PacketReceiver {
       if (this.#isClosed) return
       if (typeof outcome !== 'string') {
         this.#authenticatedPair = pair
+        this.#carriesPings = carriesPings(outcome)
         this.#openChannel(outcome)
         return
       }
@@ -110,6 +117,7 @@ export class Session implements PacketReceiver {
     if (request === undefined) this.#protocolError()
     else if (request.type === 'ask') this.#handshake(request)
     else if (this.#keeper === undefined) this.#protocolError()
+    else if (request.type === 'ping' || request.type === 'pong') this.#forward(request)
     else this.#serve(this.#keeper, request)
   }
 
@@ -146,23 +154,36 @@ export class Session implements PacketReceiver {
     const isInvalid = request.type === 'swap' && decodeRecord(request.next) === undefined
     if (isInvalid || this.#pendingCount >= maxPendingRequests) return this.#protocolError()
     this.#pendingCount += 1
+    const respond = (response: WitnessResponse): void => {
+      this.#pendingCount -= 1
+      this.#send(response)
+    }
+    const onStored = (record: Uint8Array): void => {
+      this.#ownRecord = record
+      respond({ type: 'swapped', number })
+    }
     // The swap's arguments are copied because the packet buffer is reused after this call.
     const result =
       request.type === 'read'
         ? keeper.read()
-        : keeper.swap(Uint8Array.from(request.expected), Uint8Array.from(request.next))
-    const pendingResponse = result.then(
-      (record): WitnessResponse =>
-        record === undefined ? { type: 'swapped', number } : { type: 'record', number, record },
-      (error: unknown): WitnessResponse => {
+        : keeper.swap(new Uint8Array(request.expected), new Uint8Array(request.next), onStored)
+    result.then(
+      (record) => record && respond({ type: 'record', number, record }),
+      (error: unknown) => {
         const { code, message } = asPairError(error, 'ERR_HOTPAIR_ARBITER_UNKNOWN')
-        return { type: 'failed', number, code, message }
+        respond({ type: 'failed', number, code, message })
       },
     )
-    void pendingResponse.then((response) => {
-      this.#pendingCount -= 1
-      this.#send(response)
-    })
+  }
+
+  #forward(message: Ping): void {
+    if (!this.#carriesPings) return this.#protocolError()
+    const peers = this.#host.peersOf(this)
+    const capable = peers.filter((peer) => peer.#carriesPings)
+    // The silence of an older member would mean nothing.
+    if (message.type === 'ping' && capable.length === peers.length)
+      this.#send({ type: 'pinged', number: message.number })
+    for (const peer of capable) peer.#send(message)
   }
 
   #send(response: WitnessResponse): void {

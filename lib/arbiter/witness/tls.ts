@@ -16,6 +16,7 @@ import {
   type TlsOutcome,
   wrongSecretAlerts,
 } from '../../peer/tls.js'
+import { pingProtocol } from '../../wire/witness.js'
 
 const secureContext = createSecureContext(pskOnlyOptions)
 
@@ -71,6 +72,7 @@ export function secureAsWitness(
   const options = {
     isServer: true,
     secureContext,
+    ALPNProtocols: [pingProtocol],
     pskCallback: (_: TLSSocket, identity: string): Buffer | null => {
       const found = keys.find(identity)
       pair = found?.pair ?? ''
@@ -93,11 +95,17 @@ export function secureAsMember(
   const socket = connect({
     socket: raw,
     secureContext,
+    ALPNProtocols: [pingProtocol],
     pskCallback: () => ({ psk: key, identity }),
     // Called only if the server presents a certificate, never in a PSK handshake.
     checkServerIdentity: () => new Error('the server sent a certificate, not the pre-shared key'),
   })
   awaitTlsHandshake(socket, 'secureConnect', (code) => wrongSecretAlerts.test(code), done)
+}
+
+/** Whether both ends of an established connection know the ping messages. */
+export function carriesPings(socket: TLSSocket): boolean {
+  return socket.alpnProtocol === pingProtocol
 }
 
 /** Compares two identities up to the end of the pair's digest: a space and 16 hex digits. */

@@ -125,6 +125,11 @@ export class Witness implements SessionHost {
     return this.#pairs.get(pair)?.keeper
   }
 
+  peersOf(session: Session): readonly Session[] {
+    const sessions = this.#pairs.get(this.#pairOf.get(session) ?? '')?.sessions ?? []
+    return [...sessions].filter(({ member }) => member !== session.member)
+  }
+
   admitted(session: Session, pair: string): void {
     this.#handshaking.delete(session)
     const { sessions } = this.#pairs.get(pair) ?? { sessions: new Set<Session>() }

@@ -43,6 +43,7 @@ export function clientOf(
   pair: string,
   given: {
     readonly secret?: string | readonly string[] | undefined
+    readonly member?: 'a' | 'b'
     readonly timeoutMs?: number
     readonly clock?: ClockPort
   } = {},
@@ -50,7 +51,7 @@ export function clientOf(
   const client = new WitnessClient({
     address: { host: '127.0.0.1', port },
     pair,
-    member: 'a',
+    member: given.member ?? 'a',
     secrets: [given.secret ?? []].flat(),
     timeout: millis(given.timeoutMs ?? 5_000),
     clock: given.clock ?? systemClock,
