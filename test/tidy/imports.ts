@@ -482,43 +482,19 @@ export const noCycles: Rule = {
   },
 }
 
-/** Which folders a folder of native/ may include; none includes a neighbour. */
+/** The folders of native/ that include only base/, and so none of each other. */
+const nativeParts = ['disk', 'heartbeat', 'ipc', 'outbox', 'snapshot', 'tables', 'vigil']
+const nativeLibrary = ['unit', ...nativeParts, 'base']
+
+/** Which folders a folder of native/ may include. */
 const includes: Readonly<Record<string, readonly string[]>> = {
   base: ['base'],
-  heartbeat: ['heartbeat', 'base'],
-  snapshot: ['snapshot', 'base'],
-  outbox: ['outbox', 'base'],
-  ipc: ['ipc', 'base'],
-  disk: ['disk', 'base'],
-  tables: ['tables', 'base'],
-  vigil: ['vigil', 'base'],
+  ...Object.fromEntries(nativeParts.map((part) => [part, [part, 'base']])),
   // Joins the parts for a process apart; each of them stays ignorant of the others.
   unit: ['unit', 'heartbeat', 'ipc', 'vigil', 'base'],
-  addon: [
-    'addon',
-    'disk',
-    'unit',
-    'heartbeat',
-    'snapshot',
-    'outbox',
-    'tables',
-    'ipc',
-    'vigil',
-    'base',
-  ],
-  test: ['test', 'unit', 'heartbeat', 'snapshot', 'outbox', 'tables', 'ipc', 'vigil', 'base'],
-  fuzz: [
-    'fuzz',
-    'test',
-    'unit',
-    'heartbeat',
-    'snapshot',
-    'outbox',
-    'tables',
-    'ipc',
-    'vigil',
-    'base',
-  ],
+  addon: ['addon', ...nativeLibrary],
+  test: ['test', ...nativeLibrary],
+  fuzz: ['fuzz', 'test', ...nativeLibrary],
 }
 
 export const includeTable: Rule = {
