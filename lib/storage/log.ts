@@ -114,6 +114,7 @@ export class StorageLog {
   #error: string | undefined
   #ticks = 0
   #retryAt = 0
+  #revokeRetryAt = 0
   #writtenAt = 0
   /** No unwritten entry is older than this tick. */
   #behindSince = 0
@@ -262,6 +263,7 @@ export class StorageLog {
   /** Makes the next write try the disk again without waiting. */
   retryNow(): void {
     this.#retryAt = 0
+    this.#revokeRetryAt = 0
     this.#error = undefined
   }
 
@@ -331,7 +333,7 @@ export class StorageLog {
   }
 
   #run(): void {
-    if (this.#isWriting || this.#isAbandoned || this.#ticks < this.#retryAt) return
+    if (this.#isWriting || this.#isAbandoned) return
     this.#behindSince = this.#ticks
     const write = this.#nextWrite()
     if (write === undefined) return
@@ -343,8 +345,9 @@ export class StorageLog {
     const rebase = this.#rebase
     if (this.#isAbandoned) return undefined
     const stale = this.#error === undefined ? undefined : this.#owner.flags.stale
-    if (stale) return () => this.#revoke(stale)
-    if (this.hasGap) return undefined
+    // This does not wait for the retry of a write: after a crash, a stale flag can cost the history.
+    if (stale) return this.#ticks < this.#revokeRetryAt ? undefined : () => this.#revoke(stale)
+    if (this.hasGap || this.#ticks < this.#retryAt) return undefined
     if (rebase !== undefined) {
       // A failed attempt is repeated from the first page.
       const snapshot = { ...rebase.snapshot, pages: rebase.snapshot.pages?.clone() }
@@ -454,7 +457,9 @@ export class StorageLog {
 
   /** Lets the member serve and pair although the log cannot be written. */
   async #revoke(flag: RevocableFlag): Promise<void> {
+    this.#revokeRetryAt = this.#ticks + retryTicks
     await this.#folder.revoke(flag)
+    this.#revokeRetryAt = 0
     this.#owner.flags.onRevoked(flag)
   }
 

@@ -96,6 +96,31 @@ for (const isRecordLost of [false, true]) {
   })
 }
 
+// A flag that stays cannot be told from an old copy of a disk that has accepted more since.
+for (const [fault, newHistories] of [
+  ['writeback', 0],
+  ['full', 0],
+  ['broken', 1],
+]) {
+  t.test(
+    `the primary outlives its standby before a failed write is retried (${fault})`,
+    async (t) => {
+      const world = await soloPrimary()
+      world.failDisk('a', fault)
+      t.ok(await world.until(() => storageOf(world, 'a').isBlocked, 1_000, 1))
+      world.start('b')
+      t.ok(await world.until(() => world.pair.isPaired, 400, 1))
+      await world.close('b')
+      await world.run(20)
+      world.cutPower('a')
+      world.failDisk('a', undefined)
+      world.judge.excuses.isInDoubt = newHistories > 0
+      await assertNothingLost(t, world)
+      t.equal(world.judge.newHistories, newHistories)
+    },
+  )
+}
+
 for (const settings of [{ hasArbiter: false }, { sync: 'interval' }]) {
   t.test(`with ${JSON.stringify(settings)}, pairing waits for the disk`, async (t) => {
     const world = await soloPrimary(settings)
