@@ -29,6 +29,8 @@ export interface Connection {
   receiver: PacketReceiver
   readonly acknowledger?: Acknowledger
   readonly bufferedBytes: number
+  /** See `PeerLink.hasCopiedWrites`. */
+  readonly hasCopiedWrites?: boolean
   /** Whether a part of the next packet has arrived. */
   readonly isInsidePacket: boolean
   /** Whether `drained` will be called. */

@@ -74,6 +74,10 @@ export class Link implements PeerLink, PacketReceiver {
     return this.#isDown ? 0 : this.#connection.bufferedBytes
   }
 
+  get hasCopiedWrites(): boolean {
+    return this.#connection.hasCopiedWrites === true
+  }
+
   get isInsidePacket(): boolean {
     return this.#connection.isInsidePacket
   }

@@ -78,6 +78,10 @@ export class NativeConnection implements Connection, Acknowledger {
     return this.#bufferedBytes
   }
 
+  get hasCopiedWrites(): boolean {
+    return this.#writes.length === 0
+  }
+
   get willDrain(): boolean {
     return this.#writes.length > 0
   }

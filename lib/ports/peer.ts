@@ -88,6 +88,8 @@ export interface PeerLink {
   write(bytes: Uint8Array): boolean
   /** Bytes written but not yet passed to the operating system. */
   readonly bufferedBytes: number
+  /** The link refers to no written bytes any more. If set, its `write` also makes no callback. */
+  readonly hasCopiedWrites?: boolean
   /** Whether a part of the next packet has arrived, so that more data is about to follow. */
   readonly isInsidePacket?: boolean
   /**

@@ -312,7 +312,7 @@ export class Primary<State> {
     this.#sequencer.setWakeUp(this.#wake)
     if (!isGateOpen || !this.#sequencer.hasWork) return
     // Work is left. If throttled, the acknowledgement or delivery that makes room schedules a turn.
-    const mustPoll = this.#flowControl.isLinkStalled || this.#isAwaitingPeer
+    const mustPoll = this.#flowControl.isLinkStalled || this.#isAwaitingPeer()
     if (!mustPoll && !this.#isThrottled() && this.delivery.room > 0) return this.schedule(true)
     if (!mustPoll && !this.throttle.isActive) return
     this.#throttlePoll ??= this.#options.clock.setTimer(throttlePollMs, () => {
@@ -321,7 +321,7 @@ export class Primary<State> {
     })
   }
 
-  get #isAwaitingPeer(): boolean {
+  #isAwaitingPeer(): boolean {
     return this.#replica.suspects.handlers?.isAwaitingPeer === true
   }
 
@@ -332,7 +332,7 @@ export class Primary<State> {
     // Deliveries may have made room for outputs that did not fit into the outbox before.
     this.flushOutputs()
     for (let at = now; remaining > 0 && this.isActive && elapsed(now, at) < turnMs; ) {
-      if (!this.#sequencer.mayHaveWork || this.#isAwaitingPeer) return
+      if (!this.#sequencer.mayHaveWork || this.#isAwaitingPeer()) return
       if (this.#flowControl.mustWaitForLink(this.#outbound, !this.isSolo)) return
       const first = this.#lastNumbered
       const maxFrames = Math.min(remaining, this.#flowControl.maxPerBatch)

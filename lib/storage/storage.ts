@@ -337,7 +337,7 @@ export class Storage<State> implements StoragePort<State> {
    * A frame counts as durable only once the disk proves that it has completed, which takes a second
    * write. So no recovery can skip a frame that was accepted, or lack the results of one.
    */
-  get #awaitsProof(): boolean {
+  #awaitsProof(): boolean {
     const isCareful =
       this.#options.onSuspect === 'skip' || (this.#logsResults && this.#isAfterCrash)
     return this.#isAlways && isCareful && this.#replica.tables === undefined
@@ -345,7 +345,7 @@ export class Storage<State> implements StoragePort<State> {
 
   get durableFrameNo(): number {
     if (!this.#isAlways) return Number.POSITIVE_INFINITY
-    const frames = this.#awaitsProof ? this.log.completedFrames : this.log.durable.frames
+    const frames = this.#awaitsProof() ? this.log.completedFrames : this.log.durable.frames
     return Math.max(0, frames - this.#replica.formerFrames)
   }
 
@@ -397,7 +397,7 @@ export class Storage<State> implements StoragePort<State> {
   flush(): void {
     if (!this.#isAlways || this.#timer === undefined) return
     this.log.flush()
-    if (this.#awaitsProof) this.#server.clock.defer(() => this.log.flushProof())
+    if (this.#awaitsProof()) this.#server.clock.defer(() => this.log.flushProof())
   }
 
   /**
@@ -405,13 +405,13 @@ export class Storage<State> implements StoragePort<State> {
    * A frame that crashes the process is then missing from this log, until `#awaitsProof` holds.
    */
   beforeBatch(): void {
-    if (!this.#logsResults || this.#awaitsProof) this.flush()
+    if (!this.#logsResults || this.#awaitsProof()) this.flush()
   }
 
   afterBatch(): void {
     if (!this.#logsResults || !this.#isAlways) return
     this.#logState(true)
-    if (!this.#awaitsProof) this.flush()
+    if (!this.#awaitsProof()) this.flush()
   }
 
   addWork(ms: number): void {

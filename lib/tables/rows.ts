@@ -18,8 +18,8 @@ const packer = new MessagePack()
 /** Throws `ERR_HOTPAIR_STATE`. */
 export function encodeRow(row: unknown, version: number): ByteString {
   const head = String.fromCharCode(version)
-  // Starting the JSON serializer or parser costs several times as much as a counter does.
-  if (Number.isFinite(row)) return head + row
+  // A plain conversion would fill V8's cache of number strings, and keep them alive.
+  if (Number.isFinite(row)) return head + JSON.stringify(row)
   try {
     if (row === undefined) throw new Error('it is undefined')
     if (isJson(row)) {
@@ -50,7 +50,7 @@ export function decodeRow(bytes: ByteString): unknown {
   return mark === utf8Mark ? JSON.parse(body.toString()) : packer.decode(body)
 }
 
-/** Undefined unless the row is a whole number that is short enough to be exact. */
+/** Spares a counter the JSON parser. Undefined unless the row is a short whole number. */
 function integerIn(bytes: ByteString): number | undefined {
   const start = bytes[1] === '-' ? 2 : 1
   if (bytes.length <= start || bytes.length > start + maxExactDigits) return undefined

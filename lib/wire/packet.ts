@@ -125,6 +125,8 @@ export function lengthAt(bytes: Uint8Array, at: number): number {
 // allocated more often, and with larger ones a single queued packet would pin much memory.
 export const slabBytes = 65_536
 
+const maxReusedBytes = 16 * slabBytes
+
 const allocateSlab = () => Buffer.allocUnsafeSlow(slabBytes)
 
 // Every frame has a source name. Up to this length, a loop is faster than two calls into Node.js.
@@ -261,6 +263,17 @@ export class PacketWriter {
     this.#taken = this.#at
     if (this.#slab.length > slabBytes) this.#adopt(Buffer.alloc(0))
     return packets
+  }
+
+  /** The bytes that `take` would return. They are valid until `clear`. */
+  peek(): Uint8Array {
+    return new Uint8Array(this.#view.buffer, this.#view.byteOffset + this.#taken, this.byteLength)
+  }
+
+  /** Drops the packets since the last `take`, and reuses their memory. Call it between packets. */
+  clear(): void {
+    this.#at = this.#taken
+    if (this.#slab.length > maxReusedBytes) this.#adopt(Buffer.alloc(0))
   }
 
   // Writes nothing and returns false unless `value` is ASCII.

@@ -65,7 +65,7 @@ export class Sequencer<State> {
 
   /** Whether an input is waiting, or a timer or a step in the background is due. */
   get hasWork(): boolean {
-    return this.#isOtherWorkDue || this.#step !== undefined
+    return this.#isOtherWorkDue() || this.#step() !== undefined
   }
 
   /** False if `next` would certainly return undefined. */
@@ -84,7 +84,7 @@ export class Sequencer<State> {
     }
     this.#turnStamp = undefined
     // Steps that each take a whole turn would otherwise hold up all other work.
-    this.#dueStep = this.#hasEndedWithStep && this.#isOtherWorkDue ? undefined : this.#step
+    this.#dueStep = this.#hasEndedWithStep && this.#isOtherWorkDue() ? undefined : this.#step()
     this.#hasEndedWithStep = false
   }
 
@@ -146,15 +146,15 @@ export class Sequencer<State> {
     this.clearWakeUp()
   }
 
-  get #step(): Uint8Array | undefined {
+  #step(): Uint8Array | undefined {
     return this.#areTimersStopped ? undefined : this.#replica.nextStep
   }
 
-  get #isOtherWorkDue(): boolean {
-    return this.#queue.hasDue(this.#replica) || this.#isTimerDue
+  #isOtherWorkDue(): boolean {
+    return this.#queue.hasDue(this.#replica) || this.#isTimerDue()
   }
 
-  get #isTimerDue(): boolean {
+  #isTimerDue(): boolean {
     if (this.#areTimersStopped || this.#replica.timers.size === 0) return false
     const { earliest } = this.#replica.timers
     return (

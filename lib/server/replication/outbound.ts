@@ -470,8 +470,15 @@ export class OutboundStream {
   }
 
   #flush(): void {
-    if (this.#writer.byteLength === 0 || this.#link === undefined) return
-    this.#isWritable = this.#link.write(this.#writer.take()) && this.#isWritable
+    const link = this.#link
+    const writer = this.#writer
+    if (writer.byteLength === 0 || link === undefined) return
+    const mayReuse = link.hasCopiedWrites === true
+    this.#isWritable = link.write(mayReuse ? writer.peek() : writer.take()) && this.#isWritable
+    if (!mayReuse) return
+    // New memory for each write would miss the processor's cache, and hasten garbage collections.
+    if (link.hasCopiedWrites) writer.clear()
+    else writer.take()
   }
 
   // Acknowledgements and pairing
@@ -504,7 +511,7 @@ export class OutboundStream {
       this.#results.shift()
       this.#writtenResults -= 1
     }
-    if (hasAdvanced) this.#waitingSince = this.#isAllAcked ? undefined : now
+    if (hasAdvanced) this.#waitingSince = this.#isAllAcked() ? undefined : now
     if (!this.#isNearlyCaughtUp) this.#catchUp.onAcknowledged(this.#acked, this.#lastPushed, now)
     return { hasAdvanced, notices }
   }
@@ -541,7 +548,7 @@ export class OutboundStream {
     return isSteady || this.#unacked.spanMs <= maxPairingLagMs
   }
 
-  get #isAllAcked(): boolean {
+  #isAllAcked(): boolean {
     return this.#unacked.length === 0 && this.#notices.isEmpty
   }
 

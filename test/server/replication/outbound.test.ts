@@ -28,6 +28,7 @@ class FakeLink implements PeerLink {
   }
   readonly messages: Message[] = []
   isWritable = true
+  hasCopiedWrites = true
   readonly #decoder = new PacketDecoder(packetLimit(1))
 
   write(bytes: Uint8Array): boolean {
@@ -227,4 +228,22 @@ t.test('a slice that waits when the link breaks is not sent over the next', asyn
   stream.detach()
   stream.resume(link, 10)
   t.notOk(link.messages.some(({ type }) => type === 'digest'))
+})
+
+t.test('memory is reused only if the link has copied its bytes', async (t) => {
+  const { link, stream } = startStream()
+  const writes: Uint8Array[] = []
+  for (const [at, isCopied] of [true, false, false, true, true, true].entries()) {
+    link.write = (bytes) => {
+      link.hasCopiedWrites = isCopied
+      return writes.push(bytes) > 0
+    }
+    const data = Uint8Array.of(at)
+    stream.push({ frameNo: 11 + at, stamp: 0, kind: 'input', source: '', seq: 0, data }, now)
+    stream.pump()
+  }
+  t.same(
+    writes.map((bytes) => bytes.at(-1)),
+    [1, 1, 2, 3, 5, 5],
+  )
 })
