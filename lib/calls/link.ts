@@ -1,8 +1,13 @@
 /** A connection that carries whole messages in order, and its form within one process. */
 
+import { systemClock } from '../runtime/clock.js'
+
 export interface Link {
-  /** The message is copied, and leaves after the current code has run. */
-  send(message: Uint8Array): void
+  /**
+   * The message is copied, and leaves after the current code has run. With `atOnce`, it may leave
+   * during this call, and within a process even arrive. That is for one which no other will join.
+   */
+  send(message: Uint8Array, atOnce?: boolean): void
   /** Whether so much is unsent that the sender should wait for `onDrain`. */
   readonly isCongested: boolean
   /** Only a socket has these. */
@@ -19,7 +24,7 @@ export interface Link {
 }
 
 export interface LinkHandler {
-  /** `message` is valid only during the call. */
+  /** `message` is valid only during the call, and until another is encoded. */
   onMessage(message: Uint8Array): void
   /** A message is empty or longer than the limit, and nothing further can be read. */
   onInvalid(): void
@@ -37,6 +42,9 @@ export class LocalLink implements Link {
   handler: LinkHandler | undefined
   #peer: LocalLink | undefined
   readonly #carry: (arrive: () => void) => void
+  /** A message that is sent `atOnce` needs no carrying. */
+  #isDirect = false
+  #inTransit = 0
 
   constructor(carry: (arrive: () => void) => void, peer?: LocalLink) {
     this.#carry = carry
@@ -49,7 +57,7 @@ export class LocalLink implements Link {
     carry: (arrive: () => void) => void,
     handler: LinkHandler,
     accept: (far: Link) => LinkHandler,
-  ): Link {
+  ): LocalLink {
     const near = new LocalLink(carry)
     const far = new LocalLink(carry, near)
     near.handler = handler
@@ -57,14 +65,28 @@ export class LocalLink implements Link {
     return near
   }
 
-  send(message: Uint8Array): void {
+  /** The same without any delay, for a member's own client. */
+  static direct(handler: LinkHandler, accept: (far: Link) => LinkHandler): Link {
+    const near = LocalLink.pair(systemClock.defer, handler, accept)
+    for (const end of [near, near.#peer]) if (end) end.#isDirect = true
+    return near
+  }
+
+  send(message: Uint8Array, atOnce = false): void {
     const peer = this.#peer
     if (peer === undefined) return
+    if (atOnce && this.#isDirect && this.#inTransit === 0) return peer.#receive(message)
     const copy = Buffer.from(message)
+    this.#inTransit += 1
     this.#carry(() => {
-      peer.receivedBytes += copy.length
-      peer.handler?.onMessage(copy)
+      this.#inTransit -= 1
+      peer.#receive(copy)
     })
+  }
+
+  #receive(message: Uint8Array): void {
+    this.receivedBytes += message.length
+    this.handler?.onMessage(message)
   }
 
   /** The far end is our own client, which bounds what it sends. */

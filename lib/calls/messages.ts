@@ -7,6 +7,7 @@
 import { CallError, type CallOutcome, type ErrorCode, isErrorCode } from '../api/errors.js'
 import { checkString, invalidValue } from '../config/check.js'
 import type { Codec } from './codec.js'
+import { FieldReader } from './field-reader.js'
 import { type ShedReason, shedReasons } from './queueing.js'
 import { malformed } from './structure.js'
 
@@ -217,59 +218,6 @@ export type Response =
     }
   | { readonly type: 'answer'; readonly ticket: string; readonly reply: string }
 
-/** Reads the fields of a message in order. Each method throws a RangeError for a wrong type. */
-class Fields {
-  readonly #fields: readonly unknown[]
-  #at = 0
-
-  constructor(fields: unknown) {
-    if (!Array.isArray(fields)) throw malformed()
-    this.#fields = fields
-  }
-
-  get isDone(): boolean {
-    return this.#at >= this.#fields.length
-  }
-
-  count(): number {
-    const value = this.#fields[this.#at++]
-    if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value
-    throw malformed()
-  }
-
-  /** A field that an earlier release does not send. */
-  countOrZero(): number {
-    return this.isDone ? 0 : this.count()
-  }
-
-  text(maxLength = maxNameLength): string {
-    const value = this.#fields[this.#at++]
-    if (typeof value === 'string' && value.length <= maxLength) return value
-    throw malformed()
-  }
-
-  list(): Fields {
-    return new Fields(this.#fields[this.#at++])
-  }
-
-  /** The reverse of `packTexts`. */
-  packed(): string[] {
-    const lengths = this.list()
-    const bytes = this.#fields[this.#at++]
-    if (!(bytes instanceof Uint8Array)) throw malformed()
-    const all = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString()
-    const texts: string[] = []
-    let at = 0
-    while (!lengths.isDone) {
-      const end = at + lengths.count()
-      texts.push(all.slice(at, end))
-      at = end
-    }
-    if (at !== all.length) throw malformed()
-    return texts
-  }
-}
-
 /** Saves an allocation and a pass over the text for all but the largest messages. */
 const scratch = Buffer.allocUnsafeSlow(131_072)
 
@@ -290,25 +238,18 @@ export function fieldsOfCalls(request: Omit<CallsRequest, 'type'>): readonly unk
   const heads: unknown[] = []
   for (const { kind, name, key } of calls) heads.push(kind, name, key)
   const args = packTexts(calls.map((call) => call.args))
-  return [
-    requestTypes.calls,
-    client,
-    session,
-    unanswered,
-    first,
-    heads,
-    ...args,
-    ...fieldsOfCallers(calls),
-  ]
+  const fields = [requestTypes.calls, client, session, unanswered, first, heads, ...args]
+  const callers = textOfCallers(calls)
+  return callers === undefined ? fields : [...fields, callers]
 }
 
 /** Nothing, or the JSON of the one caller or of a list. Unlike UTF-8, that keeps any string. */
-function fieldsOfCallers(calls: readonly EncodedCall[]): readonly string[] {
+export function textOfCallers(calls: readonly EncodedCall[]): string | undefined {
   const first = calls[0]?.caller
-  if (calls.some(({ caller }) => caller !== first)) {
-    return [JSON.stringify(calls.map(({ caller }) => caller))]
+  for (const call of calls) {
+    if (call.caller !== first) return JSON.stringify(calls.map(({ caller }) => caller))
   }
-  return first === undefined ? [] : [JSON.stringify(first)]
+  return first === undefined ? undefined : JSON.stringify(first)
 }
 
 /** The most that `caller` adds to a `calls` message. */
@@ -318,10 +259,15 @@ export function callerBytes(caller: string | undefined): number {
 
 /** Throws if `bytes` is no request. The arguments of calls are not decoded. */
 export function readRequest(codec: Codec, bytes: Uint8Array): Request {
-  const fields = new Fields(codec.messages.decode(bytes))
-  switch (fields.count()) {
-    case requestTypes.calls:
-      return readCalls(fields)
+  const fields = new FieldReader(codec.messages, bytes)
+  const type = fields.count()
+  const request = type === requestTypes.calls ? readCalls(fields) : readOtherRequest(type, fields)
+  fields.end()
+  return request
+}
+
+function readOtherRequest(type: number, fields: FieldReader): Request {
+  switch (type) {
     case requestTypes.hello: {
       const [protocol, token] = [fields.count(), fields.text(maxTokenLength)]
       const pair = fields.isDone ? '' : fields.text(64)
@@ -331,7 +277,7 @@ export function readRequest(codec: Codec, bytes: Uint8Array): Request {
       return {
         type: 'open',
         client: fields.text(64),
-        ...(!fields.isDone && { caller: fields.text() }),
+        ...(!fields.isDone && { caller: fields.text(maxNameLength) }),
       }
     case requestTypes.end:
       return { type: 'end', client: fields.text(64), session: fields.count() }
@@ -342,14 +288,14 @@ export function readRequest(codec: Codec, bytes: Uint8Array): Request {
       return { type: 'barrier', announcement: { keys, epoch, origin, rules } }
     }
     case requestTypes.poll: {
-      const [id, topic] = [fields.count(), fields.text()]
-      const [history, from] = [fields.text(), fields.count()]
+      const [id, topic] = [fields.count(), fields.text(maxNameLength)]
+      const [history, from] = [fields.text(maxNameLength), fields.count()]
       return { type: 'poll', id, topic, history, from, pollNo: fields.countOrZero() }
     }
     case requestTypes.wait:
       return { type: 'wait', ticket: fields.text(64) }
     case requestTypes.result: {
-      const [key, reply] = [fields.text(), fields.packed().join('')]
+      const [key, reply] = [fields.text(maxNameLength), fields.packed().join('')]
       return { type: 'result', key, reply, ...(!fields.isDone && { id: fields.text(64) }) }
     }
     case requestTypes.timeout:
@@ -369,43 +315,69 @@ export function readRequest(codec: Codec, bytes: Uint8Array): Request {
   }
 }
 
-function readCalls(fields: Fields): CallsRequest {
-  const client = fields.text(64)
+function readCalls(fields: FieldReader): CallsRequest {
+  const client = fields.name(64)
   const session = fields.count()
   const unanswered = fields.count()
   const first = fields.count()
-  const heads = fields.list()
+  const count = fields.list() / 3
+  if (unanswered > first || count > maxCallsPerMessage || !Number.isInteger(count))
+    throw malformed()
+  const calls: { -readonly [Key in keyof EncodedCall]: EncodedCall[Key] }[] = []
+  while (calls.length < count) {
+    const kind = fields.count()
+    if (kind > callKinds.cancel) throw malformed()
+    calls.push({
+      kind,
+      name: fields.name(maxNameLength),
+      key: fields.text(maxNameLength),
+      args: '',
+    })
+  }
   const allArgs = fields.packed()
-  const callers: unknown = fields.isDone ? undefined : JSON.parse(fields.text(2 ** 26))
-  const calls = allArgs.map((args, at): EncodedCall => {
+  if (allArgs.length !== count) throw malformed()
+  const callers: unknown = fields.isDone ? undefined : JSON.parse(fields.name(2 ** 26))
+  let at = 0
+  for (const call of calls) {
     const caller: unknown = Array.isArray(callers) ? callers[at] : callers
-    const call = { kind: heads.count(), name: heads.text(), key: heads.text(), args }
-    if (call.kind > callKinds.cancel) throw malformed()
-    return typeof caller === 'string' ? Object.assign(call, { caller }) : call
-  })
-  if (unanswered > first || calls.length > maxCallsPerMessage || !heads.isDone) throw malformed()
+    if (typeof caller === 'string') call.caller = caller
+    call.args = allArgs[at++] ?? ''
+  }
   return { type: 'calls', client, session, unanswered, first, calls }
 }
 
 /** Throws if `bytes` is no response. Replies and events are not decoded. */
 export function readResponse(codec: Codec, bytes: Uint8Array): Response {
-  const fields = new Fields(codec.messages.decode(bytes))
-  switch (fields.count()) {
-    case responseTypes.replies: {
-      const session = fields.count()
-      const first = fields.count()
-      const isCheap = fields.count() === 1
-      const replies = fields.packed()
-      return { type: 'replies', session, first, isCheap, replies, waitedMs: fields.countOrZero() }
-    }
+  const fields = new FieldReader(codec.messages, bytes)
+  const type = fields.count()
+  const response =
+    type === responseTypes.replies ? readReplies(fields) : readOtherResponse(type, fields)
+  fields.end()
+  return response
+}
+
+function readReplies(fields: FieldReader): Response {
+  const session = fields.count()
+  const first = fields.count()
+  const isCheap = fields.count() === 1
+  const replies = fields.packed()
+  return { type: 'replies', session, first, isCheap, replies, waitedMs: fields.countOrZero() }
+}
+
+function readOtherResponse(type: number, fields: FieldReader): Response {
+  switch (type) {
     case responseTypes.status: {
       const [rank, epoch, maxBytes] = [fields.count(), fields.count(), fields.count()]
-      const pair = fields.isDone ? '' : fields.text()
+      const pair = fields.isDone ? '' : fields.text(maxNameLength)
       const [features, maxQueueMs] = [fields.countOrZero(), fields.countOrZero()]
       return { type: 'status', rank, epoch, maxBytes, pair, features, maxQueueMs }
     }
     case responseTypes.refused:
-      return { type: 'refused', code: knownCode(fields.text()), message: fields.text(1_000) }
+      return {
+        type: 'refused',
+        code: knownCode(fields.text(maxNameLength)),
+        message: fields.text(1_000),
+      }
     case responseTypes.opened:
       return { type: 'opened', client: fields.text(64), session: fields.count() }
     case responseTypes.evicted:
@@ -418,7 +390,7 @@ export function readResponse(codec: Codec, bytes: Uint8Array): Response {
     }
     case responseTypes.eventsLost: {
       const [id, message] = [fields.count(), fields.text(1_000)]
-      const code = fields.isDone ? 'ERR_HOTPAIR_EVENTS_LOST' : knownCode(fields.text())
+      const code = fields.isDone ? 'ERR_HOTPAIR_EVENTS_LOST' : knownCode(fields.text(maxNameLength))
       return { type: 'eventsLost', id, message, code }
     }
     case responseTypes.answer:

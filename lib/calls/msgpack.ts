@@ -49,6 +49,11 @@ export class MessagePack {
     return this.#decoder.decode(bytes)
   }
 
+  /** For one string or number, which has no structure to check. */
+  decodeScalar(bytes: Uint8Array): unknown {
+    return this.#decoder.decode(bytes)
+  }
+
   /** Call after an interrupt, which may have ended `encode` without running a `finally`. */
   reset(): void {
     this.#encoder = this.#createEncoder()

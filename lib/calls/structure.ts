@@ -10,7 +10,7 @@ export const maxDepth = 64
 export const extensionTypes = { bigint: 1, date: 2, map: 3, set: 4 } as const
 
 /** The bytes after the heads 0xca (float 32) to 0xd3 (int 64). */
-const numberBytes = [4, 8, 1, 2, 4, 8, 1, 2, 4, 8]
+export const numberBytes: readonly number[] = [4, 8, 1, 2, 4, 8, 1, 2, 4, 8]
 
 /** Throws a RangeError unless `bytes` is exactly one value of at most `maxDepth` levels. */
 export function checkStructure(bytes: Uint8Array): void {

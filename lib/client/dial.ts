@@ -101,11 +101,7 @@ function dialer({ host, port }: Address, tls: ConnectionOptions | undefined): Di
   const lookup = createLookup()
   return (handler) => {
     // Reading into one buffer bypasses the stream, and an allocation for each read.
-    // Bun 1.3 passes a buffer of its own instead.
-    const callback = (length: number, filled: Uint8Array) => {
-      link.receive(filled.subarray(0, length))
-      return true
-    }
+    const callback = (length: number, filled: Uint8Array) => link.onRead(length, filled)
     const options = { host, port, onread: { buffer: readBuffer, callback } }
     const socket = tls
       ? connectTls({ lookup, ...name, ...tls, ...options })

@@ -148,10 +148,10 @@ export class Endpoints {
   get link(): Link | undefined {
     const chosen = this.#chosen
     const isUsable = chosen && chosen.score > 0 && chosen.silentChecks < maxSilentChecks
-    return isUsable && !this.#awaitsPrimary ? chosen.link : undefined
+    return isUsable && !this.#awaitsPrimary() ? chosen.link : undefined
   }
 
-  get #awaitsPrimary(): boolean {
+  #awaitsPrimary(): boolean {
     if (this.#startTimer === undefined || this.#chosen?.status?.rank === ranks.primary) return false
     return this.#endpoints.some(({ status }) => status === undefined)
   }

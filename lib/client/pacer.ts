@@ -105,6 +105,7 @@ export class Pacer {
     this.#queueClock.onAnswer(now, now - call.waitsSince, waitedMs)
     this.#memberWaitMs = waitedMs
     this.#resends = 0
+    if (waitedMs === 0 && this.limit === maxPendingCalls) return
     const fitting = Math.ceil(((call.inFlight + count) * targetWaitMs) / waitedMs)
     const limit = Math.min(fitting, this.limit + count, maxPendingCalls)
     const isBehind = waitedMs > targetWaitMs

@@ -9,13 +9,13 @@
  */
 
 import { CallError, type ErrorCode } from '../api/errors.js'
+import { encodeCalls } from '../calls/call-writer.js'
 import type { Link } from '../calls/link.js'
 import {
   callerBytes,
   callKinds,
   callOverheadBytes,
   type EncodedCall,
-  fieldsOfCalls,
   isFailure,
   isPending,
   maxCallsPerMessage,
@@ -38,6 +38,9 @@ import { SendQueue } from './send-queue.js'
 
 /** Bytes of the calls that wait for room in a window. */
 const maxQueuedBytes = 128 * 1_048_576
+
+/** Keeping a larger message for a shared write costs more than a write of its own. */
+const ownWriteBytes = 16_384
 
 /** Slow messages in a row after which a name is no longer cheap. One may be a garbage collection. */
 const maxCredit = 3
@@ -107,7 +110,7 @@ export class Session {
   /** Sends everything unanswered again at the next `flush`. */
   rewind(): void {
     for (const call of this.#numbered) this.#failIfJoint(call)
-    this.#pacer.onRerouted(this.#inFlight > 0, this.flush)
+    this.#pacer.onRerouted(this.#inFlight() > 0, this.flush)
     this.#logged.sentCount = 0
     this.#reads.sentCount = 0
     this.#unsentTickets = [...this.#waiting.keys()]
@@ -136,14 +139,14 @@ export class Session {
       const window = this.#windowFor(call)
       if (window.session === undefined) this.#open(link)
       if (window.session === undefined || !window.hasRoomFor(call)) break
-      if (this.#inFlight >= this.#pacer.limit && call.joint !== 'second') break
+      if (this.#inFlight() >= this.#pacer.limit && call.joint !== 'second') break
       this.#queued.shift(this.#cheap.has(call.name))
-      this.#pacer.onNumbered(call, this.#inFlight, now)
+      this.#pacer.onNumbered(call, this.#inFlight(), now)
       window.push(call)
       // A watch must begin before the commands that follow it.
-      if (call.joint === 'second') this.#sendWindows(link)
+      if (call.joint === 'second') this.#sendWindows(link, now)
     }
-    this.#sendWindows(link)
+    this.#sendWindows(link, now)
   }
 
   onOpened({ client, session }: Extract<Response, { type: 'opened' }>): void {
@@ -250,7 +253,7 @@ export class Session {
     return [...this.#logged.calls, ...this.#reads.calls]
   }
 
-  get #inFlight(): number {
+  #inFlight(): number {
     return this.#logged.calls.length + this.#reads.calls.length
   }
 
@@ -273,9 +276,9 @@ export class Session {
   }
 
   /** The reads come last, because they must see the commands that were made before them. */
-  #sendWindows(link: Link): void {
-    while (this.#logged.hasUnsent) this.#sendMessage(link, this.#logged)
-    while (this.#reads.hasUnsent) this.#sendMessage(link, this.#reads)
+  #sendWindows(link: Link, now: number): void {
+    while (this.#logged.hasUnsent) this.#sendMessage(link, this.#logged, now)
+    while (this.#reads.hasUnsent) this.#sendMessage(link, this.#reads, now)
   }
 
   #failIfJoint(call: PendingCall): void {
@@ -330,7 +333,7 @@ export class Session {
    * A message becomes one frame, which a member processes without yielding. Only cheap calls share
    * one, so that a pipeline of slow calls does not look like a hang.
    */
-  #sendMessage(link: Link, window: CallWindow): void {
+  #sendMessage(link: Link, window: CallWindow, now: number): void {
     const { session = 0, unanswered } = window
     const first = unanswered + window.sentCount
     const calls: EncodedCall[] = []
@@ -352,9 +355,11 @@ export class Session {
       window.sentCount += 1
       if (!isCheap && call.joint !== 'first') break
     }
-    this.#pacer.announce(deadline - this.#options.clock.now())
-    const message = fieldsOfCalls({ client: this.#client, session, unanswered, first, calls })
-    link.send(this.#options.codec.messages.encode(message))
+    this.#pacer.announce(deadline - now)
+    const request = { client: this.#client, session, unanswered, first, calls }
+    const message = encodeCalls(this.#options.codec, request)
+    const isLast = !this.#logged.hasUnsent && !this.#reads.hasUnsent
+    link.send(message, isLast || message.length >= ownWriteBytes)
   }
 
   /** Makes a query again, under a new number and in a frame of its own. */

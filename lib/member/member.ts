@@ -27,6 +27,7 @@ import { type Config, parseMemberOptions } from '../config/index.js'
 import type { State as CoreState } from '../core/state.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import { systemClock } from '../runtime/clock.js'
+import type { Input } from '../server/input/queue.js'
 import { attempt } from '../util/attempt.js'
 import { isThenable } from '../util/thenable.js'
 import { maxSourceNameBytes } from '../wire/limits.js'
@@ -131,28 +132,28 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
 
   /** A new primary shows its old role until its record is written and it accepts inputs. */
   get role(): Role {
-    const { role } = this.#state
+    const { role } = this.#state()
     return role === 'primary' && !this.#host.server.isPrimary ? this.#emittedRole : role
   }
 
   get mode(): Mode | undefined {
-    const state = this.#state
+    const state = this.#state()
     if (state.role !== 'primary' || this.role !== 'primary') return undefined
     if (state.mode !== 'paired') return 'solo'
     return state.link === state.mirror ? 'paired' : 'waiting'
   }
 
   get epoch(): number {
-    const state = this.#state
+    const state = this.#state()
     return 'epoch' in state ? state.epoch : 0
   }
 
   get history(): string | undefined {
-    const state = this.#state
+    const state = this.#state()
     return 'history' in state ? state.history : undefined
   }
 
-  get #state(): CoreState {
+  #state(): CoreState {
     return this.#host.state
   }
 
@@ -200,6 +201,13 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
       const answer = { resolve, reject }
       this.#host.server.receive({ data, source, seq, answer, forward: options?.forward })
     })
+  }
+
+  /** See `ServiceMember.submit`. */
+  submit(input: Input): void {
+    const error = this.#validateInput(input.data, undefined)
+    if (error) input.answer.reject(error)
+    else this.#host.server.receive(input)
   }
 
   receiveBatch(
@@ -343,17 +351,17 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
         return this.role === 'standby' || this.mode === 'paired'
       case 'has-primary':
       case 'ruled':
-        return this.role === 'primary' || this.#state.peer?.presence.role === 'primary'
+        return this.role === 'primary' || this.#state().peer?.presence.role === 'primary'
     }
   }
 
   #validateInput(data: Uint8Array, id: InputId | undefined): Error | undefined {
-    if (this.#host.isClosing || this.#state.role === 'stopped') return new ClosedError()
+    if (this.#host.isClosing || this.#state().role === 'stopped') return new ClosedError()
     return this.#validateData(data) ?? validateId(id, 1)
   }
 
   #validateBatch(inputs: readonly Uint8Array[], id: InputId | undefined): Error | undefined {
-    if (this.#host.isClosing || this.#state.role === 'stopped') return new ClosedError()
+    if (this.#host.isClosing || this.#state().role === 'stopped') return new ClosedError()
     if (!Array.isArray(inputs))
       return new InputError('ERR_HOTPAIR_INPUT', 'a batch must be an array of inputs')
     for (const data of inputs) {
@@ -442,8 +450,8 @@ function isSourceName(source: unknown): boolean {
 }
 
 /** A transferred buffer has length 0 like an empty one, but copying from it throws. */
-function isDetached({ length, buffer }: Uint8Array): boolean {
-  return length === 0 && attempt(() => buffer.slice(0, 0)) === undefined
+function isDetached(data: Uint8Array): boolean {
+  return data.length === 0 && attempt(() => data.buffer.slice(0, 0)) === undefined
 }
 
 /**

@@ -412,8 +412,6 @@ class ServiceHost<State> {
   }
 
   #dialLocally(handler: LinkHandler): Link {
-    return LocalLink.pair(systemClock.defer, handler, (far) =>
-      this.#gateway.accept(far, { isLocal: true }),
-    )
+    return LocalLink.direct(handler, (far) => this.#gateway.accept(far, { isLocal: true }))
   }
 }

@@ -207,7 +207,8 @@ function serviceMemberOf<State>(member: SimMember<ServiceState<State>>): Service
     get server() {
       return member.server
     },
-    receive: (data, id) => member.receive(data, id?.source, id?.seq ?? 0, true),
+    receive: (data) => member.receive(data, undefined, 0, true),
+    submit: (input) => member.act(() => member.server.receive(input)),
     report: (error) => member.fault(error),
   }
 }

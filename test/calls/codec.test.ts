@@ -1,9 +1,18 @@
 /** Values survive the codec, and no input makes a decoder do worse than throw. */
 
+import { deepStrictEqual } from 'node:assert'
 import t from 'tap'
+import { encodeCalls, encodeReplies } from '#lib/calls/call-writer.js'
 import { Codec } from '#lib/calls/codec.js'
-import { packTexts, readFailure, readRequest, readResponse } from '#lib/calls/messages.js'
+import {
+  fieldsOfCalls,
+  packTexts,
+  readFailure,
+  readRequest,
+  readResponse,
+} from '#lib/calls/messages.js'
 import { checkStructure } from '#lib/calls/structure.js'
+import { attempt } from '#lib/util/attempt.js'
 import { fc } from '../support/fast-check.js'
 
 t.setTimeout(900_000)
@@ -126,4 +135,72 @@ t.test('a damaged message is refused, or has the declared types', async (t) => {
     code: 'ERR_HOTPAIR_CLIENT_PROTOCOL',
     outcome: 'unknown',
   })
+})
+
+const count = fc.oneof(fc.nat(300), fc.nat(70_000), fc.nat(), fc.maxSafeNat())
+const name = fc.oneof(fc.string({ maxLength: 64, size: 'max' }), fc.string({ unit: 'binary' }))
+/** Around the sizes at which a header grows, or a message leaves the writer's buffer. */
+const payload = fc.oneof(
+  text,
+  fc
+    .tuple(fc.constantFrom('x', '€'), fc.constantFrom(48, 86, 255, 256, 65_535, 65_536, 86_000))
+    .map(([character, length]) => character.repeat(length)),
+)
+const listOf = (item) =>
+  fc.oneof(
+    fc.array(item(payload), { maxLength: 2 }),
+    fc.array(item(name), { maxLength: 20, size: 'max' }),
+  )
+const callWith = (args) =>
+  fc.record(
+    { kind: fc.nat(3), name, key: name, args, caller: name },
+    { requiredKeys: ['kind', 'name', 'key', 'args'], noNullPrototype: true },
+  )
+
+t.test('calls and replies have the bytes of the library, and are read back', async (t) => {
+  const parts = [name, count, count, listOf(callWith), listOf((each) => each)]
+  const property = fc.property(...parts, (client, session, first, calls, replies) => {
+    const request = { type: 'calls', client, session, unanswered: 0, first, calls }
+    const sent = Buffer.from(encodeCalls(codec, request))
+    deepStrictEqual(sent, packed(fieldsOfCalls(request)))
+    deepStrictEqual(readRequest(codec, sent), request)
+    const response = { type: 'replies', session, first, isCheap: true, replies, waitedMs: first }
+    const answered = encodeReplies(codec, response).slice()
+    deepStrictEqual(
+      Buffer.from(answered),
+      packed([3, session, first, 1, ...packTexts(replies), first]),
+    )
+    deepStrictEqual(readResponse(codec, answered), response)
+  })
+  t.doesNotThrow(() => fc.assert(property, { numRuns: runs.numRuns / 5 }))
+})
+
+t.test('a request that is accepted means the same to the library', async (t) => {
+  const fields = [2, 'client', 2 ** 40, 0, 300, [0, 'add', 'é'], ...packTexts(['1'])]
+  const valid = fc.constantFrom(packed(fields), packed([...fields, '"me"', { later: [1] }]))
+  const property = fc.property(damaged(valid), (bytes) => {
+    const request = attempt(() => readRequest(codec, bytes))
+    if (request?.type !== 'calls') return
+    deepStrictEqual(fieldsOfCalls(request).slice(0, 7), codec.messages.decode(bytes).slice(0, 7))
+  })
+  t.doesNotThrow(() => fc.assert(property, { numRuns: 3 * runs.numRuns }))
+  for (const five of ['cc05', 'd10005', 'ca40a00000'])
+    t.equal(readRequest(codec, Buffer.from(`9206${five}`, 'hex')).id, 5)
+})
+
+t.test('short values are exactly JSON', async (t) => {
+  const short = fc.string({
+    unit: fc.constantFrom(...'"""0019\\ -a\né'),
+    minLength: 1,
+    maxLength: 4,
+  })
+  const property = fc.property(short, (each) => {
+    deepStrictEqual(codec.encode(each), JSON.stringify(each))
+    deepStrictEqual(
+      attempt(() => codec.decode(each)),
+      attempt(() => JSON.parse(each)),
+    )
+  })
+  t.doesNotThrow(() => fc.assert(property, runs))
+  t.equal(codec.encode(-0), '0')
 })

@@ -22,8 +22,8 @@ function setUp({ limits = {} } = {}) {
     defer: queueMicrotask,
     nextTurn: (run) => later.push(run),
   })
-  const receive = async (_data, id) => {
-    const awaited = gateway.claim(id)
+  const submit = async (input) => {
+    const awaited = gateway.claim(input)
     const { reply, tookMs } = handling
     clock.move(tookMs)
     const replies = { type: 'replies', replies: [awaited.hasRoom ? reply : '?'], faults: [] }
@@ -31,7 +31,7 @@ function setUp({ limits = {} } = {}) {
     awaited.answer(awaited.request.type === 'calls' ? replies : done, tables)
     handling.count += 1
     await handling.accepted
-    return { frameNo: 0 }
+    input.answer.resolve({ frameNo: 0 })
   }
   const member = {
     role: 'standby',
@@ -39,7 +39,7 @@ function setUp({ limits = {} } = {}) {
     history: '',
     current: { state: { tables } },
     server: {},
-    receive,
+    submit,
   }
   const sizes = { inputBytes: mebibyte, queueBytes: 64 * mebibyte, maxClients: 1e5 }
   const gateway = new Gateway(member, {

@@ -13,17 +13,17 @@ async function outcomeOf(steps) {
   const member = {
     history: 'first',
     current: { state: stateOf('first'), frameNo: 4 },
-    receive: (_data, id) => new Promise((resolve, reject) => sent.push({ id, resolve, reject })),
+    submit: ({ source, seq, answer }) => sent.push({ id: { source, seq }, answer }),
   }
   let ids = 0
   const submissions = new Submissions(member, systemClock, () => `source-${++ids}`)
   const submitter = { onAnswer: (answer) => seen.push(answer), onLost: () => seen.push('lost') }
   submissions.submit({}, new Uint8Array(9), submitter)
-  const [{ id, resolve, reject }] = sent
+  const [{ id, answer }] = sent
   let runs = 0
   const actions = {
-    accept: () => resolve({ frameNo: 5 }),
-    reject,
+    accept: () => answer.resolve({ frameNo: 5 }),
+    reject: () => answer.reject(new Error('refused')),
     process() {
       member.current.frameNo = 5
       submissions.claim(id)?.answer(`run ${++runs}`, member.current.state.tables)

@@ -29,6 +29,8 @@ export class CallCosts {
   readonly #costs: Map<string, number>
   readonly #waiting = new Set<() => void>()
   #pendingCost = 0
+  /** The last name that was found to have no cost. Most calls have the name of the one before. */
+  #cheapName = ''
 
   constructor({ commands, queries }: ServiceNames, budget: TurnBudget) {
     this.#budget = budget
@@ -47,8 +49,7 @@ export class CallCosts {
     retry: () => void,
   ): Submitter | undefined {
     let cost = data.length > maxSharedMessageBytes ? data.length : 0
-    if (request.type === 'calls')
-      for (const { name } of request.calls) cost += this.#costs.get(name) ?? 0
+    if (request.type === 'calls') for (const { name } of request.calls) cost += this.#costOf(name)
     if (cost === 0) return submitter
     if (this.#pendingCost >= maxPendingCost) return void this.#waiting.add(retry)
     if (this.#budget.isSpent) return void this.#budget.run(retry)
@@ -74,13 +75,22 @@ export class CallCosts {
     for (const { kind, name } of request.calls) {
       const reply = answer.replies[at++] ?? retryReply
       const cost = Math.max(ofTime, reply.length > smallBytes ? reply.length : 0)
+      if (cost === 0 && name === this.#cheapName) continue
       const known = this.#costs.get(name) ?? cost
       if (known === cost || kind > callKinds.query || reply === retryReply) continue
       // A quick answer may be a refusal or a kept reply, and says little about the next call.
       const isFirst = known === untriedCost && !isFailure(reply)
       const remembered = isFirst || known < minSlowMs * costPerMs ? 0 : Math.floor(known / 2)
       this.#costs.set(name, Math.max(cost, remembered))
+      this.#cheapName = ''
     }
+  }
+
+  #costOf(name: string): number {
+    if (name === this.#cheapName) return 0
+    const cost = this.#costs.get(name) ?? 0
+    if (cost === 0) this.#cheapName = name
+    return cost
   }
 
   #release(cost: number): void {

@@ -42,13 +42,12 @@ export class CommandNames {
 
   /** Returns `request` itself if nothing needs to change. */
   settle(request: CallsRequest, exposed: Exposed): CallsRequest {
-    const { commands, tables, renamed } = this.#service
+    const { tables, renamed } = this.#service
     const keepsNames = this.#member.peerNames === undefined || (tables && renamed.size === 0)
-    const isHidden = (call: EncodedCall) => isNamed(call) && exposed?.has(call.name) === false
-    const isPlain = (call: EncodedCall) =>
-      (call.kind !== callKinds.command || commands.has(call.name)) && !isHidden(call)
-    if (keepsNames && request.calls.every(isPlain)) return request
-    const calls = request.calls.map((call) => (isHidden(call) ? replace(call) : this.#settle(call)))
+    if (keepsNames && this.#arePlain(request.calls, exposed)) return request
+    const calls = request.calls.map((call) =>
+      isHidden(call, exposed) ? replace(call) : this.#settle(call),
+    )
     return calls.every((call, at) => call === request.calls[at]) ? request : { ...request, calls }
   }
 
@@ -78,6 +77,14 @@ export class CommandNames {
     })
   }
 
+  #arePlain(calls: readonly EncodedCall[], exposed: Exposed): boolean {
+    for (const call of calls) {
+      if (isHidden(call, exposed)) return false
+      if (call.kind === callKinds.command && !this.#service.commands.has(call.name)) return false
+    }
+    return true
+  }
+
   #settle(call: EncodedCall): EncodedCall {
     if (this.#service.tables) return isNamed(call) ? this.#rename(call) : call
     if (call.kind !== callKinds.command) return call
@@ -103,6 +110,10 @@ export class CommandNames {
 
 function isNamed({ kind }: EncodedCall): boolean {
   return kind === callKinds.command || kind === callKinds.query
+}
+
+function isHidden(call: EncodedCall, exposed: Exposed): boolean {
+  return exposed !== undefined && isNamed(call) && !exposed.has(call.name)
 }
 
 function replace({ kind, name, key, caller }: EncodedCall): EncodedCall {

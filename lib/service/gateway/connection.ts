@@ -4,9 +4,11 @@
  * request again.
  */
 
+import { Buffer } from 'node:buffer'
 import type { ErrorCode } from '../../api/errors.js'
 import type { RefusalReason } from '../../api/service-status.js'
 import { throttledText, uncertainText } from '../../calls/access.js'
+import { encodeCalls, encodeReplies } from '../../calls/call-writer.js'
 import type { Codec } from '../../calls/codec.js'
 import type { Link, LinkHandler } from '../../calls/link.js'
 import {
@@ -14,7 +16,6 @@ import {
   callerBytes,
   callKinds,
   clientProtocol,
-  fieldsOfCalls,
   isPending,
   packTexts,
   type Request,
@@ -141,6 +142,8 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
   readonly #shared: Shared
   readonly #link: Link
   readonly #isLocal: boolean
+  /** A member's own calls are traced where they are made. */
+  readonly #tracer: CallTracer | undefined
   readonly #inbox: Inbox
   /** The awaited tickets. For a client that cannot wait by itself, each with the calls to answer. */
   readonly #tickets = new Map<string, Pick<CallsRequest, 'session' | 'first'>[]>()
@@ -168,6 +171,7 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
     this.#shared = shared
     this.#link = link
     this.#isLocal = isLocal
+    this.#tracer = isLocal ? undefined : shared.tracer
     this.#exposed = isLocal ? undefined : shared.exposed
     this.#inbox = new Inbox(shared, this)
     this.#replies = new PacedQueue(shared.sendBudget)
@@ -183,9 +187,11 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
   }
 
   onMessage(message: Uint8Array): void {
-    const data = Buffer.from(message)
-    this.#unread.add(readCost + data.length / 8, () => this.#read(data))
-    if (!this.#unread.isEmpty) this.#updatePause()
+    const data = copyOf(message)
+    const cost = readCost + (data.length >> 3)
+    if (this.#unread.admits(cost)) return this.#read(data)
+    this.#unread.add(cost, () => this.#read(data))
+    this.#updatePause()
   }
 
   #read(data: Uint8Array): void {
@@ -241,9 +247,11 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
   }
 
   onAnswer(answer: Answer, request: Request, measured: Waited): void {
+    const isPostponed = answer.type === 'replies' && answer.isPostponed
+    if (!isPostponed && measured.answerBytes <= smallBytes && this.#replies.isEmpty)
+      return this.#sendAnswer(answer, request, measured)
     const send = () => this.#sendAnswer(answer, request, measured)
-    if (answer.type === 'replies' && answer.isPostponed)
-      this.#shared.clock.setTimer(postponeMs, send)
+    if (isPostponed) this.#shared.clock.setTimer(postponeMs, send)
     else this.#queueReply(measured.answerBytes, send)
   }
 
@@ -263,8 +271,7 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
     } else if (request.type === 'calls' && answer.type === 'evicted') {
       this.send([responseTypes.evicted, request.session, request.first])
     } else if (request.type === 'calls' && answer.type === 'replies') {
-      const explained = this.#shared.names.explain(request, answer.replies, this.#exposed)
-      const replies = correctRefusals(request, explained, this.#shared)
+      const replies = measured.hasFailure ? this.#explain(request, answer.replies) : answer.replies
       if (!this.#isClosed && !this.#resendTimer) this.#sendReplies(request, replies, measured)
       const { statistics, clock } = this.#shared
       statistics.add(request.calls, replies, clock.now() - measured.submittedAt)
@@ -272,6 +279,11 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
       for (const fault of answer.faults) this.#shared.member.report(fault)
     }
     this.#onSettled()
+  }
+
+  #explain(request: CallsRequest, replies: readonly string[]): readonly string[] {
+    const explained = this.#shared.names.explain(request, replies, this.#exposed)
+    return correctRefusals(request, explained, this.#shared)
   }
 
   onEffectAnswer(ticket: string, reply: string, call: WaitingCall | undefined): void {
@@ -306,8 +318,7 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
   }
 
   send(response: readonly unknown[]): void {
-    this.#sentCount += 1
-    if (!this.#isClosed) this.#link.send(this.#shared.codec.messages.encode(response))
+    if (!this.#isClosed) this.#sendEncoded(this.#shared.codec.messages.encode(response), false)
   }
 
   sendStatus(): void {
@@ -338,11 +349,6 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
     this.#pollFilter?.close()
     this.#inbox.clear()
     this.#link.close()
-  }
-
-  /** A member's own calls are traced where they are made. */
-  get #tracer(): CallTracer | undefined {
-    return this.#isLocal ? undefined : this.#shared.tracer
   }
 
   #wait(ticket: string, call?: Pick<CallsRequest, 'session' | 'first'>): void {
@@ -402,19 +408,21 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
   }
 
   /** The rest of the member's queue is left to the peer's clients. */
-  get #mustWait(): boolean {
+  #mustWait(): boolean {
     const { submissions, queueBytes, callCount } = this.#shared
     return callCount >= maxCallsPerTurn || submissions.bytes > queueBytes / 4
   }
 
   readonly #submit = (): void => {
     const { waiting, isClosing } = this.#shared
-    while (!isClosing && this.#submittedCount < maxSubmittedPerClient && !this.isCongested) {
-      if (this.#inbox.first && this.#mustWait) waiting.add(this)
-      const next = this.#mustWait ? undefined : this.#inbox.first
-      if (next && !this.#order.allows(next.request)) break
-      const submitter = next && this.#inbox.take(next, this.#submit)
-      if (next === undefined || submitter === undefined) break
+    for (let next = this.#inbox.first; next && !isClosing; next = this.#inbox.first) {
+      if (this.#submittedCount >= maxSubmittedPerClient || this.isCongested) break
+      if (this.#mustWait()) {
+        waiting.add(this)
+        break
+      }
+      const submitter = this.#order.allows(next.request) && this.#inbox.take(next, this.#submit)
+      if (!submitter) break
       this.#submittedCount += 1
       this.#submitSettled(next, submitter)
       if (next.request.type === 'calls') this.#countCalls(next.request.calls.length)
@@ -440,8 +448,7 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
     const settled = entry.prepare(named)
     if (reads && isRead(request))
       return this.#order.add(request, reads.submit(settled, data.length, submitter))
-    const encoded =
-      settled === request ? data : Buffer.from(codec.messages.encode(fieldsOfCalls(settled)))
+    const encoded = settled === request ? data : copyOf(encodeCalls(codec, settled))
     this.#order.add(request, submissions.submit(settled, encoded, submitter))
   }
 
@@ -458,7 +465,7 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
   #resumeWaiting(): void {
     const { waiting } = this.#shared
     for (const connection of waiting) {
-      if (this.#mustWait) break
+      if (this.#mustWait()) break
       waiting.delete(connection)
       connection.#submit()
     }
@@ -466,34 +473,38 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
 
   #onSettled(): void {
     this.#submittedCount -= 1
-    this.#resumeWaiting()
+    if (this.#shared.waiting.size > 0) this.#resumeWaiting()
     this.#submit()
   }
 
   #sendReplies(
     { session, first }: CallsRequest,
     replies: readonly string[],
-    { tookMs, answerBytes: total, waitedMs }: Waited,
+    { tookMs, answerBytes: total, waitedMs: waited }: Waited,
   ): void {
     // A frame has a fixed cost of about one cheap call.
     const isCheap = tookMs <= cheapMs * (replies.length + 1) && total <= cheapBytes * replies.length
     const withholds = !this.#canWait && replies.some(isPending)
-    const isWhole = total <= maxRepliesBytes && !withholds
-    const parts = isWhole ? [replies] : replies.map((reply) => [reply])
-    for (const [index, part] of parts.entries()) {
-      const [reply = ''] = part
-      if (withholds && isPending(reply)) {
-        this.#wait(ticketOf(reply), { session, first: first + index })
-        continue
-      }
-      this.send([
-        responseTypes.replies,
-        session,
-        first + index,
-        Number(isCheap),
-        ...packTexts(part),
-        Math.floor(waitedMs),
-      ])
+    const whole = { session, first, isCheap, replies, waitedMs: Math.floor(waited) }
+    const { codec } = this.#shared
+    if (total <= maxRepliesBytes && !withholds)
+      return this.#sendEncoded(encodeReplies(codec, whole), this.#submittedCount === 1)
+    for (const [index, reply] of replies.entries()) {
+      const place = { session, first: first + index }
+      if (withholds && isPending(reply)) this.#wait(ticketOf(reply), place)
+      else this.#sendEncoded(encodeReplies(codec, { ...whole, ...place, replies: [reply] }), false)
     }
   }
+
+  #sendEncoded(message: Uint8Array, atOnce: boolean): void {
+    this.#sentCount += 1
+    if (!this.#isClosed) this.#link.send(message, atOnce)
+  }
+}
+
+/** `Buffer.from` would first call into Node.js to learn the type of its argument. */
+function copyOf(message: Uint8Array): Buffer {
+  const copy = Buffer.allocUnsafe(message.length)
+  copy.set(message)
+  return copy
 }

@@ -15,12 +15,15 @@ export class PacedQueue {
     return this.#queued.length === 0
   }
 
-  /** Work without a cost waits only for earlier work of this queue. */
+  /** Spends `cost` if work may be done now. Work without a cost waits only for earlier work here. */
+  admits(cost: number): boolean {
+    if (!this.isEmpty || (cost > 0 && this.#budget.isSpent)) return false
+    this.#budget.spend(cost)
+    return true
+  }
+
   add(cost: number, work: () => void): void {
-    if (this.isEmpty && (cost === 0 || !this.#budget.isSpent)) {
-      this.#budget.spend(cost)
-      return work()
-    }
+    if (this.admits(cost)) return work()
     this.#queued.push({ cost, work })
     this.#budget.run(this.#flush)
   }

@@ -8,13 +8,15 @@
  */
 
 import type { PairError } from '../../api/errors.js'
-import type { InputId, Received } from '../../api/member.js'
+import type { Received } from '../../api/member.js'
 import type { Frame } from '../../api/options.js'
 import type { ReadGuard } from '../../api/program.js'
 import { Codec } from '../../calls/codec.js'
 import { type Request, requestTypes } from '../../calls/messages.js'
 import type { ClockPort } from '../../ports/clock.js'
+import type { Input, InputResolver } from '../../server/input/queue.js'
 import type { Reads } from '../../server/reads/reads.js'
+import { Deque } from '../../util/deque.js'
 import type { Bookkeeping } from '../replicated/bookkeeping.js'
 import type { Answer, Awaited } from '../replicated/machine.js'
 import type { TableState } from '../replicated/table-state.js'
@@ -45,7 +47,9 @@ export interface ServiceMember {
     readonly reads?: Pick<Reads<unknown>, 'add' | 'areAllowed' | 'accepted' | 'awaitsDisk'>
     readonly storage?: { sync(): Promise<unknown> } | undefined
   }
-  receive(data: Uint8Array, id?: InputId, options?: { readonly forward: true }): Promise<Received>
+  receive(data: Uint8Array): Promise<Received>
+  /** `receive` without a promise. The input's ID must be valid. */
+  submit(input: Input): void
   report(error: PairError): void
 }
 
@@ -66,44 +70,55 @@ export interface Submitter {
 /** Of the answers that wait to be accepted or sent. */
 const maxAnswerBytes = 32 * 1_048_576
 
-const forward = { forward: true } as const
-
 const barrierData = new Codec().messages.encode([requestTypes.barrier]).slice()
 
-class Submission implements Awaited, Measured {
+/** Both are called from within the member, where nothing may be submitted. */
+interface SubmissionOwner {
+  onProcessed(submission: Submission): void
+  onDecided(submission: Submission): void
+}
+
+class Submission implements Awaited, Measured, InputResolver {
   readonly request: Request
-  readonly id: InputId
-  readonly bytes: number
   readonly submitter: Submitter
-  readonly history: string | undefined
   readonly progress = new Progress()
+  source = ''
+  seq = 0
+  bytes = 0
+  history: string | undefined
   submittedAt = 0
   startedAt = 0
   answerBytes = 0
   hasRoom = true
   tookMs = 0
-  processed: { readonly answer: Answer; readonly bookkeeping: Bookkeeping } | undefined
-  /** With the bookkeeping that this member had when it learned of the acceptance. */
-  accepted:
-    | { readonly frameNo: number | undefined; readonly bookkeeping: Bookkeeping | undefined }
-    | undefined
-  readonly #onProcessed: (submission: Submission) => void
+  /** Set once this member has processed the frame, with the bookkeeping that it did so on. */
+  result: Answer | undefined
+  processedOn: Bookkeeping | undefined
+  received: Received | undefined
+  /** Set once `received` is noted, with the bookkeeping that this member then had. */
+  isAccepted = false
+  acceptedOn: Bookkeeping | undefined
+  readonly #owner: SubmissionOwner
 
-  constructor(
-    parts: Pick<Submission, 'request' | 'id' | 'bytes' | 'submitter' | 'history'>,
-    onProcessed: (submission: Submission) => void,
-  ) {
-    this.request = parts.request
-    this.id = parts.id
-    this.bytes = parts.bytes
-    this.submitter = parts.submitter
-    this.history = parts.history
-    this.#onProcessed = onProcessed
+  constructor(request: Request, submitter: Submitter, owner: SubmissionOwner) {
+    this.request = request
+    this.submitter = submitter
+    this.#owner = owner
   }
 
   answer(answer: Answer, bookkeeping: Bookkeeping): void {
-    this.processed = { answer, bookkeeping }
-    this.#onProcessed(this)
+    this.result = answer
+    this.processedOn = bookkeeping
+    this.#owner.onProcessed(this)
+  }
+
+  resolve(received: Received): void {
+    this.received ??= received
+    this.#owner.onDecided(this)
+  }
+
+  reject(): void {
+    this.#owner.onDecided(this)
   }
 }
 
@@ -115,8 +130,15 @@ export class Submissions {
   readonly #member: ServiceMember
   readonly #clock: ClockPort
   readonly #createId: () => string
-  /** By `seq`, which continues across sources. */
-  readonly #pending = new Map<number, Submission>()
+  /** By `seq`, which continues across sources, up to `#nextSeq`. The first is never a hole. */
+  readonly #pending = new Deque<Submission | undefined>()
+  /** What the next microtask checks. */
+  readonly #due = new Deque<Submission>()
+  readonly #owner: SubmissionOwner = {
+    onProcessed: (submission) => this.#onProcessed(submission),
+    onDecided: (submission) => this.#checkSoon(submission),
+  }
+  #isCheckScheduled = false
   #source: string
   #nextSeq = 0
 
@@ -134,24 +156,17 @@ export class Submissions {
 
   /** `data` is the encoded `request`. */
   submit(request: Request, data: Uint8Array, submitter: Submitter): Progress {
-    const member = this.#member
-    const id = { source: this.#source, seq: this.#nextSeq++ }
-    const parts = { request, id, bytes: data.length, submitter, history: member.history }
-    const submission = new Submission(parts, this.#onProcessed)
+    const source = this.#source
+    const seq = this.#nextSeq++
+    const submission = new Submission(request, submitter, this.#owner)
+    submission.source = source
+    submission.seq = seq
+    submission.bytes = data.length
+    submission.history = this.#member.history
     submission.submittedAt = this.#clock.now()
-    this.#pending.set(id.seq, submission)
+    this.#pending.push(submission)
     this.bytes += data.length
-    member.receive(data, id, forward).then(
-      ({ frameNo }) => {
-        submission.accepted = { frameNo, bookkeeping: member.current?.state.tables }
-        this.#check(submission)
-      },
-      () => {
-        // The source now has a gap, for which the pair would refuse all later requests.
-        if (id.source === this.#source) this.#source = this.#createId()
-        if (this.#remove(submission)) submitter.onLost()
-      },
-    )
+    this.#member.submit({ data, source, seq, answer: submission, forward: true })
     return submission.progress
   }
 
@@ -161,8 +176,8 @@ export class Submissions {
   }
 
   claim({ source, seq }: Frame): Awaited | undefined {
-    const submission = seq === undefined ? undefined : this.#pending.get(seq)
-    if (submission === undefined || submission.id.source !== source) return undefined
+    const submission = seq === undefined ? undefined : this.#pending.at(this.#indexOf(seq))
+    if (submission === undefined || submission.source !== source) return undefined
     submission.startedAt = this.#clock.now()
     submission.hasRoom = this.hasRoom
     return submission
@@ -170,42 +185,74 @@ export class Submissions {
 
   /** Finds the requests whose frames a state transfer has overtaken. Call it after a role change. */
   checkAll(): void {
-    for (const submission of [...this.#pending.values()]) this.#check(submission)
+    for (const submission of [...this.#pending]) if (submission) this.#check(submission)
   }
 
-  readonly #onProcessed = (submission: Submission): void => {
+  #indexOf(seq: number): number {
+    return seq - this.#nextSeq + this.#pending.length
+  }
+
+  #onProcessed(submission: Submission): void {
     submission.tookMs = this.#clock.now() - submission.startedAt
-    const answer = submission.processed?.answer
-    for (const { length } of answer?.type === 'replies' ? answer.replies : []) {
-      submission.answerBytes += length
-      this.answerBytes += length
+    const { result } = submission
+    if (result?.type === 'replies') {
+      let bytes = 0
+      for (const reply of result.replies) bytes += reply.length
+      submission.answerBytes += bytes
+      this.answerBytes += bytes
+      // After any other answer, the client must learn first that its calls have not run.
+      submission.progress.markRun()
     }
-    // After any other answer, the client must learn first that its calls have not run.
-    if (answer?.type === 'replies') submission.progress.markRun()
-    // This runs inside a frame, where nothing may be submitted.
-    if (submission.accepted) this.#clock.defer(() => this.#check(submission))
+    if (submission.isAccepted) this.#checkSoon(submission)
   }
 
-  #check(submission: Submission): void {
-    const { accepted, processed, submitter } = submission
-    if (accepted === undefined) return
+  #checkSoon(submission: Submission): void {
+    this.#due.push(submission)
+    if (this.#isCheckScheduled) return
+    this.#isCheckScheduled = true
+    this.#clock.defer(this.#checkDue)
+  }
+
+  readonly #checkDue = (): void => {
+    this.#isCheckScheduled = false
+    for (let each = this.#due.shift(); each; each = this.#due.shift()) {
+      if (each.received) this.#check(each, true)
+      else this.#onRejected(each)
+    }
+  }
+
+  #onRejected(submission: Submission): void {
+    // The source now has a gap, for which the pair would refuse all later requests.
+    if (submission.source === this.#source) this.#source = this.#createId()
+    if (this.#remove(submission)) submission.submitter.onLost()
+  }
+
+  #check(submission: Submission, isAccepted = submission.isAccepted): void {
+    if (!isAccepted) return
+    const { result, received, submitter } = submission
     const { current } = this.#member
     const bookkeeping = current?.state.tables
-    if (processed !== undefined && processed.bookkeeping === bookkeeping) {
+    if (!submission.isAccepted) submission.acceptedOn = bookkeeping
+    submission.isAccepted = true
+    if (result !== undefined && bookkeeping && submission.processedOn === bookkeeping) {
       // The answer waits until this state is replaced, or takes over.
       if (this.#member.server?.hasDiverged) return
       if (!this.#remove(submission)) return
       // In a new history, a refusal would not show that the request has never run.
       if (bookkeeping.history !== submission.history) return submitter.onLost()
-      return submitter.onAnswer(processed.answer, submission.request, submission)
+      return submitter.onAnswer(result, submission.request, submission)
     }
-    const isAhead = current !== undefined && (accepted.frameNo ?? 0) > current.frameNo
-    if (isAhead && accepted.bookkeeping === bookkeeping) return
+    const isAhead = current !== undefined && (received?.frameNo ?? 0) > current.frameNo
+    if (isAhead && submission.acceptedOn === bookkeeping) return
     if (this.#remove(submission)) submitter.onLost()
   }
 
-  #remove({ id, bytes, answerBytes, progress }: Submission): boolean {
-    if (!this.#pending.delete(id.seq)) return false
+  #remove({ seq, bytes, answerBytes, progress }: Submission): boolean {
+    const pending = this.#pending
+    const index = this.#indexOf(seq)
+    if (pending.at(index) === undefined) return false
+    pending.set(index, undefined)
+    while (pending.length > 0 && pending.first === undefined) pending.shift()
     this.bytes -= bytes
     this.answerBytes -= answerBytes
     progress.markRun()

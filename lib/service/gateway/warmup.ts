@@ -14,6 +14,7 @@ import type { ServiceMember } from './submissions.js'
 
 const name = 'warm-up'
 const callCount = 3
+const received = { frameNo: 0, epoch: 1, duplicate: false }
 
 export async function warmUpGateway(limits: GatewayOptions['service']['limits']): Promise<void> {
   const bookkeeping = createBookkeeping()
@@ -21,8 +22,8 @@ export async function warmUpGateway(limits: GatewayOptions['service']['limits'])
     ...{ role: 'primary', epoch: 1, history: bookkeeping.history },
     current: { state: { tables: bookkeeping }, frameNo: 0 },
     server: { maySend: false },
-    async receive(data, id) {
-      const { source, seq } = id ?? {}
+    receive: async () => received,
+    submit({ data, source, seq, answer }) {
       const frame: Frame = { frameNo: 0, now: 0, source, seq, timer: undefined, data }
       const awaited = gateway.claim(frame)
       const replies = { type: 'replies', replies: ['0'], faults: [] } as const
@@ -30,7 +31,7 @@ export async function warmUpGateway(limits: GatewayOptions['service']['limits'])
         awaited.request.type === 'open' ? { type: 'opened', session: 1 } : replies,
         bookkeeping,
       )
-      return { frameNo: 0, epoch: 1, duplicate: false }
+      answer.resolve(received)
     },
     report() {},
   }

@@ -6,6 +6,7 @@
 import {
   type CallsRequest,
   callKinds,
+  isFailure,
   type QueueRequest,
   type Request,
 } from '../../../calls/messages.js'
@@ -32,6 +33,8 @@ const maxReported = 1_000_000
 export interface Waited extends Measured {
   /** Behind other calls, before the request was submitted. */
   readonly waitedMs: number
+  /** Only then may a reply need to be corrected. */
+  readonly hasFailure: boolean
 }
 
 interface InboxOwner extends Submitter {
@@ -118,6 +121,7 @@ export class Inbox {
 
   /** Only the client knows whether its own backlog is a batch, so that wait causes no refusal here. */
   #judge({ request, waitedMs, since, deadline }: CallsEntry, now: number): ShedReason | undefined {
+    if (waitedMs === 0 && now <= deadline) return undefined
     const { queueClock, maxQueueMs, detector, backlog } = this.parts.load
     if (queueClock.isTooLate(waitedMs, deadline - now)) return 'dropped'
     const wait = { since, backlog, waitedMs: Math.min(waitedMs, queueClock.since(this.#servedAt)) }
@@ -196,7 +200,9 @@ export class Entry implements Submitter {
     if (!this.reason && this.hasCalls())
       load.resent.end(this, answer.type === 'replies' ? answer.replies : [], tookMs)
     const { waitedMs, kept = '' } = this
-    this.#inbox.owner.onAnswer(this.#explain(answer), this.#settled, {
+    const hasFailure = answer.type === 'replies' && answer.replies.some(isFailure)
+    this.#inbox.owner.onAnswer(hasFailure ? this.#explain(answer) : answer, this.#settled, {
+      hasFailure,
       submittedAt,
       // A placeholder must not make its name look cheap.
       tookMs: this.kept === undefined ? tookMs : Number.POSITIVE_INFINITY,
