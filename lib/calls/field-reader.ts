@@ -57,8 +57,7 @@ export class FieldReader {
     if (head >> 5 !== 5 && (head < 0xd9 || head > 0xdb)) throw malformed()
     const from = this.#skip(head < 0xc0 ? head - 0xa0 : this.#uint(1 << (head - 0xd9)))
     const text =
-      asciiOf(this.#bytes, from, this.#at) ??
-      this.#library.decodeScalar(this.#bytes.subarray(start, this.#at))
+      asciiOf(this.#bytes, from, this.#at) ?? this.#library.decodeScalar(this.#bytes, start)
     if (typeof text === 'string' && text.length <= maxLength) return text
     throw malformed()
   }
@@ -130,7 +129,7 @@ export class FieldReader {
     const length = numberBytes[head - 0xca]
     if (length === undefined) throw malformed()
     const start = this.#skip(length) - 1
-    const value = this.#library.decodeScalar(this.#bytes.subarray(start, this.#at))
+    const value = this.#library.decodeScalar(this.#bytes, start)
     if (typeof value === 'number' && Number.isInteger(value) && value >= 0) return value
     throw malformed()
   }

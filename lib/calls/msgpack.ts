@@ -49,9 +49,13 @@ export class MessagePack {
     return this.#decoder.decode(bytes)
   }
 
-  /** For one string or number, which has no structure to check. */
-  decodeScalar(bytes: Uint8Array): unknown {
-    return this.#decoder.decode(bytes)
+  /**
+   * The string or number at `start`. It gets the following bytes too, because the library reads past
+   * the end of broken UTF-8, and every release must find the same text.
+   */
+  decodeScalar(bytes: Uint8Array, start: number): unknown {
+    const [value] = this.#decoder.decodeMulti(bytes.subarray(start))
+    return value
   }
 
   /** Call after an interrupt, which may have ended `encode` without running a `finally`. */

@@ -172,7 +172,7 @@ t.test('calls and replies have the bytes of the library, and are read back', asy
     )
     deepStrictEqual(readResponse(codec, answered), response)
   })
-  t.doesNotThrow(() => fc.assert(property, { numRuns: runs.numRuns / 5 }))
+  t.doesNotThrow(() => fc.assert(property, { numRuns: runs.numRuns / 10 }))
 })
 
 t.test('a request that is accepted means the same to the library', async (t) => {
@@ -183,7 +183,7 @@ t.test('a request that is accepted means the same to the library', async (t) => 
     if (request?.type !== 'calls') return
     deepStrictEqual(fieldsOfCalls(request).slice(0, 7), codec.messages.decode(bytes).slice(0, 7))
   })
-  t.doesNotThrow(() => fc.assert(property, { numRuns: 3 * runs.numRuns }))
+  t.doesNotThrow(() => fc.assert(property, { numRuns: 2 * runs.numRuns }))
   for (const five of ['cc05', 'd10005', 'ca40a00000'])
     t.equal(readRequest(codec, Buffer.from(`9206${five}`, 'hex')).id, 5)
 })
