@@ -112,7 +112,7 @@ const table: Readonly<Record<string, Allowed>> = {
   },
   calls: {
     values: ['config/check', 'runtime/clock', 'wire/packet'],
-    packages: /^(@msgpack\/msgpack|node:(net|util))$/,
+    packages: /^(@msgpack\/msgpack|node:(buffer|fs|net|util))$/,
   },
   tables: {
     values: ['calls', 'config/check', 'runtime/late-errors'],
@@ -181,8 +181,14 @@ const table: Readonly<Record<string, Allowed>> = {
       'server/replica/application',
       'wire/limits',
     ],
-    types: ['server/reads/reads', 'ports', 'server/server', 'wire/upgrade-messages'],
-    packages: /^node:(crypto|diagnostics_channel|fs|https?|net|path|tls|url|util)$/,
+    types: [
+      'server/input/queue',
+      'server/reads/reads',
+      'ports',
+      'server/server',
+      'wire/upgrade-messages',
+    ],
+    packages: /^node:(buffer|crypto|diagnostics_channel|fs|https?|net|path|tls|url|util)$/,
   },
   // Both members must compute the same here, so there is no clock, randomness, file or socket.
   'service/replicated': {
