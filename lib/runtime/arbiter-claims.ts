@@ -33,6 +33,7 @@ export interface ArbiterClaimsOptions {
 }
 
 interface PendingClaim {
+  readonly id: bigint
   /** The core has withdrawn the claim. */
   isWithdrawn: boolean
   /** An attempt may have been applied, or still may be. */
@@ -68,9 +69,14 @@ export class ArbiterClaims {
     const { arbiter, post, reach } = this.#options
     this.#unwatch = arbiter.watch((notice) => {
       this.#audit.onNotice(notice)
+      const last = this.#lastClaim
+      // A record with this claim is its grant. Waiting for the reply would cost a step of the core.
+      if (last?.repeat && notice.kind === 'record' && notice.record?.claim === last.id) {
+        last.repeat = undefined
+        return post({ type: 'granted', claim: last.id })
+      }
       // The arbiter is back. An open claim keeps the member from storing a permit.
-      if (this.#lastClaim?.isInDoubt && (notice.kind === 'record' || notice.isReachable))
-        this.#lastClaim.repeat?.()
+      if (last?.isInDoubt && (notice.kind === 'record' || notice.isReachable)) last.repeat?.()
       if (notice.kind === 'record') return post({ type: 'kept', kept: notice.record })
       // The answer to a ping may have been lost with the connection.
       this.headStart.reset()
@@ -106,7 +112,7 @@ export class ArbiterClaims {
   claim(expected: ArbiterRecord | undefined, next: ArbiterRecord, delay: Millis): void {
     const { arbiter, post, claimed } = this.#options
     const { claim } = next
-    const pending: PendingClaim = { isWithdrawn: false, isInDoubt: false }
+    const pending: PendingClaim = { id: claim, isWithdrawn: false, isInDoubt: false }
     this.#lastClaim = pending
     const swap = async (signal: AbortSignal) => {
       if (!pending.repeat || (pending.isWithdrawn && !pending.isInDoubt)) return undefined

@@ -32,13 +32,21 @@ function shifted(crc: number): number {
 /** The CRC-32C of `data`. To continue a checksum, pass that of the preceding bytes. */
 export function crc32c(data: Uint8Array, previous = 0): number {
   const { length } = data
-  const byte = (index: number) => data[index] as number
   let crc = ~previous
   let index = 0
+  // No helper calls: a takeover runs this before V8 has optimized it.
   for (; index + 4 <= length; index += 4) {
-    crc ^= byte(index) | (byte(index + 1) << 8) | (byte(index + 2) << 16) | (byte(index + 3) << 24)
-    crc = at(table3, crc) ^ at(table2, crc >>> 8) ^ at(table1, crc >>> 16) ^ at(table0, crc >>> 24)
+    crc ^=
+      (data[index] as number) |
+      ((data[index + 1] as number) << 8) |
+      ((data[index + 2] as number) << 16) |
+      ((data[index + 3] as number) << 24)
+    crc =
+      (table3[crc & 0xff] as number) ^
+      (table2[(crc >>> 8) & 0xff] as number) ^
+      (table1[(crc >>> 16) & 0xff] as number) ^
+      (table0[crc >>> 24] as number)
   }
-  for (; index < length; index += 1) crc = (crc >>> 8) ^ at(table0, crc ^ byte(index))
+  for (; index < length; index += 1) crc = (crc >>> 8) ^ at(table0, crc ^ (data[index] as number))
   return ~crc >>> 0
 }

@@ -21,6 +21,7 @@ type Success = Extract<WitnessResponse, { readonly type: 'record' | 'swapped' }>
 
 interface Pending {
   readonly request: RecordRequest
+  readonly signal: AbortSignal | undefined
   readonly settle: (result: Success | Error) => void
   isSent: boolean
   /** Undefined once it has fired, while the request awaits the end of a connection attempt. */
@@ -34,6 +35,8 @@ export class PendingRequests {
   readonly #onTimeout: () => void
   /** By request number, oldest first. */
   readonly #pending = new Map<number, Pending>()
+  /** Those that have a listener. Adding and removing one for each request would delay a takeover. */
+  readonly #signals = new WeakSet<AbortSignal>()
   #lastNumber = 0
   #connectionError: PairError | undefined
   #isConnecting = false
@@ -55,18 +58,15 @@ export class PendingRequests {
     // Number 0 is reserved for change notifications.
     this.#lastNumber = (this.#lastNumber % 0xffff_ffff) + 1
     const number = this.#lastNumber
+    if (signal && !this.#signals.has(signal)) this.#listenTo(signal)
     return new Promise((resolve, reject) => {
-      // The error is a placeholder: `settle` rejects with the signal's reason.
-      const onAbort = (): void => this.#settle(number, closedError())
-      signal?.addEventListener('abort', onAbort)
       const settle = (result: Success | Error): void => {
-        signal?.removeEventListener('abort', onAbort)
         if (signal?.aborted) reject(signal.reason)
         else if (result instanceof Error) reject(result)
         else resolve(result)
       }
       const timer = this.#startTimer(number)
-      this.#pending.set(number, { request: build(number), settle, isSent: false, timer })
+      this.#pending.set(number, { request: build(number), signal, settle, isSent: false, timer })
     })
   }
 
@@ -124,6 +124,16 @@ export class PendingRequests {
       const isInDoubt = isSent && request.type === 'swap'
       this.#settle(number, isInDoubt ? unknownOutcomeError(this.#name, error.message) : error)
     }
+  }
+
+  #listenTo(signal: AbortSignal): void {
+    this.#signals.add(signal)
+    signal.addEventListener('abort', () => {
+      for (const [number, pending] of this.#pending) {
+        // The error is a placeholder: `settle` rejects with the signal's reason.
+        if (pending.signal === signal) this.#settle(number, closedError())
+      }
+    })
   }
 
   #startTimer(number: number): Timer {

@@ -7,7 +7,7 @@
 
 import { isAbsolute } from 'node:path'
 import { ConfigError, reasonOf } from '../../api/errors.js'
-import { witnessFiles } from '../../arbiter/witness/files.js'
+import { blockingWitnessFiles, witnessFiles } from '../../arbiter/witness/files.js'
 import { lockFolder } from '../../arbiter/witness/folder.js'
 import { Witness, type WitnessPair } from '../../arbiter/witness/witness.js'
 import { isLoopback, parseHostPort } from '../../config/addresses.js'
@@ -75,7 +75,7 @@ export async function witnessCommand(args: readonly string[]): Promise<void> {
   ignoreOutputErrors()
   const witness = new Witness({
     clock: systemClock,
-    files: witnessFiles,
+    files: pairs.length === 1 && !probes ? blockingWitnessFiles : witnessFiles,
     folder,
     pairs,
     onEvent: log,
