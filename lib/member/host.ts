@@ -148,6 +148,7 @@ export class Host<State> {
     this.#warmup = new Warmup(systemClock, isWarmupWanted, {
       hasUnit: config.unit === 'process',
       hasArbiter: config.arbiter.kind !== 'none',
+      openLink: config.nativeLink ? nativeLinks(config.secrets.length > 0) : undefined,
       more: config.warmUpMore,
     })
     this.#resolver = new PeerResolver(config.addresses.peer, systemResolve)

@@ -8,12 +8,10 @@
  * server with a simulated network, clock and application, and shares no state with the real member.
  */
 
-import { Socket } from 'node:net'
-import { loadBinding } from '../native/load.js'
-import { PacketSocket } from '../peer/packet-socket.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
-import { systemClock } from '../runtime/clock.js'
+import type { OpenLink } from '../ports/link.js'
 import { millis } from '../util/branded.js'
+import { loseLinks } from './warmup-links.js'
 
 /** The least time between runs, short enough that V8 keeps the compiled code. */
 const intervalMs = 30_000
@@ -24,6 +22,8 @@ const restMs = millis(4)
 export interface WarmupParts {
   readonly hasUnit?: boolean
   readonly hasArbiter?: boolean
+  /** Undefined if data links stay with Node.js. */
+  readonly openLink?: OpenLink | undefined
   readonly more?: (() => Promise<void>) | undefined
 }
 
@@ -83,25 +83,7 @@ export class Warmup {
     // Without memory for its outboxes a run fails, which only makes a takeover slower.
     if (await simulation.run().catch(() => false)) this.count += 1
     simulation.close()
-    if (!this.#isClosed) await loseConnections()
+    if (!this.#isClosed) await loseLinks(this.#parts.openLink)
     if (!this.#isClosed) await this.#parts.more?.()
-  }
-}
-
-/**
- * Node.js reports the end of the data link just before the takeover starts. This runs that code
- * too, for both ways in which a dead peer's connection ends: with and without unread data.
- */
-async function loseConnections(): Promise<void> {
-  for (const unreadBytes of [0, 1]) {
-    const [near = -1, far = -1] = loadBinding().socketPair()
-    const socket = new Socket({ fd: near })
-    const ignore = () => {}
-    const receiver = { body: ignore, fault: ignore, drained: ignore, ended: ignore }
-    const connection = new PacketSocket(socket, 1, systemClock, receiver)
-    connection.deferTeardown()
-    connection.write(new Uint8Array(unreadBytes))
-    new Socket({ fd: far }).destroy()
-    await new Promise((resolve) => socket.once('close', resolve))
   }
 }

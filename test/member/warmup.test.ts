@@ -8,6 +8,7 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import t from 'tap'
 import { Warmup, type WarmupParts } from '#lib/member/warmup.js'
+import { nativeLinks } from '#lib/native/link.js'
 import type { ClockPort } from '#lib/ports/clock.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { parseService } from '#lib/service/definition.js'
@@ -71,14 +72,18 @@ t.test(
   },
 )
 
-t.test('with an arbiter and a service, their parts run too', async (t) => {
+t.test('with an arbiter, a native link and a service, their parts run too', async (t) => {
   const limits = parseService({ init: () => ({}), commands: { noop() {} } }).limits
   let isDone = false
   const more = async () => {
     await warmUpGateway(limits)
     isDone = true
   }
-  const { warmup, timers } = setUp(() => true, { hasArbiter: true, more })
+  const { warmup, timers } = setUp(() => true, {
+    hasArbiter: true,
+    openLink: nativeLinks(false),
+    more,
+  })
   warmup.start()
   t.ok(await eventually(() => timers.length > 0))
   t.same([warmup.count, isDone], [1, true])

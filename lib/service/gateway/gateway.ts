@@ -37,6 +37,12 @@ import { type ServiceMember, Submissions } from './submissions.js'
 import { TableProblems } from './table-problems.js'
 import { broadcast, TurnBudget } from './turn-budget.js'
 
+/**
+ * The first read budget after a takeover, about six calls. Clients resend all their calls at once, and
+ * the oldest should not wait while unoptimized code reads and runs the rest.
+ */
+const firstReadBytes = 3_072
+
 export interface GatewayOptions
   extends ConnectionOptions,
     Pick<SupervisorOptions, 'guardRejections' | 'killsHung' | 'isStrict'> {
@@ -58,6 +64,8 @@ export class Gateway implements Observer {
   readonly #effects: EffectSupervisor
   readonly #tableProblems: TableProblems
   #statusTimer: Timer | undefined
+  /** The last event was the change of role in a failover. */
+  #hasFailedOver = false
 
   constructor(member: ServiceMember, options: GatewayOptions) {
     const { clock, createId, service } = options
@@ -169,8 +177,13 @@ export class Gateway implements Observer {
 
   /** Call after each `role` and `mode` event of the member. */
   onRoleChange(change?: RoleChange): void {
-    const { connections, submissions, polls, clock } = this.#shared
-    broadcast(clock, connections, (each) => each.sendStatus())
+    const { submissions, polls, clock } = this.#shared
+    // A takeover emits `role` and `mode` for the same state.
+    const isRepeated = change === undefined && this.#hasFailedOver
+    this.#hasFailedOver = change?.cause === 'takeover' && change.verdict !== undefined
+    if (isRepeated) return
+    if (this.#hasFailedOver) this.#onFailover()
+    else this.#sendStatus()
     this.#shared.waits.checkAll()
     this.#effects.update(change)
     polls.onChange()
@@ -181,7 +194,7 @@ export class Gateway implements Observer {
   beginClose(): void {
     this.#effects.close()
     this.#shared.isClosing = true
-    broadcast(this.#shared.clock, this.#shared.connections, (each) => each.sendStatus())
+    this.#sendStatus()
   }
 
   close(): void {
@@ -190,6 +203,18 @@ export class Gateway implements Observer {
     this.#statusTimer?.clear()
     this.backlog.close()
     for (const connection of this.#shared.connections) connection.drop()
+  }
+
+  /** The replies to clients that have moved here already go before the status. */
+  #onFailover(): void {
+    const { submissions, readBudget, clock } = this.#shared
+    readBudget.slowStart(firstReadBytes)
+    if (submissions.bytes > 0) clock.nextTurn(() => this.#sendStatus())
+    else this.#sendStatus()
+  }
+
+  #sendStatus(): void {
+    broadcast(this.#shared.clock, this.#shared.connections, (each) => each.sendStatus())
   }
 
   #scheduleStatus(): void {

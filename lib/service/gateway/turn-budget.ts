@@ -22,6 +22,7 @@ export class TurnBudget {
   readonly #waiting = new Set<() => void>()
   /** Since the last renewal, which may be many turns ago. An idle member thus schedules nothing. */
   #spent = 0
+  #limit = bytesPerTurn
   #isPostponed = false
   #extraTurns = 0
 
@@ -30,7 +31,7 @@ export class TurnBudget {
   }
 
   get isSpent(): boolean {
-    return this.#spent >= bytesPerTurn
+    return this.#spent >= this.#limit
   }
 
   spend(bytes: number): void {
@@ -50,6 +51,13 @@ export class TurnBudget {
     return new Promise((resolve) => this.run(() => resolve(this.spend(bytes))))
   }
 
+  /** Lowers the budget to `bytes`, from where each renewal doubles it. */
+  slowStart(bytes: number): void {
+    this.#limit = bytes
+    // A spent budget awaits its renewal, and new work must not overtake what waits for that.
+    this.#spent = this.#waiting.size > 0 ? bytes : 0
+  }
+
   /** Lets one more turn pass before the next renewal. */
   postpone(): void {
     this.#isPostponed = true
@@ -61,6 +69,7 @@ export class TurnBudget {
     this.#extraTurns = waits ? this.#extraTurns + 1 : 0
     if (waits) return this.#clock.nextTurn(this.#renew)
     this.#spent = 0
+    this.#limit = Math.min(bytesPerTurn, 2 * this.#limit)
     for (const work of this.#waiting) {
       if (this.isSpent) break
       this.#waiting.delete(work)
