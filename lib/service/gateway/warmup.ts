@@ -9,6 +9,7 @@ import { LocalLink } from '../../calls/link.js'
 import { ServiceClient } from '../../client/client.js'
 import { systemClock } from '../../runtime/clock.js'
 import { createBookkeeping } from '../replicated/bookkeeping.js'
+import { announcementFor } from '../replicated/rules.js'
 import { Gateway, type GatewayOptions } from './gateway.js'
 import type { ServiceMember } from './submissions.js'
 
@@ -63,7 +64,10 @@ export async function warmUpGateway(limits: GatewayOptions['service']['limits'])
   })
   try {
     for (let count = 0; count < callCount; count += 1) await client.call(name, { count })
-    gateway.onRoleChange()
+    gateway.onRoleChange({ cause: 'takeover', verdict: 'process-gone' })
+    // The first frame of a new epoch.
+    const { history } = bookkeeping
+    announcementFor(bookkeeping, { history, epoch: 1, origin: history, hasOlderPeer: false }, false)
   } finally {
     client.destroy()
     gateway.close()
