@@ -201,6 +201,7 @@ function simulationOptions(clock: VirtualClock): SimOptions<{ frames: number }> 
     drift: { a: { rate: 1, wallOffsetMs: 0 }, b: { rate: 1, wallOffsetMs: 0 } },
     pieceMs: 0,
     highWaterPieces: 64,
+    hasNativeLink: () => true,
     detectMs: 0.5,
   }
 }

@@ -93,6 +93,7 @@ export class SimMember<App> implements SimEndOwner {
   readonly heartbeat: HeartbeatPort
   /** This process's clock. Its timers fire only while the process runs. */
   readonly clock: ClockPort
+  readonly threadHost: SimProcess | undefined
   readonly #pair: SimWorld<App>
   readonly #assembly: Assembly<App>
   readonly #process: SimProcess
@@ -112,6 +113,7 @@ export class SimMember<App> implements SimEndOwner {
     this.incarnation = incarnation
     this.name = `${id}.${incarnation.toString(36)}`
     this.#process = new SimProcess(pair.options.clock)
+    this.threadHost = pair.options.hasNativeLink?.(id) ? this.#process : undefined
     const own = { act: (run: () => void) => this.act(run), callEndsAt: () => this.#callEndsAt }
     this.clock = processClock(pair.options.clock, pair.timeOf(id), own)
     const program = programOf(pair.options, this)
@@ -333,15 +335,15 @@ export class SimMember<App> implements SimEndOwner {
       act: (run) => this.act(run),
       nextTurn: (run) => options.clock.nextTurn(run),
       onChange: () => this.#assembly?.onHeartbeatChange(),
-      blockFor: (ms) => this.#blockInCall(ms),
+      blockFor: (ms) => this.blockInCall(ms),
       moved: (place, reason) => this.#emit({ type: 'unit', place, reason }),
       stuck: (error) => this.fault(asPairError(error, 'ERR_HOTPAIR_UNIT')),
       wraps: options.wraps,
     })
   }
 
-  /** Simulates a call into the addon that blocks for `ms`. */
-  #blockInCall(ms: number): void {
+  /** Simulates a call, such as one into the addon, that blocks for `ms`. */
+  blockInCall(ms: number): void {
     this.#callEndsAt = this.clock.now() + ms
     this.#pair.block(this.id, ms)
     this.#pair.options.onBlocked?.(this, ms)

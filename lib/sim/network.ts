@@ -7,6 +7,8 @@ import type { PeerHello, PeerLink, SideRequest } from '../ports/peer.js'
 import type { SideHandlers, SideStream } from '../ports/region.js'
 import { type MemberId, type Millis, millis } from '../util/branded.js'
 import type { VirtualClock } from './clock.js'
+import { SimLinkThread } from './link-thread.js'
+import type { SimProcess } from './process.js'
 
 /** How long a request for a side connection waits for the peer's matching request. */
 const sideTimeoutMs = millis(5_000)
@@ -90,6 +92,8 @@ export class SimNet {
 /** The process at one end of a connection. */
 export interface SimEndOwner {
   readonly hello: PeerHello
+  /** The process that runs the link's thread, if this end supports the native link. */
+  readonly threadHost?: SimProcess | undefined
   /** See `SimProcess.act`. */
   act(run: () => void): void
   linkUp(link: PeerLink): void
@@ -139,6 +143,10 @@ export class SimLink {
     const first = new End(this, 0, one, other.hello)
     const second = new End(this, 1, other, one.hello)
     this.#ends = [first, second]
+    if (one.threadHost && other.threadHost) {
+      first.addThread(one.threadHost, options)
+      second.addThread(other.threadHost, options)
+    }
     // The accepting end opens first, and its data arrives only after the other end has opened.
     const secondAfter = options.delay()
     this.#later(() => one.act(() => first.open()))
@@ -214,12 +222,7 @@ export class SimLink {
     const other = this.otherOf(end)
     clock.setTimer(millis(arrival - now), () => {
       if (arrival > (this.#lostAfter[end.index] ?? 0)) return
-      this.#cross(end, () =>
-        other.owner.act(() => {
-          other.read(bytes)
-          arrived()
-        }),
-      )
+      this.#cross(end, () => other.arrive(bytes, arrived))
     })
   }
 
@@ -263,6 +266,7 @@ class End implements PeerLink {
   readonly owner: SimEndOwner
   readonly index: 0 | 1
   readonly #link: SimLink
+  acknowledger: SimLinkThread | undefined
   /** When the last byte written so far leaves, and when it arrives. */
   leftAt = 0
   lastArrival = 0
@@ -287,6 +291,14 @@ class End implements PeerLink {
     return this.#bufferedBytes
   }
 
+  addThread(process: SimProcess, { clock, random }: SimLinkOptions): void {
+    this.acknowledger = new SimLinkThread({
+      ...{ clock, random, process },
+      send: (bytes) => this.#link.carry(this, bytes, () => {}),
+      deliver: (packet) => this.#read(packet),
+    })
+  }
+
   open(): void {
     if (this.#state !== 'opening') return
     this.#state = 'up'
@@ -295,6 +307,7 @@ class End implements PeerLink {
 
   write(bytes: Uint8Array): boolean {
     if (this.#state !== 'up') return true
+    this.acknowledger?.hurry()
     this.#pieces += 1
     this.#bufferedBytes += bytes.length
     this.#link.carry(this, bytes, () => this.owner.act(() => this.#release(bytes.length)))
@@ -304,9 +317,11 @@ class End implements PeerLink {
 
   readOut(): Promise<void> {
     if (this.#state === 'up') this.#state = 'silent'
+    this.acknowledger?.retire()
     return new Promise((resolve) => {
       this.#link.nextTurn(() =>
         this.owner.act(() => {
+          this.acknowledger?.readOut()
           // As with a real link, the takeover precedes the report that a dead peer's link is down.
           if (!this.#hasEnded) this.close('read out')
           resolve()
@@ -319,10 +334,12 @@ class End implements PeerLink {
     return this.#link.sides.request(this.index, this.owner, request)
   }
 
-  /** The connection has ended remotely, and its last bytes have been read. */
+  /** The connection has ended remotely, and its last bytes have arrived. */
   remoteEnded(reason: string): void {
     this.#hasEnded = true
-    this.#link.nextTurn(() => this.#link.nextTurn(() => this.owner.act(() => this.#end(reason))))
+    this.acknowledger?.hurry()
+    const end = () => (this.acknowledger?.hasUnread ? this.remoteEnded(reason) : this.#end(reason))
+    this.#link.nextTurn(() => this.#link.nextTurn(() => this.owner.act(end)))
   }
 
   /** This end's process has died, so no callback is made. */
@@ -330,18 +347,30 @@ class End implements PeerLink {
     this.#state = 'over'
   }
 
-  read(bytes: Uint8Array): void {
+  arrive(bytes: Uint8Array, onRead: () => void): void {
+    if (this.acknowledger) return this.acknowledger.arrive(bytes, onRead)
+    this.owner.act(() => {
+      this.#read(bytes)
+      onRead()
+    })
+  }
+
+  #read(bytes: Uint8Array): void {
     if (this.#state !== 'up' && this.#state !== 'silent') return
-    if (!this.owner.arrive(this, bytes)) this.close('the peer violated the protocol')
+    if (this.owner.arrive(this, bytes)) return
+    this.acknowledger?.discard()
+    this.close('the peer violated the protocol')
   }
 
   close(reason: string): void {
+    this.acknowledger?.retire()
     if (this.isOver) return
     this.#link.closedBy(this)
     this.#end(reason)
   }
 
   #end(reason: string): void {
+    this.acknowledger?.discard()
     const wasUp = this.#state === 'up' || this.#state === 'silent'
     this.#state = 'over'
     if (wasUp) this.owner.linkDown(this, reason)

@@ -93,6 +93,11 @@ export interface GenericSimOptions<State, Member> {
   /** See `SimLinkOptions`. */
   readonly pieceMs: number
   readonly highWaterPieces: number
+  /**
+   * Whether `id` supports the native link, read whenever it starts. A link has acknowledging threads
+   * if both members do. Default: false, as in 0.3.0.
+   */
+  readonly hasNativeLink?: (id: MemberId) => boolean
   /** From a member's death until its peer's verdict `process-gone`, excluding network delay. */
   readonly detectMs: number
   /** The members that have a unit process, with its timing. Default: none. */

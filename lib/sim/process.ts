@@ -5,13 +5,14 @@
  * Meanwhile callbacks queue up; they later run in order, one per turn. A dead process runs nothing.
  */
 
-import type { PeerHello, PeerLink, SideRequest } from '../ports/peer.js'
+import type { Acknowledger, PeerHello, PeerLink, SideRequest } from '../ports/peer.js'
 import { millis } from '../util/branded.js'
 import type { VirtualClock } from './clock.js'
 
 export class SimProcess {
   readonly #clock: VirtualClock
   readonly #backlog: (() => void)[] = []
+  readonly #stoppedThreads = new Set<() => void>()
   #stops = 0
   #blocks = 0
   #slowMs = 0
@@ -59,7 +60,15 @@ export class SimProcess {
   wake(): boolean {
     this.#stops = Math.max(0, this.#stops - 1)
     this.#drain()
-    return this.#stops === 0
+    if (this.isStopped) return false
+    for (const resume of this.#stoppedThreads) this.#clock.nextTurn(resume)
+    this.#stoppedThreads.clear()
+    return true
+  }
+
+  /** Calls `resume` once, outside the event loop, when the stopped process continues. */
+  onWake(resume: () => void): void {
+    this.#stoppedThreads.add(resume)
   }
 
   /** Blocks the event loop. True if it was not blocked already. */
@@ -109,6 +118,10 @@ export class SimSocket implements PeerLink {
 
   get hello(): PeerHello {
     return this.#end.hello
+  }
+
+  get acknowledger(): Acknowledger | undefined {
+    return this.#end.acknowledger
   }
 
   get address(): string {

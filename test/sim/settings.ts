@@ -4,6 +4,7 @@
  * Times are in virtual milliseconds, sizes in bytes, and probabilities between 0 and 1.
  */
 
+import { streamOf } from './random.js'
 import type { HiddenInput } from './storage/quotes.js'
 
 /** The defaults, which inject no fault. */
@@ -61,6 +62,8 @@ export const calm = {
   /** What a piece on the data connection takes to leave; pieces above which a writer waits. */
   pieceMs: 0.01,
   highWaterPieces: 16,
+  /** The share of member processes that support the native link, with its acknowledging thread. */
+  nativeLinks: 0,
   /** Chunks per snapshot, and the size of the state apart from its log. */
   chunks: 5,
   ballastBytes: 1_000,
@@ -148,6 +151,12 @@ export const withStorage = {
   wallA: -700,
   wallB: 1_300,
 } as const
+
+/** Most seeds have native links only. Some have none, and some mix in released members. */
+export function nativeLinksOf(seed: number): number {
+  const draw = streamOf(seed, 'kind of link')()
+  return draw < 0.75 ? 1 : draw < 0.9 ? 0.7 : 0
+}
 
 /** What of `settings` differs from the calm ones: what a scenario has to say. */
 export function differing(settings: Settings): Partial<Settings> {

@@ -22,6 +22,7 @@ import { SimArbiter } from './arbiter.js'
 import { AvailabilityCheck, restoreMsOf } from './check/availability.js'
 import { BoundCheck } from './check/bounds.js'
 import { DoubtCheck } from './check/doubts.js'
+import { checkFence } from './check/fence.js'
 import { OutputCheck } from './check/outputs.js'
 import { ReplayCheck } from './check/replays.js'
 import { RoleCheck } from './check/roles.js'
@@ -310,6 +311,7 @@ export class World<State = unknown> extends EventEmitter {
 
   #sample(): void {
     this.#bounds.sample()
+    checkFence(this)
     const isDue = this.#bounds.samples % samplesPerComparison <= 1
     if (isDue && this.pair.isPaired) this.#compare('while paired')
   }
@@ -385,7 +387,9 @@ export class World<State = unknown> extends EventEmitter {
       const latency = this.#delay(`disk of ${id}`, settings.diskMs)
       return new SimDisk((clock) => new Promise((resolve) => clock.setTimer(latency(), resolve)))
     }
+    const linkDraw = streamOf(settings.seed, 'native links')
     return {
+      hasNativeLink: () => linkDraw() < settings.nativeLinks,
       onStuckDeliver: 'retry',
       reunion: 'more-work',
       inDoubt: {},

@@ -11,7 +11,7 @@
 import { millis } from '#lib/util/branded.js'
 import { streamOf } from '../random.js'
 import type { Mode } from '../seeds.js'
-import { type Settings, withStorage } from '../settings.js'
+import { nativeLinksOf, type Settings, withStorage } from '../settings.js'
 import { flakyText } from '../tables/service.js'
 import { ids, type Outcome, World } from '../world.js'
 import type { Canary } from './canaries.js'
@@ -55,6 +55,7 @@ function settingsOf(seed: number, mode: Mode): Partial<Settings> {
   return {
     ...withStorage,
     seed,
+    nativeLinks: nativeLinksOf(seed),
     playedBack: 0.05,
     wallA: wall(),
     wallB: wall(),
@@ -99,7 +100,8 @@ function tableSettingsOf(dice: Dice): Partial<Settings> {
 }
 
 export async function runRounds(mode: Mode, seed: number, canary?: Canary): Promise<Outcome> {
-  const settings = settingsOf(seed, mode)
+  // No planted bug is in the link, and `firstSeed` should not depend on its timing.
+  const settings = { ...settingsOf(seed, mode), ...(canary && { nativeLinks: 0 }) }
   const world = new World({ ...settings, wraps: canary?.wraps })
   world.note(JSON.stringify(settings))
   canary?.plant?.(world)

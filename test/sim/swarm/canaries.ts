@@ -20,6 +20,7 @@ import { availabilityCanaries } from './availability-canaries.js'
 import { early } from './early-notices.js'
 import { over } from './over.js'
 import { sharedCanaries } from './shared-canaries.js'
+import { threadCanaries } from './thread-canaries.js'
 import { unitCanaries } from './unit-canaries.js'
 
 type StepFunction = typeof step
@@ -53,6 +54,7 @@ export const canaries: Readonly<Record<string, () => Wraps>> = {
 
   ...arbiterCanaries,
   ...availabilityCanaries,
+  ...threadCanaries,
 
   /** A member whose gate has shut goes on sending. */
   'gate-not-checked': () => ({

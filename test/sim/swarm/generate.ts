@@ -9,7 +9,7 @@
 
 import { seededRandom } from '#lib/testing/simulate-pair.js'
 import { streamOf } from '../random.js'
-import { calm, differing, type Settings } from '../settings.js'
+import { calm, differing, nativeLinksOf, type Settings } from '../settings.js'
 import { outagesOf } from './outages.js'
 import type { Action, Script, Step, Who } from './script.js'
 
@@ -67,6 +67,7 @@ function settingsOf(seed: number, draw: Draw): Settings {
   return {
     ...calm,
     seed,
+    nativeLinks: nativeLinksOf(seed),
     hasStream: seed % 7 === 3,
     heartbeatMs: windowMs / 5,
     windowMs,
