@@ -50,7 +50,7 @@ export const messageType = {
 
 /**
  * The messages that a standby's thread may acknowledge past. None of them ends a stream or changes a
- * role. The numbers are `results`, `compare`, `ask-index` and `index`.
+ * role. The numbers are `results`, `compare`, `turn`, `ask-index` and `index`.
  */
 export const streamTypes: readonly number[] = [
   messageType.frame,
@@ -59,7 +59,7 @@ export const streamTypes: readonly number[] = [
   messageType.digestSlice,
   messageType.said,
   messageType.problems,
-  ...[41, 48, 53, 54],
+  ...[41, 48, 52, 53, 54],
 ]
 
 /** The maximum length of an error code or reason, in UTF-8 bytes. */
