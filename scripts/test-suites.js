@@ -66,7 +66,7 @@ const assignments = [
   ['integration', 'server/inspect/digest.', 'replay/player'],
   // Long simulations.
   ['integration', 'sim/scenarios-arbiter', 'sim/repeatable', 'sim/handover', 'sim/mixed'],
-  ['integration', 'sim/storage/', 'sim/hang', 'sim/observer'],
+  ['integration', 'sim/storage/', 'sim/hang', 'sim/observer', 'sim/link-thread'],
   ['integration', 'sim/journal', 'sim/bounds', 'sim/limits', 'sim/timers'],
 ]
 

@@ -31,6 +31,7 @@ import { DivergenceCheck } from './inspect/divergence-check.js'
 import type { LoggedFrame } from './replica/frame-log.js'
 import type { Replica } from './replica/replica.js'
 import type { SoloLog } from './replica/solo-log.js'
+import { AckPace } from './replication/ack-pace.js'
 import { InboundStream, type OutputReport } from './replication/inbound.js'
 import type { TransferStorage } from './transfer/method.js'
 import { type Installed, TransferReceiver } from './transfer/receiver.js'
@@ -39,12 +40,6 @@ import type { VersionComparison } from './versions/version-comparison.js'
 
 /** Bytes of inputs forwarded at once: what a link carries in a few milliseconds. */
 const maxForwardBytes = 1_048_576
-
-/**
- * A standby that has not caught up for this long acknowledges between its turns. That paces the
- * primary, whereas the link's thread would let the lag, and so the next takeover, grow to the limit.
- */
-const maxBehindMs = 100
 
 const otherKind = 'the kind of state (init or tables)'
 
@@ -64,6 +59,7 @@ export class Standby<State> implements StandbyPort {
   readonly #inputs: StandbyBuffer
   readonly #deferred: DeferredAnswers
   readonly #inbound: InboundStream
+  readonly #pace: AckPace
   readonly #turnBudget: TurnBudget
   readonly #updateReads: () => void
   /** The incarnation at the other end of the most recent link. */
@@ -89,9 +85,6 @@ export class Standby<State> implements StandbyPort {
   #arrivedAt: Instant | undefined
   /** Until then, acknowledgements tell the primary how a join is going, so none is delegated. */
   #isInSync = false
-  /** Since when every turn has left frames to process, and whether that is over `maxBehindMs`. */
-  #behindSince: Instant | undefined
-  #isTooSlow = false
   /** The link's thread has been told since the last turn that an input waits for its frame. */
   #hasHurried = false
 
@@ -107,6 +100,7 @@ export class Standby<State> implements StandbyPort {
     this.#updateReads = context.updateReads
     this.resultCheck = new ResultCheck(replica.results)
     this.divergence = new DivergenceCheck(context)
+    this.#pace = new AckPace(options.clock, options.ackTimeoutMs)
     this.#turnBudget = new TurnBudget(options.clock)
     this.#inputs = new StandbyBuffer(options.limits.queueBytes)
     this.#deferred = new DeferredAnswers(this.#inputs)
@@ -375,6 +369,7 @@ export class Standby<State> implements StandbyPort {
     this.#replica.suspects.forgetFrame()
     this.#isStored = isStored
     this.#isInSync = false
+    this.#pace.reset()
     this.resultCheck.begin(this.#replica.frameNo, this.#versions)
     this.#primaryDurable = reportsDurableFrames ? -1 : Number.POSITIVE_INFINITY
     this.#defersAnswers = Number.isFinite(this.durableFrameNo)
@@ -447,17 +442,21 @@ export class Standby<State> implements StandbyPort {
   }
 
   #checkPace(): void {
-    const now = this.#inbound.hasFrameDue ? this.#options.clock.now() : undefined
-    this.#behindSince = now === undefined ? undefined : (this.#behindSince ?? now)
-    this.#isTooSlow = (now ?? 0) - (this.#behindSince ?? 0) > maxBehindMs
+    const inbound = this.#inbound
+    // A backlog that is empty only because the primary is held back would fill again at once.
+    const isBehind = inbound.hasFrameDue || inbound.ackedByThread >= this.#pace.limit
+    if (!isBehind || !inbound.delegate) return this.#pace.reset()
+    // The thread has gone on during this turn, and a grant tells how far.
+    this.#acknowledge()
+    this.#pace.onBehind(this.#replica.frameNo, inbound.ackedByThread)
   }
 
   #acknowledge(): void {
     // Until the snapshot is on the disk, acknowledgements only pace the transfer.
     const stored = this.#isStored ? this.#durability.durableFrameNo : Number.POSITIVE_INFINITY
-    const mayDelegate =
-      this.#isInSync && !this.#isTooSlow && !this.#defersAnswers && !this.#versions.hasOtherKind
-    this.#inbound.acknowledge(Math.min(stored, this.resultCheck.matched), mayDelegate)
+    const mayDelegate = this.#isInSync && !this.#defersAnswers && !this.#versions.hasOtherKind
+    const allowed = Math.min(stored, this.resultCheck.matched)
+    this.#inbound.acknowledge(allowed, mayDelegate ? this.#pace.limit : undefined)
   }
 
   /**
@@ -471,17 +470,26 @@ export class Standby<State> implements StandbyPort {
       if (budget && count > 0 && (count === maxFramesPerTurn || budget.isSpent())) break
       const frame = inbound.takeFrame()
       reason = (frame && this.#process(frame)) ?? this.#compareDigests()
+      // The primary may have delivered more outputs of this backlog than the outbox holds.
+      if (!reason && !this.#isClosed && this.#replica.ledger.isBatchLarge)
+        reason = this.#applyReports()
     }
     // The application may have closed the member from `process`.
     if (inbound.epoch === undefined) return false
-    reason ??= this.#replica.ledger.store() ? this.divergence.checkOutputs() : 'overflow'
+    reason ??= this.#applyReports()
+    if (reason) this.#loseSync(reason)
+    return !reason
+  }
+
+  /** Stores new outputs, and applies the stream's reports whose frames are processed. */
+  #applyReports(): SyncLossReason | undefined {
+    let reason = this.#replica.ledger.store() ? this.divergence.checkOutputs() : 'overflow'
     while (!reason) {
-      const report = inbound.takeReport()
-      if (report === undefined) return true
+      const report = this.#inbound.takeReport()
+      if (report === undefined) break
       reason = this.divergence.applyReport(report)
     }
-    this.#loseSync(reason)
-    return false
+    return reason
   }
 
   #process(frame: LoggedFrame): SyncLossReason | undefined {
@@ -494,9 +502,7 @@ export class Standby<State> implements StandbyPort {
     }
     if (this.#isClosed) return undefined
     this.divergence.checkResults(frame.frameNo)
-    if (this.resultCheck.isFirstDifference(frame.frameNo)) return this.#onDifference(frame)
-    const { ledger } = this.#replica
-    return ledger.isBatchLarge && !ledger.store() ? 'overflow' : undefined
+    return this.resultCheck.isFirstDifference(frame.frameNo) ? this.#onDifference(frame) : undefined
   }
 
   /** Later frames build on this one, so they must never be applied, not even by a forced takeover. */

@@ -55,6 +55,8 @@ interface InboundLimits {
 }
 
 export class InboundStream {
+  /** As of the last grant. Unlike `acked`, it includes frames that are still in the link. */
+  ackedByThread = 0
   readonly #handlers: InboundHandlers
   readonly #limits: InboundLimits
   readonly #peer: PeerConnection
@@ -195,10 +197,13 @@ export class InboundStream {
 
   // Acknowledging and processing
 
-  /** `allowed` is the last frame that the disk and the comparison of results allow. */
-  acknowledge(allowed: number, mayDelegate = false): void {
-    const isDelegating = mayDelegate && allowed === Number.POSITIVE_INFINITY
-    if (this.#delegate && isDelegating && this.#grant()) return
+  /**
+   * `allowed` is the last frame that the disk and the comparison of results allow. With a
+   * `threadLimit`, the link's thread may acknowledge up to that frame.
+   */
+  acknowledge(allowed: number, threadLimit?: number): void {
+    const isDelegating = threadLimit !== undefined && allowed === Number.POSITIVE_INFINITY
+    if (this.#delegate && isDelegating && this.#grant(threadLimit)) return
     this.recall()
     const epoch = this.#epoch
     if (epoch === undefined || this.#peer.link === undefined) return
@@ -206,7 +211,7 @@ export class InboundStream {
     const frameNo = this.#roomBytes < 0 ? this.acked : Math.max(this.acked, maxFrameNo)
     if (this.#acks.advance(frameNo, this.#awaitedProgressNo))
       this.#peer.send({ type: 'acknowledge', epoch, frameNo, progressNo: this.#progressNo })
-    if (isDelegating) this.#grant()
+    if (isDelegating) this.#grant(threadLimit)
   }
 
   /** A slow follower withholds acknowledgements, which slows the primary to its pace. */
@@ -218,7 +223,7 @@ export class InboundStream {
     return this.#limits.unacknowledgedBytes - this.#backlog.bytes
   }
 
-  #grant(): boolean {
+  #grant(limit: number): boolean {
     const thread = this.#peer.link?.acknowledger
     if (thread === undefined || this.#epoch === undefined || !this.#acks.isOpen) return false
     const frameNo = thread.grant({
@@ -228,11 +233,12 @@ export class InboundStream {
       progressNo: this.#progressNo,
       awaitedProgressNo: this.#awaitedProgressNo,
       acked: this.#acks,
-      maxFrameNo: this.#maxAcked,
+      maxFrameNo: Math.min(this.#maxAcked, limit),
       roomBytes: this.#roomBytes,
     })
     if (frameNo === undefined) return false
     this.#delegate = thread
+    this.ackedByThread = frameNo
     this.#acks.frameNo = Math.min(frameNo, this.#lastReceived)
     return true
   }
