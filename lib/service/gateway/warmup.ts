@@ -8,6 +8,7 @@ import type { Frame } from '../../api/options.js'
 import { LocalLink } from '../../calls/link.js'
 import { ServiceClient } from '../../client/client.js'
 import { systemClock } from '../../runtime/clock.js'
+import { historyId } from '../../util/branded.js'
 import { createBookkeeping } from '../replicated/bookkeeping.js'
 import { announcementFor } from '../replicated/rules.js'
 import { Gateway, type GatewayOptions } from './gateway.js'
@@ -66,7 +67,7 @@ export async function warmUpGateway(limits: GatewayOptions['service']['limits'])
     for (let count = 0; count < callCount; count += 1) await client.call(name, { count })
     gateway.onRoleChange({ cause: 'takeover', verdict: 'process-gone' })
     // The first frame of a new epoch.
-    const { history } = bookkeeping
+    const history = historyId('0'.repeat(32))
     announcementFor(bookkeeping, { history, epoch: 1, origin: history, hasOlderPeer: false }, false)
   } finally {
     client.destroy()
