@@ -3,6 +3,11 @@
 import { defineService, event } from 'hotpair/service'
 import { simulateService } from 'hotpair/testing'
 import t from 'tap'
+import { Codec } from '#lib/calls/codec.js'
+import { callKinds } from '#lib/calls/messages.js'
+import { systemClock } from '#lib/runtime/clock.js'
+import { QueryReads } from '#lib/service/gateway/reads/query-reads.js'
+import { createBookkeeping } from '#lib/service/replicated/bookkeeping.js'
 import { peerOf } from '#lib/util/branded.js'
 import { failureOf, openClient, openServers, take } from './support.js'
 
@@ -113,6 +118,20 @@ t.test('queries go through the log only while the members run different code', a
     await pair.advance(index * 600)
     t.equal(await isLogged(), index === 0)
   }
+})
+
+t.test('a member that has stopped refuses the position of a watch', async (t) => {
+  const add = (read) => read.onAnswer(read.run(0))
+  const current = { state: { tables: createBookkeeping() }, frameNo: 0 }
+  const parts = { service: {}, submissions: {}, clock: systemClock, codec: new Codec() }
+  const seen = []
+  for (const history of ['first', undefined]) {
+    const member = { history, current, server: { reads: { add } } }
+    new QueryReads({ ...parts, member }).submit({ calls: [{ kind: callKinds.position }] }, 0, {
+      onAnswer: ({ type }) => seen.push(type),
+    })
+  }
+  t.same(seen, ['replies', 'evicted'])
 })
 
 t.test('both members of a real pair read, in order with commands and watches', async (t) => {

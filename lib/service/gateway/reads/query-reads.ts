@@ -114,7 +114,10 @@ export class QueryReads {
       if (current === undefined || (expected ?? current.state.tables) !== current.state.tables) {
         return { answer: undefined, frameNo: 0, answerBytes: 0 }
       }
-      if (request.calls.some(({ kind }) => kind === callKinds.command)) {
+      // A member that is stopping still answers queries, but has no history for a position.
+      const isRefused = ({ kind }: EncodedCall) =>
+        kind === callKinds.command || (kind === callKinds.position && member.history === undefined)
+      if (request.calls.some(isRefused)) {
         return { answer: refused, frameNo: 0, answerBytes: 0 }
       }
       const read = () => this.#read(request, current, now)
