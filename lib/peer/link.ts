@@ -95,6 +95,7 @@ export class Link implements PeerLink, PacketReceiver {
   }
 
   readOut(limitMs: number): Promise<void> {
+    this.acknowledger?.revoke()
     this.#readOut ??= new Promise((resolve) => {
       if (this.#isDown || this.#hasEnded) {
         resolve()

@@ -200,12 +200,16 @@ export class NativeConnection implements Connection, Acknowledger {
 
   revoke(): Acknowledged {
     this.#stopAcknowledging()
-    while (this.#state === 'open' && this.#deliveredBytes < this.#ackedBytes) {
-      if (this.#at === this.#end && this.#read() <= 0) break
-      this.#deliver(this.#ackedBytes)
-    }
-    if (this.#at < this.#end) this.#clock.nextTurn(this.#onReady)
+    this.#readUpTo(this.#ackedBytes)
     return this.#acked
+  }
+
+  #readUpTo(position: number): void {
+    while (this.#state === 'open' && this.#deliveredBytes < position) {
+      if (this.#at === this.#end && this.#read() <= 0) break
+      this.#deliver(position)
+      if (this.#at < this.#end) this.#clock.nextTurn(this.#onReady)
+    }
   }
 
   #stopAcknowledging(): void {
@@ -215,8 +219,10 @@ export class NativeConnection implements Connection, Acknowledger {
     this.#acked = { frameNo: this.#numbers[0] ?? 0, progressNo: this.#numbers[1] ?? 0 }
   }
 
-  hurry(): void {
-    if (this.#isGranted) this.#handle.hurry()
+  collect(): void {
+    if (!this.#isGranted) return
+    const ackedBytes = this.#handle.hurry()
+    if (this.#depth === 0) this.#readUpTo(ackedBytes)
   }
 
   get answeredAsk(): number {

@@ -20,7 +20,8 @@ export interface LinkHandle {
   grant(numbers: Float64Array): number
   /** Stores the last acknowledgement's frame and progress, and returns the bytes of input up to it. */
   revoke(numbers: Float64Array): number
-  hurry(): void
+  /** Ends the delay of packets for a while. Returns the same count as `revoke`. */
+  hurry(): number
   answeredAsk(): number
   endOutput(): void
   /** Of the first system call that failed, or 0. */

@@ -67,8 +67,11 @@ export interface Acknowledger {
    * violation. Returns the last acknowledgement, also afterwards.
    */
   revoke(): Acknowledged
-  /** Somebody waits for packets, so none is delayed in the next 20 ms. A write implies this. */
-  hurry(): void
+  /**
+   * Passes on what is acknowledged so far, except inside `packet`, and leaves the grant. For 20 ms after
+   * this or a write, somebody may be waiting for packets, so none is delayed.
+   */
+  collect(): void
   /** The last `ask-index` that the thread has answered, or 0. */
   readonly answeredAsk: number
 }

@@ -601,6 +601,7 @@ export class Server<State> implements ServerPort {
     DedupTable,
     'brokerTime' | 'position' | 'streams' | 'hasMessages' | 'differs'
   > {
+    this.standby.collectAcknowledged()
     return this.#replica.sources
   }
 

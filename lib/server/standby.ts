@@ -85,8 +85,6 @@ export class Standby<State> implements StandbyPort {
   #arrivedAt: Instant | undefined
   /** Until then, acknowledgements tell the primary how a join is going, so none is delegated. */
   #isInSync = false
-  /** The link's thread has been told since the last turn that an input waits for its frame. */
-  #hasHurried = false
 
   constructor(context: ServerContext<State>, storage?: TransferStorage<State>) {
     const { options, replica, peer } = context
@@ -171,6 +169,11 @@ export class Standby<State> implements StandbyPort {
     if (this.#inbound.delegate) this.#schedule(false)
   }
 
+  /** Afterwards, the deduplication table has every input that the primary has reported as accepted. */
+  collectAcknowledged(): void {
+    this.#inbound.delegate?.collect()
+  }
+
   /** Makes `acked` and `backlog` exact until the next turn. */
   recallAcknowledgements(): void {
     this.#inbound.recall()
@@ -223,6 +226,7 @@ export class Standby<State> implements StandbyPort {
 
   /** Answers an identified input at once if the pair has it already, and buffers it otherwise. */
   receive(input: Input, source: string): void {
+    this.collectAcknowledged()
     const { sources } = this.#replica
     const match = this.#isDedupCurrent ? sources.classify(source, input.seq) : undefined
     if (match?.type === 'known') {
@@ -235,8 +239,6 @@ export class Standby<State> implements StandbyPort {
       return this.bufferInput(input, source)
     }
     this.#inputs.add(input, source, this.#options.clock.now())
-    if (!this.#hasHurried) this.#inbound.delegate?.hurry()
-    this.#hasHurried = true
     // If the link is down or congested, `forwardOverdue` sends it later.
     const hasRoom = (this.#peer.link?.bufferedBytes ?? maxForwardBytes) < maxForwardBytes
     if (!input.forward || !hasRoom || this.#inbound.epoch === undefined) return
@@ -424,7 +426,6 @@ export class Standby<State> implements StandbyPort {
   /** Acknowledges before processing, so that the primary does not wait for the application. */
   #turn(): void {
     this.#arrivedAt = undefined
-    this.#hasHurried = false
     this.#durability.flush()
     this.#turnBudget.begin()
     this.#isScheduled = false

@@ -70,9 +70,18 @@ export class SimLinkThread implements Acknowledger {
 
   revoke(): Acknowledged {
     this.#rules.revoke()
-    while (this.#queue.length > 0 && this.#taken < this.#rules.ackedPosition) this.#deliverNext()
+    this.#deliverAcknowledged()
     this.#wakeLoop()
     return this.#rules.acked
+  }
+
+  collect(): void {
+    if (!this.#isDelivering) this.#deliverAcknowledged()
+    this.hurry()
+  }
+
+  #deliverAcknowledged(): void {
+    while (this.#queue.length > 0 && this.#taken < this.#rules.ackedPosition) this.#deliverNext()
   }
 
   hurry(): void {

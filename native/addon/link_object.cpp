@@ -171,9 +171,8 @@ std::int64_t revoke_link(datalink::DataLink& link, const BoundCall& call) {
   return acked.position;
 }
 
-template <auto kAction>
-std::int64_t link_action(datalink::DataLink& link, const BoundCall&) {
-  (link.*kAction)();
+std::int64_t end_link_output(datalink::DataLink& link, const BoundCall&) {
+  link.end_output();
   return 0;
 }
 
@@ -250,8 +249,8 @@ Napi::Value open_link(const Napi::CallbackInfo& info) {
       info.Env(),
       {LinkObject::method<read_link>("read"), LinkObject::method<write_link>("write"),
        LinkObject::method<grant_link>("grant"), LinkObject::method<revoke_link>("revoke"),
-       LinkObject::method<link_action<&DataLink::hurry>>("hurry"),
-       LinkObject::method<link_action<&DataLink::end_output>>("endOutput"),
+       LinkObject::method<link_getter<&DataLink::hurry>>("hurry"),
+       LinkObject::method<end_link_output>("endOutput"),
        LinkObject::method<link_getter<&DataLink::answered_ask>>("answeredAsk"),
        LinkObject::method<link_getter<&DataLink::os_error>>("errno")},
       info[5].As<Napi::Function>(), *options, &result);

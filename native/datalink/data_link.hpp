@@ -75,7 +75,8 @@ class DataLink {
   // See Acknowledger in lib/ports/peer.ts. Nothing if the thread cannot be started.
   std::optional<Acknowledged> grant(const Grant& grant) noexcept;
   Acknowledged revoke() noexcept;
-  void hurry() noexcept;
+  // Returns the position of the last acknowledgement.
+  std::int64_t hurry() noexcept;
   std::int64_t answered_ask() noexcept;
 
  private:

@@ -116,10 +116,11 @@ Acknowledged DataLink::revoke() noexcept {
   return acknowledger_.acked();
 }
 
-void DataLink::hurry() noexcept {
+std::int64_t DataLink::hurry() noexcept {
   const std::lock_guard lock(mutex_);
   hurried_until_ = monotonic_now() + kHurry;
   interest_.is_due = has_news();
+  return acknowledger_.acked().position;
 }
 
 std::int64_t DataLink::answered_ask() noexcept {

@@ -151,6 +151,16 @@ t.test('the thread works while the loop is blocked, and not after a revocation',
   ])
 })
 
+t.test('what is acknowledged can be collected, and the thread continues', async (t) => {
+  const { a, b } = await linked(t)
+  for (const frameNo of [1, 2]) {
+    a.link.write(frames(frameNo))
+    blockUntilAcked(b.link.acknowledger, frameNo)
+    b.link.acknowledger.collect()
+    t.equal(b.bodies.length, frameNo)
+  }
+})
+
 t.test('a close delivers what was acknowledged, even from inside a packet', async (t) => {
   for (const isInside of [false, true]) {
     const { a, b } = await linked(t)

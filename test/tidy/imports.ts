@@ -489,7 +489,16 @@ export const noCycles: Rule = {
 }
 
 /** The folders of native/ that include only base/, and so none of each other. */
-const nativeParts = ['disk', 'heartbeat', 'ipc', 'outbox', 'snapshot', 'tables', 'vigil']
+const nativeParts = [
+  'datalink',
+  'disk',
+  'heartbeat',
+  'ipc',
+  'outbox',
+  'snapshot',
+  'tables',
+  'vigil',
+]
 const nativeLibrary = ['unit', ...nativeParts, 'base']
 
 /** Which folders a folder of native/ may include. */

@@ -101,7 +101,6 @@ const rows: readonly Row[] = [
   ['outbox', ({ counts }) => `${counted(counts.unsent, 'output')}, ${size(counts.outboxBytes)}`],
   ['peer heartbeat', heartbeatCell],
   ['data link', ({ isLinked }) => (isLinked ? 'up' : 'down')],
-  ['transport', ({ dataLink }) => dataLink ?? '-'],
   ['arbiter', arbiterCell],
   ['pid', ({ unit }) => (unit.place === 'embedded' ? `${unit.pid}` : `unit ${unit.pid}`)],
 ]
@@ -219,6 +218,8 @@ function table({ members: { a, b } }: PairStatus): readonly string[] {
   const linkRows = Array.from({ length: links }, (_, index): Row => {
     return [links === 1 ? 'link' : `link ${index + 1}`, (status) => linkCell(status, index)]
   })
+  if ([a, b].some((status) => isSeen(status) && status.dataLink))
+    linkRows.push(['transport', ({ dataLink }) => dataLink ?? 'unknown'])
   const hasStorage = [a, b].some((status) => isSeen(status) && status.storage !== undefined)
   const storageRows: Row[] = hasStorage ? [['storage', ({ storage }) => storageText(storage)]] : []
   const hasResources = [a, b].some((status) => isSeen(status) && status.resources !== undefined)

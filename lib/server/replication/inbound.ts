@@ -101,7 +101,7 @@ export class InboundStream {
     return this.#acks.isOpen
   }
 
-  get delegate(): Pick<Acknowledger, 'hurry'> | undefined {
+  get delegate(): Pick<Acknowledger, 'collect'> | undefined {
     return this.#delegate
   }
 
