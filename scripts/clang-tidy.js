@@ -26,6 +26,8 @@ const flags = [
   '-isystemnode_modules/node-addon-api',
   `-isystem${resolve(process.execPath, '../../include/node')}`,
 ]
+/** The analyzer walks a large heap, which is faster in transparent huge pages. */
+const env = { GLIBC_TUNABLES: 'glibc.malloc.hugetlb=1', ...process.env }
 
 /**
  * The analyzer sees only a main file, so it runs for each. The other checks spend most of their time
@@ -52,7 +54,7 @@ await main(async () => {
   const findings = []
   const work = async () => {
     for (const args of remaining) {
-      const options = { cwd: root, maxBuffer: 2 ** 28 }
+      const options = { cwd: root, env, maxBuffer: 2 ** 28 }
       await promisify(execFile)(
         'clang-tidy-19',
         ['--quiet', ...args, '--', ...flags],
