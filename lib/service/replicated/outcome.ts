@@ -15,6 +15,7 @@ import { attempt } from '../../util/attempt.js'
 
 const outcomeVersion = 1
 const headBytes = 5
+const notAscii = /[\u0080-\uffff]/
 /** Beyond this, a frame takes no further call. With the largest one, it still fits into a packet. */
 const fullBytes = 1_048_576
 
@@ -94,13 +95,17 @@ export class Outcome {
 
   encode(): Uint8Array {
     const json = JSON.stringify(this.#notes)
-    const notesAt = headBytes + this.#changes.length
-    const bytes = Buffer.allocUnsafe(notesAt + Buffer.byteLength(json))
-    bytes[0] = outcomeVersion
-    bytes.writeUInt32LE(this.#changes.length, 1)
-    bytes.write(this.#changes, headBytes, 'latin1')
-    bytes.write(json, notesAt)
-    return bytes
+    const notes = notAscii.test(json) ? Buffer.from(json).toString('latin1') : json
+    const { length } = this.#changes
+    // One conversion, because each is a call into Node.js that the frame waits for.
+    const head = String.fromCharCode(
+      outcomeVersion,
+      length & 0xff,
+      (length >>> 8) & 0xff,
+      (length >>> 16) & 0xff,
+      length >>> 24,
+    )
+    return Buffer.from(head + this.#changes + notes, 'latin1')
   }
 }
 

@@ -41,12 +41,28 @@ interface Listed {
   readonly next: Listed | undefined
 }
 
-interface Change {
-  undo(raw: unknown, key: unknown, former: unknown): void
-  readonly raw: unknown
-  readonly key: unknown
-  readonly former: unknown
-  readonly earlier: Change | undefined
+interface UndoLog {
+  earlier: UndoLog | undefined
+  revert(): void
+}
+
+/** A class, because V8 moves the objects of such a literal to the old generation (pretenuring). */
+class Change<Raw, Key> {
+  earlier: UndoLog | undefined
+  former: unknown
+  readonly #undo: Undo<Raw, Key>
+  readonly #raw: Raw
+  readonly #key: Key
+
+  constructor(undo: Undo<Raw, Key>, raw: Raw, key: Key) {
+    this.#undo = undo
+    this.#raw = raw
+    this.#key = key
+  }
+
+  revert(): void {
+    this.#undo(this.#raw, this.#key, this.former)
+  }
 }
 
 class Views {
@@ -78,8 +94,7 @@ export class Transaction implements Tracker {
   readonly monitor: AccessMonitor | undefined
   /** What the handler holds for each object that it has reached or stored. */
   readonly #views = new Views()
-  /** The undo log. */
-  #lastChange: Change | undefined
+  #lastChange: UndoLog | undefined
   #added: Set<object> | undefined
   #places: ((resolve: Resolve) => void)[] | undefined
   /** By raw object. */
@@ -127,12 +142,19 @@ export class Transaction implements Tracker {
   ): void {
     this.checkOpen()
     this.monitor?.onWrite(raw, key)
-    this.#lastChange = { undo, raw, key, former, earlier: this.#lastChange }
+    const change = new Change(undo, raw, key)
+    change.former = former
+    this.#log(change)
   }
 
   onRollback(undo: () => void): void {
     this.checkOpen()
-    this.#lastChange = { undo, raw: null, key: null, former: null, earlier: this.#lastChange }
+    this.#log(new Change(undo, undefined, undefined))
+  }
+
+  #log(change: UndoLog): void {
+    change.earlier = this.#lastChange
+    this.#lastChange = change
   }
 
   defer(draft: DeferringDraft, key: unknown): void {
@@ -191,7 +213,7 @@ export class Transaction implements Tracker {
     this.#isOpen = false
     for (let change = this.#lastChange; change; change = this.#lastChange) {
       this.#lastChange = change.earlier
-      change.undo(change.raw, change.key, change.former)
+      change.revert()
     }
     if (this.#substitutes) replaceEverywhere(this.#views.objects().slice(0, 1), this.#substitutes)
   }
