@@ -32,3 +32,46 @@ t.test('a claim in doubt is repeated when the arbiter returns, and answered once
   await pass()
   t.same([posted, swaps.length, errors.length], [['arbiter-reach', 'granted'], 3, 1])
 })
+
+/** Claims with a head start of 10 ms, of which an unanswered ping has used up 6. */
+async function claimAfterPing() {
+  const clock = new VirtualClock()
+  const [swappedAt, pings, listeners, posted] = [[], [], [], []]
+  const claims = new ArbiterClaims({
+    arbiter: {
+      swap: () => new Promise(() => swappedAt.push(clock.now() - claimedAt)),
+      pingPeer: (listener) => pings.push(listener),
+      watch: (listener) => listeners.push(listener),
+    },
+    clock,
+    post: ({ type }) => posted.push(type),
+    reach() {},
+  })
+  const pass = (ms: number) => clock.run(clock.now() + ms)
+  const record = { ...recordOf('a', 5), claim: 1n }
+  claims.open()
+  claims.headStart.onPeerLate()
+  await pass(1)
+  pings[0]('forwarded')
+  await pass(7)
+  const claimedAt = clock.now()
+  claims.claim(undefined, record, 10)
+  return { pass, swappedAt, onPing: pings[0], notify: listeners[0], posted, record }
+}
+
+t.test('a late answer or a lost connection restores the whole head start', async (t) => {
+  for (const event of ['nothing', 'answer', 'disconnect']) {
+    const { pass, swappedAt, onPing, notify } = await claimAfterPing()
+    if (event === 'answer') onPing('answered')
+    if (event === 'disconnect') notify({ kind: 'reach', isReachable: false })
+    await pass(20)
+    t.same(swappedAt, [event === 'nothing' ? 4 : 10], event)
+  }
+})
+
+t.test('only a record with the own claim is its grant, and only once', async (t) => {
+  const { pass, notify, posted, record } = await claimAfterPing()
+  await pass(20)
+  for (const claim of [2n, 1n, 1n]) notify({ kind: 'record', record: { ...record, claim } })
+  t.same(posted, ['kept', 'granted', 'kept'])
+})
