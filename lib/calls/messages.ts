@@ -315,6 +315,20 @@ function readOtherRequest(type: number, fields: FieldReader): Request {
   }
 }
 
+type Mutable<Value> = { -readonly [Key in keyof Value]: Value[Key] }
+
+// A request is built from copies of these. After one burst, V8 would allocate the objects of a literal
+// in the old generation, where they keep the arguments alive until the next full collection.
+const blankCall: EncodedCall = { kind: 0, name: '', key: '', args: '' }
+const blankRequest: CallsRequest = {
+  type: 'calls',
+  client: '',
+  session: 0,
+  unanswered: 0,
+  first: 0,
+  calls: [],
+}
+
 function readCalls(fields: FieldReader): CallsRequest {
   const client = fields.name(64)
   const session = fields.count()
@@ -323,16 +337,14 @@ function readCalls(fields: FieldReader): CallsRequest {
   const count = fields.list() / 3
   if (unanswered > first || count > maxCallsPerMessage || !Number.isInteger(count))
     throw malformed()
-  const calls: { -readonly [Key in keyof EncodedCall]: EncodedCall[Key] }[] = []
+  const calls: Mutable<EncodedCall>[] = blankRequest.calls.slice()
   while (calls.length < count) {
-    const kind = fields.count()
-    if (kind > callKinds.cancel) throw malformed()
-    calls.push({
-      kind,
-      name: fields.name(maxNameLength),
-      key: fields.text(maxNameLength),
-      args: '',
-    })
+    const call = { ...blankCall }
+    call.kind = fields.count()
+    if (call.kind > callKinds.cancel) throw malformed()
+    call.name = fields.name(maxNameLength)
+    call.key = fields.text(maxNameLength)
+    calls.push(call)
   }
   const allArgs = fields.packed()
   if (allArgs.length !== count) throw malformed()
@@ -343,7 +355,7 @@ function readCalls(fields: FieldReader): CallsRequest {
     if (typeof caller === 'string') call.caller = caller
     call.args = allArgs[at++] ?? ''
   }
-  return { type: 'calls', client, session, unanswered, first, calls }
+  return { ...blankRequest, client, session, unanswered, first, calls }
 }
 
 /** Throws if `bytes` is no response. Replies and events are not decoded. */
