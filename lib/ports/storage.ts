@@ -88,8 +88,6 @@ export interface StorageOptions extends StoragePlace {
   readonly maxQueuedBytes: number
   /** A larger state reaches a follower from the files instead of a new snapshot. Default: none does. */
   readonly inlineStateBytes?: number | undefined
-  /** From this size of the log, a small state is not replayed each time. Default: it always is. */
-  readonly costlyReplayBytes?: number | undefined
   /**
    * Builds a snapshot by replay, without using the event loop. Rejects with
    * `ERR_HOTPAIR_RESULTS_DIFFER` if that is not the live state. Without it, the member serializes its own.

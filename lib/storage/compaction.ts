@@ -8,7 +8,7 @@ import { isPairError, PairError, reasonOf } from '../api/errors.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { SnapshotJob, StorageOptions, StoragePlace } from '../ports/storage.js'
 import type { Replica } from '../server/replica/replica.js'
-import { negligibleBytes, type Room } from '../server/replica/room.js'
+import type { Room } from '../server/replica/room.js'
 import { hasTables } from '../wire/settings.js'
 import type { CompactionTurns } from './compaction-turns.js'
 import { StorageFolder, sizeOf } from './folder.js'
@@ -30,14 +30,6 @@ const restFactor = 100
 const maxOvergrowth = 4
 /** A replay is given up at this many times the limit. It may hang, or never catch up. */
 const maxReplayOvergrowth = 8
-
-/**
- * A replay runs every handler again. For this multiple of its duration, a small state is therefore
- * serialized instead, so that its replays take 5 % of the time under any load.
- */
-const replayRestFactor = 19
-/** A longer pause shows that the state is not small after all. */
-const maxSmallPauseMs = 25
 
 /** How many times the usual amount of old logs is kept for a transfer that is still reading them. */
 const keptForReaders = 4
@@ -98,7 +90,6 @@ export class Compaction {
   /** The files do not lead to the live state, so a snapshot of that is due at once. */
   #isUrgent = false
   #restUntil = 0
-  #replayRestUntil = 0
 
   constructor(
     folder: StorageFolder,
@@ -207,8 +198,6 @@ export class Compaction {
       await act(() => {
         if (this.#running) return undefined
         count = this.count
-        // A join must not pause the primary.
-        this.#replayRestUntil = 0
         return this.#run(false)
       })
     }
@@ -226,8 +215,6 @@ export class Compaction {
     const { room, clock } = this.#options
     const { signal } = attempt.abort
     const storedBytes = this.#folder.snapshot?.bytes ?? 0
-    if (this.#mayAvoidReplay(storedBytes) && (await room.isSmall(signal)))
-      return this.#compact(attempt)
     const isAmple = this.#usesReplay
       ? room.fitsReplay(Infinity, storedBytes)
       : room.fitsSnapshot(Infinity)
@@ -240,13 +227,6 @@ export class Compaction {
     this.#postponedUntil = clock.now() + noRoomRetryMs
   }
 
-  /** The last snapshot shows the size of what the member keeps beside the application's state. */
-  #mayAvoidReplay(storedBytes: number): boolean {
-    const { clock, costlyReplayBytes = Infinity } = this.#options
-    const isCostly = sizeOf(this.#folder.chain) >= costlyReplayBytes
-    return isCostly && storedBytes <= negligibleBytes && clock.now() < this.#replayRestUntil
-  }
-
   async #compact(attempt: Attempt): Promise<void> {
     const [byReplay, { signal }, { workMs }] = [attempt.way === 'replay', attempt.abort, this]
     const { place } = this.#folder
@@ -254,9 +234,7 @@ export class Compaction {
     const startedAt = clock.now()
     const snapshot = byReplay ? undefined : this.#capture()
     attempt.snapshot = snapshot
-    const pauseMs = clock.now() - startedAt
-    this.#restUntil = startedAt + restFactor * pauseMs
-    if (pauseMs > maxSmallPauseMs) this.#replayRestUntil = 0
+    this.#restUntil = startedAt + restFactor * (clock.now() - startedAt)
     if (!byReplay && snapshot === undefined) return
     const { frames } = this.#log
     const start = await this.#log.checkpoint(true)
@@ -276,7 +254,6 @@ export class Compaction {
       attempt.deadline = clock.now() + minDeadlineMs + deadlineFactor * this.#expectedMs
       await this.#options.buildSnapshot?.({ no: start.no, path, slices, endNo: end.no }, signal)
       attempt.deadline = undefined
-      this.#replayRestUntil = clock.now() + replayRestFactor * (clock.now() - startedAt)
     })
     this.workMs = Math.max(0, this.workMs - workMs)
     if (!signal.aborted)

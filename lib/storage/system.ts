@@ -67,7 +67,6 @@ export function storageOptionsOf<State>(
     // Above what a paired primary may send without an acknowledgement.
     maxQueuedBytes: Math.max(64 * MiB, limits.unacknowledgedBytes) + 2 * limits.inputBytes,
     inlineStateBytes,
-    costlyReplayBytes: 16 * MiB,
     buildSnapshot:
       code &&
       ((job, signal) => compact({ ...job, folder, head, code, limits, trap }, signal, memory)),

@@ -8,7 +8,7 @@ import type { Replica } from './replica.js'
 
 const MiB = 1_048_576
 /** Less than this is lost among the other allocations, so refusing it would save nothing. */
-export const negligibleBytes: number = 4 * MiB
+const negligibleBytes = 4 * MiB
 /** Node.js with an application's modules. */
 const processBytes = 64 * MiB
 /** A scan counts one byte for a character that may take two, and nothing for the serializer's tables. */
@@ -17,8 +17,6 @@ const snapshotPerScannedByte = 2
 const heapPerSnapshotByte = 8
 /** About half a millisecond of a scan. */
 const valuesPerSlice = 4_096
-/** Serializing this many values takes about as long as one turn of frames. */
-const maxSmallValues = 16 * valuesPerSlice
 const sliceRestMs = millis(1)
 /** Collections that do not help take at most 1 % of the time. */
 const collectionRestFactor = 100
@@ -99,26 +97,13 @@ export class Room {
     this.#replica.runBlocking(() => this.#options.memory?.collect())
   }
 
-  /** Whether a snapshot would take no time or memory to speak of. The time of `app.snapshot` is unknown. */
-  async isSmall(signal: AbortSignal): Promise<boolean> {
-    const { ledger, timers, sources, isConverted } = this.#replica
-    if (isConverted || timers.size + sources.size > valuesPerSlice) return false
-    const bytes = await this.scan(signal, maxSmallValues)
-    signal.throwIfAborted()
-    return bytes + ledger.bytes <= negligibleBytes && this.fitsSnapshot(bytes)
-  }
-
-  /**
-   * Resolves with `scannedBytes`, without a pause. It gives up after `maxValues`, and rejects if
-   * `app.snapshot` fails.
-   */
-  async scan(signal: AbortSignal, maxValues: number = Infinity): Promise<number> {
+  /** Resolves with `scannedBytes`, without a pause. Rejects if `app.snapshot` fails. */
+  async scan(signal: AbortSignal): Promise<number> {
     const { clock, region } = this.#options
     if (region) return region.buffer.byteLength / snapshotPerScannedByte
     const replica = this.#replica
     const scan = replica.runBlocking(() => new StateScan(replica.stateData()))
-    for (let slices = 1; !replica.runBlocking(() => scan.advance(valuesPerSlice)); slices += 1) {
-      if (slices * valuesPerSlice >= maxValues) return Infinity
+    while (!replica.runBlocking(() => scan.advance(valuesPerSlice))) {
       await new Promise<void>((resolve) => clock.setTimer(sliceRestMs, resolve))
       signal.throwIfAborted()
     }

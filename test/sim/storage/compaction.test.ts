@@ -9,7 +9,7 @@ const MB = 1e6
 const longMs = 11_000
 
 /** An idle pair with a small state in a large heap. A replay waits in `replays` until it is called. */
-async function idlePair(settings = {}, storageOptions = {}) {
+async function idlePair(settings = {}) {
   const room = { freeBytes: 1_000 * MB, freeHeapBytes: 500 * MB, heapBytes: 0, dataBytes: 100 * MB }
   const memory = { room: () => room, collect() {} }
   const base = { kind: 'service', hasArbiter: true, compactsByReplay: true, compactBytes: 50 * MB }
@@ -18,7 +18,6 @@ async function idlePair(settings = {}, storageOptions = {}) {
   const { storage } = world.pair.options
   world.pair.options.storage = (id) => ({
     ...storage(id),
-    ...storageOptions,
     async buildSnapshot(job, signal) {
       await new Promise((resolve, reject) => {
         replays.set(id, resolve)
@@ -52,33 +51,6 @@ t.test('members that are due together take turns', async (t) => {
   t.same([await after(1_000), counts()], [[], [1, 1]])
   await assertNothingLost(t, world)
 })
-
-const additions = {
-  nothing: undefined,
-  'many values': new Array(70_000).fill(0),
-  'many bytes': 'x'.repeat(5 * MB),
-}
-for (const [what, added] of Object.entries(additions)) {
-  t.test(`soon after a replay, only a small state is serialized: ${what} added`, async (t) => {
-    const pair = await idlePair({}, { costlyReplayBytes: 0 })
-    const { world, primary, standby, replays, after } = pair
-    await world.close(standby)
-    const storage = storageOf(world, primary)
-    const compact = async () => {
-      storage.addWork(longMs)
-      const isReplayed = (await after(500)).length > 0
-      replays.get(primary)?.()
-      await after(500)
-      return isReplayed
-    }
-    t.equal(await compact(), true)
-    if (added) world.pair.member(primary).server.current.state.added = added
-    t.equal(await compact(), added !== undefined)
-    if (added) return
-    await after(20_000)
-    t.same([await compact(), storage.status.compactions], [true, 3])
-  })
-}
 
 for (const fault of ['hangs', 'kills it']) {
   t.test(`a member waits only so long for a peer whose compaction ${fault}`, async (t) => {
