@@ -109,7 +109,7 @@ export class InboundStream {
     return this.#backlog
   }
 
-  get #lastProcessed(): number {
+  #lastProcessed(): number {
     return this.#lastReceived - this.#backlog.length
   }
 
@@ -207,19 +207,19 @@ export class InboundStream {
     this.recall()
     const epoch = this.#epoch
     if (epoch === undefined || this.#peer.link === undefined) return
-    const maxFrameNo = Math.min(this.#lastReceived, this.#maxAcked, allowed)
-    const frameNo = this.#roomBytes < 0 ? this.acked : Math.max(this.acked, maxFrameNo)
+    const maxFrameNo = Math.min(this.#lastReceived, this.#maxAcked(), allowed)
+    const frameNo = this.#roomBytes() < 0 ? this.acked : Math.max(this.acked, maxFrameNo)
     if (this.#acks.advance(frameNo, this.#awaitedProgressNo))
       this.#peer.send({ type: 'acknowledge', epoch, frameNo, progressNo: this.#progressNo })
     if (isDelegating) this.#grant(threadLimit)
   }
 
   /** A slow follower withholds acknowledgements, which slows the primary to its pace. */
-  get #maxAcked(): number {
-    return this.#lastProcessed + Math.floor(this.#limits.lagFrames / 2)
+  #maxAcked(): number {
+    return this.#lastProcessed() + Math.floor(this.#limits.lagFrames / 2)
   }
 
-  get #roomBytes(): number {
+  #roomBytes(): number {
     return this.#limits.unacknowledgedBytes - this.#backlog.bytes
   }
 
@@ -229,12 +229,12 @@ export class InboundStream {
     const frameNo = thread.grant({
       epoch: this.#epoch,
       received: this.#lastReceived,
-      processed: this.#lastProcessed,
+      processed: this.#lastProcessed(),
       progressNo: this.#progressNo,
       awaitedProgressNo: this.#awaitedProgressNo,
       acked: this.#acks,
-      maxFrameNo: Math.min(this.#maxAcked, limit),
-      roomBytes: this.#roomBytes,
+      maxFrameNo: Math.min(this.#maxAcked(), limit),
+      roomBytes: this.#roomBytes(),
     })
     if (frameNo === undefined) return false
     this.#delegate = thread
@@ -258,7 +258,7 @@ export class InboundStream {
 
   /** Whether the primary has processed the first frame of the backlog. */
   get hasFrameDue(): boolean {
-    return this.#epoch !== undefined && this.#lastProcessed < this.#primaryProcessed
+    return this.#epoch !== undefined && this.#lastProcessed() < this.#primaryProcessed
   }
 
   /** No frame or report is left. */
@@ -273,12 +273,12 @@ export class InboundStream {
 
   /** The primary's next digest for the last frame taken. */
   takeDigest(): StateDigest | Comparison | undefined {
-    return this.#digests.take(this.#lastProcessed)
+    return this.#digests.take(this.#lastProcessed())
   }
 
   /** The next report whose frames are all taken. */
   takeReport(): OutputReport | undefined {
-    return this.#reports.take(this.#lastProcessed)
+    return this.#reports.take(this.#lastProcessed())
   }
 
   /** The primary has stopped after `frameNo`. Returns false unless that is the last one received. */
