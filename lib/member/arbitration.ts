@@ -183,9 +183,13 @@ export class Arbitration<State> {
   #verifyLater(): void {
     const { store } = this.#assembly
     if (store === undefined || this.#isClosed) return
-    this.#verifyTimer = systemClock.setTimer(verifyEveryMs, () => {
-      void store.verify().then(() => this.#verifyLater())
-    })
+    this.#verifyTimer = systemClock.setTimer(
+      verifyEveryMs,
+      () => {
+        void store.verify().then(() => this.#verifyLater())
+      },
+      'periodic',
+    )
   }
 
   /** Emits one fault per loss, whichever check finds it first. */

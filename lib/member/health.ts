@@ -175,7 +175,7 @@ export class Health<State> {
   }
 
   #publish(): void {
-    this.#timer = systemClock.setTimer(publishEveryMs, () => this.#publish())
+    this.#timer = systemClock.setTimer(publishEveryMs, () => this.#publish(), 'periodic')
     if (this.#isInterrupted) this.#interruptedSince ??= systemClock.now()
     else this.#interruptedSince = undefined
     const previous = this.#published

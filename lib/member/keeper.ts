@@ -62,12 +62,16 @@ export class Keeper {
 
   /** Reaps and replaces a keeper that was killed, or whose user this process no longer is. */
   #scheduleCheck(): void {
-    this.#timer = systemClock.setTimer(checkEveryMs, () => {
-      if (this.#handle?.pid === 0) this.#kills += 1
-      else if (this.#credentials === currentCredentials()) return this.#scheduleCheck()
-      this.#handle?.close()
-      if (this.#kills <= maxKills) this.#start()
-    })
+    this.#timer = systemClock.setTimer(
+      checkEveryMs,
+      () => {
+        if (this.#handle?.pid === 0) this.#kills += 1
+        else if (this.#credentials === currentCredentials()) return this.#scheduleCheck()
+        this.#handle?.close()
+        if (this.#kills <= maxKills) this.#start()
+      },
+      'periodic',
+    )
   }
 }
 

@@ -54,10 +54,14 @@ export class RejectionReporter {
   }
 
   start(): void {
-    this.#timer = this.#options.clock.setTimer(pollMs, () => {
-      this.start()
-      this.#poll()
-    })
+    this.#timer = this.#options.clock.setTimer(
+      pollMs,
+      () => {
+        this.start()
+        this.#poll()
+      },
+      'periodic',
+    )
   }
 
   close(): void {

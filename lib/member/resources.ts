@@ -60,10 +60,12 @@ export class Resources {
   #sample: MemorySample
   #sampleAt = 0
   #highSamples = 0
+  /** As of the last sample or long stall. A reading costs more than the rest of a tick. */
+  #starvedMs = 0
   /** Within the window, each stall that is longer than all later ones. */
-  #peaks: readonly { readonly at: number; readonly ms: number }[] = []
+  readonly #peaks: { readonly at: number; readonly ms: number }[] = []
   /** When the last long stalls within the window ended. */
-  #longStalls: readonly number[] = []
+  readonly #longStalls: number[] = []
 
   constructor(sources: ResourceSources) {
     this.#sources = sources
@@ -99,37 +101,49 @@ export class Resources {
   }
 
   start(): void {
-    const { clock, hangAfterMs, announcedMs, starvedMs, isInSync } = this.#sources
+    const { clock, hangAfterMs, announcedMs, isInSync } = this.#sources
     const tickMs = Math.min(sampleEveryMs / 4, Math.max(minTickMs, hangAfterMs() / ticksPerHang))
     const [dueAt, announced, wasInSync] = [clock.now() + tickMs, announcedMs(), isInSync()]
-    const starved = starvedMs()
-    this.#timer = clock.setTimer(millis(tickMs), () => {
-      const now = clock.now()
-      const stalledMs = wasInSync ? now - dueAt - (announcedMs() - announced) : 0
-      this.#addStall(now, Math.max(0, Math.round(stalledMs)), starved)
-      if (now >= this.#sampleAt) this.#sampleMemory(now)
-      this.start()
-    })
+    this.#timer = clock.setTimer(
+      millis(tickMs),
+      () => {
+        const now = clock.now()
+        const stalledMs = wasInSync ? now - dueAt - (announcedMs() - announced) : 0
+        this.#addStall(now, Math.max(0, Math.round(stalledMs)))
+        if (now >= this.#sampleAt) this.#sampleMemory(now)
+        this.start()
+      },
+      'periodic',
+    )
   }
 
   close(): void {
     this.#timer?.clear()
   }
 
-  #addStall(now: number, ms: number, starvedBefore: number): void {
-    const isRecent = (at: number) => now - at < stallWindowMs
-    const longer = this.#peaks.filter((peak) => peak.ms > ms && isRecent(peak.at))
-    this.#peaks = [...longer, { at: now, ms }]
+  #addStall(now: number, ms: number): void {
+    const since = now - stallWindowMs
+    const peaks = this.#peaks
+    while ((peaks[0]?.at ?? now) <= since) peaks.shift()
+    while ((peaks.at(-1)?.ms ?? Infinity) <= ms) peaks.pop()
+    peaks.push({ at: now, ms })
     const longMs = longStallShare * this.#sources.hangAfterMs()
     // A busy host shows in the longest stall, but is no lasting problem of this member.
-    const isLong = ms > longMs && ms - (this.#sources.starvedMs() - starvedBefore) > longMs
-    const added = isLong ? [now] : []
-    this.#longStalls = [...this.#longStalls.filter(isRecent), ...added].slice(-minLongStalls)
+    const long = this.#longStalls
+    if (ms > longMs && ms - this.#takeStarvedMs() > longMs) long.push(now)
+    while (long.length > minLongStalls || (long[0] ?? now) <= since) long.shift()
+  }
+
+  #takeStarvedMs(): number {
+    const before = this.#starvedMs
+    this.#starvedMs = this.#sources.starvedMs()
+    return this.#starvedMs - before
   }
 
   #sampleMemory(now: number): void {
     this.#sample = this.#sources.memory()
     this.#sampleAt = now + sampleEveryMs
+    this.#takeStarvedMs()
     const { total, heap, dataBytes } = this.#sample
     const snapshotBytes = Math.min(dataBytes, this.#sources.stateBytes())
     // The estimate stands for the state's buffers, and for its growth since the last collection.

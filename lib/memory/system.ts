@@ -16,6 +16,8 @@ import { cgroupUsages, hostFreeBytes, processBytes } from './limits.js'
 export const highHeapShare = 0.7
 /** The rest of a limit is for the kernel, the code, and what is allocated between two checks. */
 const usableShare = 0.95
+/** A process without a limit rarely gets one, and looking for it is most of a sample's cost. */
+const samplesPerSearch = 10
 
 export interface MemorySample {
   /** What has survived the last full garbage collection. */
@@ -36,6 +38,9 @@ export class SystemMemory implements MemoryPort {
       this.#liveHeapBytes = measureData().heapBytes
   })
   #liveHeapBytes = measureData().heapBytes
+  /** The limited cgroups at the last sample. */
+  #groups: readonly Usage[] = []
+  #samples = 0
 
   /** `limitBytes` applies in addition to the limits of the cgroup. */
   constructor(limitBytes: number | undefined) {
@@ -61,7 +66,7 @@ export class SystemMemory implements MemoryPort {
 
   room(): MemoryRoom {
     const { heapBytes, dataBytes } = measureData()
-    const { used, limit } = this.#tightest(this.#childBytes)
+    const { used, limit } = this.#tightest(this.#childBytes, cgroupUsages())
     return {
       freeBytes: Math.min(usableShare * limit - used, hostFreeBytes()),
       freeHeapBytes: highHeapShare * this.#heapLimit - heapBytes,
@@ -74,7 +79,9 @@ export class SystemMemory implements MemoryPort {
   sample(): MemorySample {
     const { heapBytes, dataBytes } = measureData()
     const childBytes = this.#childBytes
-    const { used, limit } = this.#tightest(childBytes)
+    if (this.#samples++ % samplesPerSearch === 0 || this.#groups.length > 0)
+      this.#groups = cgroupUsages()
+    const { used, limit } = this.#tightest(childBytes, this.#groups)
     return {
       heap: { used: Math.min(heapBytes, this.#liveHeapBytes), limit: Math.round(this.#heapLimit) },
       total: { used: used - childBytes, limit },
@@ -94,10 +101,10 @@ export class SystemMemory implements MemoryPort {
     return [...this.#children].reduce((sum, pid) => sum + processBytes(pid), 0)
   }
 
-  #tightest(childBytes: number): Usage {
+  #tightest(childBytes: number, groups: readonly Usage[]): Usage {
     const own = childBytes + (processBytes('self') || attempt(process.memoryUsage.rss) || 0)
     let tightest = { used: own, limit: this.#limitBytes }
-    for (const group of cgroupUsages()) {
+    for (const group of groups) {
       const used = Math.max(own, group.used)
       if (group.limit - used < tightest.limit - tightest.used) tightest = { ...group, used }
     }

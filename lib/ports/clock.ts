@@ -17,8 +17,11 @@ export interface ClockPort {
   now(): Instant
   /** Unix time in milliseconds. Use it for timestamps and display, never for durations. */
   wall(): number
-  /** Calls `fire` once, not before `delay` has passed and never during this call. */
-  setTimer(delay: Millis, fire: () => void): Timer
+  /**
+   * Calls `fire` once, never during this call, and not before `delay` has passed. A `periodic` timer
+   * may fire earlier, so that it shares a wake-up of the process with others.
+   */
+  setTimer(delay: Millis, fire: () => void, kind?: 'periodic'): Timer
   /** Calls `run` as a microtask: after the current code and before any I/O. For batching work. */
   defer(run: () => void): void
   /**

@@ -37,6 +37,15 @@ function timerDelay(ms: number): number {
   return Math.min(Math.ceil(ms), maxDelayMs)
 }
 
+/** Differs between the processes of a host, so that they do not all work at once. */
+const phaseMs = process.pid * 37
+
+/** Timers whose periods divide each other then fire together. Node.js may fire one a little early. */
+function untilNextPeriod(periodMs: number): number {
+  const restMs = periodMs - ((Math.floor(monotonicMs()) + phaseMs) % periodMs)
+  return restMs > 2 ? restMs : periodMs
+}
+
 /** `AbortSignal.timeout` for a delay that may be fractional or very long. */
 export function timeoutSignal(ms: number): AbortSignal {
   return AbortSignal.timeout(timerDelay(ms))
@@ -63,9 +72,9 @@ export const systemClock: ClockPort = {
   wall(): number {
     return Date.now()
   },
-  setTimer(delay: Millis, fire: () => void): Timer {
+  setTimer(delay: Millis, fire: () => void, kind?: 'periodic'): Timer {
     isScheduling = true
-    const handle = setTimeout(fire, timerDelay(delay))
+    const handle = setTimeout(fire, kind ? untilNextPeriod(timerDelay(delay)) : timerDelay(delay))
     isScheduling = false
     return { clear: () => clearTimeout(handle) }
   },

@@ -539,28 +539,36 @@ export class Storage<State> implements StoragePort<State> {
 
   #activate(): void {
     this.#watchFiles()
-    this.#timer ??= this.#server.clock.setTimer(intervalMs, () => {
-      this.#timer = undefined
-      this.#activate()
-      this.#logState(false)
-      this.#results.flush()
-      this.log.tick()
-      if (this.#flags.isClosing || this.#replica.isReleased) return
-      if (this.log.hasGap) this.#tryToCloseGap()
-      else this.#compaction.check()
-    })
+    this.#timer ??= this.#server.clock.setTimer(
+      intervalMs,
+      () => {
+        this.#timer = undefined
+        this.#activate()
+        this.#logState(false)
+        this.#results.flush()
+        this.log.tick()
+        if (this.#flags.isClosing || this.#replica.isReleased) return
+        if (this.log.hasGap) this.#tryToCloseGap()
+        else this.#compaction.check()
+      },
+      'periodic',
+    )
   }
 
   #watchFiles(): void {
     if (this.#flags.isClosing) return
-    this.#checkTimer ??= this.#server.clock.setTimer(checkEveryMs, () => {
-      void this.#checkFiles('some')
-        .then(() => this.#startup.readNewerFiles())
-        .then(() => {
-          this.#checkTimer = undefined
-          this.#watchFiles()
-        })
-    })
+    this.#checkTimer ??= this.#server.clock.setTimer(
+      checkEveryMs,
+      () => {
+        void this.#checkFiles('some')
+          .then(() => this.#startup.readNewerFiles())
+          .then(() => {
+            this.#checkTimer = undefined
+            this.#watchFiles()
+          })
+      },
+      'periodic',
+    )
   }
 
   /** An error is no loss. The writes report a failing disk. */

@@ -85,7 +85,7 @@ export function areSameRecords(
   one: ArbiterRecord | undefined,
   other: ArbiterRecord | undefined,
 ): boolean {
-  if (one === undefined || other === undefined) return one === other
+  if (one === other || one === undefined || other === undefined) return one === other
   return one.claim === other.claim && areSameBytes(encodeRecord(one), encodeRecord(other))
 }
 

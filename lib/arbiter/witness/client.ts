@@ -209,7 +209,7 @@ export class WitnessClient implements ArbiterPort, PacketReceiver {
     this.#pollTimer?.clear()
     if (this.#isClosed || this.#watchers.count === 0) return
     const { clock, timeout } = this.#options
-    this.#pollTimer = clock.setTimer(millis(timeout / 2), () => this.#poll())
+    this.#pollTimer = clock.setTimer(millis(timeout / 2), () => this.#poll(), 'periodic')
     // `body` reports the result to the watchers, and `#disconnect` a failure.
     this.read().catch(() => {})
   }

@@ -218,11 +218,15 @@ export class Gateway implements Observer {
   }
 
   #scheduleStatus(): void {
-    this.#statusTimer = this.#shared.clock.setTimer(millis(statusIntervalMs), () => {
-      this.#scheduleStatus()
-      this.#shared.submissions.checkAll()
-      this.#effects.update()
-      broadcast(this.#shared.clock, this.#shared.connections, (each) => each.onInterval())
-    })
+    this.#statusTimer = this.#shared.clock.setTimer(
+      millis(statusIntervalMs),
+      () => {
+        this.#scheduleStatus()
+        this.#shared.submissions.checkAll()
+        this.#effects.update()
+        broadcast(this.#shared.clock, this.#shared.connections, (each) => each.onInterval())
+      },
+      'periodic',
+    )
   }
 }
