@@ -23,9 +23,6 @@ const stepTimeoutMs = millis(1_000)
 const maxBackoffMs = millis(1_000)
 const maxBackoffAfterRefusalMs = millis(5_000)
 
-// A link mostly ends because the peer has died, and a dial would then delay the takeover.
-const redialDelayMs = 15
-
 export interface DialerOwner {
   dialled(): void
   /** The connect failed or timed out. */
@@ -98,7 +95,7 @@ export class Dialer {
     this.#isLinked = false
     this.#pathMonitor?.stop()
     if (wasStable) this.#backoff.reset()
-    if (this.#round === undefined) this.#scheduleRound(redialDelayMs)
+    if (this.#round === undefined) this.#scheduleRound()
   }
 
   /** Resolves once the round has ended and all sockets, the link's too, are closed. Idempotent. */
@@ -122,15 +119,16 @@ export class Dialer {
     })
   }
 
-  #scheduleRound(minDelayMs = 0): void {
+  #scheduleRound(): void {
     if (this.#isLinked || this.#isStopped) return
     if (this.#shouldSkipBackoff) {
       this.#startRound()
       return
     }
     const maxDelay = this.#wasRefused ? maxBackoffAfterRefusalMs : maxBackoffMs
-    const delay = millis(Math.max(minDelayMs, this.#backoff.next(maxDelay)))
-    this.#backoffTimer = this.#clock.setTimer(delay, () => this.#startRound())
+    this.#backoffTimer = this.#clock.setTimer(this.#backoff.next(maxDelay), () =>
+      this.#startRound(),
+    )
   }
 
   #abandonPath(path: number): void {
