@@ -53,7 +53,11 @@ export class Stage {
   }
 
   async child(path: string, [command, argument]: [string, unknown], options: ChildOptions = {}) {
-    const nodeArgs = ['--expose-gc', '--max-old-space-size=8192']
+    const nodeArgs = [
+      '--expose-gc',
+      '--disable-warning=ERR_HOTPAIR_OPEN_TOPICS',
+      '--max-old-space-size=8192',
+    ]
     const common = { nodeArgs, wrapper: this.#namespace?.wrapper }
     const child = await Child.start(new URL(path, this.base), { ...common, ...options })
     this.#running.push(child)

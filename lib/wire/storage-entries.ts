@@ -196,7 +196,7 @@ export function encodeResults(first: number, frames: readonly (readonly number[]
   for (const digests of frames) {
     bytes[at++] = digests.length
     for (let index = 0; index < digests.length; index += 1, at += 4)
-      view.setUint32(at, digests[index] ?? 0, true)
+      view.setUint32(at, digests[index] as number, true)
   }
   return bytes
 }

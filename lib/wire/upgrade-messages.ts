@@ -116,7 +116,7 @@ export function beginResults(writer: PacketWriter, epoch: Epoch, frameCount: num
 
 export function writeFrameResults(writer: PacketWriter, { frameNo, digests }: FrameResults): void {
   writer.u48(frameNo).u8(digests.length)
-  for (let at = 0; at < digests.length; at += 1) writer.u32(digests[at] ?? 0)
+  for (let at = 0; at < digests.length; at += 1) writer.u32(digests[at] as number)
 }
 
 function readFrameResults(reader: BodyReader): readonly FrameResults[] {

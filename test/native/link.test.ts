@@ -215,7 +215,12 @@ t.test('the thread stops at a limit or an unusual packet, until the next grant',
 
 t.test('a process or a worker can end while the thread is busy', async (t) => {
   const program = fileURLToPath(new URL('link-busy.js', import.meta.url))
-  t.match(spawnSync(process.execPath, [program]), { status: 7, signal: null })
+  // It ends without a teardown, so V8's heap would count as leaked. The worker is checked for leaks.
+  const env = {
+    ...process.env,
+    ASAN_OPTIONS: `${process.env['ASAN_OPTIONS'] ?? ''}:detect_leaks=0`,
+  }
+  t.match(spawnSync(process.execPath, [program], { env }), { status: 7, signal: null })
   const worker = new Worker(program, { execArgv: [] })
   await once(worker, 'message')
   t.equal(await worker.terminate(), 1)

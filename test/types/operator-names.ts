@@ -23,6 +23,7 @@ export const keys: Readonly<Record<keyof MemberStatus, true>> = {
   stateLost: true,
   peer: true,
   isLinked: true,
+  dataLink: true,
   roundTripMs: true,
   links: true,
   counts: true,

@@ -20,9 +20,11 @@ import {
   encodeReady,
   encodeRefusal,
   encodeSide,
+  encodeUpgrade,
   type Hello,
   isAccept,
   isReady,
+  isUpgrade,
 } from '#lib/wire/hello.js'
 import { maxRefusalBytes, maxSettings } from '#lib/wire/limits.js'
 import { packetHeaderBytes } from '#lib/wire/packet.js'
@@ -31,8 +33,10 @@ import {
   certificateSetting,
   continueSetting,
   continuesIfResultsDiffer,
+  hasNativeLink,
   isObserver,
   migrateSetting,
+  nativeLinkSetting,
   needsCertificates,
   observeSetting,
 } from '#lib/wire/settings.js'
@@ -342,4 +346,23 @@ t.test('an observer is compatible, and is recognized by its hello', async (t) =>
   const observer = helloOf({ settings: { ...other.settings, ...observeSetting } })
   t.equal(checkCompatibility(observer, other), undefined)
   t.same([observer, other].map(isObserver), [true, false])
+})
+
+t.test('a native link needs the same version of the upgrade, and is never required', async (t) => {
+  const helloOf = (member, settings) => ({
+    protocol: 4,
+    oldestProtocol: 1,
+    pair: 'p',
+    member,
+    incarnation: 1n,
+    settings,
+  })
+  const offers = [nativeLinkSetting, { nativeLink: '2' }, {}].map((each) =>
+    decodeHello(encodeHello(helloOf('a', each)).subarray(4)),
+  )
+  t.strictSame(offers.map(hasNativeLink), [true, false, false])
+  for (const offer of offers)
+    t.equal(checkCompatibility(offer, helloOf('b', nativeLinkSetting)), undefined)
+  const bodies = [encodeUpgrade().subarray(4), encodeAccept().subarray(4), Uint8Array.of(8, 0)]
+  t.strictSame(bodies.map(isUpgrade), [true, false, false])
 })

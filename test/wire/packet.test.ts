@@ -280,3 +280,19 @@ t.test(
     t.equal(text.of(Uint8Array.of(5)).u8(), 5, 'until it is pointed at another body')
   },
 )
+
+t.test('cleared memory is used again, unless it was taken or has grown large', async (t) => {
+  const writer = new PacketWriter(2 ** 21)
+  const taken = writer.begin(1).end().take()
+  const peeked = writer.begin(2).end().peek()
+  writer.clear()
+  t.strictSame([...writer.begin(3).end().peek()], [1, 0, 0, 0, 3])
+  t.strictSame([taken[4], peeked[4]], [1, 3])
+  const large = writer
+    .begin(4)
+    .raw(new Uint8Array(2 ** 20))
+    .end()
+    .peek()
+  writer.clear()
+  t.ok(writer.begin(5).end().peek().buffer !== large.buffer)
+})

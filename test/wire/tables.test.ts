@@ -107,3 +107,17 @@ t.test("a handler's mark tells its kind, name and input, whatever its counter", 
     [true, false, false, false, false],
   )
 })
+
+t.test('the mark of a long input depends on both ends and the checksum', async (t) => {
+  const text = 'x'.repeat(200)
+  const inputs = [
+    [`a${text}a`, 1],
+    [`b${text}a`, 1],
+    [`a${text}b`, 1],
+    [`a${text}a`, 2],
+  ]
+  const marks = inputs.map(([input, sum]) =>
+    markOfHandler({ kind: 'command', name: 'n' }, input, 0, sum),
+  )
+  t.equal(new Set(marks.map(({ low }) => low)).size, inputs.length)
+})
