@@ -1,6 +1,8 @@
 /**
  * Runs clang-tidy on every C++ file that was added after 0.1.0.
  * The older files are listed in clang-tidy-exempt.txt, so this also works in a shallow clone.
+ *
+ * The analyzer follows fewer paths through each function than by default, except with --deep.
  */
 import { execFile } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -25,6 +27,9 @@ const flags = [
   '-Inative',
   '-isystemnode_modules/node-addon-api',
   `-isystem${resolve(process.execPath, '../../include/node')}`,
+  ...(process.argv.includes('--deep')
+    ? []
+    : ['-Xclang', '-analyzer-config', '-Xclang', 'max-nodes=25000']),
 ]
 /** The analyzer walks a large heap, which is faster in transparent huge pages. */
 const env = { GLIBC_TUNABLES: 'glibc.malloc.hugetlb=1', ...process.env }

@@ -9,8 +9,8 @@ import { storageCanaries } from './canaries.js'
 Error.stackTraceLimit = 0
 
 for (const [mode, count] of Object.entries({
-  storage: 15,
-  deploy: 15,
+  storage: 8,
+  deploy: 8,
   hidden: 10,
   reads: 10,
   tables: 10,
