@@ -67,6 +67,11 @@ export class InputCheck {
     return true
   }
 
+  /** The source must first resend what was lost with a history, which takes as long as it likes. */
+  refusedForLoss(order: Order): void {
+    if (this.#mayBeginLate) this.#availability.onAnswer(idOf(order))
+  }
+
   /** `receive` has resolved. */
   took(order: Order, frameNo: number | undefined, by: string, history: string): void {
     const id = idOf(order)

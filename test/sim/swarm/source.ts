@@ -132,7 +132,10 @@ export class Source {
       const order = this.#inputs.order(this.index, expected)
       const isWanted = !isOld && this.#check.askedFor(order, name, epochNo)
       // Inputs accepted by the loser of a split brain are lost, and must be resent to continue.
-      if (isWanted && expected <= this.#done) this.#dropsAccepted = false
+      if (isWanted && expected <= this.#done) {
+        this.#dropsAccepted = false
+        this.#check.refusedForLoss(this.#inputs.order(this.index, seq))
+      }
     }
     // The refusal of an old repeat must not put hundreds of duplicates before the next input.
     const again =
