@@ -75,7 +75,7 @@ export function markOfHandler(
   const { length } = text
   const gapAt = checksum === undefined ? -1 : sampleLength
   let more = (hashOf(name) + name.length + length) | 0
-  let low = more ^ (checksum ?? 0)
+  let low = Math.imul(more ^ (checksum ?? 0), 0x9e37_79b1)
   for (let at = 0; at < length; at += 1) {
     if (at === gapAt) at = Math.max(at, length - sampleLength)
     const unit = text.charCodeAt(at)
