@@ -22,7 +22,7 @@ export interface PacketReceiver {
 export const lingerMs: Millis = millis(250)
 
 // Closing a socket runs up to 1.5 ms of rarely used code. A takeover is over by then.
-export const teardownDelayMs: Millis = millis(15)
+export const teardownDelayMs: Millis = millis(20)
 
 export interface Connection {
   readonly remote: Address
