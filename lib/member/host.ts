@@ -142,6 +142,8 @@ export class Host<State> {
     const receivedPerLink = () =>
       this.beatStatistics().links.map(({ udp, tcp }) => udp.heard + tcp.heard)
 
+    // First, so that another runtime gets this error, and not one about its imitation of V8.
+    loadBinding()
     this.#memory = new SystemMemory(config.memoryLimitBytes)
     this.health = new Health(config, this)
     const isWarmupWanted = () => this.state.role !== 'primary'
