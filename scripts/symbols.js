@@ -26,8 +26,8 @@ export function unresolvedSymbols(file, system) {
 function notInSystemLibraries(file, system) {
   if (system === 'darwin') {
     const table = run('llvm-nm-19', ['-m', '--undefined-only', file])
-    // A symbol that the linker found is followed by "(from LIBRARY)".
-    return table.match(/(?<= _)\S+(?=( \(dynamically looked up\))?$)/gm) ?? []
+    // A symbol that the linker found is followed by "(from LIBRARY)". A weak one is optional, as on Linux.
+    return table.match(/(?<= _)(?<!weak external _)\S+(?=( \(dynamically looked up\))?$)/gm) ?? []
   }
   const imports = run('nm', ['-D', '--undefined-only', file]).match(/(?<= U )\S+/g) ?? []
   // The linker appends a version to every symbol that it found in glibc or libstdc++.
