@@ -17,9 +17,10 @@ export interface Bounds {
   readonly max: number
 }
 
-/** Prints `message` and the usage, and exits with code 2. */
+/** Prints `message` and where to find `usage`, which would bury it, and exits with code 2. */
 export function exitWithUsage(message: string, usage: string): never {
-  console.error(`hotpair: ${printableBlock(message)}\n\n${usage}`)
+  const [command] = /hotpair( [a-z]+)?/.exec(usage) ?? ['hotpair']
+  console.error(`hotpair: ${printableBlock(message)}\nSee '${command} --help'.`)
   process.exit(2)
 }
 

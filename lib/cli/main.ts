@@ -116,8 +116,11 @@ const command = names.includes(name ?? '') ? commands[name ?? ''] : undefined
 if (command !== undefined) await (await command.load())(rest)
 else if (name === '--help' || name === '-h') console.log(usage)
 else if (name === '--version') console.log((await import('../operator/version.js')).packageVersion)
-else if (name === undefined) exitWithUsage('missing command', usage)
-else {
+else if (name === undefined) {
+  // Whoever types the bare name wants the list of commands.
+  console.error(`${usage}\n\nhotpair: missing command`)
+  process.exit(2)
+} else {
   const match = closestMatch(name, names)
   const hint = match === undefined ? '' : `; did you mean ${match}?`
   exitWithUsage(`unknown command '${name}'${hint}`, usage)

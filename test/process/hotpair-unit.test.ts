@@ -68,6 +68,7 @@ t.test('the command prints help and the version', async (t) => {
 t.test('invalid arguments are named, with exit code 2', async (t) => {
   t.match(hotpair(), { code: 2, out: '', err: /missing command/ })
   t.match(hotpair('unite'), { code: 2, out: '', err: /unknown command 'unite'/ })
+  t.match(hotpair('unit', '--nope').err, /^hotpair: .*\nSee 'hotpair unit --help'.\n$/)
   t.match(hotpair('unit', '--sokcet', '/run/x'), { code: 2, out: '', err: /'--sokcet'/ })
   const path = join(temporaryFolder(t), 'unit.json')
   writeFileSync(path, JSON.stringify({ socket: '/run/x', linger: 5 }))
