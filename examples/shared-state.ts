@@ -3,7 +3,7 @@
  * `node shared-state.js b`, then kill the one that prints outputs.
  *
  * The state holds 64 MiB of readings. The primary keeps updating them while they are copied to the
- * standby. See docs/SHARED-STATE.md.
+ * standby. See docs/API.md#shared-state.
  */
 import { setInterval } from 'node:timers/promises'
 import { openMember, sharedState } from 'hotpair'

@@ -293,7 +293,7 @@ export interface PlainApp<State> extends AppHooks<State> {
   restore?(data: unknown): State
 }
 
-/** An application whose state is in shared memory (docs/SHARED-STATE.md). */
+/** An application whose state is in shared memory (docs/API.md#shared-state). */
 export interface SharedApp<State> extends AppHooks<State> {
   /** The result of `sharedState()`. */
   readonly state: SharedState<State>

@@ -69,7 +69,7 @@ export interface Usage {
   readonly limit: number
 }
 
-/** The memory region of a shared state (docs/SHARED-STATE.md). */
+/** The memory region of a shared state (docs/API.md#shared-state). */
 export interface SharedStatus {
   /** The size of the state. The staging area needs as much again, and so does a shadow copy. */
   readonly bytes: number

@@ -1,5 +1,5 @@
 /**
- * The messages between a client and a member (docs/SERVICES.md#protocol). Each is a MessagePack
+ * The messages between a client and a member (docs/PROTOCOL.md#client-protocol). Each is a MessagePack
  * array that starts with its type. `open`, `calls`, `end`, `barrier` and `result` become frames, so
  * journals hold them too: never renumber a type or a kind. Readers ignore further fields.
  */
@@ -32,7 +32,7 @@ export const readsFeature = 1
 /** A flag in `hello` and `status`: the sender knows `QueueRequest` and `ERR_HOTPAIR_OVERLOADED`. */
 export const shedsFeature = 2
 /**
- * Queries in this session bypass the log (docs/SERVICES.md#protocol). It needs no `open`, and has its
+ * Queries in this session bypass the log (docs/PROTOCOL.md#31). It needs no `open`, and has its
  * own numbers. No opened session has this ID, so a member that cannot take them answers `evicted`.
  */
 export const readSession: number = 2 ** 48

@@ -1,7 +1,7 @@
 /**
- * The client's half of exactly-once calls (docs/SERVICES.md#protocol). Calls are numbered within a
- * session, and all unanswered ones are sent again whenever the connection changes. The pair runs each
- * number once, and keeps its reply until a later request confirms it.
+ * The client's half of exactly-once calls (docs/PROTOCOL.md#client-protocol). Calls are numbered
+ * within a session, and all unanswered ones are sent again whenever the connection changes. The pair
+ * runs each number once, and keeps its reply until a later request confirms it.
  *
  * A call that waits for an effect gives up its number for a ticket, so that it holds up no other.
  *

@@ -1,5 +1,5 @@
 /**
- * Runs the program of docs/SHARED-STATE.md as two processes. The state survives exactly when one is
+ * Runs the program of docs/API.md#shared-state as two processes. The state survives exactly when one is
  * killed while paired or during a state transfer.
  */
 

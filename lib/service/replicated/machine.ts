@@ -1,6 +1,6 @@
 /**
  * The state machine of a service. Each frame is a request, which is checked against its
- * session so that no call runs twice (docs/SERVICES.md#protocol).
+ * session so that no call runs twice (docs/PROTOCOL.md#client-protocol).
  *
  * Replies are not outputs. They stay in the replicated state for a client that asks again, and go to
  * the `Observer` on the member that the client is waiting at.
