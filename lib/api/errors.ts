@@ -154,6 +154,8 @@ export const errorCodes = {
   ERR_HOTPAIR_OVERLOADED:
     'the call waited behind others for `maxQueueMs` and was refused; try again later',
   ERR_HOTPAIR_EVENTS_LOST: 'the subscriber fell too far behind, or the pair began a new history',
+  ERR_HOTPAIR_LIVE_UNSUPPORTED:
+    'a live query needs `strict` or tables, and members of release 0.4.0 or later',
   ERR_HOTPAIR_UNREACHABLE: 'no endpoint of the service answered',
   ERR_HOTPAIR_UNAUTHORIZED:
     "the client's token or the member's certificate was rejected, or a topic or origin is not allowed",
@@ -162,7 +164,7 @@ export const errorCodes = {
   ERR_HOTPAIR_OPEN_TOPICS:
     'a warning that clients can read undeclared topics; set `strict`, `canWatch` or `expose`',
   ERR_HOTPAIR_TOO_MANY_CLIENTS:
-    'the member has reached `maxClients` or `maxViewers`, or a client has 1,024 watches',
+    'the member has reached `maxClients` or `maxViewers`, or a client has 1,024 watches or live queries',
   ERR_HOTPAIR_WRONG_PAIR: "one of a client's endpoints belongs to another pair, and is not used",
   ERR_HOTPAIR_CLIENT_PROTOCOL: 'a client or service sent a malformed or oversized message',
   ERR_HOTPAIR_HTTP_REQUEST: 'the HTTP request has a wrong path, method, header or body',

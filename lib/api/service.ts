@@ -454,12 +454,12 @@ type CallResult<Result, Of> = Of extends unknown
     : AnswerOf<Result, Part<Of, 'effects'>>
   : never
 
-type CallParameters<Handler, Options> =
+export type CallParameters<Handler, Options> =
   undefined extends ArgsOf<Handler>
     ? [args?: ArgsOf<Handler>, options?: Options]
     : [args: ArgsOf<Handler>, options?: Options]
 
-type QueriesOf<Of extends ServiceShape> = NonNullable<Of['queries']>
+export type QueriesOf<Of extends ServiceShape> = NonNullable<Of['queries']>
 
 /** The options of `watch`. */
 export type WatchOptions<Name = string, Args = unknown> = {
@@ -555,7 +555,10 @@ export interface Caller<Of extends ServiceShape = UntypedService, MoreOptions = 
         : Pick<FullCaller<Of, MoreOptions>, keyof Omissible>
     > {}
 
-/** A connection to both members of a service. It keeps the process alive until it is closed. */
+/**
+ * A connection to both members of a service. It keeps the process alive until it is closed.
+ * `connect` returns a `LiveClient`, which also has `live`.
+ */
 export interface Client<Of extends ServiceShape = UntypedService> extends FullCaller<Of> {
   /** Ends the subscriptions, waits until all calls are settled, and disconnects. Idempotent. */
   close(): Promise<void>

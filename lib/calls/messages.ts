@@ -31,6 +31,10 @@ export const waitsFeature = 1
 export const readsFeature = 1
 /** A flag in `hello` and `status`: the sender knows `QueueRequest` and `ERR_HOTPAIR_OVERLOADED`. */
 export const shedsFeature = 2
+/** A flag in `status`: the member takes `LiveRequest`. */
+export const liveFeature = 4
+/** A member holds the arguments for as long as the live query lasts. */
+export const maxLiveArgsBytes = 8_192
 /**
  * Queries in this session bypass the log (docs/PROTOCOL.md#31). It needs no `open`, and has its
  * own numbers. No opened session has this ID, so a member that cannot take them answers `evicted`.
@@ -58,6 +62,8 @@ export const requestTypes = {
   withdraw: 10,
   shed: 11,
   leave: 12,
+  live: 13,
+  liveNext: 14,
 } as const
 
 export const responseTypes = {
@@ -69,6 +75,7 @@ export const responseTypes = {
   events: 5,
   eventsLost: 6,
   answer: 7,
+  liveResult: 8,
 } as const
 
 /**
@@ -146,6 +153,12 @@ export interface PollRequest {
   readonly pollNo: number
 }
 
+/** Starts a live query and asks for its result. `liveNext` asks for another, and `unsubscribe` ends it. */
+export interface LiveRequest extends Pick<EncodedCall, 'name' | 'args' | 'caller'> {
+  readonly type: 'live'
+  readonly id: number
+}
+
 /** What a client says about its waiting calls. None of it is answered. */
 export type QueueRequest =
   /** How long it waits for each of the calls that follow; 0 is without limit. */
@@ -165,6 +178,8 @@ export type Request =
   | QueueRequest
   | LoggedRequest
   | PollRequest
+  | LiveRequest
+  | { readonly type: 'liveNext'; readonly id: number }
   | {
       readonly type: 'hello'
       readonly protocol: number
@@ -216,6 +231,7 @@ export type Response =
       readonly message: string
       readonly code: ErrorCode
     }
+  | { readonly type: 'liveResult'; readonly id: number; readonly reply: string }
   | { readonly type: 'answer'; readonly ticket: string; readonly reply: string }
 
 /** Saves an allocation and a pass over the text for all but the largest messages. */
@@ -292,6 +308,10 @@ function readOtherRequest(type: number, fields: FieldReader): Request {
       const [history, from] = [fields.text(maxNameLength), fields.count()]
       return { type: 'poll', id, topic, history, from, pollNo: fields.countOrZero() }
     }
+    case requestTypes.live:
+      return readLive(fields)
+    case requestTypes.liveNext:
+      return { type: 'liveNext', id: fields.count() }
     case requestTypes.wait:
       return { type: 'wait', ticket: fields.text(64) }
     case requestTypes.result: {
@@ -313,6 +333,13 @@ function readOtherRequest(type: number, fields: FieldReader): Request {
     default:
       throw malformed()
   }
+}
+
+function readLive(fields: FieldReader): LiveRequest {
+  const [id, name] = [fields.count(), fields.text(maxNameLength)]
+  const [args, caller] = fields.packed()
+  if (args === undefined || args.length > maxLiveArgsBytes) throw malformed()
+  return { type: 'live', id, name, args, caller: caller && String(JSON.parse(caller)) }
 }
 
 type Mutable<Value> = { -readonly [Key in keyof Value]: Value[Key] }
@@ -405,6 +432,8 @@ function readOtherResponse(type: number, fields: FieldReader): Response {
       const code = fields.isDone ? 'ERR_HOTPAIR_EVENTS_LOST' : knownCode(fields.text(maxNameLength))
       return { type: 'eventsLost', id, message, code }
     }
+    case responseTypes.liveResult:
+      return { type: 'liveResult', id: fields.count(), reply: fields.packed().join('') }
     case responseTypes.answer:
       return { type: 'answer', ticket: fields.text(64), reply: fields.packed().join('') }
     default:

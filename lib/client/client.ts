@@ -3,7 +3,8 @@
  * simulator all use it. This module validates arguments; `Session` and `Endpoints` do the work.
  */
 
-import { CallError, type ErrorCode, PairError, reasonOf } from '../api/errors.js'
+import { CallError, ClosedError, type ErrorCode, PairError, reasonOf } from '../api/errors.js'
+import type { LiveClient, LiveOptions } from '../api/live.js'
 import type {
   CallerOption,
   CallOptions,
@@ -26,6 +27,7 @@ import {
 import { checkString, invalidValue } from '../config/check.js'
 import { millis } from '../util/branded.js'
 import { type EndpointOptions, Endpoints } from './endpoints.js'
+import { type LiveOwner, LiveQuery } from './live-query.js'
 import {
   checkOptions,
   checkTimeout,
@@ -35,6 +37,7 @@ import {
   refusal,
   subscribeKeys,
   underKey,
+  unencodable,
   watchKeys,
 } from './options.js'
 import { type HttpCall, httpCall, type PendingCall } from './pending-call.js'
@@ -73,6 +76,7 @@ export class ServiceClient implements Client {
   readonly #endpoints: Endpoints
   readonly #session: Session
   readonly #subscriptions = new Map<number, Subscription<unknown>>()
+  readonly #live: LiveOwner
   readonly #expiry = new TokenExpiry()
   #lastSubscriptionId = 0
   #onChange: (() => void) | undefined
@@ -87,19 +91,28 @@ export class ServiceClient implements Client {
       onAvailable: () => {
         this.#session.flush()
         for (const subscription of this.#subscriptions.values()) subscription.poll()
+        for (const query of this.#live.queries.values()) query.poll()
       },
       onResponse: (response) => this.#onResponse(response),
       onChange: () => (this.#onChange ? this.#onChange() : this.#checkToken()),
     })
     this.#endpoints = endpoints
     this.#session = new Session({ ...settings, codec: this.#codec, endpoints })
+    const nextId = () => ++this.#lastSubscriptionId
+    this.#live = {
+      clock: settings.clock,
+      codec: this.#codec,
+      endpoints,
+      queries: new Map(),
+      nextId,
+    }
     endpoints.open()
   }
 
   /** This client with the types of a service. */
-  typed<Of extends ServiceShape>(): Client<Of> {
+  typed<Of extends ServiceShape>(): LiveClient<Of> {
     // The types are the caller's claim about the far end.
-    return this as Client as unknown as Client<Of>
+    return this as Client as unknown as LiveClient<Of>
   }
 
   /** Resolves once a member has accepted this client. If it rejects, the client is closed. */
@@ -187,6 +200,33 @@ export class ServiceClient implements Client {
     return this.follow(feed, signal) as AsyncIterableIterator<Watched<State, Event>>
   }
 
+  live(
+    name: string,
+    args?: unknown,
+    options: LiveOptions & CallerOption = {},
+  ): AsyncIterableIterator<unknown> {
+    return this.followQuery({ name, args }, options, (reply) => this.#codec.decode(reply))
+  }
+
+  /** `live`, where `read` converts each encoded result. */
+  followQuery<Value>(
+    query: Omit<CallParts, 'joint'>,
+    options: LiveOptions & CallerOption,
+    read: (reply: string) => Value,
+  ): AsyncIterableIterator<Value> {
+    const name = checkString('the name', query.name, 1, maxNameLength)
+    checkCallOptions(options, callKinds.query, this.#settings)
+    if (this.#closed !== undefined) throw new ClosedError('the client is closed')
+    const { caller, signal, timeoutMs = this.#settings.timeoutMs } = options
+    let args: string
+    try {
+      args = this.#codec.encode(query.args)
+    } catch (error) {
+      throw unencodable(error)
+    }
+    return new LiveQuery(this.#live, { name, args, caller, signal, timeoutMs, read })
+  }
+
   /** The end of the event log and, from the same frame, the result of `query`. */
   async locate(
     query: Omit<CallParts, 'joint'> | undefined,
@@ -235,7 +275,7 @@ export class ServiceClient implements Client {
   close(): Promise<void> {
     this.#closed ??= new Promise((resolve) => {
       this.#onClosed = resolve
-      for (const subscription of this.#subscriptions.values()) subscription.end()
+      this.#endIterators()
       const destroy = () => this.#settings.clock.defer(() => this.destroy())
       if (this.#session.isIdle) destroy()
       else this.#session.onIdle = destroy
@@ -250,7 +290,7 @@ export class ServiceClient implements Client {
   /** Closes at once. Unsettled calls fail with `ERR_HOTPAIR_CLOSED`. */
   destroy(): void {
     this.#closed ??= Promise.resolve()
-    for (const subscription of this.#subscriptions.values()) subscription.end()
+    this.#endIterators()
     this.#session.close()
     this.#endpoints.close()
     this.#onClosed?.()
@@ -317,12 +357,18 @@ export class ServiceClient implements Client {
   #checkToken(): void {
     const error = this.#expiry.check(this.#endpoints.refusal, this.#settings.clock.now())
     if (error === undefined) return
-    for (const subscription of this.#subscriptions.values()) subscription.end(error)
+    this.#endIterators(error)
     this.#session.failAll(error.code, `failed: ${error.message}`)
+  }
+
+  #endIterators(error?: PairError): void {
+    for (const subscription of this.#subscriptions.values()) subscription.end(error)
+    for (const query of this.#live.queries.values()) query.end(error)
   }
 
   #rewind(former: Link | undefined): void {
     this.#session.rewind()
+    for (const query of [...this.#live.queries.values()]) query.rewind()
     for (const [id, subscription] of this.#subscriptions) {
       former?.send(this.#codec.messages.encode([requestTypes.unsubscribe, id]))
       subscription.rewind()
@@ -334,6 +380,8 @@ export class ServiceClient implements Client {
     else if (response.type === 'opened') this.#session.onOpened(response)
     else if (response.type === 'evicted') this.#session.onEvicted(response)
     else if (response.type === 'answer') this.#session.onAnswer(response)
+    else if (response.type === 'liveResult')
+      this.#live.queries.get(response.id)?.onReply(response.reply)
     else if ('id' in response) this.#subscriptions.get(response.id)?.onResponse(response)
   }
 }

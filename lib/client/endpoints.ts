@@ -18,6 +18,7 @@ import type { Dial, Link, LinkHandler } from '../calls/link.js'
 import {
   clientProtocol,
   fieldsOfCalls,
+  liveFeature,
   probeSession,
   type Response,
   ranks,
@@ -173,6 +174,10 @@ export class Endpoints {
   /** Whether the chosen member takes queries in `readSession`. */
   get takesReads(): boolean {
     return ((this.#chosen?.status?.features ?? 0) & readsFeature) !== 0
+  }
+
+  get takesLive(): boolean {
+    return ((this.#chosen?.status?.features ?? 0) & liveFeature) !== 0
   }
 
   /** The chosen member has refused a read. Its next status may allow them again. */

@@ -1,11 +1,13 @@
 /** `hotpair/client`: calls a service from another process (docs/SERVICES.md). It loads no addon. */
 
-import type { Client, ServiceShape, UntypedService } from '../api/service.js'
+import type { LiveClient } from '../api/live.js'
+import type { ServiceShape, UntypedService } from '../api/service.js'
 import { checkString, invalidValue } from '../config/check.js'
 import { type AccessOptions, accessKeys, createClients } from './dial.js'
 import { checkOptions } from './options.js'
 
 export { CallError, type CallOutcome, ConfigError, isPairError, PairError } from '../api/errors.js'
+export type { LiveCaller, LiveClient, LiveOptions } from '../api/live.js'
 export type {
   Caller,
   CallOptions,
@@ -43,7 +45,7 @@ const optionKeys: ReadonlySet<string> = new Set(['endpoints', 'pair', ...accessK
  */
 export async function connect<Of extends ServiceShape = UntypedService>(
   options: ClientOptions,
-): Promise<Client<Of>> {
+): Promise<LiveClient<Of>> {
   const { endpoints, pair, signal } = checkOptions(options, optionKeys)
   if (!Array.isArray(endpoints) || endpoints.length < 1 || endpoints.length > 8) {
     throw invalidValue('endpoints', "must be an array of 1 to 8 'host:port'", endpoints)

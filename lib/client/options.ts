@@ -1,6 +1,6 @@
 /** The checks that the clients for Node.js and for browsers share. It imports nothing of Node.js. */
 
-import { CallError, type ErrorCode, isPairError } from '../api/errors.js'
+import { CallError, type ErrorCode, isPairError, reasonOf } from '../api/errors.js'
 import type { DeclaredCallError } from '../api/service.js'
 import { checkNumber, invalidValue, rejectUnknownKeys } from '../config/check.js'
 
@@ -21,6 +21,14 @@ export function isDeclaredError<Name extends string>(
 export function refusal(code: ErrorCode, reason: string, cause?: unknown): CallError {
   const options = cause === undefined ? {} : { cause }
   return new CallError(code, 'not-executed', `the call was refused: ${reason}`, options)
+}
+
+export function unencodable(cause: unknown): CallError {
+  return refusal(
+    'ERR_HOTPAIR_ARGUMENTS',
+    `the argument cannot be encoded: ${reasonOf(cause)}`,
+    cause,
+  )
 }
 
 /** These refusals depend on the moment, and come before the pair has looked the key up. */

@@ -2,6 +2,7 @@
 
 import { fileURLToPath } from 'node:url'
 import { ClosedError } from '../api/errors.js'
+import type { LiveCaller } from '../api/live.js'
 import type { FullCaller, ServiceShape, UntypedService } from '../api/service.js'
 import { checkNumber, invalidType } from '../config/check.js'
 import {
@@ -21,7 +22,7 @@ export interface PartitionsOptions<Layout = PartitionLayout> extends AccessOptio
 }
 
 /** Calls the partitions of a service. Calls to different partitions have no order. */
-export interface PartitionsClient<Of extends ServiceShape = UntypedService> {
+export interface PartitionsClient<Of extends ServiceShape = UntypedService, Each = FullCaller<Of>> {
   /** The number of partitions. */
   readonly count: number
   /**
@@ -30,9 +31,9 @@ export interface PartitionsClient<Of extends ServiceShape = UntypedService> {
    * @throws ConfigError if `key` is invalid.
    * @throws ClosedError after `close`.
    */
-  for(key: string | number): FullCaller<Of>
+  for(key: string | number): Each
   /** Like `for`, but by number, from 0 to `count - 1`. */
-  partition(index: number): FullCaller<Of>
+  partition(index: number): Each
   /** Closes the connections as `Client.close` does. Idempotent. */
   close(): Promise<void>
   /** The same as `close()`, for `await using`. */
@@ -51,7 +52,7 @@ const probedCount = 3
  */
 export async function connectPartitions<Of extends ServiceShape = UntypedService>(
   options: PartitionsOptions<PartitionLayout | string | URL>,
-): Promise<PartitionsClient<Of>> {
+): Promise<PartitionsClient<Of, LiveCaller<Of>>> {
   const { layout, signal } = checkOptions(options, optionKeys)
   const { partitions } = parseLayout(await contentOf(layout))
   const endpointsOf = ({ a, b }: Partition) => [a.service, b.service]
@@ -61,7 +62,7 @@ export async function connectPartitions<Of extends ServiceShape = UntypedService
   await probe(partitions.slice(0, probedCount).map(connect), signal)
   const clients = new Map<number, ServiceClient>()
   let closed: Promise<void> | undefined
-  const partition = (index: number): FullCaller<Of> => {
+  const partition = (index: number): LiveCaller<Of> => {
     const found = partitions[checkNumber('index', index, 0, partitions.length - 1, true)]
     if (closed || found === undefined) throw new ClosedError('the client is closed')
     const client = clients.get(index) ?? connect(found)

@@ -40,7 +40,7 @@ interface SubscriptionOptions<Value> {
   readonly onEnd: () => void
 }
 
-interface Reader<Value> {
+export interface Reader<Value> {
   resolve(result: IteratorResult<Value>): void
   reject(error: unknown): void
 }

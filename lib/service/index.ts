@@ -1,6 +1,7 @@
 /** `hotpair/service`: commands and queries on a pair, exactly once (docs/SERVICES.md). */
 
 export { CallError, type CallOutcome } from '../api/errors.js'
+export type { LiveCaller, LiveClient, LiveOptions } from '../api/live.js'
 export type {
   BrokerMessage,
   Caller,

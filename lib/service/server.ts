@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { effectControl } from '../api/effects.js'
 import { ConfigError, PairError } from '../api/errors.js'
+import type { LiveCaller } from '../api/live.js'
 import type { Member } from '../api/member.js'
 import type { ProblemMessages } from '../api/problems.js'
 import type {
@@ -13,7 +14,6 @@ import type {
   CommandState,
   Declarations,
   EitherService,
-  FullCaller,
   QueryContext,
   QueryState,
   Service,
@@ -70,7 +70,7 @@ export interface ServiceServer<
   CommandMap extends object,
   QueryMap extends object,
   Of extends AnyDeclarations = Declarations,
-> extends FullCaller<ShapeOf<CommandMap, QueryMap, Of>, CallerOption> {
+> extends LiveCaller<ShapeOf<CommandMap, QueryMap, Of>, CallerOption> {
   readonly member: Member<State>
   /** The option `listen`, with the port that was bound. */
   readonly address: string | undefined
@@ -142,6 +142,7 @@ export async function openServiceHost<
     isError: client.isError,
     subscribe: client.subscribe.bind(client),
     watch,
+    live: client.live.bind(client),
     httpHandler: (httpOptions) => host.httpHandler(httpOptions),
     close: () => host.close(),
     [Symbol.asyncDispose]: () => host.close(),
@@ -210,6 +211,7 @@ class ServiceHost<State> {
     const observer: Observer = {
       claim: (frame) => this.#gateway.claim(frame),
       monitorFrame: (tables, frameNo) => this.#gateway.monitorFrame(tables, frameNo),
+      onChange: () => this.#gateway.onChange(),
       onEvents: () => this.#gateway.onEvents(),
       onStarted: (...args) => this.#gateway.onStarted(...args),
       onDone: (ticket, faults) => this.#gateway.onDone(ticket, faults),

@@ -1,11 +1,11 @@
 /** A service on a simulated pair, with clients in virtual time. */
 
+import type { LiveClient } from '../api/live.js'
 import type {
   AlsoInferring,
   AnyDeclarations,
   CallerOption,
   CallOptions,
-  Client,
   CommandContext,
   CommandState,
   Declarations,
@@ -137,7 +137,7 @@ export class SimulatedService<
     /** What `authenticate` would return for this client. */
     readonly caller?: string
     readonly timeoutMs?: number
-  } = {}): Client<ShapeOf<CommandMap, QueryMap, Of>> {
+  } = {}): LiveClient<ShapeOf<CommandMap, QueryMap, Of>> {
     if (caller !== undefined) checkString('caller', caller, 1, maxNameLength)
     return this.#network
       .connect(this.clock, checkTimeout(timeoutMs ?? defaultTimeoutMs), { caller })

@@ -1,7 +1,9 @@
 /** Turns the calls of `hotpair/web` into questions to the members, and validates their arguments. */
 
 import { CallError, ClosedError, reasonOf } from '../api/errors.js'
-import type { CallOptions, QueryOptions, Watched, WatchOptions } from '../api/service.js'
+import type { LiveOptions } from '../api/live.js'
+import type { CallOptions, QueryOptions, WatchOptions } from '../api/service.js'
+import { noLiveText } from '../calls/access.js'
 import {
   checkOptions,
   checkTimeout,
@@ -11,6 +13,7 @@ import {
   refusal,
   subscribeKeys,
   underKey,
+  unencodable,
   watchKeys,
 } from '../client/options.js'
 import { checkString, invalidValue } from '../config/check.js'
@@ -21,7 +24,7 @@ import { randomKey } from './clock.js'
 import { ask, type Members, type Question } from './exchange.js'
 import { Streams } from './streams.js'
 import { toTaggedBody } from './values.js'
-import { Watch } from './watch.js'
+import { Watch, type WatchSettings } from './watch.js'
 
 const maxNameLength = 256
 const json = { 'content-type': 'application/json' }
@@ -30,8 +33,11 @@ interface WebSettings {
   readonly timeoutMs: number
   readonly keyRetentionMs: number
   readonly releasesKeys?: boolean
+  readonly hasLive?: boolean
   readonly onStale: ((isStale: boolean) => void) | undefined
 }
+
+type Source = Pick<WatchSettings, 'path' | 'subject' | 'select'> & Partial<WatchSettings>
 
 export class WebClient {
   readonly isError: typeof isDeclaredError = isDeclaredError
@@ -88,7 +94,7 @@ export class WebClient {
 
   subscribe(topic: string, options: QueryOptions = {}): AsyncIterableIterator<unknown> {
     const { signal } = checkOptions(options, subscribeKeys)
-    const watch = this.#watch(topic, { search: '', signal }, ({ event }) => event)
+    const watch = this.#watch({ ...topicOf(topic, ''), select: ({ event }) => event }, signal)
     this.#opened = this.#opened.then(() => watch.opened)
     return watch.items
   }
@@ -96,7 +102,21 @@ export class WebClient {
   watch(topic: string, options: WatchOptions): AsyncIterableIterator<unknown> {
     const { query, args, signal } = checkOptions(options, watchKeys)
     const search = `?query=${encodeName('query', query)}&args=${encodeURIComponent(encodeArgs(args))}`
-    return this.#watch(topic, { search, signal }, (item) => item).items
+    return this.#watch({ ...topicOf(topic, search), select: (item) => item }, signal).items
+  }
+
+  live(name: string, args?: unknown, options: LiveOptions = {}): AsyncIterableIterator<unknown> {
+    const { signal, timeoutMs = this.#settings.timeoutMs } = checkOptions(options, queryKeys)
+    const source: Source = {
+      path: `/queries/${encodeName('the name', name)}/live?args=${encodeURIComponent(encodeArgs(args))}`,
+      subject: `the live query ${JSON.stringify(name)}`,
+      timeoutMs: checkTimeout(timeoutMs),
+      select: ({ result }) => result,
+      keepsLatest: true,
+      // The greeting alone does not decide, because the service may have been deployed since.
+      explain: this.#settings.hasLive ? undefined : explainMissingRoute,
+    }
+    return this.#watch(source, signal).items
   }
 
   async close(): Promise<void> {
@@ -151,17 +171,11 @@ export class WebClient {
     if (wasStale !== this.#stale.size > 0) queueMicrotask(() => this.#settings.onStale?.(!wasStale))
   }
 
-  #watch(
-    topic: string,
-    { search, signal }: { readonly search: string; readonly signal: AbortSignal | undefined },
-    select: (item: Watched) => unknown,
-  ): Watch {
+  #watch(source: Source, signal: AbortSignal | undefined): Watch {
     if (this.#isClosed) throw new ClosedError('the client is closed')
     const watch: Watch = new Watch({
-      path: `/watch/${encodeName('topic', topic)}${search}`,
-      subject: `the subscription to ${JSON.stringify(topic)}`,
       timeoutMs: this.#settings.timeoutMs,
-      select,
+      ...source,
       attach: this.#streams.attach,
       onStale: (isStale) => this.#setStale(watch, isStale),
       onEnd: () => {
@@ -177,6 +191,20 @@ export class WebClient {
   }
 }
 
+function topicOf(topic: string, search: string): Pick<Source, 'path' | 'subject'> {
+  return {
+    path: `/watch/${encodeName('topic', topic)}${search}`,
+    subject: `the subscription to ${JSON.stringify(topic)}`,
+  }
+}
+
+/** A released member answers 404, and a mounted handler leaves the path to its application. */
+function explainMissingRoute(cause: unknown): unknown {
+  const codes = ['ERR_HOTPAIR_HTTP_REQUEST', 'ERR_HOTPAIR_CLIENT_PROTOCOL']
+  const isMissing = cause instanceof CallError && codes.includes(cause.code)
+  return isMissing ? refusal('ERR_HOTPAIR_LIVE_UNSUPPORTED', noLiveText, cause) : cause
+}
+
 /** Throws ConfigError. */
 function encodeName(key: string, name: unknown): string {
   const text = checkString(key, name, 1, maxNameLength)
@@ -188,10 +216,6 @@ function encodeArgs(args: unknown): string {
   try {
     return JSON.stringify(toTaggedBody(args))
   } catch (error) {
-    throw refusal(
-      'ERR_HOTPAIR_ARGUMENTS',
-      `the argument cannot be encoded: ${reasonOf(error)}`,
-      error,
-    )
+    throw unencodable(error)
   }
 }

@@ -3,7 +3,8 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
 import { CallError, PairError } from '../api/errors.js'
-import type { Client, ServiceShape, UntypedService } from '../api/service.js'
+import type { LiveClient } from '../api/live.js'
+import type { ServiceShape, UntypedService } from '../api/service.js'
 import { bareMessage, checkOptions, checkTimeout, defaultTimeoutMs } from '../client/options.js'
 import {
   checkFunction,
@@ -19,6 +20,7 @@ import { ask, type Members } from './exchange.js'
 import { type Greeting, greetingPath, pairHeader, valuesHeader } from './protocol.js'
 
 export { CallError, type CallOutcome, ConfigError, isPairError, PairError } from '../api/errors.js'
+export type { LiveCaller, LiveClient, LiveOptions } from '../api/live.js'
 export type {
   Caller,
   CallOptions,
@@ -44,7 +46,7 @@ export interface WebClientOptions {
   readonly timeoutMs?: number | undefined
   /** Cancels connecting. */
   readonly signal?: AbortSignal | undefined
-  /** Called with `true` when a watch or subscription is reconnecting, and with `false` once none is. */
+  /** Called with `true` when a live query, watch or subscription is reconnecting, and with `false` once none is. */
   readonly onStale?: ((isStale: boolean) => void) | undefined
   /** Default: the global `fetch`. */
   readonly fetch?: ((url: string, init: RequestInit) => Promise<Response>) | undefined
@@ -70,7 +72,7 @@ const optionKeys: ReadonlySet<string> = new Set([
  */
 export async function connect<Of extends ServiceShape = UntypedService>(
   options: WebClientOptions,
-): Promise<Client<Of>> {
+): Promise<LiveClient<Of>> {
   const {
     token,
     credentials,
@@ -106,7 +108,7 @@ export async function connect<Of extends ServiceShape = UntypedService>(
     const { value: greeting } = await ask(members, question)
     pair = greeting.pair
     // The types are the caller's claim about the far end.
-    return new WebClient(members, { ...greeting, timeoutMs, onStale }) as unknown as Client<Of>
+    return new WebClient(members, { ...greeting, timeoutMs, onStale }) as unknown as LiveClient<Of>
   } catch (error) {
     signal?.throwIfAborted()
     if (!(error instanceof CallError)) throw error
@@ -123,9 +125,11 @@ function cacheModeOf({ body }: RequestInit): object {
 }
 
 async function readGreeting(response: Response): Promise<{ value: Greeting } | undefined> {
-  const { pair, keyRetentionMs, releasesKeys } = Object((await readResult(response))?.value)
+  const { pair, keyRetentionMs, releasesKeys, hasLive } = Object(
+    (await readResult(response))?.value,
+  )
   const isValid = typeof pair === 'string' && typeof keyRetentionMs === 'number'
-  return isValid ? { value: { pair, keyRetentionMs, releasesKeys } } : undefined
+  return isValid ? { value: { pair, keyRetentionMs, releasesKeys, hasLive } } : undefined
 }
 
 function bearer(token: unknown): string {

@@ -10,6 +10,8 @@ export interface Greeting {
   readonly held?: readonly number[]
   /** The client may send `releaseHeader`. From release 0.4.0. */
   readonly releasesKeys?: boolean
+  /** The service has live queries. From release 0.4.0. */
+  readonly hasLive?: boolean
 }
 
 /** With the value `tagged`, the request and its answer use the JSON of `values.ts`. */

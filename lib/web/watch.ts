@@ -1,4 +1,4 @@
-/** One watch or subscription, as an async iterator. It keeps its position from one stream to the next. */
+/** One watch, subscription or live query, as an async iterator that lasts from one stream to the next. */
 
 import { asPairError, CallError } from '../api/errors.js'
 import type { Watched } from '../api/service.js'
@@ -17,12 +17,16 @@ const maxUnreadLength = 4 * 1_048_576
 /** A proxy's refusal that lasts longer is meant, as when a login has expired. */
 const maxRefusedMs = 3_000
 
-interface WatchSettings {
+export interface WatchSettings {
   readonly subject: string
   readonly path: string
   /** For the start. Resuming has none. */
   readonly timeoutMs: number
-  readonly select: (item: Watched) => unknown
+  readonly select: (item: Watched & { readonly result?: unknown }) => unknown
+  /** Each item replaces the unread one, and is dropped if it equals the last that was read. */
+  readonly keepsLatest?: boolean
+  /** May replace the error that ends the watch. */
+  readonly explain?: ((error: unknown) => unknown) | undefined
   /** Passes messages to `watch`, until `signal` aborts at the latest. A rejection ends the watch. */
   readonly attach: (watch: Watch, signal: AbortSignal) => Promise<void>
   readonly onEnd: () => void
@@ -42,6 +46,8 @@ export class Watch {
   readonly #ending = new AbortController()
   readonly #unread = new Deque<string>()
   #unreadLength = 0
+  /** Only with `keepsLatest`. */
+  #lastRead: string | undefined
   #attachment = new AbortController()
   #messageCount = 0
   /** Attachments since one last had more than its first message. */
@@ -92,8 +98,9 @@ export class Watch {
     this.lastId = id ?? this.lastId
     this.setStale(false)
     if (!data || event) return
-    this.#unread.push(data)
-    this.#unreadLength += data.length
+    if (this.#settings.keepsLatest) this.#unread.clear()
+    else this.#unreadLength += data.length
+    if (data !== this.#lastRead) this.#unread.push(data)
     this.#onReadable?.()
   }
 
@@ -122,12 +129,13 @@ export class Watch {
 
   fail(error: unknown): void {
     if (this.isEnded) return
-    this.#error = error
+    this.#error = this.#settings.explain?.(error) ?? error
     this.#stop()
   }
 
   readonly end = (): void => {
     this.#error = undefined
+    this.#lastRead = undefined
     this.#unread.clear()
     this.#stop()
   }
@@ -187,7 +195,8 @@ export class Watch {
 
   #take(): unknown {
     const data = this.#unread.shift() ?? ''
-    this.#unreadLength -= data.length
+    if (this.#settings.keepsLatest) this.#lastRead = data
+    else this.#unreadLength -= data.length
     return this.#settings.select(Object(fromTagged(JSON.parse(data))))
   }
 }

@@ -16,7 +16,7 @@ import type { ServiceNames } from './command-names.js'
 import type { Submitter } from './submissions.js'
 import { smallBytes, type TurnBudget } from './turn-budget.js'
 
-const costPerMs = 100_000
+export const costPerMs = 100_000
 /** The bound on calls per turn is enough for faster ones. */
 const minSlowMs = 0.5
 /** Of the submitted requests. The primary may get all that a standby has submitted in one batch. */

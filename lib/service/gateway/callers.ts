@@ -63,7 +63,7 @@ export function identify(
 }
 
 export function hasCaller(request: Request): boolean {
-  if (request.type === 'open') return request.caller !== undefined
+  if (request.type === 'open' || request.type === 'live') return request.caller !== undefined
   return request.type === 'calls' && request.calls.some(({ caller }) => caller !== undefined)
 }
 

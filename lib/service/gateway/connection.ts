@@ -17,6 +17,7 @@ import {
   callKinds,
   clientProtocol,
   isPending,
+  liveFeature,
   packTexts,
   type Request,
   ranks,
@@ -50,6 +51,7 @@ import { PollFilter } from './events/poll-filter.js'
 import type { EventPolls, Subscriber } from './events/polls.js'
 import type { TopicRules } from './events/topic-access.js'
 import { correctRefusals } from './known-keys.js'
+import { LiveRequests, type LiveShared } from './live/live-requests.js'
 import { type Entry, Inbox, type Waited } from './load/inbox.js'
 import type { Load } from './load/load.js'
 import { PacedQueue } from './paced-queue.js'
@@ -114,7 +116,7 @@ export interface ConnectionOptions extends TopicRules {
 }
 
 /** What the connections of a gateway share. */
-export interface Shared extends ConnectionOptions {
+export interface Shared extends ConnectionOptions, LiveShared {
   readonly member: ServiceMember
   readonly codec: Codec
   readonly submissions: Submissions
@@ -154,6 +156,8 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
   readonly #unread: PacedQueue
   /** Undefined for a local connection. */
   #pollFilter: PollFilter | undefined
+  /** Undefined until the first live query. */
+  #live: LiveRequests | undefined
   #caller: string | undefined
   /** False for a client of release 0.2.0. */
   #canWait = false
@@ -214,8 +218,14 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
     else if (request.type === 'unsubscribe') {
       this.#pollFilter?.remove(request.id)
       polls.remove(this, request.id)
+      this.#live?.remove(request.id)
+    } else if (request.type === 'live') {
+      const access = { caller: this.#caller, exposed: this.#exposed, isLocal: this.#isLocal }
+      this.#live ??= new LiveRequests(this.#shared, this, access)
+      this.#live.add(request)
     } else if (request.type === 'poll' && this.#pollFilter) this.#pollFilter.add(request)
     else if (request.type === 'poll') polls.add(this, request)
+    else if (request.type === 'liveNext') this.#live?.ask(request.id)
     else if (request.type === 'wait') this.#wait(request.ticket)
     else this.#inbox.add(request, data)
     this.#submit()
@@ -227,6 +237,7 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
 
   onDrain(): void {
     this.#inbox.onDrain()
+    this.#live?.onDrain()
     this.#shared.polls.onDrain(this)
     this.#shared.waits.check(this.#tickets.keys())
     this.#submit()
@@ -326,7 +337,9 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
     const { role, epoch } = member
     const rank = !isClosing && (role === 'primary' || role === 'standby') ? role : 'unavailable'
     const maxBytes = inputBytes - callerBytes(this.#caller)
-    const features = shedsFeature | (this.#shared.reads?.areAllowed ? readsFeature : 0)
+    const { reads, live } = this.#shared
+    const features =
+      shedsFeature | (reads?.areAllowed ? readsFeature : 0) | (live ? liveFeature : 0)
     const { maxQueueMs } = this.#shared.load
     const queueMs = maxQueueMs > 2 ** 31 ? 0 : Math.ceil(maxQueueMs)
     if (this.#isAccepted)
@@ -347,6 +360,7 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
     this.#tickets.clear()
     polls.removeAll(this)
     this.#pollFilter?.close()
+    this.#live?.close()
     this.#inbox.clear()
     this.#link.close()
   }

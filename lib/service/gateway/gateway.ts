@@ -29,6 +29,8 @@ import { EffectOperations } from './effects/control.js'
 import { EffectSupervisor, type RoleChange, type SupervisorOptions } from './effects/supervisor.js'
 import { Backlog } from './events/backlog.js'
 import { EventPolls } from './events/polls.js'
+import { LiveQueries } from './live/live-queries.js'
+import { createLiveSlots } from './live/live-requests.js'
 import { Load } from './load/load.js'
 import { QueryReads } from './reads/query-reads.js'
 import { Slots } from './slots.js'
@@ -85,7 +87,7 @@ export class Gateway implements Observer {
       clients: new Slots<Connection>(options.maxClients, (each) => each.refuseAsSurplus()),
       waiting: new Set<never>(),
     }
-    this.#shared = {
+    const parts = {
       ...options,
       member,
       codec,
@@ -95,13 +97,22 @@ export class Gateway implements Observer {
           ? new QueryReads({ ...options, service, member, submissions, codec })
           : undefined,
       names: new CommandNames(service, member, codec),
+      statistics,
+    }
+    this.#shared = {
+      ...parts,
+      live:
+        'isStrict' in service && service.isStrict
+          ? new LiveQueries({ ...parts, budget })
+          : undefined,
+      liveSlots: createLiveSlots(codec),
+      backlog,
       polls,
       // With the same budget, requests would delay the replies that free their memory.
       costs: new CallCosts(service, this.load.slowCalls),
       load: this.load,
       readBudget: new TurnBudget(clock),
       sendBudget: budget,
-      statistics,
       waits: new AnswerWaits({ member, submissions, clock, codec }),
       ...sets,
       callCount: 0,
@@ -132,13 +143,13 @@ export class Gateway implements Observer {
   }
 
   get status(): Omit<ServiceStatus, 'acceptsClients' | 'viewers' | 'bodyBytes' | 'certificate'> {
-    const { clients, maxClients, polls, member } = this.#shared
+    const { clients, maxClients, polls, live, member } = this.#shared
     const rows = member.current?.state.rows
     return {
       ...this.statistics.status,
       clients: { used: clients.size, limit: maxClients },
       shed: { ...this.load.shed },
-      subscriptions: polls.subscriptionCount,
+      subscriptions: polls.subscriptionCount + (live?.followerCount ?? 0),
       eventsDelivered: polls.deliveredCount,
       tables: usageOfBookkeeping(member.current?.state.tables, this.#limits),
       ...(rows && { database: statusOfDatabase(rows.database) }),
@@ -158,6 +169,10 @@ export class Gateway implements Observer {
 
   monitorFrame(bookkeeping: Bookkeeping, frameNo: number): AccessMonitor | undefined {
     return this.#shared.reads?.monitorFrame(bookkeeping, frameNo)
+  }
+
+  onChange(): void {
+    this.#shared.live?.onChange()
   }
 
   onEvents(): void {
@@ -187,17 +202,20 @@ export class Gateway implements Observer {
     this.#shared.waits.checkAll()
     this.#effects.update(change)
     polls.onChange()
+    this.onChange()
     clock.defer(() => submissions.checkAll())
   }
 
   /** Sends clients to the peer. Requests that are already submitted are still answered. */
   beginClose(): void {
+    this.#shared.live?.close()
     this.#effects.close()
     this.#shared.isClosing = true
     this.#sendStatus()
   }
 
   close(): void {
+    this.#shared.live?.close()
     this.#effects.close()
     this.#shared.isClosing = true
     this.#statusTimer?.clear()
@@ -224,6 +242,7 @@ export class Gateway implements Observer {
         this.#scheduleStatus()
         this.#shared.submissions.checkAll()
         this.#effects.update()
+        this.#shared.live?.checkState()
         broadcast(this.#shared.clock, this.#shared.connections, (each) => each.onInterval())
       },
       'periodic',

@@ -100,6 +100,11 @@ export function formatEvents(
   return Buffer.from(text || `${end}${position}\n`)
 }
 
+/** A result of a live query, which resumes without a position. `result` is JSON. */
+export function formatResult(result: string, isFirst: boolean): Buffer {
+  return Buffer.from(`${isFirst ? retry : ''}id: ${noPosition}\ndata: {"result":${result}}\n\n`)
+}
+
 export function formatFailure({
   status,
   text,

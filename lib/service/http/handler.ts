@@ -34,7 +34,7 @@ import type { Checked } from './json.js'
 import { checkHttpOptions, checkOrigins, type HttpOptions } from './options.js'
 import { isTagged, problemOf, Refusal, readerOf, respond, stringify } from './responses.js'
 import { parseStreamRequest, type ServeWatch } from './shared-streams.js'
-import type { Viewers, WatchRequest } from './viewers.js'
+import type { LiveWatch, Viewers, WatchRequest } from './viewers.js'
 import type { WebCall, WebCalls } from './web-calls.js'
 
 /** With `next`, as in Express, it passes on the paths that are not its own. */
@@ -48,7 +48,7 @@ export type HttpHandler = (
 export interface HttpTarget extends AccessRules, TopicRules {
   readonly client: Pick<ServiceClient, 'call' | 'query'>
   readonly member: Pick<ServiceMember, 'current'>
-  readonly service: Exposable
+  readonly service: Exposable & { readonly isStrict: boolean }
   readonly lenientArguments: boolean
   readonly releaseKey: ServiceClient['releaseKey']
   readonly greeting: Greeting
@@ -79,6 +79,7 @@ const methods: Readonly<Record<string, readonly string[]>> = {
   commands: ['POST'],
   queries: ['GET', 'POST'],
   watch: ['GET'],
+  live: ['GET'],
   stream: ['POST'],
   greeting: ['GET'],
 }
@@ -120,11 +121,17 @@ export function createHttpHandler(target: HttpTarget, options: HttpOptions = {})
   }
   // Otherwise /watch/ may be a route of the application.
   const ownsWatch = settings.canWatch || settings.origins || target.service.events.size > 0
+  const { isStrict } = target.service
+  const owns: Readonly<Record<string, boolean>> = {
+    '': false,
+    watch: Boolean(ownsWatch),
+    stream: Boolean(ownsWatch) || isStrict,
+    live: isStrict,
+  }
   return (request, response, next) => {
     target.load.onSocket(request.socket)
     const route = routeOf(request, prefix)
-    const isWatch = route.kind === 'watch' || route.kind === 'stream'
-    if (next && (route.kind === '' || (isWatch && !ownsWatch))) return next()
+    if (next && owns[route.kind] === false) return next()
     void new Exchange({ request, response }, route, settings).run()
   }
 }
@@ -141,6 +148,9 @@ function visibleByRoute(service: Exposable): Settings['visible'] {
 function routeOf({ url = '', method }: IncomingMessage, prefix: string): Route {
   const own = url.startsWith(prefix) ? url.slice(prefix.length) : ''
   const [path = ''] = own.split('?', 1)
+  const search = own.slice(path.length + 1)
+  const [, live] = /^\/queries\/([^/]+)\/live$/.exec(path) ?? []
+  if (live) return { kind: 'live', name: live, search }
   // Topics often have slashes.
   const [, kind = '', name = ''] =
     /^\/(commands|queries)\/([^/]+)$/.exec(path) ?? /^\/(watch)\/(.+)$/.exec(path) ?? []
@@ -148,7 +158,7 @@ function routeOf({ url = '', method }: IncomingMessage, prefix: string): Route {
   return {
     kind: path === greetingPath ? 'greeting' : isStream ? 'stream' : kind,
     name,
-    search: own.slice(path.length + 1),
+    search,
   }
 }
 
@@ -190,7 +200,7 @@ class Exchange {
       this.#body.caller = this.#caller
       this.#checkRoute()
       viewers.checkOpen()
-      if (kind === 'watch') return await this.#watch()
+      if (this.#isWatch) return await this.#watch()
       if (kind === 'stream') return await this.#stream()
       this.#succeed(await (kind === 'greeting' ? this.#greet() : this.#call(this.#name)))
     } catch (error) {
@@ -200,6 +210,10 @@ class Exchange {
       this.#body.release()
       this.#unhold?.()
     }
+  }
+
+  get #isWatch(): boolean {
+    return this.#route.kind === 'watch' || this.#route.kind === 'live'
   }
 
   get #name(): string {
@@ -257,8 +271,12 @@ class Exchange {
 
   /** Where the application answers preflights itself, it may not allow a further header. */
   get #greeting(): Greeting {
-    const { greeting, origins } = this.#settings
-    return { ...greeting, releasesKeys: origins !== undefined || !this.#request.headers.origin }
+    const { greeting, origins, service } = this.#settings
+    return {
+      ...greeting,
+      releasesKeys: origins !== undefined || !this.#request.headers.origin,
+      ...(service.isStrict && { hasLive: true }),
+    }
   }
 
   #releaseKeys(): void {
@@ -387,7 +405,23 @@ class Exchange {
     await viewers.serve(viewers.connect(this.#response).addViewer(), watch)
   }
 
-  async #admitWatch(): Promise<WatchRequest> {
+  #refuseBody(): void {
+    if (this.#body.declaredBytes !== 0 && this.#request.httpVersionMajor === 1)
+      throw new Refusal(400, 'a watch has no body; use ?args=JSON')
+  }
+
+  async #admitLive(): Promise<LiveWatch> {
+    const name = this.#name
+    if (name.length > maxNameLength)
+      throw new Refusal(400, `a name has at most ${maxNameLength} characters`)
+    this.#checkExposed('query', name)
+    this.#refuseBody()
+    const args = await this.#readArgs(this.#parametersFor(name))
+    return { name, args: args?.(), caller: this.#caller, timeoutMs: this.#settings.timeoutMs }
+  }
+
+  async #admitWatch(): Promise<WatchRequest | LiveWatch> {
+    if (this.#route.kind === 'live') return await this.#admitLive()
     const { timeoutMs } = this.#settings
     const topic = this.#name
     const parameters = this.#parametersFor(topic)
@@ -396,8 +430,7 @@ class Exchange {
     const lastId = parseEventId(this.#request.headers['last-event-id']?.toString() ?? inUrl)
     if (topic.length > maxNameLength)
       throw new Refusal(400, `a topic has at most ${maxNameLength} characters`)
-    if (this.#body.declaredBytes !== 0 && this.#request.httpVersionMajor === 1)
-      throw new Refusal(400, 'a watch has no body; use ?args=JSON')
+    this.#refuseBody()
     const args = await this.#readArgs(parameters)
     if (name !== undefined) this.#checkExposed('query', name)
     else if (args) throw new Refusal(400, 'the arguments need a query: ?query=NAME')
@@ -438,7 +471,6 @@ class Exchange {
 
   #fail(error: CallError): void {
     const problem = this.#countedProblem(error)
-    if (this.#route.kind !== 'watch' || !failStream(this.#response, problem))
-      respond(this.#response, problem)
+    if (!this.#isWatch || !failStream(this.#response, problem)) respond(this.#response, problem)
   }
 }

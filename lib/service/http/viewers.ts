@@ -24,6 +24,7 @@ import {
   EventConverter,
   type EventId,
   formatEvents,
+  formatResult,
   formatStart,
   positionFields,
 } from './event-format.js'
@@ -43,8 +44,13 @@ export interface WatchRequest {
   readonly timeoutMs: number
 }
 
+export interface LiveWatch extends Pick<WatchRequest, 'caller' | 'timeoutMs'> {
+  readonly name: string
+  readonly args: unknown
+}
+
 interface ViewersOptions {
-  readonly client: Pick<ServiceClient, 'follow' | 'locate'>
+  readonly client: Pick<ServiceClient, 'follow' | 'followQuery' | 'locate'>
   readonly backlog: Backlog
   readonly budget: TurnBudget
   readonly maxViewers: number
@@ -113,13 +119,16 @@ export class Viewers {
   }
 
   /** Streams until the viewer leaves. Any other end rejects with CallError, and leaves the response open. */
-  async serve(viewer: Viewer, watch: WatchRequest): Promise<void> {
+  async serve(viewer: Viewer, watch: WatchRequest | LiveWatch): Promise<void> {
     const { client } = this.#options
     const { response } = viewer.connection
     if (viewer.signal.aborted) return
     if (!this.#viewers.take(viewer, watch.caller)) throw this.#tooMany()
     try {
-      const chunks = client.follow(this.#feedOf(watch, response), viewer.signal)
+      const chunks =
+        'topic' in watch
+          ? client.follow(this.#feedOf(watch, response), viewer.signal)
+          : this.#resultsOf(watch, viewer)
       // A `for await` would keep the last chunk, which may be a large state, while the topic is quiet.
       while (await chunks.next().then(({ done, value }) => !done && viewer.write(value)));
     } catch (error) {
@@ -150,6 +159,16 @@ export class Viewers {
   #tooMany(): Refusal {
     const text = `this member has ${this.#options.maxViewers} viewers (maxViewers)`
     return new Refusal(503, text, 'ERR_HOTPAIR_TOO_MANY_CLIENTS')
+  }
+
+  #resultsOf(
+    { name, args, ...options }: LiveWatch,
+    { connection, signal }: Viewer,
+  ): AsyncIterator<Buffer> {
+    let count = 0
+    return this.#options.client.followQuery({ name, args }, { ...options, signal }, (reply) =>
+      formatResult(this.#converter.toJson(reply, connection.response.req), count++ === 0),
+    )
   }
 
   #feedOf(watch: WatchRequest, { req: request }: ServerResponse): Feed<Buffer> {

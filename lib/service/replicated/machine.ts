@@ -78,6 +78,8 @@ export interface Observer {
   claim(frame: Frame): Awaited | undefined
   /** Called before each frame. The monitor learns what its atomic handlers change. */
   monitorFrame?(bookkeeping: Bookkeeping, frameNo: number): AccessMonitor | undefined
+  /** The current frame may change the result of a query. */
+  onChange?(): void
   /** The event log has changed. */
   onEvents(): void
   /** A handler has called `ctx.start`. */
@@ -110,6 +112,7 @@ export class Machine<State> {
         headers ? { topic, data, isRetained, headers } : { topic, data, isRetained },
       )
     } else this.#request({ bookkeeping, ctx, run, isSkipped: false }, frame)
+    if (timer !== undefined || topic !== undefined) this.#observer?.onChange?.()
     if (run.starts) this.#observer?.onStarted?.(run.starts)
     if (endOf(bookkeeping.events) !== eventsEnd) this.#observer?.onEvents()
     return returned
@@ -124,7 +127,10 @@ export class Machine<State> {
     database.guard = ctx.readGuard?.handlers
     const { monitor } = this.#handlers
     const isStep = this.#isOwnBarrier(frame)
-    if (isStep) monitor?.onWrite(database, allKeys)
+    if (isStep) {
+      monitor?.onWrite(database, allKeys)
+      this.#observer?.onChange?.()
+    }
     if (isStep && outcome?.isReplayed) database.onCatalogChange()
     else if (isStep) outcome?.addChanges(maintenance.step())
     database.monitor = monitor && writesTo(monitor)
@@ -168,6 +174,7 @@ export class Machine<State> {
     } else if (request.type === 'result') {
       if (scope.isSkipped) run.skipResult(request)
       else run.result(request)
+      this.#observer?.onChange?.()
       this.#observer?.onDone?.(run.answered, run.faults)
     } else if (request.type === 'barrier') {
       // A client's request has a source.
@@ -252,9 +259,10 @@ export class Machine<State> {
     if (call.kind === callKinds.position) {
       return this.#handlers.codec.encode([bookkeeping.history, endOf(bookkeeping.events)])
     }
-    if (!isSkipped)
-      return call.kind === callKinds.command ? run.command(call) : run.query(call, isAwaited)
-    return skippedReply
+    if (isSkipped) return skippedReply
+    if (call.kind !== callKinds.command) return run.query(call, isAwaited)
+    this.#observer?.onChange?.()
+    return run.command(call)
   }
 
   #evicted(): string {
