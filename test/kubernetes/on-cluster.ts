@@ -227,13 +227,13 @@ t.test('the chart', { timeout: 1_500_000 }, async (t) => {
     )
   })
 
-  scenario(t, "a replaced volume of the witness, and the page's remedy", async () => {
+  scenario(t, 'a replaced volume of the witness, and a change of its port', async () => {
     const pod = cluster.pod(witness)
     await sh(`${remove} pvc data-${witness}; ${remove} pod ${witness}`)
-    await until('the status shows it', async () =>
-      /^AT RISK.*record/.test(await sh('kubectl exec booking-0 -- hotpair status || true')),
-    )
     await replaced(pod)
+    const record = 'kubectl exec booking-0 -- hotpair record --config /etc/hotpair/member.json'
+    await until('the primary restores the record', async () => /"epoch"/.test(await sh(record)))
+    await healthy()
     await traffic.progress()
     await sh(`${upgrade} --set witness.port=7501,members.minReadySeconds=0; ${rolledOut}`)
   })
