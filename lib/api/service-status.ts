@@ -81,7 +81,7 @@ export interface ServiceStatus {
   readonly viewers: Usage
   /** Bytes reserved for the bodies of HTTP requests. */
   readonly bodyBytes: Usage
-  /** Subscriptions and watches that are reading from this member, including those of viewers. */
+  /** Subscriptions, watches and live queries that read from this member, including those of viewers. */
   readonly subscriptions: number
   /** Events sent since the member was opened, counted once for each subscription. */
   readonly eventsDelivered: number

@@ -10,8 +10,5 @@ export const probeHistory = '?'
 export const throttledText =
   'too many wrong tokens have come from this address; try again in a few seconds'
 
-export const noLiveText =
-  'live queries need a service with strict: true or tables, on hotpair 0.4.0 or later'
-
 /** A refusal that may come from an outage, so a client that was connected keeps trying. */
 export const uncertainText = 'the token is missing or wrong, or authenticate has failed'

@@ -4,7 +4,6 @@
  */
 
 import { CallError, type ErrorCode } from '../api/errors.js'
-import { noLiveText } from '../calls/access.js'
 import type { Codec } from '../calls/codec.js'
 import type { Link } from '../calls/link.js'
 import {
@@ -19,6 +18,7 @@ import {
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
 import type { Endpoints } from './endpoints.js'
+import { noLiveText } from './options.js'
 import type { Reader } from './subscription.js'
 
 /** What the live queries of one client share. */

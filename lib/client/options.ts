@@ -6,6 +6,9 @@ import { checkNumber, invalidValue, rejectUnknownKeys } from '../config/check.js
 
 export const defaultTimeoutMs = 30_000
 
+export const noLiveText =
+  'live queries need a service with strict: true or tables, on hotpair 0.4.0 or later'
+
 export const queryKeys: ReadonlySet<string> = new Set(['timeoutMs', 'signal'])
 export const commandKeys: ReadonlySet<string> = new Set([...queryKeys, 'idempotencyKey'])
 export const subscribeKeys: ReadonlySet<string> = new Set(['signal'])

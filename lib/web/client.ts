@@ -3,12 +3,12 @@
 import { CallError, ClosedError, reasonOf } from '../api/errors.js'
 import type { LiveOptions } from '../api/live.js'
 import type { CallOptions, QueryOptions, WatchOptions } from '../api/service.js'
-import { noLiveText } from '../calls/access.js'
 import {
   checkOptions,
   checkTimeout,
   commandKeys,
   isDeclaredError,
+  noLiveText,
   queryKeys,
   refusal,
   subscribeKeys,

@@ -1,7 +1,6 @@
 /** Admits the live queries of one connection, and sends their results. */
 
 import type { ErrorCode } from '../../../api/errors.js'
-import { noLiveText } from '../../../calls/access.js'
 import type { Codec } from '../../../calls/codec.js'
 import {
   callKinds,
@@ -11,6 +10,7 @@ import {
   packTexts,
   responseTypes,
 } from '../../../calls/messages.js'
+import { noLiveText } from '../../../client/options.js'
 import { unknownReply } from '../../replicated/replies.js'
 import type { Exposed } from '../callers.js'
 import type { Backlog } from '../events/backlog.js'
