@@ -34,7 +34,7 @@ const assignments = [
   ['full', 'process/former-large-state'],
   // Whole builds and exhaustive checks.
   ['full', 'package/release', 'package/git', 'tidy/headers', 'core/reach', 'process/demo-faults'],
-  ['full', 'process/cold-starts', 'sim/scenarios-sweeps'],
+  ['full', 'process/cold-starts', 'process/live', 'sim/scenarios-sweeps'],
   // Needs Bun and Deno.
   ['full', 'package/runtimes'],
   // Twenty faults, and three hosts with three brokers.
@@ -263,6 +263,7 @@ export const suites = {
       command('fuzzers', 'scripts/fuzz.js --seconds 2'),
       ...filesOf('full').filter(({ name }) => computing.test(name)),
       command('seeds 61 to 1,000', `${sim} --seed 61 --seeds 940`),
+      command('live queries with 30 seeds', 'build-dev/test/service/live-queries.test.js 30'),
       command('canaries', `${sim} --canaries`),
       command('storage seeds 9 to 500', `${sim} --storage --seed 9 --seeds 492`),
       command('deployment seeds 9 to 500', `${sim} --deploy --seed 9 --seeds 492`),

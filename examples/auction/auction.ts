@@ -16,8 +16,9 @@ const offer = z.object({
 
 export const auction = defineService({
   strict: true,
-  init: (): { bids: Bid[] } => ({ bids: [] }),
+  init: (): { bids: Bid[]; primary: string } => ({ bids: [], primary: '' }),
   errors: { TOO_LOW: error<{ minimum: number }>(409) },
+  // For readers that need every bid. The page needs only the latest, and uses no topic.
   events: { bids: event<Bid>() },
   commands: {
     bid: validated(offer, ({ bids }, { bidder, euros }, ctx) => {
@@ -28,8 +29,12 @@ export const auction = defineService({
       ctx.publish('bids', bid)
       return bid.number
     }),
+    setPrimary(state, name: string) {
+      state.primary = name
+    },
   },
   queries: {
     latest: validated(z.int().min(1).max(100), ({ bids }, count) => bids.slice(-count)),
+    primary: ({ primary }) => primary,
   },
 })

@@ -8,7 +8,7 @@ const port = Number(process.argv[3])
 if (!process.connected) process.exit()
 process.on('disconnect', () => process.exit())
 
-const { member } = await openService(auction, {
+const { member, call } = await openService(auction, {
   pair: 'auction',
   member: name,
   members: { a: `127.0.0.1:${port + 3}`, b: `127.0.0.1:${port + 5}` },
@@ -17,10 +17,15 @@ const { member } = await openService(auction, {
   // A browser that starts on this machine can stall a member. A kill is still noticed at once.
   windowMs: 2_000,
   http: `127.0.0.1:${port + (name === 'a' ? 1 : 2)}`,
+  expose: ['bid', 'bids', 'latest', 'primary'],
   origins: [`http://127.0.0.1:${port}`, `http://localhost:${port}`],
 })
 member.on('role', ({ role }) => console.log(`${name} is ${role}`))
 process.on('message', () => {
   member.switchover().catch((error: Error) => console.log(error.message))
 })
-member.whilePrimary(() => void process.send?.('primary'))
+member.whilePrimary(async (signal) => {
+  process.send?.('primary')
+  // Only so that the page can show a failover.
+  await call('setPrimary', name, { signal })
+})

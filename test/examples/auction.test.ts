@@ -18,13 +18,11 @@ import { eventually } from '../support/timing.js'
 const main = fileURLToPath(new URL('../../examples/auction/main.js', import.meta.url))
 const markup = '<img src=x onerror=fail()>'
 
-/** In the page: records each row that is shown, and what an `EventSource` gets from `url`. */
+/** In the page: records the top row of each update, and what an `EventSource` gets from `url`. */
 function record(url: string): void {
   globalThis.seen = { rows: [], messages: [], opens: 0 }
-  new MutationObserver((changes) => {
-    for (const { addedNodes } of changes) {
-      for (const row of addedNodes) seen.rows.push(Number(row.cells[0].textContent))
-    }
+  new MutationObserver(() => {
+    seen.rows.push(Number(document.querySelector('td').textContent))
   }).observe(document.querySelector('tbody'), { childList: true })
   const source = new EventSource(`${url}/watch/bids?query=latest&args=1`)
   source.onopen = () => seen.opens++
@@ -71,8 +69,10 @@ t.test('the auction', { skip: whyNoBrowser(), timeout: 300_000 }, async (t) => {
     page.waitForFunction(`seen.rows.length > ${await page.evaluate('seen.rows.length + 3')}`)
   await moreBids()
   await enter('k', 'a is down', 'b is primary', 'a is standby')
+  await waitForText(page, '#primary', 'Member b')
   await moreBids()
   await enter('s', 'a is primary', 'b is standby')
+  await waitForText(page, '#primary', 'Member a')
   await moreBids()
   await page.evaluate('globalThis.isDone = true')
 
@@ -86,7 +86,15 @@ t.test('the auction', { skip: whyNoBrowser(), timeout: 300_000 }, async (t) => {
   )
   await page.waitForFunction(`seen.rows.includes(${count}) && seen.messages.includes(${count})`)
   const { rows, messages, opens } = await page.evaluate('seen')
-  t.same(rows, numbers, 'the page shows each bid once')
+  t.same(
+    rows,
+    numbers.filter((number) => rows.includes(number)),
+    'the page never repeats or goes back',
+  )
+  t.same(
+    (await page.locator('td:first-child').allTextContents()).map(Number),
+    numbers.slice(-8).reverse(),
+  )
   t.same(messages, ['state', ...numbers], 'an EventSource gets each bid once')
   t.ok(opens > 1, 'although it had to reconnect')
   t.equal(await page.textContent('#leader'), `by ${markup}`)

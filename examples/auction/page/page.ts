@@ -1,5 +1,5 @@
 /** Shows the bids and places new ones. It needs no code for failover. */
-import { CallError, connect } from 'hotpair/web'
+import { CallError, connect, type LiveClient } from 'hotpair/web'
 import type { auction, Bid } from '../auction.js'
 
 const shownBids = 8
@@ -30,7 +30,20 @@ function showBid(bid: Bid): void {
   for (const text of [bid.number, bid.bidder, bid.at.toLocaleTimeString(), price(bid.euros)]) {
     row.insertCell().textContent = String(text)
   }
-  rows.rows[shownBids]?.remove()
+}
+
+async function followBids(client: LiveClient<typeof auction>): Promise<void> {
+  for await (const bids of client.live('latest', shownBids)) {
+    rows.replaceChildren()
+    bids.forEach(showBid)
+    showLeader(bids.at(-1))
+  }
+}
+
+async function followPrimary(client: LiveClient<typeof auction>): Promise<void> {
+  for await (const name of client.live('primary')) {
+    element('#primary', HTMLElement).textContent = name && `Member ${name} serves as the primary.`
+  }
 }
 
 async function run(): Promise<void> {
@@ -56,13 +69,7 @@ async function run(): Promise<void> {
   element('button', HTMLButtonElement).disabled = false
   notice.textContent = ''
 
-  for await (const item of client.watch('bids', { query: 'latest', args: shownBids })) {
-    // A state comes first, and again if this page can no longer get the events that it missed.
-    if (item.state) rows.replaceChildren()
-    const bids = item.state ?? [item.event]
-    bids.forEach(showBid)
-    showLeader(bids.at(-1))
-  }
+  await Promise.all([followBids(client), followPrimary(client)])
 }
 
 run().catch((error: Error) => {
