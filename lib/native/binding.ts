@@ -32,7 +32,7 @@ export type FileCall = readonly [
 export type FileFacts = readonly [descriptor: number, device: bigint, inode: bigint, size: number]
 
 /** The required `Binding.abi`. Raise it, here and in C++, with every incompatible change. */
-export const bindingAbi = 17
+export const bindingAbi = 18
 
 /**
  * The addon's exports. Methods of the handles that it returns throw a TypeError if `this` is not

@@ -47,6 +47,8 @@ export class Link implements PeerLink, PacketReceiver {
   #isDown = false
   /** The connection has ended, and all its input is read. */
   #hasEnded = false
+  /** Further invalid packets among the acknowledged ones are skipped. */
+  #isFailing = false
   #needsDrain = false
   #hasOverflowed = false
   #readOut: Promise<void> | undefined
@@ -155,8 +157,13 @@ export class Link implements PeerLink, PacketReceiver {
   }
 
   #fail(reason: string, isPeersFault: boolean): void {
-    if (isPeersFault) this.#owner.protocolFault()
-    // No packet may follow an invalid one, even if it was acknowledged.
+    // After a local bug, the owner is in no state to take packets.
+    if (!isPeersFault) this.#connection.destroy()
+    else if (this.#isFailing) return
+    else this.#owner.protocolFault()
+    this.#isFailing = true
+    // The thread acknowledges past reports that it does not read, and those frames must not be lost.
+    this.acknowledger?.revoke()
     this.#connection.destroy()
     this.#drop(reason)
   }

@@ -6,7 +6,7 @@
 import { getSystemErrorName } from 'node:util'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import type { LinkHandle, LinkRequest, OpenLink } from '../ports/link.js'
-import type { AckGrant, Acknowledged, Acknowledger } from '../ports/peer.js'
+import type { AckDelegation, Acknowledged, Acknowledger } from '../ports/peer.js'
 import { Deque } from '../util/deque.js'
 import type { Address } from '../util/net.js'
 import { streamTypes } from '../wire/message.js'
@@ -54,7 +54,7 @@ export class NativeConnection implements Connection, Acknowledger {
   #bufferedBytes = 0
 
   readonly #numbers = new Float64Array(9)
-  #isGranted = false
+  #isDelegated = false
   #acked = { frameNo: 0, progressNo: 0 }
   /** The input that `#acked` covers, as of the last revocation. */
   #ackedBytes = 0
@@ -178,24 +178,24 @@ export class NativeConnection implements Connection, Acknowledger {
 
   // The acknowledging thread
 
-  grant(grant: AckGrant): number | undefined {
+  delegate(delegation: AckDelegation): number | undefined {
     if (this.#state !== 'open') return undefined
     // The thread continues from the end of the batch, which the caller has not reached.
     if (this.#depth > 0 || this.#at < this.#end)
-      return this.#isGranted ? grant.acked.frameNo : undefined
+      return this.#isDelegated ? delegation.acked.frameNo : undefined
     const numbers = this.#numbers
-    numbers[0] = grant.epoch
-    numbers[1] = grant.received
-    numbers[2] = grant.processed
-    numbers[3] = grant.progressNo
-    numbers[4] = grant.awaitedProgressNo
-    numbers[5] = grant.acked.frameNo
-    numbers[6] = grant.acked.progressNo
-    numbers[7] = grant.maxFrameNo
-    numbers[8] = grant.roomBytes
-    const frameNo = this.#handle.grant(numbers)
-    this.#isGranted = frameNo >= 0
-    return this.#isGranted ? frameNo : undefined
+    numbers[0] = delegation.epoch
+    numbers[1] = delegation.received
+    numbers[2] = delegation.processed
+    numbers[3] = delegation.progressNo
+    numbers[4] = delegation.awaitedProgressNo
+    numbers[5] = delegation.acked.frameNo
+    numbers[6] = delegation.acked.progressNo
+    numbers[7] = delegation.maxFrameNo
+    numbers[8] = delegation.roomBytes
+    const frameNo = this.#handle.delegate(numbers)
+    this.#isDelegated = frameNo >= 0
+    return this.#isDelegated ? frameNo : undefined
   }
 
   revoke(): Acknowledged {
@@ -213,14 +213,14 @@ export class NativeConnection implements Connection, Acknowledger {
   }
 
   #stopAcknowledging(): void {
-    if (!this.#isGranted) return
-    this.#isGranted = false
+    if (!this.#isDelegated) return
+    this.#isDelegated = false
     this.#ackedBytes = this.#handle.revoke(this.#numbers)
     this.#acked = { frameNo: this.#numbers[0] ?? 0, progressNo: this.#numbers[1] ?? 0 }
   }
 
   collect(): void {
-    if (!this.#isGranted) return
+    if (!this.#isDelegated) return
     const ackedBytes = this.#handle.hurry()
     if (this.#depth === 0) this.#readUpTo(ackedBytes)
   }

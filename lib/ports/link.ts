@@ -16,8 +16,8 @@ export interface LinkHandle {
    * write the rest, even if that is empty.
    */
   write(bytes: Uint8Array): number
-  /** Takes the fields of `Grant` in acknowledger.hpp. Returns the last frame acknowledged, or -1. */
-  grant(numbers: Float64Array): number
+  /** Takes the fields of `Delegation` in acknowledger.hpp. Returns the last frame acknowledged, or -1. */
+  delegate(numbers: Float64Array): number
   /** Stores the last acknowledgement's frame and progress, and returns the bytes of input up to it. */
   revoke(numbers: Float64Array): number
   /** Ends the delay of packets for a while. Returns the same count as `revoke`. */

@@ -28,7 +28,7 @@ export interface SideRequest {
 }
 
 /** The follower's position after all packets that it has been given, and how far it may lag. */
-export interface AckGrant {
+export interface AckDelegation {
   readonly epoch: number
   /** The last frame received, and the last processed. */
   readonly received: number
@@ -36,7 +36,7 @@ export interface AckGrant {
   /** The last progress message, and the last with notices. */
   readonly progressNo: number
   readonly awaitedProgressNo: number
-  /** The last acknowledgement. It counts only in the first grant after a revocation. */
+  /** The last acknowledgement. It counts only in the first delegation after a revocation. */
   readonly acked: Acknowledged
   /** No later frame is acknowledged. */
   readonly maxFrameNo: number
@@ -51,8 +51,9 @@ export interface Acknowledged {
 
 /**
  * A thread that buffers a standby's packets, acknowledges them and answers `ask-index`, whatever the
- * event loop does (docs/PROTOCOL.md#33). It halts at a packet that is out of order, malformed or not
- * one of `streamTypes`, until the first grant after that packet's delivery.
+ * event loop does (docs/PROTOCOL.md#33). It halts at a packet that is not one of `streamTypes`, and at
+ * a frame or progress message that is out of order or malformed, until the first delegation after
+ * that packet's delivery.
  */
 export interface Acknowledger {
   /**
@@ -60,15 +61,15 @@ export interface Acknowledger {
    * caller sends no acknowledgement, and packets may reach it up to 2 ms late. Returns undefined if the
    * thread cannot be used now. Inside `packet`, it changes nothing.
    */
-  grant(grant: AckGrant): number | undefined
+  delegate(delegation: AckDelegation): number | undefined
   /**
    * No acknowledgement follows. Passes every packet that one has covered to `packet` before it returns,
-   * even inside that callback. A link does so itself before it goes down, except for a protocol
+   * even inside that callback. A link does so itself before it goes down, also after a protocol
    * violation. Returns the last acknowledgement, also afterwards.
    */
   revoke(): Acknowledged
   /**
-   * Passes on what is acknowledged so far, except inside `packet`, and leaves the grant. For 20 ms after
+   * Passes on what is acknowledged so far, except inside `packet`, and leaves the delegation. For 20 ms after
    * this or a write, somebody may be waiting for packets, so none is delayed.
    */
   collect(): void

@@ -447,7 +447,7 @@ export class Standby<State> implements StandbyPort {
     // A backlog that is empty only because the primary is held back would fill again at once.
     const isBehind = inbound.hasFrameDue || inbound.ackedByThread >= this.#pace.limit
     if (!isBehind || !inbound.delegate) return this.#pace.reset()
-    // The thread has gone on during this turn, and a grant tells how far.
+    // The thread has gone on during this turn, and a delegation tells how far.
     this.#acknowledge()
     this.#pace.onBehind(this.#replica.frameNo, inbound.ackedByThread)
   }

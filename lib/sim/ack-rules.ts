@@ -5,7 +5,7 @@
  * A *position* counts the bytes of the link's packets, with their headers.
  */
 
-import type { AckGrant, Acknowledged } from '../ports/peer.js'
+import type { AckDelegation, Acknowledged } from '../ports/peer.js'
 import { epochOf } from '../util/branded.js'
 import { type Message, messageType, streamTypes } from '../wire/message.js'
 import { packetHeaderBytes } from '../wire/packet.js'
@@ -20,7 +20,7 @@ export class AckRules {
   /** The end of the last packet that `acked` may cover. */
   ackedPosition = 0
   answeredAsk = 0
-  #grant: AckGrant | undefined
+  #delegation: AckDelegation | undefined
   #isHalted = false
   #maxPosition = 0
   /** The next packet to follow, and the stream up to there. */
@@ -30,49 +30,49 @@ export class AckRules {
   #awaitedProgressNo = 0
   #ask = 0
 
-  get isGranted(): boolean {
-    return this.#grant !== undefined
+  get isDelegated(): boolean {
+    return this.#delegation !== undefined
   }
 
-  /** Whether only another grant lets it acknowledge everything that has arrived. */
-  get needsGrant(): boolean {
+  /** Whether only another delegation lets it acknowledge everything that has arrived. */
+  get needsRenewal(): boolean {
     return this.#isHalted || this.acked.frameNo < this.#received
   }
 
   /** The follower has been given the packets up to the position `taken`, and `queued` follow. */
-  grant(grant: AckGrant, taken: number, queued: Iterable<Uint8Array>): void {
-    const isFirst = !this.isGranted
-    this.#grant = { ...grant }
-    this.#maxPosition = taken + grant.roomBytes
+  delegate(delegation: AckDelegation, taken: number, queued: Iterable<Uint8Array>): void {
+    const isFirst = !this.isDelegated
+    this.#delegation = { ...delegation }
+    this.#maxPosition = taken + delegation.roomBytes
     if (isFirst) {
-      this.acked = { frameNo: grant.acked.frameNo, progressNo: grant.acked.progressNo }
+      this.acked = { frameNo: delegation.acked.frameNo, progressNo: delegation.acked.progressNo }
       this.ackedPosition = taken
       this.#ask = this.answeredAsk
     } else if (this.#position >= taken) return
     this.#isHalted = false
     this.#position = taken
-    this.#received = grant.received
-    this.#progressNo = grant.progressNo
-    this.#awaitedProgressNo = grant.awaitedProgressNo
+    this.#received = delegation.received
+    this.#progressNo = delegation.progressNo
+    this.#awaitedProgressNo = delegation.awaitedProgressNo
     for (const packet of queued) this.follow(packet)
   }
 
   revoke(): void {
-    this.#grant = undefined
+    this.#delegation = undefined
   }
 
   /** Takes each packet, with its header, as it arrives. */
   follow(packet: Uint8Array): void {
-    if (this.#grant === undefined || this.#isHalted) return
-    this.#isHalted = !this.#accept(packet.subarray(packetHeaderBytes), this.#grant.epoch)
+    if (this.#delegation === undefined || this.#isHalted) return
+    this.#isHalted = !this.#accept(packet.subarray(packetHeaderBytes), this.#delegation.epoch)
     if (!this.#isHalted) this.#position += packet.length
   }
 
   /** The messages that are due. They count as sent. */
   takeReplies(): Message[] {
-    if (this.#grant === undefined) return []
-    const { maxFrameNo, processed } = this.#grant
-    const epoch = epochOf(this.#grant.epoch)
+    if (this.#delegation === undefined) return []
+    const { maxFrameNo, processed } = this.#delegation
+    const epoch = epochOf(this.#delegation.epoch)
     const replies: Message[] = []
     const frameNo = this.#position <= this.#maxPosition ? Math.min(this.#received, maxFrameNo) : 0
     if (frameNo > this.acked.frameNo || this.#awaitedProgressNo > this.acked.progressNo) {

@@ -1,9 +1,9 @@
 /**
- * The receiving side of a simulated native link (docs/PROTOCOL.md#33). During a grant its thread
+ * The receiving side of a simulated native link (docs/PROTOCOL.md#33). During a delegation its thread
  * reads the socket, even if the event loop is blocked or slow. Otherwise the event loop does.
  */
 
-import type { AckGrant, Acknowledged, Acknowledger } from '../ports/peer.js'
+import type { AckDelegation, Acknowledged, Acknowledger } from '../ports/peer.js'
 import { millis } from '../util/branded.js'
 import { Deque } from '../util/deque.js'
 import { maxPacketBytes } from '../wire/limits.js'
@@ -56,16 +56,16 @@ export class SimLinkThread implements Acknowledger {
     return this.#queue.length > 0 || this.#socket.length > 0
   }
 
-  grant(grant: AckGrant): number | undefined {
+  delegate(delegation: AckDelegation): number | undefined {
     const rules = this.#rules
     if (this.#isRetired) return undefined
     // The rest of a turn that has blocked runs early, and the thread would overtake its writes.
-    const isEarly = !this.#parts.process.isRunning && !rules.isGranted
+    const isEarly = !this.#parts.process.isRunning && !rules.isDelegated
     if (!this.#isDelivering && !isEarly) {
-      rules.grant(grant, this.#taken, this.#queue)
+      rules.delegate(delegation, this.#taken, this.#queue)
       this.#work()
     }
-    return rules.isGranted ? rules.acked.frameNo : undefined
+    return rules.isDelegated ? rules.acked.frameNo : undefined
   }
 
   revoke(): Acknowledged {
@@ -85,7 +85,7 @@ export class SimLinkThread implements Acknowledger {
   }
 
   hurry(): void {
-    if (!this.#rules.isGranted) return
+    if (!this.#rules.isDelegated) return
     this.#hurriedUntil = this.#parts.clock.now() + hurryMs
     // The caller may be inside `write`, where no callback may run.
     if (this.hasUnread) this.#parts.clock.nextTurn(() => this.#wakeLoop())
@@ -94,11 +94,11 @@ export class SimLinkThread implements Acknowledger {
   /** `bytes` are whole packets. */
   arrive(bytes: Uint8Array, onRead: () => void): void {
     this.#socket.push({ bytes, onRead })
-    if (this.#rules.isGranted) this.#work()
+    if (this.#rules.isDelegated) this.#work()
     else this.#parts.process.act(() => this.#read())
   }
 
-  /** Revokes, and refuses every later grant. */
+  /** Revokes, and refuses every later delegation. */
   retire(): void {
     this.#isRetired = true
     this.revoke()
@@ -120,12 +120,12 @@ export class SimLinkThread implements Acknowledger {
 
   readonly #work = (): void => {
     const { clock, random, process, send } = this.#parts
-    if (!process.isAlive || !this.#rules.isGranted) return
+    if (!process.isAlive || !this.#rules.isDelegated) return
     if (process.isStopped) return process.onWake(this.#work)
     while (this.#socket.length > 0 && this.#queuedBytes < maxQueuedBytes) this.#receiveNext()
     for (const reply of this.#rules.takeReplies()) writeMessage(this.#writer, reply)
     if (this.#writer.byteLength > 0) send(this.#writer.take())
-    if (this.#rules.needsGrant || clock.now() < this.#hurriedUntil) return this.#wakeLoop()
+    if (this.#rules.needsRenewal || clock.now() < this.#hurriedUntil) return this.#wakeLoop()
     if (this.#isDelaying || this.#isLoopWoken || !this.hasUnread) return
     this.#isDelaying = true
     clock.setTimer(millis(random() * maxDelayMs), () => {
@@ -165,9 +165,9 @@ export class SimLinkThread implements Acknowledger {
   }
 
   #read(): void {
-    if (!this.#rules.isGranted) this.#receiveNext()
+    if (!this.#rules.isDelegated) this.#receiveNext()
     else if (this.#socket.length > 0) this.#work()
-    const limit = this.#rules.isGranted ? packetsPerRead : Number.POSITIVE_INFINITY
+    const limit = this.#rules.isDelegated ? packetsPerRead : Number.POSITIVE_INFINITY
     for (let count = 0; count < limit && this.#queue.length > 0; count += 1) this.#deliverNext()
   }
 

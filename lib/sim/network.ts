@@ -358,7 +358,6 @@ class End implements PeerLink {
   #read(bytes: Uint8Array): void {
     if (this.#state !== 'up' && this.#state !== 'silent') return
     if (this.owner.arrive(this, bytes)) return
-    this.acknowledger?.discard()
     this.close('the peer violated the protocol')
   }
 

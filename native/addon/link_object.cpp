@@ -150,7 +150,7 @@ std::int64_t write_link(datalink::DataLink& link, const BoundCall& call) {
   return is_flushed ? -1 : static_cast<std::int64_t>(count);
 }
 
-std::int64_t grant_link(datalink::DataLink& link, const BoundCall& call) {
+std::int64_t delegate_link(datalink::DataLink& link, const BoundCall& call) {
   const auto numbers = elements_of<double, napi_float64_array>(call, 9);
   if (!numbers) return 0;
   const auto at = [values = *numbers](std::size_t index) {
@@ -158,7 +158,7 @@ std::int64_t grant_link(datalink::DataLink& link, const BoundCall& call) {
     const double value = values[index];
     return value >= -kMost && value <= kMost ? static_cast<std::int64_t>(value) : 0;
   };
-  const auto acked = link.grant({at(0), at(1), at(2), at(3), at(4), at(5), at(6), at(7), at(8)});
+  const auto acked = link.delegate({at(0), at(1), at(2), at(3), at(4), at(5), at(6), at(7), at(8)});
   return acked ? acked->frame : -1;
 }
 
@@ -248,7 +248,7 @@ Napi::Value open_link(const Napi::CallbackInfo& info) {
   napi_value object = BoundHandle<LinkObject>::open(
       info.Env(),
       {LinkObject::method<read_link>("read"), LinkObject::method<write_link>("write"),
-       LinkObject::method<grant_link>("grant"), LinkObject::method<revoke_link>("revoke"),
+       LinkObject::method<delegate_link>("delegate"), LinkObject::method<revoke_link>("revoke"),
        LinkObject::method<link_getter<&DataLink::hurry>>("hurry"),
        LinkObject::method<end_link_output>("endOutput"),
        LinkObject::method<link_getter<&DataLink::answered_ask>>("answeredAsk"),

@@ -1,9 +1,11 @@
 // Follows a replication stream; see acknowledger.hpp.
 //
-// It checks the structure of what it acknowledges, and leaves every verdict to JavaScript.
+// It must accept no frame or progress message that lib/wire/read-message.ts refuses. Every verdict
+// is left to JavaScript.
 #include "datalink/acknowledger.hpp"
 
 #include <algorithm>
+#include <bit>
 
 #include "base/little_endian.hpp"
 
@@ -38,7 +40,27 @@ std::uint8_t* write_reply(std::uint8_t* at, std::uint8_t type,
   return at;
 }
 
-bool is_whole_frame(Bytes body) noexcept {
+// As strict as TextDecoder: no overlong form, no surrogate, nothing above U+10FFFF.
+bool is_utf8(Bytes text) noexcept {
+  constexpr std::array<std::uint32_t, 5> kLeastByLength{0, 0, 0x80, 0x800, 0x10000};
+  for (std::size_t at = 0; at < text.size();) {
+    const std::uint8_t lead = text[at++];
+    if (lead < 0x80) continue;
+    const auto length = static_cast<std::size_t>(std::countl_one(lead));
+    if (length < 2 || length > 4 || text.size() - at < length - 1) return false;
+    std::uint32_t point = lead & (0x7FU >> length);
+    for (const std::uint8_t next : text.subspan(at, length - 1)) {
+      if ((next & 0xC0U) != 0x80U) return false;
+      point = point << 6 | (next & 0x3FU);
+    }
+    const bool is_surrogate = point >= 0xD800 && point <= 0xDFFF;
+    if (point < kLeastByLength[length] || point > 0x10FFFF || is_surrogate) return false;
+    at += length - 1;
+  }
+  return true;
+}
+
+bool is_valid_frame(Bytes body) noexcept {
   constexpr std::size_t kKindAt = number_offset(2) + sizeof(double);
   constexpr std::size_t kSourceAt = kKindAt + 3;
   constexpr std::size_t kMaxSourceBytes = 512;
@@ -48,6 +70,7 @@ bool is_whole_frame(Bytes body) noexcept {
   const std::size_t source_bytes = load_little<std::uint16_t>(&body[kKindAt + 1]);
   const std::size_t rest_at = kSourceAt + source_bytes + kNumberBytes;
   if (source_bytes > kMaxSourceBytes || body.size() < rest_at) return false;
+  if (!is_utf8(body.subspan(kSourceAt, source_bytes))) return false;
   if ((body[kKindAt] & kOutcomeBit) == 0) return true;
   const Bytes rest = body.subspan(rest_at);
   return rest.size() >= 4 && rest.size() - 4 >= load_little<std::uint32_t>(rest.data());
@@ -55,19 +78,19 @@ bool is_whole_frame(Bytes body) noexcept {
 
 }  // namespace
 
-void Acknowledger::grant(const Grant& grant, const PacketQueue& queue) noexcept {
-  grant_ = grant;
-  max_position_ = queue.taken() + grant.room_bytes;
+void Acknowledger::delegate(const Delegation& delegation, const PacketQueue& queue) noexcept {
+  delegation_ = delegation;
+  max_position_ = queue.taken() + delegation.room_bytes;
   if (phase_ == Phase::kRevoked) {
-    acked_ = {grant.acked_frame, grant.acked_progress, queue.taken()};
+    acked_ = {delegation.acked_frame, delegation.acked_progress, queue.taken()};
     ask_ = answered_ask_;
   }
   if (phase_ == Phase::kRevoked || position_ < queue.taken()) {
     phase_ = Phase::kFollowing;
     position_ = queue.taken();
-    received_ = grant.received;
-    progress_ = grant.progress;
-    awaited_progress_ = grant.awaited_progress;
+    received_ = delegation.received;
+    progress_ = delegation.progress;
+    awaited_progress_ = delegation.awaited_progress;
   }
   follow(queue);
 }
@@ -88,13 +111,13 @@ bool Acknowledger::accept(Bytes body) noexcept {
   if (type == kFrame) return accept_frame(body);
   if (type == kProgress) return accept_progress(body);
   if (type != kAskIndex) return type < 64 && (stream_types_ >> type & 1) != 0;
-  if (body.size() != number_offset(2) || number_of(body, 0) != grant_.epoch) return false;
+  if (body.size() != number_offset(2) || number_of(body, 0) != delegation_.epoch) return false;
   ask_ = number_of(body, 1);
   return true;
 }
 
 bool Acknowledger::accept_frame(Bytes body) noexcept {
-  if (!is_whole_frame(body) || number_of(body, 0) != grant_.epoch) return false;
+  if (!is_valid_frame(body) || number_of(body, 0) != delegation_.epoch) return false;
   if (number_of(body, 1) != received_ + 1) return false;
   ++received_;
   return true;
@@ -103,7 +126,7 @@ bool Acknowledger::accept_frame(Bytes body) noexcept {
 bool Acknowledger::accept_progress(Bytes body) noexcept {
   constexpr std::size_t kNoticesAt = number_offset(3) + 4;
   constexpr std::uint64_t kNoticeBytes = 16;
-  if (body.size() < kNoticesAt || number_of(body, 0) != grant_.epoch) return false;
+  if (body.size() < kNoticesAt || number_of(body, 0) != delegation_.epoch) return false;
   if (number_of(body, 1) != progress_ + 1 || number_of(body, 2) > received_) return false;
   const std::uint32_t notices = load_little<std::uint32_t>(&body[number_offset(3)]);
   if (body.size() != kNoticesAt + notices * kNoticeBytes) return false;
@@ -115,14 +138,15 @@ bool Acknowledger::accept_progress(Bytes body) noexcept {
 Bytes Acknowledger::take_replies() noexcept {
   if (phase_ == Phase::kRevoked) return {};
   std::uint8_t* end = replies_.data();
-  const std::int64_t frame = position_ <= max_position_ ? std::min(received_, grant_.max_frame) : 0;
+  const std::int64_t frame =
+      position_ <= max_position_ ? std::min(received_, delegation_.max_frame) : 0;
   if (frame > acked_.frame || awaited_progress_ > acked_.progress) {
     acked_ = {std::max(frame, acked_.frame), progress_, position_};
-    end = write_reply(end, kAcknowledge, {grant_.epoch, acked_.frame, acked_.progress});
+    end = write_reply(end, kAcknowledge, {delegation_.epoch, acked_.frame, acked_.progress});
   }
   if (ask_ > answered_ask_) {
     answered_ask_ = ask_;
-    end = write_reply(end, kIndex, {grant_.epoch, ask_, grant_.processed});
+    end = write_reply(end, kIndex, {delegation_.epoch, ask_, delegation_.processed});
   }
   return {replies_.data(), end};
 }

@@ -19,8 +19,8 @@ struct Acknowledged {
   std::int64_t position = 0;
 };
 
-// See AckGrant in lib/ports/peer.ts.
-struct Grant {
+// See AckDelegation in lib/ports/peer.ts.
+struct Delegation {
   std::int64_t epoch = 0;
   std::int64_t received = 0;
   std::int64_t processed = 0;
@@ -37,17 +37,19 @@ class Acknowledger {
   // `stream_types` has a bit for each type of packet that does not halt it.
   explicit Acknowledger(std::uint64_t stream_types) noexcept : stream_types_(stream_types) {}
 
-  // `grant` describes the follower after every packet that was taken from `queue`.
-  void grant(const Grant& grant, const PacketQueue& queue) noexcept;
+  // `delegation` describes the follower after every packet that was taken from `queue`.
+  void delegate(const Delegation& delegation, const PacketQueue& queue) noexcept;
   void revoke() noexcept { phase_ = Phase::kRevoked; }
   // Follows the new packets of `queue`. Call before any of them is taken.
   void follow(const PacketQueue& queue) noexcept;
   // The packets that are due, valid until the next call. They count as sent.
   Bytes take_replies() noexcept;
 
-  bool is_granted() const noexcept { return phase_ != Phase::kRevoked; }
-  // Whether only another grant lets it acknowledge everything that has arrived.
-  bool needs_grant() const noexcept { return phase_ == Phase::kHalted || acked_.frame < received_; }
+  bool is_delegated() const noexcept { return phase_ != Phase::kRevoked; }
+  // Whether only another delegation lets it acknowledge everything that has arrived.
+  bool needs_renewal() const noexcept {
+    return phase_ == Phase::kHalted || acked_.frame < received_;
+  }
   Acknowledged acked() const noexcept { return acked_; }
   std::int64_t answered_ask() const noexcept { return answered_ask_; }
 
@@ -62,7 +64,7 @@ class Acknowledger {
 
   std::uint64_t stream_types_;
   Phase phase_ = Phase::kRevoked;
-  Grant grant_;
+  Delegation delegation_;
   std::int64_t max_position_ = 0;
   // The next packet to follow, and the stream up to there.
   std::int64_t position_ = 0;

@@ -1,5 +1,5 @@
 // An established data link. Its *owner*, the event loop, writes and takes packets. The owner also
-// watches the socket, except during a grant: then a thread reads and acknowledges, and wakes it.
+// watches the socket, except during a delegation: then a thread reads, acknowledges and wakes it.
 //
 // One mutex guards everything. Nobody blocks or runs JavaScript while holding it, so a garbage
 // collection cannot stall the thread, and no acknowledgement is made after `revoke` has returned.
@@ -73,7 +73,7 @@ class DataLink {
   int os_error() noexcept;
 
   // See Acknowledger in lib/ports/peer.ts. Nothing if the thread cannot be started.
-  std::optional<Acknowledged> grant(const Grant& grant) noexcept;
+  std::optional<Acknowledged> delegate(const Delegation& delegation) noexcept;
   Acknowledged revoke() noexcept;
   // Returns the position of the last acknowledgement.
   std::int64_t hurry() noexcept;

@@ -60,7 +60,7 @@ DataLink::~DataLink() {
 
 ReadResult DataLink::read(Room into) noexcept {
   const std::lock_guard lock(mutex_);
-  if (!acknowledger_.is_granted() && queue_.ready_bytes() == 0) receive();
+  if (!acknowledger_.is_delegated() && queue_.ready_bytes() == 0) receive();
   if (transport_->has_output()) reply();
   ReadResult result{queue_.take(into)};
   if (result.bytes == 0 && queue_.ready_bytes() > 0) {
@@ -79,7 +79,7 @@ WriteResult DataLink::write(Bytes bytes) noexcept {
   if (transport_->has_output()) transport_->flush();
   const std::size_t count = transport_->send(bytes);
   if (count > 0) is_inside_write_ = count < bytes.size();
-  if (acknowledger_.is_granted()) {
+  if (acknowledger_.is_delegated()) {
     hurried_until_ = monotonic_now() + kHurry;
     reply();
   }
@@ -100,10 +100,10 @@ int DataLink::os_error() noexcept {
   return transport_->os_error();
 }
 
-std::optional<Acknowledged> DataLink::grant(const Grant& grant) noexcept {
+std::optional<Acknowledged> DataLink::delegate(const Delegation& delegation) noexcept {
   if (!thread_ && !start_thread()) return std::nullopt;
   const std::lock_guard lock(mutex_);
-  acknowledger_.grant(grant, queue_);
+  acknowledger_.delegate(delegation, queue_);
   reply();
   update_interests();
   return acknowledger_.acked();
@@ -129,7 +129,7 @@ std::int64_t DataLink::answered_ask() noexcept {
 }
 
 void DataLink::update_interests() noexcept {
-  const bool is_owners = !acknowledger_.is_granted();
+  const bool is_owners = !acknowledger_.is_delegated();
   const bool is_open = end() == End::kNone;
   interest_.readable = is_owners && can_receive();
   interest_.writable = is_open && ((is_write_pending_ && transport_->is_established()) ||
@@ -154,7 +154,7 @@ bool DataLink::has_news() const noexcept {
 }
 
 short DataLink::thread_events() const noexcept {
-  if (!acknowledger_.is_granted() || end() != End::kNone) return 0;
+  if (!acknowledger_.is_delegated() || end() != End::kNone) return 0;
   return static_cast<short>((can_receive() ? POLLIN : 0) |
                             (transport_->has_output() ? POLLOUT : 0));
 }
@@ -214,7 +214,7 @@ std::optional<DataLink::Plan> DataLink::work(bool is_socket_ready) noexcept {
   if (is_stopping_) return std::nullopt;
   const ExitGuard guard;
   polled_events_ = 0;
-  if (guard.is_exiting() || !acknowledger_.is_granted()) return Plan{};
+  if (guard.is_exiting() || !acknowledger_.is_delegated()) return Plan{};
   if (is_socket_ready) receive();
   reply();
   polled_events_ = thread_events();
@@ -222,7 +222,7 @@ std::optional<DataLink::Plan> DataLink::work(bool is_socket_ready) noexcept {
   const Instant now = monotonic_now();
   const bool can_wait =
       now >= hurried_until_ && now < owner_woken_at_ + Nanos::millis(kBatchMillis) &&
-      queue_.ready_bytes() < kBatchBytes && !acknowledger_.needs_grant() && end() == End::kNone;
+      queue_.ready_bytes() < kBatchBytes && !acknowledger_.needs_renewal() && end() == End::kNone;
   if (can_wait) return Plan{polled_events_, kBatchMillis};
   is_owner_woken_ = true;
   owner_woken_at_ = now;

@@ -1,5 +1,5 @@
-// Fuzzes the reader of the data link: any bytes, in any pieces, between grants and revocations.
-// Packets come out whole and unchanged, and only consecutive frames within a grant are acknowledged.
+// Fuzzes the data link's reader: any bytes, in any pieces, between delegations and revocations.
+// Packets come out whole and unchanged, and only consecutive, delegated frames are acknowledged.
 #include <utility>
 
 #include "datalink/acknowledger.hpp"
@@ -20,8 +20,8 @@ class Trial {
       : input_(input), queue_(datalink::PacketQueue::open(kLimits).value()) {}
 
   void run() {
-    constexpr std::array kSteps{&Trial::send,  &Trial::receive, &Trial::take,
-                                &Trial::grant, &Trial::revoke,  &Trial::reply};
+    constexpr std::array kSteps{&Trial::send,     &Trial::receive, &Trial::take,
+                                &Trial::delegate, &Trial::revoke,  &Trial::reply};
     while (!input_.is_empty()) (this->*kSteps[input_.below(kSteps.size())])();
   }
 
@@ -58,12 +58,12 @@ class Trial {
     CHECK(last_frame(queue_.taken()) <= last_frame(queue_.complete()));
   }
 
-  void grant() {
+  void delegate() {
     const std::int64_t last = last_frame(queue_.taken());
     max_frame_ += static_cast<std::int64_t>(input_.below(4));
     const auto room = static_cast<std::int64_t>(input_.byte()) - 1;
     const std::int64_t acked = std::min(last, max_frame_);
-    thread_.grant({kEpoch, last, 0, input_.byte(), 0, acked, 0, max_frame_, room}, queue_);
+    thread_.delegate({kEpoch, last, 0, input_.byte(), 0, acked, 0, max_frame_, room}, queue_);
   }
 
   void revoke() {
@@ -72,7 +72,7 @@ class Trial {
   }
 
   void reply() {
-    CHECK(thread_.take_replies().empty() || thread_.is_granted());
+    CHECK(thread_.take_replies().empty() || thread_.is_delegated());
     const datalink::Acknowledged acked = thread_.acked();
     CHECK(acked.position <= queue_.complete());
     CHECK(acked.frame <= max_frame_ && acked.frame <= last_frame(acked.position));

@@ -1,4 +1,4 @@
-/** The simulator's `AckRules` and the addon's thread reply alike to random streams and grants. */
+/** The simulator's `AckRules` and the addon's thread reply alike to random streams and delegations. */
 
 import assert from 'node:assert/strict'
 import { closeSync } from 'node:fs'
@@ -8,13 +8,18 @@ import { loadBinding } from '#lib/native/load.js'
 import { AckRules } from '#lib/sim/ack-rules.js'
 import { seededRandom } from '#lib/testing/simulate-pair.js'
 import { streamTypes } from '#lib/wire/message.js'
-import { encode, frame } from './link-pair.js'
+import { encode, frame, frameFrom } from './link-pair.js'
 
 const epoch = 5
 const notice = { channel: 0, number: 1, bytes: 1, digest: 1 }
+/** The edges of UTF-8: valid names, and then invalid ones. */
+const sources = [
+  '00 7f c280 dfbf e0a080 ed9fbf ee8080 efbbbf efbfbf f0908080 f48fbfbf 61c3a962',
+  '80 c1bf c2 c241 e09fbf e0a0 eda080 edbfbf f08fbfbf f4908080 f888808080 c3a9ff',
+].flatMap((list) => list.split(' '))
 const cell = new Int32Array(new SharedArrayBuffer(4))
 
-/** Makes a primary's packets. About one in ten halts the thread. */
+/** Makes a primary's packets. About one in six halts the thread. */
 class Stream {
   /** After the last packet. */
   position = { received: 2 ** 32 - 20, progressNo: 0, awaitedProgressNo: 0 }
@@ -27,7 +32,10 @@ class Stream {
 
   next(): Buffer {
     const below = this.#below
-    const packet = Buffer.from(encode(this.#message()))
+    const message = this.#message()
+    if (message.type === 'frame' && below(4) === 0)
+      return frameFrom([...Buffer.from(sources[below(sources.length)], 'hex')], message.frameNo)
+    const packet = Buffer.from(encode(message))
     const damage = below(60)
     if (damage === 0) packet[4] = below(80)
     // The epoch, the two numbers after it, a frame's kind, and two lengths.
@@ -100,19 +108,19 @@ class Twins {
     assert.deepEqual(into, packet)
   }
 
-  grant(): void {
+  delegate(): void {
     const below = this.#below
     const { received, progressNo, awaitedProgressNo } = this.#position
     const processed = received - below(3)
     const acked = { frameNo: received - below(2), progressNo: awaitedProgressNo }
     const limits = { maxFrameNo: processed + below(12), roomBytes: below(800) - 50 }
     const packets = this.queue.map(({ packet }) => packet)
-    this.#rules.grant(
+    this.#rules.delegate(
       { epoch, processed, acked, ...limits, ...this.#position },
       this.#taken,
       packets,
     )
-    const frameNo = this.#standby.grant(
+    const frameNo = this.#standby.delegate(
       Float64Array.of(
         ...[epoch, received, processed, progressNo, awaitedProgressNo],
         ...[acked.frameNo, acked.progressNo, limits.maxFrameNo, limits.roomBytes],
@@ -154,7 +162,7 @@ for (const seed of [1, 2, 3]) {
     for (let step = 0; step < 3_000; step += 1) {
       const draw = below(20)
       if (draw === 0) twins.revoke()
-      else if (draw < 6) twins.grant()
+      else if (draw < 6) twins.delegate()
       else if (twins.queue.length > 0) twins.take()
       else twins.send()
       twins.compareReplies()

@@ -24,8 +24,15 @@ export function frame(frameNo) {
 
 export const frames = (...numbers) => encode(...numbers.map(frame))
 
+/** A frame whose source name has these bytes, which need not be UTF-8. */
+export function frameFrom(source: number[], frameNo: number): Buffer {
+  const packet = Buffer.from(encode({ ...frame(frameNo), source: 's'.repeat(source.length) }))
+  packet.set(source, 28)
+  return packet
+}
+
 /** From a follower that has processed and acknowledged `frameNo`. */
-export const grantAt = (frameNo) => ({
+export const delegationAt = (frameNo) => ({
   epoch: 5,
   received: frameNo,
   processed: frameNo,

@@ -13,15 +13,16 @@ import { PairError } from '#lib/api/errors.js'
 import { loadBinding } from '#lib/native/load.js'
 import { NativeConnection } from '#lib/peer/native-connection.js'
 import { systemClock } from '#lib/runtime/clock.js'
+import { messageType } from '#lib/wire/message.js'
 import { readMessage } from '#lib/wire/read-message.js'
 import { anyPort, native, openPair, packetOf, secret } from '../peer/party.js'
 import { eventually } from '../support/timing.js'
-import { encode, frame, frames, grantAt, linked } from './link-pair.js'
+import { delegationAt, encode, frame, frameFrom, frames, linked } from './link-pair.js'
 
 /** Blocks the event loop until the thread has acknowledged `frameNo`. */
-function blockUntilAcked(thread, frameNo, grant = grantAt(0)) {
+function blockUntilAcked(thread, frameNo, delegation = delegationAt(0)) {
   const cell = new Int32Array(new SharedArrayBuffer(4))
-  while (thread.grant(grant) < frameNo) Atomics.wait(cell, 0, 0, 1)
+  while (thread.delegate(delegation) < frameNo) Atomics.wait(cell, 0, 0, 1)
 }
 
 const lastOf = (party) => party.bodies.length > 0 && readMessage(party.bodies.at(-1))
@@ -64,7 +65,7 @@ for (const secrets of [[], [secret]]) {
   t.test(`${name}: a wrong length closes that link, after the packets before it`, async (t) => {
     const { a, b } = await linked(t, { secrets })
     for (const [at, length] of [0, 100_001, 2 ** 32 - 1].entries()) {
-      b.link.acknowledger.grant(grantAt(at))
+      b.link.acknowledger.delegate(delegationAt(at))
       a.link.write(Buffer.concat([frames(at + 1), Buffer.from(Uint32Array.of(length).buffer)]))
       await Promise.all([a.untilUp(at + 2), b.untilUp(at + 2)])
     }
@@ -75,7 +76,7 @@ for (const secrets of [[], [secret]]) {
   t.test(`${name}: no acknowledgement lands inside a long write`, async (t) => {
     const { a, b } = await linked(t, { secrets, maxPacketBytes: 8_000_001 })
     const long = randomBytes(8_000_000)
-    b.link.acknowledger.grant(grantAt(0))
+    b.link.acknowledger.delegate(delegationAt(0))
     b.link.write(packetOf(long, 99))
     a.link.write(frames(1))
     await a.until(({ bodies }) => bodies.length === 2)
@@ -176,19 +177,26 @@ t.test('a close delivers what was acknowledged, even from inside a packet', asyn
   }
 })
 
-t.test('no packet follows an invalid one, and the revocation shows the loss', async (t) => {
-  const { a, b } = await linked(t)
-  const thread = b.link.acknowledger
-  b.onPacket = () => {
-    throw new PairError('ERR_HOTPAIR_PEER_PROTOCOL', 'invalid')
+t.test('malformed packets end the link after exactly the acknowledged frames', async (t) => {
+  const badDigests = Array(3).fill(Buffer.of(1, 0, 0, 0, messageType.digest))
+  for (const isTakeover of [false, true]) {
+    const { a, b } = await linked(t)
+    const thread = b.link.acknowledger
+    b.onPacket = () => {
+      if (!lastOf(b)) throw new PairError('ERR_HOTPAIR_PEER_PROTOCOL', 'invalid')
+    }
+    a.link.write(
+      Buffer.concat([frames(1), ...badDigests, frames(2), frameFrom([0xff], 3), frames(4)]),
+    )
+    blockUntilAcked(thread, 2)
+    if (isTakeover) await b.link.readOut(1_000)
+    await b.untilDown()
+    const delivered = b.bodies.flatMap((body) => readMessage(body)?.frameNo ?? [])
+    t.strictSame([delivered, thread.revoke().frameNo], [[1, 2], 2])
   }
-  a.link.write(frames(1, 2))
-  blockUntilAcked(thread, 2)
-  await b.untilDown()
-  t.strictSame([numbersOf(b), thread.revoke().frameNo], [[1], 2])
 })
 
-t.test('the thread stops at a limit or an unusual packet, until the next grant', async (t) => {
+t.test('the thread stops at a limit or an unusual packet, until the next delegation', async (t) => {
   const progress = { type: 'progress', epoch: 5, progressNo: 1, done: 1, sent: [] }
   const cases = {
     'a gap': [frames(3)],
@@ -204,11 +212,11 @@ t.test('the thread stops at a limit or an unusual packet, until the next grant',
   const thread = pair.b.link.acknowledger
   for (const [name, [bytes, limits]] of Object.entries(cases)) {
     pair.a.link.write(frames(1))
-    blockUntilAcked(thread, 1, { ...grantAt(0), ...limits })
+    blockUntilAcked(thread, 1, { ...delegationAt(0), ...limits })
     pair.a.link.write(Buffer.concat([bytes, frames(2)]))
     await roundTrip(pair)
     t.equal(lastOf(pair.a).frameNo, 1, name)
-    t.equal(thread.grant(grantAt(2)), 2)
+    t.equal(thread.delegate(delegationAt(2)), 2)
     thread.revoke()
   }
 })

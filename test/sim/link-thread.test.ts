@@ -5,6 +5,7 @@
 
 import t from 'tap'
 import { peerOf } from '#lib/util/branded.js'
+import { messageType } from '#lib/wire/message.js'
 import { assertNothingLost, storedPair, windowMs, withApp } from './scripted.js'
 import { threadCanaries } from './swarm/thread-canaries.js'
 
@@ -119,6 +120,20 @@ for (const [what, [role, happen]] of Object.entries(endings)) {
     }
   })
 }
+
+t.test('a takeover keeps the frames that were acknowledged after a malformed packet', async (t) => {
+  for (const seed of [1, 2, 3]) {
+    const { world, primary, standby, call, lost } = await running({ seed })
+    standby.block()
+    primary.server.peer.link.write(Uint8Array.of(1, 0, 0, 0, messageType.digest))
+    t.ok((await call(20)) > 0)
+    world.kill(primary.id)
+    await world.run(10)
+    standby.unblock()
+    await world.run(windowMs)
+    t.same([standby.role, lost()], ['primary', []], `seed ${seed}`)
+  }
+})
 
 t.test('a standby that is forced after a stall has what its thread acknowledged', async (t) => {
   const { world, primary, standby, lost } = await blocked()

@@ -55,7 +55,7 @@ interface InboundLimits {
 }
 
 export class InboundStream {
-  /** As of the last grant. Unlike `acked`, it includes frames that are still in the link. */
+  /** As of the last delegation. Unlike `acked`, it includes frames that are still in the link. */
   ackedByThread = 0
   readonly #handlers: InboundHandlers
   readonly #limits: InboundLimits
@@ -203,7 +203,7 @@ export class InboundStream {
    */
   acknowledge(allowed: number, threadLimit?: number): void {
     const isDelegating = threadLimit !== undefined && allowed === Number.POSITIVE_INFINITY
-    if (this.#delegate && isDelegating && this.#grant(threadLimit)) return
+    if (this.#delegate && isDelegating && this.#tryDelegate(threadLimit)) return
     this.recall()
     const epoch = this.#epoch
     if (epoch === undefined || this.#peer.link === undefined) return
@@ -211,7 +211,7 @@ export class InboundStream {
     const frameNo = this.#roomBytes() < 0 ? this.acked : Math.max(this.acked, maxFrameNo)
     if (this.#acks.advance(frameNo, this.#awaitedProgressNo))
       this.#peer.send({ type: 'acknowledge', epoch, frameNo, progressNo: this.#progressNo })
-    if (isDelegating) this.#grant(threadLimit)
+    if (isDelegating) this.#tryDelegate(threadLimit)
   }
 
   /** A slow follower withholds acknowledgements, which slows the primary to its pace. */
@@ -223,10 +223,10 @@ export class InboundStream {
     return this.#limits.unacknowledgedBytes - this.#backlog.bytes
   }
 
-  #grant(limit: number): boolean {
+  #tryDelegate(limit: number): boolean {
     const thread = this.#peer.link?.acknowledger
     if (thread === undefined || this.#epoch === undefined || !this.#acks.isOpen) return false
-    const frameNo = thread.grant({
+    const frameNo = thread.delegate({
       epoch: this.#epoch,
       received: this.#lastReceived,
       processed: this.#lastProcessed(),
@@ -250,7 +250,7 @@ export class InboundStream {
     this.#delegate = undefined
     this.#acks.frameNo = Math.min(frameNo, this.#lastReceived)
     this.#acks.progressNo = Math.min(progressNo, this.#awaitedProgressNo)
-    // The link has ended at a malformed packet, and what followed it was acknowledged.
+    // Only a local bug ends a link before its acknowledged packets are delivered.
     if (frameNo > this.#lastReceived || progressNo > this.#progressNo)
       this.#handlers.lostSync('gap')
     this.#handlers.changed()

@@ -1,6 +1,6 @@
 /** Canaries in the link thread of a standby. */
 
-import type { AckGrant, Acknowledger } from '#lib/ports/peer.js'
+import type { AckDelegation, Acknowledger } from '#lib/ports/peer.js'
 import type { Wraps } from '../world.js'
 import { over } from './over.js'
 
@@ -17,17 +17,17 @@ export const threadCanaries: Readonly<Record<string, () => Wraps>> = {
   /** The thread acknowledges one more frame. */
   'acknowledgement-after-revoke': () =>
     thread((own) => {
-      let last: AckGrant
+      let last: AckDelegation
       return {
-        grant: (grant) => {
-          last = grant
-          return own.grant(grant)
+        delegate: (delegation) => {
+          last = delegation
+          return own.delegate(delegation)
         },
         revoke: () => {
           const acked = own.revoke()
           const progressNo = Math.max(last.progressNo, acked.progressNo)
           const received = acked.frameNo
-          own.grant({ ...last, acked, received, progressNo, maxFrameNo: received + 1 })
+          own.delegate({ ...last, acked, received, progressNo, maxFrameNo: received + 1 })
           return acked
         },
       }
