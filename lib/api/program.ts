@@ -11,6 +11,7 @@ export interface Program {
   /** What can be called or started, each as `nameOfCall` gives it. */
   readonly names: readonly string[]
   readonly shapes: InitShapes
+  readonly classes?: ProgramClasses
   readonly calls: ProgramCalls
   readonly tables?: TableProgram | undefined
 }
@@ -137,6 +138,25 @@ export interface InitShapes {
   load(data: unknown, saved: unknown): void
   /** Describes why `data`, which the code `from` has written, does not fit this code. */
   findMisfit(data: unknown, from: string): string | undefined
+}
+
+/** Lets a walk read the instances in a live state, which then need not be converted as a whole. */
+export interface InstanceLookup {
+  /** Undefined unless `object` is an instance of one of the service's `classes`. */
+  nameOf(object: object): string | undefined
+  /** New plain data in place of an instance whose class has `encode`. Throws `ERR_HOTPAIR_STATE`. */
+  encode(object: object): Readonly<Record<PropertyKey, unknown>> | undefined
+}
+
+export type TimerValues = readonly { readonly name: string; readonly data: Uint8Array }[]
+
+/** Each `data` is a state as a snapshot holds it. */
+export interface ProgramClasses {
+  /** Undefined if the service has no `classes`. */
+  readonly instances: InstanceLookup | undefined
+  hasInstances(data: unknown, timers: TimerValues): boolean
+  /** Throws `ERR_HOTPAIR_MIGRATE` for an unknown class that neither `restore` nor `migrate` will see. */
+  checkKnown(data: unknown, timers: TimerValues, isMigrated: boolean): void
 }
 
 export interface WithProgram {

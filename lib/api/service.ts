@@ -1,5 +1,6 @@
 /** The definition of a service, and the typed interface through which it is called. Types only. */
 
+import type { ClassDeclarations, HasClasses, Received } from './classes.js'
 import type { CallError } from './errors.js'
 import type { AppHooks, DeliverBatch, MessageHeaders, ProcessContext } from './options.js'
 import type { ReadonlyTablesOf, TableLimits, TablesOf } from './tables.js'
@@ -205,6 +206,9 @@ export interface BrokerMessage {
   readonly headers?: MessageHeaders
 }
 
+/** As a method, it leaves the variance of `State` as it is for the other hooks. */
+type Transact<State> = { atomic(state: State, run: () => void): unknown }['atomic']
+
 /** A replicated state with the functions that clients may call (docs/SERVICES.md). */
 export interface Service<
   State,
@@ -226,8 +230,16 @@ export interface Service<
    * handler that stores what cannot be transferred. An explicit option overrides it. Default `false`.
    */
   readonly strict?: boolean
-  /** Undoes what a handler has changed if it fails. Not with `snapshot`. Default: see `strict`. */
-  readonly atomic?: boolean
+  /**
+   * Undoes what a handler has changed if it fails. Default `true` with `classes`; otherwise see `strict`.
+   * With `snapshot` it must be a function, which calls `run` once inside a library's own transaction.
+   */
+  readonly atomic?: boolean | Transact<NoInfer<State>>
+  /**
+   * The classes whose instances the state may hold (docs/SERVICES.md#classes), each as itself or as
+   * `{ type, encode, decode }`. Not with `snapshot`.
+   */
+  readonly classes?: ClassDeclarations
   /**
    * How queries run (docs/SERVICES.md#queries). Default `'read-only'` with `strict` and without
    * `snapshot`, and otherwise `'logged'`.
@@ -274,6 +286,7 @@ export interface FixedByTables {
   readonly snapshot?: never
   readonly restore?: never
   readonly atomic?: never
+  readonly classes?: never
   readonly queryMode?: never
   readonly strict?: true
 }
@@ -453,6 +466,31 @@ type CallResult<Result, Of> = Of extends unknown
       : AnswerOf<Result, Part<Of, 'effects'>>
     : AnswerOf<Result, Part<Of, 'effects'>>
   : never
+
+/**
+ * Gives each handler of a service with `classes` a last signature with the result as a client gets it.
+ * Clients infer from that one, and a unit test calls the first.
+ */
+export type AsReceived<Handlers, Effects, Classes> =
+  HasClasses<Classes> extends false
+    ? unknown
+    : {
+        [Name in keyof Handlers]: (
+          state: Handlers[Name] extends (state: infer State, ...rest: never) => unknown
+            ? State
+            : never,
+          args: ArgsOf<Handlers[Name]>,
+          ctx: unknown,
+        ) => Received<AnswerOf<ResultOf<Handlers[Name]>, Effects>, Classes>
+      }
+
+/** The same for `errors` and `events`. */
+export type DeclaredAsReceived<Declared, Classes> =
+  HasClasses<Classes> extends false
+    ? Declared
+    : {
+        [Name in keyof Declared]: EventDeclaration<Received<DeclaredType<Declared[Name]>, Classes>>
+      }
 
 export type CallParameters<Handler, Options> =
   undefined extends ArgsOf<Handler>

@@ -154,6 +154,7 @@ export class Health<State> {
       maxBytes: limits.stateBytes,
       current: () => (server.isPrimary ? server.current : undefined),
       dataOf: () => server.stateData(),
+      instances: programOf(app)?.classes?.instances,
       findDataLoss: () => server.findDataLoss(),
       announceBlock: (ms) => this.#owner.announceBlock(ms),
       measured: (bytes) => server.setStateBytes(bytes),

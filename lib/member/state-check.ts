@@ -6,6 +6,7 @@
 import { serialize } from 'node:v8'
 import { reasonOf } from '../api/errors.js'
 import type { ProblemMessages } from '../api/problems.js'
+import type { InstanceLookup } from '../api/program.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { StateScan } from '../server/inspect/state-scan.js'
 import { millis } from '../util/branded.js'
@@ -18,6 +19,8 @@ interface StateCheckOptions {
   readonly current: () => { readonly state: unknown; readonly frameNo: number } | undefined
   /** What a snapshot would hold in place of `state`. Called once per scan. Default: `state`. */
   readonly dataOf?: (state: unknown) => unknown
+  /** With these, the scan reads the live state. */
+  readonly instances?: InstanceLookup | undefined
   /** Describes what `restore(snapshot(state))` loses. It cannot be sliced, and does not throw. */
   readonly findDataLoss?: () => string | undefined
   readonly announceBlock: (atMostMs: number) => () => void
@@ -115,9 +118,9 @@ export class StateCheck {
   }
 
   #slice(state: unknown): void {
-    const { clock, measured, dataOf = (same) => same } = this.#options
+    const { clock, measured, instances, dataOf = (same) => same } = this.#options
     const startedAt = clock.now()
-    const scan = this.#scan ?? new StateScan(dataOf(state))
+    const scan = this.#scan ?? new StateScan(instances ? state : dataOf(state), { instances })
     let isDone = false
     do isDone = scan.advance(valuesPerStep)
     while (!isDone && clock.now() - startedAt < sliceMs)

@@ -16,6 +16,7 @@ import { nameOfTable } from '../tables/versions.js'
 import type { ParsedService } from './definition.js'
 import { fingerprintOf } from './fingerprint.js'
 import { createBookkeeping } from './replicated/bookkeeping.js'
+import { StateClasses } from './replicated/classes/state-classes.js'
 import type { ServiceState } from './replicated/handlers.js'
 import { Machine, type Observer } from './replicated/machine.js'
 import { announcementFor } from './replicated/rules.js'
@@ -42,12 +43,18 @@ export function appOf<State>(
   const { snapshot, restore, migrate, deliver, deliverBatch, wasReceived, prepare } = hooks
   const machine = new Machine(service, observer)
   const rows = service.tables && new ServiceTables({ ...service.tables, service, code, host })
+  const classes = new StateClasses(service.classes)
   return {
-    [program]: { ...programOf(service, code), tables: rows },
+    [program]: {
+      ...programOf(service, code),
+      shapes: new ServiceShapes(hooks, code, service.classes),
+      classes,
+      tables: rows,
+    },
     init: () =>
       rows
         ? partsOf(rows.init())
-        : { state: checkInitial(hooks.init()), tables: createBookkeeping() },
+        : { state: classes.checkNew(checkInitial(hooks.init())), tables: createBookkeeping() },
     process: outsideRequests((root, frame, ctx) => machine.process(root, frame, contextOf(ctx))),
     [skipFrame]: (root, frame, ctx) => machine.skip(root, frame, contextOf(ctx)),
     [announcements]: {
@@ -71,11 +78,16 @@ export function appOf<State>(
           return { state: checkResult(restore.call(hooks, state)), tables }
         },
       }),
+    ...(service.classes && {
+      snapshot: (root) => classes.snapshot(root),
+      restore: (data) => partsOf(classes.restore(partsOf(data))),
+    }),
     ...(migrate && {
       migrate: (data, fromVersion) => {
-        const { state, tables } = partsOf(data)
+        const { tables } = partsOf(data)
         if (!tables?.sessions) throw new Error('that version is not a service')
-        return { state: checkResult(migrate.call(hooks, state, fromVersion)), tables }
+        const run = (state: unknown) => checkResult(migrate.call(hooks, state, fromVersion))
+        return { state: classes.migrate(partsOf(data), run), tables }
       },
     }),
   }
@@ -87,9 +99,9 @@ function partsOf(data: unknown): ServiceState<never> {
 }
 
 function programOf<State>(
-  { hooks, commands, queries, effects, isStrict, tables }: ParsedService<State>,
+  { commands, queries, effects, isStrict, tables }: ParsedService<State>,
   code: string,
-): Program {
+): Omit<Program, 'shapes'> {
   return {
     code,
     isStrict,
@@ -101,7 +113,6 @@ function programOf<State>(
       ...Array.from(tables?.schema.values() ?? [], nameOfTable),
     ],
     calls: callsOf({ commands, queries }),
-    shapes: new ServiceShapes(hooks, code),
   }
 }
 

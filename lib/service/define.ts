@@ -1,11 +1,14 @@
 /** `defineService` and `table`, which infer the types of a service. */
 
+import type { InferredClasses } from '../api/classes.js'
 import type {
   AlsoInferring,
   AnyDeclarations,
+  AsReceived,
   CommandContext,
   CommandState,
   Declarations,
+  DeclaredAsReceived,
   FixedByTables,
   IfTables,
   QueryContext,
@@ -43,7 +46,7 @@ type EffectsOrDefault<EffectMap> = string extends keyof EffectMap
 interface Definition<State, Tables, CommandMap, QueryMap, Of extends AnyDeclarations, Context>
   extends Omit<
     Service<CommandState<State, Tables>, CommandMap, QueryMap, Of, Context>,
-    'init' | 'migrate' | 'limits'
+    'init' | 'classes' | 'migrate' | 'limits'
   > {
   /** Returns the initial state of a new history. Changed code also calls it to check a state. */
   readonly init?: () => State
@@ -56,6 +59,11 @@ interface Definition<State, Tables, CommandMap, QueryMap, Of extends AnyDeclarat
     ...rest: IfTables<Tables, [tables: NoInfer<TablesOf<Tables>>], []>
   ): IfTables<Tables, void, NoInfer<State>>
   readonly limits?: Partial<IfTables<Tables, ServiceLimits & TableLimits, ServiceLimits>>
+}
+
+interface WithClasses<Classes, Types> {
+  /** The classes whose instances the state may hold (docs/SERVICES.md#classes). */
+  readonly classes?: Classes & InferredClasses<Types>
 }
 
 interface WithInit<State> {
@@ -94,6 +102,8 @@ export function defineService<
   EffectName extends string = string,
   EffectMap = Readonly<Record<string, unknown>>,
   Tables = unknown,
+  Classes = unknown,
+  ClassTypes = unknown,
 >(
   service: Definition<
     State,
@@ -110,6 +120,7 @@ export function defineService<
     ContextOf<Errors, Events, EffectName>
   > &
     IfTables<Tables, WithTables<keyof NoInfer<Tables>>, WithInit<State>> &
+    WithClasses<Classes, ClassTypes> &
     AlsoInferring<
       Tables,
       Service<
@@ -122,9 +133,13 @@ export function defineService<
 ): Defined<
   State,
   Tables,
-  Testable<CommandMap> & CommandMap,
-  Testable<QueryMap> & QueryMap,
-  Declarations<Errors, Events, EffectsOrDefault<EffectMap>>
+  Testable<CommandMap> & CommandMap & AsReceived<CommandMap, EffectMap, Classes>,
+  Testable<QueryMap> & QueryMap & AsReceived<QueryMap, EffectMap, Classes>,
+  Declarations<
+    DeclaredAsReceived<Errors, Classes>,
+    DeclaredAsReceived<Events, Classes>,
+    EffectsOrDefault<EffectMap>
+  >
 >
 export function defineService(service: object): object {
   // `parseService` validates both kinds.

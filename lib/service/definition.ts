@@ -22,9 +22,11 @@ import {
 } from '../config/check.js'
 import { parseSchema, type Schema } from '../tables/schema.js'
 import { isThenable } from '../util/thenable.js'
+import { parseClasses } from './class-definition.js'
 import { checkHandler, entriesOf, parseErrors, parseEvents } from './declarations.js'
 import { type ParsedEffect, parseEffects } from './effect-definition.js'
 import { wrappedHandler } from './fingerprint.js'
+import type { ClassRegistry } from './replicated/classes/registry.js'
 import { invalidArguments, isRefusalOf } from './replicated/thrown.js'
 import { parseSafeguards, type Safeguards, safeguardsOfTables } from './strict.js'
 
@@ -45,6 +47,7 @@ export interface ParsedService<State> extends Safeguards {
   /** The present name by the former one. `commands`, `queries` and `effects` have both. */
   readonly renamed: ReadonlyMap<string, string>
   readonly limits: ServiceLimits
+  readonly classes: ClassRegistry | undefined
   /** Undefined for a service with `init`. */
   readonly tables: ParsedTables | undefined
 }
@@ -97,6 +100,7 @@ const definitionKeys: ReadonlySet<string> = new Set([
   'queries',
   'strict',
   'atomic',
+  'classes',
   'queryMode',
   'effects',
   'errors',
@@ -197,6 +201,7 @@ export function parseService<State>(hooks: AnyService<State>): ParsedService<Sta
     errors: parseErrors(hooks.errors ?? {}),
     events: parseEvents(hooks.events ?? {}),
     ...(hasTables ? safeguardsOfTables(hooks) : parseSafeguards(hooks)),
+    classes: hooks.classes === undefined ? undefined : parseClasses(hooks.classes),
     renamed,
     limits: parseServiceLimits(hooks.limits ?? {}, hasTables),
     tables: hasTables ? parseTables(declared, Object(hooks.limits)) : undefined,

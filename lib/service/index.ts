@@ -1,5 +1,6 @@
 /** `hotpair/service`: commands and queries on a pair, exactly once (docs/SERVICES.md). */
 
+export type { EncodedClass } from '../api/classes.js'
 export { CallError, type CallOutcome } from '../api/errors.js'
 export type { LiveCaller, LiveClient, LiveOptions } from '../api/live.js'
 export type {

@@ -21,25 +21,24 @@ export interface Safeguards {
 
 type Given = Pick<
   Service<unknown, unknown, unknown>,
-  'strict' | 'atomic' | 'replicateGlobals' | 'snapshot' | 'queryMode'
+  'strict' | 'atomic' | 'replicateGlobals' | 'snapshot' | 'queryMode' | 'classes'
 >
 
 /** Throws ConfigError. */
 export function parseSafeguards(given: Given): Safeguards {
-  const { strict, atomic, replicateGlobals, snapshot } = given
+  const { strict, atomic, replicateGlobals, snapshot, classes } = given
   const isStrict = checkBoolean('strict', strict ?? false)
-  const isPlain = snapshot === undefined
-  const isAtomic = checkBoolean('atomic', atomic ?? (isStrict && isPlain))
-  if (isAtomic && !isPlain) {
+  if (classes !== undefined && snapshot !== undefined) {
     const text =
-      'atomic cannot be combined with snapshot and restore, because it cannot undo changes to ' +
-      'class instances; keep plain data in the state, or remove atomic'
-    throw new ConfigError('atomic', text)
+      'classes cannot be combined with snapshot and restore, which convert the whole state'
+    throw new ConfigError('classes', text)
   }
+  const checksValues = (isStrict || classes !== undefined) && snapshot === undefined
+  const isAtomic = parseAtomic(atomic ?? checksValues, snapshot === undefined)
   return {
     isStrict,
     isAtomic,
-    checksStoredValues: isStrict && isAtomic,
+    checksStoredValues: checksValues && isAtomic,
     toleratesLateUse: isStrict,
     queryMode: parseQueryMode(given),
     replicatesGlobals: checkBoolean('replicateGlobals', replicateGlobals ?? isStrict),
@@ -47,10 +46,30 @@ export function parseSafeguards(given: Given): Safeguards {
   }
 }
 
+function parseAtomic(atomic: NonNullable<Given['atomic']>, isPlain: boolean): boolean {
+  if (typeof atomic !== 'function') {
+    if (!checkBoolean('atomic', atomic) || isPlain) return atomic
+    const text =
+      'atomic: true cannot undo changes to a state with snapshot and restore; replace those by classes, ' +
+      "or use the library's own transactions, as in atomic: (db, run) => db.transaction(run)()"
+    throw new ConfigError('atomic', text)
+  }
+  if (atomic.constructor.name !== 'Function')
+    throw new ConfigError(
+      'atomic',
+      'atomic must not be async or a generator: it must call run() at once',
+    )
+  if (!isPlain) return true
+  const text =
+    'a function as atomic needs snapshot and restore; for plain data and classes, set atomic: true'
+  throw new ConfigError('atomic', text)
+}
+
 /** What a service with tables may say about these options, if anything. */
 const fixedByTables = {
   init: undefined,
   snapshot: undefined,
+  classes: undefined,
   strict: true,
   atomic: true,
   queryMode: 'read-only',
@@ -75,6 +94,6 @@ function parseQueryMode({ queryMode, strict, snapshot }: Given): Safeguards['que
   if (queryMode !== 'read-only' || snapshot === undefined) return queryMode
   const text =
     "queryMode 'read-only' cannot be combined with snapshot and restore, because it cannot guard " +
-    "class instances; use 'unchecked' if no query changes the state"
+    "such a state; replace those by classes, or use 'unchecked' if no query changes the state"
   throw new ConfigError('queryMode', text)
 }

@@ -224,7 +224,7 @@ export class CloneSafetyCheck implements Repairs {
   }
 }
 
-function isBuiltInPrototype(prototype: object | null): boolean {
+export function isBuiltInPrototype(prototype: object | null): boolean {
   if (prototype === null || prototype === Buffer.prototype) return true
   const ctor = prototype.constructor
   if (typeof ctor !== 'function' || ctor.prototype !== prototype) {

@@ -9,6 +9,7 @@
  */
 
 import { types } from 'node:util'
+import type { InstanceLookup } from '../../api/program.js'
 import { Hash64 } from '../../util/hash64.js'
 import { type AnyObject, isObject } from './clone-check.js'
 import { digestOf, hashPrimitive, maxHoleRun } from './digest.js'
@@ -65,6 +66,8 @@ class Level {
   /** The key under which the next level was found, or that level's object if `isAtKey`. */
   key: unknown
   isAtKey = false
+  /** `object` is the data of an instance, which no frame can change. */
+  isEncoded = false
 
   constructor(object: AnyObject, kind: Kind, startedAt: number) {
     this.object = object
@@ -78,11 +81,17 @@ export class SlicedDigest {
   mostKeys = 0
   readonly #hash = new Hash64()
   readonly #path: Level[] = []
-  readonly #visited = new VisitedObjects(this.#path)
+  readonly #visited: VisitedObjects
+  readonly #instances: InstanceLookup | undefined
   #levels = 0
   #work = 0
 
-  constructor(root: unknown) {
+  constructor(root: unknown, instances?: InstanceLookup) {
+    this.#instances = instances
+    this.#visited = new VisitedObjects(
+      this.#path,
+      instances && ((one, other) => areEqualInstances(one, other, instances)),
+    )
     this.#visit(root)
   }
 
@@ -136,6 +145,7 @@ export class SlicedDigest {
     for (let depth = 1; depth < path.length; depth += 1) {
       const [parent, level] = [path[depth - 1], path[depth]]
       if (parent === undefined || level === undefined || level.kind === kinds.text) return
+      if (level.isEncoded) return
       const current = childOf(parent)
       if (current === level.object) continue
       if (!isObject(current) || kindOf(current) !== level.kind) {
@@ -215,7 +225,8 @@ export class SlicedDigest {
 
   #visit(value: unknown): void {
     this.#work += 1
-    if (isObject(value)) return this.#enter(value)
+    if (isObject(value))
+      return this.#instances ? this.#enterInstance(value, this.#instances) : this.#enter(value)
     if (typeof value !== 'string') return hashPrimitive(this.#hash, value)
     if (value.length > maxShortText) {
       this.#push(noText, kinds.text, value.length).text = value
@@ -223,6 +234,16 @@ export class SlicedDigest {
     }
     this.#work += Math.floor(value.length / charactersPerValue)
     hashPrimitive(this.#hash, value)
+  }
+
+  #enterInstance(object: AnyObject, instances: InstanceLookup): void {
+    const name = instances.nameOf(object)
+    if (name === undefined) return this.#enter(object)
+    this.#hash.text(name)
+    const [depth, encoded] = [this.#path.length, instances.encode(object)]
+    this.#enter(encoded ?? object)
+    const level = this.#path[depth]
+    if (level && encoded) level.isEncoded = true
   }
 
   #enter(object: AnyObject): void {
@@ -284,6 +305,31 @@ export function areEqualByValue(one: unknown, other: unknown): boolean {
   const reference = new SlicedDigest([one])
   const digest = reference.advance(Number.POSITIVE_INFINITY)
   return new SlicedDigest([other]).advance(reference.work + 1, reference.repeats) === digest
+}
+
+/** Compares what `isDeepStrictEqual` would not: the data of encoded instances, and none of their caches. */
+function areEqualInstances(one: object, other: object, instances: InstanceLookup): boolean {
+  const pairs: (readonly [unknown, unknown])[] = [[one, other]]
+  const compared = new Map<object, Set<object>>()
+  const partsOf = (object: AnyObject): readonly unknown[] => {
+    const data = instances.encode(object) ?? object
+    const kind = kindOf(data)
+    if (isCollection(data)) return [kind, ...[...data.entries()].flat()]
+    if (kind !== kinds.properties && kind !== kinds.elements) return [digestOf(data)]
+    return [kind, instances.nameOf(object), ...Object.entries(data).flat()]
+  }
+  // The list grows during this loop.
+  for (const [left, right] of pairs) {
+    if (Object.is(left, right)) continue
+    if (!isObject(left) || !isObject(right)) return false
+    const known = compared.get(left) ?? new Set()
+    if (known.has(right)) continue
+    compared.set(left, known.add(right))
+    const [lefts, rights] = [partsOf(left), partsOf(right)]
+    if (lefts.length !== rights.length) return false
+    for (const [at, part] of lefts.entries()) pairs.push([part, rights[at]])
+  }
+  return true
 }
 
 /** What `level` holds now at the place where the next level was found. */

@@ -1,5 +1,6 @@
 /** Computes the digests of a replica's state and timers, whole or in slices (docs/PROTOCOL.md#16). */
 
+import type { InstanceLookup } from '../../api/program.js'
 import type { JournalPort } from '../../ports/journal.js'
 import type { DigestSlice } from '../../wire/message.js'
 import { type DigestScope, maxRepeats, type PassSlice } from '../../wire/verification.js'
@@ -21,6 +22,7 @@ interface DigestSource {
   readonly journal: JournalPort | undefined
   /** The data comes from `app.snapshot`, which cannot be divided. */
   readonly isConverted: boolean
+  readonly instances?: InstanceLookup | undefined
   frameNo(): number
   /** Another value once the state has been replaced. */
   current(): unknown
@@ -124,7 +126,7 @@ export class StatePass {
     const source = this.#source
     const index = this.nextIndex++
     return source.runBlocking(() => {
-      this.#walk ??= new SlicedDigest(source.root(this.#scope))
+      this.#walk ??= new SlicedDigest(source.root(this.#scope), source.instances)
       const walk = this.#walk
       const digest = walk.advance(work, guide)
       const { isComplete: isLast, repeats } = walk

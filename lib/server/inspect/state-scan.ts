@@ -9,6 +9,7 @@
 import { types } from 'node:util'
 import { deserialize, serialize } from 'node:v8'
 import { reasonOf } from '../../api/errors.js'
+import type { InstanceLookup } from '../../api/program.js'
 import { type AnyObject, CloneSafetyCheck, isObject, namedKeysOf } from './clone-check.js'
 
 const markEvery = 256
@@ -26,6 +27,11 @@ interface Level {
   key: unknown
 }
 
+interface ScanOptions {
+  readonly recordsLocks?: boolean
+  readonly instances?: InstanceLookup | undefined
+}
+
 export class StateScan {
   readonly safety: CloneSafetyCheck = new CloneSafetyCheck()
   /** Estimated serialized size. Shared objects may be counted several times. */
@@ -37,6 +43,7 @@ export class StateScan {
   /** A service keeps the user's state beside its own tables. Paths leave that level out. */
   readonly #wrapperLevels: number
   readonly #recordsLocks: boolean
+  readonly #instances: InstanceLookup | undefined
   readonly #path: Level[] = []
   readonly #seen = new Set<object>()
   /** How many levels of the path are in `#seen`. */
@@ -46,7 +53,8 @@ export class StateScan {
   #untriedDepth = safeDepth
 
   /** With `recordsLocks`, `advance` may throw `ERR_HOTPAIR_NO_MEMORY`. */
-  constructor(state: unknown, { recordsLocks = false }: { readonly recordsLocks?: boolean } = {}) {
+  constructor(state: unknown, { recordsLocks = false, instances }: ScanOptions = {}) {
+    this.#instances = instances
     this.#recordsLocks = recordsLocks
     const tables = Object.getOwnPropertyDescriptor(Object(state), 'tables')?.value
     this.#wrapperLevels = tables?.sessions instanceof Map ? 1 : 0
@@ -113,6 +121,12 @@ export class StateScan {
     if (types.isArgumentsObject(object)) this.#refuse('an arguments object')
     if (prototype === null && types.isModuleNamespaceObject(object)) this.#refuse('a module')
     if (prototype === Object.prototype) return this.#properties(object)
+    const name = this.#instances?.nameOf(object)
+    if (name !== undefined) {
+      const encoded = this.#instances?.encode(object)
+      if (encoded === undefined) this.bytes += sizeOf(`$class: ${name}`)
+      return this.#properties(encoded ?? object)
+    }
     if (ArrayBuffer.isView(object) || types.isArrayBuffer(object)) return this.#binary(object)
     if (prototype !== Array.prototype) this.#refuse(this.safety.check(object))
     if (this.refused !== undefined) return undefined

@@ -16,9 +16,12 @@ export interface Visit {
   readonly object: object
 }
 
+type Compare = (one: object, other: object) => boolean
+
 export class VisitedObjects {
   /** Of the current slice, in pairs: the count of objects met before, and the `no` that is repeated. */
   repeats: number[] = []
+  readonly #compare: Compare
   readonly #path: readonly Visit[]
   /** The reference walk looks up by object, and the other by number. */
   readonly #sampled = new Map<object | number, Visit>()
@@ -31,7 +34,8 @@ export class VisitedObjects {
   #guide: readonly number[] | undefined
   #guideAt = 0
 
-  constructor(path: readonly Visit[]) {
+  constructor(path: readonly Visit[], compare: Compare = isDeepStrictEqual) {
+    this.#compare = compare
     this.#path = path
   }
 
@@ -88,7 +92,7 @@ export class VisitedObjects {
 
   #areEqual(object: object, first: object): boolean {
     if (object === first || this.#equals.get(object) === first) return true
-    const isEqual = isDeepStrictEqual(object, first)
+    const isEqual = this.#compare(object, first)
     if (isEqual) this.#equals.set(object, first)
     return isEqual
   }

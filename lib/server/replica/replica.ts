@@ -9,6 +9,7 @@
 import { asPairError, PairError } from '../../api/errors.js'
 import type { SkippedFrame } from '../../api/events.js'
 import type { App } from '../../api/options.js'
+import type { InstanceLookup } from '../../api/program.js'
 import {
   type NamedCall,
   programOf,
@@ -76,6 +77,7 @@ export class Replica<State> {
   readonly clock: PairClock = new PairClock()
   readonly ledger: Ledger
   readonly digests: StateDigests
+  readonly instances: InstanceLookup | undefined
   readonly suspects: Suspects
   /** Undefined unless the application is a service with tables. */
   readonly tables: TableProgram<State> | undefined
@@ -155,7 +157,9 @@ export class Replica<State> {
       now: () => loop.now?.() ?? 0,
       state: () => this.current?.state,
     })
+    this.instances = programOf(app)?.classes?.instances
     this.digests = new StateDigests({
+      instances: this.instances,
       journal,
       isConverted: stateStore.isConverted,
       frameNo: () => this.#frameNo,
@@ -168,7 +172,7 @@ export class Replica<State> {
 
   #rootOf(scope: DigestScope, isService: boolean): unknown {
     if (scope === 'none') return undefined
-    const all = this.stateData()
+    const all = this.walkedData()
     const data: unknown = isService && scope !== 'all' ? Reflect.get(Object(all), 'state') : all
     return scope === 'state' ? [data] : [data, this.timers.list()]
   }
@@ -249,6 +253,11 @@ export class Replica<State> {
     return this.current || this.isReleased ? this.history : undefined
   }
 
+  /** What a walk with `instances` reads in place of `stateData`. */
+  walkedData(): unknown {
+    return this.instances ? this.current?.state : this.stateData()
+  }
+
   /** The state as a snapshot holds it. Throws `ERR_HOTPAIR_STATE` if `app.snapshot` fails. */
   stateData(): unknown {
     const { current } = this
@@ -287,7 +296,7 @@ export class Replica<State> {
 
   /** Whether a snapshot calls the application. */
   get isConverted(): boolean {
-    return this.#stateStore.isConverted
+    return this.#stateStore.isConverted || this.instances !== undefined
   }
 
   /** Whether the last snapshot lacks a digest. */
@@ -299,7 +308,7 @@ export class Replica<State> {
   init(history: HistoryId): void {
     const init = () => this.#stateStore.init()
     // Clearing a large existing state, or converting a large new one, can take long.
-    const isQuick = this.current === undefined && !this.#stateStore.isConverted
+    const isQuick = this.current === undefined && !this.isConverted
     const state = isQuick ? init() : this.runBlocking(init)
     this.release()
     this.#application.begin(history, state)

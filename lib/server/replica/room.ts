@@ -102,7 +102,9 @@ export class Room {
     const { clock, region } = this.#options
     if (region) return region.buffer.byteLength / snapshotPerScannedByte
     const replica = this.#replica
-    const scan = replica.runBlocking(() => new StateScan(replica.stateData()))
+    const scan = replica.runBlocking(
+      () => new StateScan(replica.walkedData(), { instances: replica.instances }),
+    )
     while (!replica.runBlocking(() => scan.advance(valuesPerSlice))) {
       await new Promise<void>((resolve) => clock.setTimer(sliceRestMs, resolve))
       signal.throwIfAborted()

@@ -24,6 +24,9 @@ import type { TimerEntry, TimerTable } from './timers.js'
  */
 export type SnapshotVersion = 5 | 6
 
+/** Version 6 with instances of `classes`. Releases before 0.4.0 would take them for plain data. */
+export const versionWithInstances = 7
+
 /** Pending outputs per batch of a backlog. Only one batch at a time is on the heap. */
 const batchLength = 4_096
 /** Heap used per pending output while a version 5 snapshot is built. */
@@ -79,7 +82,7 @@ export interface SnapshotMeta {
 }
 
 /** Converts the metadata to the value that is serialized. */
-export function packMeta(meta: SnapshotMeta, maxVersion: SnapshotVersion = 6): unknown {
+export function packMeta(meta: SnapshotMeta, maxVersion: SnapshotVersion = 6): object {
   const backlog: Uint8Array[] = []
   const pending: PendingEntry[] = []
   for (const entry of meta.pending) {
@@ -94,10 +97,10 @@ export function packMeta(meta: SnapshotMeta, maxVersion: SnapshotVersion = 6): u
 /** Validates deserialized metadata. Throws `ERR_HOTPAIR_LOAD`. */
 export function unpackMeta(value: unknown): SnapshotMeta {
   const meta = asObject(value, 'meta')
-  const isExtended = meta['version'] === 6
+  const isExtended = meta['version'] === 6 || meta['version'] === versionWithInstances
   if (meta['version'] !== 5 && !isExtended) {
     throw snapshotRejected(
-      `it has version ${String(meta['version'])}, but this member reads 5 and 6`,
+      `it has version ${String(meta['version'])}, but this member reads 5 to 7`,
     )
   }
   return {

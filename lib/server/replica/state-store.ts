@@ -13,6 +13,7 @@ import type { App, PlainApp, SharedApp } from '../../api/options.js'
 import {
   type IncomingPages,
   type InitShapes,
+  type ProgramClasses,
   programOf,
   type TableProgram,
   tableProgramOf,
@@ -36,6 +37,7 @@ import {
   type SnapshotVersion,
   snapshotRejected,
   unpackMeta,
+  versionWithInstances,
 } from './snapshot.js'
 import type { TimerTable } from './timers.js'
 
@@ -77,7 +79,7 @@ export interface StateStore<State> {
   readonly isInSnapshot: boolean
   /** Whether the last snapshot lacks a digest, so that its receiver cannot verify it. */
   readonly hasOmittedDigest: boolean
-  /** Whether the application has `snapshot` and `restore`. */
+  /** Whether the application has its own `snapshot` and `restore`. Those of `classes` lose nothing. */
   readonly isConverted: boolean
   /** What is transferred and compared in place of `state`. Throws `ERR_HOTPAIR_STATE`. */
   dataOf(state: State): unknown
@@ -126,6 +128,8 @@ interface PlainOptions {
   /** See `MemberOptions`. */
   readonly checkRestore?: boolean | undefined
   readonly checkShape?: boolean | undefined
+  /** The caller passes the restored state to a `migrate` of its own. */
+  readonly isMigrated?: boolean
   /** Reports the plain data that a snapshot loses, each path once. */
   readonly onDataLoss?: (error: PairError) => void
 }
@@ -152,11 +156,15 @@ class PlainStateStore<State> implements StateStore<State> {
   readonly #roundTrip: RoundTripCheck
   readonly #options: PlainOptions
   readonly #shapes: InitShapes | undefined
+  readonly #classes: ProgramClasses | undefined
+  readonly #hasHooks: boolean
   #restoredLoss: string | undefined
 
   constructor(app: PlainApp<State>, options: PlainOptions) {
     this.#app = app
-    this.isConverted = typeof app.snapshot === 'function' && typeof app.restore === 'function'
+    this.#classes = programOf(app)?.classes
+    this.#hasHooks = typeof app.snapshot === 'function' && typeof app.restore === 'function'
+    this.isConverted = this.#hasHooks && !this.#classes?.instances
     this.#digestOf = options.digestOf ?? digestOf
     this.#maxDigestedValues =
       maxSnapshotSlices * (options.digestSliceWork ?? Number.POSITIVE_INFINITY)
@@ -216,7 +224,7 @@ class PlainStateStore<State> implements StateStore<State> {
   }
 
   dataOf(state: State | undefined): unknown {
-    if (!this.isConverted || state === undefined) return state
+    if (!this.#hasHooks || state === undefined) return state
     return this.#convert('snapshot', () => this.#app.snapshot?.(state))
   }
 
@@ -231,6 +239,7 @@ class PlainStateStore<State> implements StateStore<State> {
     try {
       result = this.#app.replicateGlobals === true ? withGlobals(fixedValues(), convert) : convert()
     } catch (cause) {
+      if (!this.isConverted && cause instanceof PairError) throw cause
       throw new PairError('ERR_HOTPAIR_STATE', `${name}() threw: ${reasonOf(cause)}`, { cause })
     }
     if (result !== undefined && !isThenable(result)) return result
@@ -284,12 +293,14 @@ class PlainStateStore<State> implements StateStore<State> {
       locked: found.locked,
     }
     const packed = packMeta({ ...meta, digest, repairs }, maxVersion)
+    if (isObject(state) && this.#classes?.hasInstances(state, meta.timers.entries))
+      Object.assign(packed, { version: versionWithInstances })
     try {
       return withoutCauses(repairs, () => serialize([packed, state]))
     } catch (error) {
       throw new PairError(
         'ERR_HOTPAIR_STATE',
-        `the state cannot be cloned for a snapshot: ${reasonOf(error)}. Keep functions, sockets and class instances out of it.`,
+        `the state cannot be cloned for a snapshot: ${reasonOf(error)}. Keep functions and sockets out of it.`,
         { cause: error },
       )
     }
@@ -308,6 +319,12 @@ class PlainStateStore<State> implements StateStore<State> {
       if (digest !== undefined && digest !== meta.digest) throw digestMismatch(meta)
     }
     const { version, code } = from
+    if (isObject(state))
+      this.#classes?.checkKnown(
+        state,
+        meta.timers.entries,
+        version !== undefined || this.#options.isMigrated === true,
+      )
     if (version !== undefined) {
       // `migrate` may change its argument, so a second call needs a new one.
       const unused = [state]
@@ -315,7 +332,7 @@ class PlainStateStore<State> implements StateStore<State> {
       return { meta, state: this.#create(migrate) }
     }
     if (code !== undefined && this.#options.checkShape !== false) this.#checkFit(state, code)
-    if (!this.isConverted) return { meta, state }
+    if (!this.#hasHooks) return { meta, state }
     const restored: State = this.#convert('restore', () => this.#app.restore?.(state))
     // Other code may build another state from the same data.
     const loss = code === undefined && this.#roundTrip.findRestoredLoss(sample, restored)
@@ -488,7 +505,8 @@ class TableStateStore<State> implements StateStore<State> {
     { version }: OtherProgram = {},
   ): RestoredSnapshot<State> {
     if (version !== undefined) {
-      const { meta, state } = new PlainStateStore(this.#app, {}).restore(snapshot, check, undefined)
+      const former = new PlainStateStore(this.#app, { isMigrated: true })
+      const { meta, state } = former.restore(snapshot, check, undefined)
       return { meta, state: this.#tables.migrate(state, version) }
     }
     const meta = unpackMeta(deserializeSnapshot(snapshot))
@@ -548,7 +566,7 @@ function checksOf(packed: Readonly<Record<string, unknown>>): Readonly<Record<st
 }
 
 function notTransferable(problem: string): PairError {
-  const text = `cannot send a snapshot: the state holds ${problem}; store plain data, or add snapshot() and restore()`
+  const text = `cannot send a snapshot: the state holds ${problem}; store plain data, add the class to a service's classes, or add snapshot() and restore()`
   return new PairError('ERR_HOTPAIR_STATE', text)
 }
 

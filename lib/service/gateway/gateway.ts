@@ -18,6 +18,7 @@ import { millis } from '../../util/branded.js'
 import type { ParsedService } from '../definition.js'
 import type { AccessMonitor } from '../replicated/atomic/draft.js'
 import type { Bookkeeping } from '../replicated/bookkeeping.js'
+import { InstanceCodec } from '../replicated/classes/values.js'
 import type { Starts } from '../replicated/effects/starts.js'
 import { refusesKeys } from '../replicated/keys.js'
 import type { Awaited, Observer } from '../replicated/machine.js'
@@ -118,7 +119,13 @@ export class Gateway implements Observer {
       callCount: 0,
       isClosing: false,
     }
-    this.#effects = new EffectSupervisor({ ...options, ...service, member, submissions, codec })
+    this.#effects = new EffectSupervisor({
+      ...options,
+      ...service,
+      member,
+      submissions,
+      codec: new InstanceCodec('classes' in service ? service.classes : undefined),
+    })
     this.effectControl = new EffectOperations(this.#effects, { ...service, member, clock })
     this.#scheduleStatus()
   }

@@ -16,6 +16,7 @@ import { cloneValue } from './atomic/clone.js'
 import { type AccessMonitor, rawOf } from './atomic/draft.js'
 import { Transaction } from './atomic/transaction.js'
 import { addEvent, type Bookkeeping } from './bookkeeping.js'
+import { encodeForClient } from './classes/values.js'
 import { Causes, type Origin } from './effects/causes.js'
 import { EffectStarts, parseStartOptions, type Starts } from './effects/starts.js'
 import { addFailure, forgetFailures, type TimerSetting } from './failed-timers.js'
@@ -28,6 +29,7 @@ import { StartError } from './thrown.js'
 interface ScopeParts<State> {
   readonly service: ParsedService<State>
   readonly codec: Codec
+  readonly instanceCodec: Codec
   readonly root: { readonly state: State; readonly tables: Bookkeeping; readonly rows?: TableState }
   readonly input: Frame
   readonly frame: FrameContext
@@ -63,6 +65,12 @@ export class HandlerScope<State> implements ReplyScope {
     return this.#parts.service.isAtomic
   }
 
+  get library(): ((run: () => void) => unknown) | undefined {
+    const { service, root } = this.#parts
+    const { atomic } = service.hooks
+    return typeof atomic === 'function' ? atomic.bind(service.hooks, root.state) : undefined
+  }
+
   get isCommand(): boolean {
     return this.#origin === 'command'
   }
@@ -86,6 +94,7 @@ export class HandlerScope<State> implements ReplyScope {
       this.#actions = []
       return root.state
     }
+    if (this.library) return root.state
     this.#transaction = new Transaction(service, this.#parts.monitor)
     return this.#transaction.read(root.state)
   }
@@ -165,7 +174,7 @@ export class HandlerScope<State> implements ReplyScope {
   }
 
   encode(value: unknown): string {
-    return checkSize(this.#encode(value), this.#parts.service)
+    return checkSize(encodeForClient(this.#parts, value, this.#transaction), this.#parts.service)
   }
 
   commandContext(caller: string | undefined): CommandContext {
@@ -176,7 +185,7 @@ export class HandlerScope<State> implements ReplyScope {
 
   #createContext(caller: string | undefined): CommandContext {
     const { frame } = this.#parts
-    const { hooks, toleratesLateUse } = this.#parts.service
+    const { hooks, toleratesLateUse, classes } = this.#parts.service
     return {
       now: frame.now,
       caller,
@@ -194,14 +203,15 @@ export class HandlerScope<State> implements ReplyScope {
       setTimer: (name, delayMs, value) => {
         if (toleratesLateUse) this.#running('setTimer')
         if (!hooks.onTimer) throw new PairError('ERR_HOTPAIR_TIMER', 'the service has no onTimer')
-        this.#setTimer(name, delayMs, this.#encode(value))
+        this.#setTimer(name, delayMs, this.#encodeWithInstances(value))
       },
       clearTimer: (name) => {
         if (toleratesLateUse) this.#running('clearTimer')
         this.#clearTimer(name)
       },
       start: (name, value, options) => this.#start(name, { value, options }, caller),
-      clone: (value) => (this.#transaction ? this.#transaction.clone(value) : cloneValue(value)),
+      clone: (value) =>
+        this.#transaction ? this.#transaction.clone(value) : cloneValue(value, classes),
       error: (code: string, data?: unknown, message?: string) =>
         declaredError(this.#parts.service, this, [code, data, message]),
     }
@@ -254,9 +264,12 @@ export class HandlerScope<State> implements ReplyScope {
     this.#causes?.end(true)
   }
 
-  #encode(value: unknown): string {
+  #encodeWithInstances(value: unknown): string {
     const transaction = this.#transaction
-    return this.#parts.codec.encode(transaction ? transaction.peek(value) : value, transaction)
+    return this.#parts.instanceCodec.encode(
+      transaction ? transaction.peek(value) : value,
+      transaction,
+    )
   }
 
   #start<Name extends string>(
@@ -271,7 +284,7 @@ export class HandlerScope<State> implements ReplyScope {
     }
     let args: string
     try {
-      args = this.encode(value)
+      args = checkSize(this.#encodeWithInstances(value), this.#parts.service)
     } catch (cause) {
       const text = `the arguments of effect ${JSON.stringify(name)} cannot be stored: ${reasonOf(cause)}`
       throw new StartError('ERR_HOTPAIR_ARGUMENTS', text)

@@ -22,7 +22,9 @@ import { isThenable } from '../../util/thenable.js'
 import { otherNamesOf } from '../declarations.js'
 import type { ParsedService } from '../definition.js'
 import type { AccessMonitor } from './atomic/draft.js'
+import { runInLibrary } from './atomic/library-transaction.js'
 import { type Bookkeeping, type Owner, ownerOf } from './bookkeeping.js'
+import { InstanceCodec } from './classes/values.js'
 import {
   addAnswer,
   addWaitingCall,
@@ -53,12 +55,14 @@ export interface ServiceState<State> {
 export class Handlers<State> {
   service: ParsedService<State>
   readonly codec: Codec = new Codec()
+  readonly instanceCodec: Codec
   /** Learns what the current frame changes. */
   monitor: AccessMonitor | undefined
   readonly #canonical = new MessagePack({ sortKeys: true })
 
   constructor(service: ParsedService<State>) {
     this.service = service
+    this.instanceCodec = new InstanceCodec(service.classes)
   }
 
   /** With tables, a member follows the limits of the primary's code. */
@@ -112,6 +116,7 @@ export class FrameRun<State> {
     this.#scope = new HandlerScope({
       service,
       codec,
+      instanceCodec: handlers.instanceCodec,
       root,
       input,
       frame,
@@ -268,7 +273,7 @@ export class FrameRun<State> {
   /** Runs `done`, unless an earlier result has. An effect that this code lacks stays pending. */
   result(request: ResultRequest): void {
     const { key, reply: outcome } = request
-    const { service, codec } = this.#handlers
+    const { service, instanceCodec: codec } = this.#handlers
     const pendingKey = pendingKeyOf(this.#root.tables, request)
     const pending = this.#root.tables.effects?.pending.get(pendingKey)
     const effect = pending && service.effects.get(pending.name)
@@ -326,7 +331,7 @@ export class FrameRun<State> {
   }
 
   timer(name: string, data: Uint8Array): unknown {
-    const { service, codec } = this.#handlers
+    const { service, instanceCodec: codec } = this.#handlers
     const timer = { name, value: codec.decode(Buffer.from(data).toString()) }
     return this.#runHook({ kind: 'onTimer', name, input: '' }, (state, ctx) =>
       service.hooks.onTimer?.(state, timer, ctx),
@@ -364,7 +369,9 @@ export class FrameRun<State> {
       const refusal = database?.guard?.refusalOf(identity)
       if (refusal) throw new PairError('ERR_HOTPAIR_SUSPECT', refusal)
       const run = () => hook(state, scope.commandContext(undefined))
-      const returned = database ? database.runGuarded(identity, run) : run()
+      const { library } = scope
+      const runPlain = () => (library ? runInLibrary(library, run, isThenable) : run())
+      const returned = database ? database.runGuarded(identity, run) : runPlain()
       if (!isThenable(returned)) scope.succeed()
       return returned
     } finally {

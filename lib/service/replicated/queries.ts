@@ -7,6 +7,7 @@ import { cloneValue } from './atomic/clone.js'
 import type { AccessMonitor } from './atomic/draft.js'
 import { StoreError } from './atomic/store-check.js'
 import { Transaction } from './atomic/transaction.js'
+import { encodeForClient } from './classes/values.js'
 import { checkSize, declaredError, Replies, type ReplyParts, type ReplyScope } from './replies.js'
 import { refusedReply, suspectReply } from './suspect-calls.js'
 import { readsTo, type TableState } from './table-state.js'
@@ -61,7 +62,8 @@ function runHandler<State>(
   const scope: ReplyScope = {
     isAtomic: views !== undefined,
     isCommand: false,
-    encode: (value) => checkSize(codec.encode(views ? views.peek(value) : value, views), service),
+    encode: (value) => checkSize(encodeForClient(parts, value, views), service),
+    succeed: () => views?.reportHiddenChanges(),
   }
   const replies = new Replies(parts, scope, faults)
   const handler = service.queries.get(name)
@@ -73,7 +75,8 @@ function runHandler<State>(
     return replies.malformed(error)
   }
   const error = (...given: [code: string]) => declaredError(service, scope, given)
-  const clone = (value: unknown) => (views ? views.clone(value) : cloneValue(value))
+  const clone = (value: unknown) =>
+    views ? views.clone(value) : cloneValue(value, service.classes)
   const context = { now, caller, error, clone }
   const call = { owner: service.hooks.queries, args, context, isNeeded }
   const run = () =>

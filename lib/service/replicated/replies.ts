@@ -6,6 +6,7 @@ import { type Failure, failureReply, isFailure, pendingReply } from '../../calls
 import { TableError } from '../../tables/table-error.js'
 import { isThenable } from '../../util/thenable.js'
 import type { ParsedService } from '../definition.js'
+import { runInLibrary } from './atomic/library-transaction.js'
 import { StoreError } from './atomic/store-check.js'
 import {
   bugNames,
@@ -27,6 +28,8 @@ export interface ReplyScope {
   /** A failure undoes the handler's changes. */
   readonly isAtomic: boolean
   readonly isCommand: boolean
+  /** The service's function `atomic`, bound to the state. */
+  readonly library?: ((run: () => void) => unknown) | undefined
   /** If this throws, the handler has failed. */
   succeed?(reply: string): void
   /** If `result` is an effect that the handler has started, the ticket of its answer. */
@@ -72,6 +75,16 @@ export function declaredError<State>(
   }
 }
 
+type Handler<State> = (state: State, args: never, ctx: never) => unknown
+
+interface HandlerCall<State> {
+  readonly owner: unknown
+  readonly state: State
+  readonly args: unknown
+  readonly context: unknown
+  readonly isNeeded: boolean
+}
+
 export class Replies<State> {
   /** The last handler has failed without a trace, so its call may be repeated. */
   wasRefused = false
@@ -86,22 +99,13 @@ export class Replies<State> {
     this.#faults = faults
   }
 
-  run(
-    name: string,
-    handler: (state: State, args: never, ctx: never) => unknown,
-    call: Readonly<{
-      owner: unknown
-      state: State
-      args: unknown
-      context: unknown
-      isNeeded: boolean
-    }>,
-  ): string {
+  run(name: string, handler: Handler<State>, call: HandlerCall<State>): string {
     this.wasRefused = false
     try {
-      // Only a `validated` handler checks the type of its arguments.
-      const result = handler.call(call.owner, call.state, call.args as never, call.context as never)
-      const reply = this.#replyOf(name, result, call.isNeeded)
+      const { library } = this.#scope
+      const reply = library
+        ? runInLibrary(library, this.#call.bind(this, name, handler, call), isFailure)
+        : this.#call(name, handler, call)
       if (!isFailure(reply)) this.#scope.succeed?.(reply)
       return reply
     } catch (thrown) {
@@ -109,14 +113,16 @@ export class Replies<State> {
     }
   }
 
-  #replyOf(name: string, result: unknown, isNeeded: boolean): string {
+  #call(name: string, handler: Handler<State>, call: HandlerCall<State>): string {
+    // Only a `validated` handler checks the type of its arguments.
+    const result = handler.call(call.owner, call.state, call.args as never, call.context as never)
     if (isThenable(result)) {
       // An unhandled rejection would end the process.
       result.then(undefined, () => {})
       const text = `${name} returned a promise but must be synchronous`
       return this.#bug('ERR_HOTPAIR_PROCESS_ASYNC', text)
     }
-    if (!isNeeded) return ''
+    if (!call.isNeeded) return ''
     const ticket = this.#scope.ticketFor?.(result)
     try {
       return ticket === undefined ? this.#scope.encode(result) : pendingReply(ticket)
@@ -170,6 +176,7 @@ export class Replies<State> {
       if (
         this.#scope.isAtomic &&
         !this.#parts.service.tables &&
+        !this.#scope.library &&
         thrown['name'] === 'DataCloneError'
       ) {
         const text = `${name} threw a DataCloneError; with atomic, copy the state with ctx.clone()`

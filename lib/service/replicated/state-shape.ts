@@ -7,6 +7,8 @@
 import { hasSameInit } from '../../api/fingerprint.js'
 import type { InitShapes } from '../../api/program.js'
 import type { AnyService } from '../definition.js'
+import type { ClassRegistry } from './classes/registry.js'
+import { InstanceWriter } from './classes/stored-form.js'
 import type { ServiceState } from './handlers.js'
 
 /** These keep a shape small, even if `init()` loads much data. The upper levels come first. */
@@ -21,10 +23,12 @@ type Shape = readonly Property[]
 export class ServiceShapes<State> implements InitShapes {
   readonly #hooks: AnyService<State>
   readonly #code: string
+  readonly #classes: ClassRegistry | undefined
   /** By the tables, which a state shares with the data of its snapshots. */
   readonly #shapes = new WeakMap<object, Shape>()
 
-  constructor(hooks: AnyService<State>, code: string) {
+  constructor(hooks: AnyService<State>, code: string, classes?: ClassRegistry) {
+    this.#classes = classes
     this.#hooks = hooks
     this.#code = code
   }
@@ -50,7 +54,12 @@ export class ServiceShapes<State> implements InitShapes {
   ): string | undefined {
     const former = this.#shapes.get(bookkeeping)
     const isSameInit = hasSameInit(this.#code, from)
-    if (isSameInit && spellsOut(String(this.#hooks.init), former ?? shapeOf(state)))
+    // The text of `init` does not show the fields of a class.
+    if (
+      isSameInit &&
+      !this.#classes &&
+      spellsOut(String(this.#hooks.init), former ?? shapeOf(state))
+    )
       return undefined
     const shape = this.#shapeOfInit()
     if (shape === undefined) return undefined
@@ -59,9 +68,11 @@ export class ServiceShapes<State> implements InitShapes {
     const known = new Set((former ?? (isSameInit ? shape : [])).map(idOf))
     // Where the text is the same, a nested property is probably data that `init` reads.
     const depth = isSameInit ? 1 : maxDepth
+    const instances = new Set(shape.filter((each) => each.at(-1) === '$class').map(parentOf))
     for (const property of shape) {
       const [type, ...path] = property
-      if (path.length > depth || known.has(idOf(property))) continue
+      const isChecked = path.length <= depth || instances.has(parentOf(property))
+      if (!isChecked || known.has(idOf(property))) continue
       const misfit = describeMisfit(state, path, type)
       if (misfit !== undefined) return misfit
     }
@@ -72,6 +83,9 @@ export class ServiceShapes<State> implements InitShapes {
     const hooks = this.#hooks
     try {
       const initial = hooks.init()
+      const writer = this.#classes && new InstanceWriter(this.#classes)
+      const stored = writer?.write(initial)
+      if (writer?.hasInstances) return shapeOf(stored)
       return shapeOf(hooks.snapshot ? hooks.snapshot(initial) : initial)
     } catch {
       // It may need a file that existed only for the first start.
@@ -94,7 +108,9 @@ function shapeOf(state: unknown): Shape {
   for (const { value, path } of queue) {
     const room = maxProperties - queue.length
     if (typeOf(value) !== 'Object' || path.length === maxDepth || room === 0) continue
-    for (const key of Object.keys(Object(value)).slice(0, room))
+    // The data of an encoded instance is a matter for its `decode`.
+    const isEncoded = '$class' in Object(value) && '$value' in Object(value)
+    for (const key of isEncoded ? ['$class'] : Object.keys(Object(value)).slice(0, room))
       queue.push({ value: Reflect.get(Object(value), key), path: [...path, key] })
   }
   return queue
@@ -109,7 +125,9 @@ function describeMisfit(state: unknown, path: readonly string[], type: string): 
     // The parent has passed its own check, so a command has replaced or deleted it.
     if (typeOf(value) !== 'Object') return undefined
     if (!Object.hasOwn(Object(value), key) && index === path.length - 1)
-      return `init() creates ${name}, which the state lacks`
+      return key === '$class'
+        ? `${name.slice(0, -key.length - 1)} is plain data, but an instance in init()`
+        : `init() creates ${name}, which the state lacks`
     value = Reflect.get(Object(value), key)
   }
   if (value === undefined || value === null || typeOf(value) === type) return undefined
@@ -120,6 +138,10 @@ function isShape(value: unknown): value is Shape {
   const isProperty = (each: unknown) =>
     Array.isArray(each) && each.length > 0 && each.every((part) => typeof part === 'string')
   return Array.isArray(value) && value.every(isProperty)
+}
+
+function parentOf(property: Property): string {
+  return JSON.stringify(property.slice(1, -1))
 }
 
 function idOf(property: Property): string {

@@ -14,6 +14,7 @@ import { isThenable } from '../../util/thenable.js'
 import { sourceKindOf } from '../../wire/broker-input.js'
 import type { ParsedService, ParsedTables } from '../definition.js'
 import { type Bookkeeping, createBookkeeping, endOf } from '../replicated/bookkeeping.js'
+import { StateClasses } from '../replicated/classes/state-classes.js'
 import type { ServiceState } from '../replicated/handlers.js'
 import { applyOutcome, malformedOutcome, Outcome } from '../replicated/outcome.js'
 import { capturePages, PageLoader } from './pages.js'
@@ -68,7 +69,7 @@ export class ServiceTables implements TableProgram<Root> {
 
   migrate(data: unknown, fromVersion: string): Root {
     const { service, host } = this.#parts
-    const { state, tables: bookkeeping }: ServiceState<unknown> = Object(data)
+    const { tables: bookkeeping }: ServiceState<unknown> = Object(data)
     const root = this.#rootOf(host.openStore(), bookkeeping)
     const { database, maintenance } = root.rows
     try {
@@ -77,7 +78,9 @@ export class ServiceTables implements TableProgram<Root> {
       if (typeof migrate !== 'function') throw new Error('define migrate(state, version, tables)')
       maintenance.step()
       database.begin('migration')
-      const returned: unknown = migrate.call(service.hooks, state, fromVersion, root.state)
+      const returned: unknown = new StateClasses(undefined).migrate(Object(data), (state) =>
+        migrate.call(service.hooks, state, fromVersion, root.state),
+      )
       database.end(true)
       if (returned === undefined || returned === root.state) return root
       // An unhandled rejection would end the process.

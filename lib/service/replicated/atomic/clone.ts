@@ -1,26 +1,32 @@
 /** A deep copy that, unlike `structuredClone`, accepts the views of a transaction. */
 
-import { types } from 'node:util'
+import type { ClassRegistry } from '../classes/registry.js'
+import { readInstance, writeInstance } from '../classes/stored-form.js'
 import { isObject, type Properties, type Resolve, rawOf } from './draft.js'
-import { emptyLike, kindOf, ordinary } from './kinds.js'
+import { copyLeaf, emptyLike, kindOf, ordinary } from './kinds.js'
 
 /** Keeps prototypes, shared references and cycles. `sourceOf` says where to read an object. */
 export function cloneValue<Value>(
   root: Value,
+  classes?: ClassRegistry,
   sourceOf: (raw: object) => object = (raw) => raw,
 ): Value {
   const copies = new Map<object, object>()
+  const begin = (raw: object, source: object) =>
+    classes?.isEncoded(raw)
+      ? readInstance(classes, writeInstance(classes, raw))
+      : beginCopy(raw, source)
   const copyOf: Resolve = (value) => {
     if (!isObject(value)) return value
     const raw = rawOf(value)
-    const copy = copies.get(raw) ?? beginCopy(raw, sourceOf(raw))
+    const copy = copies.get(raw) ?? begin(raw, sourceOf(raw))
     copies.set(raw, copy)
     return copy
   }
   // A copy has the type of its original.
   const result = copyOf(root) as Value
   // The map grows during this loop.
-  for (const [raw, copy] of copies) fill(copy, sourceOf(raw), copyOf)
+  for (const [raw, copy] of copies) if (!classes?.isEncoded(raw)) fill(copy, sourceOf(raw), copyOf)
   return result
 }
 
@@ -28,10 +34,7 @@ function beginCopy(raw: object, source: object): object {
   const kind = kindOf(raw)
   if (kind === 'map') return new Map()
   if (kind === 'set') return new Set()
-  if (kind !== 'leaf') return emptyLike(raw, Object.getPrototypeOf(source))
-  if (Buffer.isBuffer(raw)) return Buffer.from(raw)
-  if (types.isDate(raw)) return new Date(raw.getTime())
-  return types.isTypedArray(raw) ? raw.slice() : structuredClone(raw)
+  return kind === 'leaf' ? copyLeaf(raw) : emptyLike(raw, Object.getPrototypeOf(source))
 }
 
 function fill(copy: object, original: object, copyOf: Resolve): void {

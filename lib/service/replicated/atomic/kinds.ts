@@ -55,6 +55,12 @@ export function emptyLike(
   return Object.setPrototypeOf(Object.assign(new Error(), { stack: raw.stack }), prototype)
 }
 
+export function copyLeaf(raw: object): object {
+  if (Buffer.isBuffer(raw)) return Buffer.from(raw)
+  if (types.isDate(raw)) return new Date(raw.getTime())
+  return types.isTypedArray(raw) ? raw.slice() : structuredClone(raw)
+}
+
 /** Copies the own properties of `from` with their attributes, and passes each value through `map`. */
 export function copyProperties(from: object, to: object, map: (value: unknown) => unknown): void {
   for (const key of Reflect.ownKeys(from)) {

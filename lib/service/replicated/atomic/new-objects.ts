@@ -1,6 +1,7 @@
 /** Takes the views out of the objects that a handler has made and stored, as in `{ ...order }`. */
 
 import { namedKeysOf } from '../../../server/inspect/clone-check.js'
+import type { ClassRegistry } from '../classes/registry.js'
 import { draftKey, draftOf, isObject, type Properties, type Resolve, rawOf } from './draft.js'
 import { copyProperties, emptyLike, kindOf } from './kinds.js'
 
@@ -8,7 +9,7 @@ import { copyProperties, emptyLike, kindOf } from './kinds.js'
  * Replaces the views in `objects`, and in the new objects that they lead to, which it adds. A frozen
  * object must be copied for that. The result is then a function that gives the copies.
  */
-export function removeViews(objects: Set<object>): Resolve | undefined {
+export function removeViews(objects: Set<object>, classes?: ClassRegistry): Resolve | undefined {
   const visit: Resolve = (value) => {
     const draft = draftOf(value)
     if (draft === undefined && isObject(value)) objects.add(value)
@@ -16,31 +17,39 @@ export function removeViews(objects: Set<object>): Resolve | undefined {
   }
   let isComplete = true
   for (const object of objects) {
+    if (classes?.isEncoded(object)) continue
     // A copy made by `Object.create(view.__proto__)` inherits from a view.
     if (Reflect.get(object, draftKey))
       Object.setPrototypeOf(object, rawOf(Object.getPrototypeOf(object)))
     isComplete = replaceChildren(object, visit) && isComplete
   }
-  return isComplete ? undefined : copyReadOnly(objects)
+  if (isComplete) return undefined
+  return copyReadOnly([...objects].filter((each) => !classes?.isEncoded(each)))
 }
 
 /** Replaces objects in everything that `roots` lead to, which takes a walk of it all. */
 export function replaceEverywhere(
   roots: readonly object[],
   substitutes: ReadonlyMap<unknown, object>,
+  classes?: ClassRegistry,
 ): void {
   const objects = new Set(roots)
   const visit: Resolve = (value) => {
-    if (isObject(value)) objects.add(value)
+    if (isObject(value) && !classes?.isEncoded(value)) objects.add(value)
     return substitutes.get(value) ?? value
   }
-  for (const object of objects) replaceChildren(object, visit)
+  let isComplete = true
+  for (const object of objects) isComplete = replaceChildren(object, visit) && isComplete
+  if (!isComplete) copyReadOnly([...objects], substitutes)
 }
 
-function copyReadOnly(objects: ReadonlySet<object>): Resolve {
-  const readOnly = [...objects].filter(hasReadOnlyChild)
+function copyReadOnly(
+  objects: readonly object[],
+  substitutes?: ReadonlyMap<unknown, object>,
+): Resolve {
+  const readOnly = objects.filter(hasReadOnlyChild)
   const copies = new Map<unknown, object>(readOnly.map((each) => [each, emptyLike(each)]))
-  const resolve: Resolve = (value) => copies.get(value) ?? rawOf(value)
+  const resolve: Resolve = (value) => copies.get(value) ?? substitutes?.get(value) ?? rawOf(value)
   for (const object of objects) {
     const copy = copies.get(object)
     if (copy === undefined) replaceChildren(object, resolve)
@@ -79,7 +88,8 @@ function replaceChildren(object: object, resolve: Resolve): boolean {
 
 function replaceEntries(collection: Map<unknown, unknown> | Set<unknown>, resolve: Resolve): void {
   const entries = [...collection.entries()]
-  collection.clear()
+  // A digest in slices may be iterating, so the entries keep their places if they can.
+  if (entries.some(([key]) => !Object.is(resolve(key), key))) collection.clear()
   for (const [key, value] of entries) {
     if ('get' in collection) collection.set(resolve(key), resolve(value))
     else collection.add(resolve(key))

@@ -103,13 +103,13 @@ export class ObjectDraft implements DeferringDraft, ProxyHandler<object> {
   set(shadow: object, key: Key, value: unknown, receiver: unknown): boolean {
     // Each `Reflect.set` here ends in a setter, or in `defineProperty` of the receiver.
     if (this.isDetached || receiver !== this.view) return Reflect.set(shadow, key, value, receiver)
-    if (this.#hasOwn(key)) return this.overwrite(key, value)
+    if (this.hasOwn(key)) return this.overwrite(key, value)
     if (key !== '__proto__' || !this.has(shadow, key)) return this.add(key, value)
     return Reflect.set({}, key, value, receiver)
   }
 
   defineProperty(_shadow: object, key: Key, property: PropertyDescriptor): boolean {
-    const isAddition = !this.isDetached && !this.#hasOwn(key) && isOrdinary(property)
+    const isAddition = !this.isDetached && !this.hasOwn(key) && isOrdinary(property)
     if (isAddition) return this.add(key, property.value)
     this.tracker.store(property.value)
     return Reflect.defineProperty(this.change(), key, property)
@@ -117,7 +117,7 @@ export class ObjectDraft implements DeferringDraft, ProxyHandler<object> {
 
   deleteProperty(_shadow: object, key: Key): boolean {
     const { raw, tracker } = this
-    if (!this.isDetached && !this.#hasOwn(key)) return true
+    if (!this.isDetached && !this.hasOwn(key)) return true
     const property = Reflect.getOwnPropertyDescriptor(raw, key) ?? {}
     if (this.isDetached || !isOrdinary(property) || !Object.isExtensible(raw)) {
       return Reflect.deleteProperty(this.change(), key)
@@ -203,7 +203,7 @@ export class ObjectDraft implements DeferringDraft, ProxyHandler<object> {
     return this.#shadow
   }
 
-  #hasOwn(key: Key): boolean {
+  protected hasOwn(key: Key): boolean {
     return Object.hasOwn(this.raw, key) && !this.#deleted?.has(key)
   }
 

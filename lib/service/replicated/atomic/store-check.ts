@@ -10,6 +10,7 @@ import { types } from 'node:util'
 import { PairError } from '../../../api/errors.js'
 import { CloneSafetyCheck, namedKeysOf } from '../../../server/inspect/clone-check.js'
 import { pathOf } from '../../../server/inspect/state-scan.js'
+import type { ClassRegistry } from '../classes/registry.js'
 import { isObject, type Properties, rawOf } from './draft.js'
 import { childrenOf, isBinary, kindOf } from './kinds.js'
 
@@ -26,6 +27,9 @@ export interface Changes {
   readonly added: ReadonlySet<object> | undefined
   /** Stored functions and symbols, and the state's objects that may have become untransferable. */
   readonly unusual: ReadonlySet<unknown> | undefined
+  readonly classes: ClassRegistry | undefined
+  /** Why an instance of a class with `encode` cannot be stored. */
+  problemOf(instance: object): string | undefined
   /** The objects that the handler has reached or stored, beginning with the state. */
   reached(): readonly object[]
   /** Where to read an object as the commit will leave it. */
@@ -36,6 +40,7 @@ interface Flaw {
   readonly what: string
   /** The property at fault, if it is not the object itself. */
   readonly key?: unknown
+  readonly remedy?: string
 }
 
 interface Place {
@@ -67,7 +72,10 @@ function flawOfValue(value: unknown, key?: unknown): Flaw | undefined {
 }
 
 /** Does not look into the objects that `raw` holds. */
-function flawOf(raw: Properties, { added, sourceOf }: Changes): Flaw | undefined {
+function flawOf(
+  raw: Properties,
+  { added, sourceOf, classes, problemOf }: Changes,
+): Flaw | undefined {
   if (types.isProxy(raw)) return { what: 'a Proxy' }
   // A view can be indexed like its object.
   const source = sourceOf(raw) as Properties
@@ -75,8 +83,22 @@ function flawOf(raw: Properties, { added, sourceOf }: Changes): Flaw | undefined
   if (prototype === Object.prototype) {
     return types.isArgumentsObject(raw) ? { what: 'an arguments object' } : flawOfProperties(source)
   }
-  const what = prototype === Array.prototype ? undefined : classProblemOf(source, prototype)
-  if (what !== undefined) return { what }
+  const type = classes?.classOf(source)
+  if (type?.converter) {
+    const remedy = problemOf(raw)
+    return remedy === undefined ? undefined : { what: `an instance of ${type.name}`, remedy }
+  }
+  if (type) {
+    const flaw = flawOfProperties(source)
+    return (
+      flaw && {
+        ...flaw,
+        remedy: `keep plain data in the fields of ${type.name}, or declare it as { type, encode, decode }`,
+      }
+    )
+  }
+  const problem = prototype === Array.prototype ? undefined : classProblemOf(source, prototype)
+  if (problem) return problem
   const kind = kindOf(raw)
   if (kind === 'object' && !types.isNativeError(raw)) {
     if (types.isModuleNamespaceObject(raw)) return { what: 'a module' }
@@ -105,14 +127,18 @@ function isObjectPrototype(prototype: object): boolean {
 /** Prototypes that have passed, because the test reads the source of their constructors. */
 const builtIns = new WeakSet<object>()
 
-function classProblemOf(object: Properties, prototype: object | null): string | undefined {
+function classProblemOf(object: Properties, prototype: object | null): Flaw | undefined {
   if (prototype === null) return undefined
   if (!builtIns.has(prototype)) {
-    if (new CloneSafetyCheck().check(object, false)) return describeInstance(prototype, object)
+    if (new CloneSafetyCheck().check(object, false))
+      return {
+        what: describeInstance(prototype, object),
+        remedy: "add its class to the service's classes, or store plain data",
+      }
     builtIns.add(prototype)
   }
   const hasMatched = types.isRegExp(object) && object.lastIndex !== 0
-  return hasMatched ? 'a RegExp whose lastIndex is not 0' : undefined
+  return hasMatched ? { what: 'a RegExp whose lastIndex is not 0' } : undefined
 }
 
 /** Some libraries, such as decimal.js, put `constructor` on the instance. */
@@ -206,12 +232,14 @@ function refuseIfHeld(
   }
 }
 
-function refusal({ what, key }: Flaw, origin: string, place: Place | undefined): StoreError {
+function refusal(
+  { what, key, remedy = 'store plain data' }: Flaw,
+  origin: string,
+  place: Place | undefined,
+): StoreError {
   const steps: { readonly key: unknown }[] = key === undefined ? [] : [{ key }]
   for (let at = place; at; at = at.parent) steps.push(at)
   const path = pathOf(steps.reverse()).replace('state', origin)
-  const text =
-    `${path} would hold ${what}, which cannot be transferred, so nothing was changed; ` +
-    'store plain data, or add snapshot() and restore()'
+  const text = `${path} would hold ${what}, which cannot be transferred, so nothing was changed; ${remedy}`
   return new StoreError('ERR_HOTPAIR_STATE', text)
 }

@@ -10,6 +10,7 @@
 
 import { tolerate } from '../../../runtime/late-errors.js'
 import type { Safeguards } from '../../strict.js'
+import type { ClassRegistry } from '../classes/registry.js'
 import { ArrayDraft } from './array-draft.js'
 import { cloneValue } from './clone.js'
 import { checkNotBypassed, viewOfMap, viewOfSet } from './collection-drafts.js'
@@ -24,6 +25,7 @@ import {
   type Tracker,
   type Undo,
 } from './draft.js'
+import { EncodedInstances, InstanceDraft } from './instances.js'
 import { kindOf } from './kinds.js'
 import { viewOfLeaf } from './leaves.js'
 import { removeViews, replaceEverywhere } from './new-objects.js'
@@ -33,7 +35,9 @@ import { checkStoredValues } from './store-check.js'
 /** Most handlers reach no more objects than this. For so few, a list is faster than a Map. */
 const maxListed = 12
 
-type Options = Partial<Pick<Safeguards, 'checksStoredValues' | 'toleratesLateUse'>>
+type Options = Partial<Pick<Safeguards, 'checksStoredValues' | 'toleratesLateUse'>> & {
+  readonly classes?: ClassRegistry | undefined
+}
 
 interface Listed {
   readonly raw: object
@@ -91,7 +95,7 @@ class Views {
 }
 
 export class Transaction implements Tracker {
-  readonly monitor: AccessMonitor | undefined
+  monitor: AccessMonitor | undefined
   /** What the handler holds for each object that it has reached or stored. */
   readonly #views = new Views()
   #lastChange: UndoLog | undefined
@@ -104,6 +108,7 @@ export class Transaction implements Tracker {
   #unusual: Set<unknown> | undefined
   #collections: object[] | undefined
   #substitutes: Map<unknown, object> | undefined
+  #encoded: EncodedInstances | undefined
 
   /** The first `read` must be that of the state. */
   constructor(options: Options = {}, monitor?: AccessMonitor) {
@@ -179,7 +184,7 @@ export class Transaction implements Tracker {
 
   /** A deep copy of `value` as the handler sees it, without views. */
   clone<Value>(value: Value): Value {
-    return cloneValue(value, (raw) => this.#sourceOf(raw))
+    return cloneValue(value, this.#options.classes, (raw) => this.#sourceOf(raw))
   }
 
   /** The same data as `value`, for reading only, and without the cost of a view if possible. */
@@ -192,7 +197,7 @@ export class Transaction implements Tracker {
   /** If this throws, as a check or a getter of a new object may, `rollBack` is still possible. */
   commit(): void {
     this.#collections?.forEach(checkNotBypassed)
-    const replace = this.#added && removeViews(this.#added)
+    const replace = this.#added && removeViews(this.#added, this.#options.classes)
     if (this.#options.checksStoredValues && (this.#added || this.#unusual)) this.#checkStored()
     this.#isOpen = false
     if (replace) for (const update of this.#places ?? []) update(replace)
@@ -204,9 +209,23 @@ export class Transaction implements Tracker {
     checkStoredValues({
       added: this.#added,
       unusual: this.#unusual,
+      classes: this.#options.classes,
+      problemOf: (instance) => this.#encodedInstances()?.problemOf(instance, this.#added, this),
       reached: () => this.#views.objects(),
       sourceOf: (raw) => this.#sourceOf(raw),
     })
+  }
+
+  #encodedInstances(): EncodedInstances | undefined {
+    const { classes } = this.#options
+    this.#encoded ??= classes && new EncodedInstances(classes)
+    return this.#encoded
+  }
+
+  /** Tells the monitor of changes to encoded instances, which no view has seen. */
+  reportHiddenChanges(): void {
+    if (this.#encoded)
+      for (const each of this.#encoded.changed()) this.monitor?.onWrite(each, allKeys)
   }
 
   rollBack(): void {
@@ -215,7 +234,14 @@ export class Transaction implements Tracker {
       this.#lastChange = change.earlier
       change.revert()
     }
-    if (this.#substitutes) replaceEverywhere(this.#views.objects().slice(0, 1), this.#substitutes)
+    if (this.#encoded) {
+      for (const [changed, substitute] of this.#encoded.substitutes()) {
+        this.monitor?.onLeaf(substitute)
+        this.substitute(changed, substitute)
+      }
+    }
+    if (this.#substitutes)
+      replaceEverywhere(this.#views.objects().slice(0, 1), this.#substitutes, this.#options.classes)
   }
 
   #sourceOf(raw: object): object {
@@ -229,7 +255,17 @@ export class Transaction implements Tracker {
     return collection
   }
 
+  #viewOfEncoded(raw: object): object {
+    this.monitor?.onLeaf(raw)
+    if (!this.#isOpen) return this.clone(raw)
+    this.#encodedInstances()?.save(raw)
+    this.noteUnusual(raw)
+    return raw
+  }
+
   #createView(raw: object): object {
+    const type = this.#options.classes?.classOf(raw)
+    if (type) return type.converter ? this.#viewOfEncoded(raw) : new InstanceDraft(this, raw).view
     // `kindOf` checks the type.
     const checked = raw as never
     switch (kindOf(raw)) {
