@@ -16,7 +16,7 @@ import {
 const compiledPrivate = /(_class_?private_?(field|method)\w*|__private(Add|Get|Set))\)?\(this\b/i
 const privateAccess = /\.#([\p{ID_Continue}$]+)/gu
 /** The state holds these without a declaration. */
-const plainTypes: readonly unknown[] = [Object, Array, Map, Set, Date, Uint8Array, Buffer]
+const plainTypes = ['Object', 'Array', 'Map', 'Set', 'Date', 'Uint8Array', 'Buffer']
 
 /** Throws ConfigError. */
 export function parseClasses(option: Readonly<Record<string, unknown>>): ClassRegistry {
@@ -45,7 +45,7 @@ function parseClass(name: string, given: unknown): RegisteredClass {
 function prototypeOf(key: string, type: unknown): object {
   if (typeof type !== 'function' || !type.prototype)
     throw invalidValue(key, 'must be a class', type)
-  if (!plainTypes.includes(type)) return type.prototype
+  if (!plainTypes.includes(type.name) || !isBuiltInPrototype(type.prototype)) return type.prototype
   throw new ConfigError(key, `${key} is ${type.name}, which any state may hold; remove it`)
 }
 
