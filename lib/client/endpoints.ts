@@ -89,6 +89,7 @@ class Endpoint {
   checkedBytes = 0
   /** `answered` holds only while the chosen member stays silent. */
   probe: 'sent' | 'answered' | undefined
+  probedAt = 0
   readonly name: string
   readonly dial: Dial
   readonly backoff: Backoff
@@ -322,8 +323,7 @@ export class Endpoints {
     }
     if (endpoint.silentChecks >= suspectChecks) this.#endSilence(endpoint)
     if (response.type === 'evicted' && response.session === probeSession) {
-      endpoint.probe = (this.#chosen?.silentChecks ?? 0) >= suspectChecks ? 'answered' : undefined
-      return this.#checkChosen()
+      return this.#onProbeAnswered(endpoint)
     }
     if (response.type !== 'status') {
       if (endpoint === this.#chosen) this.#owner.onResponse(response)
@@ -430,8 +430,20 @@ export class Endpoints {
   #probe(endpoint: Endpoint): void {
     if (endpoint.probe !== undefined) return
     endpoint.probe = 'sent'
+    endpoint.probedAt = this.#options.clock.now()
     const request = { client: '', session: probeSession, unanswered: 0, first: 0, calls: [] }
     endpoint.link?.send(this.#codec.messages.encode(fieldsOfCalls(request)))
+  }
+
+  /** A slow probe has waited for a busy member, whose replies it may overtake. */
+  #onProbeAnswered(endpoint: Endpoint): void {
+    const isSuspect = (this.#chosen?.silentChecks ?? 0) >= suspectChecks
+    const isPrompt = this.#options.clock.now() - endpoint.probedAt < statusIntervalMs
+    endpoint.probe = isSuspect ? 'answered' : undefined
+    if (isPrompt) return this.#checkChosen()
+    // Those replies get a whole interval.
+    this.#check?.clear()
+    this.#scheduleCheck()
   }
 
   #forgetProbes(): void {

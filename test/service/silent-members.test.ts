@@ -129,6 +129,16 @@ t.test('the client stays with a busy primary', async (t) => {
   }
 })
 
+t.test('the client waits for a reply that the answer to its probe has overtaken', async (t) => {
+  for (const layout of ['both', 'balanced']) {
+    const { sends } = await play(layout, (scene) => {
+      scene.pairStalledUntil = faultAt + 3_200
+      scene.a.silentUntil = scene.pairStalledUntil + 20
+    })
+    t.equal(sends, 1, layout)
+  }
+})
+
 t.test('a call that ends each connection is resent within a budget', async (t) => {
   const { sends } = await play('both', (scene) => Object.assign(scene, { dropsCalls: true }))
   t.ok(sends > 5 && sends < 30, `${sends} sends`)
