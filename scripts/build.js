@@ -38,6 +38,9 @@ const parts = {
       build() {
         run('tsc', ['-p', 'tsconfig.json'])
         run('tsc', ['-p', 'lib/operator/page'])
+        run('tsc', ['-p', 'lib/dev/page'])
+        for (const name of ['index.html', 'dev.css'])
+          copyFileSync(join(root, 'lib/dev/page', name), join(root, 'dist/dev/page', name))
         run(process.execPath, ['--min-semi-space-size=64', 'scripts/bundle.js'])
         run(process.execPath, ['scripts/copy-page.js'])
         run(process.execPath, ['scripts/hide-declarations.js'])

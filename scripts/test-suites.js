@@ -54,6 +54,7 @@ const assignments = [
   // Need mosquitto or nats-server.
   ['integration', 'brokers/', 'partitions/hosts'],
   // Start many processes or pairs.
+  ['integration', 'dev/mistakes', 'dev/page', 'dev/reload'],
   ['integration', 'process/', 'compat/', 'examples/', 'agree/commands', 'peer/read-out'],
   ['integration', 'native/hang', 'native/teardown', 'native/region', 'native/snapshot-'],
   ['integration', 'member/rotation', 'member/rejections', 'member/lifecycle', 'member/folder'],

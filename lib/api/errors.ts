@@ -78,6 +78,8 @@ export const errorCodes = {
   ERR_HOTPAIR_DIVERGED:
     'outputs, replies or states differ under equal code; the standby resynchronizes',
   ERR_HOTPAIR_RESYNC: 'the standby lost sync at least three times in a row, and backs off',
+  ERR_HOTPAIR_DEV:
+    'under `hotpair dev`, the application has crashed, or an action is not possible now',
   ERR_HOTPAIR_DELIVER: '`deliver` failed and is retried, or `prepare` failed',
   ERR_HOTPAIR_PRIMARY_TASK: 'a `whilePrimary` task failed and is restarted',
   ERR_HOTPAIR_REUNION:

@@ -14,6 +14,10 @@ interface Command {
  * process must start fast and stay small.
  */
 const commands: Readonly<Record<string, Command>> = {
+  dev: {
+    summary: 'Run a service for development, with reloading and a page',
+    load: async () => (await import('./commands/dev.js')).devCommand,
+  },
   status: {
     summary: 'Show the primary and whether the standby can take over',
     load: async () => (await import('./commands/status.js')).statusCommand,
@@ -110,7 +114,7 @@ exit codes:
   3  no member is reachable`
 
 const [name, ...rest] = process.argv.slice(2)
-handleSignals({ stopsCleanly: name === 'run' || name === 'unit' || name === 'witness' })
+handleSignals({ stopsCleanly: ['dev', 'run', 'unit', 'witness'].includes(name ?? '') })
 const names = Object.keys(commands)
 const command = names.includes(name ?? '') ? commands[name ?? ''] : undefined
 if (command !== undefined) await (await command.load())(rest)

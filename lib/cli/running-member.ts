@@ -15,7 +15,7 @@ import { type Operator, serveWithEventLog } from '../operator/http/server.js'
 import { type Notifier, notifyRoles } from '../operator/notify/index.js'
 import { describeCause, eventText } from '../operator/text/events.js'
 import { systemClock } from '../runtime/clock.js'
-import type { AppModule } from '../service/app-module.js'
+import { type AppModule, exportedFunction } from '../service/app-module.js'
 import type { Authenticate, CanWatch } from '../service/gateway/access-hooks.js'
 import { openServiceHost, type ServiceServer } from '../service/server.js'
 import { printableBlock } from '../util/printable.js'
@@ -269,15 +269,4 @@ export class RunningMember {
 function addressWaitOf({ settings, partition }: RunOptions) {
   const { addressWaitMs = partition === undefined ? commandAddressWaitMs : 0 } = settings.options
   return { addressWaitMs, onAddressWait: printWarning }
-}
-
-function exportedFunction<Type>(
-  exports: AppModule['exports'],
-  name: string,
-  path: string,
-): Type | undefined {
-  const given = exports[name]
-  // A function's signature cannot be checked at run time.
-  if (given === undefined || typeof given === 'function') return given as Type | undefined
-  throw new ConfigError('module', `${path} exports \`${name}\`, which must be a function`)
 }

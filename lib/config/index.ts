@@ -165,7 +165,7 @@ export const optionKeys: ReadonlySet<string> = new Set([
 
 /** Validates `options` and fills in the defaults. Throws ConfigError. */
 export function parseMemberOptions<State>(options: MemberOptions<State>): Config<State> {
-  rejectDuringReplay()
+  rejectInsideTool()
   if (typeof options !== 'object' || options === null) {
     throw invalidValue('options', 'must be an object', options)
   }
@@ -284,8 +284,12 @@ function checkQueueFitsInput(queueBytes: number, inputBytes: number): void {
   )
 }
 
-/** `hotpair replay` loads the application with a shifted clock. It must not join the real pair. */
-function rejectDuringReplay(): void {
+/** `hotpair replay` loads the application with a shifted clock. Neither it nor `dev` may join a real pair. */
+function rejectInsideTool(): void {
+  if (process.env['HOTPAIR_DEV_WORKER'] !== undefined) {
+    const remedy = 'export the service from a module that does not call openService'
+    throw new ConfigError('app', `hotpair dev opens both members itself: ${remedy}`)
+  }
   if (process.env['HOTPAIR_REPLAY'] === undefined) return
   throw new ConfigError(
     'app',

@@ -9,7 +9,7 @@
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
-import { dirname } from 'node:path'
+import { dirname, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { attempt } from '../util/attempt.js'
 import { loadedFiles } from './loaded-scripts.js'
@@ -57,7 +57,7 @@ export function moduleGraphOf(roots: readonly string[]): ModuleGraph {
 }
 
 export function isInstalled(path: string): boolean {
-  return path.includes('/node_modules/')
+  return path.includes(`${sep}node_modules${sep}`)
 }
 
 /** Empty if the file cannot be read. A checkout may have changed the line ends. */

@@ -597,6 +597,11 @@ export class Server<State> implements ServerPort {
     return current && { state: current.state, frameNo: this.#replica.frameNo }
   }
 
+  /** For `hotpair dev`, which saves and restores it without `storage`. */
+  get replica(): Replica<State> {
+    return this.#replica
+  }
+
   get sources(): Pick<
     DedupTable,
     'brokerTime' | 'position' | 'streams' | 'hasMessages' | 'differs'

@@ -1,4 +1,4 @@
-/** Loads the module that exports an application or a service, for `hotpair run` and `hotpair replay`. */
+/** Loads the module that exports an application or a service, for `hotpair run`, `dev` and `replay`. */
 
 import { existsSync } from 'node:fs'
 import { basename, resolve } from 'node:path'
@@ -56,7 +56,9 @@ export async function loadAppModule(path: string): Promise<AppModule> {
 
 /** The cause and the remedy, if `error` means that Node.js does not run this TypeScript itself. */
 function typeScriptRefusal(error: unknown): string | undefined {
-  const compile = 'compile it to JavaScript first, or install tsx and set NODE_OPTIONS=--import=tsx'
+  const compile = process.env['HOTPAIR_DEV_WORKER']
+    ? "or run 'npm install --save-dev tsx'"
+    : 'compile it to JavaScript first, or install tsx and set NODE_OPTIONS=--import=tsx'
   const message = reasonOf(error)
   const code = propertyOf(error, 'code')
   if (code === 'ERR_UNKNOWN_FILE_EXTENSION' && /"\.[cm]?ts"/.test(message)) {
@@ -70,6 +72,8 @@ function typeScriptRefusal(error: unknown): string | undefined {
   if (code === 'ERR_UNKNOWN_FILE_EXTENSION' && message.includes('".tsx"'))
     return `Node.js does not run .tsx files; ${compile}`
   if (code === 'ERR_UNSUPPORTED_NODE_MODULES_TYPE_STRIPPING') return `${message}; ${compile}`
+  if (/^(Cannot use import statement outside|Unexpected token 'export')/.test(message))
+    return `${message}; set "type": "module" in package.json, or name the file .mjs or .mts`
   // Early versions of Node.js 22 report this with the code of a syntax error.
   const [unsupported] = /TypeScript .* in strip-only mode/.exec(message) ?? []
   if (unsupported !== undefined || code === 'ERR_UNSUPPORTED_TYPESCRIPT_SYNTAX') {
@@ -102,4 +106,16 @@ function propertyOf(value: unknown, name: string): unknown {
 function isApp(value: unknown): value is App<unknown> {
   const hasInitialState = ['init', 'state'].some((name) => propertyOf(value, name) !== undefined)
   return hasInitialState && typeof propertyOf(value, 'process') === 'function'
+}
+
+/** Throws ConfigError if the export is anything else. */
+export function exportedFunction<Type>(
+  exports: AppModule['exports'],
+  name: string,
+  path: string,
+): Type | undefined {
+  const given = exports[name]
+  // A function's signature cannot be checked at run time.
+  if (given === undefined || typeof given === 'function') return given as Type | undefined
+  throw new ConfigError('module', `${path} exports \`${name}\`, which must be a function`)
 }

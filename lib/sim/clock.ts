@@ -94,15 +94,15 @@ export class VirtualClock implements ClockPort {
     this.#schedule(this.#now, run, false)
   }
 
-  /** Runs all entries up to the virtual time `until`, in milliseconds. */
-  run(until: number): Promise<void> {
+  /** Runs all entries up to the virtual time `until`, in milliseconds, or until `mustStop`. */
+  run(until: number, mustStop?: () => boolean): Promise<void> {
     return new Promise((resolve, reject) => {
       let rounds = promiseRounds
       const pump = (): void => {
         try {
           if (this.#deferred.length > 0) this.#runDeferred()
           rounds -= 1
-          const isDone = rounds === 0 && !this.#runEntry(until)
+          const isDone = rounds === 0 && (mustStop?.() || !this.#runEntry(until))
           if (isDone) return resolve()
           if (rounds === 0) rounds = promiseRounds
           void settled.then(pump)

@@ -190,6 +190,13 @@ export class SimMember<App> implements SimEndOwner {
 
   /** Inspects the storage and reads the stored record, if there are any, and starts the core. */
   open(): void {
+    const stored = this.#pair.options.recover?.(this)
+    if (stored) {
+      this.runtime.reconfigure({ hasStorage: true })
+      this.#assembly.begin()
+      this.#assembly.post({ type: 'recovered', stored })
+      return this.runtime.reconfigure({ hasStorage: false })
+    }
     const { storage } = this.server
     if (storage === undefined) return this.#openRecord()
     storage.open().then(

@@ -7,6 +7,7 @@ import type { Orphans } from '../api/events.js'
 import type { App as Application, Limits } from '../api/options.js'
 import type { Agreement } from '../api/status.js'
 import type { AssemblyWraps } from '../assembly/assembly.js'
+import type { RecoveredState } from '../core/state.js'
 import type { Files } from '../files/atomic-file.js'
 import type { ArbiterPort } from '../ports/arbiter.js'
 import type { ClockPort } from '../ports/clock.js'
@@ -108,6 +109,8 @@ export interface GenericSimOptions<State, Member> {
   readonly memory?: (id: MemberId) => MemoryPort | undefined
   /** The `storage` of `id`, read whenever it starts. Default: none. */
   readonly storage?: (id: MemberId) => SimStorage | undefined
+  /** May fill the replica of a starting member that has no storage, and describe it as a disk would. */
+  readonly recover?: (member: Member) => RecoveredState | undefined
   /** Returns the connection of `id` to the arbiter with this identity. Default: no arbiter. */
   readonly arbiter?: (id: MemberId, identity: string) => ArbiterPort
   readonly wraps?: GenericSimWraps<State, Member>

@@ -3,6 +3,7 @@
  * production code, and the links between them run in virtual time and fail with the members' processes.
  */
 
+import type { PlainApp } from '../api/options.js'
 import { type Dial, LocalLink } from '../calls/link.js'
 import { ServiceClient } from '../client/client.js'
 import { parseLimits } from '../config/index.js'
@@ -81,24 +82,7 @@ export class ClientNetwork<State> implements MemberHooks<ServiceState<State>> {
     this.#sites.set(member.id, { member, gateway, connections: new Set() })
     const app = appOf(service, gateway, { host })
     const { trap: mode = service.trap } = this.#options
-    if (mode === 'off') return app
-    // A simulation has no end, so the trap stays set. Outside a frame it only forwards calls.
-    const trap = setTrap({
-      mode,
-      isStrict: service.isStrict,
-      report: serviceMemberOf(member).report,
-    })
-    return {
-      ...app,
-      process(root, frame, ctx) {
-        trap.markFrame(frame.frameNo)
-        try {
-          return app.process(root, frame, ctx)
-        } finally {
-          trap.markFrame(0)
-        }
-      },
-    }
+    return withTrap(app, member, { mode, isStrict: service.isStrict })
   }
 
   onEvent(
@@ -186,7 +170,32 @@ export class ClientNetwork<State> implements MemberHooks<ServiceState<State>> {
   }
 }
 
-function serviceMemberOf<State>(member: SimMember<ServiceState<State>>): ServiceMember {
+export function withTrap<State>(
+  app: PlainApp<ServiceState<State>>,
+  member: SimMember<ServiceState<State>>,
+  { mode, isStrict }: { readonly mode: 'off' | 'report' | 'throw'; readonly isStrict: boolean },
+): PlainApp<ServiceState<State>> {
+  if (mode === 'off') return app
+  // A simulation has no end, so the trap stays set. Outside a frame it only forwards calls.
+  const trap = setTrap({
+    mode,
+    isStrict,
+    report: serviceMemberOf(member).report,
+  })
+  return {
+    ...app,
+    process(root, frame, ctx) {
+      trap.markFrame(frame.frameNo)
+      try {
+        return app.process(root, frame, ctx)
+      } finally {
+        trap.markFrame(0)
+      }
+    },
+  }
+}
+
+export function serviceMemberOf<State>(member: SimMember<ServiceState<State>>): ServiceMember {
   return {
     get role() {
       // As `Member.role`, which shows a new primary only once it accepts inputs.

@@ -444,7 +444,9 @@ export class SimulatedPair<State> extends PairSimulation<State> {
 }
 
 /** Validates the options and applies the defaults: a fast pair on a lossless network. */
-export function settingsOf<State>(options: SimulatedPairOptions<State>): Settings<State> {
+export function settingsOf<State>(
+  options: Omit<SimulatedPairOptions<State>, 'app'>,
+): Settings<State> {
   const { seed = 1, latencyMs = 0.2, heartbeatMs = 20 } = options
   const { windowMs = 5 * heartbeatMs } = options
   const { hangAfterMs = Math.max(500, windowMs), deliverTimeoutMs = 10_000 } = options

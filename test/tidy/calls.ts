@@ -40,11 +40,13 @@ export const timeAndChance: Rule = {
     { 'lib/config/crl.ts': 'new Date(Date.parse(text)).toISOString()' },
   ],
   check: (sources) =>
-    scriptsIn(sources, /^lib\/(?!runtime\/|cli\/|(?:operator\/page|web)\/clock)/).flatMap(
-      (source) =>
-        matches(source, 'code', clocks, (found) => {
-          return `${found} is used; take time and chance from the clock that is handed in`
-        }),
+    scriptsIn(
+      sources,
+      /^lib\/(?!runtime\/|cli\/|dev\/page\/|(?:operator\/page|web)\/clock)/,
+    ).flatMap((source) =>
+      matches(source, 'code', clocks, (found) => {
+        return `${found} is used; take time and chance from the clock that is handed in`
+      }),
     ),
 }
 

@@ -240,6 +240,30 @@ const table: Readonly<Record<string, Allowed>> = {
     types: ['ports'],
     packages: harmlessOfNode,
   },
+  dev: {
+    values: ['config/addresses', 'runtime/clock', 'service/http'],
+    types: ['ports'],
+    packages: anyOfNode,
+  },
+  // Nothing here may load the addon.
+  'dev/worker': {
+    values: [
+      'calls',
+      'client',
+      'config',
+      'dev/origins',
+      'dev/state-folder',
+      'files/module-graph',
+      'runtime',
+      'server',
+      'service',
+      'sim',
+      'storage/player',
+      'testing',
+    ],
+    types: ['core', 'dev', 'ports'],
+    packages: anyOfNode,
+  },
   replay: {
     values: [
       'calls/codec',
@@ -294,6 +318,7 @@ const table: Readonly<Record<string, Allowed>> = {
       'calls/messages',
       'client',
       'config',
+      'dev',
       'health',
       'member',
       'connectors',

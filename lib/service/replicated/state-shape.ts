@@ -148,7 +148,7 @@ function idOf(property: Property): string {
   return JSON.stringify(property)
 }
 
-function typeOf(value: unknown): string {
+export function typeOf(value: unknown): string {
   return typeof value === 'object'
     ? Object.prototype.toString.call(value).slice(8, -1)
     : typeof value

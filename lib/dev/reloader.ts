@@ -1,0 +1,232 @@
+/**
+ * Keeps the latest working version of the code running. Each version gets a worker of its own:
+ *
+ *     new worker   load ───────────────► start ─────────► serve
+ *     old worker          pause ► save           killed
+ *
+ * If a step fails, the old worker resumes. Clients wait from `pause` until one of them serves.
+ */
+
+import { renameSync } from 'node:fs'
+import { dirname, resolve } from 'node:path'
+import { asPairError, PairError } from '../api/errors.js'
+import { systemClock } from '../runtime/clock.js'
+import { attempt } from '../util/attempt.js'
+import { millis } from '../util/branded.js'
+import type { Forwarder } from './forwarder.js'
+import type { WorkerPorts, WorkerSettings } from './messages.js'
+import type { DevStatus, LogEntry, PairView } from './page/view.js'
+import { Watcher } from './watcher.js'
+import { WorkerProcess } from './worker-process.js'
+
+/** A worker that is silent for this long is at a breakpoint, or in an endless loop. */
+const blockedMs = 3_000
+const drainMs = 1_000
+/** A worker that crashes again this soon stays down until the code changes. */
+const crashLoopMs = 10_000
+const maxLogEntries = 100
+
+const resetAdvice = "enter 'reset', or start with --reset, to discard the state"
+const remedies: Readonly<Record<string, string>> = {
+  ERR_HOTPAIR_MIGRATE: `give the service a new version and migrate; or ${resetAdvice}`,
+  ERR_HOTPAIR_LOAD: resetAdvice,
+  ERR_HOTPAIR_STORAGE_DAMAGED: resetAdvice,
+}
+
+/** Resolves with whether `promise` settles in time. */
+function settles(promise: Promise<unknown>, withinMs: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const timer = systemClock.setTimer(millis(withinMs), () => resolve(false))
+    const onSettled = () => {
+      timer.clear()
+      resolve(true)
+    }
+    promise.then(onSettled, onSettled)
+  })
+}
+
+export class Reloader {
+  readonly #settings: WorkerSettings
+  readonly #forwarder: Forwarder
+  readonly #print: (entry: LogEntry) => void
+  readonly #watcher = new Watcher(() => void this.reload())
+  #running: { readonly worker: WorkerProcess; readonly ports: WorkerPorts } | undefined
+  /** Until it serves. A further change ends it, because it may never finish loading. */
+  #candidate: WorkerProcess | undefined
+  #work: Promise<void> = Promise.resolve()
+  #requestCount = 0
+  #isResetDue = false
+  #isClosed = false
+  #crashedAt = Number.NEGATIVE_INFINITY
+  #files: readonly string[] = []
+  #error: PairError | undefined
+  #entries: readonly LogEntry[] = []
+  #view: PairView | undefined
+  #viewing: Promise<unknown> | undefined
+
+  constructor(settings: WorkerSettings, forwarder: Forwarder, print: (entry: LogEntry) => void) {
+    this.#settings = settings
+    this.#forwarder = forwarder
+    this.#print = print
+    this.#watcher.watch([resolve(settings.module)], Number.POSITIVE_INFINITY)
+  }
+
+  async status(): Promise<DevStatus> {
+    this.#viewing ??= this.#running?.worker
+      .ask('view')
+      .catch(() => this.#view)
+      .then((view) => {
+        this.#view = view
+        this.#viewing = undefined
+      })
+    const isFresh = await settles(Promise.resolve(this.#viewing), blockedMs)
+    const ofWorker = !this.#running ? 'stopped' : isFresh ? 'running' : 'blocked'
+    return {
+      module: this.#settings.module,
+      error: this.#error?.message,
+      condition: this.#candidate ? 'loading' : ofWorker,
+      pair: this.#view,
+      log: this.#entries,
+    }
+  }
+
+  /** Never rejects. */
+  reload(): Promise<void> {
+    if (this.#isClosed) return this.#work
+    const count = this.#cancelReload()
+    this.#work = this.#work.then(() => (count === this.#requestCount ? this.#reload() : undefined))
+    return this.#work
+  }
+
+  /** Starts again from `init()`, if the code works. Never rejects. */
+  reset(): Promise<void> {
+    this.#isResetDue = true
+    return this.reload()
+  }
+
+  async replacePrimary(how: 'kill' | 'switchover'): Promise<void> {
+    await this.#work
+    if (this.#running === undefined) throw new PairError('ERR_HOTPAIR_DEV', 'no version is running')
+    await this.#running.worker.ask(how)
+  }
+
+  /** Rejects if the state cannot be saved; call `abort` then. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    this.#watcher.close()
+    this.#cancelReload()
+    await this.#work
+    await this.#pauseAndSave()
+    await this.#stop()
+  }
+
+  /** For a process that cannot wait. A blocked worker would not notice its end. */
+  abort(): void {
+    this.#cancelReload()
+    void this.#stop()
+  }
+
+  readonly #log = (entry: LogEntry): void => {
+    this.#entries = [...this.#entries, entry].slice(-maxLogEntries)
+    this.#print(entry)
+  }
+
+  #cancelReload(): number {
+    void this.#candidate?.kill()
+    return ++this.#requestCount
+  }
+
+  async #reload(): Promise<void> {
+    const [count, readAt] = [this.#requestCount, systemClock.wall()]
+    const worker = new WorkerProcess(this.#settings, this.#log)
+    this.#candidate = worker
+    try {
+      const loading = worker.ask('load')
+      await loading.catch(() => {})
+      this.#files = await worker.ask('files')
+      this.#watch(readAt)
+      await loading
+      await this.#changeTo(worker)
+    } catch (error) {
+      await worker.kill()
+      // A blocked worker would not answer.
+      this.#running?.worker.ask('resume').catch(() => {})
+      if (count === this.#requestCount) this.#fail(asPairError(error, 'ERR_HOTPAIR_DEV'))
+    }
+    this.#candidate = undefined
+    this.#watch(Number.POSITIVE_INFINITY)
+    const target = this.#running?.ports ?? this.#error
+    if (target) this.#forwarder.release(target)
+  }
+
+  /** The remedy for an error may also be a new file or package. */
+  #watch(readAt: number): void {
+    const files = [resolve(this.#settings.module), ...this.#files]
+    const more = this.#error ? [...files.map((path) => dirname(path)), resolve('package.json')] : []
+    this.#watcher.watch([...files, ...more], readAt)
+  }
+
+  async #changeTo(worker: WorkerProcess): Promise<void> {
+    const { module, stateFile } = this.#settings
+    const isReset = this.#isResetDue
+    const verb = isReset ? 'reset' : this.#running ? 'reloaded' : 'started'
+    await this.#pauseAndSave().catch((error: PairError) => {
+      const remedy = `restart hotpair dev to continue from the last saved state; or ${resetAdvice}`
+      if (!isReset) throw new PairError(error.code, `${error.message}\n${remedy}`)
+    })
+    const ports = await worker.ask(isReset ? 'startEmpty' : 'start')
+    const view = await worker.ask('view')
+    this.#candidate = undefined
+    await this.#stop()
+    if (isReset) attempt(() => renameSync(stateFile, `${stateFile}.before-reset`))
+    this.#isResetDue &&= !isReset
+    this.#running = { worker, ports }
+    this.#error = undefined
+    this.#view = view
+    void worker.ended.then((error) => this.#running?.worker === worker && this.#onCrash(error))
+    // An effect may block it at once.
+    worker.ask('serve').catch(() => {})
+    const { a, b } = view.roles
+    this.#log({ type: 'loaded', message: `${verb} ${module}: a is ${a}, b is ${b}` })
+  }
+
+  async #pauseAndSave(): Promise<void> {
+    await settles(this.#forwarder.hold(), drainMs)
+    const worker = this.#running?.worker
+    if (worker === undefined) return
+    if (await settles(worker.ask('pause'), blockedMs)) return void (await worker.ask('save'))
+    const message = 'ended the running version, which was blocked; its last saved state is kept'
+    this.#log({ type: 'note', message })
+    await this.#stop()
+  }
+
+  async #stop(): Promise<void> {
+    const worker = this.#running?.worker
+    this.#running = undefined
+    await worker?.kill()
+  }
+
+  #onCrash(error: PairError): void {
+    const isRepeated = systemClock.now() - this.#crashedAt < crashLoopMs
+    this.#crashedAt = systemClock.now()
+    this.#running = undefined
+    if (isRepeated) {
+      this.#fail(error)
+      return this.#forwarder.release(error)
+    }
+    const message = `${error.message}; it restarts from the last saved state`
+    this.#log({ type: 'error', code: error.code, message })
+    void this.#forwarder.hold()
+    void this.reload()
+  }
+
+  #fail({ code, message: reason }: PairError): void {
+    // The state that goes on changing must not be discarded by a later save.
+    if (this.#running) this.#isResetDue = false
+    const next = this.#running ? 'the last working version keeps running' : 'waiting for a change'
+    const message = [reason, remedies[code] ?? [], next].flat().join('\n')
+    const isRepeated = message === this.#entries.at(-1)?.message
+    this.#error = new PairError(code, message)
+    if (!isRepeated) this.#log({ type: 'error', code, message })
+  }
+}

@@ -1,0 +1,109 @@
+/** The process in which `hotpair dev` runs one version of the code. `messages.ts` lists its requests. */
+
+import { ConfigError, isPairError, PairError, reasonOf } from '../../api/errors.js'
+import { maxNameLength } from '../../calls/messages.js'
+import { systemClock } from '../../runtime/clock.js'
+import { exportedFunction } from '../../service/app-module.js'
+import {
+  AccessHooks,
+  type Authenticate,
+  type CanWatch,
+} from '../../service/gateway/access-hooks.js'
+import { RepeatFilter } from '../../util/repeat-filter.js'
+import type { Answer, Request, Results, WorkerPorts, WorkerSettings } from '../messages.js'
+import type { LogEntry } from '../page/view.js'
+import { KeptState } from './kept-state.js'
+import { type Guards, openListeners } from './listeners.js'
+import { DevPair } from './pair.js'
+import { type LoadedService, loadService, sourcesOf } from './sources.js'
+import { readState, type SavedState } from './state-file.js'
+import { errorText } from './texts.js'
+
+type Handlers = { [Name in keyof Results]: () => Results[Name] | Promise<Results[Name]> }
+
+const settings: WorkerSettings = JSON.parse(process.argv.pop() ?? '')
+const reported = new RepeatFilter()
+
+function send(message: Answer | LogEntry): void {
+  // Without a callback, a closed channel would raise an error.
+  process.send?.({ hotpair: message }, () => {})
+}
+
+/** Both members report most faults, and so does each retry. */
+function report(error: unknown): void {
+  const message = errorText(error)
+  if (!reported.admits(message.replace(/frames? \d+/g, ''), systemClock.now())) return
+  send({ type: 'error', message, code: isPairError(error) ? error.code : undefined })
+}
+
+function guardsOf({ service, exports }: LoadedService): Guards {
+  const { module, usesAuth } = settings
+  const hooks = new AccessHooks({ ...service, clock: systemClock, member: { report } })
+  const given = usesAuth ? exports : {}
+  const authenticate = exportedFunction<Authenticate>(given, 'authenticate', module)
+  const canWatch = exportedFunction<CanWatch>(given, 'canWatch', module)
+  if (usesAuth && !authenticate && !canWatch)
+    throw new ConfigError('--auth', `--auth needs ${module} to export authenticate or canWatch`)
+  const callerIn = (token: string) => token.split(':', 1)[0]?.slice(0, maxNameLength) || undefined
+  const credentials = authenticate
+    ? { tokens: [], authenticate: hooks.guardAuthenticate(authenticate) }
+    : { tokens: [''], authenticate: callerIn }
+  return { hooks, credentials, canWatch: canWatch && hooks.guardCanWatch(canWatch) }
+}
+
+function handlersOf(loaded: LoadedService): Omit<Handlers, 'load' | 'files'> {
+  const guards = guardsOf(loaded)
+  const kept = new KeptState({ ...loaded, path: settings.stateFile })
+  const pair = new DevPair({ ...loaded, ...guards, kept }, { log: send, report })
+  const start = async (saved: SavedState | undefined): Promise<WorkerPorts> => {
+    await pair.start(saved)
+    return await openListeners(pair, loaded.service, guards)
+  }
+  return {
+    start: () => start(readState(settings.stateFile)),
+    startEmpty: () => start(undefined),
+    async serve() {
+      pair.serve()
+      const note = (message: string) => send({ type: 'note', message })
+      if (kept.added.length > 0)
+        note(
+          `added ${kept.added.join(', ')} from init(); a deployed pair needs version and migrate`,
+        )
+      if (typeof loaded.exports['feed'] === 'function') note('only hotpair run calls feed()')
+      // Only now has the former worker left the port.
+      const inspector = settings.isInspected ? await import('node:inspector') : undefined
+      if (inspector?.url() === undefined) inspector?.open()
+    },
+    view: () => pair.view,
+    kill: () => pair.replacePrimary('kill'),
+    switchover: () => pair.replacePrimary('switchover'),
+    pause: () => pair.pause(),
+    save: () => pair.primary && kept.save(pair.primary, true),
+    resume: () => pair.resume(),
+  }
+}
+
+const handlers: Partial<Handlers> = {
+  async load() {
+    Object.assign(handlers, handlersOf(await loadService(settings.module)))
+  },
+  files: () => sourcesOf(settings.module),
+}
+
+async function answer({ id, name }: Request): Promise<void> {
+  try {
+    send({ id, result: await handlers[name]?.() })
+  } catch (error) {
+    const code = isPairError(error) ? error.code : 'ERR_HOTPAIR_DEV'
+    send({ id, failure: { code, message: errorText(error) } })
+  }
+}
+
+process.on('message', (request: Request) => void answer(request))
+process.on('disconnect', () => process.exit())
+// A terminal also sends these to `hotpair dev`, which asks for the state before it ends this process.
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => {})
+process.on('uncaughtException', (cause) => {
+  const text = `an uncaught error, which can end a deployed member: ${reasonOf(cause)}`
+  report(new PairError('ERR_HOTPAIR_DEV', text, { cause }))
+})

@@ -1,0 +1,252 @@
+/**
+ * The pair of `hotpair dev`: two simulated members in real time, with the application's real effects.
+ * They need no addon, and a breakpoint stops both.
+ */
+
+import { randomUUID } from 'node:crypto'
+import { PairError } from '../../api/errors.js'
+import type { App } from '../../api/options.js'
+import type { Link, LinkHandler } from '../../calls/link.js'
+import type { UntimedEvent } from '../../ports/runtime.js'
+import { systemClock } from '../../runtime/clock.js'
+import { guardRejections } from '../../runtime/stray-rejections.js'
+import { defaultSliceWork } from '../../server/inspect/state-digests.js'
+import { appOf } from '../../service/app.js'
+import type { ParsedService } from '../../service/definition.js'
+import { Gateway, type GatewayOptions } from '../../service/gateway/gateway.js'
+import type { ServiceState } from '../../service/replicated/handlers.js'
+import { SimPair } from '../../sim/pair.js'
+import { serviceMemberOf, withTrap } from '../../testing/client-network.js'
+import { settingsOf } from '../../testing/simulate-pair.js'
+import { type MemberId, millis, peerOf } from '../../util/branded.js'
+import type { LogEntry, PairView } from '../page/view.js'
+import { PacedClock } from './clock.js'
+import type { DevMember, KeptState } from './kept-state.js'
+import type { SavedState } from './state-file.js'
+import { stateText } from './texts.js'
+
+export const devPairName = 'dev'
+/** Long enough to see that one member is down. */
+const restartMs = millis(1_000)
+const maxWallErrorMs = 300
+const maxStartMs = 30_000
+
+export interface PairOwner {
+  log(entry: LogEntry): void
+  report(error: unknown): void
+}
+
+interface PairOptions extends Pick<GatewayOptions, 'credentials' | 'canWatch'> {
+  readonly kept: KeptState
+  readonly appVersion: string
+}
+
+/** One start of a member, with what ends each of its connections. */
+interface Site {
+  readonly gateway: Gateway
+  readonly connections: Set<() => void>
+}
+
+export class DevPair {
+  readonly clock: PacedClock
+  readonly #options: PairOptions
+  readonly #owner: PairOwner
+  readonly #pair: SimPair<ServiceState<unknown>>
+  readonly #sites = new Map<MemberId, Site>()
+  /** Until the first primary has restored it. */
+  #saved: SavedState | undefined
+  #isReload = false
+  #startFault: PairError | undefined
+  #isServing = false
+  #beginServing = (): void => {}
+  readonly #serving = new Promise<void>((resolve) => {
+    this.#beginServing = resolve
+  })
+  #shown = { frames: -1, text: '' }
+
+  constructor(options: PairOptions, owner: PairOwner) {
+    this.#options = options
+    this.#owner = owner
+    this.clock = new PacedClock({ onStep: () => this.#onStep(), onError: owner.report })
+    const noDelay = () => millis(0)
+    this.#pair = new SimPair({
+      ...settingsOf({ heartbeatMs: 100 }),
+      ...{ clock: this.clock, random: Math.random, linkDelay: noDelay, heartbeatDelay: noDelay },
+      digestEvery: 1,
+      digestSliceWork: defaultSliceWork,
+      app: (member) => this.#appOf(member),
+      appVersion: () => options.appVersion,
+      recover: (member) => this.#saved && options.kept.restore(member, this.#saved),
+      onFault: (_member, error) => this.#onFault(error),
+      onEvent: (member, event) => this.#onEvent(member, event),
+      onExit: (id) => this.#onExit(id),
+    })
+  }
+
+  get primary(): DevMember | undefined {
+    const { primary } = this.#pair
+    return primary?.server.isPrimary ? primary : undefined
+  }
+
+  get view(): PairView {
+    const { commands, queries } = this.#options.kept.service
+    const { current, frames = 0, timers } = this.primary?.server.replica ?? {}
+    if (current && frames !== this.#shown.frames)
+      this.#shown = { frames, text: stateText(current.state) }
+    const roleOf = (id: MemberId) => this.#pair.member(id)?.role ?? 'down'
+    return {
+      roles: { a: roleOf('a'), b: roleOf('b') },
+      isPaired: this.#pair.isPaired,
+      commands: [...commands.keys()],
+      queries: [...queries.keys()],
+      state: this.#shown.text,
+      timers: timers?.list().entries.length ?? 0,
+      effects: current?.state.tables.effects?.pending.size ?? 0,
+    }
+  }
+
+  /** Resolves once the members are paired. Rejects if the state cannot be created, restored or copied. */
+  async start(saved: SavedState | undefined): Promise<void> {
+    const first = saved?.primary ?? 'a'
+    this.#isReload = saved?.isComplete ?? false
+    this.#saved = saved
+    this.#pair.start(first)
+    this.#saved = undefined
+    this.#pair.start(peerOf(first))
+    await this.#until(() => this.#pair.isPaired || this.#startFault !== undefined)
+    if (!this.#pair.isPaired)
+      throw this.#startFault ?? new PairError('ERR_HOTPAIR_DEV', 'the members have not paired')
+    // Two empty members draw lots, but every first run should look the same.
+    if (this.#pair.primary?.id !== first) await this.replacePrimary('switchover')
+    await this.#until(() => this.#pair.isPaired)
+  }
+
+  serve(): void {
+    this.#isServing = true
+    this.#beginServing()
+    this.#onStep()
+  }
+
+  /** Resolves once nothing more is processed or answered. */
+  async pause(): Promise<void> {
+    await this.#until(() => this.primary !== undefined)
+    this.clock.setPaused(true)
+    for (const member of this.#pair.members) member.block()
+  }
+
+  resume(): void {
+    this.#onStep()
+    for (const member of this.#pair.members) member.unblock()
+    this.clock.setPaused(false)
+  }
+
+  /** Resolves once the standby has taken over. */
+  async replacePrimary(how: 'kill' | 'switchover'): Promise<void> {
+    await this.#until(() => this.#pair.isPaired, 3 * restartMs)
+    const { primary } = this
+    if (!primary || !this.#pair.isPaired)
+      throw new PairError('ERR_HOTPAIR_DEV', 'no standby is in sync, so the primary stays')
+    if (how === 'switchover') primary.switchover(5_000)
+    else {
+      this.#owner.log({ type: 'role', message: `killed the primary, ${primary.id}` })
+      this.#pair.kill(primary.id)
+    }
+    await this.#until(() => this.primary?.id === peerOf(primary.id), 5_000)
+  }
+
+  /** Connects `link` to the member `id`, and calls `reset` if that is down or is killed. */
+  accept(id: MemberId, link: Link, far: { isLocal: boolean; reset(): void }): LinkHandler {
+    const [site, member] = [this.#sites.get(id), this.#pair.member(id)]
+    const handler = site?.gateway.accept(link, far)
+    const later = (run: () => void) => member?.clock.nextTurn(run)
+    if (site) site.connections.add(far.reset)
+    else this.clock.nextTurn(far.reset)
+    return {
+      onMessage(message) {
+        const copy = Buffer.from(message)
+        later(() => handler?.onMessage(copy))
+      },
+      onInvalid: () => later(() => handler?.onInvalid()),
+      onDrain: () => later(() => handler?.onDrain()),
+      onClose(cause) {
+        site?.connections.delete(far.reset)
+        later(() => handler?.onClose(cause))
+      },
+    }
+  }
+
+  async #until(condition: () => boolean, withinMs = maxStartMs): Promise<void> {
+    const end = this.clock.now() + withinMs
+    while (!condition() && this.clock.now() < end)
+      await new Promise<void>((resolve) => systemClock.setTimer(millis(5), resolve))
+  }
+
+  #appOf(member: DevMember): App<ServiceState<unknown>> {
+    const { kept, credentials, canWatch } = this.#options
+    const { service } = kept
+    const gateway = new Gateway(serviceMemberOf(member), {
+      ...this.#pair.options.limits,
+      ...{ credentials, canWatch, guardRejections, pair: devPairName },
+      ...{ clock: member.clock, createId: randomUUID, random: Math.random },
+      service: { ...service, effects: this.#heldEffects(service) },
+      maxClients: Number.POSITIVE_INFINITY,
+    })
+    this.#sites.set(member.id, { gateway, connections: new Set() })
+    const app = appOf(service, gateway)
+    const trap = { mode: service.tables ? 'off' : 'report', isStrict: true } as const
+    return {
+      ...withTrap(app, member, trap),
+      deliver: (...args) => this.#serving.then(() => app.deliver?.(...args)),
+    }
+  }
+
+  /** Code that fails to start must have had no effect outside. */
+  #heldEffects({ effects }: ParsedService<unknown>): ParsedService<unknown>['effects'] {
+    return new Map(
+      Array.from(effects, ([name, effect]) => [
+        name,
+        { ...effect, run: (...args) => this.#serving.then(() => effect.run(...args)) },
+      ]),
+    )
+  }
+
+  #onStep(): void {
+    const wallErrorMs = systemClock.wall() - this.#pair.timeOf('a').wall()
+    if (Math.abs(wallErrorMs) > maxWallErrorMs) {
+      for (const { time } of Object.values(this.#pair.hosts)) time.stepWallClock(wallErrorMs)
+      // Otherwise `ctx.now` would take hours to make up for a breakpoint.
+      for (const { server } of this.#pair.members) server.replica.clock.replayed(0)
+    }
+    const { primary } = this
+    try {
+      if (primary && this.#isServing) this.#options.kept.saveIfDue(primary)
+    } catch (error) {
+      this.#owner.report(error)
+    }
+  }
+
+  #onFault(error: PairError): void {
+    const isFatal = ['ERR_HOTPAIR_STATE', 'ERR_HOTPAIR_LOAD'].includes(error.code)
+    if (isFatal && !this.#isServing) this.#startFault ??= error
+    else this.#owner.report(error)
+  }
+
+  #onEvent({ id }: DevMember, event: UntimedEvent): void {
+    const gateway = this.#sites.get(id)?.gateway
+    if (event.type === 'mode') gateway?.onRoleChange()
+    if (event.type !== 'role') return
+    // The effects that a reload has interrupted must not be suspected of a crash.
+    const isPlanned = this.#isReload && event.cause === 'recovered'
+    gateway?.onRoleChange(isPlanned ? { ...event, cause: 'switchover' } : event)
+    if (this.#isServing && (event.role === 'primary' || event.role === 'standby'))
+      this.#owner.log({ type: 'role', message: `${id} is ${event.role}` })
+  }
+
+  #onExit(id: MemberId): void {
+    const site = this.#sites.get(id)
+    this.#sites.delete(id)
+    for (const reset of site?.connections ?? []) reset()
+    site?.gateway.close()
+    this.clock.setTimer(restartMs, () => this.#pair.start(id))
+  }
+}

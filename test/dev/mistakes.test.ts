@@ -1,0 +1,96 @@
+/** `hotpair dev` with code that is not deterministic, stands still or crashes. */
+
+import { once } from 'node:events'
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
+import t from 'tap'
+import WebSocket from 'ws'
+import { eventually } from '../support/timing.js'
+import { Dev } from './support.js'
+
+const source = `
+import { writeFileSync } from 'node:fs'
+process.debugPort = 0
+let next = 0
+export const authenticate = (token) => token === 'right' && 'ann'
+export default {
+  init: () => ({ count: 0 }),
+  commands: {
+    add(state) { debugger; return ++state.count },
+    now: (_, args, ctx) => ctx.now,
+    caller: (_, args, ctx) => ctx.caller,
+    clock: (state) => void (state.isLate = Date.now() > 0),
+    id: (state) => void (state.id = ++next),
+    hang: () => (writeFileSync('hung', ''), Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)),
+    exit: () => process.exit(1),
+  },
+}`
+
+t.test(
+  'nondeterminism is reported at the first call, and a crash or hang keeps the state',
+  async (t) => {
+    const dev = new Dev(t, source)
+    await dev.start()
+    t.equal(await dev.post('commands/caller', 0, { authorization: 'Bearer bob:padding' }), 'bob')
+    await dev.post('commands/clock')
+    t.match((await dev.error('NONDETERMINISM')).message, 'app.mjs:12')
+    await dev.post('commands/id')
+    await dev.error('DIVERGED')
+    t.equal(await dev.post('commands/add'), 1)
+    t.equal(await dev.post('commands/exit'), 'ERR_HOTPAIR_UNREACHABLE')
+    await dev.error('DEV')
+    t.equal(await dev.post('commands/add'), 2)
+    const hung = dev.post('commands/hang')
+    await eventually(() => existsSync(dev.path('hung')))
+    t.match(await dev.save(`${source}\n`), { type: 'loaded' })
+    t.same([await hung, await dev.post('commands/add')], ['ERR_HOTPAIR_UNREACHABLE', 3])
+  },
+)
+
+t.test('a breakpoint causes no failover, and the time is right afterwards', async (t) => {
+  const dev = new Dev(t, source)
+  await dev.start('--inspect')
+  const [url] = await eventually(() => dev.run.err.match(/ws:\S+(?=\n)/))
+  const inspector = new WebSocket(url)
+  t.teardown(() => inspector.terminate())
+  const received = []
+  inspector.on('message', (data) => received.push(JSON.parse(data)))
+  await once(inspector, 'open')
+  inspector.send('{"id":1,"method":"Debugger.enable"}')
+  await eventually(() => received.some(({ id }) => id === 1))
+  const added = dev.post('commands/add')
+  await eventually(() => received.some(({ method }) => method === 'Debugger.paused'))
+  t.equal((await dev.status()).condition, 'blocked')
+  const resumedAt = Date.now()
+  inspector.send('{"id":2,"method":"Debugger.disable"}')
+  t.equal(await added, 1)
+  // A false verdict would come within a window.
+  await sleep(600)
+  t.ok((await dev.post('commands/now')) >= resumedAt)
+  t.same(
+    dev.log.map(({ type }) => type),
+    ['listening', 'loaded'],
+  )
+})
+
+t.test('a damaged state file stays until a reset, and --auth calls the module', async (t) => {
+  const dev = new Dev(t, source)
+  mkdirSync(dev.path('.hotpair'))
+  writeFileSync(dev.path('.hotpair/app.mjs.state'), 'damaged')
+  t.match(await dev.start('--auth'), { code: 'ERR_HOTPAIR_STORAGE_DAMAGED' })
+  await dev.post('dev/reset')
+  const callerOf = (token) => dev.post('commands/caller', 0, { authorization: `Bearer ${token}` })
+  t.same([await callerOf('right'), await callerOf('bob')], ['ann', 'ERR_HOTPAIR_UNAUTHORIZED'])
+})
+
+const lts = process.env['HOTPAIR_TEST_LTS'] ?? ['/opt/hotpair-node26/bin/node'].find(existsSync)
+const skip = !lts && !process.features.typescript && 'this Node.js does not run TypeScript'
+
+t.test('TypeScript needs no settings', { skip }, async (t) => {
+  const typed = 'export default { init: () => ({}), commands: { one: (): number => 1 } }'
+  const dev = new Dev(t, typed, 'app.ts')
+  dev.node = lts ?? process.execPath
+  await dev.start()
+  t.match(await dev.save(`${typed}\nlet a: = 1`), { message: 'app.ts:2' })
+  t.equal(await dev.post('commands/one'), 1)
+})

@@ -1,0 +1,45 @@
+import t from 'tap'
+import { addNewProperties, outlineOf } from '#lib/dev/worker/new-properties.js'
+
+function reload(state, formerInit, init) {
+  const [former, outline] = [formerInit, init].map((each) => outlineOf(each(), each()))
+  return [addNewProperties(state, { initial: init(), outline, former }), state]
+}
+
+t.test('a new property is added at any depth, also if it is null', async (t) => {
+  const init = () => ({ a: { n: 0, m: [] }, toString: null })
+  t.strictSame(
+    reload({ a: { n: 5 } }, () => ({ a: { n: 0 } }), init),
+    [['state.a.m', 'state.toString'], { a: { n: 5, m: [] }, toString: null }],
+  )
+})
+
+t.test('deleted, replaced and randomly named properties stay as they are', async (t) => {
+  const init = () => {
+    const state = { gone: 1, other: { n: 0 }, [crypto.randomUUID()]: 1 }
+    return Object.assign(state, { cycle: state })
+  }
+  t.strictSame(reload({ other: 'text' }, init, init), [[], { other: 'text' }])
+})
+
+t.test('a changed type and a frozen object need a migration', async (t) => {
+  const code = 'ERR_HOTPAIR_MIGRATE'
+  t.throws(
+    () =>
+      reload(
+        new Map(),
+        () => new Map(),
+        () => ({}),
+      ),
+    { code },
+  )
+  t.throws(
+    () =>
+      reload(
+        Object.freeze({}),
+        () => ({}),
+        () => ({ n: 0 }),
+      ),
+    { code },
+  )
+})
