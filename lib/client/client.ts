@@ -27,7 +27,7 @@ import {
 import { checkString, invalidValue } from '../config/check.js'
 import { millis } from '../util/branded.js'
 import { type EndpointOptions, Endpoints } from './endpoints.js'
-import { type LiveOwner, LiveQuery } from './live-query.js'
+import { type LiveOwner, LiveQuery, type LiveReading } from './live-query.js'
 import {
   checkOptions,
   checkTimeout,
@@ -205,14 +205,14 @@ export class ServiceClient implements Client {
     args?: unknown,
     options: LiveOptions & CallerOption = {},
   ): AsyncIterableIterator<unknown> {
-    return this.followQuery({ name, args }, options, (reply) => this.#codec.decode(reply))
+    return this.followQuery({ name, args }, options, { read: (reply) => this.#codec.decode(reply) })
   }
 
-  /** `live`, where `read` converts each encoded result. */
+  /** `live` with the encoded results. */
   followQuery<Value>(
     query: Omit<CallParts, 'joint'>,
     options: LiveOptions & CallerOption,
-    read: (reply: string) => Value,
+    reading: LiveReading<Value>,
   ): AsyncIterableIterator<Value> {
     const name = checkString('the name', query.name, 1, maxNameLength)
     checkCallOptions(options, callKinds.query, this.#settings)
@@ -224,7 +224,7 @@ export class ServiceClient implements Client {
     } catch (error) {
       throw unencodable(error)
     }
-    return new LiveQuery(this.#live, { name, args, caller, signal, timeoutMs, read })
+    return new LiveQuery(this.#live, { name, args, caller, signal, timeoutMs, ...reading })
   }
 
   /** The end of the event log and, from the same frame, the result of `query`. */

@@ -31,15 +31,20 @@ export interface LiveOwner {
   nextId(): number
 }
 
-interface LiveCall<Value> {
+export interface LiveReading<Value> {
+  /** Converts an encoded result. */
+  readonly read: (reply: string) => Value
+  /** Keeps no copy of the last result, and so repeats it on a new connection. */
+  readonly mayRepeat?: boolean
+}
+
+interface LiveCall<Value> extends LiveReading<Value> {
   readonly name: string
   readonly args: string
   readonly caller: string | undefined
   /** For the first result. */
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
-  /** Converts an encoded result. */
-  readonly read: (reply: string) => Value
 }
 
 export class LiveQuery<Value> implements AsyncIterableIterator<Value> {
@@ -89,7 +94,7 @@ export class LiveQuery<Value> implements AsyncIterableIterator<Value> {
         const value = this.#call.read(reply)
         this.#readers.shift()?.resolve({ done: false, value })
       }
-      this.#lastReply = reply
+      if (!this.#call.mayRepeat) this.#lastReply = reply
       this.poll()
     } catch (error) {
       this.end(error)

@@ -166,9 +166,11 @@ export class Viewers {
     { connection, signal }: Viewer,
   ): AsyncIterator<Buffer> {
     let count = 0
-    return this.#options.client.followQuery({ name, args }, { ...options, signal }, (reply) =>
-      formatResult(this.#converter.toJson(reply, connection.response.req), count++ === 0),
-    )
+    const read = (reply: string) =>
+      formatResult(this.#converter.toJson(reply, connection.response.req), count++ === 0)
+    // A copy for each viewer could take gigabytes, and the web client drops repeats itself.
+    const reading = { read, mayRepeat: true }
+    return this.#options.client.followQuery({ name, args }, { ...options, signal }, reading)
   }
 
   #feedOf(watch: WatchRequest, { req: request }: ServerResponse): Feed<Buffer> {
