@@ -31,7 +31,25 @@ export function readSettings<Settings>(
   check: (given: SettingsObject, warn: Warn) => Settings,
   warn: Warn = printWarning,
 ): Settings {
-  const given = parseSettingsFile({ key: '--config', path }, warn)
+  return checkSettings(readSettingsFile(path, warn), check, warn)
+}
+
+export interface SettingsFile {
+  readonly path: string
+  readonly given: SettingsObject
+}
+
+/** The first half of `readSettings`. The file may be a pipe, which can be read only once. */
+export function readSettingsFile(path: string, warn: Warn): SettingsFile {
+  return { path, given: parseSettingsFile({ key: '--config', path }, warn) }
+}
+
+/** The second half of `readSettings`. */
+export function checkSettings<Settings>(
+  { path, given }: SettingsFile,
+  check: (given: SettingsObject, warn: Warn) => Settings,
+  warn: Warn,
+): Settings {
   try {
     return check(given, (message, level) => warn(`in ${path}: ${message}`, level))
   } catch (error) {

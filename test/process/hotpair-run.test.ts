@@ -67,6 +67,7 @@ t.test('init, check and run set up a working pair', async (t) => {
 
   const a = start(t, ['run', module, '--config', files[0]])
   await eventually(() => /empty disk.*start member b/.test(a.out), 'a says why it waits')
+  t.notMatch(a.out + a.err, /fault|ERR_/)
   t.match(await hotpair(t, ['switchover', ...endpoint, '--to', 'a', '--force', '--yes']), {
     code: 0,
   })

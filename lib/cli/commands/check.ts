@@ -1,4 +1,4 @@
-/** `hotpair check`: validates settings files, each alone and both against each other. */
+/** `hotpair check`: validates settings files, each alone and against each other. */
 
 import { agree, agreementOf, settingsOf } from '../../api/agreement.js'
 import { ConfigError } from '../../api/errors.js'
@@ -11,16 +11,18 @@ import { CertificateWatcher } from '../../peer/certificate-watcher.js'
 import { systemClock } from '../../runtime/clock.js'
 import { certificateProblems, parseTls } from '../../service/certificate.js'
 import { type Address, formatAddress } from '../../util/net.js'
-import { parseFlags, parseOrExit } from '../args.js'
-import { readSettings } from '../config-file.js'
+import { exitWithUsage, parseFlags, parseOrExit } from '../args.js'
+import { checkSettings, readSettingsFile, type SettingsFile } from '../config-file.js'
 import { checkMemberFile, checkMemberSettings, type MemberSettings } from '../member-config.js'
 import { print, printJson, printWarning } from '../output.js'
 import { isPartitionsFile, rejectMemberFlag } from '../partitions-file.js'
+import { checkWitnessFile, isWitnessFile, witnessErrors } from '../witness-file.js'
 
-const usage = `usage: hotpair check FILE [FILE | --member ID] [--lenient] [--json]
+const usage = `usage: hotpair check FILE [FILE | --member ID] [WITNESS_FILE] [--lenient] [--json]
 
 Validate the settings files of 'hotpair run' without starting anything. Given the files of both
-members, or one file that names no member, also check that they form a pair.
+members, or one file that names no member, also check that they form a pair. The file of
+'hotpair witness' can be checked alone, or against those of its members.
 
 options:
   --member ID  Check the file for this member only, as 'hotpair run' would read it
@@ -43,10 +45,8 @@ export function checkCommand(args: readonly string[]): void {
     if (level === 'harmless' || options.isLenient) warnings.add(message)
     else dubious.add(message)
   }
-  const results = options.paths.map((path) => settingsOrError(path, options, warn))
-  const fileErrors = results.filter((each) => typeof each === 'string')
-  const [one, other] = results.filter((each) => typeof each === 'object').flat()
-  const errors = [...dubious, ...(one && other ? pairErrors([one, other]) : fileErrors)]
+  const found = errorsOf(options, warn)
+  const errors = [...dubious, ...found]
   const names = options.paths.join(' and ')
   const isValid = errors.length === 0
   if (options.isJson) printJson({ isValid, errors, isFit: isValid, misfits: errors })
@@ -59,6 +59,40 @@ export function checkCommand(args: readonly string[]): void {
   if (dubious.size > 0 && !options.isJson)
     print('A member starts with a dubious value; --lenient only warns of it.')
   process.exitCode = errors.length === 0 ? 0 : 1
+}
+
+function errorsOf({ paths, member: flag }: Options, warn: Warn): readonly string[] {
+  const read = paths.map((path) => orError(() => readSettingsFile(path, warn)))
+  const files = read.filter((each) => typeof each === 'object')
+  const witnessFile = files.find(({ given }) => isWitnessFile(given))
+  const others = files.filter((file) => file !== witnessFile)
+  if (others.length > 2 || others.some(({ given }) => isWitnessFile(given)))
+    exitWithUsage('expected the files of at most two members and one witness', usage)
+  if (flag !== undefined && others.length > 1) exitWithUsage('--member takes only one file', usage)
+  const isAlone = paths.length === (witnessFile ? 2 : 1)
+  const results = others.map((file) => settingsOrError(file, { isAlone, flag }, warn))
+  const members = results.filter((each) => typeof each === 'object').flat()
+  const [one, other] = members
+  const errors = [
+    ...[...read, ...results].filter((each) => typeof each === 'string'),
+    ...(one && other ? pairErrors([one, other]) : []),
+  ]
+  if (witnessFile === undefined) return errors
+  const witness = orError(() => checkSettings(witnessFile, checkWitnessFile, warn))
+  if (typeof witness === 'string') return [...errors, witness]
+  return [
+    ...errors,
+    ...new Set(members.flatMap(({ config }) => witnessErrors(witness, config, warn))),
+  ]
+}
+
+function orError<Result>(read: () => Result): Result | string {
+  try {
+    return read()
+  } catch (error) {
+    if (error instanceof ConfigError) return error.message
+    throw error
+  }
 }
 
 interface Options {
@@ -74,20 +108,16 @@ function parseOptions(args: readonly string[]): Options | 'help' {
     lenient: { type: 'boolean', default: false },
   })
   if (values.help) return 'help'
-  if (paths.length < 1 || paths.length > 2) {
-    throw new ConfigError('file', `expected one or two files, got ${paths.length}`)
+  if (paths.length < 1 || paths.length > 3) {
+    throw new ConfigError('file', `expected one to three files, got ${paths.length}`)
   }
-  const { member } = values
-  if (member !== undefined && paths.length > 1) {
-    throw new ConfigError('--member', '--member takes only one file')
-  }
-  return { paths, member, isLenient: values.lenient, isJson: values.json }
+  return { paths, member: values.member, isLenient: values.lenient, isJson: values.json }
 }
 
 /** The members of the file. A valid partitions file gives none, as it has no peer to compare with. */
 function settingsOrError(
-  path: string,
-  { paths, member: flag }: Options,
+  file: SettingsFile,
+  { isAlone, flag }: { readonly isAlone: boolean; readonly flag: string | undefined },
   onWarning: Warn,
 ): readonly MemberSettings[] | string {
   const check = (given: SettingsObject, warn: Warn) => {
@@ -96,19 +126,14 @@ function settingsOrError(
       checkPartitions(given, warn)
       return []
     }
-    const isForBoth = paths.length === 1 && findMember(given, flag) === undefined
+    const isForBoth = isAlone && findMember(given, flag) === undefined
     const members = isForBoth
       ? (['a', 'b'] as const).map((id) => checkMemberSettings(settingsFor(given, id), warn))
       : [checkMemberFile(given, warn, flag)]
     for (const member of members) checkServiceCertificate(member, warn)
     return members
   }
-  try {
-    return readSettings(path, check, onWarning)
-  } catch (error) {
-    if (error instanceof ConfigError) return error.message
-    throw error
-  }
+  return orError(() => checkSettings(file, check, onWarning))
 }
 
 function checkPartitions(given: SettingsObject, warn: Warn): void {

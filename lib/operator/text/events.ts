@@ -101,7 +101,7 @@ const descriptions: Descriptions = {
     `${code === 'ERR_HOTPAIR_SETTING_OVERRIDDEN' ? '' : `refused ${address}: `}${message} (${code})`,
   fault: ({ error, frameNo, channel }) =>
     error.message +
-    (error.code === undefined ? '' : ` (${error.code})`) +
+    (error.code === undefined || isFirstWait(error) ? '' : ` (${error.code})`) +
     (frameNo === undefined ? '' : `, frame ${frameNo}`) +
     (channel === undefined ? '' : `, channel '${channel}'`),
   link: ({ up, address, reason }) =>
@@ -118,9 +118,18 @@ const descriptions: Descriptions = {
 
 const typeWidth = Math.max(...Object.keys(descriptions).map((type) => type.length))
 
+/**
+ * The first member of every new pair waits for the second. Programs rely on that being a `fault`
+ * event, and only the message tells it from a wait with stored data.
+ */
+function isFirstWait({ code, message }: { code?: string | undefined; message: string }): boolean {
+  return code === 'ERR_HOTPAIR_STORAGE_WAITING' && message.includes('whether the pair is new')
+}
+
 /** One row of a listing: time, member, event type and description, in aligned columns. */
 export function eventText(entry: Entry): string {
-  const { at, teller, type } = entry
+  const { at, teller } = entry
+  const type = entry.type === 'fault' && isFirstWait(Object(entry['error'])) ? 'waiting' : entry.type
   const time = `${day(at)} ${exactTime(at)}`
   return `${time}  ${teller}  ${type.padEnd(typeWidth)}  ${describeEvent(entry)}`
 }

@@ -159,3 +159,23 @@ t.test('a harmless value only warns, and a dubious one fails unless --lenient', 
   writeFileSync(path, JSON.stringify({ name: 'x', partitions: 1, hosts, arbiter: 'none' }))
   t.match(await hotpair(t, ['check', path]), { code: 0, out: /hostOrder/ })
 })
+
+t.test("a witness's file is checked alone and against its members'", async (t) => {
+  const [path, a, b] = ['witness', 'a', 'b'].map((name) => join(folder, `${name}.json`))
+  const check = (changes: object, ...others: string[]) => {
+    const pairs = { 'line-4': { secretFile: join(folder, 'secret') } }
+    writeFileSync(path, JSON.stringify({ listen: '0.0.0.0:7500', folder, pairs, ...changes }))
+    return hotpair(t, ['check', path, ...others])
+  }
+  const arbiter = { witness: { address: 'control-c:7500' } }
+  found({ arbiter }, { arbiter })
+  t.match(await check({}, a, b), { code: 0, out: /^OK .*\n$/ })
+  t.match(await check({ folder: 'relative' }), { code: 1, out: /witness\.json: folder/ })
+  const other = { secret: 'the secret of another pair' }
+  t.match(await check({ pairs: { 'line-4': other } }, a), { code: 1, out: /no secret in common/ })
+  settings('b')
+  t.match(await check({ pairs: { other }, listen: '127.0.0.1:7500' }, a, b), {
+    code: 1,
+    out: /no pairs\.line-4.*b has no arbiter\.witness.*warning: arbiter\.witness\.address/s,
+  })
+})
