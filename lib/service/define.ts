@@ -29,10 +29,30 @@ import type {
 import { type AnyService, type Commands, parseService, type Queries } from './definition.js'
 import type { Effects } from './effect-definition.js'
 import { callerOf, setSourceFile } from './fingerprint.js'
+import type { EffectChecks, HandlerChecks, InferringArgs, StrictContext } from './strict-types.js'
 
-/** The handlers' types may depend only on the names of the effects, whose `done` is a handler too. */
-type ContextOf<Errors, Events, EffectName extends string> = CommandContext<
-  Declarations<Errors, Events, Readonly<Record<EffectName, unknown>>>
+/** What is left out is `never` while a nested call such as `validated` is inferred. */
+type IfStrict<Strict, Tables, Then, Else> = IfTables<
+  Tables,
+  Then,
+  [Strict, true] extends [true, Strict] ? Then : Else
+>
+
+/** The default of `EffectName`, which tells a service without effects from one with computed names. */
+type NoEffects = 'the service has no effects'
+
+type Named<Errors, Events, EffectName extends string> = Declarations<
+  Errors,
+  Events,
+  Readonly<Record<EffectName, unknown>>
+>
+
+/** The handlers' types may not depend on the whole effects, whose `done` is a handler too. */
+type ContextOf<Errors, Events, EffectName extends string, ArgsMap, Strict, Tables> = IfStrict<
+  Strict,
+  Tables,
+  StrictContext<Named<Errors, Events, EffectName>, ArgsMap>,
+  CommandContext<Named<Errors, Events, [EffectName] extends [NoEffects] ? string : EffectName>>
 >
 
 /** As the default of `EffectMap` itself, this would leave effects untyped under TypeScript 5. */
@@ -92,35 +112,62 @@ type Defined<State, Tables, CommandMap, QueryMap, Of extends AnyDeclarations> = 
  */
 export function defineService<
   State,
-  CommandMap extends Commands<CommandState<State, Tables>, ContextOf<Errors, Events, EffectName>>,
+  CommandMap extends Commands<
+    CommandState<State, Tables>,
+    ContextOf<Errors, Events, EffectName, ArgsMap, Strict, Tables>
+  >,
   QueryMap extends Queries<QueryState<State, Tables>, QueryContext<Declarations<Errors>>> = Record<
     never,
     never
   >,
   Errors extends Declarations['errors'] = Declarations['errors'],
   Events extends Declarations['events'] = Declarations['events'],
-  EffectName extends string = string,
+  EffectName extends string = NoEffects,
   EffectMap = Readonly<Record<string, unknown>>,
   Tables = unknown,
   Classes = unknown,
   ClassTypes = unknown,
+  Strict extends boolean = false,
+  ArgsMap = unknown,
 >(
   service: Definition<
     State,
     Tables,
-    CommandMap & Commands<CommandState<State, Tables>, ContextOf<Errors, Events, EffectName>>,
+    CommandMap &
+      Commands<
+        CommandState<State, Tables>,
+        ContextOf<Errors, Events, EffectName, ArgsMap, Strict, Tables>
+      >,
     QueryMap & Queries<QueryState<State, Tables>, QueryContext<Declarations<Errors>>>,
     Declarations<
       Errors,
       Events,
       EffectMap &
         Record<EffectName, unknown> &
-        Effects<CommandState<State, Tables>, ContextOf<Errors, Events, EffectName>>
+        Effects<
+          CommandState<State, Tables>,
+          ContextOf<Errors, Events, EffectName, ArgsMap, Strict, Tables>
+        >
     >,
-    ContextOf<Errors, Events, EffectName>
+    ContextOf<Errors, Events, EffectName, ArgsMap, Strict, Tables>
   > &
     IfTables<Tables, WithTables<keyof NoInfer<Tables>>, WithInit<State>> &
-    WithClasses<Classes, ClassTypes> &
+    WithClasses<Classes, ClassTypes> & { readonly strict?: Strict } & AlsoInferring<
+      Tables,
+      { readonly effects?: InferringArgs<ArgsMap> }
+    > &
+    NoInfer<
+      IfStrict<
+        Strict,
+        Tables,
+        {
+          readonly commands: HandlerChecks<CommandMap, EffectMap>
+          readonly queries?: HandlerChecks<QueryMap, EffectMap>
+          readonly effects?: EffectChecks<EffectMap>
+        },
+        unknown
+      >
+    > &
     AlsoInferring<
       Tables,
       Service<
