@@ -32,6 +32,7 @@ const parts = {
         'scripts/bundle.js',
         'scripts/copy-page.js',
         'scripts/hide-declarations.js',
+        'scripts/jest-preset.js',
         ...compiler,
       ],
       output: 'dist',

@@ -8,6 +8,7 @@ import { cpSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { rollup } from 'rollup'
 import { root } from './command.js'
+import { writeJestPreset } from './jest-preset.js'
 
 const dist = join(root, 'dist')
 const originals = join(dist, 'modules')
@@ -83,7 +84,7 @@ const build = await rollup({
     },
   ],
 })
-await build.write({
+const { output } = await build.write({
   dir: dist,
   chunkFileNames: 'chunks/[name].js',
   manualChunks(id, { getModuleInfo }) {
@@ -94,3 +95,4 @@ await build.write({
   hoistTransitiveImports: false,
   minifyInternalExports: false,
 })
+writeJestPreset(exports, output)

@@ -37,6 +37,8 @@ const assignments = [
   ['full', 'process/cold-starts', 'process/live', 'sim/scenarios-sweeps'],
   // Needs Bun and Deno.
   ['full', 'package/runtimes'],
+  // Installs Jest.
+  ['full', 'package/jest'],
   // Twenty faults, and three hosts with three brokers.
   ['full', 'brokers/mqtt-faults', 'brokers/nats-long', 'partitions/cluster'],
   // A real kill and a real switchover.

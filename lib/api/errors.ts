@@ -286,13 +286,22 @@ export function isPairError(value: unknown): value is PairError {
   )
 }
 
+/** Under Jest, the errors of Node.js belong to another realm, as does a clone. */
+function isError(value: unknown): value is Error {
+  if (value instanceof Error) return true
+  return (
+    typeof value === 'object' &&
+    value instanceof (globalThis.structuredClone?.(new Error()).constructor ?? Error)
+  )
+}
+
 /**
  * The message of any thrown value. Never throws, even for an object without a prototype or a
  * throwing getter: `process` throws the same value on both members, so that would crash both.
  */
 export function reasonOf(thrown: unknown): string {
   try {
-    return String(thrown instanceof Error ? thrown.message : thrown)
+    return String(isError(thrown) ? thrown.message : thrown)
   } catch {
     return 'a value that cannot be converted to a string'
   }

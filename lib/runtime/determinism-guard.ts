@@ -129,6 +129,11 @@ export function setTrap(options: TrapOptions): TrapHandle {
   return trap.join(options)
 }
 
+/** Lifts the trap during `change`, and sets it on the globals as they are then. */
+export function renewTrap(change: () => void): void {
+  trap.renew(change)
+}
+
 /** One member's options, reported call sites and current frame. */
 interface MemberContext {
   readonly options: TrapOptions
@@ -158,6 +163,15 @@ class Trap {
     if (this.#userCount++ === 0) this.#install()
     if (options.isStrict && !this.#hasStrictTargets) this.#installStrict()
     return user
+  }
+
+  renew(change: () => void): void {
+    if (this.#userCount === 0) return change()
+    const wasStrict = this.#hasStrictTargets
+    this.#remove()
+    change()
+    this.#install()
+    if (wasStrict) this.#installStrict()
   }
 
   #install(): void {

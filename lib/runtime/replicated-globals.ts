@@ -53,8 +53,24 @@ export function isReplicatedCall(label: string): boolean {
 export function installGlobals(): void {
   if (isInstalled) return
   isInstalled = true
-  replaceDate((read) => (current === undefined ? read() : current.now))
+  replaceDate(replicatedTime)
   replaceFunctions(randomFunctions(), () => current)
+}
+
+const replicatedTime = (read: () => number) => (current === undefined ? read() : current.now)
+
+/** Replaces those globals again that a test's mocks have covered or removed since `installGlobals`. */
+export function renewGlobals(): void {
+  if (!isInstalled) return
+  const probe = { now: -1, random: () => -1, uuid: () => '' }
+  withGlobals(probe, () => {
+    const date = new Date()
+    if (Date.now() !== probe.now || date.getTime() !== probe.now) replaceDate(replicatedTime)
+    const lost = randomFunctions().filter(
+      ([holder, name, read]) => Reflect.get(holder, name)?.call(holder) !== read(probe),
+    )
+    if (lost.length > 0) replaceFunctions(lost, () => current)
+  })
 }
 
 /**

@@ -36,6 +36,7 @@ import { referenceSnapshot } from '../sim/snapshot.js'
 import { type MemberId, type Millis, millis, peerOf } from '../util/branded.js'
 import { packMessage, streamSourcePrefix } from '../wire/broker-input.js'
 import { type Delivered, Receivers, Sender } from './clients.js'
+import { keepDatesPlain, prepareGlobals } from './fake-timers.js'
 
 /** The time that a kernel takes to refuse connections to a dead process. */
 const detectMs = 0.5
@@ -146,6 +147,7 @@ export class PairSimulation<State> {
   readonly #hooks: MemberHooks<State> | undefined
 
   constructor(options: SimulatedPairOptions<State>, hooks: MemberHooks<State> | undefined) {
+    prepareGlobals()
     this.#hooks = hooks
     const { app, appVersion = '', latencyMs = 0.2 } = options
     this.programs = { a: { app, appVersion }, b: { app, appVersion } }
@@ -265,6 +267,7 @@ export class PairSimulation<State> {
 
   /** Runs the simulation for `ms` of virtual time. */
   async advance(ms: number): Promise<void> {
+    keepDatesPlain()
     const end = this.nowMs + ms
     while (this.nowMs < end) {
       // With no input to resend, run straight to the end: heartbeats alone are cheap.

@@ -30,6 +30,13 @@ t.test('every entry says its types first, and the main entry says the same twice
   t.same([manifest.types, manifest.main], [types, main])
 })
 
+t.test('a compiler that ignores `exports` finds the same types', async (t) => {
+  const expected = Object.entries<{ types?: string }>(manifest.exports)
+    .filter(([entry, { types }]) => entry !== '.' && types)
+    .map(([entry, { types }]) => [entry.slice(2), [types]])
+  t.same(manifest.typesVersions, { '*': Object.fromEntries(expected) })
+})
+
 t.test('installing runs no script', async (t) => {
   for (const name of ['preinstall', 'install', 'postinstall']) {
     t.equal(manifest.scripts[name], undefined, name)

@@ -235,6 +235,7 @@ const table: Readonly<Record<string, Allowed>> = {
       'client',
       'service',
       'runtime/determinism-guard',
+      'runtime/replicated-globals',
       'wire/broker-input',
     ],
     types: ['ports'],

@@ -10,6 +10,7 @@ import { DefaultDeserializer, deserialize, serialize } from 'node:v8'
 import { PairError } from '../../api/errors.js'
 import type { SkippedFrame } from '../../api/events.js'
 import { frameNo, type HistoryId, historyId } from '../../util/branded.js'
+import { inThisRealm } from '../../util/realm.js'
 import { isObject } from '../inspect/clone-check.js'
 import type { Repairs } from '../inspect/clone-repairs.js'
 import { requireHeap } from '../inspect/heap-guard.js'
@@ -128,7 +129,7 @@ export function unpackMeta(value: unknown): SnapshotMeta {
 /** The outputs of `backlog`, deserialized batch by batch on each iteration, followed by `rest`. */
 function withBacklog(backlog: readonly unknown[], rest: PendingEntry[]): Iterable<PendingEntry> {
   if (backlog.length === 0) return rest
-  const read = (batch: unknown) => unpackBatch(deserialize(asBytes(batch, 'backlog')))
+  const read = (batch: unknown) => unpackBatch(inThisRealm(deserialize(asBytes(batch, 'backlog'))))
   // A damaged batch must fail now, before the state is replaced.
   for (const batch of backlog) read(batch)
   return {
@@ -318,7 +319,7 @@ class SnapshotReader extends DefaultDeserializer {
 export function deserializeState(snapshot: Uint8Array): unknown {
   const reader = new SnapshotReader(snapshot)
   reader.readHeader()
-  return reader.readValue()
+  return inThisRealm(reader.readValue())
 }
 
 function copyView(view: unknown): unknown {

@@ -12,6 +12,7 @@ import { deserialize, serialize } from 'node:v8'
 import { PairError } from '../../api/errors.js'
 import type { StatePages } from '../../api/program.js'
 import type { RowSnapshot, RowStore } from '../../ports/rows.js'
+import { inThisRealm } from '../../util/realm.js'
 import type { Bookkeeping } from '../replicated/bookkeeping.js'
 
 const kinds = { head: 0, slice: 1, records: 2 } as const
@@ -128,8 +129,8 @@ export class PageLoader {
     const body = page.subarray(1 + checksumBytes)
     const isIntact = checksumOf(body).equals(page.subarray(1, 1 + checksumBytes))
     if (!isIntact || kind !== (this.#bookkeeping ? kinds.slice : kinds.head)) throw damagedPage()
-    if (kind === kinds.head) this.#bookkeeping = deserialize(body)
-    else this.#addSlice(deserialize(body))
+    if (kind === kinds.head) this.#bookkeeping = inThisRealm(deserialize(body))
+    else this.#addSlice(inThisRealm(deserialize(body)))
   }
 
   #addSlice([place, keys, values]: [number, Items['keys'], Items['values']]): void {
