@@ -1,11 +1,13 @@
 /** Instances of `classes` in handlers, transfers, storage and deployments. */
 
 import { join } from 'node:path'
+import { deserialize } from 'node:v8'
 import { defineService, event, table } from 'hotpair/service'
 import { simulateService } from 'hotpair/testing'
 import t from 'tap'
 import { programOf } from '#lib/api/program.js'
 import { SlicedDigest } from '#lib/server/inspect/sliced-digest.js'
+import { createStateStore } from '#lib/server/replica/state-store.js'
 import { appOf } from '#lib/service/app.js'
 import { parseService } from '#lib/service/definition.js'
 import { failureOf, openAlone, take } from './support.js'
@@ -151,13 +153,20 @@ t.test(
     ]
     const commands = {
       put: (state, at) => void Object.assign(state, { x: cases[at][0](state) }),
+      later: (_state, _, ctx) => ctx.setTimer('t', 1, new Box('decode')),
       copy: (state, _, ctx) => (state.x = new Box(ctx.clone(state.main).add(1))),
     }
-    const service = bankWith({ strict: false, classes: { Account, Box: faulty }, commands })
+    const service = bankWith({
+      strict: false,
+      classes: { Account, Box: faulty },
+      commands,
+      onTimer() {},
+    })
     const pair = await simulateService(service)
     for (const [at, [, message]] of cases.entries())
       await t.rejects(pair.call('put', at), { code: 'ERR_HOTPAIR_STATE', message })
     t.strictSame(stored(pair.state(pair.primary)), stored(service.init()))
+    await t.rejects(pair.call('later'), /decode\(\) threw/)
     t.same(await pair.call('copy'), { balance: 1, entries: [1] })
     await restartBoth(pair)
   },
@@ -302,6 +311,15 @@ t.test('the stored form has a version, which a state without instances lacks', a
   t.strictSame(data, { state, tables: 0, classes: 1 })
   t.throws(() => restore({ ...data, classes: 2 }), { code: 'ERR_HOTPAIR_LOAD' })
   t.strictSame(restore(snapshot({ state, tables: 0 })), { state, tables: 0 })
+})
+
+t.test('only a snapshot with instances has the version that former releases refuse', async (t) => {
+  const versionOf = (state, timerValue: string) => {
+    const store = createStateStore(appWith({ init: () => state }), undefined)
+    const timers = { entries: [{ name: 't', data: Buffer.from(timerValue) }] }
+    return deserialize(store.snapshot({ timers, pending: [] }, store.init()))[0].version
+  }
+  t.same([versionOf({}, '1'), versionOf(new Account(), '1'), versionOf({}, '$1 {}')], [5, 7, 7])
 })
 
 t.test('a mistake in classes or init is refused at the start', async (t) => {

@@ -27,7 +27,11 @@ export class InstanceCodec extends Codec {
     const copy = source ? source.clone(value) : value
     const writer = new InstanceWriter(this.#classes)
     const stored = writer.write(copy)
-    return writer.hasInstances ? prefix + super.encode(stored) : super.encode(copy)
+    if (!writer.hasInstances) return super.encode(copy)
+    const text = prefix + super.encode(stored)
+    // No member would accept a snapshot with a value that it cannot decode.
+    this.decode(text)
+    return text
   }
 
   override decode(text: string): unknown {
