@@ -73,8 +73,10 @@ type ReceivedContents<Value, Classes> =
           ? Received<Item, Classes>[]
           : { [Index in keyof Value]: Received<Value[Index], Classes> }
         : Value extends object
-          ? // Leaves out the methods.
-            { [Key in keyof Value as FieldKey<Key, Value[Key]>]: Received<Value[Key], Classes> }
+          ? {
+              // Leaves out the methods.
+              [Key in keyof Value as FieldKey<Key, Value[Key]>]: Received<Value[Key], Classes>
+            }
           : Value
 
 type FieldKey<Key, Value> = Value extends (...args: never) => unknown ? never : Key
