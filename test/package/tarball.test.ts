@@ -2,8 +2,8 @@
 import { cpSync, existsSync, readFileSync, rmSync } from 'node:fs'
 import t from 'tap'
 import { assertSurvivesKill } from '../process/quick-start.js'
-import { assertReadmeSurvivesKill } from '../process/readme.js'
 import { installTool, Project, pack, root } from './consumer.js'
+import { followReadme, followTutorial } from './manual.js'
 
 t.setTimeout(600_000)
 const { tarball, files } = await pack()
@@ -52,7 +52,7 @@ for (const connector of [mqtt({ url, output }), nats({ servers: url, output })])
 `
 
 for (const version of ['this', 'the current LTS of']) {
-  t.test(`npm install, then npm ci, on ${version} Node.js`, async (t) => {
+  t.test(`the README, then npm ci, on ${version} Node.js`, async (t) => {
     const name = `node-linux-${process.arch}`
     const node =
       version === 'this'
@@ -60,7 +60,7 @@ for (const version of ['this', 'the current LTS of']) {
         : (process.env['HOTPAIR_TEST_LTS'] ??
           (await installTool(`${name}@26.15.1`, `${name}/bin/node`)))
     const app = new Project().withoutCompiler(node)
-    await app.run('npm', 'install', tarball)
+    await followReadme(t, app, tarball)
     await app.run('npm', 'ci')
     t.notOk(existsSync(app.path('node_modules/hotpair/build')), 'nothing was compiled')
     for (const entry of [
@@ -85,7 +85,6 @@ for (const version of ['this', 'the current LTS of']) {
     )
     app.write('connectors.mjs', withoutPeerPackages)
     t.match(await app.run('node', 'connectors.mjs'), /^(ERR_HOTPAIR_MISSING_PACKAGE\s*){2}$/)
-    await assertReadmeSurvivesKill(t, app.folder, node)
     cpSync(`${root}scripts/pack-install-pair.js`, app.path('pair.mjs'))
     t.match(await app.run('node', 'pair.mjs'), /data link: native.*400 outputs/s)
   })
@@ -115,6 +114,8 @@ t.test('the shipped declarations are complete', async (t) => {
     'hotpair/web needs no @types/node',
   )
 })
+
+t.test("the tutorial's local steps", (t) => followTutorial(t, new Project(), tarball))
 
 t.test('pnpm 9', async (t) => {
   const app = new Project().withoutCompiler()

@@ -44,7 +44,8 @@ export function errorText(error: unknown): string {
     origin = origin.cause
   const isFrame = (line: string) => line.startsWith('    at ')
   const frames = origin instanceof Error ? String(origin.stack).split('\n').filter(isFrame) : []
-  return [...reasonOf(error).split('\n'), ...frames]
+  const message = reasonOf(error)
+  return [...message.split('\n'), ...frames.filter((line) => !message.includes(line))]
     .filter((line) => !isFrame(line) || !foreignPlaces.some((place) => line.includes(place)))
     .join('\n')
 }
