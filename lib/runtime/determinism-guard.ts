@@ -102,6 +102,9 @@ function strictTargets(): readonly TrapTarget[] {
 /** Enough to reach `console` from a stream that a test runner has put in place of stdout. */
 const stackDepth = 12
 
+/** `console`, and the source maps that a test runner reads when a handler uses `error.stack`. */
+const loggingCode = /node:internal\/console|node_modules.*[/\\]source-map/
+
 /** Limit on the call sites remembered in order to report each only once. */
 const maxSites = 1_000
 
@@ -261,7 +264,7 @@ class Trap {
     const site = (callers[isForwarded ? 1 : 0] ?? '').replace(/^\s*at (?:.*\((.*)\)|)/, '$1').trim()
     // Node.js or this library made the call, so the application cannot avoid it.
     if (site.includes('node:') || site.includes(libraryUrl())) return
-    const isLogging = callers.some((line) => line.includes('node:internal/console'))
+    const isLogging = callers.some((line) => loggingCode.test(line))
     if (!throws && (isLogging || sites.has(site) || sites.size >= maxSites)) return
     sites.add(site)
     const handler = options.isStrict ? 'a handler in' : 'process() of'

@@ -39,6 +39,7 @@ class Till {
 const kinds = {
   classes: { init: () => ({ ...init(), till: new Till() }), strict: true, classes: { Till } },
   plain: { init, replicateGlobals: true },
+  converted: { init, strict: true, snapshot: (state) => state, restore: (data) => data },
   strict: { init, strict: true },
   tables: { tables: { rows: table() } },
 }

@@ -100,6 +100,8 @@ t.test('the shipped declarations are complete', async (t) => {
     "import { defineService, effect, error, table } from 'hotpair/service'",
     `export const service = defineService({ init: () => ({}), errors: { NO: error() },
       commands: { go: (_state, _args, ctx) => ctx.start('go') }, effects: { go: effect({ run() {} }) } })`,
+    `export const strict = defineService({ init: () => ({}), strict: true,
+      commands: { go: (_state, _args, ctx) => ctx.start('go', 1) }, effects: { go: effect({ run: (n: number) => n }) } })`,
     `export const rows = defineService({ tables: { rows: table<{ tags: string[] }>() },
       commands: { drop: ({ rows }, _args, ctx) => rows.delete(ctx.now) }, queries: { all: ({ rows }) => [...rows] } })`,
   )

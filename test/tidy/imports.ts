@@ -226,6 +226,8 @@ const table: Readonly<Record<string, Allowed>> = {
     types: ['ports', 'service/definition'],
     packages: /^node:(crypto|v8)$/,
   },
+  // It loads the built files by their paths.
+  jest: { packages: /^node:(fs|path|url)$/ },
   testing: {
     values: [
       'sim',

@@ -1,6 +1,7 @@
 /** The kinds of object that a plain state may hold (docs/DETERMINISM.md#what-the-state-may-hold). */
 
 import { types } from 'node:util'
+import { inThisRealm } from '../../../util/realm.js'
 
 /** An error is an `object`. A `leaf` holds no other object: bytes, a date, a RegExp or a box. */
 export type Kind = 'object' | 'array' | 'map' | 'set' | 'leaf'
@@ -58,7 +59,7 @@ export function emptyLike(
 export function copyLeaf(raw: object): object {
   if (Buffer.isBuffer(raw)) return Buffer.from(raw)
   if (types.isDate(raw)) return new Date(raw.getTime())
-  return types.isTypedArray(raw) ? raw.slice() : structuredClone(raw)
+  return types.isTypedArray(raw) ? raw.slice() : inThisRealm(structuredClone(raw))
 }
 
 /** Copies the own properties of `from` with their attributes, and passes each value through `map`. */
