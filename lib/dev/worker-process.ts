@@ -1,8 +1,9 @@
 /** Starts a worker, and sends it requests. */
 
 import { type ChildProcess, fork } from 'node:child_process'
+import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { resolve } from 'node:path'
+import { join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { PairError } from '../api/errors.js'
 import { attempt } from '../util/attempt.js'
@@ -68,7 +69,10 @@ export class WorkerProcess {
 function typeScriptFlags(module: string): readonly string[] {
   const given = [...process.execArgv, process.env['NODE_OPTIONS']].join(' ')
   if (!/\.[cm]?tsx?$/.test(module) || /\btsx\b|ts-node|-types\b/.test(given)) return []
-  const tsx = attempt(() => createRequire(resolve(module)).resolve('tsx'))
-  if (tsx !== undefined) return [`--import=${pathToFileURL(tsx)}`]
+  const { resolve: find } = createRequire(resolve(module))
+  // Node.js would remember a failed search, even after the package is installed.
+  const isInstalled = find.paths('tsx')?.some((each) => existsSync(join(each, 'tsx/package.json')))
+  const tsx = isInstalled && attempt(() => find('tsx'))
+  if (tsx) return [`--import=${pathToFileURL(tsx)}`]
   return Reflect.get(process.features, 'typescript') === false ? ['--experimental-strip-types'] : []
 }

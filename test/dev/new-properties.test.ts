@@ -1,9 +1,10 @@
 import t from 'tap'
 import { addNewProperties, outlineOf } from '#lib/dev/worker/new-properties.js'
+import { ClassRegistry } from '#lib/service/replicated/classes/registry.js'
 
-function reload(state, formerInit, init) {
-  const [former, outline] = [formerInit, init].map((each) => outlineOf(each(), each()))
-  return [addNewProperties(state, { initial: init(), outline, former }), state]
+function reload(state, formerInit, init, classes) {
+  const [former, outline] = [formerInit, init].map((each) => outlineOf(each, classes))
+  return [addNewProperties(state, { initial: init(), outline, former, classes }), state]
 }
 
 t.test('a new property is added at any depth, also if it is null', async (t) => {
@@ -43,3 +44,16 @@ t.test('a changed type and a frozen object need a migration', async (t) => {
     { code },
   )
 })
+
+t.test(
+  'an instance gains fields unless it is encoded, and plain data is no instance',
+  async (t) => {
+    class Account {}
+    const [former, init] = [() => new Account(), () => Object.assign(new Account(), { limit: 1 })]
+    const classes = (converter) =>
+      new ClassRegistry([{ name: 'Account', prototype: Account.prototype, converter }])
+    t.same(reload(former(), former, init, classes())[0], ['state.limit'])
+    t.same(reload(former(), former, init, classes({}))[0], [])
+    t.throws(() => reload({}, () => ({}), init, classes()), { code: 'ERR_HOTPAIR_MIGRATE' })
+  },
+)

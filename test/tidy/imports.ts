@@ -572,7 +572,7 @@ export const includeTable: Rule = {
 }
 
 /** Files that are run or published by name; package.json names the others. */
-const entries = /^lib\/(index|cli\/main|operator\/page\/main)\.ts$/
+const entries = /^lib\/(index|cli\/main|(dev|operator)\/page\/main)\.ts$/
 
 export const deadFiles: Rule = {
   name: 'every file of lib/ and every header of native/ is used by another',

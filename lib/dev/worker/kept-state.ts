@@ -42,7 +42,7 @@ export class KeptState {
     const { hooks } = service
     const restore = (data: never) => hooks.restore?.(this.#complete(data))
     this.#options = options
-    this.#outline = service.tables ? undefined : outlineOf(this.#initial(), this.#initial())
+    this.#outline = service.tables ? undefined : outlineOf(() => this.#initial(), service.classes)
     this.service = hooks.restore ? { ...service, hooks: { ...hooks, restore } } : service
   }
 
@@ -95,9 +95,10 @@ export class KeptState {
 
   #complete<Data>(data: Data): Data {
     const [former, outline] = [this.#former, this.#outline]
+    const { classes } = this.service
     this.#former = undefined
     if (former && outline)
-      this.added = addNewProperties(data, { initial: this.#initial(), outline, former })
+      this.added = addNewProperties(data, { initial: this.#initial(), outline, former, classes })
     return data
   }
 

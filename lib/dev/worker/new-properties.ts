@@ -4,6 +4,7 @@
  */
 
 import { PairError } from '../../api/errors.js'
+import type { ClassRegistry } from '../../service/replicated/classes/registry.js'
 import { typeOf } from '../../service/replicated/state-shape.js'
 
 /** The types in a result of `init()`. It is saved with the state. */
@@ -12,15 +13,23 @@ export interface Outline {
   readonly properties: ReadonlyMap<string, Outline>
 }
 
-/** Takes two results of `init()`, so that a random key does not count as a property. */
-export function outlineOf(value: unknown, other: unknown, seen: Set<unknown> = new Set()): Outline {
-  const type = typeOf(value)
-  const keys = type === 'Object' && !seen.has(value) ? Object.keys(Object(value)) : []
-  seen.add(value)
-  const properties = keys
-    .filter((key) => Object.hasOwn(Object(other), key))
-    .map((key) => [key, outlineOf(Object(value)[key], Object(other)[key], seen)] as const)
-  return { type, properties: new Map(properties) }
+function typeIn(classes: ClassRegistry | undefined, value: unknown): string {
+  return classes?.classOf(Object(value))?.name ?? typeOf(value)
+}
+
+/** Calls `init` twice, so that a random key does not count as a property. */
+export function outlineOf(init: () => unknown, classes: ClassRegistry | undefined): Outline {
+  const seen = new Set<unknown>()
+  const visit = (value: unknown, other: unknown): Outline => {
+    const object = Object(value)
+    const isOpen = typeOf(value) === 'Object' && !seen.has(value) && !classes?.isEncoded(object)
+    seen.add(value)
+    const properties = (isOpen ? Object.keys(object) : [])
+      .filter((key) => Object.hasOwn(Object(other), key))
+      .map((key) => [key, visit(object[key], Object(other)[key])] as const)
+    return { type: typeIn(classes, value), properties: new Map(properties) }
+  }
+  return visit(init(), init())
 }
 
 interface Change {
@@ -28,14 +37,15 @@ interface Change {
   readonly initial: unknown
   readonly outline: Outline
   readonly former: Outline | undefined
+  readonly classes: ClassRegistry | undefined
 }
 
 const anyType = ['undefined', 'Null']
 
 /** Returns the paths that it has added. Throws `ERR_HOTPAIR_MIGRATE`. */
 export function addNewProperties(state: unknown, change: Change, path = 'state'): string[] {
-  const { initial, outline, former } = change
-  const type = typeOf(state)
+  const { initial, outline, former, classes } = change
+  const type = typeIn(classes, state)
   if (type !== outline.type) {
     if (
       former?.type === outline.type ||
@@ -46,14 +56,15 @@ export function addNewProperties(state: unknown, change: Change, path = 'state')
     throw new PairError('ERR_HOTPAIR_MIGRATE', text)
   }
   return [...outline.properties].flatMap(([key, inner]) => {
-    const [holder, value, known] = [
-      Object(state),
-      Object(initial)[key],
-      former?.properties.get(key),
-    ]
+    const [holder, value] = [Object(state), Object(initial)[key]]
+    const known = former?.properties.get(key)
     const name = `${path}.${key}`
     if (Object.hasOwn(holder, key))
-      return addNewProperties(holder[key], { initial: value, outline: inner, former: known }, name)
+      return addNewProperties(
+        holder[key],
+        { initial: value, outline: inner, former: known, classes },
+        name,
+      )
     if (known) return []
     const descriptor = { value, writable: true, enumerable: true, configurable: true }
     if (Reflect.defineProperty(holder, key, descriptor)) return [name]
