@@ -136,7 +136,12 @@ t.test(
     const open = () => new ServiceClient({ ...settings, endpoints: [{ name: 'a', dial }] })
     const client = open()
     const ended: string[] = []
-    for (const each of [open().connected(), client.subscribe('news').next(), client.call('say')])
+    for (const each of [
+      open().connected(),
+      client.subscribe('news').next(),
+      client.live('one').next(),
+      client.call('say'),
+    ])
       void failureOf(each).then((failure) => ended.push(failure))
     await pair.advance(6_000)
     t.same(ended, [])
@@ -148,6 +153,7 @@ t.test(
     await pair.advance(2_000)
     t.same(ended.sort(), [
       'UNAUTHORIZED not-executed',
+      'UNAUTHORIZED undefined',
       'UNAUTHORIZED undefined',
       'UNAUTHORIZED undefined',
     ])
