@@ -28,7 +28,7 @@ const maxLogEntries = 100
 
 const resetAdvice = "enter 'reset', or start with --reset, to discard the state"
 const remedies: Readonly<Record<string, string>> = {
-  ERR_HOTPAIR_MIGRATE: `give the service a new version and migrate; or ${resetAdvice}`,
+  ERR_HOTPAIR_MIGRATE: `or ${resetAdvice}`,
   ERR_HOTPAIR_LOAD: resetAdvice,
   ERR_HOTPAIR_STORAGE_DAMAGED: resetAdvice,
 }

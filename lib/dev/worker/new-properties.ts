@@ -40,6 +40,7 @@ interface Change {
   readonly classes: ClassRegistry | undefined
 }
 
+const remedy = 'give the service a new version and a migrate function'
 const anyType = ['undefined', 'Null']
 
 /** Returns the paths that it has added. Throws `ERR_HOTPAIR_MIGRATE`. */
@@ -52,7 +53,7 @@ export function addNewProperties(state: unknown, change: Change, path = 'state')
       [type, outline.type].some((each) => anyType.includes(each))
     )
       return []
-    const text = `${path} is of type ${type}, but init() now gives it the type ${outline.type}`
+    const text = `${path} is of type ${type}, but init() now gives it the type ${outline.type}; ${remedy}`
     throw new PairError('ERR_HOTPAIR_MIGRATE', text)
   }
   return [...outline.properties].flatMap(([key, inner]) => {
@@ -68,6 +69,9 @@ export function addNewProperties(state: unknown, change: Change, path = 'state')
     if (known) return []
     const descriptor = { value, writable: true, enumerable: true, configurable: true }
     if (Reflect.defineProperty(holder, key, descriptor)) return [name]
-    throw new PairError('ERR_HOTPAIR_MIGRATE', `${name} is new, but ${path} is frozen or sealed`)
+    throw new PairError(
+      'ERR_HOTPAIR_MIGRATE',
+      `${name} is new, but ${path} is frozen or sealed; ${remedy}`,
+    )
   })
 }
