@@ -14,6 +14,7 @@ import type {
   CommandState,
   Declarations,
   EitherService,
+  FullCaller,
   QueryContext,
   QueryState,
   Service,
@@ -70,7 +71,7 @@ export interface ServiceServer<
   CommandMap extends object,
   QueryMap extends object,
   Of extends AnyDeclarations = Declarations,
-> extends LiveCaller<ShapeOf<CommandMap, QueryMap, Of>, CallerOption> {
+> extends FullCaller<ShapeOf<CommandMap, QueryMap, Of>, CallerOption> {
   readonly member: Member<State>
   /** The option `listen`, with the port that was bound. */
   readonly address: string | undefined
@@ -88,6 +89,15 @@ export interface ServiceServer<
   [Symbol.asyncDispose](): Promise<void>
 }
 
+/** What `openService` returns: a `ServiceServer` with live queries. */
+export interface LiveServer<
+  State,
+  CommandMap extends object,
+  QueryMap extends object,
+  Of extends AnyDeclarations = Declarations,
+> extends ServiceServer<State, CommandMap, QueryMap, Of>,
+    LiveCaller<ShapeOf<CommandMap, QueryMap, Of>, CallerOption> {}
+
 /**
  * Opens one member of a service. Resolves once its ports are open; calls wait until the pair has a
  * primary. If it rejects, nothing is left open.
@@ -103,7 +113,7 @@ export async function openService<
 >(
   service: EitherService<State, Tables, CommandMap, QueryMap, Of>,
   options: ServiceOptions,
-): Promise<ServiceServer<QueryState<State, Tables>, CommandMap, QueryMap, Of>> {
+): Promise<LiveServer<QueryState<State, Tables>, CommandMap, QueryMap, Of>> {
   // `parseService` tells the two kinds apart.
   const hooks = service as Service<QueryState<State, Tables>, CommandMap, QueryMap, Of>
   return await openServiceHost(hooks, options)
@@ -120,7 +130,7 @@ export async function openServiceHost<
   options: ServiceOptions,
   membersOnHost = 1,
 ): Promise<
-  ServiceServer<State, CommandMap, QueryMap, Of> & {
+  LiveServer<State, CommandMap, QueryMap, Of> & {
     member: PairMember<ServiceState<State>, State>
   }
 > {
