@@ -22,6 +22,7 @@ import { program, type WithProgram } from '../api/program.js'
 import { checkString, invalidValue } from '../config/check.js'
 import { parseLimits } from '../config/index.js'
 import type { UntimedEvent } from '../ports/runtime.js'
+import { keepDatesPlain, prepareGlobals } from '../runtime/fake-timers.js'
 import { areEqualByValue } from '../server/inspect/sliced-digest.js'
 import {
   type Announcing,
@@ -36,7 +37,6 @@ import { referenceSnapshot } from '../sim/snapshot.js'
 import { type MemberId, type Millis, millis, peerOf } from '../util/branded.js'
 import { packMessage, streamSourcePrefix } from '../wire/broker-input.js'
 import { type Delivered, Receivers, Sender } from './clients.js'
-import { keepDatesPlain, prepareGlobals } from './fake-timers.js'
 
 /** The time that a kernel takes to refuse connections to a dead process. */
 const detectMs = 0.5

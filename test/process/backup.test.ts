@@ -46,7 +46,7 @@ for (const hasOperator of [true, false]) {
     await pair.kill(primary)
     Object.assign(pair.settings, aloneTiming)
     const waiting = pair.start(standby)
-    await eventually(() => / fault .*STORAGE_WAITING/.test(waiting.out), 'it waits for its peer')
+    await eventually(() => waiting.out.includes('STORAGE_WAITING'), 'it waits for its peer')
     t.same(await warningsOf(standby), ['not-in-sync'])
   })
 }

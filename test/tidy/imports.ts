@@ -237,7 +237,7 @@ const table: Readonly<Record<string, Allowed>> = {
       'client',
       'service',
       'runtime/determinism-guard',
-      'runtime/replicated-globals',
+      'runtime/fake-timers',
       'wire/broker-input',
     ],
     types: ['ports'],

@@ -146,3 +146,8 @@ t.test('once escaped, an event is one line without terminal controls', async (t)
     String.raw`switchover requested by 10.0.0.7: disk\r\n2026-12-20  \u001b[31mrole\u009b2J`,
   )
 })
+
+t.test('a wait with stored data is shown as a fault', async (t) => {
+  const error = { code: 'ERR_HOTPAIR_STORAGE_WAITING', message: 'member b may have a newer state' }
+  t.match(eventText(entryOf('fault', { error })), / fault .*ERR_HOTPAIR_STORAGE_WAITING/)
+})

@@ -1,7 +1,7 @@
 /** Lets simulations run beside a test runner's fake timers and mocks, which replace globals too. */
 
-import { renewTrap } from '../runtime/determinism-guard.js'
-import { renewGlobals } from '../runtime/replicated-globals.js'
+import { renewTrap } from './determinism-guard.js'
+import { renewGlobals } from './replicated-globals.js'
 
 /** Makes a new simulation find the globals as the first one in this process would. */
 export function prepareGlobals(): void {
