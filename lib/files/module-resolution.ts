@@ -5,7 +5,7 @@
 
 import { readFileSync, realpathSync, statSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { basename, dirname, join, resolve } from 'node:path'
+import { basename, dirname, isAbsolute, join, resolve } from 'node:path'
 import { pathOfScript } from './loaded-scripts.js'
 
 export type ImportKind = 'import' | 'require'
@@ -41,8 +41,7 @@ export function resolveImport(
     const folder = dirname(from)
     const path = specifier.startsWith('.') ? resolve(folder, specifier) : pathOfScript(specifier)
     const target = path ?? findMapped(specifier, { folder, kind })
-    if (target !== undefined && !target.startsWith('/'))
-      return resolveImport(target, { from, kind })
+    if (target !== undefined && !isAbsolute(target)) return resolveImport(target, { from, kind })
     // `require` also knows `main`, NODE_PATH and the aliases of loaders such as tsx.
     const found = (target && findFile(target)) ?? createRequire(from).resolve(specifier)
     return realpathSync.native(found)
