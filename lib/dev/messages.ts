@@ -22,7 +22,7 @@ export interface WorkerPorts {
 export interface Results {
   /** Imports the module. */
   readonly load: unknown
-  /** The application's files, also after `load` has failed. */
+  /** The application's files, also before `load` and after it has failed. */
   readonly files: readonly string[]
   /** Pairs two members on the saved state. Nothing is saved, and no effect runs, until `serve`. */
   readonly start: WorkerPorts

@@ -21,6 +21,7 @@ import { WorkerProcess } from './worker-process.js'
 
 /** A worker that is silent for this long is at a breakpoint, or in an endless loop. */
 const blockedMs = 3_000
+const slowLoadMs = 10_000
 const drainMs = 1_000
 /** A worker that crashes again this soon stays down until the code changes. */
 const crashLoopMs = 10_000
@@ -141,11 +142,7 @@ export class Reloader {
     const worker = new WorkerProcess(this.#settings, this.#log)
     this.#candidate = worker
     try {
-      const loading = worker.ask('load')
-      await loading.catch(() => {})
-      this.#files = await worker.ask('files')
-      this.#watch(readAt)
-      await loading
+      await this.#load(worker, readAt)
       await this.#changeTo(worker)
     } catch (error) {
       await worker.kill()
@@ -157,6 +154,27 @@ export class Reloader {
     this.#watch(Number.POSITIVE_INFINITY)
     const target = this.#running?.ports ?? this.#error
     if (target) this.#forwarder.release(target)
+  }
+
+  /** Lists the files first too, because any of them may hang or end the worker. */
+  async #load(worker: WorkerProcess, readAt: number): Promise<void> {
+    const addFiles = async () => {
+      const files = await worker.ask('files')
+      this.#files = [...new Set([...this.#files, ...files])]
+      this.#watch(readAt)
+      return files
+    }
+    await addFiles()
+    const loading = worker.ask('load')
+    if (!(await settles(loading, slowLoadMs))) {
+      const message = `${this.#settings.module} is still loading; look for a top-level await or loop that does not end`
+      this.#log({ type: 'note', message })
+    }
+    await loading.catch(() => {})
+    const files = await addFiles()
+    await loading
+    // After an error the former files stay, because a deleted one may return.
+    this.#files = files
   }
 
   /** The remedy for an error may also be a new file or package. */

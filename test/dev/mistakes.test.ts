@@ -1,7 +1,7 @@
 /** `hotpair dev` with code that is not deterministic, stands still or crashes. */
 
 import { once } from 'node:events'
-import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
 import WebSocket from 'ws'
@@ -22,6 +22,7 @@ export default {
     clock: (state) => void (state.isLate = Date.now() > 0),
     id: (state) => void (state.id = ++next),
     hang: () => (writeFileSync('hung', ''), Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)),
+    pid: () => process.pid,
     exit: () => process.exit(1),
   },
 }`
@@ -44,8 +45,27 @@ t.test(
     await eventually(() => existsSync(dev.path('hung')))
     t.match(await dev.save(`${source}\n`), { type: 'loaded' })
     t.same([await hung, await dev.post('commands/add')], ['ERR_HOTPAIR_UNREACHABLE', 3])
+    rmSync(dev.path('hung'))
+    dev.post('commands/hang').catch(() => {})
+    await eventually(() => existsSync(dev.path('hung')))
+    dev.run.child.kill('SIGKILL')
+    await eventually(() => dev.run.child.stdout.closed, 'the blocked worker ends with its parent')
   },
 )
+
+t.test('a mended import is noticed, and a closed terminal stops cleanly', async (t) => {
+  const dev = new Dev(t, `import './lib/setup.mjs'\n${source}`)
+  mkdirSync(dev.path('lib'))
+  t.match(await dev.start(), { code: 'ERR_HOTPAIR_CONFIG' })
+  writeFileSync(dev.path('lib/env.mjs'), 'process.exit(1)')
+  t.match(await dev.save("import './env.mjs'", 'lib/setup.mjs'), { code: 'ERR_HOTPAIR_DEV' })
+  const mended = "process.on('SIGHUP', () => process.exit())"
+  t.match(await dev.save(mended, 'lib/env.mjs'), { type: 'loaded' })
+  process.kill(await dev.post('commands/pid'), 'SIGHUP')
+  t.equal(await dev.post('commands/add'), 1)
+  t.same([await dev.stop('SIGHUP'), dev.errors.length], [0, 2])
+  t.notOk(existsSync(dev.path('.hotpair/app.mjs.state.pid')))
+})
 
 t.test('a breakpoint causes no failover, and the time is right afterwards', async (t) => {
   const dev = new Dev(t, source)

@@ -40,7 +40,7 @@ examples:
   hotpair dev src/shop.ts --port 8080 --reset
 
 exit codes:
-  0  stopped by SIGTERM or SIGINT
+  0  stopped by SIGTERM, SIGINT or SIGHUP
   1  the port or the state's folder cannot be used
   2  invalid arguments`
 
@@ -59,7 +59,7 @@ export async function devCommand(args: readonly string[]): Promise<void> {
   }
   ignoreOutputErrors()
   // npx passes the terminal's signal on, so a second one must not prevent the last save.
-  for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => {})
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => {})
   try {
     requireNode('hotpair dev')
     process.on('exit', lockState(options.stateFile))
@@ -78,7 +78,11 @@ export async function devCommand(args: readonly string[]): Promise<void> {
       // A script's lines run in order, but a person may want to kill the primary during a call.
       work = (process.stdin.isTTY ? run() : work.then(run)).catch(logError)
     })
-    await new Promise<void>((stop) => onStop(() => stop()))
+    await new Promise<void>((stop) => {
+      onStop(() => stop())
+      // The terminal was closed. Windows sends this too.
+      process.on('SIGHUP', () => stop())
+    })
     await reloader.close()
     process.exit(0)
   } catch (error) {

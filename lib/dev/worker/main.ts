@@ -1,5 +1,7 @@
 /** The process in which `hotpair dev` runs one version of the code. `messages.ts` lists its requests. */
 
+import { resolve } from 'node:path'
+import { Worker } from 'node:worker_threads'
 import { ConfigError, isPairError, PairError, reasonOf } from '../../api/errors.js'
 import { maxNameLength } from '../../calls/messages.js'
 import { systemClock } from '../../runtime/clock.js'
@@ -15,14 +17,17 @@ import type { LogEntry } from '../page/view.js'
 import { KeptState } from './kept-state.js'
 import { type Guards, openListeners } from './listeners.js'
 import { DevPair } from './pair.js'
-import { type LoadedService, loadService, sourcesOf } from './sources.js'
+import { type LoadedService, loadService, missingFilesOf, sourcesOf } from './sources.js'
 import { readState, type SavedState } from './state-file.js'
 import { errorText } from './texts.js'
 
 type Handlers = { [Name in keyof Results]: () => Results[Name] | Promise<Results[Name]> }
 
 const settings: WorkerSettings = JSON.parse(process.argv.pop() ?? '')
+/** The application may change the working directory. */
+const modulePath = resolve(settings.module)
 const reported = new RepeatFilter()
+let missingFiles: readonly string[] = []
 
 function send(message: Answer | LogEntry): void {
   // Without a callback, a closed channel would raise an error.
@@ -83,11 +88,25 @@ function handlersOf(loaded: LoadedService): Omit<Handlers, 'load' | 'files'> {
   }
 }
 
+/** `hotpair dev` asks for the state before it ends this process, so the application must not exit first. */
+function ignoreSignals(): void {
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
+    const former = process.listeners(signal)
+    process.on(signal, () => {})
+    for (const listener of former) process.off(signal, listener)
+  }
+}
+
 const handlers: Partial<Handlers> = {
   async load() {
-    Object.assign(handlers, handlersOf(await loadService(settings.module)))
+    const loaded = await loadService(settings.module).catch((error: unknown) => {
+      missingFiles = missingFilesOf(error)
+      throw error
+    })
+    ignoreSignals()
+    Object.assign(handlers, handlersOf(loaded))
   },
-  files: () => sourcesOf(settings.module),
+  files: () => [...sourcesOf(modulePath), ...missingFiles],
 }
 
 async function answer({ id, name }: Request): Promise<void> {
@@ -101,8 +120,10 @@ async function answer({ id, name }: Request): Promise<void> {
 
 process.on('message', (request: Request) => void answer(request))
 process.on('disconnect', () => process.exit())
-// A terminal also sends these to `hotpair dev`, which asks for the state before it ends this process.
-for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => {})
+ignoreSignals()
+const watchdog = new URL('./watchdog.js', import.meta.url)
+// The thread needs none of the application's loaders.
+new Worker(watchdog, { workerData: process.ppid, execArgv: [], env: {} }).unref()
 process.on('uncaughtException', (cause) => {
   const text = `an uncaught error, which can end a deployed member: ${reasonOf(cause)}`
   report(new PairError('ERR_HOTPAIR_DEV', text, { cause }))

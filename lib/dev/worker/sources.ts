@@ -37,6 +37,11 @@ export function sourcesOf(module: string): readonly string[] {
   return [...new Set([...imported, ...required])].filter((path) => !isInstalled(path))
 }
 
+/** The file whose absence has made `loadService` fail. Not every Node.js has it in the error's `url`. */
+export function missingFilesOf(error: unknown): readonly string[] {
+  return /Cannot find module '(.+)' imported from /.exec(reasonOf(error))?.slice(1) ?? []
+}
+
 /** `import()` rejects without the place of a syntax error. */
 function findSyntaxError(module: string): string | undefined {
   const changedAt = (path: string) => attempt(() => statSync(path).ctimeMs) ?? 0
