@@ -18,7 +18,7 @@ export function serviceLines({
   return [
     '',
     ...alignColumns([['service', 'a', 'b'], ...figures]),
-    `table usage: ${used.join(', ') || 'all below 1 %'}`,
+    `bookkeeping usage: ${used.join(', ') || 'all below 1 %'}`,
     ...(database.length === 0
       ? []
       : ['', ...alignColumns([['table', 'rows', 'version', 'indexes'], ...database])]),
