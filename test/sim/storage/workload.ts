@@ -96,6 +96,9 @@ export class ChainWorkload implements Workload<State> {
     const { timersFired, timersSet } = this.#world.stateOf()
     const isDelivered = ({ server: { counts } }) => counts.unsent + counts.lag === 0
     if (timersFired < timersSet || !this.#world.pair.members.every(isDelivered)) return false
+    // The last timer's frame may still be on its way to the standby.
+    const lacksTimer = (member) => this.#world.stateOf(member)?.timersFired < timersFired
+    if (this.#world.pair.members.some(lacksTimer)) return false
     return this.#loads.every((load) => load.isDone)
   }
 
