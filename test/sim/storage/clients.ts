@@ -174,11 +174,12 @@ export class ServiceClients implements Load {
   alteredIn(state): readonly string[] {
     const chargedAt = (position: number) => Number(state.fees?.[position - 1] ?? 0)
     const inputs = withoutBroker(this.#world.judge.inputsOf(state))
+    const held = new Set(inputs)
     return this.#records.operations
+      .filter(({ id, value }) => value !== undefined && held.has(id))
       .filter(
-        ({ id, value }) => value !== undefined && id !== undefined && inputs[value - 1] === id,
+        ({ id, value }) => inputs[value - 1] !== id || this.#fees.get(id) !== chargedAt(value),
       )
-      .filter(({ id, value }) => this.#fees.get(id) !== chargedAt(value))
       .map(({ id }) => id)
   }
 
