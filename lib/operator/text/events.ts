@@ -129,7 +129,8 @@ function isFirstWait({ code, message }: { code?: string | undefined; message: st
 /** One row of a listing: time, member, event type and description, in aligned columns. */
 export function eventText(entry: Entry): string {
   const { at, teller } = entry
-  const type = entry.type === 'fault' && isFirstWait(Object(entry['error'])) ? 'waiting' : entry.type
+  const type =
+    entry.type === 'fault' && isFirstWait(Object(entry['error'])) ? 'waiting' : entry.type
   const time = `${day(at)} ${exactTime(at)}`
   return `${time}  ${teller}  ${type.padEnd(typeWidth)}  ${describeEvent(entry)}`
 }
