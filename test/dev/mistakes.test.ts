@@ -53,6 +53,26 @@ t.test(
   },
 )
 
+t.test('a crash loses no answered call of a state that is slow to save', async (t) => {
+  const dev = new Dev(
+    t,
+    `import fs from 'node:fs'
+    import { syncBuiltinESMExports } from 'node:module'
+    const { renameSync } = fs
+    fs.renameSync = (...paths) => {
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 150)
+      renameSync(...paths)
+    }
+    syncBuiltinESMExports()
+    ${source}`,
+  )
+  await dev.start()
+  for (let count = 0; count < 8; count++) await dev.post('commands/add')
+  await dev.post('commands/exit')
+  await dev.error('DEV')
+  t.equal(await dev.post('commands/add'), 9)
+})
+
 t.test('a mended import is noticed, and a closed terminal stops cleanly', async (t) => {
   const dev = new Dev(t, `import './lib/setup.mjs'\n${source}`)
   mkdirSync(dev.path('lib'))

@@ -12,7 +12,7 @@ import { type SavedState, writeState } from './state-file.js'
 
 export type DevMember = SimMember<ServiceState<unknown>>
 
-/** Every change is saved before it is answered, until that takes more than this share of the time. */
+/** Changes that nobody has seen, such as those of timers, are saved in this share of the time. */
 const savingShare = 0.1
 const maxCreditMs = 500
 const pageBytes = 65_536
@@ -60,6 +60,11 @@ export class KeptState {
     replica.clock.replayed(0)
     const { history, epoch, frames } = replica
     return { kind: 'recovered', history, epoch, frames, isSolo: true, isComplete: saved.isComplete }
+  }
+
+  /** Throws as `save` does. */
+  saveIfChanged(primary: DevMember): void {
+    if (primary.server.replica.frames !== this.#savedFrames) this.save(primary, false)
   }
 
   /** Throws as `save` does. */

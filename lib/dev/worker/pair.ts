@@ -21,6 +21,7 @@ import { settingsOf } from '../../testing/simulate-pair.js'
 import { type MemberId, millis, peerOf } from '../../util/branded.js'
 import type { LogEntry, PairView } from '../page/view.js'
 import { PacedClock } from './clock.js'
+import { deferredLink } from './deferred-link.js'
 import type { DevMember, KeptState } from './kept-state.js'
 import type { SavedState } from './state-file.js'
 import { stateText } from './texts.js'
@@ -157,7 +158,8 @@ export class DevPair {
   /** Connects `link` to the member `id`, and calls `reset` if that is down or is killed. */
   accept(id: MemberId, link: Link, far: { isLocal: boolean; reset(): void }): LinkHandler {
     const [site, member] = [this.#sites.get(id), this.#pair.member(id)]
-    const handler = site?.gateway.accept(link, far)
+    const saving = deferredLink(link, (run) => this.#afterSaving(run))
+    const handler = site?.gateway.accept(saving, far)
     const later = (run: () => void) => member?.clock.nextTurn(run)
     if (site) site.connections.add(far.reset)
     else this.clock.nextTurn(far.reset)
@@ -196,16 +198,29 @@ export class DevPair {
     const trap = { mode: service.tables ? 'off' : 'report', isStrict: true } as const
     return {
       ...withTrap(app, member, trap),
-      deliver: (...args) => this.#serving.then(() => app.deliver?.(...args)),
+      deliver: (...args) => this.#mayActOutside().then(() => app.deliver?.(...args)),
     }
   }
 
   /** Code that fails to start must have had no effect outside. */
+  async #mayActOutside(): Promise<void> {
+    await this.#serving
+    await new Promise<void>((resolve) => this.#afterSaving(resolve))
+  }
+
+  /** A crash ends both members, so a change is saved before anyone can see it. */
+  #afterSaving(run: () => void): void {
+    this.clock.nextTurn(() => {
+      this.#save('saveIfChanged')
+      run()
+    })
+  }
+
   #heldEffects({ effects }: ParsedService<unknown>): ParsedService<unknown>['effects'] {
     return new Map(
       Array.from(effects, ([name, effect]) => [
         name,
-        { ...effect, run: (...args) => this.#serving.then(() => effect.run(...args)) },
+        { ...effect, run: (...args) => this.#mayActOutside().then(() => effect.run(...args)) },
       ]),
     )
   }
@@ -217,9 +232,13 @@ export class DevPair {
       // Otherwise `ctx.now` would take hours to make up for a breakpoint.
       for (const { server } of this.#pair.members) server.replica.clock.replayed(0)
     }
+    this.#save('saveIfDue')
+  }
+
+  #save(how: 'saveIfDue' | 'saveIfChanged'): void {
     const { primary } = this
     try {
-      if (primary && this.#isServing) this.#options.kept.saveIfDue(primary)
+      if (primary && this.#isServing) this.#options.kept[how](primary)
     } catch (error) {
       this.#owner.report(error)
     }
