@@ -10,6 +10,13 @@ import { root } from './command.js'
 const logs = join(root, '.cache/test-logs')
 /** Ends a process whose event loop is stuck, so that tap's own timeout cannot fire. */
 const hardTimeoutMs = 30 * 60_000
+/** Linux may share the processors between sessions first, and each job has its own. */
+const atLowestPriority = [
+  'sh',
+  '-c',
+  'echo 19 >/proc/self/autogroup; exec chrt --idle 0 "$@"',
+  'sh',
+]
 /** @type {Set<number>} */
 const groups = new Set()
 
@@ -19,17 +26,19 @@ process.on('exit', () => groups.forEach(killGroup))
  * @param {import('./test-suites.js').Job} job
  * @returns {Promise<Counts & { output: string, cpuSeconds: number }>}
  */
-export async function runJob({ name, node = process.execPath, args, env, needsSummary }) {
+export async function runJob(job) {
+  const { name, node = process.execPath, args, env, needsSummary, hasLowPriority } = job
   mkdirSync(logs, { recursive: true })
   const path = join(logs, `${name.replace(/\W+/g, '-')}.log`)
   const log = openSync(path, 'w')
+  const [file = node, ...rest] = [...(hasLowPriority ? atLowestPriority : []), node, ...args]
   // In a process group of its own, so that whatever it started ends with it.
-  const child = spawn(node, args, {
+  const child = spawn(file, rest, {
     cwd: root,
     env: { TAP_TIMEOUT: '300', ...process.env, ...env },
     stdio: ['ignore', log, log],
     detached: true,
-    timeout: hardTimeoutMs,
+    timeout: hasLowPriority ? 3 * hardTimeoutMs : hardTimeoutMs,
     killSignal: 'SIGKILL',
   })
   closeSync(log)

@@ -11,11 +11,13 @@ import { root } from './command.js'
  * @property {string} [node] The executable, if not that of this process.
  * @property {NodeJS.ProcessEnv} [env]
  * @property {'computing' | 'timed' | undefined} [lane] A timed job waits for the earlier computing ones.
+ * @property {boolean} [hasLowPriority]
  * @property {boolean} [needsSummary] It fails unless it prints how many tests it ran.
  *
  * @typedef {object} Suite
  * @property {readonly Job[]} jobs
  * @property {number} concurrency
+ * @property {readonly Job[]} [background] Run one at a time, on the processor time that `jobs` leave.
  * @property {readonly Job[]} [after] Run once all jobs have ended.
  * @property {boolean} [failsOnSkip]
  */
@@ -189,11 +191,11 @@ function sharingProcesses(jobs) {
  * Simulations take a third less time on the current LTS. docs/TESTING.md explains the flag.
  *
  * @param {Job} job
+ * @param {string | undefined} node
  * @returns {Job}
  */
-function simulatingOnLts(job) {
-  const node = process.env['HOTPAIR_TEST_LTS']
-  if (!node || !/^(sim\/|seeds)/.test(job.name)) return job
+function simulatingOnLts(job, node) {
+  if (!node || !/^sim\/|\bseeds \d/.test(job.name)) return job
   return { ...job, node, args: ['--no-turbo-fast-api-calls', ...job.args] }
 }
 
@@ -242,7 +244,7 @@ export const suites = {
     jobs: [
       command('seeds 21 to 60', `${sim} --seed 21 --seeds 40`),
       ...sharingProcesses(filesOf('integration')),
-    ].map(simulatingOnLts),
+    ].map((job) => simulatingOnLts(job, process.env['HOTPAIR_TEST_LTS'])),
   },
   full: {
     concurrency: 1,
@@ -262,18 +264,20 @@ export const suites = {
       ...quickOnEachNode,
       command('C++ without Node.js', 'scripts/ci-native.js plain'),
       command('ThreadSanitizer', 'scripts/ci-native.js thread'),
-      command('clang-tidy at full depth', 'scripts/clang-tidy.js --deep'),
       command('fuzzers', 'scripts/fuzz.js --seconds 2'),
       ...filesOf('full').filter(({ name }) => computing.test(name)),
-      command('seeds 61 to 1,000', `${sim} --seed 61 --seeds 940`),
       command('live queries with 30 seeds', 'build-dev/test/service/live-queries.test.js 30'),
+    ],
+    background: [
+      command('seeds 61 to 1,000', `${sim} --seed 61 --seeds 940`),
       command('canaries', `${sim} --canaries`),
       command('storage seeds 9 to 500', `${sim} --storage --seed 9 --seeds 492`),
       command('deployment seeds 9 to 500', `${sim} --deploy --seed 9 --seeds 492`),
       command('seeds 11 to 300 with hidden input', `${sim} --hidden --seed 11 --seeds 290`),
       command('seeds 11 to 300 with strict queries', `${sim} --reads --seed 11 --seeds 290`),
       command('seeds 11 to 300 with tables', `${sim} --tables --seed 11 --seeds 290`),
-    ],
+      command('clang-tidy at full depth', 'scripts/clang-tidy.js --deep'),
+    ].map((job) => simulatingOnLts(job, '/opt/hotpair-node26/bin/node')),
   },
 }
 

@@ -67,7 +67,11 @@ await main(async () => {
       await ended
     }
   }
-  await Promise.all(Array.from({ length: suite.concurrency }, work))
+  const workInBackground = async () => {
+    for (const job of suite.background ?? [])
+      await runAndReport({ ...job, env: { ...job.env, ...env }, hasLowPriority: true }, suite)
+  }
+  await Promise.all([...Array.from({ length: suite.concurrency }, work), workInBackground()])
   for (const job of suite.after ?? []) await runAndReport(job, suite)
 
   for (const failure of failures) console.log(failure)
