@@ -4,9 +4,11 @@ import type {
   CallParameters,
   Client,
   FullCaller,
+  MembersOf,
   QueriesOf,
   ResultOf,
   ServiceShape,
+  Unchecked,
   UntypedService,
 } from './service.js'
 
@@ -35,7 +37,28 @@ export interface LiveCaller<Of extends ServiceShape = UntypedService, MoreOption
   ): AsyncIterableIterator<ResultOf<QueriesOf<Of>[Name]>>
 }
 
+/** `defineService` adds this to the type of `queries` if a service has `strict` or tables. */
+export type LiveQueries = { readonly [Symbol.toStringTag]?: 'LiveQueries' }
+
+type HasLive<Queries> = symbol extends keyof Queries
+  ? false
+  : keyof LiveQueries extends keyof Queries
+    ? true
+    : false
+
+/**
+ * A `LiveCaller` if the service's type has `strict` or tables. Otherwise `live` is optional and
+ * untyped, so that a test double needs none.
+ */
+export interface ServiceCaller<Of extends ServiceShape = UntypedService, MoreOptions = unknown>
+  extends FullCaller<Of, MoreOptions>,
+    MembersOf<
+      HasLive<QueriesOf<Of>> extends true
+        ? Pick<LiveCaller<Of, MoreOptions>, 'live'>
+        : { live?: Unchecked }
+    > {}
+
 /** What `connect` returns: a `Client` with live queries. */
 export interface LiveClient<Of extends ServiceShape = UntypedService>
   extends Client<Of>,
-    LiveCaller<Of> {}
+    ServiceCaller<Of> {}

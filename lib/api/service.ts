@@ -571,10 +571,10 @@ export interface FullCaller<Of extends ServiceShape = UntypedService, MoreOption
 /** Lets an interface extend a conditional type. Only a comment of this form reaches the .d.ts file. */
 // biome-ignore lint/suspicious/noTsIgnore: the users' compiler may not report this.
 /** @ts-ignore The compiler cannot prove that this interface is a `Base`. */
-interface MembersOf<Base extends object> extends Base {}
+export interface MembersOf<Base extends object> extends Base {}
 
 // biome-ignore lint/suspicious/noExplicitAny: no other type can be both left out and used.
-type Unchecked = any
+export type Unchecked = any
 type Omissible = { watch?: Unchecked; isError?: Unchecked }
 
 type DeclaredPart<Of> = {

@@ -7,7 +7,7 @@ import { type AccessOptions, accessKeys, createClients } from './dial.js'
 import { checkOptions } from './options.js'
 
 export { CallError, type CallOutcome, ConfigError, isPairError, PairError } from '../api/errors.js'
-export type { LiveCaller, LiveClient, LiveOptions } from '../api/live.js'
+export type { LiveCaller, LiveClient, LiveOptions, ServiceCaller } from '../api/live.js'
 export type {
   Caller,
   CallOptions,

@@ -2,7 +2,7 @@
 
 import { fileURLToPath } from 'node:url'
 import { ClosedError } from '../api/errors.js'
-import type { LiveCaller } from '../api/live.js'
+import type { ServiceCaller } from '../api/live.js'
 import type { FullCaller, ServiceShape, UntypedService } from '../api/service.js'
 import { checkNumber, invalidType } from '../config/check.js'
 import {
@@ -52,7 +52,7 @@ const probedCount = 3
  */
 export async function connectPartitions<Of extends ServiceShape = UntypedService>(
   options: PartitionsOptions<PartitionLayout | string | URL>,
-): Promise<PartitionsClient<Of, LiveCaller<Of>>> {
+): Promise<PartitionsClient<Of, ServiceCaller<Of>>> {
   const { layout, signal } = checkOptions(options, optionKeys)
   const { partitions } = parseLayout(await contentOf(layout))
   const endpointsOf = ({ a, b }: Partition) => [a.service, b.service]
@@ -62,7 +62,7 @@ export async function connectPartitions<Of extends ServiceShape = UntypedService
   await probe(partitions.slice(0, probedCount).map(connect), signal)
   const clients = new Map<number, ServiceClient>()
   let closed: Promise<void> | undefined
-  const partition = (index: number): LiveCaller<Of> => {
+  const partition = (index: number): ServiceCaller<Of> => {
     const found = partitions[checkNumber('index', index, 0, partitions.length - 1, true)]
     if (closed || found === undefined) throw new ClosedError('the client is closed')
     const client = clients.get(index) ?? connect(found)

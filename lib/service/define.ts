@@ -1,6 +1,7 @@
 /** `defineService` and `table`, which infer the types of a service. */
 
 import type { InferredClasses } from '../api/classes.js'
+import type { LiveQueries } from '../api/live.js'
 import type {
   AlsoInferring,
   AnyDeclarations,
@@ -181,7 +182,10 @@ export function defineService<
   State,
   Tables,
   Testable<CommandMap> & CommandMap & AsReceived<CommandMap, EffectMap, Classes>,
-  Testable<QueryMap> & QueryMap & AsReceived<QueryMap, EffectMap, Classes>,
+  Testable<QueryMap> &
+    QueryMap &
+    AsReceived<QueryMap, EffectMap, Classes> &
+    IfStrict<Strict, Tables, LiveQueries, unknown>,
   Declarations<
     DeclaredAsReceived<Errors, Classes>,
     DeclaredAsReceived<Events, Classes>,

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { effectControl } from '../api/effects.js'
 import { ConfigError, PairError } from '../api/errors.js'
-import type { LiveCaller } from '../api/live.js'
+import type { ServiceCaller } from '../api/live.js'
 import type { Member } from '../api/member.js'
 import type { ProblemMessages } from '../api/problems.js'
 import type {
@@ -96,7 +96,7 @@ export interface LiveServer<
   QueryMap extends object,
   Of extends AnyDeclarations = Declarations,
 > extends ServiceServer<State, CommandMap, QueryMap, Of>,
-    LiveCaller<ShapeOf<CommandMap, QueryMap, Of>, CallerOption> {}
+    ServiceCaller<ShapeOf<CommandMap, QueryMap, Of>, CallerOption> {}
 
 /**
  * Opens one member of a service. Resolves once its ports are open; calls wait until the pair has a

@@ -1,7 +1,7 @@
 /** `live` has the names, arguments and results of `query`, in every kind of client. */
 
 import { connect, connectPartitions, type LiveCaller } from 'hotpair/client'
-import { defineService, openService, type ServiceOptions } from 'hotpair/service'
+import { defineService, openService, type ServiceOptions, table } from 'hotpair/service'
 import { simulateService } from 'hotpair/testing'
 import { connect as connectWeb } from 'hotpair/web'
 
@@ -24,6 +24,14 @@ void ([
   (await connectPartitions<typeof shop>({ layout: '' })).for('key'),
   (await simulateService(shop)).connect(),
 ] satisfies LiveCaller<typeof shop>[])
+
+const stock = defineService({
+  tables: { items: table<string>() },
+  commands: {},
+  queries: { count: ({ items }) => items.size },
+})
+void ((await connect<typeof stock>({ endpoints: [] })) satisfies LiveCaller<typeof stock>)
+void (await connect({ endpoints: [] })).live('untyped')
 
 void (client.live('count') satisfies AsyncIterable<number>)
 void (server.live('first', 1, { caller: 'ann' }) satisfies AsyncIterable<string[]>)

@@ -1,5 +1,6 @@
 /** Patterns that compile against release 0.3.0. Compiling this file is the test. */
 
+import { type Client, connect, type connectPartitions, type PartitionsClient } from 'hotpair/client'
 import {
   type Command,
   type Declarations,
@@ -14,6 +15,7 @@ import {
   validated,
 } from 'hotpair/service'
 import { type SimulatedService, simulateService } from 'hotpair/testing'
+import type { connect as connectWeb } from 'hotpair/web'
 import { z } from 'zod'
 import { is } from './is.js'
 
@@ -114,6 +116,21 @@ export const annotated: Service<{ mode: 'on' | 'off' }, None, None> = defineServ
   init: () => ({ mode: 'on' }),
   commands: {},
 })
+
+// A test double in place of what a function returns
+
+type Counter = typeof counter
+type Returned<Open extends (...args: never) => unknown> = Awaited<ReturnType<Open>>
+declare const double: Client<Counter>
+void (double satisfies Returned<typeof connect<Counter>> & Returned<typeof connectWeb<Counter>>)
+void ((untyped: Client): Returned<typeof connect> => untyped)
+void ((parts: PartitionsClient<Counter>): Returned<typeof connectPartitions<Counter>> => parts)
+void (async (untyped: Client) => [await connect({ endpoints: [] })].push(untyped))
+void (async <Of extends Counter>(any: Client<Of>) =>
+  [await connect<Of>({ endpoints: [] })].push(any))
+const server = await openService(counter, options)
+void ((other: Omit<typeof server, 'live'>) => [server].push(other))
+void [(await simulateService(counter)).connect()].push(double)
 
 // Without `defineService`
 
