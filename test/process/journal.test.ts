@@ -21,12 +21,13 @@ t.test('journals replay identically across a takeover and a resync', async (t) =
   const { primary, standby } = await driver.startPair()
   await driver.feedThrough(500)
   // A journal is written in the background, and a kill discards what is still buffered.
-  const [written] = readdirSync(folder).sort()
-  await eventually(
-    () => new JournalFile(join(folder, written)).summarize().frames >= 500,
-    'the journal is written',
-    { retryErrors: true },
-  )
+  const untilWritten = (at: number) =>
+    eventually(
+      () => new JournalFile(join(folder, readdirSync(folder).sort()[at])).summarize().frames >= 500,
+      'the journal is written',
+      { retryErrors: true },
+    )
+  await untilWritten(0)
   // Killed while busy, so its journal ends abruptly.
   driver.feed(200)
   primary.child.kill('SIGKILL')
@@ -35,6 +36,8 @@ t.test('journals replay identically across a takeover and a resync', async (t) =
   const again = driver.start('a')
   await driver.untilPaired(standby, again)
   await driver.feedThrough(500)
+  // A standby acknowledges frames before it runs them.
+  await untilWritten(1)
   for (const node of [standby, again]) node.send({ type: 'close' })
   await Promise.all([standby.ended, again.ended])
 
