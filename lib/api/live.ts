@@ -38,11 +38,11 @@ export interface LiveCaller<Of extends ServiceShape = UntypedService, MoreOption
 }
 
 /** `defineService` adds this to the type of `queries` if a service has `strict` or tables. */
-export type LiveQueries = { readonly [Symbol.toStringTag]?: 'LiveQueries' }
+export type SupportsLive = { readonly [Symbol.toStringTag]?: 'SupportsLive' }
 
 type HasLive<Queries> = symbol extends keyof Queries
   ? false
-  : keyof LiveQueries extends keyof Queries
+  : keyof SupportsLive extends keyof Queries
     ? true
     : false
 

@@ -1,7 +1,7 @@
 /** `defineService` and `table`, which infer the types of a service. */
 
 import type { InferredClasses } from '../api/classes.js'
-import type { LiveQueries } from '../api/live.js'
+import type { SupportsLive } from '../api/live.js'
 import type {
   AlsoInferring,
   AnyDeclarations,
@@ -185,7 +185,7 @@ export function defineService<
   Testable<QueryMap> &
     QueryMap &
     AsReceived<QueryMap, EffectMap, Classes> &
-    IfStrict<Strict, Tables, LiveQueries, unknown>,
+    IfStrict<Strict, Tables, SupportsLive, unknown>,
   Declarations<
     DeclaredAsReceived<Errors, Classes>,
     DeclaredAsReceived<Events, Classes>,

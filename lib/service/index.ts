@@ -2,7 +2,7 @@
 
 export type { EncodedClass } from '../api/classes.js'
 export { CallError, type CallOutcome } from '../api/errors.js'
-export type { LiveCaller, LiveClient, LiveOptions, LiveQueries } from '../api/live.js'
+export type { LiveCaller, LiveClient, LiveOptions, SupportsLive } from '../api/live.js'
 export type {
   BrokerMessage,
   Caller,
