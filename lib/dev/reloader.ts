@@ -189,8 +189,10 @@ export class Reloader {
     const isReset = this.#isResetDue
     const verb = isReset ? 'reset' : this.#running ? 'reloaded' : 'started'
     await this.#pauseAndSave().catch((error: PairError) => {
-      const remedy = `restart hotpair dev to continue from the last saved state; or ${resetAdvice}`
-      if (!isReset) throw new PairError(error.code, `${error.message}\n${remedy}`)
+      if (isReset) return
+      if (error.code !== 'ERR_HOTPAIR_STATE') throw error
+      const message = 'the state cannot be saved, so the new code starts from the last saved one'
+      this.#log({ type: 'note', message })
     })
     const ports = await worker.ask(isReset ? 'startEmpty' : 'start')
     const view = await worker.ask('view')

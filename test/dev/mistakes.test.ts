@@ -5,6 +5,7 @@ import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
 import WebSocket from 'ws'
+import { attempt } from '#lib/util/attempt.js'
 import { eventually } from '../support/timing.js'
 import { Dev } from './support.js'
 
@@ -24,6 +25,7 @@ export default {
     hang: () => (writeFileSync('hung', ''), Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)),
     pid: () => process.pid,
     exit: () => process.exit(1),
+    keep: (state) => void (state.kept = () => {}),
   },
 }`
 
@@ -71,6 +73,37 @@ t.test('a crash loses no answered call of a state that is slow to save', async (
   await dev.post('commands/exit')
   await dev.error('DEV')
   t.equal(await dev.post('commands/add'), 9)
+})
+
+t.test('no call is answered while the state cannot be saved', async (t) => {
+  const dev = new Dev(t, source)
+  await dev.start()
+  const pid = await dev.post('commands/pid')
+  const obstacle = dev.path('.hotpair/app.mjs.state.new')
+  const failures = () => dev.log.filter(({ message }) => /^replies.* wait/.test(message)).length
+  const isWaiting = (call) => Promise.race([call.then(() => false), sleep(300, true)])
+  const obstruct = () => eventually(() => attempt(() => mkdirSync(obstacle, { recursive: true })))
+
+  await obstruct()
+  const delayed = dev.post('commands/add')
+  await dev.error('STORAGE')
+  t.ok(await isWaiting(delayed))
+  rmSync(obstacle, { recursive: true })
+  t.equal(await delayed, 1, 'the reply follows once the disk works')
+
+  await obstruct()
+  const lost = dev.post('commands/add')
+  await eventually(() => failures() === 2)
+  process.kill(pid, 'SIGKILL')
+  t.equal(await lost, 'ERR_HOTPAIR_UNREACHABLE')
+  rmSync(obstacle, { recursive: true })
+  await dev.error('DEV')
+  t.equal(await dev.post('commands/add'), 2)
+
+  const mistaken = dev.post('commands/keep')
+  await dev.error('STATE')
+  t.match(await dev.save(source.replace('kept = () => {}', 'kept = 1')), { type: 'loaded' })
+  t.same([await mistaken, await dev.post('commands/add')], ['ERR_HOTPAIR_UNREACHABLE', 3])
 })
 
 t.test('a mended import is noticed, and a closed terminal stops cleanly', async (t) => {

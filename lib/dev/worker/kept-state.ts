@@ -62,14 +62,18 @@ export class KeptState {
     return { kind: 'recovered', history, epoch, frames, isSolo: true, isComplete: saved.isComplete }
   }
 
+  isSaved(primary: DevMember): boolean {
+    return primary.server.replica.frames === this.#savedFrames
+  }
+
   /** Throws as `save` does. */
   saveIfChanged(primary: DevMember): void {
-    if (primary.server.replica.frames !== this.#savedFrames) this.save(primary, false)
+    if (!this.isSaved(primary)) this.save(primary, false)
   }
 
   /** Throws as `save` does. */
   saveIfDue(primary: DevMember): void {
-    if (primary.server.replica.frames === this.#savedFrames) return
+    if (this.isSaved(primary)) return
     const now = systemClock.now()
     this.#creditMs = Math.min(maxCreditMs, this.#creditMs + savingShare * (now - this.#creditedAt))
     this.#creditedAt = now
@@ -84,8 +88,6 @@ export class KeptState {
   /** Throws `ERR_HOTPAIR_STATE` or `ERR_HOTPAIR_STORAGE`. */
   save({ id: primary, server: { replica } }: DevMember, isComplete: boolean): void {
     const { path, appVersion } = this.#options
-    // If this worker continues, the file must stop being complete before anything is answered.
-    this.#savedFrames = isComplete ? undefined : replica.frames
     if (isComplete) this.#creditMs = maxCreditMs
     replica.ledger.store()
     const { history, frameNo, snapshot, pages: source } = captureSnapshot(replica, undefined)
@@ -96,6 +98,8 @@ export class KeptState {
     source?.close()
     const contents = { snapshot, pages: source && pages, outline: this.#outline }
     writeState(path, { primary, history, frameNo, isComplete, appVersion, ...contents })
+    // If this worker continues, the file must stop being complete before anything is answered.
+    this.#savedFrames = isComplete ? undefined : replica.frames
   }
 
   #complete<Data>(data: Data): Data {

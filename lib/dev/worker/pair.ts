@@ -31,6 +31,7 @@ export const devPairName = 'dev'
 const restartMs = millis(1_000)
 const maxWallErrorMs = 300
 const maxStartMs = 30_000
+const saveRetryMs = millis(100)
 
 export interface PairOwner {
   log(entry: LogEntry): void
@@ -54,6 +55,9 @@ export class DevPair {
   readonly #owner: PairOwner
   readonly #pair: SimPair<ServiceState<unknown>>
   readonly #sites = new Map<MemberId, Site>()
+  /** What waits for the next save, in order. */
+  readonly #held: (() => void)[] = []
+  #isSaveFailing = false
   /** Until the first primary has restored it. */
   #saved: SavedState | undefined
   #isReload = false
@@ -210,10 +214,19 @@ export class DevPair {
 
   /** A crash ends both members, so a change is saved before anyone can see it. */
   #afterSaving(run: () => void): void {
-    this.clock.nextTurn(() => {
-      this.#save('saveIfChanged')
-      run()
-    })
+    if (this.#held.push(run) === 1) this.clock.nextTurn(() => this.#releaseHeld())
+  }
+
+  #releaseHeld(): void {
+    this.#save('saveIfChanged')
+    if (this.#isServing && !this.#isSaved)
+      this.clock.setTimer(saveRetryMs, () => this.#releaseHeld())
+    else for (const run of this.#held.splice(0)) run()
+  }
+
+  get #isSaved(): boolean {
+    const { primary } = this
+    return primary !== undefined && this.#options.kept.isSaved(primary)
   }
 
   #heldEffects({ effects }: ParsedService<unknown>): ParsedService<unknown>['effects'] {
@@ -239,8 +252,12 @@ export class DevPair {
     const { primary } = this
     try {
       if (primary && this.#isServing) this.#options.kept[how](primary)
+      this.#isSaveFailing &&= !this.#isSaved
     } catch (error) {
       this.#owner.report(error)
+      const message = 'replies, events and effects wait until the state can be saved'
+      if (!this.#isSaveFailing) this.#owner.log({ type: 'note', message })
+      this.#isSaveFailing = true
     }
   }
 
