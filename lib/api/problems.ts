@@ -45,6 +45,12 @@ export const problemKinds = [
   'index-pending',
   'index-duplicates',
   'migrate-failed',
+  'rehearsal-running',
+  'rehearsal-failed',
+  'rehearsal-warning',
+  'work-kept',
+  'table-undeclared',
+  'index-undeclared',
 ] as const
 
 /** The kind of a problem. docs/MONITORING.md#problems gives the cause and the remedy of each. */

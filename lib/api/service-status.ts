@@ -59,6 +59,35 @@ export interface TableStatus {
   readonly indexes: readonly IndexStatus[]
 }
 
+/** Rows that have the same problem in a rehearsal. */
+export interface RehearsalFinding {
+  /** Absent for `size`, which concerns all tables. */
+  readonly table?: string
+  /** `index`: an indexed field holds no valid key. Later releases may add kinds. */
+  readonly kind: 'migrate' | 'schema' | 'index' | 'duplicate' | 'size'
+  /** False for a warning. */
+  readonly isFailure: boolean
+  readonly rows: number
+  /** Those of the first five rows, as text. */
+  readonly keys: readonly string[]
+  /** About the first row. */
+  readonly message: string
+}
+
+/** How this member's changed declarations fare on its rows (docs/TABLES.md#the-rehearsal). */
+export interface RehearsalStatus {
+  /** It is `failed` from the first failure on, until an operator has `accepted` that. */
+  readonly state: 'running' | 'passed' | 'failed' | 'accepted'
+  /** Every row has been tried. */
+  readonly isComplete: boolean
+  /** Those tried so far. */
+  readonly rows: number
+  /** An estimate of `DatabaseStatus.bytes` after the change. */
+  readonly bytes: Usage
+  /** The failures first. */
+  readonly findings: readonly RehearsalFinding[]
+}
+
 /** One member's copy of the `tables` of a service. */
 export interface DatabaseStatus {
   /** All keys, rows and index entries, of `limits.tableBytes`. */
@@ -66,6 +95,8 @@ export interface DatabaseStatus {
   /** The memory that they take, with what a running snapshot keeps. */
   readonly memoryBytes: number
   readonly tables: readonly TableStatus[]
+  /** Present if this member's declarations differ from those that the tables have, or had. */
+  readonly rehearsal?: RehearsalStatus
 }
 
 /** One member's view of its service. Clients cannot add to any of its names. */

@@ -604,19 +604,4 @@ export interface Client<Of extends ServiceShape = UntypedService> extends FullCa
   [Symbol.asyncDispose](): Promise<void>
 }
 
-/** The part of a Standard Schema (https://standardschema.dev) that `validated` uses. */
-export interface StandardSchema<Input = unknown, Output = Input> {
-  readonly '~standard': {
-    readonly validate: (value: unknown) => SchemaResult<Output> | Promise<SchemaResult<Output>>
-    readonly types?: { readonly input: Input; readonly output: Output } | undefined
-  }
-}
-
-type SchemaResult<Output> =
-  | { readonly value: Output; readonly issues?: undefined }
-  | { readonly issues: readonly SchemaIssue[] }
-
-export interface SchemaIssue {
-  readonly message: string
-  readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined
-}
+export type { SchemaIssue, StandardSchema } from './standard-schema.js'

@@ -1,5 +1,7 @@
 /** The tables of a service (docs/TABLES.md). Types only. */
 
+import type { StandardSchema } from './standard-schema.js'
+
 /** Keys sort by type in this order, and then by value. Strings sort by code point. */
 export type TableKey = number | bigint | Date | string | readonly TableKey[]
 
@@ -43,6 +45,35 @@ export interface TableDeclaration<Row = unknown, Key extends TableKey = TableKey
   extends TableOptions<unknown, Key> {
   /** Only a type. */
   readonly types?: { readonly row: Row; readonly key: Key }
+}
+
+/** One function for each version from 2 on, which converts a row of the version before. */
+export type MigrationSteps<Key> = {
+  readonly [version: number]: { step(row: unknown, key: Key): unknown }['step']
+} & { readonly call?: never }
+
+/** The argument of `table()` with `migrate` as an object. */
+export interface SteppedOptions<Row, Key extends TableKey>
+  extends Omit<TableOptions<Row, Key>, 'migrate'> {
+  readonly migrate: MigrationSteps<Key>
+}
+
+/** The argument of `table()` for a checked table. The schemas must be synchronous. */
+export interface CheckedOptions<Input, Row, Key extends TableKey, Indexes> {
+  /** `set` and `update` store a row under its output. */
+  readonly key?: StandardSchema<unknown, Key>
+  /** `set`, `update` and `migrate` store its output, which it must accept as input too. */
+  readonly row: StandardSchema<Input, Row>
+  readonly indexes?: Indexes
+  readonly version?: number
+  readonly migrate?: NoInfer<MigrationSteps<Key> | TableOptions<Input, Key>['migrate']>
+}
+
+/** What `table()` returns for a table with `row`. */
+export interface CheckedDeclaration<Row, Key extends TableKey, Indexes, Input = Row>
+  extends TableDeclaration<Row, Key> {
+  /** Only a type. */
+  readonly checked: { readonly indexes: Indexes; readonly input: Input }
 }
 
 /** Selects rows by their keys or, in an index, by the values of its first fields. */
@@ -107,14 +138,115 @@ export interface Table<Row = unknown, Key extends TableKey = TableKey>
   delete(key: Key): boolean
 }
 
+type NamesOf<Indexes> = {
+  [Name in keyof Indexes & string]: Indexes[Name] extends null ? never : Name
+}[keyof Indexes & string]
+
+type ValueOf<Row, Field> = Row extends unknown
+  ? Field extends keyof Row
+    ? unknown extends Row[Field]
+      ? IndexValue
+      : Exclude<Frozen<Row[Field]>, undefined> | (undefined extends Row[Field] ? null : never)
+    : null
+  : never
+
+/** The types of an index's fields, as a tuple. */
+type ValuesOf<Row, Index> = (
+  Index extends { readonly fields: infer List }
+    ? List
+    : Index
+) extends infer Fields extends readonly unknown[]
+  ? { [At in keyof Fields]: ValueOf<Row, Fields[At]> }
+  : never
+
+/** The first one or more of `Values`. */
+type Starts<Values extends readonly unknown[]> = number extends Values['length']
+  ? Readonly<Values>
+  : Values extends readonly [infer First, ...infer Rest]
+    ? readonly [First] | readonly [First, ...Starts<Rest>]
+    : never
+
+/** An array stands for several fields, so one that is a field's value must be wrapped. */
+type Lookup<Values extends readonly unknown[]> =
+  | Exclude<Values[0], readonly unknown[]>
+  | Starts<Values>
+
+interface CheckedRange<Bound, Prefix> extends Pick<RangeOptions, 'reverse' | 'limit'> {
+  readonly from?: Bound | undefined
+  readonly to?: Bound | undefined
+  /** `undefined` is refused. */
+  readonly prefix?: Prefix
+}
+
+interface CheckedRows<Row, Key, Bound, Prefix> extends Iterable<[Key, Frozen<Row>]> {
+  /** @throws PairError `ERR_HOTPAIR_TABLE_KEY` if an option is invalid, or a bound has another type than the stored values. */
+  range(options?: CheckedRange<Bound, Prefix>): IterableIterator<[Key, Frozen<Row>]>
+  keys(options?: CheckedRange<Bound, Prefix>): IterableIterator<Key>
+  values(options?: CheckedRange<Bound, Prefix>): IterableIterator<Frozen<Row>>
+}
+
+/** An index of a checked table. `Values` has the types of its fields. */
+export interface CheckedIndex<Row, Key, Values extends readonly unknown[]>
+  extends CheckedRows<
+    Row,
+    Key,
+    Lookup<[...Values, Key]> | readonly [],
+    | Starts<[...Values, Key]>
+    | readonly []
+    | ([Extract<Values[0], string>] extends [never] ? never : string)
+  > {
+  /** As in `TableIndex`, but `null` is refused. */
+  get(value: Lookup<{ [At in keyof Values]: Exclude<Values[At], null> }>): Frozen<Row> | undefined
+}
+
+type KeyStarts<Key> = Key extends readonly unknown[] ? Starts<Key> | readonly [] : never
+type KeyText<Key> = Key extends string ? string : never
+
+/** A table with `row` as a query gets it. */
+export interface ReadonlyCheckedTable<Row, Key extends TableKey, Indexes>
+  extends CheckedRows<
+    Row,
+    Key,
+    Key | KeyStarts<Key> | KeyText<Key>,
+    KeyStarts<Key> | KeyText<Key>
+  > {
+  readonly size: number
+  get(key: Key): Frozen<Row> | undefined
+  has(key: Key): boolean
+  by<Name extends NamesOf<Indexes>>(
+    index: Name,
+  ): CheckedIndex<Row, Key, ValuesOf<Row, Indexes[Name]>>
+}
+
+/** A table with `row` as a command gets it. Writes also throw `ERR_HOTPAIR_ROW_INVALID`. */
+export interface CheckedTable<Row, Key extends TableKey, Indexes, Input = Row>
+  extends ReadonlyCheckedTable<Row, Key, Indexes> {
+  set(key: Key, row: Input | Frozen<Input>): void
+  /** Returns the schema's output. */
+  update(
+    key: Key,
+    change: (row: Frozen<Row>) => Input | Frozen<Input>,
+    initial?: Row | Frozen<Row>,
+  ): Frozen<Row>
+  delete(key: Key): boolean
+}
+
 /** The first argument of a command, as in `TablesOf<typeof tables>`. */
 export type TablesOf<Tables> = {
-  readonly [Name in keyof Tables]: Table<RowOf<Tables[Name]>, KeyOf<Tables[Name]>>
+  readonly [Name in keyof Tables]: Tables[Name] extends {
+    readonly checked: { readonly indexes: infer Indexes; readonly input: infer Input }
+  }
+    ? CheckedTable<RowOf<Tables[Name]>, KeyOf<Tables[Name]>, Indexes, Input>
+    : Table<RowOf<Tables[Name]>, KeyOf<Tables[Name]>>
 }
 
 /** The first argument of a query. A `TablesOf` is assignable to it. */
 export type ReadonlyTablesOf<Tables> = {
-  readonly [Name in keyof Tables]: ReadonlyTable<RowOf<Tables[Name]>, KeyOf<Tables[Name]>>
+  readonly [Name in keyof Tables]: Tables[Name] extends {
+    readonly checked: { readonly indexes: infer Indexes }
+  }
+    ? ReadonlyCheckedTable<RowOf<Tables[Name]>, KeyOf<Tables[Name]>, Indexes>
+    : ReadonlyTable<RowOf<Tables[Name]>, KeyOf<Tables[Name]>>
 }
 
 type RowOf<Declaration> =

@@ -248,7 +248,14 @@ export class Assembly<State> implements LoopPort {
     const { state } = this.runtime
     const frameNo = mark ? this.#frameOf(mark) : peerInFrame
     const isFollowed = 'primary' in state && state.primary === peerIncarnation
-    this.server.suspects.onPeerHung(isFollowed ? frameNo : 0, mark, hasCrashed)
+    // A standby runs a handler only in a rehearsal, which must not pause this primary.
+    const isStandby = state.role === 'primary' && state.peer?.presence.role === 'standby'
+    const isRehearsal = isStandby && this.server.suspects.isHandler(mark)
+    this.server.suspects.onPeerHung(
+      isFollowed ? frameNo : 0,
+      isRehearsal ? undefined : mark,
+      hasCrashed,
+    )
     return frameNo
   }
 

@@ -236,6 +236,9 @@ export class Handover<State> {
     attempt.preparedMs = now - attempt.startedAt
     if (!this.#isPeerUnfit(attempt)) attempt.fitAt = now
     if (role !== 'primary') return this.#fail(role === 'stopped' ? 'closed' : 'unknown')
+    // A stop cannot be refused. Its successor then begins no rewrite.
+    if (server.peerCauses['rehearsal-failed'] && this.#stopPhase === undefined)
+      return this.#fail('not-possible')
     if (attempt.phase === 'comparing') this.#compare(attempt)
     if (attempt.phase === 'delivering') this.#awaitDeliveries(attempt)
     if (attempt.phase === 'holding' && this.#catchUp(attempt)) {
@@ -269,8 +272,10 @@ export class Handover<State> {
     const isOpen =
       versions.isVerifiable && this.#isPaired && check.verifiedAt < attempt.startFrameNo
     const hasTime = attempt.preparedMs < comparisonShare * (attempt.deadline - attempt.startedAt)
-    // The peer's code may need that index for its first call.
-    if (hasTime && versions.differences && this.#parts.server.isBuildingIndex) return
+    // The peer's code may need that index for its first call, and its rehearsal may yet fail.
+    const { isBuildingIndex, peerCauses } = this.#parts.server
+    if (hasTime && versions.differences && (isBuildingIndex || peerCauses['rehearsal-running']))
+      return
     if (isOpen && hasTime) return check.isRunning ? undefined : switchover.verify(true)
     if (isOpen) check.cancel()
     attempt.phase = 'delivering'

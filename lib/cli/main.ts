@@ -66,6 +66,10 @@ const commands: Readonly<Record<string, Command>> = {
     summary: "List, retry or cancel a service's pending effects",
     load: async () => (await import('./commands/effects.js')).effectsCommand,
   },
+  rehearsal: {
+    summary: 'Show or accept what the rehearsal of changed tables has found',
+    load: async () => (await import('./commands/rehearsal.js')).rehearsalCommand,
+  },
   backup: {
     summary: "Copy a member's stored state to a file",
     load: async () => (await import('./commands/backup.js')).backupCommand,

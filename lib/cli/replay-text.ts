@@ -4,21 +4,23 @@ import { count, counted } from '../operator/text/format.js'
 import type { DifferingResult, ResultCount } from '../replay/compare-results.js'
 import type { Cause } from '../replay/frame-recorder.js'
 import type { LogReport, ReportedApp } from '../replay/replay-log.js'
+import type { RowSample } from '../tables/samples.js'
 import { printable } from '../util/printable.js'
 import { alignNumbers } from './output.js'
+import { rehearsalLines } from './rehearsal-text.js'
 
 /** Topics may contain IDs, so there can be any number of them. */
 const maxRows = 30
 
 /** The report in paragraphs: the state, the result, the counts, the first differences and notes. */
 export function logReportText(report: LogReport): string {
-  const { log, apps, results, differences, notes } = report
+  const { log, apps, results, differences, notes, rehearsal } = report
   const version = log.appVersion === '' ? '' : `, version ${log.appVersion}`
   const paragraphs = [
     [log.path, `  ${log.kind} of ${log.pair}, member ${log.member}${version}`],
-    apps.map(stateLine),
-    resultLines(report),
-    tableLines(results),
+    ...(rehearsal
+      ? [rehearsalLines(rehearsal), ...rehearsal.samples.map(sampleLines)]
+      : [apps.map(stateLine), resultLines(report), tableLines(results)]),
     ...differences.map(differenceLines),
     notes.map((note) => `Note: ${note}`),
   ]
@@ -26,6 +28,14 @@ export function logReportText(report: LogReport): string {
     .filter((lines) => lines.length > 0)
     .map((lines) => lines.map(printable).join('\n'))
     .join('\n\n')
+}
+
+function sampleLines({ table, key, before, after }: RowSample): readonly string[] {
+  return [
+    `Row ${key} of table ${JSON.stringify(table)}`,
+    `  before: ${before}`,
+    `  after:  ${after}`,
+  ]
 }
 
 function stateLine({ path, appVersion, state, error, hasTables }: ReportedApp): string {

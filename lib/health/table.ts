@@ -74,6 +74,13 @@ const table: Readonly<Record<ProblemKind, Row>> = {
   'index-pending': { either: ['room'], standby: ['indexes'] },
   'index-duplicates': {},
   'migrate-failed': { primary: ['room'] },
+  'rehearsal-running': { standby: ['room', 'indexes'] },
+  // A failover stays possible, and the new primary then begins no rewrite.
+  'rehearsal-failed': { either: ['room'], standby: ['switchover', 'cleanStop'] },
+  'rehearsal-warning': {},
+  'work-kept': { primary: ['room'] },
+  'table-undeclared': {},
+  'index-undeclared': {},
 }
 
 /**

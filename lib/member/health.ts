@@ -136,7 +136,8 @@ export class Health<State> {
   /** Only with tables, because released programs can switch over to an unusable standby. */
   get switchoverRefusal(): string | undefined {
     if (!this.#owner.server.isPrimary || !programOf(this.#config.app)?.tables) return undefined
-    return this.#config.serviceProblems?.()['standby-unusable']
+    const { peerCauses } = this.#owner.server
+    return this.#config.serviceProblems?.()['standby-unusable'] ?? peerCauses['rehearsal-failed']
   }
 
   has(kind: ProblemKind): boolean {
@@ -179,6 +180,11 @@ export class Health<State> {
     this.#timer = systemClock.setTimer(publishEveryMs, () => this.#publish(), 'periodic')
     if (this.#isInterrupted) this.#interruptedSince ??= systemClock.now()
     else this.#interruptedSince = undefined
+    this.share()
+  }
+
+  /** Tells the peer of this member's problems now. */
+  share(): void {
     const previous = this.#published
     this.#published = this.#ownProblems
     const { server } = this.#owner

@@ -170,6 +170,11 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
     return this.#host.server
   }
 
+  /** For a problem that the peer must know before the next switchover. */
+  shareProblems(): void {
+    this.#host.health.share()
+  }
+
   /** See `ServiceMember.peerNames`. */
   get peerNames(): ReadonlySet<string> | undefined {
     return this.#host.server.peerNames

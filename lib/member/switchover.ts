@@ -91,8 +91,8 @@ export class Switchovers {
     if (isFirst && this.#owner.stepDownIfBlocked()) return await this.#awaitTakeover(times)
     // Fail at once, or the primary would pause intake until the deadline for nothing.
     if (isFirst && this.#owner.isArbiterUnavailable()) throw this.#errorFor('not-possible')
-    const refusal = isFirst && this.#owner.refusal?.()
-    if (refusal) throw new PairError('ERR_HOTPAIR_SWITCHOVER_STATE', `no switchover: ${refusal}`)
+    const refusal = isFirst && this.#refusal()
+    if (refusal) throw refusal
     const result = new Promise<SwitchoverResult>((resolve, reject) => {
       this.#callers.push({ ...times, resolve, reject })
     })
@@ -105,7 +105,7 @@ export class Switchovers {
   settle({ outcome, epoch, tookMs }: Omit<SwitchoverEvent, 'at'>): void {
     for (const { resolve, reject } of this.#callers.splice(0)) {
       if (outcome === 'done') resolve({ epoch, tookMs })
-      else reject(this.#errorFor(outcome))
+      else reject((outcome === 'not-possible' && this.#refusal()) || this.#errorFor(outcome))
     }
   }
 
@@ -126,6 +126,12 @@ export class Switchovers {
       .untilPeerIsPrimary(AbortSignal.timeout(Math.ceil(deadlineMs)))
       .catch(() => Promise.reject(this.#errorFor('unknown')))
     return { epoch, tookMs: systemClock.now() - startedAt }
+  }
+
+  #refusal(): PairError | undefined {
+    const reason = this.#owner.refusal?.()
+    if (reason === undefined) return undefined
+    return new PairError('ERR_HOTPAIR_SWITCHOVER_STATE', `no switchover: ${reason}`)
   }
 
   #errorFor(failure: Failure): PairError {

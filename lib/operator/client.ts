@@ -11,6 +11,7 @@ import type {
   EffectList,
 } from '../api/effects.js'
 import { type ErrorCode, isErrorCode, PairError } from '../api/errors.js'
+import type { AcceptAnswer } from '../api/rehearsal.js'
 import type { Timer } from '../ports/clock.js'
 import { systemClock, timeoutSignal } from '../runtime/clock.js'
 import { attempt } from '../util/attempt.js'
@@ -161,6 +162,20 @@ export class OperatorClient {
   changeEffects(action: EffectAction, change: EffectChange): Promise<EffectChangeAnswer> {
     const body = JSON.stringify(change)
     return this.#request(`/effects/${action}`, { method: 'POST', body }, effectsTimeoutMs)
+  }
+
+  /**
+   * Lets changed tables serve although their rehearsal has failed. Either member accepts the request,
+   * and passes it on unless `isSelfOnly`.
+   */
+  acceptRehearsal(
+    request: { readonly reason?: string | undefined; readonly isSelfOnly?: boolean } = {},
+  ): Promise<AcceptAnswer> {
+    return this.#request(
+      '/rehearsal/accept',
+      { method: 'POST', body: JSON.stringify(request) },
+      3 * defaultTimeoutMs,
+    )
   }
 
   async #request<Body>(

@@ -26,7 +26,13 @@ export interface Entry {
 /** A switchover or forced promotion requested over HTTP, or a refused request. */
 export interface OperatorAct {
   readonly at: number
-  readonly what: 'switchover' | 'force' | 'refused' | 'retry-effects' | 'cancel-effects'
+  readonly what:
+    | 'switchover'
+    | 'force'
+    | 'refused'
+    | 'retry-effects'
+    | 'cancel-effects'
+    | 'accept-rehearsal'
   /** For `retry-effects` and `cancel-effects`: which ones. */
   readonly filter?: EffectFilter
   /** For `force`: the member to promote. */

@@ -14,6 +14,7 @@ import { appOf } from '../service/app.js'
 import type { AppModule } from '../service/app-module.js'
 import { parseService } from '../service/definition.js'
 import { systemTableHost } from '../service/table-app/host.js'
+import { OfflineRehearsal, type Rehearsed } from '../service/table-app/offline.js'
 import { LogPlayer } from '../storage/player.js'
 import { codeKey, hasTables, type Settings } from '../wire/settings.js'
 import { decodeResults, type StorageEntry } from '../wire/storage-entries.js'
@@ -24,7 +25,7 @@ import { allocateMemory } from './player.js'
 export interface RunSummary {
   readonly appVersion: string
   readonly isService: boolean
-  /** Such a service only migrates the snapshot. */
+  /** Such a service only migrates a snapshot without tables, or rehearses on one with them. */
   readonly hasTables?: true
   /** `checked`: changed code has found in the state what its `init()` creates. */
   state: 'loaded' | 'checked' | 'migrated' | 'rejected'
@@ -63,7 +64,10 @@ export class LogRun {
   readonly #player: LogPlayer<unknown>
   readonly #summary: RunSummary
   readonly #isLogOfService: boolean
+  /** Its frames apply without any handler. */
+  readonly #isLogOfTables: boolean
   #frame: LoggedFrame | undefined
+  #rehearsal: OfflineRehearsal | undefined
 
   /** `written` are the snapshot's settings. `markFrame` is called as by a member's event loop. */
   constructor(module: AppModule, written: Settings, markFrame: (frameNo: number) => void) {
@@ -83,6 +87,7 @@ export class LogRun {
     this.#replica.results.onAdd = recorder.add
     const settings = settingsOf(module, written)
     this.#isLogOfService = codeKey in written
+    this.#isLogOfTables = hasTables(written)
     this.#summary = {
       appVersion: settings['appVersion'] ?? '',
       isService: service !== undefined,
@@ -116,6 +121,10 @@ export class LogRun {
     const logged: LoggedDigests[] = []
     try {
       for (const entry of entries) {
+        if (this.#isLogOfTables) {
+          this.#player.apply(entry)
+          continue
+        }
         const hadState = this.#replica.current !== undefined
         if (hadState && summary.hasTables) break
         if (entry.type === 'part' && hadState) logged.push(decodeResults(entry.bytes))
@@ -132,6 +141,12 @@ export class LogRun {
     this.#replica.sources.computeChecksums()
     if (this.#player.mismatch !== undefined) summary.outputMismatch = this.#player.mismatch
     return { frames, logged, summary }
+  }
+
+  /** Call after the last entries of a log with tables, until it returns a result. */
+  rehearse(): Rehearsed | undefined {
+    this.#rehearsal ??= new OfflineRehearsal(this.#replica.current?.state)
+    return this.#rehearsal.advance()
   }
 
   #apply(entry: StorageEntry): void {
@@ -176,7 +191,7 @@ function settingsOf({ app, appVersion }: AppModule, written: Settings): Settings
 
 /** What `Replica.restore` will do with the snapshot. */
 function treatmentOf(own: Settings, written: Settings): RunSummary['state'] {
-  if (hasTables(own)) return 'migrated'
+  if (hasTables(own)) return hasTables(written) ? 'loaded' : 'migrated'
   if (own['state'] !== 'plain') return 'loaded'
   if ((own['appVersion'] ?? '') !== (written['appVersion'] ?? '')) return 'migrated'
   return otherFingerprint(own, written) ? 'checked' : 'loaded'

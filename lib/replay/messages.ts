@@ -1,6 +1,7 @@
 /** The IPC messages between `Runner` and its run process. Each request gets one response. */
 
 import type { ErrorCode } from '../api/errors.js'
+import type { Rehearsed } from '../service/table-app/offline.js'
 import type { Settings } from '../wire/settings.js'
 import type { StorageEntry } from '../wire/storage-entries.js'
 import type { PlayedEntries } from './log-run.js'
@@ -32,6 +33,8 @@ export type RunRequest =
   | OpenRequest
   | OpenLogRequest
   | { readonly type: 'play'; readonly entries: readonly StorageEntry[] }
+  /** After the last entries of a service with tables. It is repeated until there is a result. */
+  | { readonly type: 'rehearse' }
   /** Replays up to and including position `to`. */
   | { readonly type: 'advance'; readonly to: number }
   | { readonly type: 'checkpoint' }
@@ -46,6 +49,7 @@ export type RunResponse =
   | { readonly type: 'details'; readonly details: FrameDetails }
   | { readonly type: 'log-ready' }
   | { readonly type: 'played'; readonly played: PlayedEntries }
+  | { readonly type: 'rehearsed'; readonly result: Rehearsed | undefined }
   /** The default `code` is `ERR_HOTPAIR_JOURNAL`. */
   | { readonly type: 'failed'; readonly reason: string; readonly code?: ErrorCode }
 

@@ -4,6 +4,7 @@
  */
 
 import { isPairError, PairError } from '../api/errors.js'
+import type { Rehearsed } from '../service/table-app/offline.js'
 import type { Millis } from '../util/branded.js'
 import { hasTables } from '../wire/settings.js'
 import type { StorageEntry } from '../wire/storage-entries.js'
@@ -28,6 +29,8 @@ export interface LogReport {
   /** The first few. */
   readonly differences: readonly DifferingResult[]
   readonly notes: readonly string[]
+  /** Only for the files of a service with tables, of which no call is replayed. */
+  readonly rehearsal?: Omit<Rehearsed, 'notes'>
 }
 
 export interface ReportedApp extends RunSummary {
@@ -57,20 +60,22 @@ export function replayLog(
 ): Promise<LogReport> {
   return readStoredLog(stored, async (log) => {
     const { settings } = log.head
-    if (hasTables(settings)) {
-      const text = `${log.path} is that of a service with tables, whose handlers are never replayed, so there is nothing to compare; 'hotpair backup' verifies a folder`
-      throw new PairError('ERR_HOTPAIR_JOURNAL', text)
-    }
     const options = { settings, timeout, seed: 1, timeZone: settings['timeZone'] ?? 'UTC' }
     const runners: Runner[] = []
     const runs: VersionRun[] = []
     try {
-      for (const path of apps) {
+      for (const path of hasTables(settings) ? apps.slice(-1) : apps) {
         const runner = await Runner.openLog({ ...options, app: path }).catch(blame(path))
         runners.push(runner)
         runs.push({ path, play: (entries) => runner.play(entries).catch(blame(path)) })
       }
-      return await compareRuns(log, runs)
+      const report = await compareRuns(log, runs)
+      const [runner] = runners
+      const isRehearsed = runner && hasTables(settings) && !report.apps.at(-1)?.error
+      if (!isRehearsed) return report
+      const rehearsed = await runner.rehearse().catch(blame(apps.at(-1) ?? ''))
+      const { notes, ...rehearsal } = rehearsed
+      return { ...report, isEqual: rehearsal.state === 'passed', notes, rehearsal }
     } finally {
       for (const runner of runners) runner.kill()
     }

@@ -135,8 +135,9 @@ async function openLog({ app, settings }: OpenLogRequest): Promise<RunResponse> 
 
 async function handle(request: RunRequest): Promise<RunResponse> {
   if (request.type === 'open-log') return openLog(request)
-  if (request.type === 'play') {
+  if (request.type === 'play' || request.type === 'rehearse') {
     if (logRun === undefined) throw new Error('no log is open')
+    if (request.type === 'rehearse') return { type: 'rehearsed', result: logRun.rehearse() }
     return { type: 'played', played: logRun.play(request.entries) }
   }
   if (request.type === 'open') return open(request)
@@ -147,7 +148,7 @@ async function handle(request: RunRequest): Promise<RunResponse> {
 }
 
 process.on('message', (request: RunRequest) => {
-  const isLog = request.type === 'open-log' || request.type === 'play'
+  const isLog = ['open-log', 'play', 'rehearse'].includes(request.type)
   const failed = (error: unknown): RunResponse => ({
     type: 'failed',
     reason: reasonOf(error),

@@ -4,6 +4,7 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { Duplex } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { PairError } from '../api/errors.js'
+import type { Rehearsed } from '../service/table-app/offline.js'
 import type { Millis } from '../util/branded.js'
 import type { StorageEntry } from '../wire/storage-entries.js'
 import type { PlayedEntries } from './log-run.js'
@@ -87,6 +88,14 @@ export class Runner {
     const response = await this.#request({ type: 'play', entries })
     if (response.type === 'played') return response.played
     throw unexpected(response)
+  }
+
+  async rehearse(): Promise<Rehearsed> {
+    for (;;) {
+      const response = await this.#request({ type: 'rehearse' })
+      if (response.type !== 'rehearsed') throw unexpected(response)
+      if (response.result) return response.result
+    }
   }
 
   async advance(to: number): Promise<RunStatus> {

@@ -11,10 +11,9 @@ import {
   type SkipAware,
   skipFrame,
 } from '../server/replica/application.js'
-import { indexesOf, nameOfIndex } from '../tables/schema.js'
-import { nameOfTable } from '../tables/versions.js'
+import { namesOfSchema } from '../tables/versions.js'
 import type { ParsedService } from './definition.js'
-import { fingerprintOf } from './fingerprint.js'
+import { digestOfHook, fingerprintOf } from './fingerprint.js'
 import { createBookkeeping } from './replicated/bookkeeping.js'
 import { StateClasses } from './replicated/classes/state-classes.js'
 import type { ServiceState } from './replicated/handlers.js'
@@ -42,7 +41,15 @@ export function appOf<State>(
   const { hooks } = service
   const { snapshot, restore, migrate, deliver, deliverBatch, wasReceived, prepare } = hooks
   const machine = new Machine(service, observer)
-  const rows = service.tables && new ServiceTables({ ...service.tables, service, code, host })
+  const rows =
+    service.tables &&
+    new ServiceTables({
+      ...service.tables,
+      service,
+      code,
+      host,
+      migrateDigest: digestOfHook(migrate),
+    })
   const classes = new StateClasses(service.classes)
   return {
     [program]: {
@@ -109,8 +116,7 @@ function programOf<State>(
       ...Array.from(commands.keys(), (name) => nameOfCall('command', name)),
       ...Array.from(queries.keys(), (name) => nameOfCall('query', name)),
       ...Array.from(effects.keys(), (name) => nameOfCall('effect', name)),
-      ...[...(tables?.schema.values() ?? [])].flatMap(indexesOf).map(nameOfIndex),
-      ...Array.from(tables?.schema.values() ?? [], nameOfTable),
+      ...(tables ? namesOfSchema(tables.schema) : []),
     ],
     calls: callsOf({ commands, queries }),
   }

@@ -21,6 +21,10 @@ import type {
   TestContext,
 } from '../api/service.js'
 import type {
+  CheckedDeclaration,
+  CheckedOptions,
+  IndexDeclaration,
+  SteppedOptions,
   TableDeclaration,
   TableKey,
   TableLimits,
@@ -199,10 +203,24 @@ export function defineService(service: object): object {
   return service
 }
 
-/** Declares one of a service's `tables`. `defineService` validates the options. */
+/** Declares one of a service's `tables`, whose types come from its schemas (docs/TABLES.md). */
+export function table<
+  Input,
+  Row,
+  Key extends TableKey = TableKey,
+  const Indexes extends Readonly<Record<string, IndexDeclaration<NoInfer<Row>>>> = Record<
+    never,
+    never
+  >,
+>(options: CheckedOptions<Input, Row, Key, Indexes>): CheckedDeclaration<Row, Key, Indexes, Input>
+/** Declares a table without a `row` schema, and with one `migrate` for each version. */
+export function table<Row = unknown, Key extends TableKey = TableKey>(
+  options: SteppedOptions<Row, Key>,
+): TableDeclaration<Row, Key>
+/** Declares a table without a `row` schema. `defineService` validates the options. */
 export function table<Row = unknown, Key extends TableKey = TableKey>(
   options?: TableOptions<Row, Key>,
 ): TableDeclaration<Row, Key>
-export function table(options: TableOptions = {}): TableDeclaration {
+export function table(options: object = {}): object {
   return options
 }

@@ -192,7 +192,7 @@ export function parseService<State>(hooks: AnyService<State>): ParsedService<Sta
   const commands = parseHandlers('commands', hooks.commands)
   const queries = parseHandlers('queries', hooks.queries ?? {})
   const effects = parseEffects(hooks.effects ?? {})
-  const renamed = parseRenamed(hooks.renamed ?? {}, [commands, queries, effects])
+  const renamed = parseRenamed(hooks.renamed ?? {}, [commands, queries, effects], Object(declared))
   return {
     hooks,
     commands: withFormerNames(commands, renamed),
@@ -204,11 +204,15 @@ export function parseService<State>(hooks: AnyService<State>): ParsedService<Sta
     classes: hooks.classes === undefined ? undefined : parseClasses(hooks.classes),
     renamed,
     limits: parseServiceLimits(hooks.limits ?? {}, hasTables),
-    tables: hasTables ? parseTables(declared, Object(hooks.limits)) : undefined,
+    tables: hasTables ? parseTables(declared, Object(hooks.limits), hooks.renamed) : undefined,
   }
 }
 
-function parseTables(declared: unknown, given: Partial<TableLimits>): ParsedTables {
+function parseTables(
+  declared: unknown,
+  given: Partial<TableLimits>,
+  renamed: Readonly<Record<string, string>> | undefined,
+): ParsedTables {
   const limit = (key: keyof TableLimits) => {
     const [defaultValue, min, max] = tableLimitBounds[key]
     return checkNumber(`limits.${key}`, given[key] ?? defaultValue, min, max, true)
@@ -219,12 +223,14 @@ function parseTables(declared: unknown, given: Partial<TableLimits>): ParsedTabl
     transactionBytes: limit('transactionBytes'),
     tableBytes,
   }
-  return { schema: parseSchema(declared), limits }
+  return { schema: parseSchema(declared, renamed), limits }
 }
 
+/** The result leaves out what names only a table. */
 function parseRenamed(
   option: Readonly<Record<string, string>>,
   kinds: readonly ReadonlyMap<string, unknown>[],
+  tables: object,
 ): Map<string, string> {
   if (typeof option !== 'object' || option === null || Array.isArray(option)) {
     throw invalidValue('renamed', "must be an object such as { old: 'new' }", option)
@@ -232,16 +238,17 @@ function parseRenamed(
   for (const [former, present] of Object.entries(option)) {
     const key = `renamed.${checkString('a name in renamed', former, 1, maxNameLength)}`
     const owners = kinds.filter((kind) => kind.has(present))
-    if (owners.length === 0)
-      throw invalidValue(key, 'must name a command, a query or an effect', present)
-    if (owners.some((kind) => kind.has(former))) {
+    if (owners.length === 0 && !Object.hasOwn(tables, present))
+      throw invalidValue(key, 'must name a command, a query, an effect or a table', present)
+    const hasBoth = owners.length === 0 && Object.hasOwn(tables, former)
+    if (hasBoth || owners.some((kind) => kind.has(former))) {
       throw new ConfigError(
         key,
         `${key} is still defined under its former name; remove one of them`,
       )
     }
   }
-  return new Map(Object.entries(option))
+  return new Map(Object.entries(option).filter(([, name]) => kinds.some((kind) => kind.has(name))))
 }
 
 function withFormerNames<Handler>(

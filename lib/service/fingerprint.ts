@@ -33,6 +33,8 @@ const relativeImport = /\b(?:from|import|require)\s*\(?\s*['"](\.\.?\/[^'"\n]*)[
 const sourceFiles = new WeakMap<object, string>()
 /** Kept, because the process goes on to load other modules. */
 const moduleDigests = new WeakMap<object, string | undefined>()
+const schemaNumbers = new WeakMap<object, number>()
+let schemaCount = 0
 
 export function setSourceFile(service: object, path: string | undefined): void {
   if (path === undefined) return
@@ -58,7 +60,7 @@ export function callerOf(callee: (...args: never) => unknown): string | undefine
 
 /** Begins with the digest of `init`, which shows whether the shape of the state may have changed. */
 export function fingerprintOf(service: { readonly init: unknown }, readsFiles: boolean): string {
-  const hash = createHash('sha256').update(textOf(service))
+  const hash = createHash('sha256').update(textOf(service, readsFiles))
   const path = readsFiles ? sourceFiles.get(service) : undefined
   for (const source of path === undefined ? [] : sourcesFrom(path)) hash.update(source)
   const init = createHash('sha256').update(textOf(service.init)).digest('hex')
@@ -102,6 +104,7 @@ function rootsOf(service: object): readonly string[] {
 }
 
 function functionsOf(value: unknown): readonly unknown[] {
+  if (isSchema(value)) return []
   const inner: unknown = Object(value)[wrappedHandler] ?? value
   if (typeof inner === 'function') return [inner]
   return typeof inner === 'object' && inner !== null
@@ -113,14 +116,30 @@ function realPathOf(path: string): string | undefined {
   return resolveImport(path, { from: path, kind: 'require' })
 }
 
-function textOf(value: unknown): string {
+export function digestOfHook(hook: unknown): string | undefined {
+  return hook ? createHash('sha256').update(textOf(hook)).digest('hex').slice(0, 16) : undefined
+}
+
+/** A table's schema has no text. Its file shows a change, or else its identity within this process. */
+function textOf(value: unknown, readsFiles = true): string {
+  if (isSchema(value)) {
+    if (!readsFiles && !schemaNumbers.has(value)) schemaNumbers.set(value, ++schemaCount)
+    return `schema ${readsFiles ? '' : schemaNumbers.get(value)}`
+  }
   if (typeof value === 'function') {
     const wrapped: unknown = Reflect.get(value, wrappedHandler)
     return wrapped ? textOf(wrapped) : Function.prototype.toString.call(value)
   }
   if (typeof value !== 'object' || value === null) return String(value)
   const entries = Object.entries(value).filter(([, each]) => each !== undefined)
-  return JSON.stringify(entries.map(([key, each]) => [key, textOf(each)]).sort())
+  return JSON.stringify(entries.map(([key, each]) => [key, textOf(each, readsFiles)]).sort())
+}
+
+/** A class may implement Standard Schema too, and has a text. */
+function isSchema(value: unknown): value is object {
+  const isClass =
+    typeof value === 'function' && /^class\b/.test(Function.prototype.toString.call(value))
+  return !isClass && typeof Object(value)['~standard']?.validate === 'function'
 }
 
 /** The contents of `entry` and its imports. Their paths may differ between hosts. */

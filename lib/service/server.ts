@@ -7,6 +7,7 @@ import { ConfigError, PairError } from '../api/errors.js'
 import type { ServiceCaller } from '../api/live.js'
 import type { Member } from '../api/member.js'
 import type { ProblemMessages } from '../api/problems.js'
+import { rehearsalControl } from '../api/rehearsal.js'
 import type {
   AnyDeclarations,
   CallerOption,
@@ -320,6 +321,9 @@ class ServiceHost<State> {
   async open(): Promise<void> {
     const { listen, http } = this.#access
     Object.defineProperty(this.member, effectControl, { value: this.#gateway.effectControl })
+    const { rehearsal } = this.#gateway
+    Object.defineProperty(this.member, rehearsalControl, { value: rehearsal })
+    rehearsal.onChange = () => this.member.shareProblems()
     const certificate = this.#certificate
     certificate?.open(() => {
       for (const each of [this.clientListener, this.httpListener])

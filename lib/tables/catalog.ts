@@ -1,6 +1,7 @@
 /**
  * What the store holds: its tables and indexes, and the progress of their maintenance. The catalog is
- * in space 0, so it is replicated and stored like any row, as JSON: keep the field names.
+ * in space 0, so it is replicated and stored like any row, as JSON: keep the field names. Release 0.4.0
+ * reads it too, and ignores the fields that it does not know.
  *
  * It keeps what the running code does not declare, so that a rollback loses nothing.
  */
@@ -9,15 +10,11 @@ import type { ServiceLimits } from '../api/service.js'
 import type { ByteString, RowStore } from '../ports/rows.js'
 import { afterAll, encodeKey, successorOf } from './keys.js'
 import { decodeRow } from './rows.js'
-import {
-  type DeclaredIndex,
-  type DeclaredTable,
-  hasFields,
-  indexesOf,
-  type Schema,
-} from './schema.js'
+import type { DeclaredTable, Schema } from './schema.js'
 
 export const catalogSpace = 0
+/** See `kept.ts`. It is above all that tables and indexes can take. */
+export const keptSpace = 8_191
 export const catalogVersion = 1
 export const limitsKey: ByteString = encodeKey(0)
 
@@ -30,12 +27,14 @@ export interface StoredIndex {
   readonly isAdopted: boolean
   /** The rows from this key on may lack their entries. */
   readonly buildFrom?: ByteString | undefined
-  /** The running rewrite changes its entries. */
+  /** The unfinished rewrite changes its entries. */
   readonly isStale?: boolean | undefined
   /** The entries from here on may be older than the constraint. */
   readonly checkFrom?: ByteString | undefined
   /** Several rows had the values in `checkFrom`. */
   readonly hasDuplicate?: boolean | undefined
+  /** The entries from here on may have another `Writer.format`. */
+  readonly repairFrom?: ByteString | undefined
 }
 
 export interface Rewrite {
@@ -44,12 +43,21 @@ export interface Rewrite {
   readonly failures: number
   /** The first failure. */
   readonly error?: string | undefined
-  /** The fingerprint of the code that has failed. Other code tries again. */
+  /** The fingerprint of the code that has failed. */
   readonly code?: string | undefined
+  /**
+   * The fingerprint of the code that may run it, and for which `isStale` holds. Other code rehearses
+   * first. Empty if no code may yet, and absent if release 0.4.0 has run it.
+   */
+  readonly by?: string | undefined
+  /** An earlier rewrite has left rows behind, so the table has rows of several earlier versions. */
+  readonly isMixed?: boolean | undefined
 }
 
 export interface StoredTable {
   readonly name: string
+  /** Code that has one of these and not `name` uses this table, as after a rollback. */
+  readonly formerNames?: readonly string[] | undefined
   readonly space: number
   /** No row has a later one. */
   readonly version: number
@@ -59,9 +67,21 @@ export interface StoredTable {
   readonly dropped: readonly number[]
 }
 
+/** Describes the last primary. It is stored among the limits, where a primary of 0.4.0 erases it. */
+export interface Writer {
+  /** 1 is what release 0.4.0 can maintain (docs/PROTOCOL.md#table-formats). */
+  readonly format: 1 | 2
+  /** The fingerprint of the code. */
+  readonly code: string
+  /** The service's `version`, and the digest of its `migrate`. */
+  readonly version?: string | undefined
+  readonly migrate?: string | undefined
+}
+
 export interface Catalog {
   /** Those of the last primary, by which every member keeps the bookkeeping. */
   readonly limits: ServiceLimits | undefined
+  readonly writer: Writer | undefined
   readonly tables: ReadonlyMap<string, StoredTable>
 }
 
@@ -71,12 +91,12 @@ export function keyOfTable({ space }: StoredTable): ByteString {
 
 export function readCatalog(store: RowStore): Catalog {
   const tables = new Map<string, StoredTable>()
-  let limits: ServiceLimits | undefined
+  let head: Omit<Catalog, 'tables'> = { limits: undefined, writer: undefined }
   for (let from = ''; ; ) {
     const [key, value] = store.scan(catalogSpace, { from, to: afterAll, reverse: false, limit: 1 })
-    if (key === undefined || value === undefined) return { limits, tables }
-    const entry = Object(decodeRow(value))
-    if (key === limitsKey) limits = entry
+    if (key === undefined || value === undefined) return { ...head, tables }
+    const { writer, ...entry } = Object(decodeRow(value))
+    if (key === limitsKey) head = { limits: entry, writer }
     else tables.set(entry.name, entry)
     from = successorOf(key)
   }
@@ -86,86 +106,31 @@ export function isReady({ buildFrom, isStale }: StoredIndex): boolean {
   return buildFrom === undefined && !isStale
 }
 
-interface Wanted {
-  readonly schema: Schema
-  readonly code: string
-  /** Undefined unless the peer's code is known. */
-  readonly peerIndexes: readonly DeclaredIndex[] | undefined
+/** Whether the table may have rows that this code converts, and no rewrite by this code has begun. */
+export function awaitsRewrite(
+  { version, rewrite }: StoredTable,
+  declared: DeclaredTable,
+  code: string,
+): boolean {
+  if (version !== declared.version) return version < declared.version
+  return rewrite !== undefined && rewrite.by !== code
 }
 
-/** The entries that must be added or changed before the primary's code can run. */
-export function planTables(store: RowStore, catalog: Catalog, wanted: Wanted): StoredTable[] {
-  const spaces = freeSpaces(catalog)
-  const allocate = () => spaces.next().value
-  return [...new Set([...catalog.tables.keys(), ...wanted.schema.keys()])].flatMap((name) => {
-    const known = catalog.tables.get(name)
-    const stored = known ?? { name, space: allocate(), version: 1, indexes: [], dropped: [] }
-    const own = wanted.schema.get(name)
-    const parts = {
-      // Older code has no say over a newer format.
-      declared: own && own.version >= stored.version ? own : undefined,
-      ofPeer: wanted.peerIndexes?.filter(({ table }) => table === name),
-      start: store.count(stored.space) > 0 ? '' : undefined,
-      code: wanted.code,
-      allocate,
-    }
-    const planned = planIndexes(planVersion(stored, parts), parts)
-    return JSON.stringify(planned) === JSON.stringify(known) ? [] : planned
-  })
-}
+/** The stored table of each declared name. */
+export type Bindings = ReadonlyMap<string, StoredTable>
 
-interface TableParts {
-  readonly declared: DeclaredTable | undefined
-  readonly ofPeer: readonly DeclaredIndex[] | undefined
-  /** Where a pass over the rows begins. Undefined if there are none. */
-  readonly start: ByteString | undefined
-  readonly code: string
-  allocate(): number
-}
-
-function planVersion(table: StoredTable, { declared, start, code }: TableParts): StoredTable {
-  const hasOtherFailed = (table.rewrite?.code ?? code) !== code
-  if (!declared || (declared.version === table.version && !hasOtherFailed)) return table
-  const rewrite = start === undefined && !table.rewrite ? undefined : { from: '', failures: 0 }
-  return { ...table, version: declared.version, rewrite }
-}
-
-function planIndexes(table: StoredTable, parts: TableParts): StoredTable {
-  const { declared, ofPeer, start, allocate } = parts
-  const own = indexesOf(declared)
-  const wanted = [...own, ...(ofPeer ?? [])]
-  const isKept = (index: StoredIndex) =>
-    wanted.some((each) => hasFields(each, index)) ||
-    (index.isAdopted ? !declared?.indexes.has(index.name) : ofPeer === undefined)
-  const indexes = table.indexes.filter(isKept)
-  for (const { name, fields } of wanted) {
-    if (indexes.some((each) => hasFields(each, { fields }))) continue
-    const flags = { isUnique: false, isAdopted: false }
-    indexes.push({ name, space: allocate(), fields, ...flags, buildFrom: start })
+/** A renamed table takes the rows of its former name, unless it has rows of its own. */
+export function bindTables(store: RowStore, { tables }: Catalog, schema: Schema): Bindings {
+  const bound = new Map<string, StoredTable>()
+  for (const { name, formerNames } of schema.values()) {
+    const known = [name, ...formerNames].flatMap((each) => tables.get(each) ?? [])
+    const filled = known.length > 1 ? known.find(({ space }) => store.count(space) > 0) : undefined
+    const table = filled ?? known[0]
+    if (table) bound.set(name, table)
   }
-  const adopt = (index: StoredIndex): StoredIndex => {
-    const given = own.find((each) => hasFields(each, index))
-    // An index that is kept only for the peer must not refuse what this code allows.
-    const isUnique = given?.isUnique ?? (index.isUnique && !declared?.indexes.has(index.name))
-    const check = { isUnique, checkFrom: isUnique ? start : undefined, hasDuplicate: undefined }
-    return {
-      ...index,
-      ...(given && { name: given.name, isAdopted: true }),
-      ...(given && !index.isAdopted && table.rewrite?.from !== undefined && { isStale: true }),
-      ...(isUnique !== index.isUnique && check),
-    }
+  for (const table of tables.values()) {
+    const name = table.formerNames?.findLast((each) => schema.has(each) && !bound.has(each))
+    if (name !== undefined && ![...bound.values()].includes(table)) bound.set(name, table)
   }
-  const dropped = table.indexes.filter((index) => !isKept(index)).map(({ space }) => space)
-  return { ...table, indexes: indexes.map(adopt), dropped: [...table.dropped, ...dropped] }
-}
-
-function* freeSpaces({ tables }: Catalog): Generator<number, never> {
-  const used = new Set(
-    [...tables.values()].flatMap(({ space, indexes, dropped }) => [
-      space,
-      ...dropped,
-      ...indexes.map((index) => index.space),
-    ]),
-  )
-  for (let space = catalogSpace + 1; ; space += 1) if (!used.has(space)) yield space
+  return bound
 }

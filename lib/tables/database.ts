@@ -4,15 +4,26 @@ import type { HandlerGuard, HandlerRun } from '../api/program.js'
 import type { TableLimits } from '../api/tables.js'
 import type { ByteString, RowStore } from '../ports/rows.js'
 import { tolerate } from '../runtime/late-errors.js'
-import { type Catalog, readCatalog } from './catalog.js'
+import {
+  type Bindings,
+  bindTables,
+  type Catalog,
+  readCatalog,
+  type StoredIndex,
+  type StoredTable,
+  type Writer,
+} from './catalog.js'
+import type { Contents } from './contents.js'
+import { Headroom } from './headroom.js'
+import { HeapRowStore } from './heap-store.js'
 import { parseRecords } from './records.js'
+import { Rehearsal } from './rehearsal.js'
+import { Room, type RoomLimits, reserveShare } from './room.js'
 import { resetRowEncoder } from './rows.js'
-import type { Schema } from './schema.js'
+import type { DeclaredTable, Schema } from './schema.js'
 import { TableError } from './table-error.js'
-import { type Change, RowTransaction, tablesFull } from './transaction.js'
-
-/** Only a command can be repeated by its caller, so other work may use this multiple of `tableBytes`. */
-const reserveFactor = 1.25
+import { RowTransaction } from './transaction.js'
+import { type Change, UndoLog } from './undo-log.js'
 
 /** Learns which rows a frame changes, and which a query reads. Without a key, all are meant. */
 export interface RowMonitor {
@@ -20,44 +31,82 @@ export interface RowMonitor {
   onWrite?(table: object, key?: ByteString): void
 }
 
-export class Database {
+export interface DatabaseOptions extends TableLimits, RoomLimits {
+  /** The fingerprint of the code. */
+  readonly code?: string
+  readonly openStore?: () => RowStore
+  /** Reports a call that only a checked table refuses. */
+  readonly warn?: (error: TableError) => void
+}
+
+/** Maintenance bounds its own steps, and a migration fills a store that is discarded if it fails. */
+const maxShares = { command: 1, hook: reserveShare, maintenance: Infinity, migration: 1 }
+
+export class Database implements Contents {
   readonly store: RowStore
   readonly schema: Schema
   readonly limits: TableLimits
+  readonly code: string
+  readonly room: Room
+  readonly headroom: Headroom
+  readonly rehearsal: Rehearsal
+  readonly openStore: () => RowStore
+  readonly warn: (error: TableError) => void
   /** Changes with the store, so that what was read ahead can be dropped. */
   revision = 0
-  /** The running handler has needed an index that is not ready. */
+  /** How often the store has taken another member's changes. */
+  appliedCount = 0
+  /** The running handler has needed an index that is not ready, or another step of the maintenance. */
   lacksIndex = false
+  /** The last error that the running handler has got through no fault of its own. */
+  obstacle: TableError | undefined
+  /** The running handler has had a write refused for lack of room. */
+  wasRefused = false
   monitor: RowMonitor | undefined
   guard: HandlerGuard | undefined
   transaction: RowTransaction | undefined
-  /** Another object after each handler for which the tables had no room. Not replicated. */
   lastRefusal: { readonly storeBytes: number } | undefined
-  #wasRefused = false
+  /** Their bindings depend on which of their names has rows. */
+  readonly #hasRenamedTables: boolean
   #catalog: Catalog | undefined
+  #bindings: Bindings | undefined
 
-  constructor(store: RowStore, schema: Schema, limits: TableLimits) {
+  constructor(store: RowStore, schema: Schema, options: DatabaseOptions) {
     this.store = store
     this.schema = schema
-    this.limits = limits
+    this.limits = options
+    this.code = options.code ?? ''
+    this.openStore = options.openStore ?? (() => new HeapRowStore())
+    this.warn = options.warn ?? (() => {})
+    this.room = new Room(store, options)
+    this.headroom = new Headroom(this)
+    this.rehearsal = new Rehearsal(this)
+    this.#hasRenamedTables = [...schema.values()].some(({ formerNames }) => formerNames.length > 0)
   }
 
-  /** Another object after each change. */
   get catalog(): Catalog {
     this.#catalog ??= readCatalog(this.store)
     return this.#catalog
   }
 
-  get isFull(): boolean {
-    return this.store.bytes >= this.limits.tableBytes
+  get bindings(): Bindings {
+    this.#bindings ??= bindTables(this.store, this.catalog, this.schema)
+    return this.#bindings
   }
 
-  get isReserveFull(): boolean {
-    return this.store.bytes >= reserveFactor * this.limits.tableBytes
+  get format(): Writer['format'] {
+    return this.catalog.writer?.format ?? 1
+  }
+
+  declarationOf({ space }: StoredTable): DeclaredTable | undefined {
+    for (const [name, table] of this.bindings)
+      if (table.space === space) return this.schema.get(name)
+    return undefined
   }
 
   onCatalogChange(): void {
     this.#catalog = undefined
+    this.#bindings = undefined
   }
 
   /** A query was ended at any point, perhaps while it converted a row. */
@@ -66,19 +115,18 @@ export class Database {
     resetRowEncoder()
   }
 
-  /** See `HandlerGuard.run`. */
   runGuarded<Result>(handler: HandlerRun, run: () => Result): Result {
     return this.guard ? this.guard.run(handler, run) : run()
   }
 
-  /** Maintenance bounds its own steps, and a migration fills a store that is discarded if it fails. */
-  begin(kind: 'command' | 'hook' | 'maintenance' | 'migration'): void {
-    let { transactionBytes, tableBytes } = this.limits
-    if (kind === 'hook') tableBytes *= reserveFactor
-    if (kind === 'maintenance') [transactionBytes, tableBytes] = [Infinity, Infinity]
+  /** See `TransactionLimits.isNet`. */
+  begin(kind: 'command' | 'hook' | 'maintenance' | 'migration', isNet = false): void {
+    const transactionBytes = kind === 'maintenance' ? Infinity : this.limits.transactionBytes
+    const limits = { transactionBytes, room: this.room, maxShare: maxShares[kind], isNet }
+    const undo = kind === 'migration' ? undefined : new UndoLog(this.openStore)
     this.lacksIndex = false
-    const limits = { transactionBytes, tableBytes }
-    this.transaction = new RowTransaction(this.store, limits, kind !== 'migration')
+    this.obstacle = undefined
+    this.transaction = new RowTransaction(this.store, limits, undo)
   }
 
   checkWritable(): RowTransaction {
@@ -92,26 +140,46 @@ export class Database {
     try {
       this.checkWritable().write(changes)
     } catch (error) {
-      this.#wasRefused ||= error instanceof TableError && error.code === 'ERR_HOTPAIR_TABLES_FULL'
-      throw error
+      throw this.#noteIfFull(error)
     }
+  }
+
+  /** Throws unless the handler's changes can be kept, with `moreBytes` of results. */
+  checkCommit(moreBytes: number): void {
+    // The handler has caught the error, and gone on without the index.
+    if (this.lacksIndex) throw this.awaitStep()
+    try {
+      this.transaction?.checkCommit(moreBytes)
+    } catch (error) {
+      throw this.#noteIfFull(error)
+    }
+  }
+
+  #noteIfFull(error: unknown): unknown {
+    const isFull = error instanceof TableError && error.code === 'ERR_HOTPAIR_TABLES_FULL'
+    if (isFull) this.wasRefused = true
+    return isFull ? this.obstruct(error) : error
   }
 
   /** Returns the changes that remain. */
   end(hasSucceeded: boolean): ByteString {
     const { transaction } = this
     this.transaction = undefined
-    if (!hasSucceeded) transaction?.rollBack()
+    transaction?.end(hasSucceeded)
     this.revision += 1
-    if (this.#wasRefused) this.lastRefusal = { storeBytes: this.store.bytes }
-    this.#wasRefused = false
+    if (this.wasRefused) this.lastRefusal = { storeBytes: this.store.bytes }
+    this.wasRefused = false
     return transaction?.records ?? ''
   }
 
   /** Takes the primary's changes. Returns false if they are malformed. */
   apply(records: Uint8Array): boolean {
     this.revision += 1
-    return this.store.apply(records)
+    this.appliedCount += 1
+    if (this.#hasRenamedTables) this.#bindings = undefined
+    if (!this.store.apply(records)) return false
+    this.rehearsal.onApplied(records)
+    return true
   }
 
   /** Tells the monitor of the rows that `apply` has changed. A read of an index depends on all rows. */
@@ -120,15 +188,40 @@ export class Database {
     if (monitor === undefined) return
     const records = parseRecords(applied) ?? []
     for (const [name, declared] of this.schema) {
-      const own = this.catalog.tables.get(name)?.space
+      const own = this.bindings.get(name)?.space
       for (const { space, key } of records) if (space === own) monitor.onWrite?.(declared, key)
     }
   }
 
-  /** Returns the error that ends a handler which must wait for an index. */
-  awaitIndex(): TableError {
-    if (this.isReserveFull) return tablesFull()
+  /** Frees the store, and what a rehearsal holds. */
+  close(): void {
+    this.rehearsal.close()
+    this.store.close()
+  }
+
+  /** Returns `error`, which ends a handler that may succeed later. */
+  obstruct(error: TableError): TableError {
+    this.obstacle = error
+    return error
+  }
+
+  /** Why an index that is not ready will stay so. Undefined while the maintenance is on its way. */
+  stallOf(table: StoredTable, index: StoredIndex | undefined): TableError | undefined {
+    if (index === undefined) return undefined
+    if (index.buildFrom !== undefined) return this.headroom.stallOfBuild(table, index)
+    return this.rehearsal.stallOf(table) ?? this.headroom.stallOfRewrite(table)
+  }
+
+  /** Returns the error that ends a handler which needs an index that is not ready. */
+  awaitIndex(table: StoredTable, index: StoredIndex | undefined): TableError {
+    return this.awaitStep(this.stallOf(table, index))
+  }
+
+  /** Returns the error that ends a handler which needs the maintenance. It waits, unless that has a `stall`. */
+  awaitStep(stall?: TableError): TableError {
+    if (stall) return this.obstruct(stall)
+    const text = 'an index is still being built, or a change of the table is being rehearsed'
     this.lacksIndex = true
-    return new TableError('ERR_HOTPAIR_INDEX_PENDING', 'an index is still being built')
+    return this.obstruct(new TableError('ERR_HOTPAIR_INDEX_PENDING', text))
   }
 }

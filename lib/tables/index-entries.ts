@@ -5,34 +5,79 @@
 
 import { reasonOf } from '../api/errors.js'
 import type { ByteString, RowStore } from '../ports/rows.js'
-import type { StoredIndex } from './catalog.js'
-import { afterAll, checkLength, encodedNull, encodeField, endOfValue, keyError } from './keys.js'
+import { attempt } from '../util/attempt.js'
+import type { StoredIndex, Writer } from './catalog.js'
+import {
+  afterAll,
+  checkLength,
+  encodedNull,
+  encodeField,
+  endOfValue,
+  keyError,
+  maxEncodedBytes,
+} from './keys.js'
+
+type Fields = Pick<StoredIndex, 'fields'>
 
 /** Throws `ERR_HOTPAIR_TABLE_KEY` if a field cannot be part of a key. */
-export function checkedValuesOf({ name, fields }: StoredIndex, row: unknown): ByteString {
+export function checkedValuesOf(index: Fields & { name: string }, row: unknown): ByteString {
   try {
     let values = ''
-    for (const field of fields) {
-      const hasField = typeof row === 'object' && row !== null && Object.hasOwn(row, field)
-      values += hasField ? encodeField(Reflect.get(row, field)) : encodedNull
-    }
+    for (const field of index.fields) values += encodedFieldOf(row, field)
     return checkLength(values)
   } catch (cause) {
-    throw keyError(`the row does not fit the index ${JSON.stringify(name)}: ${reasonOf(cause)}`)
+    const name = JSON.stringify(index.name)
+    throw keyError(`the row does not fit the index ${name}: ${reasonOf(cause)}`)
   }
 }
 
-/** A row that code without this index has stored may not fit it. Its fields then count as null. */
-export function valuesOf(index: StoredIndex, row: unknown): ByteString {
+/** Undefined if a field cannot be part of a key. */
+export function fitValuesOf({ fields }: Fields, row: unknown): ByteString | undefined {
   try {
-    return checkedValuesOf(index, row)
+    let values = ''
+    for (const field of fields) values += encodedFieldOf(row, field)
+    return values.length <= maxEncodedBytes ? values : undefined
   } catch {
-    return encodedNull.repeat(index.fields.length)
+    return undefined
   }
+}
+
+/**
+ * A row that code without this index has stored may not fit it. Each unfit field then counts as null,
+ * or in format 1 all fields.
+ */
+export function valuesOf(index: Fields, row: unknown, format: Writer['format']): ByteString {
+  const values = fitValuesOf(index, row)
+  if (values !== undefined) return values
+  if (format === 1) return encodedNull.repeat(index.fields.length)
+  return fitPartsOf(index, row)
+    .map((part) => part ?? encodedNull)
+    .join('')
+}
+
+export function unfitFieldsOf(index: Fields, row: unknown): readonly string[] {
+  const parts = fitPartsOf(index, row)
+  return index.fields.filter((_, at) => parts[at] === undefined)
+}
+
+/** A field is also unfit if the earlier ones leave no room for it. */
+function fitPartsOf({ fields }: Fields, row: unknown): (ByteString | undefined)[] {
+  let room = maxEncodedBytes - fields.length
+  return fields.map((field) => {
+    const part = attempt(() => encodedFieldOf(row, field))
+    if (part === undefined || part.length - 1 > room) return undefined
+    room -= part.length - 1
+    return part
+  })
+}
+
+function encodedFieldOf(row: unknown, field: string): ByteString {
+  const hasField = typeof row === 'object' && row !== null && Object.hasOwn(row, field)
+  return hasField ? encodeField(Reflect.get(row, field)) : encodedNull
 }
 
 /** Where the row's key begins in an entry. */
-export function endOfValues({ fields }: Pick<StoredIndex, 'fields'>, entry: ByteString): number {
+export function endOfValues({ fields }: Fields, entry: ByteString): number {
   let end = 0
   for (let count = fields.length; count > 0; count -= 1) end = endOfValue(entry, end)
   return end

@@ -152,3 +152,36 @@ export function decodeKey(bytes: ByteString): TableKey {
   }
   return items
 }
+
+const typeNames = new Map<string | undefined, string>([
+  [tags.null, 'null'],
+  [tags.false, 'boolean'],
+  [tags.true, 'boolean'],
+  [tags.number, 'number'],
+  [tags.negativeBigint, 'bigint'],
+  [tags.bigint, 'bigint'],
+  [tags.date, 'date'],
+  [tags.string, 'string'],
+  [tags.array, 'array'],
+])
+
+/** The type of the value that begins at `at`. */
+export function typeAt(bytes: ByteString, at: number): string {
+  return typeNames.get(bytes[at]) ?? 'null'
+}
+
+/** The lowest and the highest first byte of a value of this type. */
+export function tagsOfType(type: string): readonly [first: ByteString, last: ByteString] {
+  const own = [...typeNames].filter(([, name]) => name === type).map(([tag]) => tag)
+  return [own[0] ?? '', own.at(-1) ?? '']
+}
+
+/** Where each of the joined values begins, and each element of an array among them. */
+export function valueOffsetsOf(bytes: ByteString): number[] {
+  const offsets: number[] = []
+  for (let at = 0; at < bytes.length; ) {
+    if (bytes[at] !== tags.end) offsets.push(at)
+    at = bytes[at] === tags.array ? at + 1 : endOfValue(bytes, at)
+  }
+  return offsets
+}

@@ -4,80 +4,100 @@
  * and the new position in the catalog, so calls run in between and any primary can continue.
  */
 
-import { reasonOf } from '../api/errors.js'
 import type { ServiceLimits } from '../api/service.js'
 import type { ByteString } from '../ports/rows.js'
 import {
+  awaitsRewrite,
   type Catalog,
   catalogSpace,
   catalogVersion,
   isReady,
   keyOfTable,
   limitsKey,
-  planTables,
-  type Rewrite,
   type StoredIndex,
   type StoredTable,
+  type Writer,
 } from './catalog.js'
 import type { Database } from './database.js'
-import { endOfValues, hasNull, keysWith, valuesOf } from './index-entries.js'
-import { afterAll, successorOf } from './keys.js'
-import { decodeRow, encodeRow } from './rows.js'
-import { type DeclaredTable, indexesInNames } from './schema.js'
-import { TableRows } from './table-rows.js'
+import { keysWith } from './index-entries.js'
+import { Jobs } from './jobs.js'
+import { type CatalogChanges, planTables } from './plan.js'
+import type { Permit } from './rehearsal.js'
+import { encodeRow } from './rows.js'
+import { type DeclaredTable, hasFields, indexesInNames, indexesOf } from './schema.js'
+import type { TableError } from './table-error.js'
+import { isCurrent } from './table-rows.js'
+import { findOutdatedTable } from './versions.js'
 
-/** A step takes about a millisecond. */
-const batchRows = 256
-const batchBytes = 262_144
-const maxErrorLength = 500
-
-export interface MaintenanceOptions {
-  /** The fingerprint of the code. */
-  readonly code: string
+export interface MaintenanceOptions extends Pick<Writer, 'version' | 'migrate'> {
   readonly limits: ServiceLimits
   /** The peer's `Program.names`, if they are known. */
   peerNames(): ReadonlySet<string> | undefined
+  /** The last known peer runs release 0.4.0. */
+  hasOlderPeer?(): boolean
 }
 
 interface Job {
+  /** A planned handover waits for it. */
   readonly isBuild?: boolean
   isBlocked?(): boolean
   /** Returns the table's new entry in the catalog. */
   step(): StoredTable
 }
 
-/** What follows from one catalog and one peer. */
-interface Plan {
+export interface TableIndex {
+  readonly table: StoredTable
+  readonly declared: DeclaredTable
+  readonly index: StoredIndex
+}
+
+/** What follows from one catalog, one peer and one verdict of the rehearsal. */
+interface Plan extends CatalogChanges {
   readonly catalog: Catalog
+  readonly appliedCount: number
   readonly peerNames: ReadonlySet<string> | undefined
-  readonly changed: readonly StoredTable[]
-  readonly hasOtherLimits: boolean
+  readonly permit: Permit
+  readonly awaitedCount: number
+  readonly writer: Writer
+  readonly hasOtherHead: boolean
   readonly jobs: readonly Job[]
-  readonly hasPendingIndex: boolean
+  /** The indexes that handlers need, and that may not be usable. */
+  readonly doubtful: readonly TableIndex[]
   readonly isOutdated: boolean
+}
+
+/** An index that this code does not need, and that had no room. */
+interface Declined extends Pick<StoredIndex, 'fields'> {
+  readonly names: readonly string[]
+  fitsAgain(): boolean
 }
 
 export class Maintenance {
   readonly #database: Database
   readonly #options: MaintenanceOptions
+  readonly #jobs: Jobs
   #lastPlan: Plan | undefined
+  #declined: readonly Declined[] = []
 
   constructor(database: Database, options: MaintenanceOptions) {
     this.#database = database
     this.#options = options
+    this.#jobs = new Jobs(database)
   }
 
   /** No handler may run before the next step. */
   get isUrgent(): boolean {
-    const { changed, hasOtherLimits } = this.#plan
-    return changed.length > 0 || hasOtherLimits
+    const { changed, hasOtherHead } = this.#plan
+    return changed.length > 0 || hasOtherHead
   }
 
   /** A step is due even without calls. */
   get hasWork(): boolean {
+    const { store, rehearsal } = this.#database
     const { changed, jobs } = this.#plan
+    if (rehearsal.hasWork) return true
     if (changed.length === 0 && jobs.length === 0) return false
-    return changed.some(({ space }) => this.#database.store.count(space) > 0) || jobs.some(canRun)
+    return changed.some(({ space }) => store.count(space) > 0) || jobs.some(canRun)
   }
 
   /** An index is being built, perhaps only for the peer. */
@@ -85,12 +105,31 @@ export class Maintenance {
     return this.#plan.jobs.some((job) => job.isBuild && canRun(job))
   }
 
-  /** A handler may have to wait for an index. */
-  get hasPendingIndex(): boolean {
-    return this.#plan.hasPendingIndex && !this.#database.isReserveFull
+  /** The first index for which a handler may have to wait. */
+  get pendingIndex(): TableIndex | undefined {
+    const database = this.#database
+    const { doubtful } = this.#plan
+    if (doubtful.length === 0) return undefined
+    return doubtful.find(
+      (each) => !isCurrent(database, each, each.index) && !database.stallOf(each.table, each.index),
+    )
   }
 
-  /** A table has a later version than this code declares. */
+  get hasPendingIndex(): boolean {
+    return this.pendingIndex !== undefined
+  }
+
+  /** Why a rewrite, or the build of an index that this code needs, has stopped for lack of room. */
+  get stall(): TableError | undefined {
+    const { headroom, catalog } = this.#database
+    const unbuilt = this.#plan.doubtful.filter(({ index }) => index.buildFrom !== undefined)
+    return [
+      ...unbuilt.map(({ table, index }) => headroom.stallOfBuild(table, index)),
+      ...Array.from(catalog.tables.values(), (table) => headroom.stallOfRewrite(table)),
+    ].find(Boolean)
+  }
+
+  /** A table has rows of a later version than this code declares. */
   get isOutdated(): boolean {
     return this.#plan.isOutdated
   }
@@ -100,10 +139,12 @@ export class Maintenance {
     const database = this.#database
     database.begin('maintenance')
     try {
+      database.rehearsal.advance()
       // Tables may have gained their first rows since the plan was made.
       if (this.isUrgent) this.#lastPlan = undefined
-      const { changed, hasOtherLimits } = this.#plan
-      if (hasOtherLimits) this.#store(limitsKey, this.#options.limits)
+      const { changed, removed, hasOtherHead, writer } = this.#plan
+      if (hasOtherHead) this.#store(limitsKey, { ...this.#options.limits, writer })
+      for (const table of removed) this.#store(keyOfTable(table), undefined)
       for (const table of changed) this.#store(keyOfTable(table), table)
       const table = this.#plan.jobs.find(canRun)?.step()
       if (table) this.#store(keyOfTable(table), table)
@@ -116,158 +157,132 @@ export class Maintenance {
   }
 
   get #plan(): Plan {
-    const { store, catalog, schema } = this.#database
+    const { catalog, rehearsal, appliedCount } = this.#database
+    const { permit, awaitedCount } = rehearsal
     const peerNames = this.#options.peerNames()
+    if (this.#declined.length > 0) this.#reviewDeclined()
     const last = this.#lastPlan
-    if (last?.catalog === catalog && last.peerNames === peerNames) return last
-    const { code, limits } = this.#options
-    const peerIndexes = peerNames && indexesInNames(peerNames)
-    const tables = [...catalog.tables.values()]
-    const usable = tables.filter(({ name, version }) => version === schema.get(name)?.version)
-    this.#lastPlan = {
-      catalog,
-      peerNames,
-      changed: planTables(store, catalog, { schema, code, peerIndexes }),
-      hasOtherLimits: JSON.stringify(catalog.limits) !== JSON.stringify(limits),
-      // Calls may be waiting for an index.
-      jobs: [
-        ...tables.flatMap((each) => this.#builds(each)),
-        ...tables.flatMap((each) => this.#otherJobs(each)),
-      ],
-      hasPendingIndex: usable.some(({ indexes }) =>
-        indexes.some((each) => each.isAdopted && !isReady(each)),
-      ),
-      isOutdated: tables.some(
-        ({ name, version }) => version > (schema.get(name)?.version ?? version),
-      ),
-    }
+    const isValid =
+      last?.catalog === catalog &&
+      last.appliedCount === appliedCount &&
+      last.peerNames === peerNames &&
+      last.permit === permit &&
+      last.awaitedCount === awaitedCount
+    if (isValid) return last
+    this.#lastPlan = this.#makePlan({ catalog, appliedCount, peerNames, permit, awaitedCount })
     return this.#lastPlan
   }
 
-  #builds(table: StoredTable): Job[] {
+  #reviewDeclined(): void {
+    if (!this.#declined.some((each) => each.fitsAgain())) return
+    this.#declined = this.#declined.filter((each) => !each.fitsAgain())
+    this.#lastPlan = undefined
+  }
+
+  #makePlan(
+    given: Pick<Plan, 'catalog' | 'appliedCount' | 'peerNames' | 'permit' | 'awaitedCount'>,
+  ): Plan {
     const database = this.#database
+    const { catalog, peerNames, permit } = given
+    const { limits, version, migrate } = this.#options
+    const format = this.#options.hasOlderPeer?.() ? 1 : 2
+    const writer: Writer = { format, code: database.code, version, migrate }
+    const peerIndexes = (peerNames && indexesInNames(peerNames))?.filter(
+      (index) =>
+        !this.#declined.some((each) => each.names.includes(index.table) && hasFields(each, index)),
+    )
+    const tables = [...catalog.tables.values()]
+    return {
+      ...{ ...given, writer },
+      ...planTables(database, { writer, permit, peerIndexes }),
+      hasOtherHead:
+        JSON.stringify([catalog.limits, catalog.writer]) !== JSON.stringify([limits, writer]),
+      // Removals make room, and calls may be waiting for an index.
+      jobs: [
+        ...tables.flatMap((each) => this.#removals(each)),
+        ...tables.flatMap((each) => this.#builds(each)),
+        ...tables.flatMap((each) => this.#otherJobs(each)),
+      ],
+      doubtful: tables.flatMap((each) => this.#doubtfulIndexes(each)),
+      isOutdated: findOutdatedTable(database) !== undefined,
+    }
+  }
+
+  #doubtfulIndexes(table: StoredTable): TableIndex[] {
+    const declared = this.#database.declarationOf(table)
+    if (declared === undefined || declared.version < table.version) return []
+    const isUnknown = awaitsRewrite(table, declared, this.#database.code)
+    return table.indexes
+      .filter((index) => index.isUnique || this.#isDeclared(table, index))
+      .filter((index) => isUnknown || !isReady(index))
+      .map((index) => ({ table, declared, index }))
+  }
+
+  #isDeclared(table: StoredTable, index: StoredIndex): boolean {
+    return indexesOf(this.#database.declarationOf(table)).some((own) => hasFields(own, index))
+  }
+
+  /** An index that this code does not need gives way to its writes, unless a primary has used it. */
+  #removals(table: StoredTable): Job[] {
+    const { headroom } = this.#database
+    const spare = table.indexes.filter(
+      (index) =>
+        !this.#isDeclared(table, index) && (!index.isAdopted || index.buildFrom !== undefined),
+    )
+    const giveUp = (index: StoredIndex): StoredTable => {
+      const names = [table.name, ...(table.formerNames ?? [])]
+      const fitsAgain = headroom.retryTestOf(table, index)
+      this.#declined = [...this.#declined, { names, fields: index.fields, fitsAgain }]
+      const indexes = table.indexes.filter((each) => each !== index)
+      return { ...table, indexes, dropped: [...table.dropped, index.space] }
+    }
+    return [
+      ...table.dropped.map((space) => ({ step: () => this.#jobs.drop(table, space) })),
+      ...spare.map((index) => ({
+        isBlocked: () => headroom.fitsSpare(table, index),
+        step: () => giveUp(index),
+      })),
+    ]
+  }
+
+  #builds(table: StoredTable): Job[] {
     return table.indexes
       .filter(({ buildFrom }) => buildFrom !== undefined)
       .map((index) => ({
         isBuild: true,
-        isBlocked: () => (index.isAdopted ? database.isReserveFull : database.isFull),
-        step: () => withIndex(table, this.#build(table, index)),
+        isBlocked: () => this.#database.headroom.stallOfBuild(table, index) !== undefined,
+        step: () => this.#jobs.build(table, index),
       }))
   }
 
   #otherJobs(table: StoredTable): Job[] {
-    const database = this.#database
-    const { name, version, rewrite, indexes, dropped } = table
-    const declared = database.schema.get(name)
+    const { store, headroom, code } = this.#database
+    const { version, rewrite, indexes } = table
+    const declared = this.#database.declarationOf(table)
     const jobs: Job[] = []
-    if (rewrite?.from !== undefined && declared?.version === version) {
-      const step = () => this.#rewrite(table, declared, rewrite)
-      jobs.push({ isBlocked: () => database.isReserveFull, step })
+    if (rewrite?.from !== undefined && rewrite.by === code && declared?.version === version) {
+      const step = () => this.#jobs.rewrite(table, declared, rewrite)
+      jobs.push({ isBlocked: () => headroom.stallOfRewrite(table) !== undefined, step })
     }
-    for (const space of dropped) jobs.push({ step: () => this.#drop(table, space) })
     for (const index of indexes) {
-      const { checkFrom, hasDuplicate = false } = index
+      const { checkFrom, hasDuplicate = false, repairFrom } = index
+      if (repairFrom !== undefined)
+        jobs.push({ isBuild: true, step: () => this.#jobs.repair(table, index) })
       if (checkFrom === undefined || !isReady(index)) continue
       jobs.push({
-        isBlocked: () => hasDuplicate && keysWith(database.store, index, checkFrom).length > 1,
-        step: () => withIndex(table, this.#check(index, checkFrom)),
+        isBlocked: () => hasDuplicate && keysWith(store, index, checkFrom).length > 1,
+        step: () => this.#jobs.check(table, index),
       })
     }
     return jobs
   }
 
-  #build(table: StoredTable, index: StoredIndex): StoredIndex {
-    const { space } = index
-    const buildFrom = this.#batch(table.space, index.buildFrom, (key, value) =>
-      this.#put(space, valuesOf(index, decodeRow(value)) + key, ''),
-    )
-    return { ...index, buildFrom }
-  }
-
-  #drop(table: StoredTable, space: number): StoredTable {
-    const next = this.#batch(space, '', (key) => this.#put(space, key, undefined))
-    return next ? table : { ...table, dropped: table.dropped.filter((each) => each !== space) }
-  }
-
-  /** Stops at the first duplicate, until that is gone. */
-  #check(index: StoredIndex, from: ByteString): StoredIndex {
-    let previous = ''
-    let duplicate: ByteString | undefined
-    const next = this.#batch(index.space, from, (entry) => {
-      const values = entry.slice(0, endOfValues(index, entry))
-      if (values === previous && !hasNull(values)) duplicate ??= values
-      previous = values
-    })
-    // The next batch repeats the last entry, which its successor may equal.
-    const checkFrom = duplicate ?? (next && !hasNull(previous) ? previous : next)
-    return { ...index, checkFrom, hasDuplicate: duplicate !== undefined }
-  }
-
-  /** A row for which `migrate` fails stays as it is. */
-  #rewrite(table: StoredTable, declared: DeclaredTable, progress: Rewrite): StoredTable {
-    const rows = new TableRows(this.#database, declared)
-    const { space } = table
-    const touched = new Set<number>()
-    let { failures, error, code } = progress
-    const from = this.#batch(space, progress.from, (key, before) => {
-      let after = before
-      try {
-        after = this.#database.runGuarded(rows.migration, () => rows.upgrade(key, before))
-      } catch (cause) {
-        failures += 1
-        error ??= reasonOf(cause).slice(0, maxErrorLength)
-        code = this.#options.code
-      }
-      if (after === before) return
-      const changes = rows.withIndexes(table, { space, key, before, after }, false)
-      for (const change of changes) touched.add(change.space)
-      this.#database.write(changes)
-    })
-    const isRunning = from !== undefined
-    const indexes = table.indexes.map((index) => {
-      if (!index.isStale && !touched.has(index.space)) return index
-      const checkFrom = index.isUnique ? '' : undefined
-      return { ...index, isStale: isRunning, checkFrom, hasDuplicate: false }
-    })
-    const rewrite = isRunning || failures > 0 ? { from, failures, error, code } : undefined
-    return { ...table, indexes, rewrite }
-  }
-
-  /** Visits the next entries of a space. Returns where to continue, or undefined at its end. */
-  #batch(
-    space: number,
-    from: ByteString | undefined,
-    visit: (key: ByteString, value: ByteString) => void,
-  ): ByteString | undefined {
-    const { store } = this.#database
-    const transaction = this.#database.checkWritable()
-    const maxBytes = transaction.records.length + batchBytes
-    const range = { from: from ?? '', to: afterAll, reverse: false }
-    const batch = store.scan(space, { ...range, limit: batchRows })
-    for (let at = 0; at < batch.length && transaction.records.length < maxBytes; at += 2) {
-      const key = batch[at] ?? ''
-      visit(key, batch[at + 1] ?? '')
-      range.from = successorOf(key)
-    }
-    return store.scan(space, { ...range, limit: 1 }).length > 0 ? range.from : undefined
-  }
-
-  #put(space: number, key: ByteString, after: ByteString | undefined): void {
-    const before = this.#database.store.get(space, key)
-    if (before !== after) this.#database.write([{ space, key, before, after }])
-  }
-
-  #store(key: ByteString, entry: StoredTable | ServiceLimits): void {
-    this.#put(catalogSpace, key, encodeRow(entry, catalogVersion))
+  #store(key: ByteString, entry: object | undefined): void {
+    this.#jobs.put(catalogSpace, key, entry && encodeRow(entry, catalogVersion))
     this.#database.onCatalogChange()
   }
 }
 
 function canRun(job: Job): boolean {
   return !job.isBlocked?.()
-}
-
-function withIndex(table: StoredTable, index: StoredIndex): StoredTable {
-  const indexes = table.indexes.map((each) => (each.space === index.space ? index : each))
-  return { ...table, indexes }
 }

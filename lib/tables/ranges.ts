@@ -12,6 +12,8 @@ const optionNames = ['from', 'to', 'prefix', 'reverse', 'limit']
 export interface BoundCodec {
   bound(value: unknown): ByteString
   prefix(value: string | readonly unknown[]): ByteString
+  /** May throw to refuse `prefix: undefined`. */
+  onUndefinedPrefix(): void
 }
 
 /** Throws `ERR_HOTPAIR_TABLE_KEY`. A mistake must not silently select every row. */
@@ -28,6 +30,7 @@ export function parseRange(options: RangeOptions<unknown>, codec: BoundCodec): S
   if (prefix !== undefined && typeof prefix !== 'string' && !Array.isArray(prefix)) {
     throw keyError('a prefix must be an array or a string')
   }
+  if (prefix === undefined && 'prefix' in options) codec.onUndefinedPrefix()
   const first = prefix === undefined ? '' : codec.prefix(prefix)
   const last = first + afterAll
   const from = options.from === undefined ? first : codec.bound(options.from)
@@ -35,10 +38,16 @@ export function parseRange(options: RangeOptions<unknown>, codec: BoundCodec): S
   return { from: from > first ? from : first, to: to < last ? to : last, reverse, limit }
 }
 
+interface Selection extends ScanRange {
+  readonly space: number | undefined
+  /** Leaves out the entries for which it is false. */
+  readonly admits?: ((key: ByteString) => boolean) | undefined
+}
+
 /** Reads ahead in growing batches, and drops a batch when the store changes. */
 export function* iterate<Item>(
   database: Database,
-  { space, ...range }: ScanRange & { readonly space: number | undefined },
+  { space, admits, ...range }: Selection,
   itemOf: (key: ByteString, value: ByteString) => Item,
 ): Generator<Item, undefined> {
   const { reverse } = range
@@ -55,6 +64,7 @@ export function* iterate<Item>(
     let key = ''
     for (let at = 0; at < batch.length && revision === database.revision; at += 2) {
       key = batch[at] ?? ''
+      if (admits && !admits(key)) continue
       remaining -= 1
       yield itemOf(key, batch[at + 1] ?? '')
     }

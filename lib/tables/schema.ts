@@ -1,6 +1,8 @@
 /** Validates the `tables` of a service: what its code declares. The catalog says what the state has. */
 
 import { ConfigError } from '../api/errors.js'
+import type { HandlerRun } from '../api/program.js'
+import type { StandardSchema } from '../api/service.js'
 import type { TableOptions } from '../api/tables.js'
 import {
   checkBoolean,
@@ -10,6 +12,7 @@ import {
   checkString,
   invalidValue,
 } from '../config/check.js'
+import { isThenable } from '../util/thenable.js'
 
 export interface DeclaredIndex {
   readonly table: string
@@ -20,14 +23,22 @@ export interface DeclaredIndex {
 
 export interface DeclaredTable {
   readonly name: string
+  /** From the service's `renamed`. */
+  readonly formerNames: readonly string[]
   readonly version: number
   readonly migrate: TableOptions['migrate']
+  /** `migrate` takes a row, but not its version. */
+  readonly ignoresVersion: boolean
+  readonly key: StandardSchema | undefined
+  /** With it, the table is *checked*. */
+  readonly row: StandardSchema | undefined
   /** An index that is to be removed has a name and no declaration. */
   readonly indexes: ReadonlyMap<string, DeclaredIndex | undefined>
 }
 
 export type Schema = ReadonlyMap<string, DeclaredTable>
 
+const optionKeys = ['key', 'row', 'indexes', 'version', 'migrate'] as const
 const maxTables = 256
 const maxIndexes = 16
 const maxFields = 8
@@ -36,20 +47,44 @@ const maxNameLength = 64
 const maxIndexNameBytes = 800
 const indexPrefix = 'index '
 
-/** Throws ConfigError. */
-export function parseSchema(option: unknown): Schema {
+/** `renamed` has the present name by the former one. Throws ConfigError. */
+export function parseSchema(
+  option: unknown,
+  renamed: Readonly<Record<string, string>> = {},
+): Schema {
   const entries = namedEntries('tables', option, maxTables)
-  return new Map(entries.map(([name, given]) => [name, parseTable(name, given)]))
+  const formerNamesOf = (name: string) =>
+    Object.keys(renamed).filter(
+      (former) => renamed[former] === name && !entries.some(([each]) => each === former),
+    )
+  return new Map(
+    entries.map(([name, given]) => [
+      name,
+      { ...parseTable(name, given), formerNames: formerNamesOf(name) },
+    ]),
+  )
 }
 
-function parseTable(name: string, given: unknown): DeclaredTable {
+export function labelOfTable({ name }: Pick<DeclaredTable, 'name'>): string {
+  return `table ${JSON.stringify(name)}`
+}
+
+export function labelOfIndex(
+  table: Pick<DeclaredTable, 'name'>,
+  { name }: Pick<DeclaredIndex, 'name'>,
+): string {
+  return `index ${JSON.stringify(name)} of ${labelOfTable(table)}`
+}
+
+function parseTable(name: string, given: unknown): Omit<DeclaredTable, 'formerNames'> {
   const key = `tables.${name}`
+  if (isRecord(given) && '~standard' in given)
+    throw new ConfigError(key, `${key} is a schema; write table({ row: schema })`)
   if (!isRecord(given)) throw invalidValue(key, 'must be the result of table()', given)
-  const options = checkObject<TableOptions>(key, given, ['indexes', 'version', 'migrate'])
-  const { migrate }: TableOptions = given
+  const options = checkObject<Record<(typeof optionKeys)[number], unknown>>(key, given, optionKeys)
   const version = checkNumber(`${key}.version`, options.version ?? 1, 1, 255, true)
-  if (version > 1) checkFunction(`${key}.migrate`, migrate)
-  else if (migrate) throw new ConfigError(key, `${key} has migrate, so it needs a version above 1`)
+  if (version === 1 && options.migrate)
+    throw new ConfigError(key, `${key} has migrate, so it needs a version above 1`)
   const indexes = new Map<string, DeclaredIndex | undefined>()
   for (const [each, option] of namedEntries(`${key}.indexes`, options.indexes ?? {}, maxIndexes)) {
     const index = option === null ? undefined : parseIndex({ table: name, name: each }, option)
@@ -57,7 +92,48 @@ function parseTable(name: string, given: unknown): DeclaredTable {
     if (twin) throw new ConfigError(key, `${key}.indexes.${each} has the fields of ${twin.name}`)
     indexes.set(each, index)
   }
-  return { name, version, migrate, indexes }
+  return {
+    ...{ name, version, indexes },
+    migrate: version > 1 ? parseMigrate(`${key}.migrate`, options.migrate, version) : undefined,
+    ignoresVersion: typeof options.migrate === 'function' && options.migrate.length === 1,
+    key: parseStandardSchema(`${key}.key`, options.key),
+    row: parseStandardSchema(`${key}.row`, options.row),
+  }
+}
+
+function parseStandardSchema(key: string, given: unknown): StandardSchema | undefined {
+  if (given === undefined) return undefined
+  if (typeof Object(given)['~standard']?.validate === 'function') return Object(given)
+  throw invalidValue(key, 'must implement Standard Schema, as z.object({ … }) does', given)
+}
+
+function parseMigrate(key: string, given: unknown, version: number): TableOptions['migrate'] {
+  if (!isRecord(given)) {
+    checkFunction(key, given)
+    return Object(given)
+  }
+  const names = Array.from({ length: version - 1 }, (_, at) => String(at + 2))
+  const extra = Object.keys(given).find((name) => !names.includes(name))
+  if (extra !== undefined) {
+    const text = `${key} has the step ${JSON.stringify(extra)}, but each step must be named by the version that it gives, from 2 to the table's version (${version})`
+    throw new ConfigError(key, text)
+  }
+  const steps = names.map((name) => {
+    const step: unknown = Reflect.get(given, name)
+    if (typeof step === 'function') return step
+    const text = `must be a function that converts a row of version ${Number(name) - 1}`
+    throw invalidValue(`${key}.${name}`, text, step)
+  })
+  return (stored, fromVersion, rowKey) => {
+    let row = stored
+    for (let to = fromVersion + 1; to <= version; to += 1) {
+      row = steps[to - 2]?.(row, rowKey)
+      if (isThenable(row)) row.then(undefined, () => {})
+      // The next step could turn either into a row that looks valid.
+      if (row === undefined || isThenable(row)) throw new Error(`step ${to} has returned no row`)
+    }
+    return row
+  }
 }
 
 function parseIndex(place: Pick<DeclaredIndex, 'table' | 'name'>, given: unknown): DeclaredIndex {
@@ -107,7 +183,7 @@ export function indexesOf(table: DeclaredTable | undefined): readonly DeclaredIn
 }
 
 /** As one of `Program.names`, from which a primary learns what its standby will need. */
-export function nameOfIndex({ table, name, fields }: DeclaredIndex): string {
+export function nameOfIndex({ table, name, fields }: Omit<DeclaredIndex, 'isUnique'>): string {
   return indexPrefix + JSON.stringify([table, name, ...fields])
 }
 
@@ -123,4 +199,9 @@ export function indexesInNames(names: Iterable<string>): readonly DeclaredIndex[
       return []
     }
   })
+}
+
+/** The same for all rows, because a `migrate` that is fatal for one is likely to be for many. */
+export function migrationOf({ name, version }: DeclaredTable): HandlerRun {
+  return { kind: 'migrate', name, input: String(version) }
 }

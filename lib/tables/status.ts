@@ -1,22 +1,41 @@
-/** Describes the tables for `status()`. It reads only the catalog and counters, and shows no key or row. */
+/** Describes the tables for `status()`. It shows no row, and only the keys that a rehearsal has found. */
 
+import type { ProblemMessages } from '../api/problems.js'
 import type { DatabaseStatus, IndexStatus, TableStatus } from '../api/service-status.js'
-import { isReady, type StoredIndex } from './catalog.js'
+import { isReady, type StoredIndex, type StoredTable } from './catalog.js'
 import type { Database } from './database.js'
-import { type DeclaredIndex, hasFields, indexesOf } from './schema.js'
+import {
+  type DeclaredIndex,
+  type DeclaredTable,
+  hasFields,
+  indexesOf,
+  labelOfIndex,
+  labelOfTable,
+} from './schema.js'
 
 export function statusOfDatabase(database: Database): DatabaseStatus {
-  const { store, catalog, schema, limits } = database
-  const names = new Set([...schema.keys(), ...catalog.tables.keys()])
+  const { store, catalog, schema, bindings, limits } = database
+  const rehearsal = database.rehearsal.status
+  const undeclared = [...catalog.tables.values()].filter((each) => !database.declarationOf(each))
   return {
     bytes: { used: store.bytes, limit: limits.tableBytes },
     memoryBytes: store.memoryBytes,
-    tables: Array.from(names, (name) => statusOfTable(database, name)),
+    tables: [
+      ...Array.from(schema.values(), (each) =>
+        statusOfTable(database, bindings.get(each.name), each),
+      ),
+      ...undeclared.map((each) => statusOfTable(database, each, undefined)),
+    ],
+    ...(rehearsal && { rehearsal }),
   }
 }
 
-function statusOfTable({ store, catalog, schema }: Database, name: string): TableStatus {
-  const [stored, declared] = [catalog.tables.get(name), schema.get(name)]
+function statusOfTable(
+  { store }: Database,
+  stored: StoredTable | undefined,
+  declared: DeclaredTable | undefined,
+): TableStatus {
+  const { name = '' } = declared ?? stored ?? {}
   const { indexes = [], rewrite } = stored ?? {}
   const rows = stored ? store.count(stored.space) : 0
   // The catalog gets an empty table's indexes only with the next call.
@@ -39,4 +58,24 @@ function statusOfIndex(index: StoredIndex | DeclaredIndex, isReady: boolean): In
   const { name, fields, isUnique } = index
   const hasDuplicates = 'hasDuplicate' in index && index.hasDuplicate === true
   return { name, fields: [...fields], isUnique, isReady, hasDuplicates }
+}
+
+/** What stays in force, or takes room, although this code does not show it. */
+export function undeclaredProblems(database: Database): ProblemMessages {
+  const problems: Partial<Record<'table-undeclared' | 'index-undeclared', string>> = {}
+  for (const table of database.catalog.tables.values()) {
+    const declared = database.declarationOf(table)
+    const rows = database.store.count(table.space)
+    if (declared === undefined && rows > 0) {
+      problems['table-undeclared'] ??=
+        `${labelOfTable(table)} has rows (${rows}), but this code does not declare it; if it has a new name, add renamed: { ${JSON.stringify(table.name)}: NAME }, and otherwise declare it and delete or move its rows`
+    }
+    const isKnown = (index: StoredIndex) =>
+      declared?.indexes.has(index.name) || indexesOf(declared).some((own) => hasFields(own, index))
+    const index = declared && table.indexes.find((each) => each.isUnique && !isKnown(each))
+    if (index === undefined) continue
+    problems['index-undeclared'] ??=
+      `the unique ${labelOfIndex(table, index)} refuses duplicates, but this code does not declare it; to remove it, declare indexes: { ${JSON.stringify(index.name)}: null }`
+  }
+  return problems
 }

@@ -1,24 +1,56 @@
 /** Reads and writes the rows of one declared table by their encoded keys, and keeps its indexes. */
 
-import { reasonOf } from '../api/errors.js'
+import { isDeepStrictEqual } from 'node:util'
 import type { HandlerRun } from '../api/program.js'
 import type { ByteString } from '../ports/rows.js'
-import { isThenable } from '../util/thenable.js'
-import { type Catalog, isReady, type StoredIndex, type StoredTable } from './catalog.js'
+import {
+  awaitsRewrite,
+  type Bindings,
+  isReady,
+  type StoredIndex,
+  type StoredTable,
+} from './catalog.js'
+import { fieldOf } from './checks.js'
+import { RowConversion } from './conversion.js'
 import type { Database } from './database.js'
-import { checkedValuesOf, hasNull, keysWith, valuesOf } from './index-entries.js'
-import { decodeKey, encodeKey } from './keys.js'
-import { decodeRow, encodeRow, freeze, versionOfRow } from './rows.js'
-import { type DeclaredIndex, type DeclaredTable, hasFields } from './schema.js'
+import {
+  checkedValuesOf,
+  endOfValues,
+  fitValuesOf,
+  hasNull,
+  keysWith,
+  unfitFieldsOf,
+  valuesOf,
+} from './index-entries.js'
+import { encodeKey } from './keys.js'
+import { decodeRow, freeze, versionOfRow } from './rows.js'
+import {
+  type DeclaredIndex,
+  type DeclaredTable,
+  hasFields,
+  labelOfTable,
+  migrationOf,
+} from './schema.js'
 import { TableError } from './table-error.js'
-import type { Change } from './transaction.js'
+import type { Change } from './undo-log.js'
+
+/** Whether the entries of `index` have the values of the rows that this code's handlers see. */
+export function isCurrent(
+  database: Database,
+  { table, declared }: { readonly table: StoredTable; readonly declared: DeclaredTable },
+  index: StoredIndex,
+): boolean {
+  if (!isReady(index)) return false
+  const isUnknown = awaitsRewrite(table, declared, database.code)
+  return !isUnknown || database.rehearsal.leavesAlone(declared, index)
+}
 
 export class TableRows {
   readonly database: Database
   readonly declared: DeclaredTable
-  /** Names the table in a message. Keys and rows may be confidential. */
+  readonly conversion: RowConversion
+  /** Names the table in a message. */
   readonly label: string
-  /** The same for all rows, because a `migrate` that is fatal for one is likely to be for many. */
   readonly migration: HandlerRun
   /** The last lookup, since a write usually follows a read of its row. */
   #lastKey = ''
@@ -26,29 +58,31 @@ export class TableRows {
   #lastRevision = -1
   #givenKey: unknown = 0
   #encodedKey = encodeKey(0)
-  /** This table's entry in `#catalog`. */
+  /** This table's entry in `#bindings`. */
   #stored: StoredTable | undefined
-  #catalog: Catalog | undefined
+  #bindings: Bindings | undefined
 
   constructor(database: Database, declared: DeclaredTable) {
     this.database = database
     this.declared = declared
-    this.label = `table ${JSON.stringify(declared.name)}`
-    this.migration = { kind: 'migrate', name: declared.name, input: String(declared.version) }
+    this.conversion = new RowConversion(declared, database.limits.rowBytes)
+    this.label = labelOfTable(declared)
+    this.migration = migrationOf(declared)
   }
 
-  /** Undefined until a primary has declared the table. Throws if this code is too old for it. */
+  /** Undefined until a primary has declared the table. Throws if this code is too old for its rows. */
   get stored(): StoredTable | undefined {
     const { name, version } = this.declared
-    const { catalog } = this.database
-    if (catalog !== this.#catalog) {
-      this.#stored = catalog.tables.get(name)
-      this.#catalog = catalog
+    const { bindings, store } = this.database
+    if (bindings !== this.#bindings) {
+      this.#stored = bindings.get(name)
+      this.#bindings = bindings
     }
     const stored = this.#stored
-    if (stored === undefined || stored.version <= version) return stored
+    if (stored === undefined || stored.version <= version || store.count(stored.space) === 0)
+      return stored
     const text = `${this.label} has version ${stored.version}, but this code knows only version ${version}; deploy the newer code`
-    throw new TableError('ERR_HOTPAIR_TABLE_VERSION', text)
+    throw this.database.obstruct(new TableError('ERR_HOTPAIR_TABLE_VERSION', text))
   }
 
   /** For a read that depends on every row. */
@@ -63,12 +97,41 @@ export class TableRows {
   }
 
   /** Undefined if there is nothing to index yet. Throws unless the index is ready. */
-  spaceOf(declared: DeclaredIndex): number | undefined {
+  indexOf(declared: DeclaredIndex): StoredIndex | undefined {
     const { stored, size } = this
     const index = stored?.indexes.find((each) => hasFields(each, declared))
-    const isCurrent = stored?.version === this.declared.version
-    if (size === 0 || (index && isCurrent && isReady(index))) return index?.space
-    throw this.database.awaitIndex()
+    if (stored === undefined || size === 0) return index
+    if (index && this.#isCurrent(stored, index)) return index
+    throw this.database.awaitIndex(stored, index)
+  }
+
+  #isCurrent(table: StoredTable, index: StoredIndex): boolean {
+    return isCurrent(this.database, { table, declared: this.declared }, index)
+  }
+
+  /**
+   * Undefined if all entries of `index` can be trusted. Otherwise the function is false for an entry
+   * without a row, and throws for a row whose place in the index is not known.
+   */
+  verifierOf(index: StoredIndex): ((entry: ByteString) => boolean) | undefined {
+    const { stored, declared, database } = this
+    const hasOldRows = stored?.rewrite !== undefined || stored?.version !== declared.version
+    const mayBeLeft =
+      index.fields.length > 1 && (database.format < 2 || index.repairFrom !== undefined)
+    if (!hasOldRows && !mayBeLeft) return undefined
+    return (entry) => {
+      const values = entry.slice(0, endOfValues(index, entry))
+      if (!hasOldRows && !hasNull(values)) return true
+      const key = entry.slice(values.length)
+      const value = this.find(key)
+      const hasValues = (row: unknown) =>
+        valuesOf(index, row, 2) === values || valuesOf(index, row, 1) === values
+      if (value === undefined || !hasValues(decodeRow(value))) return false
+      const converted = this.upgrade(key, value)
+      if (converted === value || hasValues(decodeRow(converted))) return true
+      const text = `migrate() of ${this.label} gives another result than before, so the index ${JSON.stringify(index.name)} cannot place a row`
+      throw database.obstruct(new TableError('ERR_HOTPAIR_MIGRATE', text))
+    }
   }
 
   /** Remembers the last key, unless that is an array or a date, which may change. */
@@ -103,60 +166,71 @@ export class TableRows {
 
   /** The row in the declared version. Throws `ERR_HOTPAIR_MIGRATE`. */
   upgrade(key: ByteString, value: ByteString): ByteString {
-    const { version, migrate } = this.declared
-    const from = versionOfRow(value)
-    if (from === version) return value
-    const refusal = this.database.guard?.refusalOf(this.migration)
-    if (refusal) throw new TableError('ERR_HOTPAIR_MIGRATE', refusal)
+    if (versionOfRow(value) === this.declared.version) return value
+    const { database } = this
     try {
-      const row = migrate?.(decodeRow(value), from, decodeKey(key))
-      // An unhandled rejection would end the process.
-      if (isThenable(row)) row.then(undefined, () => {})
-      return this.encode(row)
-    } catch (cause) {
-      const text = `migrate() of ${this.label} failed for a row of version ${from}: ${reasonOf(cause)}`
-      throw new TableError('ERR_HOTPAIR_MIGRATE', text, { cause })
+      const refusal = database.guard?.refusalOf(this.migration) ?? this.#ambiguityOf(value)
+      if (refusal) throw new TableError('ERR_HOTPAIR_MIGRATE', refusal)
+      return this.conversion.migrate(key, value)
+    } catch (error) {
+      throw error instanceof TableError ? database.obstruct(error) : error
     }
   }
 
-  encode(row: unknown): ByteString {
-    const { rowBytes } = this.database.limits
-    const value = encodeRow(row, this.declared.version)
-    if (value.length <= rowBytes) return value
-    const text = `a row of ${value.length} bytes in ${this.label} exceeds limits.rowBytes (${rowBytes})`
-    throw new TableError('ERR_HOTPAIR_ROW_TOO_LARGE', text)
+  /** Among rows of two earlier versions, one function is wrong for some, unless an operator accepts it. */
+  #ambiguityOf(value: ByteString): string | undefined {
+    const ambiguity = this.conversion.ambiguityOf(value)
+    const stored = ambiguity === undefined ? undefined : this.stored
+    if (!stored?.rewrite || !awaitsRewrite(stored, this.declared, this.database.code))
+      return undefined
+    return stored.version < this.declared.version || stored.rewrite.isMixed ? ambiguity : undefined
+  }
+
+  /** Stores a row, and returns it as the schema has given it. */
+  set(key: ByteString, given: unknown): unknown {
+    const { conversion, declared } = this
+    const row = declared.row ? conversion.checkRow(given, { key, before: this.find(key) }) : given
+    this.put(key, conversion.encode(row))
+    return row
   }
 
   /** Stores or deletes a row. Returns whether there was one. */
   put(key: ByteString, after: ByteString | undefined): boolean {
-    const { database, stored } = this
+    const { database, declared, stored } = this
     database.checkWritable()
     if (!stored) throw new TableError('ERR_HOTPAIR_INVARIANT', `the catalog lacks ${this.label}`)
+    if (after !== undefined && stored.version !== declared.version)
+      throw database.awaitStep(database.rehearsal.requestVersion(declared))
     const before = this.find(key)
     if (before !== after) {
-      database.monitor?.onWrite?.(this.declared, key)
+      database.monitor?.onWrite?.(declared, key)
       database.write(this.withIndexes(stored, { space: stored.space, key, before, after }, true))
+      database.rehearsal.onWritten(declared, key)
     }
     return before !== undefined
   }
 
   /** The change of a row, and then those of its index entries. */
-  withIndexes({ indexes }: StoredTable, change: Change, isChecked: boolean): Change[] {
+  withIndexes(table: StoredTable, change: Change, isChecked: boolean): Change[] {
     const { key, before, after } = change
     const changes = [change]
-    if (indexes.length === 0) return changes
+    if (table.indexes.length === 0) return changes
+    const { store, format } = this.database
     // Not the handler's own object, whose getters and hidden fields a later deletion would not see.
     const [oldRow, newRow] = [before && decodeRow(before), after && decodeRow(after)]
-    for (const index of indexes) {
+    for (const index of table.indexes) {
       const { space } = index
-      const isOwn = isChecked && index.isAdopted && this.declared.indexes.get(index.name)
-      const removed = before && valuesOf(index, oldRow)
-      const added = after && (isOwn ? checkedValuesOf : valuesOf)(index, newRow)
+      const removed = before && (fitValuesOf(index, oldRow) ?? this.#unfitEntry(index, key, oldRow))
+      let added = after && fitValuesOf(index, newRow)
+      if (after && added === undefined) {
+        if (isChecked) this.#checkUnfit(index, change, newRow)
+        added = valuesOf(index, newRow, format)
+      }
       if (removed === added) continue
-      if (added && isChecked && index.isUnique) this.#checkUnique(index, added)
+      if (added && isChecked && index.isUnique) this.#checkUnique(table, index, added)
       if (removed) {
         const entry = removed + key
-        const held = index.buildFrom === undefined ? '' : this.database.store.get(space, entry)
+        const held = index.buildFrom === undefined ? '' : store.get(space, entry)
         changes.push({ space, key: entry, before: held, after: undefined })
       }
       if (added) changes.push({ space, key: added + key, before: undefined, after: '' })
@@ -164,9 +238,27 @@ export class TableRows {
     return changes
   }
 
-  #checkUnique(index: StoredIndex, values: ByteString): void {
+  /** The values under which a row with an unfit field is in the index, in either format. */
+  #unfitEntry(index: StoredIndex, key: ByteString, row: unknown): ByteString {
+    const values = valuesOf(index, row, 2)
+    return this.database.store.get(index.space, values + key) === ''
+      ? values
+      : valuesOf(index, row, 1)
+  }
+
+  /** A handler may leave an unfit field as it has found it. */
+  #checkUnfit(index: StoredIndex, { key, before }: Change, row: unknown): void {
+    if (!index.isAdopted || !this.declared.indexes.get(index.name)) return
+    const found = before && decodeRow(this.upgrade(key, before))
+    const wereUnfit = unfitFieldsOf(index, found)
+    const isLeft = (field: string) =>
+      wereUnfit.includes(field) && isDeepStrictEqual(fieldOf(found, field), fieldOf(row, field))
+    if (!unfitFieldsOf(index, row).every(isLeft)) checkedValuesOf(index, row)
+  }
+
+  #checkUnique(table: StoredTable, index: StoredIndex, values: ByteString): void {
     if (hasNull(values)) return
-    if (!isReady(index)) throw this.database.awaitIndex()
+    if (!this.#isCurrent(table, index)) throw this.database.awaitIndex(table, index)
     if (keysWith(this.database.store, index, values).length === 0) return
     const text = `another row of ${this.label} has the same values in the unique index ${JSON.stringify(index.name)}`
     throw new TableError('ERR_HOTPAIR_DUPLICATE', text)

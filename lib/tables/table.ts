@@ -2,11 +2,14 @@
 
 import type * as Api from '../api/tables.js'
 import type { ByteString } from '../ports/rows.js'
+import { attempt } from '../util/attempt.js'
 import { isThenable } from '../util/thenable.js'
 import type { Database } from './database.js'
 import { endOfValues } from './index-entries.js'
-import { decodeKey, encodeField, encodeKey, keyError } from './keys.js'
-import { type BoundCodec, iterate, parseRange } from './ranges.js'
+import { decodeKey, keyError } from './keys.js'
+import { RangeRules } from './range-rules.js'
+import { iterate } from './ranges.js'
+import { decodeRow, encodeRow, freeze } from './rows.js'
 import type { DeclaredIndex } from './schema.js'
 import { TableError } from './table-error.js'
 import { TableRows } from './table-rows.js'
@@ -18,9 +21,6 @@ type Scan = <Item>(
   options: Options,
   itemOf: (key: ByteString, value?: ByteString) => Item,
 ) => IterableIterator<Item>
-
-/** Without its last byte, a string or an array is the start of all that continue it. */
-const keyBounds: BoundCodec = { bound: encodeKey, prefix: (value) => encodeKey(value).slice(0, -1) }
 
 export function tablesOf(database: Database): Readonly<Record<string, Api.Table>> {
   const entries = Array.from(database.schema, ([name, declared]) => [
@@ -63,12 +63,17 @@ class OrderedRows {
 
 class Table extends OrderedRows implements Api.Table {
   readonly #rows: TableRows
+  readonly #rules: RangeRules
+  readonly #indexRules = new Map<DeclaredIndex, RangeRules>()
 
   constructor(rows: TableRows) {
-    super(rows, (options, itemOf) =>
-      iterate(rows.database, { ...parseRange(options, keyBounds), space: rows.space }, itemOf),
-    )
+    const rules = new RangeRules(rows, undefined, new Set())
+    super(rows, (options, itemOf) => {
+      const { space } = rows
+      return iterate(rows.database, { ...rules.parse(options, space), space }, itemOf)
+    })
     this.#rows = rows
+    this.#rules = rules
   }
 
   get size(): number {
@@ -84,14 +89,15 @@ class Table extends OrderedRows implements Api.Table {
   }
 
   set(key: unknown, row: unknown): void {
-    this.#rows.put(this.#rows.encodeKey(key), this.#rows.encode(row))
+    const rows = this.#rows
+    rows.set(rows.encodeKey(rows.conversion.checkKey(key)), row)
   }
 
   update(key: unknown, change: (row: unknown) => unknown, initial?: unknown): unknown {
     const rows = this.#rows
     // Any other error would end the process if this is a late callback.
     rows.database.checkWritable()
-    const encoded = rows.encodeKey(key)
+    const encoded = rows.encodeKey(rows.conversion.checkKey(key))
     if (typeof change !== 'function') {
       throw new TypeError('update() takes a function, such as (row) => ({ ...row, isPaid: true })')
     }
@@ -99,11 +105,17 @@ class Table extends OrderedRows implements Api.Table {
     if (found === undefined && initial === undefined) {
       throw new TableError('ERR_HOTPAIR_NO_ROW', `${rows.label} has no row with this key`)
     }
-    const row = change(found === undefined ? initial : found)
+    const row = change(found === undefined ? this.#copyOf(initial) : found)
     // An unhandled rejection would end the process.
     if (isThenable(row)) row.then(undefined, () => {})
-    rows.put(encoded, rows.encode(row))
-    return row
+    return rows.set(encoded, row)
+  }
+
+  /** A change to `initial` must not reach the next key. What is no row is left for `set` to refuse. */
+  #copyOf(initial: unknown): unknown {
+    if (typeof initial !== 'object') return initial
+    const copy = attempt(() => decodeRow(encodeRow(initial, 1))) ?? initial
+    return copy !== initial && this.#rows.declared.row ? freeze(copy) : copy
   }
 
   delete(key: unknown): boolean {
@@ -113,34 +125,32 @@ class Table extends OrderedRows implements Api.Table {
   by(name: string): Api.TableIndex {
     const rows = this.#rows
     const index = rows.declared.indexes.get(name)
-    if (index) return new TableIndex(rows, index)
-    throw new TypeError(`${rows.label} declares no index ${JSON.stringify(name)}`)
+    if (!index) throw new TypeError(`${rows.label} declares no index ${JSON.stringify(name)}`)
+    const rules = this.#indexRules.get(index) ?? this.#rules.forIndex(index)
+    this.#indexRules.set(index, rules)
+    return new TableIndex(rows, index, rules)
   }
 }
 
 class TableIndex extends OrderedRows implements Api.TableIndex {
-  constructor(rows: TableRows, index: DeclaredIndex) {
-    const bound = (value: unknown) => boundOf(index, Array.isArray(value) ? value : [value])
-    const prefix = (value: unknown) =>
-      Array.isArray(value) ? bound(value) : bound(value).slice(0, -1)
+  readonly #rules: RangeRules
+
+  constructor(rows: TableRows, declared: DeclaredIndex, rules: RangeRules) {
     super(rows, (options, itemOf) => {
-      const range = { ...parseRange(options, { bound, prefix }), space: rows.spaceOf(index) }
-      return iterate(rows.database, range, (entry) =>
-        itemOf(entry.slice(endOfValues(index, entry))),
+      const index = rows.indexOf(declared)
+      const [space, admits] = [index?.space, index && rows.verifierOf(index)]
+      return iterate(rows.database, { ...rules.parse(options, space), space, admits }, (entry) =>
+        itemOf(entry.slice(endOfValues(declared, entry))),
       )
     })
+    this.#rules = rules
   }
 
   get(value: unknown): unknown {
     const prefix = Array.isArray(value) ? value : [value]
     // A caller's empty array would otherwise find somebody else's row.
     if (prefix.length === 0) throw keyError('get() of an index needs a value')
+    if (prefix.includes(null) && !this.#rules.findsNull()) return undefined
     return this.values({ prefix, limit: 1 }).next().value
   }
-}
-
-/** The row's key may follow the fields, so that a page can begin among rows with equal values. */
-function boundOf({ name, fields }: DeclaredIndex, values: readonly unknown[]): ByteString {
-  if (values.length <= fields.length + 1) return Array.from(values, encodeField).join('')
-  throw keyError(`the index ${JSON.stringify(name)} has fewer fields than the range has values`)
 }

@@ -1,22 +1,58 @@
-/** Finds the tables whose rows a member's code cannot read. */
+/** What a member tells its peer about its tables, and which tables a member's code cannot read. */
 
-import type { Catalog, StoredTable } from './catalog.js'
-import type { DeclaredTable } from './schema.js'
+import type { StoredTable } from './catalog.js'
+import type { Database } from './database.js'
+import { type DeclaredTable, indexesOf, nameOfIndex, type Schema } from './schema.js'
 
-/** As one of `Program.names`, so that a primary knows at once when it leaves its standby's code behind. */
-export function nameOfTable({ name, version }: Pick<DeclaredTable, 'name' | 'version'>): string {
+/** Release 0.4.0 lacks this name. */
+const formatName = 'tables format 2'
+/** What the peer accepts as one of `Program.names`. */
+const maxNameBytes = 800
+
+/**
+ * For `Program.names`, from which a primary learns which indexes its standby will need, and when it
+ * leaves that one's code behind. The peer may know a table only by a former name.
+ */
+export function namesOfSchema(schema: Schema): readonly string[] {
+  const namesOf = (table: DeclaredTable, name: string) => [
+    ...indexesOf(table).map((index) => nameOfIndex({ ...index, table: name })),
+    nameOfTable({ name, version: table.version }),
+  ]
+  const names = [...schema.values()].flatMap((table) =>
+    [table.name, ...table.formerNames].flatMap((name) => namesOf(table, name)),
+  )
+  return [...names.filter((name) => Buffer.byteLength(name) <= maxNameBytes), formatName]
+}
+
+export function isOlderRelease(names: ReadonlySet<string>): boolean {
+  return !names.has(formatName)
+}
+
+function nameOfTable({ name, version }: Pick<DeclaredTable, 'name' | 'version'>): string {
   return `table ${version} ${JSON.stringify(name)}`
 }
 
-/** The first table of which `names` has an earlier version. Code that lacks a table never reads it. */
+/** The first table with rows of which `names` has an earlier version. Code that lacks a table never reads it. */
 export function findNewerTable(
-  { tables }: Catalog,
+  { catalog, store }: Database,
   names: ReadonlySet<string>,
 ): StoredTable | undefined {
-  for (const table of tables.values()) {
+  for (const table of catalog.tables.values()) {
+    if (store.count(table.space) === 0 && !isOlderRelease(names)) continue
+    const formerNames = table.formerNames?.filter((name) => !catalog.tables.has(name)) ?? []
     for (let version = 1; version < table.version; version += 1) {
-      if (names.has(nameOfTable({ name: table.name, version }))) return table
+      if ([table.name, ...formerNames].some((name) => names.has(nameOfTable({ name, version }))))
+        return table
     }
+  }
+  return undefined
+}
+
+/** The same for this member's code. */
+export function findOutdatedTable({ bindings, schema, store }: Database): StoredTable | undefined {
+  for (const [name, table] of bindings) {
+    const isNewer = table.version > (schema.get(name)?.version ?? table.version)
+    if (isNewer && store.count(table.space) > 0) return table
   }
   return undefined
 }

@@ -93,6 +93,11 @@ export class ClientNetwork<State> implements MemberHooks<ServiceState<State>> {
     this.#sites.get(id)?.gateway.onRoleChange(event.type === 'role' ? event : undefined)
   }
 
+  /** A simulated switchover is never refused, so one that does not wait for the rehearsal overrides it. */
+  skipRehearsal(id: MemberId): void {
+    this.#sites.get(id)?.gateway.rehearsal.skip()
+  }
+
   onClosing(id: MemberId): void {
     this.#sites.get(id)?.gateway.beginClose()
   }

@@ -29,7 +29,7 @@ import {
 } from '../service/definition.js'
 import type { CanWatch } from '../service/gateway/access-hooks.js'
 import type { ServiceState } from '../service/replicated/handlers.js'
-import type { MemberId } from '../util/branded.js'
+import { type MemberId, peerOf } from '../util/branded.js'
 import { ClientNetwork } from './client-network.js'
 import { checkStubs, type EffectStubs } from './effect-stubs.js'
 import { PairSimulation, type SimulatedPairOptions } from './simulate-pair.js'
@@ -182,6 +182,15 @@ export class SimulatedService<
     this.#network.services[id] = service
     const { appVersion = service.hooks.version ?? '', onResultsDiffer } = version
     this.programs[id] = { app: appOf(service), appVersion, onResultsDiffer }
+  }
+
+  /**
+   * Unlike a real one, it is not held by a [rehearsal](docs/TABLES.md#the-rehearsal) of changed tables.
+   * If that has yet to begin, as right after the members have paired, its failures count as accepted.
+   */
+  override switchover(deadlineMs?: number): void {
+    if (this.primary) this.#network.skipRehearsal(peerOf(this.primary))
+    super.switchover(deadlineMs)
   }
 
   /** Also waits until no effect is pending. */

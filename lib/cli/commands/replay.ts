@@ -32,6 +32,7 @@ const usage = `usage: hotpair replay --app MODULE [--app MODULE] [OPTION...] BAC
 With a backup or a storage folder, run the logged calls through a new version, and show which replies
 and events differ from those that were given. With the former version as the first --app, also show
 the former replies, and compare queries and outputs. Nothing is written, and the member may be running.
+For a service with tables, try the new version's migrate, schemas and indexes on the stored rows instead.
 
 With a journal, run an application twice, and report the first frame at which the runs differ from
 each other or from the journal. Members write journals if they have the \`journal\` option. Two
@@ -51,7 +52,7 @@ examples:
 
 exit codes:
   0  no difference was found
-  1  a difference was found, or the new version cannot use the stored state
+  1  a difference was found, the rehearsal has failed, or the new version cannot use the stored state
   2  invalid arguments, or an unusable file, folder or application`
 
 const matchLines = {

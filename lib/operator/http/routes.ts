@@ -37,6 +37,7 @@ interface RouterParts {
   readonly peer: PeerProxy
   readonly effects: EffectsHandler
   readonly switchovers: SwitchoverHandler
+  acceptRehearsal(body: unknown, by: string | undefined): Promise<unknown>
 }
 
 const maxBodyBytes = 4_096
@@ -50,6 +51,7 @@ const methods: ReadonlyMap<string, 'GET' | 'POST'> = new Map([
   ['/effects', 'GET'],
   ['/effects/retry', 'POST'],
   ['/effects/cancel', 'POST'],
+  ['/rehearsal/accept', 'POST'],
 ])
 
 const refusalMessages: Readonly<Record<Refusal, string>> = {
@@ -197,6 +199,8 @@ export class Router {
     const read = await readJson(request)
     if (typeof read === 'string') return sendJson(response, 400, { message: read })
     const by = request.socket.remoteAddress
+    if (path === '/rehearsal/accept')
+      return sendJson(response, 200, await this.#parts.acceptRehearsal(read.value, by))
     if (path !== '/switchover') {
       const action = path === '/effects/retry' ? 'retry' : 'cancel'
       return sendJson(response, 200, await this.#parts.effects.change(action, read.value, by))

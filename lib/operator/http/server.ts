@@ -16,6 +16,7 @@ import { RecentHeartbeats, type ServedMember } from '../status.js'
 import { Authorizer, RefusalLog } from './auth.js'
 import { EffectsHandler } from './effects.js'
 import { PeerProxy } from './peer-proxy.js'
+import { acceptRehearsal } from './rehearsal.js'
 import { Router } from './routes.js'
 import { SwitchoverHandler } from './switchover.js'
 
@@ -90,6 +91,8 @@ class OperatorServer implements Operator {
       refusalLog: this.#refusalLog,
       peer: new PeerProxy(peerClient, clock),
       effects: new EffectsHandler({ member, eventLog, peerClient, clock }),
+      acceptRehearsal: (body, by) =>
+        acceptRehearsal({ member, eventLog, peerClient, clock }, body, by),
       switchovers: new SwitchoverHandler({ member, eventLog, peerClient, clock }),
     })
     this.#server = createServer(serverOptions, (request, response) => {

@@ -36,7 +36,7 @@ export function bufferedSourceOf({ source, seq }: Input): string | undefined {
   return source !== undefined && isForwardable(source, seq) ? source : undefined
 }
 
-/** Says whether an input may run now. It must say the same for all messages and results of effects. */
+/** Says whether an input may run now. It must say the same for all messages of a broker. */
 interface InputGate {
   admits(input: Input): boolean
 }
@@ -60,6 +60,8 @@ export class InputQueue {
   readonly #postponed = new Deque<Input>()
   readonly #uncommitted = new Deque<Uncommitted>()
   #waitingBytes = 0
+  /** Of those, the bytes of `#postponed`. They may wait for long, and must leave room for calls. */
+  #postponedBytes = 0
   /** Duplicates and rejections make no frames, so flow control does not bound them; this does. */
   #duplicateBytes = 0
 
@@ -88,7 +90,8 @@ export class InputQueue {
   /** Queues an input, or rejects it if the queue is full. */
   push(input: Input): void {
     const size = sizeOf(input)
-    if (this.#waitingBytes + size > this.#maxBytes) {
+    const isCall = this.#postponedBytes > 0 && sourceKindOf(input.source ?? '') === 'sender'
+    if (this.#waitingBytes - (isCall ? this.#postponedBytes : 0) + size > this.#maxBytes) {
       return input.answer.reject(queueFullError(this.#maxBytes))
     }
     this.#waitingBytes += size
@@ -97,8 +100,10 @@ export class InputQueue {
 
   /** Removes the next input to be numbered. Pass it to one of the three `await` methods. */
   shift(gate?: InputGate): Input | undefined {
-    const input = (gate ? this.#dueLine(gate) : this.#waiting)?.shift()
+    const line = gate ? this.#dueLine(gate) : this.#waiting
+    const input = line?.shift()
     if (input) this.#waitingBytes -= sizeOf(input)
+    if (input && line === this.#postponed) this.#postponedBytes -= sizeOf(input)
     return input
   }
 
@@ -115,6 +120,7 @@ export class InputQueue {
       // The later inputs of a sender would find a gap.
       if (input.source !== undefined && sourceKindOf(input.source) === 'sender') break
       this.#postponed.push(input)
+      this.#postponedBytes += sizeOf(input)
       this.#waiting.shift()
     }
     return undefined
@@ -178,6 +184,7 @@ export class InputQueue {
     this.#postponed.clear()
     this.#waiting.clear()
     this.#waitingBytes = 0
+    this.#postponedBytes = 0
     return inputs
   }
 

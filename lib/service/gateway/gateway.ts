@@ -37,7 +37,9 @@ import { QueryReads } from './reads/query-reads.js'
 import { Slots } from './slots.js'
 import { Statistics, usageOfBookkeeping } from './statistics.js'
 import { type ServiceMember, Submissions } from './submissions.js'
-import { TableProblems } from './table-problems.js'
+import { KeptRetries } from './tables/kept-retries.js'
+import { TableProblems } from './tables/problems.js'
+import { RehearsalDriver } from './tables/rehearsal-driver.js'
 import { broadcast, TurnBudget } from './turn-budget.js'
 
 /**
@@ -62,10 +64,12 @@ export class Gateway implements Observer {
   readonly statistics: Statistics
   readonly load: Load
   readonly effectControl: EffectControl
+  readonly rehearsal: RehearsalDriver
   readonly #limits: ServiceLimits
   readonly #shared: Shared
   readonly #effects: EffectSupervisor
   readonly #tableProblems: TableProblems
+  readonly #kept: KeptRetries
   #statusTimer: Timer | undefined
   /** The last event was the change of role in a failover. */
   #hasFailedOver = false
@@ -80,6 +84,13 @@ export class Gateway implements Observer {
     this.load = new Load(options)
     this.#limits = limits
     this.#tableProblems = new TableProblems(member, clock)
+    this.#kept = new KeptRetries({ member, clock, codec, createId })
+    this.rehearsal = new RehearsalDriver({
+      member,
+      clock,
+      submissions,
+      problems: this.#tableProblems,
+    })
     const budget = new TurnBudget(clock)
     const { backlog, statistics } = this
     const polls = new EventPolls({ member, submissions, clock, budget, backlog, limits })
@@ -139,6 +150,7 @@ export class Gateway implements Observer {
       ...this.#effects.problems,
       ...this.load.problems,
       ...this.#tableProblems.problems,
+      ...this.#kept.problems,
       ...(hasFullKeys && {
         'keys-full':
           'the table of idempotency keys is full, so the callers with the most keys are refused; raise limits.keys and limits.keyBytes',
@@ -194,6 +206,7 @@ export class Gateway implements Observer {
     const { waits, member, clock } = this.#shared
     if (ticket !== undefined) waits.check([ticket])
     if (member.role !== 'primary') return
+    this.#kept.update()
     for (const fault of faults) clock.defer(() => member.report(fault))
   }
 
@@ -208,6 +221,8 @@ export class Gateway implements Observer {
     else this.#sendStatus()
     this.#shared.waits.checkAll()
     this.#effects.update(change)
+    this.rehearsal.update()
+    this.#kept.update()
     polls.onChange()
     this.onChange()
     clock.defer(() => submissions.checkAll())
@@ -217,6 +232,8 @@ export class Gateway implements Observer {
   beginClose(): void {
     this.#shared.live?.close()
     this.#effects.close()
+    this.rehearsal.close()
+    this.#kept.close()
     this.#shared.isClosing = true
     this.#sendStatus()
   }
@@ -224,6 +241,8 @@ export class Gateway implements Observer {
   close(): void {
     this.#shared.live?.close()
     this.#effects.close()
+    this.rehearsal.close()
+    this.#kept.close()
     this.#shared.isClosing = true
     this.#statusTimer?.clear()
     this.backlog.close()
@@ -249,6 +268,8 @@ export class Gateway implements Observer {
         this.#scheduleStatus()
         this.#shared.submissions.checkAll()
         this.#effects.update()
+        this.rehearsal.onInterval()
+        this.#kept.update()
         this.#shared.live?.checkState()
         broadcast(this.#shared.clock, this.#shared.connections, (each) => each.onInterval())
       },

@@ -30,6 +30,7 @@ const maxOwnBackoffMs = 1_000
 const maxRetryDelayMs = 60_000
 /** Timers that were to fire once, and always fail, must not fill `limits.timers`. */
 const maxRetriedTimers = 100
+const keptTimerSpacingMs = 1
 
 /** Returns how often in a row the timer has failed. */
 export function forgetFailures({ failedTimers }: Holder, name: string): number {
@@ -53,6 +54,11 @@ function nextSetting({ count, own, retried }: Failure, failing: number): TimerSe
   if (own) return { ...own, delayMs: Math.max(own.delayMs, Math.min(backoffMs, maxOwnBackoffMs)) }
   if (retried === undefined || (count === 0 && failing >= maxRetriedTimers)) return undefined
   return { data: retried, delayMs: Math.min(backoffMs, maxRetryDelayMs) }
+}
+
+/** For a timer that the tables have obstructed. However many there are, few fire in a second. */
+export function keptTimerDelayMs({ failedTimers }: Holder): number {
+  return firstDelayMs + keptTimerSpacingMs * (failedTimers?.size ?? 0)
 }
 
 export function timerProblems({ failedTimers = new Map() }: Holder): ProblemMessages {

@@ -11,6 +11,8 @@ import type { Codec } from '../../calls/codec.js'
 import { maxNameLength } from '../../calls/messages.js'
 import { tolerate } from '../../runtime/late-errors.js'
 import type { FrameContext } from '../../server/replica/application.js'
+import type { Obstacle } from '../../tables/kept.js'
+import { attempt } from '../../util/attempt.js'
 import type { ParsedService } from '../definition.js'
 import { cloneValue } from './atomic/clone.js'
 import { type AccessMonitor, rawOf } from './atomic/draft.js'
@@ -19,7 +21,7 @@ import { addEvent, type Bookkeeping } from './bookkeeping.js'
 import { encodeForClient } from './classes/values.js'
 import { Causes, type Origin } from './effects/causes.js'
 import { EffectStarts, parseStartOptions, type Starts } from './effects/starts.js'
-import { addFailure, forgetFailures, type TimerSetting } from './failed-timers.js'
+import { addFailure, forgetFailures, keptTimerDelayMs, type TimerSetting } from './failed-timers.js'
 import { type Action, bytesOfActions, type Outcome } from './outcome.js'
 import { checkSize, declaredError, type ReplyScope } from './replies.js'
 import { keyTableAt, rulesAt } from './rules.js'
@@ -37,6 +39,8 @@ interface ScopeParts<State> {
 }
 
 export class HandlerScope<State> implements ReplyScope {
+  /** See `Ending`. */
+  isTimerKept = false
   readonly #parts: ScopeParts<State>
   readonly #causes: Causes | undefined
   #context: CommandContext | undefined
@@ -100,14 +104,62 @@ export class HandlerScope<State> implements ReplyScope {
   }
 
   succeed(reply = ''): void {
-    const database = this.#parts.root.rows?.database
-    if (this.#actions && database) {
-      // The handler has caught the error, and gone on without the index.
-      if (database.lacksIndex) throw database.awaitIndex()
-      database.transaction?.checkSize(reply.length + bytesOfActions(this.#actions))
-    }
+    if (this.#actions)
+      this.#parts.root.rows?.database.checkCommit(reply.length + bytesOfActions(this.#actions))
     this.#transaction?.commit()
     this.#hasSucceeded = true
+  }
+
+  /** The handler has failed, and one of its writes did not fit into the tables. */
+  get wasFull(): boolean {
+    return !this.#hasSucceeded && this.#parts.root.rows?.database.wasRefused === true
+  }
+
+  /**
+   * Undoes a handler that has failed as `wasFull` says, and calls `run` to run it again. It may then
+   * exceed the limit, provided that it frees as much. Returns whether it has succeeded.
+   */
+  runForNetGrowth(run: () => unknown): boolean {
+    const { root, frame } = this.#parts
+    const database = root.rows?.database
+    if (database === undefined) return false
+    const { obstacle } = database
+    database.wasRefused = false
+    database.end(false)
+    frame.truncateOutputs(this.#outputCount)
+    frame.endAtomic(false)
+    this.#causes?.end(false)
+    this.#starts?.end(false)
+    this.#events = undefined
+    this.#ownTimer = undefined
+    this.#changedTimers = undefined
+    this.#actions = []
+    frame.beginAtomic()
+    database.begin(this.isCommand ? 'command' : 'hook', true)
+    attempt(run)
+    if (this.#hasSucceeded) return true
+    Object.assign(database, { obstacle, wasRefused: true, lacksIndex: false })
+    return false
+  }
+
+  /** Set if the handler has failed on tables through no fault of its own. */
+  get obstacle(): Obstacle | undefined {
+    const error = this.#hasSucceeded ? undefined : this.#parts.root.rows?.database.obstacle
+    return error && { code: error.code, message: error.message }
+  }
+
+  /** Undoes the handler's changes to the tables, and leaves it out of the outcome. */
+  discard(): void {
+    this.#parts.root.rows?.database.end(false)
+  }
+
+  /** Sets the timer that has fired again as it was, whatever its failed handler has done to it. */
+  keepTimer(name: string): void {
+    const { root, input } = this.#parts
+    const delayMs = keptTimerDelayMs(root.tables)
+    this.#ownTimer = { delayMs, data: input.data }
+    this.#actions = [['setTimer', name, Buffer.from(input.data).toString(), delayMs]]
+    this.isTimerKept = root.rows?.database.format === 2
   }
 
   /** Adds the handler that has just run on tables to `outcome`, or undoes its changes. */
@@ -115,7 +167,8 @@ export class HandlerScope<State> implements ReplyScope {
     outcome.addChanges(this.#parts.root.rows?.database.end(this.#hasSucceeded) ?? '')
     if (this.#hasSucceeded && !this.#actions?.length) return outcome.add(reply, reply.length)
     const actions = this.#lastingActions()
-    const ending = this.#hasSucceeded ? 'succeeded' : isRefused ? 'refused' : 'failed'
+    const failure = this.isTimerKept ? 'kept' : isRefused ? 'refused' : 'failed'
+    const ending = this.#hasSucceeded ? 'succeeded' : failure
     outcome.add([reply, ending, actions], reply.length + bytesOfActions(actions))
   }
 
@@ -259,7 +312,7 @@ export class HandlerScope<State> implements ReplyScope {
     const next = addFailure(root.tables, { name, count, own: this.#ownTimer, retried })
     if (next === undefined) return
     frame.setTimer(name, next.delayMs, next.data)
-    if (this.#ownTimer) this.#causes?.onTimerSet(name, 'hook')
+    if (this.#ownTimer && !this.isTimerKept) this.#causes?.onTimerSet(name, 'hook')
     else this.#causes?.onTimerRetried(name)
     this.#causes?.end(true)
   }

@@ -18,6 +18,7 @@ import {
 } from '../../calls/messages.js'
 import { MessagePack } from '../../calls/msgpack.js'
 import type { FrameContext } from '../../server/replica/application.js'
+import type { KeptMessage, KeptResult, Obstacle } from '../../tables/kept.js'
 import { isThenable } from '../../util/thenable.js'
 import { otherNamesOf } from '../declarations.js'
 import type { ParsedService } from '../definition.js'
@@ -32,6 +33,7 @@ import {
   type PendingEffect,
   pendingKeyOf,
   removeEffect,
+  requeueEffect,
 } from './effects/pending.js'
 import type { Starts } from './effects/starts.js'
 import { HandlerScope } from './handler-scope.js'
@@ -40,7 +42,7 @@ import type { Outcome } from './outcome.js'
 import { runQuery } from './queries.js'
 import { Replies } from './replies.js'
 import { rulesAt } from './rules.js'
-import type { TableState } from './table-state.js'
+import { keptSourcePrefix, type TableState } from './table-state.js'
 import { bugNames, readEffectResult } from './thrown.js'
 
 /** The state of a service's member. */
@@ -160,6 +162,8 @@ export class FrameRun<State> {
           isNeeded: true,
           identity: this.#outcome && { kind: 'command', name, input: call.args },
         })
+    if (this.#outcome?.isReplayed === false)
+      this.#scope.record(this.#outcome, reply, this.#replies.wasRefused)
     if (key !== '' && !this.#replies.wasRefused)
       addKey(bookkeeping, key, { digest, at, reply, owner: this.#ownerOf(caller) })
     if (isPending(reply))
@@ -196,7 +200,7 @@ export class FrameRun<State> {
     return admitted
   }
 
-  /** Runs a command or `done`, and records it if the service has tables. */
+  /** Runs a command or `done`. With tables, the caller must record or discard it. */
   #run(
     name: string,
     handler: Parameters<Replies<State>['run']>[1] | undefined,
@@ -204,16 +208,26 @@ export class FrameRun<State> {
       readonly identity: HandlerRun | undefined
     },
   ): string {
-    const outcome = this.#outcome
     const { rows } = this.#root
     if (handler === undefined)
       throw new PairError('ERR_HOTPAIR_INVARIANT', `${name} has no handler`)
     const { identity } = call
-    if (!outcome || !rows || !identity) return this.#replies.run(name, handler, call)
+    if (!rows || !identity) return this.#replies.run(name, handler, call)
     const refusal = rows.database.guard?.refusalOf(identity)
     let reply = refusal
       ? this.#replies.refusal('ERR_HOTPAIR_SUSPECT', refusal)
       : rows.database.runGuarded(identity, () => this.#replies.run(name, handler, call))
+    const { codec } = this.#handlers
+    if (this.#scope.wasFull && readFailure(codec, reply).code === 'ERR_HOTPAIR_TABLES_FULL') {
+      const { wasRefused } = this.#replies
+      // The first run may have changed its arguments.
+      const args = identity.kind === 'command' ? codec.decode(String(identity.input)) : undefined
+      const run = () => this.#replies.run(name, handler, { ...call, args })
+      let second = ''
+      if (this.#scope.runForNetGrowth(() => (second = rows.database.runGuarded(identity, run))))
+        reply = second
+      else this.#replies.wasRefused = wasRefused
+    }
     if (rows.database.lacksIndex && this.#scope.isCommand) {
       this.#replies.wasRefused = true
       reply = retryReply
@@ -221,7 +235,6 @@ export class FrameRun<State> {
       const text = `the error of ${name} exceeds limits.transactionBytes`
       reply = this.#handlers.failure('ERR_HOTPAIR_TRANSACTION_TOO_LARGE', 'executed', text)
     }
-    this.#scope.record(outcome, reply, this.#replies.wasRefused)
     return reply
   }
 
@@ -236,6 +249,7 @@ export class FrameRun<State> {
     if (actions.length > 0) this.#scope.repeat(actions, caller)
     if (ending === 'succeeded') this.#scope.succeed()
     this.#replies.wasRefused = ending === 'refused'
+    this.#scope.isTimerKept = ending === 'kept'
     return reply
   }
 
@@ -270,32 +284,43 @@ export class FrameRun<State> {
     return reply
   }
 
-  /** Runs `done`, unless an earlier result has. An effect that this code lacks stays pending. */
+  /**
+   * Runs `done`, unless an earlier result has. An effect stays pending if this code lacks it, or the
+   * tables obstruct its `done`. With tables, the note for that is empty.
+   */
   result(request: ResultRequest): void {
     const { key, reply: outcome } = request
     const { service, instanceCodec: codec } = this.#handlers
-    const pendingKey = pendingKeyOf(this.#root.tables, request)
-    const pending = this.#root.tables.effects?.pending.get(pendingKey)
-    const effect = pending && service.effects.get(pending.name)
-    const lookUp = () => (effect ? '+' : '')
-    if (pending === undefined || (this.#outcome?.decide(lookUp) ?? lookUp()) === '') return
-    removeEffect(this.#root.tables, pendingKey)
+    const bookkeeping = this.#root.tables
+    const pendingKey = pendingKeyOf(bookkeeping, request)
+    const pending = bookkeeping.effects?.pending.get(pendingKey)
+    if (pending === undefined) return this.#keepResult(key, undefined)
+    const notes = this.#outcome
+    const effect = service.effects.get(pending.name)
+    if (notes?.isReplayed ? notes.nextText() === '' : effect === undefined) {
+      if (notes?.isReplayed === false) notes.add('', 0)
+      return notes && requeueEffect(bookkeeping, pendingKey, pending)
+    }
+    removeEffect(bookkeeping, pendingKey)
     const name = `done() of effect ${JSON.stringify(pending.name)}`
     const handler = (state: State, _args: unknown, ctx: CommandContext) =>
       effect?.done(state, codec.decode(pending.args), readEffectResult(codec, outcome), ctx)
     const state = this.#scope.begin({ key, ticket: pending.ticket })
     const context = this.#scope.commandContext(pending.caller)
     const isNeeded = pending.ticket !== undefined
-    const reply = this.#outcome?.isReplayed
-      ? this.#repeat(this.#outcome, pending.caller)
+    const reply = notes?.isReplayed
+      ? this.#repeat(notes, pending.caller)
       : this.#run(name, handler, {
-          owner: undefined,
-          state,
-          args: undefined,
-          context,
-          isNeeded,
-          identity: this.#outcome && { kind: 'done', name: pending.name, input: key },
+          ...{ owner: undefined, state, args: undefined, context, isNeeded },
+          identity: notes && { kind: 'done', name: pending.name, input: key },
         })
+    if (notes?.isReplayed === false) {
+      const { obstacle } = this.#scope
+      notes.add(obstacle ? '' : '+', 1)
+      if (obstacle) return this.#keepEffect(pending, { key: pendingKey, reply: outcome, obstacle })
+      this.#scope.record(notes, reply, false)
+      this.#keepResult(pendingKey, undefined)
+    }
     this.#record('done', pending.name, reply)
     this.#scope.end()
     if (isPending(reply)) return
@@ -308,6 +333,21 @@ export class FrameRun<State> {
     if (isKnown && bug === undefined) return
     const text = `${bug?.message ?? `${name} threw: ${message}`} (key ${key}, whose run ${isFailure(outcome) ? 'failed' : 'succeeded'})`
     this.faults.push(new PairError(code, text, { cause: bug?.cause }))
+  }
+
+  #keepEffect(pending: PendingEffect, result: Omit<KeptResult, 'at'>): void {
+    this.#scope.discard()
+    this.#scope.end()
+    // The gateway reports kept work once, and not for each attempt.
+    this.faults.length = 0
+    requeueEffect(this.#root.tables, result.key, pending)
+    this.#keepResult(result.key, { ...result, at: pending.at })
+  }
+
+  #keepResult(key: string, result: KeptResult | undefined): void {
+    const outcome = this.#outcome
+    if (outcome?.isReplayed === false)
+      outcome.addChanges(this.#root.rows?.kept.setResult(key, result) ?? '')
   }
 
   /** Ends an effect without its `done`, which would hang or crash this member too. */
@@ -332,19 +372,49 @@ export class FrameRun<State> {
 
   timer(name: string, data: Uint8Array): unknown {
     const { service, instanceCodec: codec } = this.#handlers
-    const timer = { name, value: codec.decode(Buffer.from(data).toString()) }
-    return this.#runHook({ kind: 'onTimer', name, input: '' }, (state, ctx) =>
-      service.hooks.onTimer?.(state, timer, ctx),
+    const timers = this.#root.rows?.keptTimers
+    const decode = () => ({ name, value: codec.decode(Buffer.from(data).toString()) })
+    let timer: ReturnType<typeof decode> | undefined = decode()
+    if (timers?.size) timers.delete(name)
+    return this.#runHook(
+      { kind: 'onTimer', name, input: '' },
+      (state, ctx) => {
+        const given = timer ?? decode()
+        timer = undefined
+        return service.hooks.onTimer?.(state, given, ctx)
+      },
+      (obstacle) => {
+        this.#scope.keepTimer(name)
+        timers?.set(name, obstacle)
+      },
     )
   }
 
-  message(message: BrokerMessage): unknown {
+  /** A frame from `keptSourcePrefix` runs the kept message in place of its own, if there still is one. */
+  message(given: BrokerMessage, source: string | undefined): unknown {
     const { hooks } = this.#handlers.service
-    const identity = { kind: 'onMessage', name: message.topic, input: message.data } as const
-    return this.#runHook(identity, (state, ctx) => {
-      if (!hooks.onMessage) throw new Error('the service has no onMessage')
-      return hooks.onMessage(state, message, ctx)
-    })
+    const outcome = this.#outcome
+    const kept = outcome?.isReplayed === false ? this.#root.rows?.kept : undefined
+    const isRetry = kept !== undefined && source?.startsWith(keptSourcePrefix) === true
+    const message = isRetry ? kept.message?.message : given
+    const { topic: name, data: input } = message ?? given
+    let next: KeptMessage | undefined
+    try {
+      return this.#runHook(
+        { kind: 'onMessage', name, input },
+        (state, ctx) => {
+          if (!hooks.onMessage) throw new Error('the service has no onMessage')
+          // The handler may change the bytes, which must stay as they are for another run.
+          const own = kept && message ? { ...message, data: Buffer.from(input) } : message
+          return own && hooks.onMessage(state, own, ctx)
+        },
+        (obstacle) => {
+          next = message && { message, obstacle }
+        },
+      )
+    } finally {
+      if (kept && (next || isRetry)) outcome?.addChanges(kept.setMessage(next))
+    }
   }
 
   /** The wording of an error counts only if it is the application's, not ours or the engine's. */
@@ -359,8 +429,15 @@ export class FrameRun<State> {
     this.#frame.results?.add(kind, name, isOwn ? reply : `!${code} ${outcome} ${thrown}`)
   }
 
-  /** Nobody waits for a timer or message, so a failure is left to the member, which reports it. */
-  #runHook(identity: HandlerRun, hook: (state: State, ctx: CommandContext) => unknown): unknown {
+  /**
+   * Nobody waits for a timer or message, so a failure is left to the member, which reports it. If the
+   * tables have obstructed the handler, `keep` is called instead.
+   */
+  #runHook(
+    identity: HandlerRun,
+    hook: (state: State, ctx: CommandContext) => unknown,
+    keep: (obstacle: Obstacle) => void,
+  ): unknown {
     const [scope, outcome] = [this.#scope, this.#outcome]
     try {
       const state = scope.begin('hook')
@@ -368,12 +445,25 @@ export class FrameRun<State> {
       const database = this.#root.rows?.database
       const refusal = database?.guard?.refusalOf(identity)
       if (refusal) throw new PairError('ERR_HOTPAIR_SUSPECT', refusal)
-      const run = () => hook(state, scope.commandContext(undefined))
+      const call = () => hook(state, scope.commandContext(undefined))
       const { library } = scope
-      const runPlain = () => (library ? runInLibrary(library, run, isThenable) : run())
-      const returned = database ? database.runGuarded(identity, run) : runPlain()
-      if (!isThenable(returned)) scope.succeed()
-      return returned
+      const runPlain = () => (library ? runInLibrary(library, call, isThenable) : call())
+      const run = () => {
+        const returned = database ? database.runGuarded(identity, call) : runPlain()
+        if (!isThenable(returned)) scope.succeed()
+        return returned
+      }
+      try {
+        return run()
+      } catch (error) {
+        if (scope.wasFull && error === database?.obstacle && scope.runForNetGrowth(run))
+          return undefined
+        throw error
+      }
+    } catch (error) {
+      const obstacle = outcome?.isReplayed === false ? scope.obstacle : undefined
+      if (obstacle === undefined) throw error
+      return keep(obstacle)
     } finally {
       if (outcome?.isReplayed === false) scope.record(outcome, '', false)
       scope.end()

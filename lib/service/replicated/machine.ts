@@ -110,6 +110,7 @@ export class Machine<State> {
     else if (topic !== undefined) {
       returned = run.message(
         headers ? { topic, data, isRetained, headers } : { topic, data, isRetained },
+        frame.source,
       )
     } else this.#request({ bookkeeping, ctx, run, isSkipped: false }, frame)
     if (timer !== undefined || topic !== undefined) this.#observer?.onChange?.()

@@ -29,8 +29,11 @@ export type Action =
   /** The handler has returned the effect with this key. */
   | readonly ['await', key: string]
 
-/** A `refused` command has left no trace, so its idempotency key stays unused. */
-export type Ending = 'succeeded' | 'failed' | 'refused'
+/**
+ * A `refused` command has left no trace, so its idempotency key stays unused. A `kept` timer fires again
+ * as the same firing; that needs format 2 of the tables.
+ */
+export type Ending = 'succeeded' | 'failed' | 'refused' | 'kept'
 
 /** The reply alone stands for a success without actions. */
 export type HandlerNote = string | readonly [reply: string, Ending, actions: readonly Action[]]

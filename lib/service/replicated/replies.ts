@@ -200,8 +200,12 @@ export class Replies<State> {
   }
 
   #refusedByTable(name: string, { code, message }: TableError): string {
-    const isBug = code === 'ERR_HOTPAIR_STATE' || code === 'ERR_HOTPAIR_MIGRATE'
-    if (isBug) return this.#bug(code, messageOf(`${name} failed: ${message}`))
+    if (code === 'ERR_HOTPAIR_STATE' || code === 'ERR_HOTPAIR_MIGRATE') {
+      const text = messageOf(`${name} failed: ${message}`)
+      const reply = this.#bug(code, text)
+      // The same call can succeed under a corrected `migrate`, so it must not use up its key.
+      return code === 'ERR_HOTPAIR_MIGRATE' ? this.refusal(code, text) : reply
+    }
     const mayPass = code === 'ERR_HOTPAIR_TABLES_FULL' || code === 'ERR_HOTPAIR_TABLE_VERSION'
     return mayPass ? this.refusal(code, message) : this.#failure(code, 'executed', message)
   }

@@ -1,13 +1,23 @@
 /** The part of a member's state that only a service with tables has. */
 
 import type { Database, RowMonitor } from '../../tables/database.js'
+import type { KeptWork, Obstacle } from '../../tables/kept.js'
 import type { Maintenance } from '../../tables/maintenance.js'
+import { messageSourcePrefix } from '../../wire/broker-input.js'
 import { type AccessMonitor, allKeys } from './atomic/draft.js'
 import type { Outcome } from './outcome.js'
+
+/** The frames of such a source retry the kept message. */
+export const keptSourcePrefix: string = `${messageSourcePrefix}hotpair-kept-`
 
 export interface TableState {
   readonly database: Database
   readonly maintenance: Maintenance
+  readonly kept: KeptWork
+  /** The timers that the tables have obstructed on this member. Some may have ended since. */
+  readonly keptTimers: Map<string, Obstacle>
+  /** The service's `migrate` has changed with its `version`, and will not run. */
+  ignoresMigrate(): boolean
   /** Set during a frame. */
   outcome: Outcome | undefined
 }

@@ -7,8 +7,11 @@ import { readRequest, requestTypes } from '../../calls/messages.js'
 import type { RowStore } from '../../ports/rows.js'
 import { Database } from '../../tables/database.js'
 import { HeapRowStore } from '../../tables/heap-store.js'
+import { KeptWork } from '../../tables/kept.js'
 import { Maintenance } from '../../tables/maintenance.js'
+import type { RoomLimits } from '../../tables/room.js'
 import { tablesOf } from '../../tables/table.js'
+import { isOlderRelease } from '../../tables/versions.js'
 import { attempt } from '../../util/attempt.js'
 import { isThenable } from '../../util/thenable.js'
 import { sourceKindOf } from '../../wire/broker-input.js'
@@ -17,6 +20,7 @@ import { type Bookkeeping, createBookkeeping, endOf } from '../replicated/bookke
 import { StateClasses } from '../replicated/classes/state-classes.js'
 import type { ServiceState } from '../replicated/handlers.js'
 import { applyOutcome, malformedOutcome, Outcome } from '../replicated/outcome.js'
+import { keptSourcePrefix } from '../replicated/table-state.js'
 import { capturePages, PageLoader } from './pages.js'
 
 export interface TableHost {
@@ -32,6 +36,18 @@ export const heapTableHost: TableHost = {
 
 /** The rest is for the store's overhead and reserve, what a snapshot keeps, and the heap. */
 const defaultMemoryShare = 0.4
+/** What a member takes without rows. */
+const processBytes = 64 * 1_048_576
+/** Of the rest, the store may take the first share, or up to the second under a high `tableBytes`. */
+const storeShares = [0.65, 0.8] as const
+const usualOverhead = 1.25
+
+function roomOf(given: number | undefined, memoryLimit: number): Required<RoomLimits> {
+  const tableBytes = given ?? Math.floor(defaultMemoryShare * memoryLimit)
+  const available = Math.max(memoryLimit / 2, memoryLimit - processBytes)
+  const [least, most] = [storeShares[0] * available, storeShares[1] * available]
+  return { tableBytes, memoryBytes: Math.min(most, Math.max(least, usualOverhead * tableBytes)) }
+}
 
 const codec = new Codec()
 /** The primary's own barrier runs a step of maintenance. */
@@ -40,17 +56,32 @@ const stepInput = codec.messages.encode([requestTypes.barrier]).slice()
 type Root = Required<ServiceState<unknown>>
 
 interface ProgramParts extends ParsedTables {
-  readonly service: Pick<ParsedService<unknown>, 'limits'> & { readonly hooks: object }
+  readonly service: Pick<ParsedService<unknown>, 'limits'> & {
+    readonly hooks: { readonly version?: string | undefined }
+  }
   readonly code: string
   readonly host: TableHost
+  /** Of the service's `migrate`. */
+  readonly migrateDigest: string | undefined
 }
 
 export class ServiceTables implements TableProgram<Root> {
-  peerNames: ReadonlySet<string> | undefined
   readonly #parts: ProgramParts
+  #peerNames: ReadonlySet<string> | undefined
+  /** It outlasts the peer's names, so that a restart of that peer changes no format. */
+  #hasOlderPeer = false
 
   constructor(parts: ProgramParts) {
     this.#parts = parts
+  }
+
+  get peerNames(): ReadonlySet<string> | undefined {
+    return this.#peerNames
+  }
+
+  set peerNames(names: ReadonlySet<string> | undefined) {
+    this.#peerNames = names
+    if (names) this.#hasOlderPeer = isOlderRelease(names)
   }
 
   init(): Root {
@@ -58,12 +89,34 @@ export class ServiceTables implements TableProgram<Root> {
   }
 
   #rootOf(store: RowStore, bookkeeping: Bookkeeping): Root {
-    const { schema, limits, service, code, host } = this.#parts
-    const tableBytes = limits.tableBytes ?? Math.floor(defaultMemoryShare * host.memoryBytes())
-    const database = new Database(store, schema, { ...limits, tableBytes })
-    const options = { code, limits: service.limits, peerNames: () => this.peerNames }
-    const maintenance = new Maintenance(database, options)
-    const rows = { database, maintenance, outcome: undefined }
+    const { schema, limits, service, code, host, migrateDigest: migrate } = this.#parts
+    const { version = '' } = service.hooks
+    const database = new Database(store, schema, {
+      ...{ ...limits, ...roomOf(limits.tableBytes, host.memoryBytes()), code },
+      openStore: () => host.openStore(),
+      // Not a fault, because a released program may treat each fault as fatal.
+      warn: (error) => process.emitWarning(Object.assign(error, { name: 'HotpairWarning' })),
+    })
+    const maintenance = new Maintenance(database, {
+      ...{ limits: service.limits, version, migrate },
+      peerNames: () => this.#peerNames,
+      hasOlderPeer: () => this.#hasOlderPeer,
+    })
+    // A primary replaces the writer with its first frame.
+    const formerWriter = database.catalog.writer
+    const ignoresMigrate = () =>
+      [formerWriter, database.catalog.writer].some(
+        (writer) => writer && migrate && writer.version !== version && writer.migrate !== migrate,
+      )
+    const kept = new KeptWork(database)
+    const rows = {
+      database,
+      maintenance,
+      kept,
+      keptTimers: new Map(),
+      ignoresMigrate,
+      outcome: undefined,
+    }
     return { state: tablesOf(database), tables: bookkeeping, rows }
   }
 
@@ -97,7 +150,7 @@ export class ServiceTables implements TableProgram<Root> {
   }
 
   close({ rows }: Root): void {
-    rows.database.store.close()
+    rows.database.close()
   }
 
   // Frames
@@ -128,12 +181,16 @@ export class ServiceTables implements TableProgram<Root> {
     return rows.maintenance.hasWork ? stepInput : undefined
   }
 
-  /** Nobody would repeat a timer, a message or an effect's result that fails, so those wait. */
+  /** Timers and messages keep their order, so all wait if the tables would obstruct some. */
   admits({ rows }: Root, input: Parameters<TableProgram['admits']>[1]): boolean {
-    const { hasPendingIndex, isOutdated } = rows.maintenance
-    if (!hasPendingIndex && !isOutdated) return true
-    if (input === 'timer' || sourceKindOf(input.source ?? '') !== 'sender') return false
-    return attempt(() => readRequest(codec, input.data))?.type !== 'result'
+    const { maintenance, kept } = rows
+    const { isOutdated } = maintenance
+    if (input === 'timer') return !isOutdated && !maintenance.hasPendingIndex
+    const { source = '', data } = input
+    if (sourceKindOf(source) === 'sender')
+      return !isOutdated || attempt(() => readRequest(codec, data))?.type !== 'result'
+    if (source.startsWith(keptSourcePrefix)) return true
+    return !isOutdated && !maintenance.hasPendingIndex && !kept.hasMessage
   }
 
   isBuilding({ rows }: Root): boolean {

@@ -38,7 +38,7 @@ export class EffectOperations implements EffectControl {
   async change(action: EffectAction, change: EffectChange): Promise<EffectChangeAnswer> {
     const { clock, member } = this.#options
     const work = this.#work()
-    if (areEffectsHeld(member)) throw heldError(member)
+    if (areEffectsHeld(member)) throw heldError()
     const pending = work.bookkeeping.effects?.pending
     const selected = this.#select(change).map((each) => ({
       ...each,
@@ -84,11 +84,17 @@ export class EffectOperations implements EffectControl {
       const effect = this.#options.effects.get(pending.name)
       const { name } = effect ?? pending
       const idle = pending.note?.state === 'parked' ? 'parked' : 'queued'
+      const kept = this.#options.member.current?.state.rows?.kept.resultOf(key, pending)
+      const ofKept = kept && {
+        state: 'finishing' as const,
+        attempts: 0,
+        error: kept.obstacle.message,
+      }
       const {
         state = effect ? idle : 'unknown',
         attempts = 0,
         error = pending.note?.reason,
-      } = runners.get(name)?.statusOf(key) ?? {}
+      } = ofKept ?? runners.get(name)?.statusOf(key) ?? {}
       return { name, key, caller: pending.caller, state, at: pending.at, attempts, error }
     }).filter((effect) => given.every((each) => effect[each] === filter[each]))
   }

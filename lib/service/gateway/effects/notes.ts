@@ -18,24 +18,16 @@ export interface InputOptions {
 }
 
 /**
- * Whether `done` cannot run on the tables now. A result would wait in the member's queue, and every
- * call behind it (docs/PROTOCOL.md#32).
+ * Whether no `done` can run on the tables. A result would wait in the member's queue, and every call
+ * behind it (docs/PROTOCOL.md#32).
  */
 export function areEffectsHeld({ current }: ServiceMember): boolean {
-  const maintenance = current?.state.rows?.maintenance
-  return maintenance !== undefined && (maintenance.hasPendingIndex || maintenance.isOutdated)
+  return current?.state.rows?.maintenance.isOutdated === true
 }
 
-export function heldError({ current }: ServiceMember): PairError {
-  return current?.state.rows?.maintenance.isOutdated
-    ? new PairError(
-        'ERR_HOTPAIR_TABLE_VERSION',
-        'effects wait, because the code is older than a table; deploy the newer code',
-      )
-    : new PairError(
-        'ERR_HOTPAIR_INDEX_PENDING',
-        'effects wait while an index is built; try again when it is ready',
-      )
+export function heldError(): PairError {
+  const text = 'effects wait, because the code is older than a table; deploy the newer code'
+  return new PairError('ERR_HOTPAIR_TABLE_VERSION', text)
 }
 
 /**
@@ -46,7 +38,7 @@ export function submitResult(
   { member, codec }: InputOptions,
   { key, reply, id }: Pick<ResultRequest, 'key' | 'reply'> & { readonly id?: string | undefined },
 ): Promise<unknown> {
-  if (areEffectsHeld(member)) return Promise.reject(heldError(member))
+  if (areEffectsHeld(member)) return Promise.reject(heldError())
   const fields = [requestTypes.result, key, ...packTexts([reply])]
   if (id !== undefined) fields.push(id)
   return member.receive(Buffer.from(codec.messages.encode(fields)))

@@ -170,7 +170,8 @@ export class EffectRunner {
   /** No event announces a change of this, so it is polled. */
   get #isAllowed(): boolean {
     const { member } = this.#options
-    return member.server.maySend && !areEffectsHeld(member)
+    const hasRoom = !member.current?.state.rows?.kept.isFull
+    return member.server.maySend && hasRoom && !areEffectsHeld(member)
   }
 
   #schedule(): void {

@@ -227,6 +227,8 @@ export class EffectSupervisor {
       const pending = work.bookkeeping.effects?.pending.get(key)
       const effect = pending && this.#options.effects.get(pending.name)
       if (pending === undefined || effect === undefined) continue
+      // It has run, and `KeptRetries` submits its result.
+      if (this.#options.member.current?.state.rows?.kept.resultOf(key, pending)) continue
       const runner =
         work.runners.get(effect.name) ?? new EffectRunner(effect, this.#options, work.watch)
       work.runners.set(effect.name, runner)

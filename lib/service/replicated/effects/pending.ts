@@ -133,6 +133,12 @@ export function removeEffect({ effects }: Holder, key: string): PendingEffect | 
   return effect
 }
 
+/** Every member does this for a result that leaves its effect pending, so that their orders agree. */
+export function requeueEffect(holder: Holder, key: string, effect: PendingEffect): void {
+  removeEffect(holder, key)
+  addEffect(holder, key, effect)
+}
+
 export function addWaitingCall(holder: Holder, ticket: string, call: WaitingCall): void {
   effectsOf(holder).waiting.set(ticket, call)
 }

@@ -111,6 +111,8 @@ export class EffectStarts implements Starts {
       frame.results?.add('effect', name, id === undefined ? args : `${args}\n${key}`)
       this.keys.push(key)
     }
+    // A handler that runs again must get the keys that the other member derives from that run alone.
+    if (!hasSucceeded) this.#counts.clear()
     this.#new.clear()
     this.#newKeys.clear()
     this.#newBytes = 0

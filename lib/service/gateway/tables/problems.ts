@@ -1,17 +1,19 @@
 /** Finds the problems of a service's tables (docs/MONITORING.md#problems). */
 
-import type { ProblemMessages } from '../../api/problems.js'
-import type { ClockPort } from '../../ports/clock.js'
-import { isReady, type StoredIndex, type StoredTable } from '../../tables/catalog.js'
-import { findNewerTable } from '../../tables/versions.js'
-import type { TableState } from '../replicated/table-state.js'
-import type { ServiceMember } from './submissions.js'
+import type { ProblemMessages } from '../../../api/problems.js'
+import type { RehearsalFinding } from '../../../api/service-status.js'
+import type { ClockPort } from '../../../ports/clock.js'
+import { isReady, type StoredIndex, type StoredTable } from '../../../tables/catalog.js'
+import { fullShare } from '../../../tables/room.js'
+import { labelOfTable as labelOf, labelOfIndex } from '../../../tables/schema.js'
+import { undeclaredProblems } from '../../../tables/status.js'
+import { findNewerTable, findOutdatedTable } from '../../../tables/versions.js'
+import type { TableState } from '../../replicated/table-state.js'
+import type { ServiceMember } from '../submissions.js'
 
 type Database = TableState['database']
 
 const highShare = 0.8
-/** The tables seldom reach their limit exactly, because the write that would cross it is refused. */
-const fullShare = 0.99
 /** A refusal shows for this long, or until the tables have shrunk to `relievedShare` of their size. */
 const refusalShownMs = 60_000
 const relievedShare = 0.9
@@ -34,12 +36,14 @@ export class TableProblems {
     if (rows === undefined || (role !== 'primary' && role !== 'standby')) return {}
     return {
       ...this.#sizeProblems(rows.database),
+      ...undeclaredProblems(rows.database),
+      ...rehearsalProblems(rows.database, role),
       ...versionProblems(rows.database, this.#member),
       ...(role === 'primary' ? maintenanceProblems(rows) : preparationProblems(rows.database)),
     }
   }
 
-  #sizeProblems({ store, limits, lastRefusal }: Database): ProblemMessages {
+  #sizeProblems({ store, limits, room, lastRefusal }: Database): ProblemMessages {
     const now = this.#clock.now()
     if (lastRefusal !== this.#refusal) [this.#refusal, this.#refusedAt] = [lastRefusal, now]
     const isRefusing =
@@ -47,8 +51,11 @@ export class TableProblems {
       this.#member.role === 'primary' &&
       now - this.#refusedAt < refusalShownMs &&
       store.bytes >= relievedShare * lastRefusal.storeBytes
-    const share = store.bytes / limits.tableBytes
-    const usage = `the tables use ${Math.floor(100 * share)} % of limits.tableBytes (${limits.tableBytes})`
+    const share = room.share()
+    const limit = room.isBoundByMemory
+      ? `their share of the memory limit (${Math.floor(room.memoryBytes)})`
+      : `limits.tableBytes (${limits.tableBytes})`
+    const usage = `the tables use ${Math.floor(100 * share)} % of ${limit}`
     const remedy = 'delete rows, or raise it and the memory limit'
     if (isRefusing || share >= fullShare)
       return { 'tables-full': `${usage}, and writes that do not fit are refused; ${remedy}` }
@@ -57,12 +64,10 @@ export class TableProblems {
 }
 
 /** If both members are outdated, a change of roles makes nothing worse, and must stay possible. */
-function versionProblems({ catalog, schema }: Database, member: ServiceMember): ProblemMessages {
+function versionProblems(database: Database, member: ServiceMember): ProblemMessages {
   const { role, peerNames } = member
-  const own = [...catalog.tables.values()].find(
-    ({ name, version }) => version > (schema.get(name)?.version ?? version),
-  )
-  const ofPeer = peerNames && findNewerTable(catalog, peerNames)
+  const own = findOutdatedTable(database)
+  const ofPeer = peerNames && findNewerTable(database, peerNames)
   const [ofPrimary, ofStandby] = role === 'primary' ? [own, ofPeer] : [ofPeer, own]
   const tooOld = (table: StoredTable) =>
     `code is older than version ${table.version} of ${labelOf(table)}`
@@ -85,19 +90,20 @@ function preparationProblems({ catalog }: Database): ProblemMessages {
   )
   if (pending === undefined) return {}
   return {
-    'index-pending': `the primary is building ${pending}, unless its tables are full; after a failover now, the calls that need it would wait`,
+    'index-pending': `the primary is building ${pending}; after a failover now, the calls that need it would wait`,
   }
 }
 
 function maintenanceProblems({ database, maintenance }: TableState): ProblemMessages {
   const tables = [...database.catalog.tables.values()]
-  const pending =
-    maintenance.hasPendingIndex && findIndex(tables, (each) => each.isAdopted && !isReady(each))
+  const { pendingIndex, stall } = maintenance
+  const pending = pendingIndex && labelOfIndex(pendingIndex.table, pendingIndex.index)
   const violated = findIndex(tables, (each) => each.hasDuplicate === true)
   const failed = tables.find(({ rewrite }) => rewrite?.failures)
   return {
+    ...(stall && { 'tables-full': stall.message }),
     ...(pending && {
-      'index-pending': `${pending} is being built; timers, messages, effects and the calls that need it wait until it is ready`,
+      'index-pending': `${pending} is being built; timers, messages and the calls that need it wait until it is ready`,
     }),
     ...(violated && {
       'index-duplicates': `older rows have the same values in the unique ${violated}; change or delete them`,
@@ -115,11 +121,33 @@ function findIndex(
 ): string | undefined {
   for (const table of tables) {
     const index = table.indexes.find(matches)
-    if (index) return `index ${JSON.stringify(index.name)} of ${labelOf(table)}`
+    if (index) return labelOfIndex(table, index)
   }
   return undefined
 }
 
-function labelOf({ name }: StoredTable): string {
-  return `table ${JSON.stringify(name)}`
+/** The peer gets only the start of a message, so the keys precede the cause. */
+function rehearsalProblems({ rehearsal }: Database, role: string): ProblemMessages {
+  const { isDue, status } = rehearsal
+  if (status === undefined) return {}
+  const { state, findings, isComplete } = status
+  const [first] = findings
+  const found = first && describeFinding(first, findings.length)
+  if (isDue && state === 'failed') {
+    const effect = role === 'primary' ? 'no rewrite begins' : 'it is not ready'
+    return { 'rehearsal-failed': `the rehearsal has failed, so ${effect}: ${found}` }
+  }
+  if (isDue && !isComplete && role === 'standby')
+    return { 'rehearsal-running': 'the changed tables are being rehearsed on its rows' }
+  // The other findings show as problems of their own once the change serves.
+  const isShown = isDue || (first?.isFailure && first.kind === 'schema')
+  return found && isShown ? { 'rehearsal-warning': `the rehearsal has found: ${found}` } : {}
+}
+
+function describeFinding({ table, rows, keys, message }: RehearsalFinding, count: number): string {
+  const place =
+    table === undefined
+      ? ''
+      : `${rows} rows of ${labelOf({ name: table })}, first ${keys.slice(0, 3).join(', ')}: `
+  return `${rows === 1 ? place.replace(' rows ', ' row ') : place}${message} ('hotpair rehearsal' shows ${count > 1 ? `all ${count} findings` : 'more'})`
 }

@@ -1,0 +1,391 @@
+/**
+ * Tries this code on the rows of one table, without writing. It reads the live store in slices, and
+ * tries a row again if another member changes it afterwards.
+ */
+
+import { isDeepStrictEqual } from 'node:util'
+import { reasonOf } from '../api/errors.js'
+import type { RehearsalFinding } from '../api/service-status.js'
+import type { ByteString, RowStore } from '../ports/rows.js'
+import type { StoredIndex, StoredTable } from './catalog.js'
+import { describeKey } from './checks.js'
+import type { Contents } from './contents.js'
+import { RowConversion } from './conversion.js'
+import { checkedValuesOf, fitValuesOf, hasNull, valuesOf } from './index-entries.js'
+import { afterAll, decodeKey, encodeKey, successorOf } from './keys.js'
+import { recordHeaderBytes } from './records.js'
+import { decodeRow, versionOfRow } from './rows.js'
+import {
+  type DeclaredIndex,
+  type DeclaredTable,
+  hasFields,
+  indexesOf,
+  migrationOf,
+} from './schema.js'
+
+const maxShownKeys = 5
+const maxMessageLength = 400
+/** Bounds the findings of a table whose rows each have other fields. */
+const maxFindings = 20
+/** The failed rows whose change is noticed. */
+const maxWatchedKeys = 1_000
+/** Beyond this, another pass over all rows is cheaper. */
+const maxChangedKeys = 100_000
+
+type Fields = Pick<StoredIndex, 'fields'>
+type Finding = RehearsalFinding & { rows: number; keys: string[] }
+type Note = Pick<RehearsalFinding, 'kind' | 'isFailure' | 'message'> & { readonly subject?: string }
+
+/** What one pass over the rows has found. */
+class Pass {
+  /** The next key. Undefined at the end. */
+  from: ByteString | undefined
+  rows = 0
+  converted = 0
+  unconverted = 0
+  /** By how much the converted rows grow. */
+  rowGrowth = 0
+  /** For each of `TableTrial.#indexes`, the size of its entries before and after the conversion. */
+  readonly entryBytes: { before: number; after: number }[]
+  readonly findings = new Map<string, Finding>()
+  /** The keys of failed rows. */
+  readonly watched = new Set<ByteString>()
+  /** The first row's key by its values, in a space for each unique index. Only during the pass. */
+  seen: RowStore | undefined
+
+  constructor(indexCount: number, from: ByteString | undefined) {
+    this.from = from
+    this.entryBytes = Array.from({ length: indexCount }, () => ({ before: 0, after: 0 }))
+  }
+}
+
+export class TableTrial {
+  readonly space: number
+  readonly #database: Contents
+  readonly #declared: DeclaredTable
+  readonly #conversion: RowConversion
+  /** The stored indexes, and the declared ones. */
+  readonly #indexes: readonly Fields[]
+  /** The declared indexes that no primary has, or whose entries may change. */
+  readonly #examined: readonly DeclaredIndex[]
+  /** Whether rows that have the declared version are examined too. */
+  readonly #readsAll: boolean
+  /** Rows that the last rewrite has left behind cannot be read now either. */
+  readonly #isRetry: boolean
+  /** Those of `#indexes` in which the conversion changes an entry. */
+  readonly #changed = new Set<Fields>()
+  #pass: Pass
+  /** The last complete pass, which holds while another one runs. */
+  #complete: Pass | undefined
+  /** Rows that have changed since they were tried. */
+  readonly #changedKeys = new Set<ByteString>()
+  #hasRepairedRow = false
+
+  constructor(database: Contents, declared: DeclaredTable, stored: StoredTable) {
+    const own = indexesOf(declared)
+    const isConverted = stored.version < declared.version || stored.rewrite !== undefined
+    const unique = own.filter((index) => index.isUnique || declared.row)
+    const added = newIndexesOf(declared, stored)
+    this.space = stored.space
+    this.#database = database
+    this.#declared = declared
+    this.#conversion = new RowConversion(declared, database.limits.rowBytes)
+    this.#indexes = [
+      ...own,
+      ...stored.indexes.filter((each) => !own.some((one) => hasFields(one, each))),
+    ]
+    this.#examined = isConverted ? own : added
+    this.#readsAll =
+      Boolean(declared.row ?? declared.key) ||
+      added.length > 0 ||
+      (isConverted && unique.length > 0)
+    this.#isRetry = stored.version === declared.version && stored.rewrite?.from === undefined
+    this.#pass = new Pass(
+      this.#indexes.length,
+      database.store.count(stored.space) > 0 ? '' : undefined,
+    )
+    if (this.#pass.from === undefined) this.#complete = this.#pass
+  }
+
+  get hasWork(): boolean {
+    return this.#pass.from !== undefined || this.#changedKeys.size > 0
+  }
+
+  /** Every row has been tried once. */
+  get isComplete(): boolean {
+    return this.#complete !== undefined
+  }
+
+  /** Every row has been tried as it is now. */
+  get isSettled(): boolean {
+    return this.isComplete && this.#changedKeys.size === 0
+  }
+
+  get rows(): number {
+    return this.#result.rows
+  }
+
+  get findings(): readonly RehearsalFinding[] {
+    return Array.from(this.#result.findings.values(), (each) => ({ ...each, keys: [...each.keys] }))
+  }
+
+  get hasFailed(): boolean {
+    for (const { isFailure } of this.#result.findings.values()) if (isFailure) return true
+    return false
+  }
+
+  get hasConvertedRow(): boolean {
+    return this.#result.converted > 0
+  }
+
+  /** Undefined until a row has been tried. */
+  get convertsMostRows(): boolean | undefined {
+    const { converted, unconverted, rows } = this.#result
+    if (this.#isRetry) return true
+    return rows === 0 && !this.isComplete ? undefined : unconverted === 0 || converted > unconverted
+  }
+
+  get #result(): Pass {
+    return this.#complete ?? this.#pass
+  }
+
+  leavesAlone(index: Fields): boolean {
+    const known = this.#indexes.find((each) => hasFields(each, index))
+    return this.isSettled && known !== undefined && !this.#changed.has(known)
+  }
+
+  /** An estimate of the bytes that the declared indexes and, if it is due, the rewrite will add. */
+  growthOf(stored: StoredTable, isRewritten: boolean): number {
+    const { store } = this.#database
+    const { rows, rowGrowth, entryBytes } = this.#result
+    const count = store.count(stored.space)
+    if (count === 0 || rows === 0) return 0
+    let growth = isRewritten ? rowGrowth : 0
+    for (const [at, { before, after }] of entryBytes.entries()) {
+      const index = stored.indexes.find((each) => hasFields(each, this.#indexes[at] ?? each))
+      if (at >= indexesOf(this.#declared).length && index === undefined) continue
+      const builtShare = index ? store.count(index.space) / count : 0
+      growth += (isRewritten ? after : before) - builtShare * before
+    }
+    return Math.round((growth * count) / rows)
+  }
+
+  /** A row that this code has written itself need not be tried. */
+  onChange(key: ByteString, isOwn: boolean): void {
+    const { from, watched } = this.#pass
+    this.#hasRepairedRow ||= watched.has(key) || this.#result.watched.has(key)
+    if (isOwn || (!this.isComplete && from !== undefined && key >= from)) return
+    if (this.#changedKeys.add(key).size <= maxChangedKeys) return
+    this.#changedKeys.clear()
+    this.#complete = undefined
+    this.#beginPass()
+  }
+
+  /** Begins another pass if a failed row has changed. Returns whether it has. */
+  repeatIfDue(): boolean {
+    if (!this.#hasRepairedRow || this.#pass.from !== undefined) return false
+    this.#beginPass()
+    return true
+  }
+
+  #beginPass(): void {
+    this.close()
+    this.#hasRepairedRow = false
+    this.#pass = new Pass(this.#indexes.length, '')
+  }
+
+  /** Tries up to `limit` rows that have changed, and as many further ones. */
+  advance(limit: number): void {
+    const { store } = this.#database
+    let remaining = limit
+    for (const key of this.#changedKeys) {
+      if (remaining-- === 0) break
+      this.#changedKeys.delete(key)
+      const value = store.get(this.space, key)
+      if (value !== undefined) this.#try({ key, value, isRepeat: true })
+    }
+    const pass = this.#pass
+    if (pass.from === undefined) return
+    const range = { from: pass.from, to: afterAll, reverse: false }
+    const rows = store.scan(this.space, { ...range, limit })
+    for (let at = 0; at < rows.length; at += 2) {
+      const [key = '', value = ''] = [rows[at], rows[at + 1]]
+      this.#try({ key, value, isRepeat: false })
+      range.from = successorOf(key)
+    }
+    pass.from = store.scan(this.space, { ...range, limit: 1 }).length > 0 ? range.from : undefined
+    if (pass.from !== undefined) return
+    this.#complete = pass
+    this.close()
+  }
+
+  close(): void {
+    this.#pass.seen?.close()
+    this.#pass.seen = undefined
+  }
+
+  #try(row: TriedRow): void {
+    const { version } = this.#declared
+    const from = versionOfRow(row.value)
+    if (!row.isRepeat) this.#pass.rows += 1
+    if (from > version || (from === version && !this.#readsAll)) return
+    const migration = migrationOf(this.#declared)
+    const refusal = this.#database.guard?.refusalOf(migration)
+    if (refusal) return this.#noteUnconverted(row, refusal)
+    this.#database.runGuarded(migration, () => {
+      const after = from < version ? this.#convert(row) : row.value
+      if (after === undefined) return
+      if (from === version && this.#declared.row) this.#checkRow(row)
+      if (this.#declared.key) this.#checkKey(row)
+      if (this.#indexes.length > 0) this.#tryIndexes(row, after)
+    })
+  }
+
+  #convert(row: TriedRow): ByteString | undefined {
+    const { key, value, isRepeat } = row
+    try {
+      const after = this.#conversion.migrate(key, value, (field) => this.#noteField(row, field))
+      const message = this.#conversion.ambiguityOf(value)
+      if (message)
+        this.#note(row, { kind: 'migrate', subject: 'version', isFailure: true, message })
+      if (!isRepeat) this.#pass.rowGrowth += after.length - value.length
+      if (!isRepeat || !this.hasConvertedRow) this.#pass.converted += 1
+      return after
+    } catch (error) {
+      return void this.#noteUnconverted(row, reasonOf(error))
+    }
+  }
+
+  #noteUnconverted(row: TriedRow, message: string): void {
+    if (!row.isRepeat || !this.#pass.watched.has(row.key)) this.#pass.unconverted += 1
+    this.#note(row, { kind: 'migrate', isFailure: !this.#isRetry, message })
+  }
+
+  #checkRow(row: TriedRow): void {
+    const { key, value: before } = row
+    try {
+      const onRestored = (field: string) => this.#noteField(row, field)
+      const output = this.#conversion.checkRow(decodeRow(before), { key, before, onRestored })
+      const after = this.#conversion.encode(output)
+      if (after === before || isDeepStrictEqual(decodeRow(after), decodeRow(before))) return
+      const message =
+        "the schema's output differs from the stored row, which handlers get as it is; to store the output, raise the version"
+      this.#note(row, { kind: 'schema', subject: 'output', isFailure: false, message })
+    } catch (error) {
+      this.#note(row, { kind: 'schema', isFailure: true, message: reasonOf(error) })
+    }
+  }
+
+  #checkKey(row: TriedRow): void {
+    try {
+      if (encodeKey(this.#conversion.checkKey(decodeKey(row.key))) === row.key) return
+      throw new Error('the schema changes the stored key, so a write would add another row')
+    } catch (error) {
+      this.#note(row, { kind: 'schema', subject: 'key', isFailure: true, message: reasonOf(error) })
+    }
+  }
+
+  #noteField(row: TriedRow, field: string): void {
+    const message = `the schema lacks the stored field ${JSON.stringify(field)}, which is kept; declare it, or remove it in migrate`
+    this.#note(row, { kind: 'schema', subject: `field ${field}`, isFailure: false, message })
+  }
+
+  #tryIndexes(row: TriedRow, converted: ByteString): void {
+    const oldRow = decodeRow(row.value)
+    const newRow = converted === row.value ? oldRow : decodeRow(converted)
+    for (const [at, index] of this.#indexes.entries()) {
+      const before = valuesOf(index, oldRow, 2)
+      const after = newRow === oldRow ? before : valuesOf(index, newRow, 2)
+      const sizes = row.isRepeat ? undefined : this.#pass.entryBytes[at]
+      if (before !== after) this.#changed.add(index)
+      if (sizes === undefined) continue
+      sizes.before += recordHeaderBytes + before.length + row.key.length
+      sizes.after += recordHeaderBytes + after.length + row.key.length
+    }
+    const isFailure = this.#declared.row !== undefined
+    for (const [at, index] of this.#examined.entries()) {
+      try {
+        const values = checkedValuesOf(index, newRow)
+        if (index.isUnique && !hasNull(values)) this.#checkUnique(row, { index, space: at, values })
+      } catch (error) {
+        this.#note(row, { kind: 'index', subject: index.name, isFailure, message: reasonOf(error) })
+      }
+    }
+  }
+
+  /** A duplicate that arises after the pass is left to the check of the built index. */
+  #checkUnique(
+    row: TriedRow,
+    { index, space, values }: { index: DeclaredIndex; space: number; values: ByteString },
+  ): void {
+    const pass = this.#pass
+    if (pass.from === undefined) return
+    pass.seen ??= this.#database.openStore()
+    const other = pass.seen.get(space, values)
+    if (other === undefined || other === row.key || this.#valuesNow(index, other) !== values)
+      return pass.seen.set(space, values, row.key)
+    const isFailure = this.#declared.row !== undefined
+    const message = `the row has the values of row ${describeKey(decodeKey(other))} in the unique index ${JSON.stringify(index.name)}`
+    if (isFailure && pass.watched.size < maxWatchedKeys) pass.watched.add(other)
+    this.#note(row, { kind: 'duplicate', subject: index.name, isFailure, message })
+  }
+
+  #valuesNow(index: DeclaredIndex, key: ByteString): ByteString | undefined {
+    const value = this.#database.store.get(this.space, key)
+    if (value === undefined) return undefined
+    const isOld = versionOfRow(value) < this.#declared.version
+    try {
+      return fitValuesOf(index, decodeRow(isOld ? this.#conversion.migrate(key, value) : value))
+    } catch {
+      return undefined
+    }
+  }
+
+  /** A changed row counts again only if it has not failed before, which another pass makes exact. */
+  #note({ key, isRepeat }: TriedRow, { subject, message, ...note }: Note): void {
+    const name = `${note.kind} ${subject}`
+    for (const { findings, watched } of new Set([
+      this.#pass,
+      ...(isRepeat ? [this.#result] : []),
+    ])) {
+      const known = findings.get(name)
+      if (
+        known
+          ? isRepeat && (!note.isFailure || watched.has(key))
+          : !note.isFailure && findings.size >= maxFindings
+      )
+        continue
+      const finding: Finding = known ?? {
+        ...{ table: this.#declared.name, ...note, message: message.slice(0, maxMessageLength) },
+        ...{ rows: 0, keys: [] },
+      }
+      findings.set(name, finding)
+      finding.rows += 1
+      if (finding.keys.length < maxShownKeys) finding.keys.push(describeKey(decodeKey(key)))
+      if (note.isFailure && watched.size < maxWatchedKeys) watched.add(copyOf(key))
+    }
+  }
+}
+
+/** A scanned key is a slice of its whole batch, and would keep that alive. */
+function copyOf(key: ByteString): ByteString {
+  return Buffer.from(key, 'latin1').toString('latin1')
+}
+
+interface TriedRow {
+  readonly key: ByteString
+  readonly value: ByteString
+  /** It has changed since the pass went by. */
+  readonly isRepeat: boolean
+}
+
+/** The declared indexes that no primary has, or not with their constraint. */
+export function newIndexesOf(
+  declared: DeclaredTable,
+  stored: StoredTable,
+): readonly DeclaredIndex[] {
+  return indexesOf(declared).filter((own) => {
+    const index = stored.indexes.find((each) => hasFields(each, own))
+    return !index?.isAdopted || (own.isUnique && !index.isUnique)
+  })
+}
