@@ -4,10 +4,11 @@ import { count, counted } from '../operator/text/format.js'
 import type { DifferingResult, ResultCount } from '../replay/compare-results.js'
 import type { Cause } from '../replay/frame-recorder.js'
 import type { LogReport, ReportedApp } from '../replay/replay-log.js'
-import type { RowSample } from '../tables/samples.js'
 import { printable } from '../util/printable.js'
 import { alignNumbers } from './output.js'
 import { rehearsalLines } from './rehearsal-text.js'
+
+type Sample = NonNullable<LogReport['rehearsal']>['samples'][number]
 
 /** Topics may contain IDs, so there can be any number of them. */
 const maxRows = 30
@@ -30,7 +31,7 @@ export function logReportText(report: LogReport): string {
     .join('\n\n')
 }
 
-function sampleLines({ table, key, before, after }: RowSample): readonly string[] {
+function sampleLines({ table, key, before, after }: Sample): readonly string[] {
   return [
     `Row ${key} of table ${JSON.stringify(table)}`,
     `  before: ${before}`,

@@ -56,10 +56,16 @@ export class Rehearsal {
     return this.#trials.size > 0 && this.#some((trial) => trial.hasWork)
   }
 
+  /** A standby begins no rehearsal of its primary's code: an endless `migrate` would stop both. */
+  get isLeftToPrimary(): boolean {
+    const { catalog, code } = this.#database
+    return catalog.writer?.code === code && !this.#some((trial) => trial.rows > 0)
+  }
+
   /** Undefined if there has been nothing to try. */
   get status(): RehearsalStatus | undefined {
     this.#refresh()
-    if (this.#trials.size === 0) return undefined
+    if (this.#trials.size === 0 || this.isLeftToPrimary) return undefined
     const trials = [...this.#trials.values()]
     const { store, limits } = this.#database
     const findings = [...trials.flatMap((trial) => trial.findings), ...this.#sizeFindings()]

@@ -3,6 +3,7 @@
  * ASCII, or a mark and either JSON in UTF-8 or MessagePack. Stored data has this format.
  */
 
+import { types } from 'node:util'
 import { reasonOf } from '../api/errors.js'
 import { isJson } from '../calls/codec.js'
 import { MessagePack } from '../calls/msgpack.js'
@@ -61,6 +62,19 @@ function integerIn(bytes: ByteString): number | undefined {
     value = 10 * value + digit
   }
   return start === 1 ? value : -value
+}
+
+/** Whether an encoded row holds NaN or an invalid date, which JSON cannot. */
+export function hasNaN(bytes: ByteString): boolean {
+  const holds = (value: unknown): boolean => {
+    if (typeof value !== 'object' || value === null) return Number.isNaN(value)
+    if (types.isDate(value)) return Number.isNaN(value.getTime())
+    if (ArrayBuffer.isView(value)) return false
+    return (value instanceof Map || value instanceof Set ? [...value] : Object.values(value)).some(
+      holds,
+    )
+  }
+  return bytes[1] === packedMark && holds(decodeRow(bytes))
 }
 
 const refusal = {

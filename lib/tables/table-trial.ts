@@ -14,12 +14,13 @@ import { RowConversion } from './conversion.js'
 import { checkedValuesOf, fitValuesOf, hasNull, valuesOf } from './index-entries.js'
 import { afterAll, decodeKey, encodeKey, successorOf } from './keys.js'
 import { recordHeaderBytes } from './records.js'
-import { decodeRow, versionOfRow } from './rows.js'
+import { decodeRow, hasNaN, versionOfRow } from './rows.js'
 import {
   type DeclaredIndex,
   type DeclaredTable,
   hasFields,
   indexesOf,
+  labelOfTable,
   migrationOf,
 } from './schema.js'
 
@@ -43,6 +44,8 @@ class Pass {
   rows = 0
   converted = 0
   unconverted = 0
+  /** Of `converted`, those that have gained a NaN. */
+  spoiled = 0
   /** By how much the converted rows grow. */
   rowGrowth = 0
   /** For each of `TableTrial.#indexes`, the size of its entries before and after the conversion. */
@@ -140,9 +143,10 @@ export class TableTrial {
 
   /** Undefined until a row has been tried. */
   get convertsMostRows(): boolean | undefined {
-    const { converted, unconverted, rows } = this.#result
+    const { converted, unconverted, spoiled, rows } = this.#result
+    const failed = unconverted + spoiled
     if (this.#isRetry) return true
-    return rows === 0 && !this.isComplete ? undefined : unconverted === 0 || converted > unconverted
+    return rows === 0 && !this.isComplete ? undefined : failed === 0 || converted - spoiled > failed
   }
 
   get #result(): Pass {
@@ -248,12 +252,20 @@ export class TableTrial {
       const message = this.#conversion.ambiguityOf(value)
       if (message)
         this.#note(row, { kind: 'migrate', subject: 'version', isFailure: true, message })
+      if (hasNaN(after) && !hasNaN(value)) this.#noteNaN(row)
       if (!isRepeat) this.#pass.rowGrowth += after.length - value.length
       if (!isRepeat || !this.hasConvertedRow) this.#pass.converted += 1
       return after
     } catch (error) {
       return void this.#noteUnconverted(row, reasonOf(error))
     }
+  }
+
+  /** Arithmetic on a misspelt or missing field throws nothing, and would replace the data for good. */
+  #noteNaN(row: TriedRow): void {
+    const message = `migrate() of ${labelOfTable(this.#declared)} has returned NaN or an invalid date, which the stored row does not have`
+    if (!row.isRepeat) this.#pass.spoiled += 1
+    this.#note(row, { kind: 'migrate', subject: 'NaN', isFailure: true, message })
   }
 
   #noteUnconverted(row: TriedRow, message: string): void {

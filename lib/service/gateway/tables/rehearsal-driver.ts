@@ -54,9 +54,10 @@ export class RehearsalDriver implements RehearsalControl {
     const rows = this.#rows
     if (rows === undefined) return
     this.#report(rows)
-    if (this.#timer || this.#options.member.role !== 'standby' || !rows.database.rehearsal.isDue)
-      return
-    this.#timer = this.#options.clock.setTimer(startDelayMs, this.#turn)
+    const { member, clock } = this.#options
+    const { isDue, isLeftToPrimary } = rows.database.rehearsal
+    if (this.#timer || member.role !== 'standby' || !isDue || isLeftToPrimary) return
+    this.#timer = clock.setTimer(startDelayMs, this.#turn)
   }
 
   onInterval(): void {
@@ -110,6 +111,7 @@ export class RehearsalDriver implements RehearsalControl {
     if (rows === undefined || member.role !== 'standby') return
     const { database } = rows
     const { rehearsal } = database
+    if (rehearsal.isLeftToPrimary) return
     const endsAt = clock.now() + turnMs
     this.#hasBegun = true
     database.guard = member.server.suspects?.handlers
