@@ -7,6 +7,7 @@ import { statusText } from '#lib/cli/commands/status.js'
 import { judge } from '#lib/health/verdict.js'
 import { printableData } from '#lib/util/printable.js'
 import { failureOf, openAlone, openServer, openServers } from '../service/support.js'
+import { hotpair } from '../support/processes.js'
 import { eventually, soon } from '../support/timing.js'
 import { fill, scripted } from '../tables/support.js'
 
@@ -22,7 +23,15 @@ function kindsOf({ member }): string[] {
 
 const untilKinds = (server, kinds: string) =>
   eventually(() => kindsOf(server).join() === kinds, `the problems are '${kinds}'`)
+const untilRehearsed = ({ member }) =>
+  eventually(() => member.status().service.database.rehearsal?.isComplete, 'all rows are tried')
 const verdictOf = (...servers) => judge(servers.map(({ member }) => member.status()))
+
+async function operatorOf(t, { member }) {
+  const operator = await serveOperator(member, { listen: '127.0.0.1:0' })
+  t.teardown(() => operator.close())
+  return Object.assign(new OperatorClient(new URL(operator.url), undefined), { href: operator.url })
+}
 
 async function openFilled(t, count: number, limits = {}) {
   const { primary, standby, ports } = await openServers(t, define({ limits }))
@@ -103,13 +112,17 @@ t.test('a pending index, duplicates and failed rows are reported while they last
   const indexes = { group: { fields: ['group'], unique: true } }
   const negate = ({ group }) => ({ group: -group })
   const seen = []
+  let isAccepted = false
   const migrate = (row, _version, key) => {
     if (key !== 1_000) return negate(row)
-    setImmediate(() => seen.push(kindsOf(faulty), tableOf(faulty)))
+    if (isAccepted) setImmediate(() => seen.push(kindsOf(faulty), tableOf(faulty)))
     throw new Error('not this row')
   }
   const tableOf = ({ member }) => member.status().service.database.tables[0]
   const faulty = await restart(standby, withRows({ version: 2, migrate, indexes }))
+  await untilRehearsed(faulty)
+  await (await operatorOf(t, faulty)).acceptRehearsal({})
+  isAccepted = true
   await primary.member.switchover()
   await eventually(() => seen.length > 0)
   await primary.close()
@@ -130,13 +143,71 @@ t.test('a pending index, duplicates and failed rows are reported while they last
 })
 
 t.test('a standby is in sync but not ready until its index is built', async (t) => {
-  // The build stops when the primary's tables are full.
-  const { primary, standby, restart } = await openFilled(t, 3_000, { tableBytes: 120_000 })
-  const next = await restart(standby, withRows({ indexes: { group: ['group'] } }))
-  await untilKinds(next, 'index-pending')
+  // The index does not fit the primary's tables.
+  const [limits, tables] = [{ tableBytes: 120_000 }, { rows: table({ indexes: { g: ['group'] } }) }]
+  const { primary, standby, restart } = await openFilled(t, 3_000, limits)
+  const next = await restart(standby, define({ tables, limits }))
+  await untilKinds(next, 'rehearsal-failed')
   t.has(next.member.status(), { role: 'standby', canServe: false })
   await on(primary).write(({ rows }) =>
     Array.from(rows.keys({ from: 100 }), (key) => rows.delete(key)),
   )
   await eventually(() => verdictOf(primary, next).state === 'ok')
+})
+
+t.test('a failed rehearsal holds a switchover until an operator accepts it', async (t) => {
+  const { primary, standby, restart } = await openFilled(t, 600)
+  const migrate = (row, _version, key) => (key % 100 === 7 ? row.x.y : row)
+  const next = await restart(standby, withRows({ version: 2, migrate }))
+  const { href } = await operatorOf(t, next)
+  const run = (...flags) => hotpair(t, ['rehearsal', href, ...flags])
+  await untilRehearsed(next)
+  await untilKinds(next, 'rehearsal-failed')
+  await eventually(() => !verdictOf(primary, next).canSwitchOver)
+  t.equal((await fetch(`${href}/readyz`)).status, 503)
+  await t.rejects(primary.member.switchover(), { code: 'ERR_HOTPAIR_SWITCHOVER_STATE' })
+  t.match(await run(), { code: 1, out: /in 6 rows of table "rows".*\n +keys: 7, 107, 207/ })
+  t.match(await run('--accept', '--reason', 'test data'), { code: 0, out: 'member b' })
+  t.match(await run('--accept'), { code: 1 })
+  t.equal(JSON.parse((await run('--json')).out).b.state, 'accepted')
+  t.match(await (await fetch(`${href}/events`)).text(), /accept-rehearsal.*test data/)
+  await eventually(() => verdictOf(primary, next).canSwitchOver)
+  await primary.member.switchover()
+  await eventually(() => kindsOf(next).includes('migrate-failed'))
+})
+
+t.test('an undeclared table with rows and an undeclared unique index are warnings', async (t) => {
+  const indexes = { group: { fields: ['group'], unique: true } }
+  const both = define({ tables: { rows: table({ indexes }), old: table() } })
+  const { primary, standby, ports } = await openServers(t, both)
+  await on(primary).write(({ old }) => old.set(1, 1))
+  await standby.close()
+  const next = await openServer(t, withRows({}), [standby.member.status().member, ports])
+  await soon(next.member.until('paired'), 'it is paired')
+  await primary.member.switchover()
+  await untilKinds(next, 'table-undeclared,index-undeclared')
+  await eventually(() => verdictOf(primary, next).state === 'ok')
+  await next.member.switchover()
+  await on(primary).write(({ old }) => old.delete(1))
+  await eventually(() => !kindsOf(next).includes('table-undeclared'))
+  t.same(kindsOf(primary), [])
+})
+
+t.test('kept work is a problem until it has run', async (t) => {
+  const server = await openAlone(
+    t,
+    define({
+      limits: { tableBytes: 100_000 },
+      onTimer: ({ rows }) => rows.set('timer', 'x'.repeat(60_000)),
+    }),
+  )
+  const { write, read } = on(server)
+  await write(({ rows }, ctx) => {
+    rows.set('first', 'x'.repeat(70_000))
+    ctx.setTimer('later', 1)
+  })
+  await eventually(() => kindsOf(server).includes('work-kept'))
+  await write(({ rows }) => rows.delete('first'))
+  await eventually(() => !kindsOf(server).includes('work-kept'))
+  t.same(await read(({ rows }) => [...rows.keys()]), ['timer'])
 })

@@ -2,9 +2,8 @@ import { defineService, table } from 'hotpair/service'
 import { simulateService } from 'hotpair/testing'
 import t from 'tap'
 import { failureOf } from '../service/support.js'
-import { faultsOf, fill, scripted, simulate } from './support.js'
+import { faultsOf, fill, scripted, simulate, withRows } from './support.js'
 
-const withRows = (options, more) => ({ tables: { rows: table(options), ...more } })
 const byGroup = withRows({ indexes: { group: ['group'] } })
 const fillGroups = fill(2_000, (key) => ({ group: key % 1_000 }))
 const inGroup = (group) => (tables) => [...tables.rows.by('group').keys({ prefix: [group] })]

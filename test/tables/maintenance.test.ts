@@ -1,41 +1,10 @@
 /** Each `open` is another primary on the same store. */
 
 import t from 'tap'
-import { Database } from '#lib/tables/database.js'
-import { HeapRowStore } from '#lib/tables/heap-store.js'
-import { Maintenance } from '#lib/tables/maintenance.js'
-import { parseSchema } from '#lib/tables/schema.js'
-import { tablesOf } from '#lib/tables/table.js'
-import { fill } from './support.js'
+import { filled, open } from './support.js'
 
 const pending = { code: 'ERR_HOTPAIR_INDEX_PENDING' }
 const unique = { indexes: { n: { fields: ['n'], unique: true } } }
-
-function open(store, options, { code = 'code', tableBytes = Infinity } = {}) {
-  const limits = { rowBytes: 1_000, transactionBytes: 1e6, tableBytes }
-  const database = new Database(store, parseSchema({ rows: options }), limits)
-  const maintenance = new Maintenance(database, { code, limits: {}, peerNames() {} })
-  const tables = tablesOf(database)
-  maintenance.step()
-  return {
-    ...tables,
-    stored: () => database.catalog.tables.get('rows'),
-    finish() {
-      while (maintenance.hasWork) maintenance.step()
-    },
-    write(script, isKept = true) {
-      database.begin('command')
-      script(tables)
-      database.end(isKept)
-    },
-  }
-}
-
-function filled(options = {}, rowOf = (n) => ({ n })) {
-  const store = new HeapRowStore()
-  open(store, options).write(fill(1_000, rowOf))
-  return store
-}
 
 t.test('a build takes in the writes on both sides of its position, under any code', async (t) => {
   const [store, indexed] = [filled(), { indexes: { n: ['n'] } }]
@@ -83,6 +52,7 @@ t.test(
     const store = filled({ indexes }, (n) => ({ n, same: n }))
     const next = { indexes, version: 2, migrate: (row) => ({ ...row, n: row.n + 5_000 }) }
     const first = open(store, next)
+    first.rehearse()
     t.equal(first.rows.by('same').get(999).n, 5_999)
     t.throws(() => first.rows.by('n').get(5_999), pending)
     first.write(({ rows }) => rows.update(998, (row) => row))
@@ -98,6 +68,7 @@ t.test(
 t.test('a row that migrate refuses is kept for the next code', async (t) => {
   const store = filled()
   const broken = open(store, { version: 2, migrate: ({ n }) => (n === 7 ? undefined : n) })
+  broken.rehearsal.accept('failures')
   broken.finish()
   t.equal(broken.stored().rewrite.failures, 1)
   t.throws(() => broken.rows.get(7), { code: 'ERR_HOTPAIR_MIGRATE' })

@@ -1,5 +1,10 @@
 import { defineService, table } from 'hotpair/service'
 import { simulateService } from 'hotpair/testing'
+import { Database } from '#lib/tables/database.js'
+import { HeapRowStore } from '#lib/tables/heap-store.js'
+import { Maintenance } from '#lib/tables/maintenance.js'
+import { parseSchema } from '#lib/tables/schema.js'
+import { tablesOf } from '#lib/tables/table.js'
 
 /** Versions of a service whose command and query run any function of the test. */
 export function scripted() {
@@ -48,3 +53,54 @@ export function fill(count, rowOf) {
 export function faultsOf({ faults }) {
   return faults.map(({ error }) => error.code.replace('ERR_HOTPAIR_', ''))
 }
+
+export const withRows = (options, more = {}) => ({ tables: { rows: table(options), ...more } })
+
+/** A primary without a pair, after its first step. `options` are those of the table `rows`. */
+export function open(store, options, { tables: all, renamed, peer = {}, ...given } = {}) {
+  const limits = { rowBytes: 1e6, transactionBytes: 1e6, tableBytes: Infinity, code: 'code' }
+  const warnings = []
+  const database = new Database(store, parseSchema(all ?? { rows: options }, renamed), {
+    ...{ ...limits, ...given },
+    warn: ({ message }) => warnings.push(message),
+  })
+  const maintenance = new Maintenance(database, {
+    limits: {},
+    peerNames: () => peer.names,
+    hasOlderPeer: () => peer.isOlder,
+  })
+  const tables = tablesOf(database)
+  const { rehearsal } = database
+  maintenance.step()
+  return {
+    ...{ ...tables, database, maintenance, rehearsal, warnings },
+    stored: (name = 'rows') => database.bindings.get(name),
+    rehearse() {
+      while (rehearsal.hasWork) maintenance.step()
+      return rehearsal.status
+    },
+    finish() {
+      while (maintenance.hasWork) maintenance.step()
+    },
+    write(script, isKept = true) {
+      database.begin('command')
+      try {
+        const result = script(tables)
+        database.end(isKept)
+        return result
+      } catch (error) {
+        database.end(false)
+        throw error
+      }
+    },
+  }
+}
+
+/** A store whose table `rows` has the keys from 0 to 999. */
+export function filled(options = {}, rowOf = (n) => ({ n })) {
+  const store = new HeapRowStore()
+  open(store, options).write(fill(1_000, rowOf))
+  return store
+}
+
+export const codeOf = (name: string) => ({ code: `ERR_HOTPAIR_${name}` })

@@ -117,15 +117,16 @@ t.test('an endless migrate leaves the remaining rows to corrected code', async (
   })
   const withMigrate = (migrate) => ({ ...parts, tables: { rows: table({ version: 2, migrate }) } })
   await pair.call('fill')
-  // Both members get the code before a rewrite succeeds.
+  // Both members get the code before a rewrite succeeds, and no rehearsal reaches the risk.
   let isArmed = false
   const fatal = withMigrate((row) => {
-    if (!isArmed) throw new Error('not yet')
+    if (!isArmed || pair.primary === runs[0]) throw new Error('not yet')
     return risk(String(row))
   })
   await install(fatal)
   await switchover()
   await install({ ...fatal, version: 'next', commands: { ...parts.commands, other() {} } })
+  await pair.advance(100)
   isArmed = true
   pair.switchover()
   await pair.until(() => runs.length > 0)

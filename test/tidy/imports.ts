@@ -276,6 +276,7 @@ const table: Readonly<Record<string, Allowed>> = {
       'calls/messages',
       'service/app',
       'service/table-app/host',
+      'service/table-app/offline',
       'service/app-module',
       'service/definition',
       'runtime/clock',

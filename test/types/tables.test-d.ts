@@ -151,6 +151,50 @@ export const storeOf = <Row>() =>
     commands: { put: ({ rows }, row: Row) => rows.set('', row) },
   })
 
+// Checked tables
+
+const order = z.object({ customer: z.string(), at: z.date(), note: z.string().default('') })
+export const shop = defineService({
+  tables: {
+    orders: table({
+      key: z.number(),
+      row: order,
+      indexes: { customer: ['customer', 'at'], note: { fields: ['note'], unique: true } },
+      version: 2,
+      migrate: { 2: (old: { name: string; at: Date }) => ({ customer: old.name, at: old.at }) },
+    }),
+    plain: table({ row: z.bigint() }),
+  },
+  renamed: { sales: 'orders' },
+  commands: {
+    add({ orders, plain }, customer: string) {
+      orders.set(1, { customer, at: new Date() })
+      plain.update('any key', (sum) => sum + 1n, 0n)
+      is<string | undefined>()(orders.by('note').get('')?.note)
+      is<number[]>()([...orders.by('customer').keys({ prefix: [customer], from: [customer] })])
+      orders.by('customer').range({ from: [customer, new Date(), 1] })
+      // @ts-expect-error There is no such index.
+      orders.by('custmer')
+      // @ts-expect-error The second field is a date.
+      orders.by('customer').range({ from: [customer, '2026-01-01'] })
+      // @ts-expect-error Null finds no row.
+      orders.by('note').get(null)
+      // @ts-expect-error The key is a number.
+      orders.get('1')
+      // @ts-expect-error A field is missing.
+      orders.set(1, { customer })
+    },
+  },
+  queries: {
+    // @ts-expect-error A query cannot write.
+    wrong: ({ orders }) => void orders.delete(1),
+    // @ts-expect-error There is no such index.
+    unknown: ({ orders }) => orders.by('at').get(new Date()),
+  },
+})
+// @ts-expect-error There is no such field.
+table({ row: order, indexes: { name: ['name'] } })
+
 // The line of each mistake
 
 // @ts-expect-error There is no such field.
