@@ -2,20 +2,26 @@
 
 import { randomBytes } from 'node:crypto'
 import { defineService, table } from 'hotpair/service'
+import { z } from 'zod'
 
-export interface Flight {
+const flight = z.object({
   /** In minutes. */
-  delay: number
+  delay: z.number(),
   /** In miles. */
-  distance: number
+  distance: z.number(),
   /** The time of day, in hours. */
-  time: number
-}
+  time: z.number(),
+})
+export type Flight = z.infer<typeof flight>
 
 export const service = defineService({
   tables: {
-    flights: table<Flight & { addedAt: number }, string>({ indexes: { delay: ['delay'] } }),
-    delayByHour: table<number, number>(),
+    flights: table({
+      key: z.string(),
+      row: flight.extend({ addedAt: z.number() }),
+      indexes: { delay: ['delay'] },
+    }),
+    delayByHour: table({ key: z.int(), row: z.number() }),
   },
   commands: {
     add: ({ flights, delayByHour }, batch: Flight[]) =>

@@ -2,6 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { defineService, table } from 'hotpair/service'
+import { z } from 'zod'
 import type { Flight } from './first.js'
 
 function toMetric({ distance, ...rest }: Flight & { addedAt: number }) {
@@ -10,12 +11,14 @@ function toMetric({ distance, ...rest }: Flight & { addedAt: number }) {
 
 export const service = defineService({
   tables: {
-    flights: table<ReturnType<typeof toMetric>, string>({
+    flights: table({
+      key: z.string(),
+      row: z.object({ delay: z.number(), km: z.int(), time: z.number(), addedAt: z.number() }),
       indexes: { delay: ['delay'], km: ['km', 'delay'] },
       version: 2,
-      migrate: toMetric,
+      migrate: { 2: toMetric },
     }),
-    delayByHour: table<number, number>(),
+    delayByHour: table({ key: z.int(), row: z.number() }),
   },
   commands: {
     add({ flights, delayByHour }, batch: Flight[]) {
