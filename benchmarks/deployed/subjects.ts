@@ -5,7 +5,9 @@ import type { StoreSettings } from '../service/store.js'
 import type { Child } from '../support/child.js'
 import type { Skipped } from '../support/findings.js'
 import { isInstalled } from '../support/machine.js'
-import { installRelease, version } from './release.js'
+import { installRelease } from '../support/release.js'
+
+const version = '0.3.0'
 
 export const names = {
   strict: 'hotpair, strict',
@@ -78,7 +80,7 @@ export async function startSubjects(stage: Stage, folder: string): Promise<Subje
     subjects.rawSocket.push({ name: names.rawSocket, client })
   } else subjects.skipped.push({ subject: 'Redis', reason: `${missing} is not installed` })
   if (process.arch === 'x64') {
-    stage.base = installRelease(folder)
+    stage.base = new URL('service/', installRelease(version, folder)).href
     subjects.services.push(await startService(stage, names.release, { atomic: true }))
   } else subjects.skipped.push({ subject: version, reason: 'its build is kept for x64 alone' })
   return subjects

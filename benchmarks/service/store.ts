@@ -15,6 +15,8 @@ export interface StoreSettings {
   readonly queryMode?: 'read-only' | 'unchecked' | 'logged'
   /** Runs the service of `table-store.ts` instead. */
   readonly hasTables?: boolean
+  /** For `tables/member.ts`: the next version of its table, which is checked. */
+  readonly isChanged?: boolean
 }
 
 export const settings: StoreSettings = JSON.parse(process.env['BENCH_STORE'] ?? '{}')

@@ -1,5 +1,6 @@
 /** One member of a service with tables or, with the setting `atomic`, with a `Map`. */
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Member } from 'hotpair'
 import { defineService, openService, type ServiceOptions, table } from 'hotpair/service'
 import type { StoreSettings } from '../service/store.js'
@@ -9,11 +10,26 @@ import { createOrder, keyOf, type Order } from './rows.js'
 type Transfer = Record<'from' | 'to', string>
 
 const settings: StoreSettings = JSON.parse(process.env['BENCH_STORE'] ?? '{}')
-const { entries = 0, version = '1', reply = 'OK', atomic } = settings
+const { entries = 0, version = '1', reply = 'OK', atomic, isChanged } = settings
+
+/** It is only rehearsed, so the handlers need not know its rows. */
+async function changedOrders() {
+  const { z } = await import('zod')
+  const [text, number] = [z.string(), z.number()]
+  return table({
+    key: text,
+    row: z.object({ customer: text, symbol: text, quantity: number, cents: number, at: number }),
+    version: 2,
+    migrate: { 2: ({ price, ...rest }: Order) => ({ ...rest, cents: 100 * price }) },
+  })
+}
+
+const tables = { orders: table<Order, string>() }
+if (isChanged) Object.assign(tables, { orders: await changedOrders() })
 
 const withTables = defineService({
   version,
-  tables: { orders: table<Order, string>() },
+  tables,
   commands: {
     fill({ orders }, { first, end }: Record<'first' | 'end', number>) {
       for (let index = first; index < end; index++) orders.set(keyOf(index), createOrder())
@@ -64,6 +80,13 @@ serve({
   },
   counts: () => ({ roleChanges, compactions: member?.status().storage?.compactions }),
   switchover: () => member?.switchover(),
+  async rehearsed() {
+    for (;;) {
+      const rehearsal = member?.status().service?.database?.rehearsal
+      if (rehearsal?.isComplete) return rehearsal
+      await sleep(100)
+    }
+  },
   async paired() {
     await member?.until('paired')
     return member?.role

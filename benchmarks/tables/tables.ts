@@ -1,6 +1,8 @@
 /** `tables`: a large state beside Redis and beside a `Map`, and how its costs grow. */
 
+import { rmSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { RehearsalStatus } from 'hotpair/service'
 import { pairedRatio } from '../data/subjects.js'
 import { Stage } from '../service/stage.js'
 import type { Child } from '../support/child.js'
@@ -15,10 +17,13 @@ import {
   type Target,
 } from '../support/findings.js'
 import { isInstalled, untilIdle } from '../support/machine.js'
+import { installRelease } from '../support/release.js'
 import { median, percentile, summarize } from '../support/statistics.js'
+import { withFolders } from '../support/storage.js'
 import { openPair, openRedis, type Subject, timeOf } from './subjects.js'
 
 const perSecond = 10_000
+const release = '0.4.0'
 
 interface Plan {
   readonly rows: number
@@ -157,32 +162,79 @@ async function deployments(stage: Stage, { rows, rounds, rest }: Plan): Promise<
   }
 }
 
+/** A standby with an empty disk joins, and then rehearses a checked table with a `migrate`. */
+async function rehearsals(stage: Stage, { rows, rounds, rest }: Plan): Promise<Part> {
+  const { members, client, primary, start, folderOf } = await stage.deployedPair()
+  const standby = (await primary()) === 'a' ? 'b' : 'a'
+  const [joins, pauses, durations]: [number[], number[], number[]] = [[], [], []]
+  const whileJoining = async (isChanged: boolean) => {
+    await members[standby].end()
+    rmSync(folderOf(standby), { recursive: true })
+    await rest()
+    await whileWriting(client, rows, () => sleep(rows / 1_000))
+    return whileWriting(client, rows, () => start(standby, { isChanged }).then(primary))
+  }
+  const rehearse = async () => {
+    const { state } = await members[standby].ask<RehearsalStatus>('rehearsed')
+    if (state !== 'passed') throw new Error(`the rehearsal has ${state}`)
+  }
+  await client.ask('fill', rows)
+  for (let round = 1; round < 2 * rounds; round++) {
+    joins.push((await whileJoining(false)).longest)
+    await whileJoining(true)
+    const { result, longest } = await whileWriting(client, rows, () => timeOf(rehearse))
+    pauses.push(longest)
+    durations.push(result)
+  }
+  const row = (name: string, subject: string, values: readonly number[]): Row => ({
+    subject,
+    case: name,
+    unit: 'ms',
+    ...summarize(values),
+  })
+  return {
+    rows: [
+      row('longest write', 'join', joins),
+      row('longest write', 'rehearsal', pauses),
+      row('rehearsal', `tables, ${rows.toLocaleString('en')} rows`, durations),
+    ],
+    targets: [atMost('pause: rehearsal / join', median(pauses) / median(joins), 1)],
+  }
+}
+
 /** Without storage, so that no compaction of the `Map` falls into a block. */
-async function transfers(stage: Stage, { rows, rounds, rest }: Plan): Promise<Part> {
+async function transfers(
+  stage: Stage,
+  { rows, rounds, rest }: Plan,
+  folder: string,
+): Promise<Part> {
   const patient = { hangAfterMs: 30_000, ackTimeoutMs: 30_000 }
   const open = async (subject: string, atomic: boolean) => {
     const { client } = await stage.pair(patient, { atomic, entries: rows })
     if (!atomic) await client.ask('fill', rows)
     return { subject, client, rates: [] as number[] }
   }
-  const both = [await open('tables', false), await open('atomic Map', true)] as const
+  const [own, map] = [await open('tables', false), await open('atomic Map', true)]
+  stage.base = new URL('tables/', installRelease(release, folder)).href
+  const former = await open(`tables of ${release}`, false)
+  const all = [own, map, former]
   for (let block = -1; block < 3 * rounds; block++) {
-    for (const { client, rates } of both) {
+    for (const { client, rates } of all) {
       await rest()
       const rate = await client.ask<number>('transfers', { rows, count: rows / 10 })
       if (block >= 0) rates.push(rate)
     }
   }
   return {
-    rows: both.map(({ subject, rates }) => ({
+    rows: all.map(({ subject, rates }) => ({
       subject,
       case: 'pipelined transfers',
       unit: '/s',
       ...summarize(rates),
     })),
-    targets: [
-      atLeast('transfers: tables / atomic Map', pairedRatio(both[0].rates, both[1].rates), 1),
-    ],
+    targets: [map, former].map(({ subject, rates }) =>
+      atLeast(`transfers: tables / ${subject}`, pairedRatio(own.rates, rates), 1),
+    ),
   }
 }
 
@@ -206,7 +258,8 @@ async function run({ isQuick, seconds, n }: Scale, signal: AbortSignal): Promise
   const all = [own, ...(redis ? [redis] : []), small, large]
   const parts = [
     await onStage((stage) => deployments(stage, planFor(1))),
-    await onStage((stage) => transfers(stage, planFor(1))),
+    await onStage((stage) => rehearsals(stage, planFor(1))),
+    await withFolders((next) => onStage((stage) => transfers(stage, planFor(1), next()))),
   ]
   return {
     rows: [...rowsOf(all), ...parts.flatMap(({ rows }) => rows)],

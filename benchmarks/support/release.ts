@@ -1,15 +1,14 @@
-/** Installs the last release from `test/kept`, so that it can run the same benchmark programs. */
+/** Installs a release from `test/kept`, so that it can run the same benchmark programs. */
 
 import { execFileSync } from 'node:child_process'
 import { cpSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 
-export const version = '0.3.0'
 const root = fileURLToPath(new URL('../../..', import.meta.url))
 
-/** Returns the `Stage.base` of a copy of the benchmarks that imports the release. */
-export function installRelease(folder: string): string {
+/** Returns the URL of a copy of the benchmarks that imports the release. */
+export function installRelease(version: string, folder: string): URL {
   const modules = join(folder, 'node_modules')
   mkdirSync(modules, { recursive: true })
   const kept = join(root, 'test/kept')
@@ -21,5 +20,5 @@ export function installRelease(folder: string): string {
   }
   cpSync(join(root, 'build-dev/benchmarks'), folder, { recursive: true })
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }')
-  return pathToFileURL(join(folder, 'service/')).href
+  return pathToFileURL(join(folder, '/'))
 }
