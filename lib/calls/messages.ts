@@ -33,6 +33,13 @@ export const readsFeature = 1
 export const shedsFeature = 2
 /** A flag in `status`: the member takes `LiveRequest`. */
 export const liveFeature = 4
+/** A flag in `hello`: the client, a member's own, parks the calls that the response `blocked` names. */
+export const parksFeature = 8
+/**
+ * No service has this command. It takes the number of a call that may have run, whose kept reply then
+ * comes back instead of the refusal. `cancel` would not do: its reply is also that of `undefined`.
+ */
+export const placeholderName = '(hotpair: waiting for an index)'
 /** A member holds the arguments for as long as the live query lasts. */
 export const maxLiveArgsBytes = 8_192
 /**
@@ -76,6 +83,7 @@ export const responseTypes = {
   eventsLost: 6,
   answer: 7,
   liveResult: 8,
+  blocked: 9,
 } as const
 
 /**
@@ -215,6 +223,8 @@ export type Response =
       readonly waitedMs: number
     }
   | { readonly type: 'evicted'; readonly session: number; readonly first: number }
+  /** The call needs an index. A query's reply follows, but after a command the session stands still. */
+  | { readonly type: 'blocked'; readonly session: number; readonly seq: number }
   | {
       readonly type: 'events'
       readonly id: number
@@ -421,6 +431,8 @@ function readOtherResponse(type: number, fields: FieldReader): Response {
       return { type: 'opened', client: fields.text(64), session: fields.count() }
     case responseTypes.evicted:
       return { type: 'evicted', session: fields.count(), first: fields.count() }
+    case responseTypes.blocked:
+      return { type: 'blocked', session: fields.count(), seq: fields.count() }
     case responseTypes.events: {
       const [id, from, next] = [fields.count(), fields.count(), fields.count()]
       const values = fields.packed()

@@ -86,6 +86,11 @@ export class CallCosts {
     }
   }
 
+  /** A client that parks its calls tries only a few at a time, and they end at the missing index. */
+  onParked(name: string): void {
+    if (this.#costs.get(name) === untriedCost) this.#costs.set(name, minSlowMs * costPerMs)
+  }
+
   #costOf(name: string): number {
     if (name === this.#cheapName) return 0
     const cost = this.#costs.get(name) ?? 0

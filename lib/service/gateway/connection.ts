@@ -19,11 +19,13 @@ import {
   isPending,
   liveFeature,
   packTexts,
+  parksFeature,
   type Request,
   ranks,
   readRequest,
   readsFeature,
   responseTypes,
+  retryReply,
   shedsFeature,
   ticketOf,
   waitsFeature,
@@ -83,7 +85,7 @@ const cheapBytes = 4_096
 
 /** Short, because the client's window does not move meanwhile. */
 const postponeMs = millis(50)
-/** A command that needs a pending index is sent again this often, over a new connection. */
+/** A client that cannot park a blocked command sends it again this often, over a new connection. */
 const indexRetryMs = millis(200)
 
 /** What decoding a message costs of a turn's budget. */
@@ -161,6 +163,10 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
   #caller: string | undefined
   /** False for a client of release 0.2.0. */
   #canWait = false
+  /** The client has `parksFeature`. */
+  #canPark = false
+  /** The last command that this client was told to park. */
+  #blocked: { readonly session: number; readonly seq: number } | undefined
   #hasHello = false
   #submittedCount = 0
   #intervals = 0
@@ -258,12 +264,17 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
   }
 
   onAnswer(answer: Answer, request: Request, measured: Waited): void {
-    const isPostponed = answer.type === 'replies' && answer.isPostponed
+    const isPostponed = answer.type === 'replies' && answer.isPostponed && !this.#parksQueries
     if (!isPostponed && measured.answerBytes <= smallBytes && this.#replies.isEmpty)
       return this.#sendAnswer(answer, request, measured)
     const send = () => this.#sendAnswer(answer, request, measured)
     if (isPostponed) this.#shared.clock.setTimer(postponeMs, send)
     else this.#queueReply(measured.answerBytes, send)
+  }
+
+  /** Without tables, a query is postponed only as a suspect. */
+  get #parksQueries(): boolean {
+    return this.#canPark && this.#shared.member.current?.state.rows !== undefined
   }
 
   #queueReply(bytes: number, send: () => void): void {
@@ -276,13 +287,17 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
   }
 
   #sendAnswer(answer: Answer, request: Request, measured: Waited): void {
-    if (answer.type === 'gap') this.#requestResend()
+    if (request.type === 'calls' && answer.type === 'gap') this.#onGap(request, answer)
     else if (request.type === 'open' && answer.type === 'opened') {
       this.send([responseTypes.opened, request.client, answer.session])
     } else if (request.type === 'calls' && answer.type === 'evicted') {
       this.send([responseTypes.evicted, request.session, request.first])
     } else if (request.type === 'calls' && answer.type === 'replies') {
       const replies = measured.hasFailure ? this.#explain(request, answer.replies) : answer.replies
+      if (answer.isPostponed && this.#parksQueries) {
+        for (const [at, reply] of replies.entries())
+          if (reply === retryReply) this.#sendBlocked(request, at)
+      }
       if (!this.#isClosed && !this.#resendTimer) this.#sendReplies(request, replies, measured)
       const { statistics, clock } = this.#shared
       statistics.add(request.calls, replies, clock.now() - measured.submittedAt)
@@ -316,11 +331,24 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
     this.#tracer?.onAnswer({ ...call, caller: this.#caller }, reply)
   }
 
-  /** Meanwhile, no reply may leave: a later query of this client has not seen the waiting command. */
-  #requestResend(): void {
-    const { member, clock } = this.#shared
-    if (!member.current?.state.rows?.maintenance.hasPendingIndex) return this.drop()
-    this.#resendTimer ??= clock.setTimer(indexRetryMs, () => this.drop())
+  #onGap(request: CallsRequest, { seq, cause }: Extract<Answer, { type: 'gap' }>): void {
+    const { session, first } = request
+    if (this.#isClosed || this.#resendTimer) return
+    // This request was on its way when the command before it was blocked, and will come again.
+    if (cause === 'missing' && this.#blocked?.session === session && this.#blocked.seq === seq)
+      return
+    if (cause !== 'index') return this.drop()
+    if (this.#canPark) {
+      this.#blocked = { session, seq }
+      return this.#sendBlocked(request, seq - first)
+    }
+    // Meanwhile, no reply may leave: a later query of this client has not seen the waiting command.
+    this.#resendTimer = this.#shared.clock.setTimer(indexRetryMs, () => this.drop())
+  }
+
+  #sendBlocked({ session, first, calls }: CallsRequest, at: number): void {
+    this.#shared.costs.onParked(calls[at]?.name ?? '')
+    this.send([responseTypes.blocked, session, first + at])
   }
 
   onLost(): void {
@@ -380,6 +408,7 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
   #onHello({ protocol, token, pair, features }: Extract<Request, { type: 'hello' }>): void {
     this.#hasHello = true
     this.#canWait = (features & waitsFeature) !== 0
+    this.#canPark = this.#isLocal && (features & parksFeature) !== 0
     this.#inbox.knowsShedding = (features & shedsFeature) !== 0
     if (protocol !== clientProtocol) {
       const text = `this member speaks protocol ${clientProtocol}, not ${protocol}`

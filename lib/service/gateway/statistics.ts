@@ -7,6 +7,7 @@ import {
   type EncodedCall,
   isFailure,
   isPending,
+  placeholderName,
   retryReply,
 } from '../../calls/messages.js'
 import type { Bookkeeping } from '../replicated/bookkeeping.js'
@@ -58,7 +59,7 @@ export class Statistics {
       const reply = replies[at++] ?? retryReply
       if (kind > callKinds.query || reply === retryReply || isPending(reply)) continue
       const byName = kind === callKinds.query ? this.#queries : this.#commands
-      const counts = byName.get(name) ?? byName.get('')
+      const counts = byName.get(name) ?? (name === placeholderName ? undefined : byName.get(''))
       if (counts === undefined) continue
       counts.count += 1
       if (isFailure(reply)) counts.errors += 1

@@ -97,6 +97,8 @@ export class FrameRun<State> {
   answered: string | undefined
   /** This member answers the frame's request. */
   isAwaited = false
+  /** A command's handler has needed an index that is not ready. */
+  isBlocked = false
   readonly #handlers: Handlers<State>
   readonly #root: ServiceState<State>
   readonly #frame: FrameContext
@@ -164,6 +166,7 @@ export class FrameRun<State> {
         })
     if (this.#outcome?.isReplayed === false)
       this.#scope.record(this.#outcome, reply, this.#replies.wasRefused)
+    this.isBlocked = reply === retryReply
     if (key !== '' && !this.#replies.wasRefused)
       addKey(bookkeeping, key, { digest, at, reply, owner: this.#ownerOf(caller) })
     if (isPending(reply))

@@ -58,8 +58,8 @@ export type Answer =
   | { readonly type: 'opened'; readonly session: number }
   /** The session is unknown, and nothing has run. */
   | { readonly type: 'evicted' }
-  /** Earlier calls are missing, or the frame could not take all. The client must send them again. */
-  | { readonly type: 'gap' }
+  /** The call `seq` is missing, exceeds the frame or needs an index. The client must resend from there. */
+  | { readonly type: 'gap'; readonly seq: number; readonly cause: 'missing' | 'full' | 'index' }
   | { readonly type: 'done'; readonly eventsEnd: number }
 
 /** A request that this member submitted. */
@@ -210,7 +210,8 @@ export class Machine<State> {
       endSession(bookkeeping, request.client)
       return { type: 'evicted' }
     }
-    if (request.first > nextSeq(session)) return { type: 'gap' }
+    if (request.first > nextSeq(session))
+      return { type: 'gap', seq: nextSeq(session), cause: 'missing' }
     confirmReplies(bookkeeping, session, request.unanswered)
     const replies: string[] = []
     const sent = awaited?.request.type === 'calls' ? awaited.request.calls : request.calls
@@ -230,7 +231,8 @@ export class Machine<State> {
       if (mayRun && hasHandler && !this.#handlers.service.tables)
         scope.ctx.markCall(namedCall(call), index)
       const reply = kept ?? (mayRun ? this.#run(scope, call, isAwaited && hasRoom) : undefined)
-      if (reply === retryReply && !isQuery) return { type: 'gap' }
+      if (reply === retryReply && !isQuery)
+        return { type: 'gap', seq, cause: scope.run.isBlocked ? 'index' : 'full' }
       // A query can be run again, unless it was skipped.
       if (isNew)
         addReply(bookkeeping, session, isQuery && !scope.isSkipped ? null : (reply ?? null))
