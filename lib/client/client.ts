@@ -66,9 +66,9 @@ interface CallParts {
 export interface ClientSettings extends EndpointOptions {
   readonly timeoutMs: number
   readonly createId: () => string
-  /** The client is a member's own, whose calls may name their `caller`. */
-  readonly isTrusted?: boolean
 }
+
+type OwnOptions = CallerOption & { readonly [httpCall]?: HttpCall }
 
 export class ServiceClient implements Client {
   readonly #settings: ClientSettings
@@ -227,15 +227,20 @@ export class ServiceClient implements Client {
     return new LiveQuery(this.#live, { name, args, caller, signal, timeoutMs, ...reading })
   }
 
-  /** The end of the event log and, from the same frame, the result of `query`. */
+  /**
+   * The end of the event log and, from the same frame, the result of `query`. If that needs an index,
+   * `awaitIndex` gets a promise of the time to try again.
+   */
   async locate(
     query: Omit<CallParts, 'joint'> | undefined,
-    options: QueryOptions & CallerOption,
+    options: QueryOptions & OwnOptions,
+    awaitIndex = (ready: Promise<unknown>): Promise<unknown> => ready,
   ): Promise<{ readonly cursor: Cursor; readonly state: unknown }> {
     const { clock } = this.#settings
     const deadline = clock.now() + (options.timeoutMs ?? this.#settings.timeoutMs)
+    const remaining = () => ({ ...options, timeoutMs: Math.max(1, deadline - clock.now()) })
     for (;;) {
-      const rest = { ...options, timeoutMs: Math.max(1, deadline - clock.now()) }
+      const rest = remaining()
       try {
         const [state, position] = await Promise.all([
           query && this.#call(callKinds.query, { ...query, joint: 'first' }, rest),
@@ -244,8 +249,11 @@ export class ServiceClient implements Client {
         const [history, from] = Array.isArray(position) ? position : []
         return { cursor: { history, from }, state }
       } catch (error) {
-        if (!(query && error instanceof CallError && error.code === 'ERR_HOTPAIR_EVICTED'))
-          throw error
+        if (!(query && error instanceof CallError)) throw error
+        // Only a query on its own can be parked.
+        if (error.code === 'ERR_HOTPAIR_INDEX_PENDING')
+          await awaitIndex(this.#call(callKinds.query, query, remaining()).then(() => {}))
+        else if (error.code !== 'ERR_HOTPAIR_EVICTED') throw error
       }
     }
   }
@@ -308,7 +316,7 @@ export class ServiceClient implements Client {
   #call(
     kind: number,
     { name, args, joint }: CallParts,
-    options: (CallOptions & CallerOption & { readonly [httpCall]?: HttpCall }) | undefined,
+    options: (CallOptions & OwnOptions) | undefined,
   ): Promise<unknown> {
     return new Promise((resolve, reject) => {
       let code: ErrorCode = 'ERR_HOTPAIR_CONFIG'
@@ -337,6 +345,8 @@ export class ServiceClient implements Client {
           ticket: undefined,
           joint,
           http: options?.[httpCall],
+          stage: undefined,
+          callNo: 0,
           seq: 0,
           waitsSince: now,
           queuedAt: 0,
@@ -379,6 +389,7 @@ export class ServiceClient implements Client {
     if (response.type === 'replies') this.#session.onReplies(response)
     else if (response.type === 'opened') this.#session.onOpened(response)
     else if (response.type === 'evicted') this.#session.onEvicted(response)
+    else if (response.type === 'blocked') this.#session.onBlocked(response)
     else if (response.type === 'answer') this.#session.onAnswer(response)
     else if (response.type === 'liveResult')
       this.#live.queries.get(response.id)?.onReply(response.reply)

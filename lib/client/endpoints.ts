@@ -19,6 +19,7 @@ import {
   clientProtocol,
   fieldsOfCalls,
   liveFeature,
+  parksFeature,
   probeSession,
   type Response,
   ranks,
@@ -65,6 +66,8 @@ export interface EndpointOptions {
   readonly isBalanced?: boolean
   /** An established connection never fails silently, as that of a member's own client. */
   readonly isReliable?: boolean
+  /** The client is a member's own, whose calls may name their `caller`. */
+  readonly isTrusted?: boolean
 }
 
 export interface EndpointsOwner {
@@ -250,10 +253,11 @@ export class Endpoints {
     }
     const link = endpoint.dial(handler)
     Object.assign(endpoint, { link, silentChecks: 0, checkedBytes: 0, probe: undefined })
-    const { token, pair = '', clock } = this.#options
+    const { token, pair = '', clock, isTrusted } = this.#options
     try {
       const text = typeof token === 'string' ? token : token()
-      const hello = [requestTypes.hello, clientProtocol, text, pair, waitsFeature | shedsFeature]
+      const features = waitsFeature | shedsFeature | (isTrusted ? parksFeature : 0)
+      const hello = [requestTypes.hello, clientProtocol, text, pair, features]
       link.send(this.#codec.messages.encode(hello))
     } catch (error) {
       const text = `got no token: ${reasonOf(error)}`

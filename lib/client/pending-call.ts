@@ -12,7 +12,7 @@ export const httpCall: unique symbol = Symbol('httpCall')
 /** A call for an HTTP request, which need not keep its place among the others. */
 export interface HttpCall {
   /** See `SendQueue`. */
-  readonly lane: string
+  readonly lane: string | undefined
   /** Its signal only keeps it from starting, because a repeated request may want the result. */
   readonly outlivesAbort: boolean
   /**
@@ -20,6 +20,11 @@ export interface HttpCall {
    * arrival, a backlog would make every query wait that long and run twice, and so never end.
    */
   readonly isNewestFirst: boolean
+}
+
+/** The options of a call that a member makes for HTTP clients besides their commands and queries. */
+export const forHttp: { readonly [httpCall]: HttpCall } = {
+  [httpCall]: { lane: undefined, outlivesAbort: false, isNewestFirst: false },
 }
 
 export interface PendingCall extends EncodedCall {
@@ -42,6 +47,16 @@ export interface PendingCall extends EncodedCall {
    */
   readonly joint: 'first' | 'second' | undefined
   readonly http: HttpCall | undefined
+  /**
+   * Undefined unless a call has needed an index.
+   *
+   * - `guarded`: a placeholder with the same number follows it, so later calls run even if it is blocked.
+   * - `recalled`: a command before it was blocked without one, and only its placeholder is sent.
+   * - `trusted`: it needs no guard, because an equally named command of its caller has just run.
+   */
+  stage: 'guarded' | 'recalled' | 'trusted' | undefined
+  /** Counts the calls of its client in the order in which they were made. */
+  callNo: number
   /** Its number in a `CallWindow`. */
   seq: number
   /** When it was made or, later, numbered: on the monotonic clock, and on the `QueueClock`. */

@@ -44,7 +44,7 @@ export class SendQueue {
     this.#takenInTurn = 0
     this.#turns.shift()
     if (lane.length > 0) this.#turns.push(lane)
-    else if (call.http) this.#lanes.delete(call.http.lane)
+    else if (call.http?.lane !== undefined) this.#lanes.delete(call.http.lane)
   }
 
   /**
@@ -52,8 +52,20 @@ export class SendQueue {
    * would pile up while no member is available.
    */
   rebuild(earlier: readonly PendingCall[] = []): readonly PendingCall[] {
-    const queued = [...this.#turns].flatMap((lane) => [...lane])
-    const calls = [...earlier, ...queued].filter(({ isSettled }) => !isSettled)
+    return this.#refill([...earlier, ...this.#all])
+  }
+
+  /** Adds `others`, restores the order in which all were made, and returns them. */
+  merge(others: readonly PendingCall[]): readonly PendingCall[] {
+    return this.#refill([...others, ...this.#all].sort((one, other) => one.callNo - other.callNo))
+  }
+
+  get #all(): PendingCall[] {
+    return [...this.#turns].flatMap((lane) => [...lane])
+  }
+
+  #refill(all: readonly PendingCall[]): readonly PendingCall[] {
+    const calls = all.filter(({ isSettled }) => !isSettled)
     for (const each of [this.#ordered, this.#lanes, this.#turns]) each.clear()
     this.bytes = 0
     for (const call of calls) this.push(call, false)

@@ -6,6 +6,9 @@
  * A call that waits for an effect gives up its number for a ticket, so that it holds up no other.
  *
  * Queries for a member that keeps them out of the log are numbered in a second window.
+ *
+ * In a member's own client, a call that needs an index leaves its number to a placeholder, and waits
+ * in `Parking`.
  */
 
 import { CallError, type ErrorCode } from '../api/errors.js'
@@ -21,6 +24,7 @@ import {
   maxCallsPerMessage,
   maxSharedMessageBytes,
   maxUtf8Bytes,
+  placeholderName,
   type Response,
   readFailure,
   readSession,
@@ -33,10 +37,11 @@ import { CallWindow } from './call-window.js'
 import type { Endpoints } from './endpoints.js'
 import { underKey } from './options.js'
 import { Pacer, type PacerOptions } from './pacer.js'
+import { Parking } from './parking.js'
 import { CallWatchdog, givenUp, type PendingCall } from './pending-call.js'
 import { SendQueue } from './send-queue.js'
 
-/** Bytes of the calls that wait for room in a window. */
+/** Bytes of the calls that wait for room in a window, and also of those that wait for an index. */
 const maxQueuedBytes = 128 * 1_048_576
 
 /** Keeping a larger message for a shared write costs more than a write of its own. */
@@ -46,6 +51,7 @@ const ownWriteBytes = 16_384
 const maxCredit = 3
 
 const cancelled: EncodedCall = { kind: callKinds.cancel, name: '', args: '', key: '' }
+const placeholder: EncodedCall = { ...cancelled, kind: callKinds.command, name: placeholderName }
 /** An answer that is not released is evicted in time, so `close()` need not wait long for that. */
 const releaseTimeoutMs = 1_000
 const ignore = () => {}
@@ -67,6 +73,9 @@ export class Session {
   #isOpening = false
   readonly #queued = new SendQueue()
   readonly #pacer: Pacer
+  readonly #parking: Parking
+  /** The commands that are back during a recall. No call is numbered until it ends. */
+  #recalled: PendingCall[] | undefined
   #logged = new CallWindow()
   readonly #reads = new CallWindow(readSession)
   /** By ticket. Calls with one idempotency key have the same. */
@@ -74,16 +83,22 @@ export class Session {
   /** The tickets that have not been sent over the current connection. */
   #unsentTickets: string[] = []
   #unsettledCount = 0
+  #lastCallNo = 0
   #isFlushDue = false
 
   constructor(options: SessionOptions) {
     this.#options = options
     this.#client = options.createId()
-    this.#pacer = new Pacer(options, () => this.#unsettledCount - this.#waiting.size)
+    this.#parking = new Parking(options.clock, {
+      onDue: () => this.#scheduleFlush(),
+      limit: () => this.#pacer.limit,
+    })
+    const backlog = () => this.#unsettledCount - this.#waiting.size - this.#parking.calls.size
+    this.#pacer = new Pacer(options, backlog)
     this.#watchdog = new CallWatchdog(options.clock, {
-      calls: () => [...this.#numbered, ...this.#queued.rebuild(), ...this.#waitingCalls()],
+      calls: () => this.#allCalls(),
       onTimeout: (call) => {
-        const text = `timed out (${call.ticket ? 'its effect is still pending' : options.endpoints.describe()})`
+        const text = `timed out (${this.#describeWait(call)})`
         this.#fail(call, givenUp(call, 'ERR_HOTPAIR_TIMEOUT', text))
       },
       onAbort: (call) => this.#abort(call),
@@ -96,10 +111,8 @@ export class Session {
 
   add(call: PendingCall): void {
     if (this.#isTooLarge(call)) return call.reject(this.#tooLargeError(call))
-    if (this.#queued.bytes > maxQueuedBytes) {
-      const text = 'was refused because too many calls are waiting; await some of them first'
-      return call.reject(givenUp(call, 'ERR_HOTPAIR_QUEUE_FULL', text))
-    }
+    if (this.#queued.bytes > maxQueuedBytes) return call.reject(queueFullError(call))
+    call.callNo = ++this.#lastCallNo
     this.#unsettledCount += 1
     this.#queued.push(call)
     this.#pacer.onQueued(call)
@@ -127,8 +140,21 @@ export class Session {
     if (link === undefined || this.#pacer.isPaused) return
     const now = this.#options.clock.now()
     if (this.#unsentTickets.length > 0) this.#sendTickets(link)
+    if (!this.#recalled) this.#numberCalls(link, now)
+    this.#sendWindows(link, now)
+  }
+
+  #numberCalls(link: Link, now: number): void {
+    const mayPark = this.#parking.isActive
+    if (mayPark) this.#unpark(now)
     for (let call = this.#queued.first; call !== undefined; call = this.#queued.first) {
-      const reason = this.#pacer.judge(call, now)
+      if (mayPark && !call.isSettled && !this.#parking.admits(call)) {
+        this.#queued.shift(true)
+        if (this.#parking.bytes > maxQueuedBytes) this.#fail(call, queueFullError(call))
+        continue
+      }
+      const isRetry = mayPark && this.#parking.isBlocked(call)
+      const reason = isRetry ? undefined : this.#pacer.judge(call, now)
       if (reason) this.#shed(call, reason)
       // The limit may have been unknown when the call was made.
       if (this.#isTooLarge(call)) this.#fail(call, this.#tooLargeError(call))
@@ -146,7 +172,19 @@ export class Session {
       // A watch must begin before the commands that follow it.
       if (call.joint === 'second') this.#sendWindows(link, now)
     }
-    this.#sendWindows(link, now)
+  }
+
+  #unpark(now: number): void {
+    for (const call of this.#parking.release().reverse()) {
+      this.#restartWait(call, now)
+      this.#queued.push(call, true)
+    }
+  }
+
+  /** The wait for an index is no sign of overload. */
+  #restartWait(call: PendingCall, now: number): void {
+    call.waitsSince = now
+    this.#pacer.onQueued(call)
   }
 
   onOpened({ client, session }: Extract<Response, { type: 'opened' }>): void {
@@ -166,6 +204,11 @@ export class Session {
       const call = index < 0 ? undefined : window.calls.at(index)
       index += 1
       if (call === undefined || call.isAnswered) continue
+      if (call.stage !== undefined && this.#isLeftOver(call, reply)) {
+        this.#takeBack(index - 1, call)
+        continue
+      }
+      if (call.stage === 'recalled' && !call.isSettled) this.#failOvertaken(call, reply)
       if (call.name !== rated && !(isCheap && isFailure(reply))) {
         rated = call.name
         this.#rate(rated, isCheap)
@@ -175,13 +218,84 @@ export class Session {
         this.#requeue(window, index - 1, call)
         continue
       }
+      if (this.#parking.isActive && !call.isSettled) this.#parking.remove(call, true)
       if (isPending(reply)) this.#wait(call, ticketOf(reply))
       else if (!call.isSettled) this.#settle(call, reply)
       call.isAnswered = true
     }
     window.advance()
     if (oldest) this.#pacer.onReplies(window, oldest, { count: replies.length, waitedMs })
+    if (this.#recalled && this.#logged.calls.length === 0) this.#restoreOrder()
     if (this.#queued.first) this.#scheduleFlush()
+  }
+
+  onBlocked({ session, seq }: Extract<Response, { type: 'blocked' }>): void {
+    const window = session === readSession ? this.#reads : this.#logged
+    const call = session === window.session ? window.calls.at(seq - window.unanswered) : undefined
+    if (call === undefined || call.isAnswered) return
+    // A placeholder is on its way.
+    if (call.stage === 'guarded' || call.stage === 'recalled') return
+    if (call.joint) this.#fail(call, givenUp(call, 'ERR_HOTPAIR_INDEX_PENDING', 'needs an index'))
+    if (!call.isSettled) this.#parking.onBlocked(call)
+    if (call.kind === callKinds.command) this.#recall(seq)
+  }
+
+  /** Sends placeholders for the calls from `seq` on, because a copy of any of them may yet run. */
+  #recall(seq: number): void {
+    this.#recalled ??= []
+    for (const call of this.#logged.calls) {
+      if (call.seq < seq || call.isAnswered || call.kind === callKinds.cancel) continue
+      this.#failIfJoint(call)
+      call.stage = 'recalled'
+    }
+    this.#logged.sentCount = 0
+    // They may have missed the commands before them.
+    this.#returnToQueue([this.#reads])
+    this.flush()
+  }
+
+  /** Whether a placeholder has taken the number of `call`, which can now never run under it. */
+  #isLeftOver({ isSettled, stage, kind }: PendingCall, reply: string): boolean {
+    if (isSettled || stage === 'trusted') return false
+    // The session keeps no reply of a query.
+    if (kind === callKinds.query) return true
+    if (!isFailure(reply)) return false
+    const { code, message } = readFailure(this.#options.codec, reply)
+    return code === 'ERR_HOTPAIR_UNKNOWN_COMMAND' && message.includes(placeholderName)
+  }
+
+  #takeBack(index: number, call: PendingCall): void {
+    this.#logged.calls.set(index, { ...call, isSettled: true, isAnswered: true })
+    if (call.stage === 'guarded') this.#parking.onBlocked(call)
+    else if (call.kind === callKinds.command && !call.http) this.#recalled?.push(call)
+    call.stage = undefined
+    call.sends = 0
+    this.#queued.push(call, true)
+  }
+
+  /**
+   * A late copy of `call`, from a former connection, may have run between two frames of placeholders.
+   * The earlier commands of its caller must not run after it.
+   */
+  #failOvertaken({ kind, http, caller, callNo }: PendingCall, reply: string): void {
+    if (kind !== callKinds.command || http) return
+    if (isFailure(reply) && readFailure(this.#options.codec, reply).outcome === 'not-executed')
+      return
+    const text = 'waited for an index while a later call of its caller ran; make it again'
+    for (const call of this.#recalled ?? []) {
+      if (call.caller === caller && call.callNo < callNo)
+        this.#fail(call, givenUp(call, 'ERR_HOTPAIR_EVICTED', text))
+    }
+  }
+
+  /** Lets all calls pass `Parking` anew. The logged window must be empty. */
+  #restoreOrder(): void {
+    const now = this.#options.clock.now()
+    for (const call of this.#queued.merge(this.#parking.releaseAll())) {
+      call.stage = undefined
+      this.#restartWait(call, now)
+    }
+    this.#recalled = undefined
   }
 
   onAnswer({ ticket, reply }: Extract<Response, { type: 'answer' }>): void {
@@ -204,6 +318,7 @@ export class Session {
     }
     // The reads must see the commands before them, which have not run.
     this.#returnToQueue([this.#logged, this.#reads])
+    if (this.#recalled || this.#parking.isActive) this.#restoreOrder()
     this.#logged = new CallWindow()
     this.#client = this.#options.createId()
     this.rewind()
@@ -228,7 +343,7 @@ export class Session {
   }
 
   failAll(code: ErrorCode, text: string): void {
-    for (const call of [...this.#numbered, ...this.#queued.rebuild(), ...this.#waitingCalls()]) {
+    for (const call of this.#allCalls()) {
       if (call.isSettled) continue
       // No member would get the release of an answer.
       call.ticket = undefined
@@ -243,6 +358,7 @@ export class Session {
     this.onIdle = undefined
     this.#watchdog.close()
     this.#pacer.close()
+    this.#parking.close()
     this.failAll('ERR_HOTPAIR_CLOSED', 'was cut short by close()')
     const { session } = this.#logged
     if (session === undefined) return
@@ -285,8 +401,15 @@ export class Session {
     if (call.joint) this.#fail(call, givenUp(call, 'ERR_HOTPAIR_EVICTED', 'must be made again'))
   }
 
-  #waitingCalls(): PendingCall[] {
-    return [...this.#waiting.values()].flatMap((calls) => [...calls])
+  #allCalls(): PendingCall[] {
+    const waiting = [...this.#waiting.values()].flatMap((calls) => [...calls])
+    return [...this.#numbered, ...this.#parking.calls, ...this.#queued.rebuild(), ...waiting]
+  }
+
+  #describeWait(call: PendingCall): string {
+    if (call.ticket) return 'its effect is still pending'
+    if (!this.#parking.calls.has(call)) return this.#options.endpoints.describe()
+    return 'it or an earlier call waits for an index'
   }
 
   #wait(call: PendingCall, ticket: string): void {
@@ -313,7 +436,7 @@ export class Session {
       ...{ signal: undefined, resolve: ignore, reject: ignore },
       ...{ sends: 0, isSettled: false, isAnswered: false, ticket: undefined, joint: undefined },
       ...{ http: undefined, seq: 0, waitsSince: 0, queuedAt: 0, batch: 0, inFlight: 0 },
-      isWithdrawn: false,
+      ...{ stage: undefined, callNo: 0, isWithdrawn: false },
     })
   }
 
@@ -338,17 +461,24 @@ export class Session {
     const first = unanswered + window.sentCount
     const calls: EncodedCall[] = []
     let deadline = 0
+    let isGuarded = false
     let room = Math.min(maxSharedMessageBytes, this.#options.endpoints.maxBytes - callOverheadBytes)
     for (let count = 0; count < maxCallsPerMessage; count += 1) {
       const call = window.calls.at(window.sentCount)
       if (call === undefined) break
-      const isCheap = call.isSettled || call.kind === callKinds.cancel || this.#cheap.has(call.name)
-      room -= maxUtf8Bytes * (call.args.length + call.name.length + call.key.length) + 16
-      room -= callerBytes(call.caller)
+      const sent = call.isSettled ? cancelled : call.stage === 'recalled' ? placeholder : call
+      isGuarded = count === 0 && sent === call && call.stage === 'guarded'
+      // A guarded call shares no frame, whose other replies would be lost if it is blocked.
+      const isCheap =
+        sent !== call ||
+        call.kind === callKinds.cancel ||
+        (call.stage !== 'guarded' && this.#cheap.has(call.name))
+      room -= maxUtf8Bytes * (sent.args.length + sent.name.length + sent.key.length) + 16
+      room -= callerBytes(sent.caller)
       const isSecond =
         call.joint === 'second' && window.calls.at(window.sentCount - 1)?.joint === 'first'
       if (count > 0 && !isSecond && (!isCheap || room < 0 || call.joint)) break
-      calls.push(call.isSettled ? cancelled : call)
+      calls.push(sent)
       call.sends += 1
       call.isWithdrawn = false
       deadline = Math.max(deadline, call.deadline)
@@ -360,6 +490,8 @@ export class Session {
     const message = encodeCalls(this.#options.codec, request)
     const isLast = !this.#logged.hasUnsent && !this.#reads.hasUnsent
     link.send(message, isLast || message.length >= ownWriteBytes)
+    if (isGuarded)
+      link.send(encodeCalls(this.#options.codec, { ...request, calls: [placeholder] }), isLast)
   }
 
   /** Makes a query again, under a new number and in a frame of its own. */
@@ -394,6 +526,7 @@ export class Session {
 
   #onSettled(call: PendingCall): void {
     call.isSettled = true
+    if (this.#parking.isActive) this.#parking.remove(call, false)
     this.#watchdog.remove(call)
     if (call.ticket !== undefined) this.#release(call, call.ticket)
     this.#unsettledCount -= 1
@@ -412,4 +545,9 @@ export class Session {
       `${maxBytes}; send less, or raise the members' limits.inputBytes`
     return new CallError('ERR_HOTPAIR_INPUT_TOO_LARGE', 'not-executed', text)
   }
+}
+
+function queueFullError(call: PendingCall): CallError {
+  const text = 'was refused because too many calls are waiting; await some of them first'
+  return givenUp(call, 'ERR_HOTPAIR_QUEUE_FULL', text)
 }

@@ -6,7 +6,7 @@ import type { RefusalReason } from '../../api/service-status.js'
 import { maxNameLength } from '../../calls/messages.js'
 import type { ServiceClient } from '../../client/client.js'
 import { asUnknown, defaultTimeoutMs } from '../../client/options.js'
-import { httpCall } from '../../client/pending-call.js'
+import { forHttp, httpCall } from '../../client/pending-call.js'
 import { describeValue } from '../../config/check.js'
 import { parseCallTag } from '../../web/call-tag.js'
 import {
@@ -291,9 +291,11 @@ class Exchange {
   async #lookUpKey(): Promise<void> {
     const { client, timeoutMs } = this.#settings
     const options = { timeoutMs, caller: this.#caller, idempotencyKey: keyOf(this.#request) }
-    await client.call(hiddenName, undefined, options).catch(({ outcome }: CallError) => {
-      this.#mayHaveRun = outcome !== 'not-executed'
-    })
+    await client
+      .call(hiddenName, undefined, { ...options, ...forHttp })
+      .catch(({ outcome }: CallError) => {
+        this.#mayHaveRun = outcome !== 'not-executed'
+      })
   }
 
   /** A closing member cannot ask the pair, but has the keys up to its last frame. */

@@ -11,6 +11,7 @@ import { CallError, isPairError } from '../../api/errors.js'
 import type { ProblemMessages } from '../../api/problems.js'
 import type { Usage } from '../../api/service-status.js'
 import type { ServiceClient } from '../../client/client.js'
+import { forHttp } from '../../client/pending-call.js'
 import type { Feed } from '../../client/subscription.js'
 import type { Timer } from '../../ports/clock.js'
 import { systemClock } from '../../runtime/clock.js'
@@ -94,7 +95,7 @@ export class Viewers {
   /** Resolves once the pair has answered a call of this member. Rejects with CallError. */
   confirm(): Promise<unknown> {
     this.#confirming ??= this.#options.client
-      .locate(undefined, { timeoutMs: confirmMs })
+      .locate(undefined, { ...forHttp, timeoutMs: confirmMs })
       .finally(() => {
         this.#confirming = undefined
       })
@@ -218,16 +219,25 @@ export class Viewers {
     signal: AbortSignal,
   ): ReturnType<ServiceClient['locate']> {
     const { client, backlog } = this.#options
-    if (!(await this.#joining.acquire(1, signal, caller))) throw signal.reason
-    try {
+    let isJoining = false
+    const enter = async () => {
+      isJoining = await this.#joining.acquire(1, signal, caller)
+      if (!isJoining) throw signal.reason
       await new Promise<void>((resolve) => backlog.run(resolve))
-      return await client.locate(query && { name: query.name, args: query.args() }, {
-        caller,
-        timeoutMs,
-        signal,
+    }
+    const leave = () => {
+      if (isJoining) this.#joining.release(1, caller)
+      isJoining = false
+    }
+    try {
+      await enter()
+      const call = query && { name: query.name, args: query.args() }
+      return await client.locate(call, { ...forHttp, caller, timeoutMs, signal }, (ready) => {
+        leave()
+        return ready.then(enter)
       })
     } finally {
-      this.#joining.release(1, caller)
+      leave()
     }
   }
 
