@@ -4,8 +4,8 @@
  *   node scripts/keep-version.js [COMMIT]
  *
  * Run once for each release, after a build. The archives hold what a user installs from COMMIT
- * (default HEAD): one the JavaScript, without comments, types and the status page, and one the addon
- * for linux-x64.
+ * (default HEAD): two the JavaScript, without comments, types and the status page, and one the addon
+ * for linux-x64. In fewer archives, one would exceed the size limit of a file.
  */
 import {
   cpSync,
@@ -21,6 +21,7 @@ import { join } from 'node:path'
 import { main, root, run } from './command.js'
 
 const addon = 'prebuilds/linux-x64/hotpair.glibc.node'
+const service = 'hotpair/dist/service'
 const bare = ['--removeComments', '--declarationMap', 'false', '--sourceMap', 'false']
 /** Equal contents make equal archives, whoever packs them and when. */
 const plain = ['--sort=name', '--owner=0', '--group=0', '--numeric-owner', '--mtime=2000-01-01']
@@ -48,7 +49,8 @@ function keep(commit, stage) {
 
   const { version } = JSON.parse(readFileSync(join(source, 'package.json'), 'utf8'))
   return Object.entries({
-    [version]: ['--exclude=*.d.ts', '--exclude=prebuilds', 'hotpair'],
+    [version]: ['--exclude=*.d.ts', '--exclude=prebuilds', `--exclude=${service}`, 'hotpair'],
+    [`${version}-service`]: ['--exclude=*.d.ts', service],
     [`${version}-linux-x64`]: ['hotpair/prebuilds'],
   }).map(([name, contents]) => {
     const archive = join(root, `test/kept/hotpair-${name}.tar.xz`)
