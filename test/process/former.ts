@@ -11,7 +11,12 @@ import { program } from './driver.js'
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
 const kept = join(root, 'test', 'kept')
-export const releases = { '0.1.0': '38a80e2', '0.2.0': 'f4b3d43', '0.3.0': '9fc4d51' }
+export const releases = {
+  '0.1.0': '38a80e2',
+  '0.2.0': 'f4b3d43',
+  '0.3.0': '9fc4d51',
+  '0.4.0': '9a8e355',
+}
 /** What the releases import at run time. */
 const dependencies = ['node-gyp-build', '@msgpack', 'jsonc-parser', '@nats-io']
 
