@@ -12,11 +12,13 @@ export const facts = new Set()
 /**
  * Each line of a release's surface.json is a name, type, default or code observed in that release,
  * and a probe must observe it again. Additions are fine. The groups of probes run concurrently.
+ * `isChecked` selects the facts, if several test files share them.
  */
-export function assertFacts(t, version, groups) {
+export function assertFacts(t, version, groups, isChecked = (_fact) => true) {
   enterScratchFolder()
-  const released = JSON.parse(readFileSync(`${keptFolder(version)}surface.json`, 'utf8'))
-  t.test(`all ${released.length} facts of ${version} hold`, { timeout: 300_000 }, async (t) => {
+  const all = JSON.parse(readFileSync(`${keptFolder(version)}surface.json`, 'utf8'))
+  const released = all.filter(isChecked)
+  t.test(`${released.length} facts of ${version} hold`, { timeout: 300_000 }, async (t) => {
     const runAll = async (probes) => {
       for (const probe of Object.values(probes)) await probe(t, released)
     }
@@ -58,6 +60,17 @@ export async function recordErrorCode(label, call) {
     facts.add(`${label}: no error`)
   } catch ({ code, outcome }) {
     facts.add(outcome === undefined ? `${label}: ${code}` : `${label}: ${code} ${outcome}`)
+  }
+}
+
+/** Passes `{ NAME: VALUE }` to `use` for each released fact `PREFIX NAME VALUE: no error`. */
+export async function recordOptions(released, prefix, use) {
+  const pattern = new RegExp(`^${prefix} (\\w+) (.+)(?=: no error$)`)
+  for (const fact of released) {
+    const [label, name, text] = pattern.exec(fact) ?? []
+    if (!label) continue
+    const value = text === 'Infinity' ? Infinity : JSON.parse(text)
+    await recordErrorCode(label, () => use({ [name]: value }))
   }
 }
 

@@ -7,7 +7,7 @@ import * as receiving from 'hotpair/receiver'
 import { simulatePair } from 'hotpair/testing'
 import { open, openPair } from '../member/support.js'
 import { eventually, timing } from '../support/timing.js'
-import { facts, recordErrorCode, recordProperties, recordShape } from './facts.js'
+import { facts, recordErrorCode, recordOptions, recordProperties, recordShape } from './facts.js'
 import { app } from './ledger.js'
 import { freeAddress, freeMembers, secret } from './support.js'
 
@@ -32,10 +32,7 @@ export async function entryPoints(t, released) {
 export async function options(t, released) {
   const base = { pair: 'surface', member: 'a', members: await freeMembers(), arbiter: 'none', app }
   const tryWith = async (more) => (await openMember({ ...base, ...more })).close()
-  for (const fact of released) {
-    const [label, name, json] = /^option (\w+) (.+)(?=: no error$)/.exec(fact) ?? []
-    if (label) await recordErrorCode(label, () => tryWith({ [name]: JSON.parse(json) }))
-  }
+  await recordOptions(released, 'option', tryWith)
   const unused = await freeAddress()
   const etcd = {
     endpoints: [`http://${unused}`],

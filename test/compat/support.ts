@@ -53,3 +53,7 @@ export function writeJson(name, value) {
 
 /** The complete JSON lines of a command's output so far. */
 export const jsonLines = (text) => (text.match(/^\{.*\n/gm) ?? []).map((line) => JSON.parse(line))
+
+/** The JSON lines of this type that these processes have printed so far. */
+export const linesOf = (runs, type) =>
+  runs.flatMap(({ out }) => jsonLines(out)).filter((line) => line.type === type)

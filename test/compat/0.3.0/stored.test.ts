@@ -13,6 +13,7 @@ import {
   enterScratchFolder,
   freeAddress,
   jsonLines,
+  linesOf,
   outputOf,
   secret,
 } from '../support.js'
@@ -26,8 +27,6 @@ const expected = readJson('expected.json')
 const records = { RECORD_A: 'site/record-a', RECORD_B: 'site/record-b', WITNESS: 'site/witness' }
 const everything = { ...records, STORAGE_A: 'site/storage-a', STORAGE_B: 'site/storage-b' }
 
-const linesOf = (runs: readonly Running[], type: string) =>
-  runs.flatMap(({ out }) => jsonLines(out)).filter((line) => line.type === type)
 const standbysOf = (runs: readonly Running[]) =>
   linesOf(runs, 'role').filter(({ role }) => role === 'standby')
 const faultsOf = (runs: readonly Running[]) =>
