@@ -1,4 +1,4 @@
-/** The values of the 0.3.0 chart keep their effect, and an upgrade finds the same objects and volumes. */
+/** The values of the released charts keep their effect, and an upgrade finds the same objects and volumes. */
 
 import { readFileSync } from 'node:fs'
 import t from 'tap'
@@ -47,8 +47,14 @@ function record(path: string, given: unknown): void {
   else facts.add(`${path} = ${value}`)
 }
 
+function missingFacts(version: string): string[] {
+  const released = JSON.parse(readFileSync(`${keptFolder(version)}chart.json`, 'utf8'))
+  return released.filter((fact: string) => !facts.has(fact))
+}
+
+enterScratchFolder()
+
 t.test('all facts of the chart of 0.3.0 hold', { skip }, async (t) => {
-  enterScratchFolder()
   const maintenance = { ...least, maintenance: true, topologyKey: '' }
   for (const [label, values] of Object.entries({ least, all, maintenance })) {
     const args = ['--namespace', 'shop', '--values', writeJson('values.json', values)]
@@ -65,9 +71,36 @@ t.test('all facts of the chart of 0.3.0 hold', { skip }, async (t) => {
       )
     }
   }
-  const released = JSON.parse(readFileSync(`${keptFolder('0.3.0')}chart.json`, 'utf8'))
-  t.same(
-    released.filter((fact: string) => !facts.has(fact)),
-    [],
-  )
+  t.same(missingFacts('0.3.0'), [])
+})
+
+t.test('all facts of the chart of 0.4.0 hold', { skip }, async (t) => {
+  facts.clear()
+  const least = { image: 'image:1', module: 'module.mjs', prometheus: { enabled: true } }
+  const all = {
+    ...least,
+    serviceAccountName: 'own-account',
+    automountServiceAccountToken: true,
+    podLabels: { team: 'own-team' },
+    members: { stopDelaySeconds: 77 },
+    service: { ipFamilyPolicy: 'RequireDualStack' },
+    settings: { memoryLimitBytes: 770_000_000, service: { maxQueueMs: 770 } },
+  }
+  const ipv4 = {
+    ...least,
+    ipv6: false,
+    members: { stopDelaySeconds: 0 },
+    service: { ipFamilyPolicy: 'SingleStack' },
+  }
+  for (const [label, values] of Object.entries({ least, all, ipv4 })) {
+    const file = writeJson('values.json', values)
+    const args = ['--namespace', 'shop', '--kube-version', '1.34.0', '--values', file]
+    for (const object of Object.values(objectsOf('bank', args))) {
+      record(`${label}: ${object.kind} ${object.metadata.name}`, object)
+      if (label !== 'least' || object.kind !== 'PrometheusRule') continue
+      for (const { alert, labels } of object.spec.groups.flatMap(({ rules }) => rules))
+        facts.add(`alert ${alert}: ${labels?.severity}`)
+    }
+  }
+  t.same(missingFacts('0.4.0'), [])
 })
