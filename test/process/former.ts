@@ -35,9 +35,9 @@ export function installFormer(version: keyof typeof releases): string {
   return join(folder, 'node_modules/hotpair/dist')
 }
 
-/** The program of a `Driver`, importing this release. */
-export const formerProgram = (version: keyof typeof releases): string =>
-  join(installFormer(version), '../../../programs/member.js')
+/** A file of `programs`, by default that of a `Driver`, importing this release. */
+export const formerProgram = (version: keyof typeof releases, name = 'member.js'): string =>
+  join(installFormer(version), '../../../programs', name)
 
 function unpack(version: keyof typeof releases, folder: string): void {
   const modules = join(folder, 'node_modules')
