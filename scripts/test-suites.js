@@ -34,6 +34,8 @@ const assignments = [
   // Use detection windows that need an idle machine.
   ['full', 'process/false-alarms', 'process/zombie', 'process/beat-settings'],
   ['full', 'process/former-large-state'],
+  // Start dozens of processes, or the compiler.
+  ['full', 'compat/0.4.0/commands', 'compat/0.4.0/stored-variants', 'compat/0.4.0/commonjs'],
   // Whole builds and exhaustive checks.
   ['full', 'package/release', 'package/git', 'tidy/headers', 'core/reach', 'process/demo-faults'],
   ['full', 'process/cold-starts', 'process/live', 'sim/scenarios-sweeps'],
@@ -45,6 +47,8 @@ const assignments = [
   ['full', 'brokers/mqtt-faults', 'brokers/nats-long', 'partitions/cluster'],
   // A real kill and a real switchover.
   ['quick', 'process/quick-start', 'member/switchover'],
+  // Starts no other process.
+  ['quick', 'compat/0.4.0/surface'],
   // Need etcd, Chromium, promtool, openssl, git or the npm registry.
   ['integration', 'arbiter/etcd/etcd', 'operator/', 'package/'],
   [
@@ -258,6 +262,10 @@ export const suites = {
       ...filesOf('full').filter(({ name }) => !computing.test(name)),
       command('checkout with 30 kills', 'build-dev/test/examples/checkout.test.js 30'),
       command('a service with 30 faults', 'build-dev/test/process/service.test.js 30'),
+      command(
+        'a rolling upgrade from 0.4.0',
+        'build-dev/test/process/former-service.test.js 0.4.0',
+      ),
       command('1,000 viewers over HTTP', 'build-dev/test/process/viewers.test.js 1'),
       command('Firefox behind nginx', 'build-dev/test/examples/nginx.test.js firefox'),
       ...withNewerNats,

@@ -165,7 +165,8 @@ async function assertUpgrades(t, release) {
   )
 }
 
-for (const release of ['0.2.0', '0.3.0']) {
+// The full suite names a further release as the argument.
+for (const release of process.argv[2] ? [process.argv[2]] : ['0.2.0', '0.3.0']) {
   t.test(`a rolling upgrade from ${release} loses no call`, { skip }, (t) =>
     assertUpgrades(t, release),
   )
