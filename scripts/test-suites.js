@@ -69,8 +69,9 @@ const assignments = [
   ['integration', 'member/problems', 'member/large-state', 'native/keeper', 'nemesis/service/run'],
   ['integration', 'member/shared-state', 'member/refused', 'cli/commands/doctor-advice', 'runner.'],
   ['integration', 'service/external-calls', 'partitions/stop', 'partitions/init'],
+  ['integration', 'replay/tables'],
   // Take seconds of processor time.
-  ['integration', 'service/http.', 'service/overload', 'storage/backup'],
+  ['integration', 'service/http.', 'service/overload', 'storage/backup', 'tables/waiting-calls'],
   // Thousands of generated cases.
   ['integration', 'server/inspect/digest.', 'replay/player'],
   // Long simulations.

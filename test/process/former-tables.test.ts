@@ -165,3 +165,24 @@ t.test('0.4.0 and this build share a service with tables', { skip }, async (t) =
   }
   for (const [name, step] of Object.entries(steps)) if (t.passing()) await t.test(name, step)
 })
+
+t.test('0.4.0 follows a primary that keeps work, and takes it over', { skip }, async (t) => {
+  const pair = await MixedPair.open(t, { release: '0.4.0', module: 'full-tables.js' })
+  const client = await pair.connect('b', ids)
+  await pair.switchTo('b')
+  await client.call('fill')
+  await pair.processes.untilStatus('b', ({ problems }) =>
+    problems.some(({ message }) => message.includes('results of effects (1), timers (1)')),
+  )
+  t.equal(await pair.untilInSync(), 'b')
+  await pair.deploy('a', { env: { TABLE_BYTES: '1000000' } })
+  await pair.switchTo('a')
+  const counts = () => client.query('counts')
+  await eventually(async () => (await counts()).every(Boolean), 'both handlers have run')
+  await client.call('empty')
+  await pair.switchTo('b')
+  await pair.processes.untilStatus('b', ({ problems }) =>
+    problems.every(({ kind }) => kind !== 'work-kept'),
+  )
+  t.same([await counts(), pair.disagreements], [[1, 1], []])
+})

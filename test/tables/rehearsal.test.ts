@@ -120,7 +120,7 @@ t.test("a standby leaves the rehearsal of its primary's code to the primary", as
   await install(withRows({ version: 2, migrate }))
   await pair.advance(200)
   await failover()
-  await pair.advance(200)
+  await write(({ rows }) => rows.delete(0))
   runs = 0
   await install(withRows({ version: 2, migrate }))
   await pair.advance(200)

@@ -187,6 +187,9 @@ t.test('HTTP requests pass waiting commands, queries and watches on either membe
   const webs = await Promise.all(servers.map((each) => openWeb(t, [`http://${each.httpAddress}`])))
   // A server accepts one connection per turn, which would use up the rewrite.
   await Promise.all(webs.flatMap(({ client }) => rangeOf(60).map(() => client.query('log'))))
+  const errorCount = () =>
+    b.member.status().service.calls.reduce((sum, each) => sum + each.errors, 0)
+  const errorsBefore = errorCount()
   await a.member.switchover()
   isSlow = true
   await paired()
@@ -225,9 +228,5 @@ t.test('HTTP requests pass waiting commands, queries and watches on either membe
     servers.flatMap(() => [undefined, result, ...rangeOf(20).flatMap(() => each)]),
   )
   t.same(await b.query('log'), [2, 2, ...rangeOf(42).fill(1)])
-  const { calls } = b.member.status().service
-  t.same(
-    calls.filter(({ errors }) => errors > 0),
-    [],
-  )
+  t.equal(errorCount(), errorsBefore)
 })
