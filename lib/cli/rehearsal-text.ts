@@ -7,16 +7,16 @@ const verdicts: Readonly<Record<RehearsalStatus['state'], string>> = {
   running: 'has found no failure',
   passed: 'has passed',
   failed: 'has FAILED',
-  accepted: 'has failures, which an operator has accepted,',
+  accepted: 'has failures, which an operator has accepted',
 }
 
 export function rehearsalLines(status: RehearsalStatus): readonly string[] {
   const { state, isComplete, rows, bytes, findings } = status
-  const tried = `The rehearsal ${verdicts[state]} on ${counted(rows, 'row')}`
+  const tried = `The rehearsal has tried ${counted(rows, 'row')}, and ${verdicts[state]}`
   return [
     isComplete
       ? `${tried}. The tables would take ${size(bytes.used)} of ${size(bytes.limit)}.`
-      : `${tried} so far, and is still running.`,
+      : `${tried}. It is still running.`,
     ...findings.flatMap(findingLines),
   ]
 }

@@ -284,7 +284,8 @@ export class TableTrial {
         "the schema's output differs from the stored row, which handlers get as it is; to store the output, raise the version"
       this.#note(row, { kind: 'schema', subject: 'output', isFailure: false, message })
     } catch (error) {
-      this.#note(row, { kind: 'schema', isFailure: true, message: reasonOf(error) })
+      const message = `${reasonOf(error)}; allow that in the schema, or raise the version and add a migrate`
+      this.#note(row, { kind: 'schema', isFailure: true, message })
     }
   }
 

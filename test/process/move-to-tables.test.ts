@@ -114,7 +114,7 @@ t.test(
     await paired()
     t.equal(await servers.a.call('add', 'bob'), 2)
     await servers.a.close()
-    t.match(await replay(), { code: 0, out: 'rehearsal has passed' })
+    t.match(await replay(), { code: 0, out: 'has passed' })
     const before = files()
     for (const [release, kind] of [
       [old, 'peer-refused'],

@@ -37,7 +37,7 @@ t.test('the report names the keys that fail, and shows converted rows', async (t
   ])
   t.match(faulty, {
     code: 1,
-    out: /FAILED on 2,001 rows.*\n.* 1 row .*NaN.*\n +keys: '\\+x1B\[2J'/,
+    out: /2,001 rows, and has FAILED.*\n.* 1 row .*NaN.*\n +keys: '\\+x1B\[2J'/,
   })
   t.equal(fixed.code, 0)
   t.match(JSON.parse(fixed.out).rehearsal, {
