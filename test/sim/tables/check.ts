@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { RowSnapshot, RowStore } from '#lib/ports/rows.js'
 import { heapTableHost, type TableHost } from '#lib/service/table-app/program.js'
 import type { SimMember } from '#lib/sim/member.js'
-import { catalogSpace, isReady, readCatalog } from '#lib/tables/catalog.js'
+import { catalogSpace, isReady, keptSpace, readCatalog } from '#lib/tables/catalog.js'
 import { encodeField } from '#lib/tables/keys.js'
 import { decodeRow } from '#lib/tables/rows.js'
 import type { World } from '../world.js'
@@ -114,13 +114,14 @@ function inOrder(value: unknown): unknown {
   return Object.fromEntries(Object.entries(value).map(([key, each]) => [key, inOrder(each)]))
 }
 
-/** The entries of each space that the catalog knows. */
+/** The entries of each space that the catalog knows, and the kept work. */
 function contentsOf(store: RowStore) {
   const spaces = [...readCatalog(store).tables.values()].flatMap(({ space, dropped, indexes }) => [
     ...[space, ...dropped],
     ...indexes.map((index) => index.space),
   ])
-  return Object.fromEntries([catalogSpace, ...spaces].map((each) => [each, entriesOf(store, each)]))
+  const all = [catalogSpace, keptSpace, ...spaces]
+  return Object.fromEntries(all.map((each) => [each, entriesOf(store, each)]))
 }
 
 function* flawsOf(store: RowStore, contents: ReturnType<typeof contentsOf>): Generator<string> {
