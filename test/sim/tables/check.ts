@@ -42,13 +42,13 @@ export class TableCheck {
     return { ...heapTableHost, openStore: () => track(heapTableHost.openStore(), 'snapshot') }
   }
 
-  /** Only the current store may be left, which a real member frees after its last heartbeat. */
+  /** Only the current database may be left, which a real member frees after its last heartbeat. */
   onClosed(id: Member['id']): void {
     const [member, open] = [...this.#open].findLast(([each]) => each.id === id)
-    const current = rootOf(member)?.rows?.database.store
     // A write to a failing disk may never end.
     if (member.role !== 'stopped' || this.#world.disks[id].fault) return
-    if ([...open].some((each) => each !== current))
+    rootOf(member)?.rows?.database.close()
+    if (open.size > 0)
       this.#world.findings.report('S8', `${id} has closed with an open store or snapshot`)
   }
 
