@@ -98,6 +98,11 @@ export class ClientNetwork<State> implements MemberHooks<ServiceState<State>> {
     this.#sites.get(id)?.gateway.rehearsal.skip()
   }
 
+  /** As `hotpair rehearsal --accept`. Returns whether there was a failure to accept. */
+  acceptRehearsal(id: MemberId): boolean {
+    return this.#sites.get(id)?.gateway.rehearsal.accept() === true
+  }
+
   onClosing(id: MemberId): void {
     this.#sites.get(id)?.gateway.beginClose()
   }

@@ -1,5 +1,6 @@
 /** Runs one seed of any mode, with or without a canary. */
 
+import { runChanges } from './changes/trial.js'
 import type { Violation } from './check/violation.js'
 import { storageCanaries } from './storage/canaries.js'
 import { runRounds } from './storage/trial.js'
@@ -8,11 +9,13 @@ import { scriptOf } from './swarm/generate.js'
 import { runScript } from './swarm/trial.js'
 import type { Outcome } from './world.js'
 
-export type Mode = 'plain' | 'storage' | 'deploy' | 'hidden' | 'reads' | 'tables'
+export type Mode = 'plain' | 'storage' | 'deploy' | 'hidden' | 'reads' | 'tables' | 'changes'
 
 export function runSeed(mode: Mode, seed: number, name?: string): Promise<Outcome> {
   if (mode === 'plain') return runScript(scriptOf(seed), canaries[name]?.())
-  return runRounds(storageCanaries[name]?.mode ?? mode, seed, storageCanaries[name])
+  const canary = storageCanaries[name]
+  const chosen = canary?.mode ?? mode
+  return chosen === 'changes' ? runChanges(seed, canary) : runRounds(chosen, seed, canary)
 }
 
 export function commandOf(mode: Mode, seed: number): string {

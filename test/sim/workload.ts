@@ -10,6 +10,8 @@ export interface Workload<State> {
   /** Whether the workload or the injected faults explain an error that a member reports. */
   isExpected(error: PairError): boolean
   readonly frames?: number
+  /** How often each situation of this workload has come about. */
+  readonly counts?: Readonly<Record<string, number>>
   /** Everything is accepted and delivered. Read only while the members are paired. */
   readonly isDone?: boolean
   /** Checks S5 for members that are in sync. */

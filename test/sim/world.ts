@@ -59,6 +59,10 @@ export type WorldOptions<State = unknown> = Partial<Settings> &
   Partial<Omit<SimOptions<State>, 'limits'>> & {
     readonly limits?: Partial<Limits>
     readonly wraps?: Wraps<State>
+    /** Replaces the workload that follows from the settings. */
+    readonly Workload?: new (
+      world: World<State>,
+    ) => Workload<State>
     /** Changes the inputs of the log workload. */
     readonly changeOrder?: (order: Order) => Partial<Order>
   }
@@ -128,7 +132,7 @@ export class World<State = unknown> extends EventEmitter {
     this.#bounds = new BoundCheck(this)
     this.#replays = new ReplayCheck(this)
     const Chosen = options.app ? CustomWorkload : settings.kind ? ChainWorkload : LogWorkload
-    this.workload = new Chosen(this)
+    this.workload = new (options.Workload ?? Chosen)(this)
     this.clock.watch(entriesPerSample, () => this.#sample())
   }
 
@@ -152,6 +156,7 @@ export class World<State = unknown> extends EventEmitter {
       events: clock.count,
       ...(this.workload.readers && { reads: this.workload.readers.answeredCount }),
       ...this.workload.tables?.counts,
+      ...this.workload.counts,
       ...this.availability.counts,
     }
     return { violations: this.findings.violations, counts, trail: this.trail }

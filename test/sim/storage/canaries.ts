@@ -6,6 +6,7 @@ import type { SimWraps } from '#lib/sim/member.js'
 import { openReferenceOutbox } from '#lib/sim/outbox.js'
 import { epochOf, millis } from '#lib/util/branded.js'
 import { messageSourcePrefix, streamSourcePrefix } from '#lib/wire/broker-input.js'
+import { changeCanaries } from '../changes/canaries.js'
 import type { Promised } from '../check/violation.js'
 import type { Mode } from '../seeds.js'
 import { changing, withoutHeard } from '../swarm/availability-canaries.js'
@@ -177,6 +178,7 @@ function leakOutbox({ pair }: World): void {
 
 export const storageCanaries: Readonly<Record<string, Canary>> = {
   ...tableCanaries,
+  ...changeCanaries,
   'fsync-skipped': {
     breaks: 'S2',
     plant: ({ disks }) => {

@@ -46,11 +46,16 @@ export class Faults {
   }
 
   /** Starts one fault before the next step of maintenance. */
-  interrupt(): void {
+  interrupt(others = this.#chosen): void {
     const dice = this.#dice
     const stop: Fault = (id, ms) => this.#stop(id, ms)
-    const fault = dice.oneOf(dice.oneOf(...this.#chosen), stop, stop, () => this.stopBoth())
+    const fault = dice.oneOf(dice.oneOf(...others), stop, stop, () => this.stopBoth())
     this.#after(dice.upTo(0.5, 12), () => fault(this.#victim(), 20 + dice.upTo(30, 150, 700)))
+  }
+
+  /** The same with a fault that spares the disks. */
+  interruptWithoutLoss(): void {
+    this.interrupt(this.#disturbances())
   }
 
   /** Without storage, a member may end only while its peer can continue with the state. */

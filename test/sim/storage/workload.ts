@@ -13,7 +13,7 @@ import { ClientNetwork } from '#lib/testing/client-network.js'
 import { type MemberId, millis } from '#lib/util/branded.js'
 import { streamOf } from '../random.js'
 import { Auditors } from '../tables/auditors.js'
-import { TableCheck } from '../tables/check.js'
+import { TableCheck, withSlowMaintenance } from '../tables/check.js'
 import { tableReleases, tableServiceOf } from '../tables/service.js'
 import type { Workload } from '../workload.js'
 import type { World } from '../world.js'
@@ -121,6 +121,7 @@ export class ChainWorkload implements Workload<State> {
     const isRepaired = ({ server }) => server.standby.divergence.cause === undefined
     await world.until(() => pair.isPaired && pair.members.every(isRepaired), 60_000)
     await this.tables?.finish()
+    this.tables?.checkStock()
     const states = pair.members.flatMap((member) => world.stateOf(member) ?? [])
     judge.atEnd(states, settings.kind === 'service', world.sink.streams)
     const inputs = judge.inputsOf(states[0])
@@ -130,7 +131,7 @@ export class ChainWorkload implements Workload<State> {
 
   app(member: SimMember<State>): App<State> {
     const deliver = (output: Output) => this.#deliver(output, member)
-    if (this.tables) return { ...this.#tableApp(member), deliver }
+    if (this.tables) return { ...withSlowMaintenance(this.#world, member, this.tables), deliver }
     if (this.#world.settings.kind === 'service')
       return { ...this.#world.network.appOf(member), deliver }
     const common = {
@@ -146,22 +147,6 @@ export class ChainWorkload implements Workload<State> {
     const { kind } = this.#world.settings
     if (kind === 'shared') return { ...common, state: layout }
     return { ...common, init, ...(kind === 'converted' && converted) }
-  }
-
-  /** Between two steps of maintenance, time passes and the world emits `maintenance`. */
-  #tableApp(member: SimMember<State>): App<State> {
-    const world = this.#world
-    const app = world.network.appOf(member, this.tables.hostOf(member))
-    const process = (root, frame, ctx) => {
-      const returned = app.process(root, frame, ctx)
-      const isStep = frame.source === undefined && frame.timer === undefined
-      if (isStep && root.rows?.outcome.isReplayed === false && root.rows.maintenance.hasWork) {
-        world.emit('maintenance')
-        world.clock.defer(() => world.pause(member.id, 10, 'block'))
-      }
-      return returned
-    }
-    return { ...app, process }
   }
 
   service(name: ReleaseName, id: MemberId, format = 1) {

@@ -27,6 +27,7 @@ const usage = `npm run sim -- [options]
   --hidden         as --storage, with commands that depend on hidden input
   --reads          as --storage or --deploy, with a strict service and queries at both members
   --tables         as --reads, with tables and nondeterministic handlers, also without storage
+  --changes        deploy and roll back random changes of several tables, against a model
   --json           print the result as JSON on the last line
   --trace          print every step and event (with --seeds 1 or --replay)
   --canary NAME    inject a known bug and stop when it is found
@@ -46,6 +47,7 @@ const { values } = parseArgs({
     hidden: { type: 'boolean' },
     reads: { type: 'boolean' },
     tables: { type: 'boolean' },
+    changes: { type: 'boolean' },
     json: { type: 'boolean', default: false },
     trace: { type: 'boolean', default: false },
     canary: { type: 'string' },
@@ -67,9 +69,10 @@ const first = integer(values.seed, 'seed')
 const threads = Math.max(1, Math.min(integer(values.workers, 'workers'), count))
 const { canary } = values
 const mode =
-  ['tables', 'deploy', 'hidden', 'reads', 'storage'].find((flag) => values[flag]) ?? 'plain'
+  ['changes', 'tables', 'deploy', 'hidden', 'reads', 'storage'].find((flag) => values[flag]) ??
+  'plain'
 const canaryNames = Object.keys(mode === 'plain' ? canaries : storageCanaries).filter(
-  (name) => mode !== 'tables' || storageCanaries[name].mode === mode,
+  (name) => !['tables', 'changes'].includes(mode) || storageCanaries[name].mode === mode,
 )
 const wraps = () => canaries[canary]?.()
 const print = (text: string) => process.stdout.write(`${text}\n`)

@@ -90,7 +90,12 @@ export class TableCheck {
     await this.inspect()
     if ([...database.catalog.tables.values()].some(isInMaintenance))
       findings.report('S6', 'the maintenance has not ended')
-    const view = world.stateOf()
+  }
+
+  checkStock(): void {
+    const { pair, findings } = this.#world
+    if (!rootOf(pair.primary).rows) return
+    const view = this.#world.stateOf()
     const sum = view.rowsOf('stock').reduce((all, [, row]) => all + row.amount / row.format, 0)
     if (sum !== view.moves) findings.report('S2', `the stock has ${sum} of ${view.moves} moves`)
   }
@@ -100,6 +105,21 @@ export class TableCheck {
     if (!isPaired || !members.every((each) => rootOf(each)?.rows)) return false
     return members[0].server.current.frameNo === members[1].server.current.frameNo
   }
+}
+
+/** The member's service. Between two steps of maintenance, time passes and the world emits `maintenance`. */
+export function withSlowMaintenance(world: World, member: Member, check: TableCheck) {
+  const app = world.network.appOf(member, check.hostOf(member))
+  const process = (root, frame, ctx) => {
+    const returned = app.process(root, frame, ctx)
+    const isStep = frame.source === undefined && frame.timer === undefined
+    if (isStep && root.rows?.outcome.isReplayed === false && root.rows.maintenance.hasWork) {
+      world.emit('maintenance')
+      world.clock.defer(() => world.pause(member.id, 10, 'block'))
+    }
+    return returned
+  }
+  return { ...app, process }
 }
 
 function isInMaintenance({ rewrite, dropped, indexes }): boolean {
@@ -133,9 +153,14 @@ function* flawsOf(store: RowStore, contents: ReturnType<typeof contentsOf>): Gen
     if (!rewrite && rows.some(([, { format = 1 }]) => format !== version))
       yield `the rewrite of ${name} has missed a row`
     for (const index of indexes.filter(({ buildFrom }) => buildFrom === undefined)) {
-      const entryOf = ([key, row]) => index.fields.map((at) => encodeField(row[at])).join('') + key
+      const entryOf = ([key, row]) => index.fields.map((at) => entryPartOf(row[at])).join('') + key
       if (rows.map(entryOf).sort().join() !== contents[index.space].map(([key]) => key).join())
         yield `the index ${index.name} differs from the rows of ${name}`
     }
   }
+}
+
+/** A missing field counts as null, and so does an object, which is unfit for an index. */
+function entryPartOf(value: unknown) {
+  return encodeField(value?.constructor === Object ? null : (value ?? null))
 }
