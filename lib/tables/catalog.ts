@@ -128,9 +128,14 @@ export function bindTables(store: RowStore, { tables }: Catalog, schema: Schema)
     const table = filled ?? known[0]
     if (table) bound.set(name, table)
   }
-  for (const table of tables.values()) {
-    const name = table.formerNames?.findLast((each) => schema.has(each) && !bound.has(each))
-    if (name !== undefined && ![...bound.values()].includes(table)) bound.set(name, table)
+  const bindRest = (nameOf: (former: string) => string | undefined) => {
+    for (const table of tables.values()) {
+      const name = table.formerNames?.map(nameOf).findLast((each) => each && !bound.has(each))
+      if (name !== undefined && ![...bound.values()].includes(table)) bound.set(name, table)
+    }
   }
+  bindRest((former) => schema.get(former)?.name)
+  // Code that was rolled back has given the table yet another name.
+  bindRest((former) => [...schema.values()].find((each) => each.formerNames.includes(former))?.name)
   return bound
 }

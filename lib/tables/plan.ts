@@ -69,7 +69,9 @@ export function planTables(database: Database, wanted: Wanted): CatalogChanges {
 
 /** Release 0.4.0 finds a table only by its stored name. */
 function planName(table: StoredTable, { declared, writer }: TableParts): StoredTable {
-  if (!declared?.formerNames.includes(table.name) || writer.format < 2) return table
+  if (declared === undefined || declared.name === table.name || writer.format < 2) return table
+  const isRolledBack = table.formerNames?.includes(declared.name)
+  if (isRolledBack && !declared.formerNames.includes(table.name)) return table
   const earlier = (table.formerNames ?? []).filter((name) => name !== declared.name)
   return { ...table, name: declared.name, formerNames: [...earlier, table.name] }
 }
