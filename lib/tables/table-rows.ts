@@ -3,6 +3,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { HandlerRun } from '../api/program.js'
 import type { ByteString } from '../ports/rows.js'
+import { attempt } from '../util/attempt.js'
 import {
   awaitsRewrite,
   type Bindings,
@@ -226,8 +227,9 @@ export class TableRows {
         if (isChecked) this.#checkUnfit(index, change, newRow)
         added = valuesOf(index, newRow, format)
       }
+      const isNew = removed !== added || (isChecked && this.#mayHaveMoved(table, index, change))
+      if (added && isNew && isChecked && index.isUnique) this.#checkUnique(table, index, added)
       if (removed === added) continue
-      if (added && isChecked && index.isUnique) this.#checkUnique(table, index, added)
       if (removed) {
         const entry = removed + key
         const held = index.buildFrom === undefined ? '' : store.get(space, entry)
@@ -236,6 +238,14 @@ export class TableRows {
       if (added) changes.push({ space, key: added + key, before: undefined, after: '' })
     }
     return changes
+  }
+
+  /** Whether handlers may have seen other values in a unique index than the row's entry has. */
+  #mayHaveMoved(table: StoredTable, index: StoredIndex, { key, before }: Change): boolean {
+    if (!index.isUnique || !before || versionOfRow(before) === this.declared.version) return false
+    if (this.#isCurrent(table, index)) return false
+    const seen = attempt(() => this.upgrade(key, before))
+    return !seen || valuesOf(index, decodeRow(seen), 2) !== valuesOf(index, decodeRow(before), 2)
   }
 
   /** The values under which a row with an unfit field is in the index, in either format. */
