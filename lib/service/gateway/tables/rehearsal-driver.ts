@@ -63,6 +63,8 @@ export class RehearsalDriver implements RehearsalControl {
   onInterval(): void {
     const rehearsal = this.#rows?.database.rehearsal
     if (rehearsal === undefined) return
+    // The primary has adopted the change, and nothing would end a pass that is still running.
+    if (this.#options.member.role === 'standby' && !rehearsal.isDue) rehearsal.close()
     this.#restingIntervals -= 1
     if (this.#restingIntervals <= 0) {
       const rows = rehearsal.repeatIfDue()
