@@ -65,6 +65,6 @@ export const changeCanaries: Readonly<Record<string, Canary>> = {
   },
   'standby-index-fills-primary': {
     breaks: 'S6',
-    ...inFrames(({ headroom }) => void (headroom.fitsSpare = () => true)),
+    ...inFrames(({ headroom }) => void Object.assign(headroom, { fitsSpare: () => true })),
   },
 }

@@ -26,9 +26,7 @@ const ownCodes = ['DUPLICATE', 'TABLE_KEY', 'ROW_INVALID'].map((code) => `ERR_HO
 
 /** The fingerprint has the text of a class, but of other schemas a number that differs between runs. */
 const asClass = (schema) =>
-  class {
-    static '~standard' = schema['~standard']
-  }
+  Object.assign(class {}, { '~standard': schema['~standard'] })
 
 const full = z.object({
   ...{ format: z.number(), trail: z.number(), shelf: z.number(), group: z.string() },

@@ -14,6 +14,7 @@ import { ampleBytes, type Release } from './releases.js'
 import { ChangesWorkload, rootOf } from './workload.js'
 
 const deployments = 2
+const minCalls = 20
 
 export async function runChanges(seed: number, canary?: Canary): Promise<Outcome> {
   const dice = new Dice(streamOf(seed, 'settings'))
@@ -64,6 +65,7 @@ class Operator {
       await this.#deploy(load.releases.next(this.#current, this.#usedBytes))
       if (dice.oneOf(false, true)) await this.#emptyIfFull()
     }
+    await world.until(() => load.frames >= minCalls && world.clock.now() >= 1_000, 2_000)
     if (isClean()) await this.#end()
     if (isClean()) await world.finish(8_000)
     for (const { id } of world.pair.members) world.note(`${id}: ${load.describe(id)}`)

@@ -159,7 +159,10 @@ export class ChangesWorkload implements Workload<unknown> {
   begin(): void {
     const { network, clock } = this.#world
     for (let at = 0; at < clientCount; at += 1) this.#idle.push(network.connect(clock, Infinity))
+    this.#broker.feed()
     this.#feed()
+    // The steps of the maintenance are short, and should meet calls even under a light load.
+    this.#world.on('maintenance', () => clock.setTimer(millis(0), () => this.#feedOnce()))
   }
 
   /** Resolves with the code of the error, if there is one. */
@@ -225,18 +228,22 @@ export class ChangesWorkload implements Workload<unknown> {
   }
 
   #feed(): void {
-    const { clock, settings, isFeeding } = this.#world
-    if (!isFeeding || this.#dice.upTo(3) < 1) this.#broker.feed()
-    if (isFeeding && this.#idle.length > 0) {
-      const client = this.#idle.shift()
-      const name = this.#dice.oneOf('work', 'work', 'work', 'work', 'look', 'look', 'addThenFree')
-      void this.send(name, {}, client).then((code) => {
-        const database = rootOf(this.#world.pair.primary)?.rows.database
-        if (name === 'addThenFree' && !code && database?.room.share() >= 1) this.count('freed')
-        this.#idle.push(client)
-      })
-    }
+    const { clock, settings } = this.#world
+    this.#feedOnce()
     clock.setTimer(millis(this.#dice.upTo(2 * settings.paceMs)), () => this.#feed())
+  }
+
+  #feedOnce(): void {
+    const { isFeeding, pair } = this.#world
+    if (!isFeeding || this.#dice.upTo(3) < 1) this.#broker.feed()
+    if (!isFeeding || this.#idle.length === 0) return
+    const client = this.#idle.shift()
+    const name = this.#dice.oneOf('work', 'work', 'work', 'work', 'look', 'look', 'addThenFree')
+    void this.send(name, {}, client).then((code) => {
+      const database = rootOf(pair.primary)?.rows.database
+      if (name === 'addThenFree' && !code && database?.room.share() >= 1) this.count('freed')
+      this.#idle.push(client)
+    })
   }
 
   async #charge(job: string, { member, sleep }): Promise<void> {
