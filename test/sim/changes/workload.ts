@@ -45,6 +45,7 @@ const counterNames = {
 }
 
 const tableCodes = ['MIGRATE', 'TABLES_FULL', 'TABLE_VERSION'].map((code) => `ERR_HOTPAIR_${code}`)
+const freeingCommands = ['addThenFree', 'drain', 'repair']
 const clientCount = 3
 const sliceMs = 8
 /** Longer than the delay of any timer. */
@@ -177,7 +178,7 @@ export class ChangesWorkload implements Workload<unknown> {
       if (method === 'call') this.#answers.set(job, number)
       return undefined
     } catch ({ code, message }) {
-      const isNeedless = name === 'addThenFree' && code === 'ERR_HOTPAIR_TABLES_FULL'
+      const isNeedless = freeingCommands.includes(name) && code === 'ERR_HOTPAIR_TABLES_FULL'
       if (isNeedless || !tableCodes.includes(code))
         findings.report('S6', `${name} has failed with ${code}: ${message}`)
       this.#answers.set(job, undefined)
