@@ -39,11 +39,16 @@ function trustSecondIndex({ rehearsal, schema, bindings }) {
   return () => restorers.map((restore) => restore())
 }
 
-/** In such frames, errors with this code count as the handler's own. */
-const notKept = (code: string, isMeant) => (database, frame) =>
+/** In such frames, the errors whose code matches count as the handler's own. */
+const notKept = (isMeant, codes: RegExp) => (database, frame) =>
   isMeant(frame)
-    ? replace(database, 'obstruct', (own, error) => (error.code === code ? error : own()))
+    ? replace(database, 'obstruct', (own, error) => (codes.test(error.code) ? error : own()))
     : undefined
+
+/** The report of the failed handler would end the seed before the loss shows. */
+function ignoreReports(world): void {
+  replace(world.workload, 'isExpected', (own, { code }) => own() || code.endsWith('PROCESS_THREW'))
+}
 
 const isResult = ({ source, timer }) => source === undefined && timer === undefined
 const isTimer = ({ timer }) => timer !== undefined
@@ -51,20 +56,26 @@ const isMessage = ({ topic }) => topic !== undefined
 
 export const changeCanaries: Readonly<Record<string, Canary>> = {
   'second-index-stale': { breaks: 'S5', ...inFrames(trustSecondIndex) },
-  'failed-migrate-loses-result': {
+  'failed-migrate-loses-result': { breaks: 'S2', ...inFrames(notKept(isResult, /MIGRATE/)) },
+  'full-tables-lose-result': {
     breaks: 'S2',
-    ...inFrames(notKept('ERR_HOTPAIR_MIGRATE', isResult)),
+    firstSeed: 12,
+    ...inFrames(notKept(isResult, /FULL/)),
   },
-  'full-tables-lose-message': {
+  'message-not-kept': {
     breaks: 'S2',
-    ...inFrames(notKept('ERR_HOTPAIR_TABLES_FULL', isMessage)),
+    plant: ignoreReports,
+    ...inFrames(notKept(isMessage, /MIGRATE|FULL/)),
   },
-  'failed-migrate-loses-timers': {
+  'timers-not-kept': {
     breaks: 'S2',
-    ...inFrames(notKept('ERR_HOTPAIR_MIGRATE', isTimer)),
+    firstSeed: 49,
+    plant: ignoreReports,
+    ...inFrames(notKept(isTimer, /MIGRATE|FULL/)),
   },
   'standby-index-fills-primary': {
     breaks: 'S6',
+    firstSeed: 2,
     ...inFrames(({ headroom }) => void Object.assign(headroom, { fitsSpare: () => true })),
   },
 }

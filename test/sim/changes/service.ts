@@ -25,8 +25,7 @@ const burstTimers = 110
 const ownCodes = ['DUPLICATE', 'TABLE_KEY', 'ROW_INVALID'].map((code) => `ERR_HOTPAIR_${code}`)
 
 /** The fingerprint has the text of a class, but of other schemas a number that differs between runs. */
-const asClass = (schema) =>
-  Object.assign(class {}, { '~standard': schema['~standard'] })
+const asClass = (schema) => Object.assign(class {}, { '~standard': schema['~standard'] })
 
 const full = z.object({
   ...{ format: z.number(), trail: z.number(), shelf: z.number(), group: z.string() },

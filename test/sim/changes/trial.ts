@@ -30,6 +30,7 @@ export async function runChanges(seed: number, canary?: Canary): Promise<Outcome
   }
   const world = new World({ ...settings, Workload: ChangesWorkload, wraps: canary?.wraps })
   world.note(JSON.stringify(settings))
+  canary?.plant?.(world)
   await new Operator(world).run()
   return world.outcome
 }

@@ -14,6 +14,7 @@ for (const [mode, count] of Object.entries({
   hidden: 10,
   reads: 10,
   tables: 10,
+  changes: 6,
 })) {
   t.test(`the first seeds of --${mode} are clean and repeatable`, async (t) => {
     const results = []
@@ -21,7 +22,8 @@ for (const [mode, count] of Object.entries({
       results.push(await runSeed(mode, seed))
       t.same(results.at(-1).violations, [], commandOf(mode, seed))
     }
-    for (const key of ['deadlines', 'replays', 'samples']) t.ok(sumOf(results, key) > 0, key)
+    const keys = mode === 'changes' ? ['index reads', 'rollbacks'] : ['deadlines', 'replays']
+    for (const key of [...keys, 'samples']) t.ok(sumOf(results, key) > 0, key)
     await assertRepeats(t, mode, count, results.at(-1))
   })
 }
