@@ -131,3 +131,13 @@ t.test('get() with a null finds nothing in a unique index', async (t) => {
   t.same([...rows.by('token').keys({ prefix: [null], limit: 1 })], [0])
   t.same([rows.by('plain').get(null), warnings.length], [{ n: 0 }, 1])
 })
+
+t.test('a write that undoes the conversion of a unique value is checked too', async (t) => {
+  const migrate = (row) => ({ ...row, same: row.same + 1 })
+  const next = open(filled({ indexes }, rowOf), { indexes, version: 2, migrate })
+  while (next.stored().version < 2) next.maintenance.step()
+  const undo = () => next.write(({ rows }) => rows.set(900, rowOf(900)))
+  t.throws(undo, codeOf('INDEX_PENDING'))
+  next.finish()
+  t.throws(undo, codeOf('DUPLICATE'))
+})

@@ -233,3 +233,10 @@ t.test("a service's migrate is reported if it has changed with the version", asy
   await pair.advance(1_200)
   t.same(faultsOf(pair), ['MIGRATE'])
 })
+
+t.test('a table can get a third name after the rollback of a rename', async (t) => {
+  const store = filled()
+  const named = (name) => open(store, {}, { tables: { [name]: {} }, renamed: { rows: name } })
+  t.same([named('second').second.size, open(store, {}).rows.size], [1_000, 1_000])
+  t.same([named('third').third.size, open(store, {}).rows.size], [1_000, 1_000])
+})
