@@ -233,21 +233,42 @@ export interface CheckedTable<Row, Key extends TableKey, Indexes, Input = Row>
 
 /** The first argument of a command, as in `TablesOf<typeof tables>`. */
 export type TablesOf<Tables> = {
-  readonly [Name in keyof Tables]: Tables[Name] extends {
-    readonly checked: { readonly indexes: infer Indexes; readonly input: infer Input }
-  }
-    ? CheckedTable<RowOf<Tables[Name]>, KeyOf<Tables[Name]>, Indexes, Input>
-    : Table<RowOf<Tables[Name]>, KeyOf<Tables[Name]>>
+  readonly [Name in keyof Tables]: TableOf<
+    Bounded<Tables[Name]>,
+    RowOf<Tables[Name]>,
+    KeyOf<Tables[Name]>
+  >
 }
 
 /** The first argument of a query. A `TablesOf` is assignable to it. */
 export type ReadonlyTablesOf<Tables> = {
-  readonly [Name in keyof Tables]: Tables[Name] extends {
-    readonly checked: { readonly indexes: infer Indexes }
-  }
-    ? ReadonlyCheckedTable<RowOf<Tables[Name]>, KeyOf<Tables[Name]>, Indexes>
-    : ReadonlyTable<RowOf<Tables[Name]>, KeyOf<Tables[Name]>>
+  readonly [Name in keyof Tables]: ReadonlyTableOf<
+    Bounded<Tables[Name]>,
+    RowOf<Tables[Name]>,
+    KeyOf<Tables[Name]>
+  >
 }
+
+interface Checked {
+  readonly checked: { readonly indexes: unknown; readonly input: unknown }
+}
+
+/** Gives a type parameter a constraint that is not `Checked`. */
+type Bounded<Given> = Given & { readonly version?: number | undefined }
+
+// Both have the same distributive conditions, so that in generic code and for `any` they are plain
+// tables, and one is assignable to the other.
+type TableOf<Given, Row, Key extends TableKey> = Given extends Checked
+  ? 0 extends 1 & Given
+    ? Table<Row, Key>
+    : CheckedTable<Row, Key, Given['checked']['indexes'], Given['checked']['input']>
+  : Table<Row, Key>
+
+type ReadonlyTableOf<Given, Row, Key extends TableKey> = Given extends Checked
+  ? 0 extends 1 & Given
+    ? ReadonlyTable<Row, Key>
+    : ReadonlyCheckedTable<Row, Key, Given['checked']['indexes']>
+  : ReadonlyTable<Row, Key>
 
 type RowOf<Declaration> =
   Declaration extends TableDeclaration<infer Row, infer _Key> ? Row : unknown

@@ -12,6 +12,7 @@ import {
   type ReadonlyTablesOf,
   type ServiceOptions,
   type Table,
+  type TableDeclaration,
   type TablesOf,
   table,
   validated,
@@ -150,6 +151,17 @@ export const storeOf = <Row>() =>
     tables: { rows: table<Row, string>() },
     commands: { put: ({ rows }, row: Row) => rows.set('', row) },
   })
+
+type Declarations = Record<string, TableDeclaration>
+export const firstOf = <All extends Declarations>(all: ReadonlyTablesOf<All>, name: keyof All) =>
+  all[name].by('name').keys({ prefix: ['a'], limit: 1 })
+export const asReadonly = <All extends Declarations>(all: TablesOf<All>): ReadonlyTablesOf<All> =>
+  all
+export const anyOf = <All>(all: TablesOf<All>, name: keyof All) => all[name].by('name').get(1)
+export const either = ({ rows }: TablesOf<{ rows: TableDeclaration<1> | TableDeclaration<2> }>) =>
+  rows.set(0, 2)
+export const parsed = ({ rows }: TablesOf<{ rows: ReturnType<typeof JSON.parse> }>) =>
+  rows.by('name').get(1)
 
 // Checked tables
 
