@@ -6,6 +6,7 @@
 import { asPairError, type PairError } from '../api/errors.js'
 import type { Orphans } from '../api/events.js'
 import type { HandlerRun, NamedCall } from '../api/program.js'
+import { positionSwap } from '../core/claims.js'
 import type { CoreInput } from '../core/event.js'
 import type { CoreConfig } from '../core/state.js'
 import { step } from '../core/step.js'
@@ -175,7 +176,10 @@ export class Assembly<State> implements LoopPort {
 
   /** The caller closes the returned claims. */
   attachArbiter(options: Omit<ArbiterClaimsOptions, 'clock'>): ArbiterClaims {
-    this.#claims = new ArbiterClaims({ ...options, clock: this.#clock })
+    const swap = () =>
+      positionSwap(this.runtime.state, this.server.storedPosition, this.runtime.config)
+    const own = { clock: this.#clock, positionSwap: this.server.storage && swap }
+    this.#claims = new ArbiterClaims({ ...options, ...own })
     if (this.#isBegun) this.#claims.open()
     return this.#claims
   }

@@ -10,7 +10,8 @@ export function coreInputsFromServer(
   post: (input: CoreInput) => void,
 ): Omit<ServerEvents, 'fault' | 'takeover' | 'skipped' | 'orphaned'> {
   return {
-    transferRequested: (incarnation, highest) => post({ type: 'load-asked', incarnation, highest }),
+    transferRequested: (incarnation, highest, isAhead) =>
+      post({ type: 'load-asked', incarnation, highest, ...(isAhead && { isAhead }) }),
     resumeRequested: (incarnation, epoch, history) =>
       post({ type: 'resume-asked', incarnation, epoch, history }),
     resumeRefused: (incarnation) => post({ type: 'resume-refused', incarnation }),
@@ -26,6 +27,8 @@ export function coreInputsFromServer(
     ackTimeout: () => post({ type: 'ack-timeout' }),
     deliveryStuck: (hasDelivered) => post({ type: 'stuck', hasDelivered }),
     recovered: (stored) => post({ type: 'recovered', stored }),
+    recoveryStalled: (isStalled) => post({ type: 'recovering', isStalled }),
+    diverged: (isDiverged) => post({ type: 'diverged', isDiverged }),
     stored: (epoch) => post({ type: 'stored', epoch }),
     diskChanged: () => post({ type: 'disk-changed' }),
     stateReleased: () => post({ type: 'state-released' }),

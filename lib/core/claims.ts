@@ -8,7 +8,7 @@
  */
 
 import { type Epoch, epochOf, type Millis, millis } from '../util/branded.js'
-import { claimId } from '../util/claim-id.js'
+import { claimId, diskEpochOf, positionId, positionOf } from '../util/claim-id.js'
 import type { Transition } from './effect.js'
 import type { EventContext } from './event.js'
 import type {
@@ -41,7 +41,7 @@ export function claim<Of extends State>(
     return { state, effects: [] }
   const next: ArbiterRecord = {
     ...record,
-    claim: claimId(context.entropy, claimedDiskEpoch(state)),
+    claim: claimId(context.entropy, claimedDiskEpoch(state, purpose)),
   }
   const highest = epochOf(Math.max(state.highest, record.epoch))
   const expected = arbiterRecord(state)
@@ -51,11 +51,39 @@ export function claim<Of extends State>(
   }
 }
 
-/** A member that is forced from an outdated or empty disk gives up the epochs that it has lost. */
-function claimedDiskEpoch(state: State): Epoch | undefined {
-  if (state.role !== 'starting') return state.diskEpoch
+function claimedDiskEpoch(state: State, purpose: ClaimPurpose): Epoch | undefined {
+  if (state.role !== 'starting') return state.diskEpoch || undefined
+  const replaced = arbiterRecord(state)
+  if (purpose.type === 'retire') return diskEpochOf(replaced?.claim ?? 0n) || undefined
+  // A member that is forced from an outdated or empty disk gives up the epochs that it has lost.
   const own = state.outdated ?? state.stored
-  return own?.kind === 'recovered' ? own.epoch : undefined
+  if (own?.kind === 'recovered') return own.epoch
+  const isForced = purpose.type === 'begin' && purpose.cause === 'forced'
+  return !isForced && (replaced === undefined || isFirstRecord(replaced)) ? epochOf(0) : undefined
+}
+
+/** Whether the record is that of a pair which has just begun, and is not known to have stored anything. */
+export function isFirstRecord({ claim: id }: ArbiterRecord): boolean {
+  return diskEpochOf(id) === 0
+}
+
+/**
+ * The swap by which a primary tells the arbiter that `position` frames are committed and on its disk.
+ * Undefined unless the record is its own, and has a lower position.
+ */
+export function positionSwap(
+  state: State,
+  position: number,
+  config: CoreConfig,
+): Record<'expected' | 'next', ArbiterRecord> | undefined {
+  const expected = arbiterRecord(state)
+  if (state.role !== 'primary' || state.claim !== undefined || expected === undefined)
+    return undefined
+  const { epoch, history, diskEpoch } = state
+  const isOwn =
+    expected.epoch === epoch && expected.history === history && namesSelf(expected, config)
+  if (!isOwn || diskEpoch !== epoch || position <= positionOf(expected.claim)) return undefined
+  return { expected, next: { ...expected, claim: positionId(epoch, position) } }
 }
 
 /** Reads the arbiter's record if it is still unknown. The reply makes the member decide again. */
@@ -144,7 +172,7 @@ export function isAbandoned({ inSync, epoch }: PairRecord, peer: PeerView | unde
 
 /** Whether a claim with this purpose starts a new epoch with the claimant as primary. */
 export function startsEpoch({ type }: ClaimPurpose): boolean {
-  return type !== 'pair' && type !== 'hand-over' && type !== 'record-solo'
+  return type !== 'pair' && type !== 'hand-over' && type !== 'record-solo' && type !== 'retire'
 }
 
 /** Whether the claim was caused by losing the peer, which a heartbeat can still disprove. */
@@ -175,10 +203,11 @@ export function applyRead<Of extends State>(
 
 /**
  * Whether a lost record is back: it names this member in its current epoch or a later one. An unpaired
- * primary may replace any record of its history.
+ * primary may replace any record of its history, and the first one of another.
  */
 function isRestored(state: State, kept: ArbiterRecord | undefined, config: CoreConfig): boolean {
-  if (kept === undefined || !('history' in state) || state.history !== kept.history) return false
+  if (kept === undefined || !('history' in state)) return false
+  if (state.history !== kept.history) return isUnpairedPrimary(state) && isFirstRecord(kept)
   return isUnpairedPrimary(state) || (kept.epoch >= state.epoch && namesSelf(kept, config))
 }
 

@@ -7,12 +7,20 @@
  * be missing. Otherwise a new one begins, so that no output number is used twice.
  *
  * A disk may also be missing or an old copy. The records of the arbiter and of the members' folders
- * can show that, and the members then wait for the newer disk or an operator.
+ * can show that, and the members then wait for the newer disk or an operator. If they do not, the
+ * peer's return does (`roles/give-way.ts`).
  */
 
-import { epochOf, type MemberId, nextEpoch, peerOf } from '../util/branded.js'
-import { diskEpochOf } from '../util/claim-id.js'
-import { arbiterRecord, isAbandoned } from './claims.js'
+import {
+  type Epoch,
+  epochOf,
+  type HistoryId,
+  type MemberId,
+  nextEpoch,
+  peerOf,
+} from '../util/branded.js'
+import { diskEpochOf, positionOf } from '../util/claim-id.js'
+import { arbiterRecord, isAbandoned, isFirstRecord } from './claims.js'
 import { isFromObserver } from './presence.js'
 import type {
   CoreConfig,
@@ -35,13 +43,42 @@ export type Comparison = 'wins' | 'loses' | 'tie' | 'pending' | 'stuck'
 /** A member without `storage` counts as empty. */
 const empty: StoredState = { kind: 'empty' }
 
+const none: Epoch = epochOf(0)
+
+/** The history of a first start that has stored nothing, as far as a starting member with `storage` knows. */
+export function unusedHistory(state: State, self: MemberId): HistoryId | undefined {
+  const [folder, arbiter] = [state.record, arbiterRecord(state)]
+  if (state.role !== 'starting' || state.stored === undefined) return undefined
+  if (arbiter !== undefined) return isFirstRecord(arbiter) ? arbiter.history : undefined
+  return state.diskEpoch === 0 && folder?.primary === self ? folder.history : undefined
+}
+
+/** The records that show an earlier state. */
+function earlierRecords(
+  state: StartingState,
+  self: MemberId,
+): Record<'folder' | 'arbiter', PairRecord | undefined> {
+  const unused = unusedHistory(state, self)
+  const [folder, arbiter] = [state.record, arbiterRecord(state)]
+  return {
+    folder: folder?.history === unused && !state.diskEpoch ? undefined : folder,
+    arbiter: arbiter?.history === unused ? undefined : arbiter,
+  }
+}
+
 /** What a member reports of `stored`, given what its folder says that its disk has held. */
 export function checkAgainstFolder(
-  { record, diskEpoch }: StartingState,
+  state: StartingState,
   stored: StoredState,
   { self, onLoss }: CoreConfig,
-): Pick<StartingState, 'stored' | 'outdated'> {
-  if (record === undefined || onLoss === 'go') return { stored }
+): Pick<StartingState, 'stored' | 'outdated' | 'diskEpoch'> {
+  const { diskEpoch, isDamaged } = state
+  const record = earlierRecords(state, self).folder
+  if (onLoss === 'go') return { stored }
+  if (record === undefined) {
+    if (stored.kind !== 'empty') return { stored }
+    return isDamaged ? { stored: { kind: 'empty', lostEpoch: none } } : { stored, diskEpoch: none }
+  }
   // A state that the peer loaded in an epoch in which this member ran alone is not enough.
   const wasAlone = record.inSync.every(({ member }) => member === self)
   const lostEpoch = epochOf(Math.max(diskEpoch ?? 0, wasAlone ? record.epoch + 1 : 0))
@@ -59,11 +96,12 @@ function compareDisks(state: StartingState, config: CoreConfig): Comparison {
   const [own, other] = [state.stored ?? empty, state.peer?.presence.stored ?? empty]
   if (own.kind === 'recovering' || other.kind === 'recovering') return 'pending'
   if (own.kind === 'recovered' && other.kind === 'recovered') {
+    if (own.hasGivenWay !== other.hasGivenWay) return own.hasGivenWay ? 'loses' : 'wins'
     const isSuccessor = own.isSolo && own.epoch > other.epoch && outdates(state, own, other, config)
     return isSuccessor ? 'wins' : compareRecovered(own, other, config)
   }
-  if (own.kind === 'recovered') return covers(own, other) ? 'wins' : 'stuck'
-  if (other.kind === 'recovered') return covers(other, own) ? 'loses' : 'stuck'
+  if (own.kind === 'recovered') return covers(own, other, config.self) ? 'wins' : 'stuck'
+  if (other.kind === 'recovered') return covers(other, own, peerOf(config.self)) ? 'loses' : 'stuck'
   return own.kind === 'empty' && other.kind === 'empty' ? 'tie' : 'stuck'
 }
 
@@ -105,6 +143,7 @@ function isNewerStateMissing(state: StartingState, config: CoreConfig): boolean 
   const [winner, loser] = comparison === 'wins' ? [own, other] : [other, own]
   if (winner?.kind !== 'recovered' || winner.isRestored) return false
   if (areDisksBehindRecords(state)) return true
+  if (loser?.kind === 'unusable') return isBehindPosition(state, winner)
   if (loser !== undefined && loser.kind !== 'empty') return false
   // Its peer needed no claim to continue, and the arbiter may have been unreachable since.
   if (config.hasArbiter && loser !== undefined && winner.isClosed && !winner.isSolo) return true
@@ -121,34 +160,50 @@ function hasEarlierHistory(state: StartingState, config: CoreConfig): boolean {
   const isPeerOutdated = other?.kind === 'empty' && peer?.presence.isBlank === false
   if (isPeerOutdated || state.outdated !== undefined) return true
   if (config.onLoss === 'go' || (stored === undefined && other === undefined)) return false
-  const isInPeerFolder = other !== undefined && 'lostEpoch' in other
-  return isInPeerFolder || (state.record ?? earlierArbiterRecord(state, config)) !== undefined
+  // A member that has only heard of a first start reports the lost epoch 0.
+  const least = unusedHistory(state, config.self) === undefined ? 0 : 1
+  if ([stored, other].some((disk) => disk?.kind === 'empty' && (disk.lostEpoch ?? -1) >= least))
+    return true
+  return (
+    (earlierRecords(state, config.self).folder ?? earlierArbiterRecord(state, config)) !== undefined
+  )
 }
 
 /** The arbiter's record, unless it is a grant to one of the running members. */
 function earlierArbiterRecord(state: StartingState, config: CoreConfig): PairRecord | undefined {
-  const record = arbiterRecord(state)
+  const record = earlierRecords(state, config.self).arbiter
   const running = [config.incarnation, state.peer?.incarnation]
   return record?.inSync.every(({ incarnation }) => running.includes(incarnation))
     ? undefined
     : record
 }
 
-/** Whether a record names an epoch that was on a disk, and no disk that is present reaches it. */
+/** Whether a record names an epoch or a position that was on a disk, and no disk that is present reaches it. */
 function areDisksBehindRecords(state: StartingState): boolean {
   const disks = [state.stored ?? empty, storedOfPeer(state)]
   const reached = disks.map((disk) => ('epoch' in disk ? disk.epoch : 0))
   const lost = disks.map((disk) => (disk.kind === 'empty' ? (disk.lostEpoch ?? 0) : 0))
   const recorded = diskEpochOf(arbiterRecord(state)?.claim ?? 0n) ?? 0
-  return Math.max(recorded, ...lost) > Math.max(...reached)
+  if (Math.max(recorded, ...lost) > Math.max(...reached)) return true
+  return disks.every((disk) => isBehindPosition(state, disk))
 }
 
-/** Whether a policy lets this member continue even if its peer has frames that it lacks. */
+/** Whether the disk lacks frames that the arbiter knows to be committed. */
+function isBehindPosition(state: StartingState, disk: StoredState): boolean {
+  const record = arbiterRecord(state)
+  if (record === undefined || ('epoch' in disk && disk.epoch > record.epoch)) return false
+  return ('frames' in disk ? disk.frames : 0) < positionOf(record.claim)
+}
+
+/**
+ * Whether a policy lets this member continue even if its peer has frames that it lacks. With an
+ * arbiter, two solo logs show an old copy rather than a split brain, so `reunion` has no say.
+ */
 export function isOverriding(state: StartingState, config: CoreConfig): boolean {
   const [own, other] = [state.stored, storedOfPeer(state)]
   const isSplit =
     own?.kind === 'recovered' && other.kind === 'recovered' && isSplitBrain(own, other)
-  return isSplit || config.onLoss === 'go'
+  return (isSplit && !config.hasArbiter) || config.onLoss === 'go'
 }
 
 /** A primary gives up its solo claim before it pairs, so a standby of the same epoch refutes it. */
@@ -179,10 +234,22 @@ function isSplitBrain(own: RecoveredState, other: RecoveredState): boolean {
   return own.isSolo && other.isSolo && own.history === other.history
 }
 
-/** Whether `own` has every frame that an empty or unusable disk is known to have had. */
-function covers(own: RecoveredState, other: StoredState): boolean {
+/** Whether `own` has every frame that an empty or unusable disk is known to have had and could give. */
+function covers(own: RecoveredState, other: StoredState, holder: MemberId): boolean {
+  if (own.hasGivenWay) return false
+  // If both were in sync, only the last interval can be missing, and `hasEverything` allows for that.
+  const isSameEpoch = 'isDamagedCopy' in other && own.epoch === other.epoch
+  return (isSameEpoch && wasInSync(own, holder)) || reaches(own, other)
+}
+
+function reaches(own: RecoveredState, other: StoredState): boolean {
   if (other.kind !== 'unusable' || (own.isSolo && own.epoch >= other.epoch)) return true
   return (own.epoch - other.frameEpoch || own.frames - other.frames) >= 0
+}
+
+/** A joiner may acknowledge ahead of its disk, so a standby's log must say that it was in sync. */
+function wasInSync(own: RecoveredState, member: MemberId): boolean {
+  return own.areAccepted ?? wasPrimary(own, member)
 }
 
 function wasPrimary({ epoch }: RecoveredState, member: MemberId): boolean {
@@ -201,7 +268,7 @@ export function mayOverrulePeer(state: State): boolean {
   if (other?.kind === 'unusable' || other?.kind === 'empty') return own.kind !== 'empty'
   if (other?.kind !== 'recovered') return false
   if (own.kind !== 'empty' && areDisksBehindRecords(state)) return true
-  return own.kind === 'recovered' ? isSplitBrain(own, other) : !covers(other, own)
+  return own.kind === 'recovered' ? isSplitBrain(own, other) : !reaches(other, own)
 }
 
 /** Whether a member may continue from `own` although its peer is absent. */
@@ -210,6 +277,7 @@ export function mayResumeAlone(
   own: RecoveredState,
   config: CoreConfig,
 ): boolean {
+  if (own.hasGivenWay) return false
   if (!config.hasArbiter && config.onLoss === 'go') return true
   const isRecordLost = state.kept !== undefined && arbiterRecord(state) === undefined
   // Only the record would show that the peer has taken over from a disk that still says solo.
@@ -232,9 +300,8 @@ export function isPermitted(
   // A torn write can leave this member's next epoch in the log without its solo flag.
   const isTorn = permit.epoch < own.epoch && wasPrimary(own, self)
   if (permit.epoch !== own.epoch && !isTorn) return false
-  // A joiner may acknowledge ahead of its disk, so a standby's log must say that it was in sync.
-  const isWhole = own.isComplete && !own.isRestored && (own.areAccepted || wasPrimary(own, self))
-  if (!isWhole || record?.history !== own.history || areDisksBehindRecords(state)) return false
+  const isWhole = own.isComplete && !own.isRestored && wasInSync(own, self)
+  if (!isWhole || record?.history !== own.history || isOutdatedByRecords(state, own)) return false
   if (record.epoch < permit.epoch || (state.peer?.presence.epoch ?? 0) > own.epoch) return false
   // A later epoch must be a hand-over or this member's grant. The log shows nothing accepted in it.
   const isOwn = ({ member }: InSyncMember) => member === self
@@ -253,8 +320,12 @@ function isProvenAlone(state: StartingState, own: RecoveredState, { self }: Core
     record.epoch < own.epoch ||
     record.inSync.every(({ member }) => member === self)
   const isPeerOlder = (state.peer?.presence.epoch ?? 0) <= own.epoch
-  if (!own.isSolo || !isPeerOlder || areDisksBehindRecords(state)) return false
+  if (!own.isSolo || !isPeerOlder || isOutdatedByRecords(state, own)) return false
   return agrees(state.record) && agrees(arbiterRecord(state))
+}
+
+function isOutdatedByRecords(state: StartingState, own: RecoveredState): boolean {
+  return areDisksBehindRecords(state) || isBehindPosition(state, own)
 }
 
 /**
@@ -262,12 +333,13 @@ function isProvenAlone(state: StartingState, own: RecoveredState, { self }: Core
  * proves nothing: it may be a replacement, or not mounted.
  */
 export function mayBeginEmpty(state: StartingState, config: CoreConfig): boolean {
-  const { peer, record } = state
+  const { peer } = state
   if (peer?.condition === 'alive' && isFromObserver(peer.presence)) {
     return !hasEarlierHistory(state, config)
   }
   if (!config.hasArbiter) return config.onLoss === 'go'
-  return record === undefined && typeof state.kept !== 'object'
+  const { folder, arbiter } = earlierRecords(state, config.self)
+  return (folder ?? arbiter) === undefined
 }
 
 /** Whether the arbiter may have made the peer primary, and its heartbeats do not show that yet. */
@@ -276,7 +348,7 @@ export function isPeerGranted(state: StartingState): boolean {
   const record = arbiterRecord(state)
   // A record that is lost would not show the grant.
   if (peer?.presence.claimed) return true
-  if (record === undefined || isAbandoned(record, peer)) return false
+  if (record === undefined || isAbandoned(record, peer) || hasPeerGivenWay(state)) return false
   return record.inSync.every(({ incarnation }) => incarnation === peer?.incarnation)
 }
 
@@ -288,6 +360,9 @@ export function hasEverything(
 ): boolean {
   const other = storedOfPeer(state)
   if (!own.isComplete) return false
+  // Its disk is an old copy, but the arbiter had no later epoch when it let that one continue.
+  if (hasPeerGivenWay(state))
+    return own.isSolo || (config.hasArbiter && state.peer?.presence.history === own.history)
   if (other.kind === 'recovered' && other.isSolo) return outdates(state, own, other, config)
   if (isProvenAlone(state, own, config) || isPermitted(state, own, config)) return true
   // A peer that was closed before an epoch in which it was primary is an old copy.
@@ -303,6 +378,10 @@ export function wasLastPrimary(
   config: CoreConfig,
 ): boolean {
   return wasPrimary(own, config.self) && (state.peer?.presence.epoch ?? 0) <= own.epoch
+}
+
+function hasPeerGivenWay(state: StartingState): boolean {
+  return 'hasGivenWay' in storedOfPeer(state)
 }
 
 /** A report counts only while its sender is alive. It may have become primary since. */

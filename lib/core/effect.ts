@@ -39,8 +39,8 @@ export interface HistoryStart {
   readonly wasLastPrimary?: boolean
   /** With `stored`: an operator or a policy has chosen this state, whatever the peer holds. */
   readonly isOverriding?: true
-  /** With `stored`: the absent peer was in sync too, and may have frames that nobody accepted. */
-  readonly isPermitted?: true
+  /** With `stored`: the absent peer was in sync too, and its disk was not compared with this one. */
+  readonly isUncompared?: true
   /** A buffered frame to skip. */
   readonly skip?: number
 }
@@ -128,6 +128,8 @@ export type InstantEffect =
   | { readonly type: 'accept-hand-over'; readonly epoch: Epoch; readonly standby: Incarnation }
   /** Stop acting as primary: accept and deliver nothing more. */
   | { readonly type: 'demote' }
+  /** After `demote`: claim no more than the inputs and timers that were accepted, and never start alone. */
+  | { readonly type: 'give-way' }
   /** Count this member's work for split-brain resolution, and report `weighed`. */
   | { readonly type: 'count-work' }
   | { readonly type: 'open-gate' }

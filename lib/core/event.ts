@@ -29,6 +29,10 @@ export type CoreInput =
   | { readonly type: 'opened'; readonly remembered?: PersistedState; readonly permit?: Permit }
   /** The answer to the effect `recover`. */
   | { readonly type: 'recovered'; readonly stored: StoredState }
+  /** The recovery has stopped or resumed reading the disk. */
+  | { readonly type: 'recovering'; readonly isStalled: boolean }
+  /** This follower has found that it differs from the primary, or its state has been replaced since. */
+  | { readonly type: 'diverged'; readonly isDiverged: boolean }
   /** A newer state than the recovered one has appeared on the disk, as when a volume is mounted. */
   | { readonly type: 'disk-changed' }
   /** A loading member has dropped its state from memory, to make room for the primary's. */
@@ -80,6 +84,11 @@ export type CoreInput =
       readonly type: 'load-asked'
       readonly incarnation: Incarnation
       readonly highest?: Epoch
+      /**
+       * It has stored frames that this primary lacks and that may be committed, and this primary has
+       * accepted nothing since they parted.
+       */
+      readonly isAhead?: true
     }
   /** The peer has reconnected and asks to keep following `epoch` of `history`. */
   | {
@@ -148,7 +157,7 @@ export type CoreInput =
     }
   /** `claim` never reached the arbiter, and never will. */
   | { readonly type: 'withdrawn'; readonly claim: bigint }
-  /** The arbiter has stopped or begun to answer. */
+  /** The arbiter has become unable or able to grant a claim, for whatever reason. */
   | { readonly type: 'arbiter-reach'; readonly isReachable: boolean }
   /** A linearizable read has returned `found`, although the arbiter once held `newest`. Repeated. */
   | {
@@ -176,7 +185,8 @@ export type CoreInput =
  * - `step-down`: how long a primary with an arbiter waits for a step-down before it claims.
  * - `outage`: how long the arbiter is unreachable before the members do without it.
  * - `permit`: the wait for the removal of a permit.
- * - `recovery`: how long a member that may start alone waits for its peer to read its disk.
+ * - `recovery`: how long a member that may start alone waits for a peer that cannot read its disk.
+ * - `retire`: how long a restarted member leaves the claim to its peer.
  */
 export type TimerName =
   | 'start'
@@ -190,6 +200,7 @@ export type TimerName =
   | 'outage'
   | 'permit'
   | 'recovery'
+  | 'retire'
   | 'step-down'
 
 export type Event = CoreInput & EventContext
@@ -201,6 +212,6 @@ export type RoleEvent = Exclude<
   Event,
   | ArbiterEvent
   | { type: 'arbiter-reach' | 'record-lost' | 'permit-removed' }
-  | { type: 'close-asked' | 'broken' | 'state-released' }
+  | { type: 'close-asked' | 'broken' | 'state-released' | 'recovering' | 'diverged' }
   | { type: 'force-asked' | 'force-cancelled' | 'recovered' | 'stored' | 'arbiter-changed' }
 >

@@ -38,7 +38,7 @@ function isWanted(state: State, { kind, epoch }: Permit, config: CoreConfig): bo
     return kind === 'claim' && state.role === 'primary' && state.diskEpoch !== state.epoch
   }
   if (epoch !== state.epoch) return false
-  if (kind === 'claim') return state.outage !== 'lasting'
+  if (kind === 'claim') return state.outage !== 'lasting' && !state.isDiverged
   return state.outage !== undefined && partnerOf(state) !== undefined
 }
 

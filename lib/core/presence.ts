@@ -17,6 +17,19 @@ export function isFromObserver({ draw }: Presence): boolean {
   return draw === observerDraw
 }
 
+/** Whether the sender is a standby or a paired primary. */
+export function isPaired({ role, mode }: Presence): boolean {
+  return role === 'standby' || mode === 'paired'
+}
+
+/** The draw that announces `PrimaryState.assumesNewPair`. Earlier releases ignore a primary's draw. */
+const newPairDraw = 2n
+
+/** Whether the sender is a primary that gives way to any member with a state. */
+export function assumesNewPair({ role, draw }: Presence): boolean {
+  return role === 'primary' && draw === newPairDraw
+}
+
 /**
  * The epoch from which the heartbeat thread may step down on its own, or 0. This is allowed only
  * while both members are in sync, so that the peer can continue (docs/PROTOCOL.md#8).
@@ -142,6 +155,7 @@ export function presenceOf(state: State, config: CoreConfig): Presence {
       return {
         ...base,
         mode: state.mode === 'paired' ? 'paired' : 'solo',
+        draw: state.assumesNewPair ? newPairDraw : 0n,
         isBlank: false,
         epoch: state.epoch,
         history: state.history,

@@ -26,7 +26,7 @@ export interface Presence {
   readonly history: HistoryId | undefined
   /**
    * The member's number in the draw between two empty members; 0 unless it is starting. An observer
-   * always announces `observerDraw`.
+   * always announces `observerDraw`, and a primary may announce `newPairDraw`.
    */
   readonly draw: bigint
   /** The peer's `draw` as last received. A member decides only once its own number is echoed. */
@@ -90,7 +90,8 @@ export interface Repair {
 
 /** What a starting member has on its disk (docs/PROTOCOL.md#26). */
 export type StoredState =
-  | { readonly kind: 'recovering' }
+  /** `isStalled`: it has read nothing for some windows, although its event loop runs. */
+  | { readonly kind: 'recovering'; readonly isStalled?: true }
   | EmptyState
   | RecoveredState
   | UnusableState
@@ -126,6 +127,8 @@ export interface RecoveredState extends LogEnd {
   readonly isClosed?: true
   /** An operator has restored it from a backup, and so knows that it is old. */
   readonly isRestored?: true
+  /** The member was primary with this state, and has given way to its peer's. */
+  readonly hasGivenWay?: true
 }
 
 /** A log that is damaged, of another version or halted before a suspect frame. */
@@ -135,6 +138,8 @@ export interface UnusableState extends LogEnd {
   readonly frameEpoch: Epoch
   /** `force()` can continue from the usable part. */
   readonly isSalvageable: boolean
+  /** The files are damaged, and their last mark does not say solo. */
+  readonly isDamagedCopy?: true
 }
 
 /** Why a former standby resynchronizes, and how long it waits first. */
@@ -161,6 +166,8 @@ export interface PersistedState {
   /** This member has never used an epoch above this one. */
   readonly highest: Epoch
   readonly diskEpoch?: Epoch
+  /** The file is damaged, so it may have held any record. */
+  readonly isDamaged?: true
 }
 
 /** The record as stored by an arbiter. */
@@ -202,6 +209,8 @@ export type ClaimPurpose =
   | { readonly type: 'pair'; readonly mirror: Incarnation | undefined }
   /** Record the peer as primary, for a switchover. */
   | { readonly type: 'hand-over' }
+  /** Write the record again, so that no claim of this member's former process can be granted. */
+  | { readonly type: 'retire' }
 
 /** One incarnation of one member. */
 export interface InSyncMember {
@@ -254,12 +263,17 @@ export interface CommonState {
   readonly kept: ArbiterRecord | 'nothing' | 'lost' | undefined
   /** The pending claim, at most one. It may be granted at any time, so it never times out. */
   readonly claim: Claim | undefined
-  /** The last epoch that this member's storage is known to have held, also before a restart. */
+  /**
+   * The last epoch that this member's storage is known to have held, also before a restart. 0 if it is
+   * known to have held none.
+   */
   readonly diskEpoch?: Epoch
   /** The permit that the disk may hold. A revoked one binds this member until it is removed. */
   readonly permit?: Permit & { readonly isRevoked?: true }
-  /** Set while the arbiter is unreachable. It is `lasting` once the timer `outage` has fired. */
+  /** Set while the arbiter cannot grant a claim. It is `lasting` once the timer `outage` has fired. */
   readonly outage?: 'new' | 'lasting'
+  /** This follower's results or state differ from the primary's, and it has not been repaired yet. */
+  readonly isDiverged?: true
 }
 
 /** The fields of the roles to which `force()` can apply. */
@@ -286,6 +300,12 @@ export interface StartingState extends ForceableState {
   /** The epoch from which a member with `storage` stepped down before it returned to this role. */
   readonly renounced?: Epoch
   readonly consent?: Consent
+  /** This member was primary, and has given way to its peer. `stored` says so once it is known. */
+  readonly hasGivenWay?: true
+  /** The arbiter has confirmed that the former process has not left this epoch, and never will. */
+  readonly retired?: Epoch
+  /** See `PersistedState`. */
+  readonly isDamaged?: true
 }
 
 /** A member that receives a state transfer. It never becomes primary from this role. */
@@ -388,6 +408,11 @@ export interface PrimaryState extends ForceableState {
   readonly followed?: Epoch
   /** This member has changed its arbiter, which has no record of this history yet. */
   readonly hasNewArbiter?: true
+  /**
+   * This member began from `init()` without its peer, only because the arbiter had no record, and has
+   * not paired since.
+   */
+  readonly assumesNewPair?: true
   readonly repair?: Repair
   /** When the running switchover began. Input is paused while it is set. Only in `paired`. */
   readonly switchingSince: Instant | undefined

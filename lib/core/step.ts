@@ -24,11 +24,12 @@ import {
   onArbiterReach,
   onOutageLasting,
   onPermitOverdue,
+  retireFormerProcess,
   useConsent,
 } from './roles/outage.js'
 import { onPrimary, recordSolo } from './roles/primary.js'
 import { onStandby } from './roles/standby.js'
-import { onRecovered, onStarting } from './roles/starting.js'
+import { onRecovered, onRecovering, onStarting } from './roles/starting.js'
 import { endSwitchover } from './roles/switchover.js'
 import type { CoreConfig, PeerView, Presence, StartingState, State, StoppedState } from './state.js'
 import {
@@ -101,6 +102,13 @@ function decide(state: State, event: LiveEvent, config: CoreConfig): Transition<
   if (event.type === 'permit-removed') return onPermitRemoved(state, event, config)
   if (isTimer(event, 'outage')) return onOutageLasting(state, event, config)
   if (isTimer(event, 'permit')) return onPermitOverdue(state, event, config)
+  if (isTimer(event, 'retire'))
+    return state.role === 'starting' ? retireFormerProcess(state, event, config) : stay(state)
+  if (event.type === 'recovering') return onRecovering(state, event.isStalled)
+  if (event.type === 'diverged') {
+    const { isDiverged: _, ...rest } = state
+    return stay(event.isDiverged ? { ...rest, isDiverged: true } : rest)
+  }
   if (event.type === 'stored') {
     return stay(state.role === 'stopped' ? state : { ...state, diskEpoch: event.epoch })
   }

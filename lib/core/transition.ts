@@ -11,7 +11,7 @@ import {
 } from '../util/branded.js'
 import type { Effect, Transition } from './effect.js'
 import type { EventContext } from './event.js'
-import { observerDraw, presenceOf } from './presence.js'
+import { assumesNewPair, observerDraw, presenceOf } from './presence.js'
 import type {
   CommonState,
   CoreConfig,
@@ -91,7 +91,8 @@ export function commonFields(state: State): CommonState {
   const { peer, link, record, highest, highestAtAsk, kept, claim, diskEpoch, permit, outage } =
     state
   const optional = {
-    ...(diskEpoch && { diskEpoch }),
+    ...(diskEpoch !== undefined && { diskEpoch }),
+    ...(state.isDiverged && { isDiverged: state.isDiverged }),
     ...(permit && { permit }),
     ...(outage && { outage }),
   }
@@ -126,8 +127,16 @@ export function primaryPeer(state: State, config: CoreConfig): PeerView | undefi
   const { settings, history, epoch, renounced } = peer.presence
   if (settings !== config.settings || history === undefined) return undefined
   // Its heartbeat thread has stepped down, and its event loop has not noticed yet.
-  if (renounced >= epoch) return undefined
+  if (renounced >= epoch || willPeerGiveWay(state)) return undefined
   return peer
+}
+
+/** Whether the peer took the pair for a new one, which this member's state in memory refutes. */
+export function willPeerGiveWay(state: State): boolean {
+  const presence = state.peer?.presence
+  if (presence === undefined || !assumesNewPair(presence) || !('history' in state)) return false
+  if (state.role === 'primary' && state.assumesNewPair) return false
+  return (state.role !== 'loading' || state.hasState) && state.history !== presence.history
 }
 
 /** Starts a state transfer from `peer`, which must be a primary. */

@@ -117,7 +117,7 @@ export class RecordStore implements StorePort {
 
   get remembered(): PersistedState {
     const { record, reserved: highest, diskEpoch } = this.#durable
-    return { record, highest, ...(diskEpoch && { diskEpoch }) }
+    return { record, highest, ...(diskEpoch !== undefined && { diskEpoch }) }
   }
 
   /** The file is out of date because a write has failed or stalled. */
@@ -332,5 +332,5 @@ export function decodeMemberFile(
   const { history, epoch, primary, inSync } = record
   const diskEpoch = diskEpochOf(record.claim)
   const stored = { reserved: highest, record: { history, epoch, primary, inSync } }
-  return { ...stored, ...(diskEpoch && { diskEpoch }) }
+  return { ...stored, ...(diskEpoch !== undefined && { diskEpoch }) }
 }

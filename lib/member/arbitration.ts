@@ -7,7 +7,6 @@ import { PairError, reasonOf } from '../api/errors.js'
 import type { Status } from '../api/member.js'
 import type { ProblemMessages } from '../api/problems.js'
 import { openArbiter, openWitness } from '../arbiter/open.js'
-import { WriteCheck } from '../arbiter/write-check.js'
 import type { Assembly } from '../assembly/assembly.js'
 import { witnessNamed } from '../config/arbiter.js'
 import type { Config } from '../config/index.js'
@@ -40,7 +39,6 @@ export class Arbitration<State> {
   readonly #owner: ArbitrationOwner
   #arbiter: ArbiterPort | undefined
   #claims: ArbiterClaims | undefined
-  #writeCheck: WriteCheck | undefined
   #verifyTimer: Timer | undefined
   #isClosed = false
   #isReachable = false
@@ -70,7 +68,7 @@ export class Arbitration<State> {
   get problems(): ProblemMessages {
     return {
       'arbiter-unreachable': this.#whyUnreachable,
-      'arbiter-unwritable': this.#writeCheck?.failure,
+      'arbiter-unwritable': this.#claims?.writeFailure,
     }
   }
 
@@ -112,10 +110,9 @@ export class Arbitration<State> {
     this.#assembly.permits = await PermitStore.open(place)
   }
 
-  /** Starts the background checks of the record file and the arbiter. */
+  /** Starts the background check of the record file. */
   start(): void {
     this.#verifyLater()
-    this.#startChecks()
   }
 
   /** Uses the witness that `identity` names from now on, or no arbiter. */
@@ -127,7 +124,6 @@ export class Arbitration<State> {
     this.#highestEpoch = 0
     Object.assign(this.#isLostFor, { core: false, audit: false })
     this.#attach(witness && openWitness(witness, this.#context))
-    this.#startChecks()
   }
 
   get #context(): Parameters<typeof openArbiter>[1] {
@@ -143,19 +139,12 @@ export class Arbitration<State> {
         arbiter,
         post: this.#assembly.post,
         reach: ({ isReachable, error }) => this.#setReachable(isReachable, error?.message),
-        claimed: (error) => this.#writeCheck?.onClaimResult(error),
         audited: (isLost) => this.#setRecordLost('audit', isLost),
       })
   }
 
-  #startChecks(): void {
-    const arbiter = this.#arbiter
-    this.#writeCheck = arbiter && new WriteCheck(arbiter, systemClock)
-  }
-
   async #detach(): Promise<void> {
     this.#claims?.close()
-    this.#writeCheck?.close()
     await this.#arbiter?.close()
   }
 

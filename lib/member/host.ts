@@ -345,7 +345,7 @@ export class Host<State> {
         trace: (from, input, to) => {
           traceTransition(from, input, to)
           this.arbitration.onTransition(to)
-          this.stateLoss.onTransition(to)
+          this.stateLoss.onTransition(to, config.member)
           if (!config.observe && hasBegunToWait(from, to, this.#assembly.runtime.config))
             this.#reportWaiting(to)
         },

@@ -8,25 +8,30 @@ import { PairError } from '../api/errors.js'
 import type { Status } from '../api/member.js'
 import type { ServerCounts } from '../api/status.js'
 import { arbiterRecord } from '../core/claims.js'
-import { lacksRecordedState } from '../core/cold-start.js'
+import { lacksRecordedState, unusedHistory } from '../core/cold-start.js'
 import type { CoreConfig, StartingState, State } from '../core/state.js'
+import type { MemberId } from '../util/branded.js'
 
 export class StateLoss {
   status: Status['stateLost']
   /** Histories seen while this member was empty; undefined once it has had a state. */
   #seenHistories: Set<string> | undefined = new Set()
+  #unusedHistory: string | undefined
 
   /** Called with the core's state after every transition. */
-  onTransition(state: State): void {
+  onTransition(state: State, self: MemberId): void {
     if (this.#seenHistories === undefined) return
     for (const source of [state.record, arbiterRecord(state), state.peer?.presence]) {
       if (source?.history !== undefined) this.#seenHistories.add(source.history)
     }
+    this.#unusedHistory = unusedHistory(state, self) ?? this.#unusedHistory
   }
 
   /** The member has become primary or standby of `history`. Returns the fault to emit, if any. */
   onJoined(history: string | undefined, counts: ServerCounts, at: number): PairError | undefined {
-    const formerHistory = [...(this.#seenHistories ?? [])].findLast((each) => each !== history)
+    const formerHistory = [...(this.#seenHistories ?? [])].findLast(
+      (each) => each !== history && each !== this.#unusedHistory,
+    )
     this.#seenHistories = undefined
     const isBuiltOnEarlierState = counts.whole > counts.frameNo + counts.lag
     if (formerHistory === undefined || isBuiltOnEarlierState) return undefined

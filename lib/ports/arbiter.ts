@@ -8,7 +8,7 @@
 
 import type { PairError } from '../api/errors.js'
 import type { ArbiterRecord } from '../core/state.js'
-import type { Instant } from '../util/branded.js'
+import type { Instant, Millis } from '../util/branded.js'
 
 export type { ArbiterRecord } from '../core/state.js'
 
@@ -56,6 +56,9 @@ export type PingListener = (progress: 'forwarded' | 'answered') => void
 export interface ArbiterPort {
   /** A display name, such as `witness 10.0.0.3:7500`. */
   readonly name: string
+
+  /** How often a primary may write its position into the record. Default: every second. */
+  readonly positionEveryMs?: Millis
 
   /**
    * Reads the record; undefined if none was ever stored. Linearizable: the result is never older

@@ -101,8 +101,8 @@ export interface ServerOptions<State> {
 
 /** What a server reports. The last four events go to the user, and all others to the core. */
 export interface ServerEvents {
-  /** `highest` is the highest epoch that the requester may have used. */
-  transferRequested(from: Incarnation, highest: Epoch): void
+  /** `highest` is the highest epoch that the requester may have used. See the input `load-asked`. */
+  transferRequested(from: Incarnation, highest: Epoch, isAhead?: boolean): void
   resumeRequested(from: Incarnation, epoch: Epoch, history: HistoryId): void
   resumeRefused(from: Incarnation): void
   snapshotInstalled(epoch: Epoch, history: HistoryId): void
@@ -129,6 +129,10 @@ export interface ServerEvents {
   handedOver(from: Incarnation, former: Epoch, epoch: Epoch, isExact: boolean): void
   /** Answers `ServerPort.recover`. */
   recovered(stored: StoredState): void
+  /** The recovery has stopped or resumed reading the disk. */
+  recoveryStalled(isStalled: boolean): void
+  /** A service's follower has found that it differs, or has another state since. */
+  diverged(isDiverged: boolean): void
   /** A newer state has appeared in the folder of a member that has only recovered so far. */
   diskChanged(): void
   /** A follower has dropped its state from memory, to make room for the primary's. */
@@ -169,6 +173,8 @@ export interface ServerPort {
   halt(frameNo: number): void
   /** Stops being primary. Uncommitted inputs are buffered if identified, and rejected otherwise. */
   demote(): void
+  /** Follows `demote` if this member's state is to be replaced by its peer's. */
+  giveWay(): void
   /** Counts this member's work after a split brain and reports `workCounted`. */
   countWork(): void
   openGate(): void

@@ -14,7 +14,9 @@ import type { ArbiterNotice, ArbiterPort, SwapOutcome } from '../ports/arbiter.j
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Millis, millis } from '../util/branded.js'
 import { HeadStart } from './head-start.js'
+import { type PositionSwap, PositionWriter } from './position-writer.js'
 import { RecordAudit } from './record-audit.js'
+import { WriteCheck } from './write-check.js'
 
 /** Bounds of the exponential back-off between attempts. */
 const minBackOffMs = 20
@@ -26,8 +28,8 @@ export interface ArbiterClaimsOptions {
   readonly post: (input: CoreInput) => void
   /** Called once for each change of the arbiter's reachability. */
   readonly reach: (notice: Extract<ArbiterNotice, { kind: 'reach' }>) => void
-  /** Called after a swap that succeeded, or with the `error` of one that failed. */
-  readonly claimed?: (error?: unknown) => void
+  /** Given with `storage`. See `positionSwap`. */
+  readonly positionSwap?: (() => PositionSwap | undefined) | undefined
   /** Called with each result of the audit. */
   readonly audited?: (isRecordLost: boolean) => void
 }
@@ -51,6 +53,11 @@ export class ArbiterClaims {
   #unwatch: (() => void) | undefined
   #isReading = false
   #lastClaim: PendingClaim | undefined
+  #writeCheck: WriteCheck | undefined
+  #positions: PositionWriter | undefined
+  #isReachable = true
+  /** What the core was last told. */
+  #canGrant: boolean | undefined
 
   constructor(options: ArbiterClaimsOptions) {
     this.#options = options
@@ -64,9 +71,20 @@ export class ArbiterClaims {
     })
   }
 
+  /** Why the arbiter cannot write, although it answers reads. */
+  get writeFailure(): string | undefined {
+    return this.#writeCheck?.failure
+  }
+
   /** Starts watching the arbiter and posting changes of its record. */
   open(): void {
-    const { arbiter, post, reach } = this.#options
+    const { arbiter, clock, post, reach, positionSwap: nextSwap } = this.#options
+    this.#writeCheck = new WriteCheck(arbiter, clock, () => this.#reportAbility())
+    const onStored = ({ expected, next }: PositionSwap) => {
+      // The watch may be late, and the next claim should not be refused for that.
+      if (nextSwap?.()?.expected === expected) post({ type: 'kept', kept: next })
+    }
+    this.#positions = nextSwap && new PositionWriter({ arbiter, clock, nextSwap, onStored })
     this.#unwatch = arbiter.watch((notice) => {
       this.#audit.onNotice(notice)
       const last = this.#lastClaim
@@ -81,8 +99,18 @@ export class ArbiterClaims {
       // The answer to a ping may have been lost with the connection.
       this.headStart.reset()
       reach(notice)
-      post({ type: 'arbiter-reach', isReachable: notice.isReachable })
+      this.#isReachable = notice.isReachable
+      this.#canGrant ??= !notice.isReachable
+      this.#reportAbility()
     })
+  }
+
+  /** To the core, an arbiter that cannot grant a claim is down, whatever the reason. */
+  #reportAbility(): void {
+    const canGrant = this.#isReachable && this.writeFailure === undefined
+    if (canGrant === (this.#canGrant ?? true)) return
+    this.#canGrant = canGrant
+    this.#options.post({ type: 'arbiter-reach', isReachable: canGrant })
   }
 
   /** Stops watching and retrying. An unanswered claim may still be applied. Idempotent. */
@@ -91,6 +119,8 @@ export class ArbiterClaims {
     this.#unwatch = undefined
     this.#closing.abort()
     this.#audit.close()
+    this.#writeCheck?.close()
+    this.#positions?.close()
     for (const timer of this.#timers) timer.clear()
     this.#timers.clear()
   }
@@ -110,7 +140,7 @@ export class ArbiterClaims {
 
   /** Swaps `expected` for `next`. `delay` is the peer's head start. */
   claim(expected: ArbiterRecord | undefined, next: ArbiterRecord, delay: Millis): void {
-    const { arbiter, post, claimed } = this.#options
+    const { arbiter, post } = this.#options
     const { claim } = next
     const pending: PendingClaim = { id: claim, isWithdrawn: false, isInDoubt: false }
     this.#lastClaim = pending
@@ -118,10 +148,10 @@ export class ArbiterClaims {
       if (!pending.repeat || (pending.isWithdrawn && !pending.isInDoubt)) return undefined
       try {
         const outcome = await arbiter.swap(expected, next, signal)
-        if (outcome.isSwapped) claimed?.()
+        if (outcome.isSwapped) this.#writeCheck?.onClaimResult()
         return outcome
       } catch (error) {
-        if (pending.repeat !== undefined) claimed?.(error)
+        if (pending.repeat !== undefined) this.#writeCheck?.onClaimResult(error)
         // Only this code proves that the swap was not applied: see `ArbiterPort`.
         pending.isInDoubt ||=
           !isPairError(error) || error.code !== 'ERR_HOTPAIR_ARBITER_UNREACHABLE'

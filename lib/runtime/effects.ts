@@ -61,6 +61,8 @@ export function applyServerEffect(
       return server.goSolo(effect.epoch)
     case 'demote':
       return server.demote()
+    case 'give-way':
+      return server.giveWay()
     case 'count-work':
       return server.countWork()
     case 'stop-input':

@@ -43,6 +43,8 @@ export interface Durability {
   mark(condition: 'in-sync' | 'differing' | 'altered'): void
   /** Call before the change. */
   logRenumbering(entry: RenumberEntry): void
+  /** Resolves with whether everything so far has reached the disk. */
+  checkpoint(): Promise<boolean>
   /**
    * The member becomes primary from its recovered state, under a new history if `hasLoss`. Returns
    * whether the log has every confirmed delivery, as it does after a clean close.
@@ -67,5 +69,6 @@ export const memoryOnly: Durability = {
   setSolo() {},
   mark() {},
   logRenumbering() {},
+  checkpoint: () => Promise.resolve(true),
   resume: () => false,
 }

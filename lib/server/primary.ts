@@ -24,6 +24,7 @@ import { FollowerCheck } from './inspect/follower-check.js'
 import { releaseData } from './output/channel-queue.js'
 import type { Channel, OutputItem } from './output/channels.js'
 import { Delivery } from './output/delivery.js'
+import type { SeriesChange } from './output/series-change.js'
 import type { EpochCause } from './replica/epoch-history.js'
 import type { LoggedFrame } from './replica/frame-log.js'
 import type { Replica } from './replica/replica.js'
@@ -49,6 +50,8 @@ export class Primary<State> {
   areOutputsHeld = false
   /** The highest `committed` that has taken effect in this epoch, or -1. */
   accepted = -1
+  /** Set after a start without comparing the disks, until this member stops being primary. */
+  seriesChange: SeriesChange | undefined
   readonly #reads: Pick<ServerContext<State>, 'updateReads' | 'hasReads'>
   readonly #options: ServerOptions<State>
   readonly #agreed: ServerContext<State>['agreed']
@@ -198,8 +201,14 @@ export class Primary<State> {
     this.#replica.beginEpoch(epoch, cause)
     this.#durability.beginEpoch(mode)
     if (mode === 'paired') this.#replica.endExpectedCollections()
-    const { epochHistory, formerFrames, ledger } = this.#replica
+    const { epochHistory, formerFrames } = this.#replica
     this.#soloLog.beginEpoch(epochHistory.frames, formerFrames, mode === 'solo')
+    this.beginDeliveries()
+  }
+
+  /** Outputs carry the present series and epoch from now on. */
+  beginDeliveries(): void {
+    const { epoch, ledger } = this.#replica
     ledger.channels.beginEpoch()
     this.delivery.beginEpoch(ledger.channels.series, epoch)
     this.#options.marks?.beginEpoch(
@@ -216,6 +225,8 @@ export class Primary<State> {
     this.dropStream()
     if (accepted !== undefined) this.#soloLog.endEpoch(accepted)
     this.#sequencer.clearWakeUp()
+    this.seriesChange?.close()
+    this.seriesChange = undefined
     this.delivery.clear()
     this.#options.marks?.end()
     const inputs = this.queue.drain()
@@ -504,7 +515,7 @@ export class Primary<State> {
     const committed = this.committed
     this.accepted = Math.max(this.accepted, committed)
     this.queue.commit(committed, epoch)
-    this.delivery.release(committed)
+    this.delivery.release(this.seriesChange?.released(committed) ?? committed)
     this.#reads.updateReads()
     this.drain.check()
   }

@@ -91,6 +91,8 @@ export interface StoragePort<State> extends Durability, TransferStorage<State> {
   sync(): Promise<unknown>
   /** Checks the folder's files. Rejects if they are foreign, too new or unreadable. */
   open(): Promise<void>
+  /** The frames since `init()` that are on the disk. */
+  readonly durableFrames: number
   /** Applies the effect `recover`. The caller has processed the backlog. */
   recover(isSalvaging: boolean): void
   /**
@@ -118,6 +120,8 @@ export interface StorageOwner<State>
   backlog(): Iterable<LoggedFrame>
   /** The last frame whose results have matched the primary's. Infinite if none was compared. */
   matched(): number
+  /** The last frame that is committed, or that the primary has on its disk. See `Standby.primaryDurable`. */
+  committed(): number
   /** Processes the frames that were in the backlog when the server closed. */
   finishBacklog(): void
   createSpare(): SpareReplica<State>
@@ -195,7 +199,8 @@ export class Server<State> implements ServerPort {
     const storage = createStorage?.({
       ...{ options, events, replica, soloLog, room, peer: this.peer },
       backlog: () => this.standby.backlog,
-      matched: () => this.standby.resultCheck.matched,
+      matched: () => Math.min(this.standby.resultCheck.matched, this.standby.divergence.matched),
+      committed: () => (this.isPrimary ? this.#primary.committed : this.standby.primaryDurable),
       finishBacklog: () => this.standby.finishAfterClose(),
       createSpare: () => this.createSpare(),
       changed: () => this.#onStorageChange(),
@@ -496,6 +501,11 @@ export class Server<State> implements ServerPort {
     }
   }
 
+  giveWay(): void {
+    this.#soloLog.disownLastFrames()
+    this.storage?.setSolo(false)
+  }
+
   /** The suspect frame and later ones stay buffered, so that `force()` can continue from them. */
   halt(frameNo: number): void {
     this.standby.finish({ before: frameNo })
@@ -566,6 +576,19 @@ export class Server<State> implements ServerPort {
   /** Whether this member is doing the work of a primary. */
   get isPrimary(): boolean {
     return this.#primary.isActive
+  }
+
+  /**
+   * On a primary, the frames since `init()` that any disk must have to continue, or 0. A standby's
+   * disk must have them only with `'always'`, and an earlier release cannot read a record with them.
+   */
+  get storedPosition(): number {
+    const { storage, versions } = this
+    if (storage === undefined || !this.isPrimary) return 0
+    if (this.peer.link && !versions.peerSupports('heldFrames')) return 0
+    const areBothDurable = versions.reportsDurableFrames && versions.peerSupports('heldFrames')
+    if (!this.#primary.isSolo && !areBothDurable) return 0
+    return Math.min(storage.durableFrames, this.#replica.formerFrames + this.#primary.committed)
   }
 
   /** False on a primary that may have been replaced. */

@@ -159,7 +159,7 @@ export class Standby<State> implements StandbyPort {
   }
 
   onInSync(): void {
-    this.#durability.mark('in-sync')
+    if (this.divergence.cause === undefined) this.#durability.mark('in-sync')
     this.#isInSync = true
     if (this.#peer.link?.acknowledger) this.#schedule(false)
   }
@@ -295,6 +295,11 @@ export class Standby<State> implements StandbyPort {
     if (epoch !== this.#inbound.epoch) return
     this.#primaryDurable = frameNo
     this.#deferred.release(this.durableFrameNo)
+  }
+
+  /** The last frame that the primary has on its disk. -1 until it has said so, and infinite if it never does. */
+  get primaryDurable(): number {
+    return this.#inbound.epoch === undefined ? -1 : this.#primaryDurable
   }
 
   /** The last frame that has matched, and is on every disk which must have it. */

@@ -15,6 +15,7 @@ import { type Epoch, elapsed, type HistoryId } from '../util/branded.js'
 import { renumber, type ServerContext } from './context.js'
 import type { Delivery } from './output/delivery.js'
 import type { Ledger } from './output/ledger.js'
+import { SeriesChange } from './output/series-change.js'
 import type { Primary } from './primary.js'
 import type { EpochCause } from './replica/epoch-history.js'
 import type { Standby } from './standby.js'
@@ -110,12 +111,14 @@ export class Takeover<State> {
   beginHistory(start: HistoryStart): void {
     const { history, epoch, over, skip, wasLastPrimary = false } = start
     const { replica, durability } = this.#context
+    const isSameHistory = over === 'stored' && history === replica.history
+    const isUncompared = start.isUncompared ?? (isSameHistory && this.#isStillUncompared)
     if (over === 'nothing') {
       replica.init(history)
       durability.mark('altered')
     } else if (over === 'state') this.#carryStateInto(history, this.#inFlight, skip)
     else {
-      const hasAllDeliveries = durability.resume(history !== replica.history)
+      const hasAllDeliveries = durability.resume(!isSameHistory)
       // Deliveries reach the log late, so after a crash any pending output may have been sent.
       const isExact = wasLastPrimary && hasAllDeliveries
       this.#carryStateInto(history, isExact ? this.#inFlight : Number.POSITIVE_INFINITY)
@@ -123,9 +126,40 @@ export class Takeover<State> {
     this.#standby.divergence.onPromotion()
     if (this.#primary.applyLimits()) durability.mark('altered')
     // Only a snapshot keeps the epoch's cause, which the peer needs however late it returns.
-    if (start.isPermitted) durability.mark('altered')
-    const isChosen = over === 'state' || start.isOverriding || start.isPermitted
-    this.#becomePrimary(epoch, isChosen ? 'override' : undefined)
+    if (isUncompared) durability.mark('altered')
+    if (isUncompared && isSameHistory) this.#primary.seriesChange = this.#changeSeries(epoch)
+    const isChosen = over === 'state' || start.isOverriding
+    this.#becomePrimary(epoch, isChosen ? 'override' : isUncompared ? 'uncompared' : undefined)
+  }
+
+  /** The former process started without comparing the disks, and has neither paired nor changed the series. */
+  get #isStillUncompared(): boolean {
+    const { replica, durability } = this.#context
+    const { epochHistory, epoch, ledger } = replica
+    if (!durability.isSoloOnDisk || !epochHistory.epochs.at(-1)?.isUncompared) return false
+    return ledger.channels.series !== deriveSeries(replica.history, epoch)
+  }
+
+  #changeSeries(epoch: Epoch): SeriesChange {
+    const { replica, durability, options } = this.#context
+    const { delivery } = this.#primary
+    return new SeriesChange({
+      ...{ clock: options.clock, ledger: replica.ledger, frameNo: replica.frameNo },
+      patienceMs: options.windowMs,
+      renumber: (acked) => {
+        this.#primary.flushOutputs()
+        delivery.clear()
+        const id = deriveSeries(replica.history, epoch)
+        renumber(this.#context, { kind: 'series', id, channels: [] })
+        // The policies have been applied under the former numbers, which alone a receiver could know.
+        const inherited = { inFlight: Number.POSITIVE_INFINITY, acked, policies: {} }
+        queuePending(replica.ledger, delivery, { ...inherited, lastStarted: () => undefined })
+        this.#primary.beginDeliveries()
+        if (options.isGateOpen()) delivery.open()
+      },
+      store: () => durability.checkpoint(),
+      changed: () => this.#primary.schedule(),
+    })
   }
 
   /**

@@ -7,7 +7,7 @@ import type { MarkEntry, StorageEntry } from '../wire/storage-entries.js'
 import type { StorageFolder } from './folder.js'
 
 /** The position up to which all frames have completed. Reads the files as far as they are intact. */
-export async function findCompletedFrames(folder: StorageFolder): Promise<number> {
+export async function findCompletedFrames(folder: Pick<StorageFolder, 'read'>): Promise<number> {
   const proof = new CompletedFrames()
   try {
     for await (const { entries } of folder.read()) for (const entry of entries) proof.add(entry)

@@ -131,7 +131,9 @@ export class StateRecorder {
  * The slices of the last complete pass in the folder, and of an unfinished one after it. Earlier
  * passes could only find differences that have disappeared again.
  */
-export async function findLoggedSlices(folder: StorageFolder): Promise<readonly LoggedSlice[]> {
+export async function findLoggedSlices(
+  folder: Pick<StorageFolder, 'read' | 'readLastLogs'>,
+): Promise<readonly LoggedSlice[]> {
   const recent = await slicesIn(folder.readLastLogs(2))
   return recent.some(({ isLast }) => isLast) ? recent : await slicesIn(folder.read())
 }

@@ -16,6 +16,7 @@ import { turnMs } from '../server/input/flow-control.js'
 import type { Replica } from '../server/replica/replica.js'
 import { blockHeaderBytes } from '../wire/journal.js'
 import type { InputEntry, LogFlags } from '../wire/storage-entries.js'
+import { CommittedFrames } from './committed-frames.js'
 import { CompletedFrames, findCompletedFrames } from './completed-frames.js'
 import { noFlags } from './flags.js'
 import { type StorageFolder, sizeOf } from './folder.js'
@@ -50,6 +51,9 @@ export class Recovery<State> {
   isSalvaged = false
   /** How long the frames took to replay. */
   workMs = 0
+  readonly committed: CommittedFrames = new CommittedFrames()
+  /** Changes with every block that is read, in any pass. */
+  blocksRead = 0
   readonly #folder: StorageFolder
   readonly #replica: Replica<State>
   readonly #player: LogPlayer<State>
@@ -89,9 +93,13 @@ export class Recovery<State> {
     await this.#note.open()
     // The proof comes after the frame, so it takes a pass of its own.
     const hasSuspects = this.#note.hasSuspects || this.#replica.suspects.inherited.length > 0
-    if (hasSuspects) this.#note.acquit(await findCompletedFrames(this.#folder))
+    const files = {
+      read: () => this.#counted(this.#folder.read()),
+      readLastLogs: (count: number) => this.#counted(this.#folder.readLastLogs(count)),
+    }
+    if (hasSuspects) this.#note.acquit(await findCompletedFrames(files))
     if (this.#options.verifiesState) {
-      this.#states = new StateVerifier(this.#replica, await findLoggedSlices(this.#folder))
+      this.#states = new StateVerifier(this.#replica, await findLoggedSlices(files))
     }
     try {
       await this.#replay().finally(() => this.#player.close())
@@ -109,6 +117,13 @@ export class Recovery<State> {
       this.flags = { ...this.flags, isComplete: false, isClosed: false }
     }
     return !this.#isCancelled
+  }
+
+  async *#counted(blocks: AsyncIterable<FileBlock>): AsyncGenerator<FileBlock> {
+    for await (const block of blocks) {
+      this.blocksRead += 1
+      yield block
+    }
   }
 
   /** The replica is not touched afterwards. */
@@ -135,6 +150,7 @@ export class Recovery<State> {
         turnStartedAt = clock.now()
       }
       if (this.#isCancelled) return
+      this.blocksRead += 1
       this.#folder.onRecovered(block)
       const [startedAt, frames] = [clock.now(), this.#frames]
       await this.#play(block).catch((error: unknown) => {
@@ -151,6 +167,7 @@ export class Recovery<State> {
     const isCareful = last > replica.frames && note.beginFrames(replica.frames + 1, last)
     for (const entry of entries) {
       this.#completed.add(entry)
+      this.committed.add(entry)
       if (entry.type === 'mark') this.flags = entry
       const position = player.isNew(entry) ? entry.position : 0
       if (position > 0) this.#frames += 1

@@ -7,12 +7,14 @@
 import { PairError } from '../api/errors.js'
 import type { RecoveryProgress, StorageStatus } from '../api/status.js'
 import type { StoredState } from '../core/state.js'
+import type { Timer } from '../ports/clock.js'
 import type { StorageOptions } from '../ports/storage.js'
 import type { ServerContext } from '../server/context.js'
-import { epochOf } from '../util/branded.js'
+import { epochOf, millis } from '../util/branded.js'
 import { maxU48 } from '../wire/packet.js'
 import { codeKey } from '../wire/settings.js'
 import type { LogFlags, LogPosition } from '../wire/storage-entries.js'
+import { findCommittedFrames } from './committed-frames.js'
 import type { Flags } from './flags.js'
 import { StorageFolder } from './folder.js'
 import type { StorageLog } from './log.js'
@@ -21,6 +23,9 @@ import { continuedCodes, Recovery } from './recovery.js'
 
 /** The former code can still recover after these. */
 const otherCodeErrors = ['ERR_HOTPAIR_RESULTS_DIFFER', 'ERR_HOTPAIR_STORAGE_VERSION']
+
+/** A recovery that has read nothing for this many windows counts as stalled. */
+const stalledChecks = 3
 
 interface StartupParts<State> {
   readonly context: Pick<ServerContext<State>, 'options' | 'events' | 'replica'>
@@ -43,6 +48,8 @@ interface Blocked {
   readonly error: PairError
   /** The last mark of the files, if they have one. */
   readonly mark: (LogPosition & LogFlags) | undefined
+  /** See `CommittedFrames`. */
+  readonly committed: number | undefined
   readonly proceed: () => void
 }
 
@@ -51,6 +58,7 @@ export class Startup<State> {
   blocked: Blocked | undefined
   readonly #parts: StartupParts<State>
   #recovery: Recovery<State> | undefined
+  #progressTimer: Timer | undefined
   #isReopening = false
   /** The last result of `findNewerFiles`. */
   #newerBytes: number | undefined
@@ -95,6 +103,7 @@ export class Startup<State> {
     this.hasRecovered = true
     this.#recovery?.cancel()
     this.#recovery = undefined
+    this.#progressTimer?.clear()
     this.blocked?.proceed()
     this.blocked = undefined
   }
@@ -144,9 +153,22 @@ export class Startup<State> {
     })
     this.#recovery = recovery
     folder.beginRecovery()
+    this.#watchProgress(recovery, { blocks: -1, idleChecks: 0 })
     void recovery.run().then((isDone) => {
       if (isDone) clock.defer(() => this.#onRecovered(recovery, player))
     })
+  }
+
+  /** The peer waits for a recovery only while it advances. A busy event loop delays these checks too. */
+  #watchProgress(recovery: Recovery<State>, last: { blocks: number; idleChecks: number }): void {
+    const { options, events } = this.#parts.context
+    if (recovery !== this.#recovery) return
+    const blocks = recovery.blocksRead
+    const idleChecks = blocks === last.blocks && !this.blocked ? last.idleChecks + 1 : 0
+    const isStalled = idleChecks >= stalledChecks
+    if (isStalled !== last.idleChecks >= stalledChecks) events.recoveryStalled(isStalled)
+    const next = () => this.#watchProgress(recovery, { blocks, idleChecks })
+    this.#progressTimer = options.clock.setTimer(millis(options.windowMs), next, 'periodic')
   }
 
   #onRecovered(recovery: Recovery<State>, player: LogPlayer<State>): void {
@@ -154,6 +176,7 @@ export class Startup<State> {
     const { context, options, folder, log, flags } = this.#parts
     const { replica, events } = context
     this.#recovery = undefined
+    this.#progressTimer?.clear()
     flags.onRecovered(folder.validFlags(recovery.flags), folder.provenFlags)
     log.keepFiles(recovery.isSalvaged || player.mismatch !== undefined)
     log.resume({ epoch: replica.epoch, frameEpoch: player.frameEpoch, frames: replica.frames })
@@ -198,11 +221,14 @@ export class Startup<State> {
     const isIrreplaceable = mark?.isSolo && otherCodeErrors.includes(error.code)
     const frameEpoch = mark === undefined || isIrreplaceable ? maxU48 : mark.frameEpoch
     const end = { epoch: epochOf(epoch), frameEpoch: epochOf(frameEpoch), frames, isComplete }
-    const stored = { kind: 'unusable', ...end, isSalvageable } as const
+    const isDamagedCopy = error.code === 'ERR_HOTPAIR_STORAGE_DAMAGED' && mark?.isSolo === false
+    const damage = isDamagedCopy && { isDamagedCopy }
+    const stored = { kind: 'unusable', ...end, isSalvageable, ...damage } as const
+    const committed = await findCommittedFrames(folder)
     await new Promise<void>((proceed) => {
       context.options.clock.defer(() => {
         if (recovery !== this.#recovery) return proceed()
-        this.blocked = { stored, error, mark, proceed }
+        this.blocked = { stored, error, mark, committed, proceed }
         flags.onUnusable(mark)
         log.keepFiles(error.code === 'ERR_HOTPAIR_STORAGE_DAMAGED')
         context.events.fault(error)

@@ -25,10 +25,11 @@ import type {
   TransferMethod,
 } from '../server/transfer/method.js'
 import type { ProgramMatch } from '../server/versions/version-comparison.js'
-import { epochOf, millis } from '../util/branded.js'
+import { epochOf, millis, peerOf } from '../util/branded.js'
 import { codeKey } from '../wire/settings.js'
 import type { LogPosition, RenumberEntry, SentMark } from '../wire/storage-entries.js'
 import type { BeginFilesMessage, PositionMessage } from '../wire/storage-messages.js'
+import { CommittedFrames } from './committed-frames.js'
 import { Compaction } from './compaction.js'
 import { CompactionTurns } from './compaction-turns.js'
 import { FileReceiver, fileSender, type ReceivedFiles } from './file-transfer.js'
@@ -71,6 +72,7 @@ export class Storage<State> implements StoragePort<State> {
   readonly #compaction: Compaction
   readonly #results = new ResultRecorder((bytes) => this.log.append({ type: 'part', bytes }))
   readonly #states: StateRecorder
+  readonly #committed = new CommittedFrames()
   /** The log has the digests of a service's results. With tables, a replay cannot give others. */
   readonly #logsResults: boolean
   readonly #isAlways: boolean
@@ -115,7 +117,7 @@ export class Storage<State> implements StoragePort<State> {
       flags,
       isProcessed: () => this.#isLogCurrent,
       beforeWrite: () => this.#logDeliveries(),
-      beforeSeal: () => this.#results.flush(),
+      beforeSeal: () => this.#logNotes(),
       changed: () => this.#onChange(),
     })
     this.#flags = flags
@@ -139,7 +141,7 @@ export class Storage<State> implements StoragePort<State> {
       onRecovered: (recovery, player) => this.#onRecovered(recovery, player),
       watchFiles: () => this.#watchFiles(),
     })
-    replica.isOriginProtected = true
+    replica.isOriginProtected = () => this.#committedFrames !== 0
     replica.checkSuccessor = (next) => this.#refuseOlderState(next)
     if (!this.#logsResults) return
     replica.onLoggedResults = (position, digests) => {
@@ -183,6 +185,7 @@ export class Storage<State> implements StoragePort<State> {
     this.#snapshotFrames = this.#replica.frames - recovery.progress.frames
     this.#compaction.workMs = recovery.workMs
     this.#recoveredMatches = player.results.matchedFrames
+    this.#committed.reset(recovery.isSalvaged ? undefined : recovery.committed.frames)
   }
 
   resume(hasLoss: boolean): boolean {
@@ -194,6 +197,12 @@ export class Storage<State> implements StoragePort<State> {
         'because inputs that were accepted after that frame may be lost'
       this.#events.fault(new PairError('ERR_HOTPAIR_STORAGE_LOSS', text))
     }
+    if (this.#flags.current.isUnmatched && this.#matchedFrames < this.#replica.frames) {
+      const text =
+        `this member continues although its results after ${this.#matchedFrames} frames did not ` +
+        "match the former primary's; its state may contradict answers that clients were given"
+      this.#events.fault(new PairError('ERR_HOTPAIR_DIVERGED', text))
+    }
     return this.#flags.ofReplica.isClosed
   }
 
@@ -202,19 +211,30 @@ export class Storage<State> implements StoragePort<State> {
   get held(): HeldFrames | undefined {
     const { heldHistory: history, epochHistory } = this.#replica
     const { epochs } = epochHistory
-    const own = { member: this.#options.head.member, history }
-    const mark = this.#startup.blocked?.mark
-    if (mark) {
-      const { frameEpoch: epoch, frames, isSolo, areAccepted = false } = mark
+    const { member, settings } = this.#options.head
+    const own = { member, history, hasArbiter: (settings['arbiter'] ?? 'none') !== 'none' }
+    const { blocked } = this.#startup
+    if (blocked?.mark) {
+      const { frameEpoch: epoch, frames, isSolo, areAccepted = false } = blocked.mark
       const unread = epoch > this.#replica.epoch ? [{ epoch, at: epochHistory.frames }] : []
       const end = { epochs: [...epochs, ...unread], frames, isUnread: true }
-      return { ...own, ...end, areAccepted: isSolo || areAccepted }
+      if (isSolo) return { ...own, ...end, areAccepted: true }
+      // Frames that a damaged disk cannot give are not worth an outage, unless they are known to count.
+      const isDamaged = blocked.error.code === 'ERR_HOTPAIR_STORAGE_DAMAGED'
+      return {
+        ...own,
+        ...end,
+        areAccepted: areAccepted && !isDamaged,
+        committed: blocked.committed,
+      }
     }
     if (history === undefined) return undefined
-    const committed = this.#committedFrames
-    const frames = committed ?? Math.max(epochHistory.frames, this.log.frames)
+    const accepted = this.#committedFrames
+    const frames = accepted ?? Math.max(epochHistory.frames, this.log.frames)
     const { isSolo, areAccepted = false } = this.#flags.current
-    return { ...own, epochs, frames, areAccepted: committed !== undefined || isSolo || areAccepted }
+    if (accepted !== undefined || isSolo) return { ...own, epochs, frames, areAccepted: true }
+    this.#noteCommitted()
+    return { ...own, epochs, frames, areAccepted, committed: this.#committed.frames }
   }
 
   /** Known only to a former primary that has not restarted since. */
@@ -227,12 +247,15 @@ export class Storage<State> implements StoragePort<State> {
     const { held } = this
     const isOwnSnapshot = this.#startup.isRecovering && !this.#startup.blocked
     const lost = held && !isOwnSnapshot ? findLostFrames(held, next) : undefined
-    if (!lost?.needsOperator) return
+    if (!held || !lost?.needsOperator) return
     const { folder, head } = this.#options
+    const [own, primary] = [`member ${head.member}`, `member ${peerOf(head.member)}`]
+    const common = held.frames - lost.count
     const text =
-      `the primary started from an older state, and lacks ${lost.count} frames that member ` +
-      `${head.member} has stored; to keep them, stop the primary and force member ${head.member}; ` +
-      `to give them up, stop member ${head.member} and move the files out of ${folder}`
+      `the primary started from an older state: after ${common} common frames, ${own} has stored ` +
+      `${lost.count} more, and ${primary} has ${next.frames - common} others; both are kept until ` +
+      `you choose; to keep those of ${own}, stop ${primary} and force ${own}; ` +
+      `to keep those of ${primary}, stop ${own} and move the files out of ${folder}`
     throw new PairError('ERR_HOTPAIR_STORAGE_NEWER', text)
   }
 
@@ -326,6 +349,7 @@ export class Storage<State> implements StoragePort<State> {
     this.#flags.beginEpoch(false, match)
     this.#isAfterCrash = false
     this.#isMixed = match !== 'equal'
+    this.#committed.reset()
     if (hasOrphans) this.log.keepFiles(true)
     this.#rebase(received)
     this.#activate()
@@ -357,6 +381,10 @@ export class Storage<State> implements StoragePort<State> {
     const { hasWritten, durable, epoch } = this.log
     if (this.#isAlways) return hasWritten && durable.epoch === epoch
     return hasWritten || (this.log.failure !== undefined && !this.#flags.stored.isComplete)
+  }
+
+  get durableFrames(): number {
+    return this.log.durable.frames
   }
 
   get isSoloOnDisk(): boolean {
@@ -449,7 +477,28 @@ export class Storage<State> implements StoragePort<State> {
   mark(condition: 'in-sync' | 'differing' | 'altered'): void {
     if (condition === 'altered') this.#isAltered = true
     else this.#flags.setMatched(condition === 'in-sync')
-    if (condition === 'differing') this.#logMatchedFrames()
+    if (condition !== 'differing') return
+    this.#logMatchedFrames()
+    this.log.flush()
+  }
+
+  checkpoint(): Promise<boolean> {
+    return this.log.checkpoint().then(Boolean)
+  }
+
+  /** Appends what is not worth a write of its own before the next interval. */
+  #logNotes(): void {
+    this.#results.flush()
+    this.#noteCommitted()
+    this.#committed.appendTo(this.log)
+  }
+
+  #noteCommitted(): void {
+    const frameNo = this.#owner.committed()
+    if (this.#flags.isDormant || (frameNo < 0 && this.#isAlways)) return
+    const position = Math.min(this.#replica.formerFrames + frameNo, this.log.frames)
+    if (this.#isAlways && Number.isFinite(frameNo)) this.#committed.advance(position)
+    else if (this.#committed.frames !== undefined) this.#committed.reset()
   }
 
   logRenumbering(entry: RenumberEntry): void {
@@ -545,7 +594,7 @@ export class Storage<State> implements StoragePort<State> {
         this.#timer = undefined
         this.#activate()
         this.#logState(false)
-        this.#results.flush()
+        this.#logNotes()
         this.log.tick()
         if (this.#flags.isClosing || this.#replica.isReleased) return
         if (this.log.hasGap) this.#tryToCloseGap()

@@ -24,6 +24,8 @@ const firstVersions = {
   callMarks: 4,
   readIndex: 4,
   tables: 4,
+  /** A follower says what it holds, and the arbiter's record may have a position. */
+  heldFrames: 5,
 } as const
 
 export type Capability = keyof typeof firstVersions

@@ -16,8 +16,8 @@
  * A starting member with `storage` uses fields that 0.1.0 ignores in that role:
  *
  *      48 u48 stored frames   54 u8 kind of stored state (from 1)
- *      55 u8 flags (1: complete, 2: solo or salvageable, 4: closed, 8: restored,
- *                  16: solo or in sync)
+ *      55 u8 flags (1: complete or stalled, 2: solo or salvageable, 4: closed or a damaged copy,
+ *                  8: restored, 16: solo or in sync, 64: has given way)
  *      48 u48 lost epoch, if the disk is empty and flag 1 is set
  *      16 u48 epoch of the last frame, if the state is unusable
  *
@@ -57,6 +57,7 @@ const reasons: readonly (ResyncReason | undefined)[] = [
 const emptyFlag = 1
 const quorumVersion = 1
 const startingPermitFlag = 32
+const givenWayFlag = 64
 const storedKinds = [undefined, 'recovering', 'empty', 'recovered', 'unusable'] as const
 
 export function encodePresence(presence: Presence): Uint8Array {
@@ -130,13 +131,14 @@ function writeStored(bytes: Buffer, stored: StoredState): void {
     bytes.writeUIntLE(Math.min(stored.lostEpoch, maxU48), 48, 6)
     bytes.writeUInt8(1, 55)
   }
+  if ('isStalled' in stored) bytes.writeUInt8(1, 55)
   if (!('frames' in stored)) return
   const flags =
     stored.kind === 'recovered'
       ? [stored.isComplete, stored.isSolo, stored.isClosed, stored.isRestored, stored.areAccepted]
-      : [stored.isComplete, stored.isSalvageable]
+      : [stored.isComplete, stored.isSalvageable, stored.isDamagedCopy]
   bytes.writeUIntLE(stored.frames, 48, 6)
-  bytes.writeUInt8(bitsOf(flags), 55)
+  bytes.writeUInt8(bitsOf(flags) | ('hasGivenWay' in stored ? givenWayFlag : 0), 55)
   if (stored.kind === 'unusable') bytes.writeUIntLE(stored.frameEpoch, 16, 6)
 }
 
@@ -149,18 +151,22 @@ function storedAt(bytes: Buffer, epoch: Epoch): Partial<Presence> {
   const history = historyFromBytes(bytes.subarray(16, 32))
   if (kind === 'unusable') {
     const frameEpoch = epochOf(bytes.readUIntLE(16, 6))
-    const stored = { kind, ...end, frameEpoch, isSalvageable: hasFlag }
+    const damage = has(4) && { isDamagedCopy: true as const }
+    const stored = { kind, ...end, frameEpoch, isSalvageable: hasFlag, ...damage }
     return { stored, inSync: undefined, history: undefined }
   }
   if (kind === 'empty' && has(1)) {
     return { stored: { kind, lostEpoch: epochOf(end.frames) }, inSync: undefined }
   }
+  if (kind === 'recovering' && has(1))
+    return { stored: { kind, isStalled: true }, inSync: undefined }
   if (kind === 'recovering' || kind === 'empty') return { stored: { kind }, inSync: undefined }
   if (kind === undefined || history === undefined) return {}
   const notes = {
     ...(has(4) && { isClosed: true as const }),
     ...(has(8) && { isRestored: true as const }),
     ...(has(16) && { areAccepted: true as const }),
+    ...(has(givenWayFlag) && { hasGivenWay: true as const }),
   }
   return { stored: { kind, ...end, history, isSolo: hasFlag, ...notes }, inSync: undefined }
 }

@@ -1,8 +1,8 @@
-/** The data link's messages about `storage` (docs/PROTOCOL.md#26). All need protocol version 2, those about files 3, and `turn` and `rows` 4. */
+/** The data link's messages about `storage` (docs/PROTOCOL.md#26). All need protocol version 2, those about files 3, `turn` and `rows` 4, and `held` 5. */
 
 import { type Epoch, epochOf, type HistoryId } from '../util/branded.js'
 import type { BodyReader } from './body.js'
-import { historyToBytes, readHistory } from './fields.js'
+import { bitsOf, historyToBytes, readHistory } from './fields.js'
 import { maxU48, type PacketWriter } from './packet.js'
 
 const messageType = {
@@ -15,6 +15,7 @@ const messageType = {
   files: 47,
   turn: 52,
   rows: 55,
+  held: 56,
 } as const
 
 /**
@@ -37,6 +38,19 @@ export interface PositionMessage {
   /** How many frames since `init()` it has processed, and how many are in its log. */
   readonly processed: number
   readonly logged: number
+}
+
+/** Precedes `ask-load`: what the follower would give up for the primary's state. See `HeldFrames`. */
+export interface HeldMessage {
+  readonly type: 'held'
+  readonly ask: number
+  readonly history: HistoryId | undefined
+  readonly frames: number
+  readonly committed: number | undefined
+  readonly areAccepted: boolean
+  readonly isUnread: boolean
+  readonly hasArbiter: boolean
+  readonly epochs: readonly { readonly epoch: number; readonly at: number }[]
 }
 
 /** The follower now has the state as of `frameNo`, and the stream continues from there. */
@@ -85,6 +99,7 @@ export type StorageMessage =
    */
   | { readonly type: 'durable'; readonly epoch: Epoch; readonly frameNo: number }
   | PositionMessage
+  | HeldMessage
   /** The next bytes of the primary's log, as a view of the packet. */
   | { readonly type: 'log'; readonly ask: number; readonly bytes: Uint8Array }
   /** The follower has applied one `log` message. */
@@ -103,6 +118,7 @@ export function writeStorageMessage(writer: PacketWriter, message: StorageMessag
     writer.raw(historyToBytes(message.history)).raw(historyToBytes(message.series))
     writer.u48(message.epoch).u48(message.processed).u48(message.logged)
   }
+  if (message.type === 'held') writeHeld(writer, message)
   if (message.type === 'rows') writer.u8(Number(message.endsPage)).raw(message.bytes)
   if (message.type === 'log') writer.raw(message.bytes)
   if (message.type === 'end-log') writer.u48(message.epoch).u48(message.frameNo).u48(message.stamp)
@@ -123,6 +139,8 @@ export function readStorageMessage(type: number, reader: BodyReader): StorageMes
       return { type: 'durable', epoch: epochOf(first), frameNo: reader.u48() }
     case messageType.position:
       return readPosition(first, reader)
+    case messageType.held:
+      return readHeld(first, reader)
     case messageType.log:
       return { type: 'log', ask: first, bytes: reader.rest() }
     case messageType.rows: {
@@ -169,4 +187,24 @@ function readPosition(ask: number, reader: BodyReader): PositionMessage | undefi
   const [history, series] = [readHistory(reader), readHistory(reader)]
   const end = { epoch: epochOf(reader.u48()), processed: reader.u48(), logged: reader.u48() }
   return history && series && { type: 'position', ask, history, series, ...end }
+}
+
+function writeHeld(writer: PacketWriter, held: HeldMessage): void {
+  const { history, frames, committed = maxU48, epochs } = held
+  writer.raw(historyToBytes(history)).u48(frames).u48(committed)
+  writer.u8(bitsOf([held.areAccepted, held.isUnread, held.hasArbiter])).u8(epochs.length)
+  for (const { epoch, at } of epochs) writer.u48(epoch).u48(at)
+}
+
+function readHeld(ask: number, reader: BodyReader): HeldMessage {
+  const [history, frames, committed] = [readHistory(reader), reader.u48(), reader.u48()]
+  const flags = reader.u8()
+  return {
+    ...{ type: 'held', ask, history, frames },
+    committed: committed === maxU48 ? undefined : committed,
+    areAccepted: (flags & 1) > 0,
+    isUnread: (flags & 2) > 0,
+    hasArbiter: (flags & 4) > 0,
+    epochs: reader.list(reader.u8(), () => ({ epoch: reader.u48(), at: reader.u48() })),
+  }
 }

@@ -62,6 +62,8 @@ const refusalRemedy = "check the arbiter.etcd options and the user's permissions
 
 export class EtcdClient implements ArbiterPort {
   readonly name: string
+  /** etcd keeps every revision unless it is configured to compact them. */
+  readonly positionEveryMs: Millis = millis(60_000)
   readonly #options: EtcdOptions
   readonly #key: Uint8Array
   readonly #gateway: Gateway

@@ -98,7 +98,8 @@ function useGrant(
   config: CoreConfig,
 ): Transition<State> | undefined {
   // A higher epoch has been seen since, so the member must claim again above it.
-  if (record.epoch < state.highest && purpose.type !== 'pair') return undefined
+  const isForSameEpoch = purpose.type === 'pair' || purpose.type === 'retire'
+  if (record.epoch < state.highest && !isForSameEpoch) return undefined
   if ('renounced' in state && record.epoch <= state.renounced) return undefined
   switch (purpose.type) {
     case 'begin':
@@ -123,6 +124,8 @@ function useGrant(
       return record.epoch > state.epoch ? goSolo(state, config, record.epoch) : undefined
     case 'record-solo':
       return undefined
+    case 'retire':
+      return state.role === 'starting' ? stay({ ...state, retired: record.epoch }) : undefined
     case 'pair':
       if (purpose.mirror === undefined || !isPairing(state, purpose.mirror, record))
         return undefined

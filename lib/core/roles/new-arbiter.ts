@@ -4,7 +4,7 @@
  */
 
 import type { Incarnation } from '../../util/branded.js'
-import { arbiterRecord, claim } from '../claims.js'
+import { arbiterRecord, claim, isFirstRecord } from '../claims.js'
 import type { Transition } from '../effect.js'
 import type { Event } from '../event.js'
 import { isFromObserver } from '../presence.js'
@@ -41,9 +41,14 @@ export function onArbiterChanged(state: State, config: CoreConfig): Transition<S
   return go({ ...next, hasNewArbiter: true }, { type: 'read-arbiter' })
 }
 
-/** Whether the record that was read last predates this primary's use of the arbiter. */
+/**
+ * Whether the record that was read last says nothing about this primary: it predates its use of the
+ * arbiter, or an empty peer has written it after the arbiter lost the true one.
+ */
 export function hasForeignRecord(state: PrimaryState): boolean {
-  return state.hasNewArbiter === true && arbiterRecord(state)?.history !== state.history
+  const record = arbiterRecord(state)
+  if (record?.history === state.history) return false
+  return state.hasNewArbiter ?? (state.mode !== 'paired' && !!record && isFirstRecord(record))
 }
 
 /** Whether this primary began its history with its peer's consent, and the arbiter is back. */
@@ -59,8 +64,9 @@ export function recordAtNewArbiter(
   config: CoreConfig,
 ): Transition<PrimaryState> {
   const { hasNewArbiter, ...recorded } = state
-  if (!hasNewArbiter && !isHistoryUnrecorded(state)) return stay(state)
-  if (hasNewArbiter && !hasForeignRecord(state)) return stay(recorded)
+  const isForeign = hasForeignRecord(state)
+  if (hasNewArbiter && !isForeign) return stay(recorded)
+  if (!isForeign && !isHistoryUnrecorded(state)) return stay(state)
   const { history, epoch } = state
   // A record's epoch never decreases.
   return (arbiterRecord(state)?.epoch ?? 0) < epoch

@@ -1,5 +1,5 @@
 /**
- * How two members continue while their arbiter is unreachable (docs/PROTOCOL.md#30).
+ * How two members continue while their arbiter cannot grant a claim (docs/PROTOCOL.md#30).
  *
  * A claim proves that the peer has not continued alone. A restarted peer can prove the same from its
  * disk, and gives its consent in its heartbeats once it can no longer claim by itself.
@@ -7,11 +7,12 @@
 
 import { type Epoch, epochOf } from '../../util/branded.js'
 import { diskEpochOf } from '../../util/claim-id.js'
-import { arbiterRecord, isBoundByPermit, isInSync, partnerOf } from '../claims.js'
+import { arbiterRecord, claim, isBoundByPermit, isInSync, partnerOf } from '../claims.js'
 import { compareStored, isPermitted } from '../cold-start.js'
 import type { Transition } from '../effect.js'
 import type { Event } from '../event.js'
 import { outageDelay, permitTimer, revokePermit } from '../permits.js'
+import { isPaired } from '../presence.js'
 import type {
   CoreConfig,
   Presence,
@@ -54,6 +55,29 @@ export function onPermitOverdue(state: State, event: Event, config: CoreConfig):
   return go({ ...state, hasAsked: true })
 }
 
+/**
+ * The peer is still in sync with the former process, and perhaps cannot reach the arbiter. A swap of
+ * the record by this member proves as much as the former process's permit would.
+ */
+export function retireFormerProcess(
+  state: StartingState,
+  event: Event,
+  config: CoreConfig,
+): Transition<State> {
+  const { peer, stored } = state
+  const record = arbiterRecord(state)
+  if (peer?.condition !== 'alive' || !isPaired(peer.presence) || !mayConsent(state, config))
+    return stay(state)
+  const { epoch, history } = peer.presence
+  if (record?.epoch !== epoch || record.history !== history || hasStayedIn(state, peer.presence))
+    return stay(state)
+  // The arbiter may have returned to an earlier record.
+  const known = Math.max(state.record?.epoch ?? 0, stored && 'epoch' in stored ? stored.epoch : 0)
+  const namesPeer = record.inSync.some(({ incarnation }) => incarnation === peer.incarnation)
+  if (known > epoch || !namesPeer || stored?.kind === 'recovering') return stay(state)
+  return claim(state, { type: 'retire' }, record, event)
+}
+
 /** Call after every event. */
 export function giveConsent(
   from: StartingState,
@@ -92,9 +116,7 @@ function isPermitInTheWay(
 /** The peer's epoch, if the peer has everything that this member has or had. */
 function consentEpoch(state: StartingState, config: CoreConfig): Epoch | undefined {
   const { peer, stored } = state
-  if (!config.hasArbiter || config.isObserver || peer?.condition !== 'alive') return undefined
-  // An operator or a solo log lets this member claim at any time.
-  if (state.isForced || (stored?.kind === 'recovered' && stored.isSolo)) return undefined
+  if (peer?.condition !== 'alive' || !mayConsent(state, config)) return undefined
   const { epoch } = peer.presence
   if (isPaired(peer.presence)) return hasStayedIn(state, peer.presence) ? epoch : undefined
   // Only the arbiter can tell what an empty or unusable disk has held.
@@ -102,8 +124,10 @@ function consentEpoch(state: StartingState, config: CoreConfig): Epoch | undefin
   return isBehind ? epoch : undefined
 }
 
-function isPaired({ role, mode }: Presence): boolean {
-  return role === 'standby' || mode === 'paired'
+/** An operator or a solo log lets this member claim at any time. */
+function mayConsent({ isForced, stored }: StartingState, config: CoreConfig): boolean {
+  if (!config.hasArbiter || config.isObserver || isForced) return false
+  return stored?.kind !== 'recovered' || !stored.isSolo
 }
 
 /** Whether the former process was in the peer's epoch, and has accepted nothing in a later one. */
@@ -111,7 +135,7 @@ function hasStayedIn(state: StartingState, { epoch, history }: Presence): boolea
   const { stored, permit } = state
   // An old copy of the disk proves nothing.
   if ((diskEpochOf(arbiterRecord(state)?.claim ?? 0n) ?? 0) > epoch) return false
-  if (permit?.kind === 'consent' && permit.epoch === epoch) return true
+  if (state.retired === epoch || (permit?.kind === 'consent' && permit.epoch === epoch)) return true
   if (stored?.kind !== 'recovered' || !stored.isComplete || stored.isRestored) return false
   return stored.epoch === epoch && stored.history === history
 }

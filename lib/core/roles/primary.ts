@@ -29,7 +29,9 @@ import {
   recordOf,
   requiresClaim,
   stay,
+  willPeerGiveWay,
 } from '../transition.js'
+import { giveWay, isPairOlder, mayGiveWay } from './give-way.js'
 import { offeredEpoch } from './offered-epoch.js'
 import {
   dropFollower,
@@ -65,7 +67,9 @@ export function onPrimary(
     case 'link-down':
       return onLinkDown(state, event.incarnation)
     case 'load-asked':
-      return onLoadAsked(state, event.incarnation, config)
+      return event.isAhead && mayGiveWay(state, config)
+        ? giveWay(state, event, config)
+        : onLoadAsked(state, event.incarnation, config)
     case 'resume-asked':
       return isCurrentFollower(state, event) && state.mode === 'paired'
         ? go(state, { type: 'resume-stream', to: event.incarnation }, emitPaired(state))
@@ -147,6 +151,8 @@ function onHeard(
   config: CoreConfig,
 ): Transition<State> {
   const { presence, incarnation } = event
+  if (isPairOlder(state)) return giveWay(state, event, config)
+  if (willPeerGiveWay(state)) return stay(state)
   const rival = rivalOf(state, config)
   // A hung rival could not take part. When it recovers, it announces the split brain itself.
   if (rival !== undefined && rival.hungIn === undefined)

@@ -25,13 +25,14 @@ import {
 } from '../cold-start.js'
 import type { Effect, HistoryStart, Transition } from '../effect.js'
 import type { Event, RoleEvent } from '../event.js'
-import { isFromObserver } from '../presence.js'
+import { isFromObserver, isPaired } from '../presence.js'
 import type {
   Consent,
   CoreConfig,
   FencedState,
   LoadingState,
   PairRecord,
+  PrimaryState,
   RecoveredState,
   StartingState,
   State,
@@ -54,6 +55,8 @@ import {
   stay,
 } from '../transition.js'
 import { refuseSwitchover } from './switchover.js'
+
+type BeginCause = 'draw-won' | 'first-up' | 'forced' | 'recovered'
 
 export const recovering: StoredState = { kind: 'recovering' }
 
@@ -113,22 +116,26 @@ export function onStarting(
 }
 
 /**
- * Returns to `starting` after losing the primary: without a state to continue from or, with
- * `storage`, to compare the state with that of a restarted peer.
+ * Returns to `starting`: without a state to continue from, with `storage` to compare the state with
+ * that of a restarted peer, or as a primary that gives way.
  */
 export function startAgain(
-  state: LoadingState | FencedState,
+  state: LoadingState | FencedState | PrimaryState,
   event: Event,
   config: CoreConfig,
 ): Transition<State> {
+  const isPrimary = state.role === 'primary'
+  const renounced = isPrimary ? state.epoch : state.renounced
   const next: StartingState = {
     ...commonFields(state),
     role: 'starting',
     phase: 'listening',
     draw: drawFrom(event, config),
-    ...(config.hasStorage && { stored: recovering, renounced: state.renounced }),
+    ...(config.hasStorage && { stored: recovering, renounced }),
+    ...(isPrimary && { hasGivenWay: true }),
   }
-  const effects = [announce(next, config), emitRole(state, next, 'peer-lost'), startTimer(config)]
+  const cause = isPrimary ? 'reunion' : 'peer-lost'
+  const effects = [announce(next, config), emitRole(state, next, cause), startTimer(config)]
   const skip = 'suspect' in state && config.onSuspect === 'skip' ? { skip: state.suspect } : {}
   if (!config.hasStorage) return go(next, ...effects)
   // A lost record would block every claim. The disks decide now, as they do after a restart.
@@ -140,8 +147,13 @@ export function startAgain(
 /** A `force()` that is under way was meant for the former state, and lapses. */
 function recoverAgain(from: StartingState): Transition<State> {
   if (from.claim !== undefined || from.stored?.kind === 'recovering') return stay(from)
-  const { outdated: _, isForced: __, ...state } = from
+  const { outdated: _, isForced: __, hasGivenWay: ___, ...state } = from
   return go({ ...state, stored: recovering }, { type: 'recover' })
+}
+
+export function onRecovering(state: State, isStalled: boolean): Transition<State> {
+  if (state.role !== 'starting' || state.stored?.kind !== 'recovering') return stay(state)
+  return go({ ...state, stored: isStalled ? { kind: 'recovering', isStalled } : recovering })
 }
 
 /** The start window begins anew, because it may have passed during the recovery. */
@@ -151,7 +163,8 @@ export function onRecovered(
   config: CoreConfig,
 ): Transition<State> {
   if (state.role !== 'starting' || state.stored?.kind !== 'recovering') return stay(state)
-  const { stored } = event
+  const hasGivenWay = state.hasGivenWay && event.stored.kind === 'recovered'
+  const stored = hasGivenWay ? { ...event.stored, hasGivenWay } : event.stored
   const highest = epochOf(Math.max(state.highest, 'epoch' in stored ? stored.epoch : 0))
   const listening = listen(
     { ...state, ...checkAgainstFolder(state, stored, config), highest },
@@ -168,12 +181,13 @@ function recoveryTimer({ startWindow }: CoreConfig): Effect {
   return { type: 'set-timer', name: 'recovery', delay: millis(5 * startWindow) }
 }
 
-/** A peer that hangs or cannot read its disk in time counts as absent. The claim makes that safe. */
+/** A peer that hangs or cannot read its disk counts as absent. One that is still reading it does not. */
 function onPeerSlow(state: StartingState, event: Event, config: CoreConfig): Transition<State> {
   const { peer, stored } = state
   const waiting = go(state, recoveryTimer(config))
-  const kind = peer?.presence.stored?.kind
-  const isSlow = peer?.hungIn !== undefined || kind === 'recovering' || kind === 'unusable'
+  const other = peer?.presence.stored
+  const isStalled = other?.kind === 'recovering' && other.isStalled
+  const isSlow = peer?.hungIn !== undefined || isStalled || other?.kind === 'unusable'
   if (!isSlow || config.isObserver || stored?.kind !== 'recovered') return waiting
   if (!mayResumeAlone(state, stored, config)) return waiting
   return chain(waiting, (next) => tryResume(next, stored, event, config))
@@ -198,8 +212,8 @@ export function decideFromPeer(
 ): Transition<State> {
   const { peer, stored } = state
   // A pending claim may still be granted, so its outcome comes first while it is needed.
-  if (peer?.condition !== 'alive' || (state.claim !== undefined && !hasConsent(state)))
-    return stay(state)
+  const isClaiming = state.claim !== undefined && state.claim.purpose.type !== 'retire'
+  if (peer?.condition !== 'alive' || (isClaiming && !hasConsent(state))) return stay(state)
   if (stored?.kind === 'recovering') return stay(state)
   const livePrimary = primaryPeer(state, config)
   // A primary that is still paired with the former process may need this one's consent first.
@@ -214,6 +228,10 @@ export function decideFromPeer(
   if (isFromObserver(peer.presence))
     return state.phase === 'waiting' ? listen(state, config) : stay(state)
   if (role === 'stopped') return stay(state)
+  if (config.hasArbiter && isPaired(peer.presence)) {
+    const timer: Effect = { type: 'set-timer', name: 'retire', delay: config.window }
+    return chain(wait(state), (next) => go(next, timer))
+  }
   if (role !== 'starting' || settings !== config.settings) return wait(state)
   if (draw === 0n || drawEcho !== state.draw) return go({ ...state, phase: 'drawing' })
   const comparison = compareStored(state, config)
@@ -273,9 +291,10 @@ function onStartWindow(state: StartingState, event: Event, config: CoreConfig): 
   if (stored?.kind === 'recovered' && mayResumeAlone(state, stored, config)) {
     return tryResume(state, stored, event, config)
   }
-  const mayBeFirst =
-    stored === undefined || (stored.kind === 'empty' && mayBeginEmpty(state, config))
-  return mayBeFirst ? tryBeginHistory(state, event, config, 'first-up') : wait(state)
+  const isEmpty = stored === undefined || (stored.kind === 'empty' && mayBeginEmpty(state, config))
+  // A damaged record may have named the peer, and only the arbiter's can stand in for it.
+  const isUnsure = state.hasGivenWay || (state.isDamaged && arbiterRecord(state) === undefined)
+  return isEmpty && !isUnsure ? tryBeginHistory(state, event, config, 'first-up') : wait(state)
 }
 
 /** The recovered state keeps its history if nothing can be missing from it. */
@@ -385,29 +404,48 @@ function isUncompared(state: StartingState, config: CoreConfig, replaced?: PairR
   return peer?.presence.stored === undefined || compareStored(state, config) !== 'wins'
 }
 
+/** Whether the member begins alone with nothing, and no record has shown that its peer has nothing either. */
+function isPairAssumedNew(
+  { stored, peer }: StartingState,
+  cause: BeginCause,
+  replaced: PairRecord | undefined,
+): boolean {
+  if (cause === 'first-up') return replaced === undefined || stored !== undefined
+  return (
+    cause === 'recovered' &&
+    peer === undefined &&
+    stored?.kind === 'recovered' &&
+    stored.frames === 0
+  )
+}
+
 /** Becomes solo primary, starting from the recovered state or else from `init()`. */
 export function beginAsFirst(
   state: StartingState,
   record: PairRecord,
   config: CoreConfig,
-  cause: 'draw-won' | 'first-up' | 'forced' | 'recovered',
+  cause: BeginCause,
   replaced?: PairRecord,
 ): Transition<State> {
   const { history, epoch } = record
   const stored = state.outdated ?? state.stored
   const override =
     cause === 'forced' || isOverriding(state, config) ? ({ isOverriding: true } as const) : {}
-  const permitted = isUncompared(state, config, replaced) && ({ isPermitted: true } as const)
+  const uncompared = isUncompared(state, config, replaced) && ({ isUncompared: true } as const)
   const origin: Omit<HistoryStart, 'history' | 'epoch'> =
     stored?.kind === 'recovered'
       ? {
           over: 'stored',
           wasLastPrimary: wasLastPrimary(state, stored, config),
           ...override,
-          ...permitted,
+          ...uncompared,
         }
       : { over: 'nothing' }
-  const next = soloPrimary(state, history, epoch, config)
+  const isAssumed = config.hasArbiter && isPairAssumedNew(state, cause, replaced)
+  const next = {
+    ...soloPrimary(state, history, epoch, config),
+    ...(isAssumed && ({ assumesNewPair: true } as const)),
+  }
   return go(
     next,
     { type: 'clear-timer', name: 'start' },

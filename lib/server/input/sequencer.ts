@@ -114,7 +114,7 @@ export class Sequencer<State> {
   own(frameNo: number, data: Uint8Array): LoggedFrame {
     this.#dueStep = undefined
     const stamp = this.#stamp()
-    return this.#soloLog.addFrame({ frameNo, stamp, kind: 'input', source: '', seq: 0, data })
+    return this.#soloLog.addFrame({ frameNo, stamp, kind: 'input', source: '', seq: 0, data }, true)
   }
 
   /**

@@ -43,6 +43,8 @@ const maxRepairRestMs = 600_000
 export class DivergenceCheck<State> {
   /** Describes how the state of a service has come to differ, until it is replaced or takes over. */
   cause: string | undefined
+  /** The last frame before that difference. */
+  matched: number = Number.POSITIVE_INFINITY
   /** Why the last digest could not be computed here. */
   failure: string | undefined
   readonly #replica: Replica<State>
@@ -95,7 +97,7 @@ export class DivergenceCheck<State> {
     this.#monitor = this.#versions.isMonitored
       ? new ResultMonitor(this.#replica.results)
       : undefined
-    this.cause = undefined
+    this.#forgetCause()
     this.stop()
     if (this.#repairStartedAt === undefined) return
     const now = this.#clock.now()
@@ -116,12 +118,19 @@ export class DivergenceCheck<State> {
   onPromotion(): number {
     const { cause } = this
     const uncomparedFrames = this.#monitor?.uncomparedFrames ?? 0
-    this.cause = undefined
+    this.#forgetCause()
     this.#monitor = undefined
     if (cause === undefined) return uncomparedFrames
     const text = `this member has taken over although ${cause}; its state may contradict answers that clients were given`
     this.#events.fault(new PairError('ERR_HOTPAIR_DIVERGED', text))
     return uncomparedFrames
+  }
+
+  #forgetCause(): void {
+    if (this.cause === undefined) return
+    this.cause = undefined
+    this.matched = Number.POSITIVE_INFINITY
+    this.#events.diverged(false)
   }
 
   expect(frames: readonly FrameResults[]): void {
@@ -138,6 +147,9 @@ export class DivergenceCheck<State> {
   #onServiceDiverged(cause: string, reason: SyncLossReason): void {
     this.cause = cause
     this.#reason = reason
+    this.matched = reason === 'state' ? this.#equalAt : this.#replica.frameNo - 1
+    this.#context.durability.mark('differing')
+    this.#events.diverged(true)
     this.#scheduleRepair()
     const text = `${cause}; the standby will resynchronize, and a failover until then keeps its own results. ${serviceAdvice}`
     this.#events.fault(new PairError('ERR_HOTPAIR_DIVERGED', text), this.#replica.frameNo)

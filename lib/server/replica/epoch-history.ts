@@ -10,8 +10,9 @@
 /**
  * - `failover`: a member that was in sync continued from its memory.
  * - `override`: an operator or a policy chose this state over any other.
+ * - `uncompared`: a member continued from its disk without its peer, which was in sync too.
  */
-export type EpochCause = 'failover' | 'override'
+export type EpochCause = 'failover' | 'override' | 'uncompared'
 
 /** Serialized in snapshots. */
 export interface EpochStart {
@@ -19,7 +20,9 @@ export interface EpochStart {
   /** The number of frames before the epoch's first frame. */
   readonly at: number
   /** Missing after a cold start, and wherever it is unknown: the log does not store it. */
-  readonly cause?: EpochCause
+  readonly cause?: 'failover' | 'override'
+  /** With `override`: the cause is `uncompared`. Release 0.4.0 then still sets its frames aside. */
+  readonly isUncompared?: true
 }
 
 export interface EpochHistory {
@@ -42,7 +45,11 @@ export function withEpoch(
   cause?: EpochCause,
 ): readonly EpochStart[] {
   if (epochs.at(-1)?.epoch === epoch) return epochs
-  return [...epochs, { epoch, at: frames, ...(cause && { cause }) }].slice(-maxEpochs)
+  const marks =
+    cause === 'uncompared'
+      ? ({ cause: 'override', isUncompared: true } as const)
+      : cause && { cause }
+  return [...epochs, { epoch, at: frames, ...marks }].slice(-maxEpochs)
 }
 
 /** The length of the common prefix of both frame sequences. */

@@ -1,14 +1,15 @@
 /**
  * Finds the frames that a member would lose by loading its primary's state, and whether it may give
- * them up without an operator (docs/PROTOCOL.md#26). Pure.
+ * them up without an operator (docs/PROTOCOL.md#frames-that-the-primary-lacks). Pure. The primary asks
+ * before a transfer, and the follower again before it replaces its state.
  */
 
-import { epochOf, type MemberId, nextEpoch } from '../../util/branded.js'
+import { epochOf, type HistoryId, type MemberId, nextEpoch } from '../../util/branded.js'
 import { commonFrames, type EpochHistory, type EpochStart, maxEpochs } from './epoch-history.js'
 
 /** A sequence of frames, and the history at its end. */
 export interface FrameLine extends EpochHistory {
-  readonly history: string | undefined
+  readonly history: HistoryId | undefined
 }
 
 /** What a member with `storage` holds, in memory or in its files. */
@@ -19,8 +20,12 @@ export interface HeldFrames extends FrameLine {
    * a paired primary or to a loading member.
    */
   readonly areAccepted: boolean
+  /** How many of them are known to be committed. If the log says so, `areAccepted` does not count. */
+  readonly committed?: number | undefined
   /** Only the end of the files is known. */
   readonly isUnread?: boolean
+  /** A failover past committed frames is then no split brain, but shows an old copy of the record. */
+  readonly hasArbiter?: boolean
 }
 
 export interface LostFrames {
@@ -29,15 +34,57 @@ export interface LostFrames {
   readonly needsOperator: boolean
 }
 
+/** Where two sequences of frames part. */
+interface Fork {
+  /** The frames that both have. */
+  readonly common: number
+  /** The last epoch of the member that has frames, and whether the primary knows it. */
+  readonly last: EpochStart
+  readonly isLastKnown: boolean
+  /** The primary continued from its memory. */
+  readonly isFailover: boolean
+  /** The primary's state was chosen by an operator, or by the policies `onLoss` and `reunion`. */
+  readonly isChosen: boolean
+  /** The primary has started without comparing the disks. */
+  readonly isUncompared: boolean
+}
+
 /** Returns undefined if the primary has every frame of `own` that may have been accepted. */
 export function findLostFrames(own: HeldFrames, primary: FrameLine): LostFrames | undefined {
+  const fork = findFork(own, primary)
+  if (fork === undefined) return undefined
+  const { common, last, isLastKnown, isFailover, isChosen, isUncompared } = fork
+  const isSameHistory = own.history === primary.history
+  const isTail =
+    own.committed === undefined ? !own.areAccepted && isLastKnown : own.committed <= common
+  // A paired primary accepts only what its standby has, and a cold start keeps the history only then.
+  const wasPrimary = nextEpoch(epochOf(last.epoch), own.member) === last.epoch + 2
+  const wasCompared = isSameHistory && !isChosen && !isUncompared
+  if (isTail && wasPrimary && (isFailover || wasCompared)) return undefined
+  if (isTail && own.committed !== undefined && isSameHistory && !isChosen) return undefined
+  return { count: own.frames - common, needsOperator: !isTail && !isChosen }
+}
+
+/**
+ * The number of frames that both have, if the primary had better give way to `own`. That includes
+ * frames whose commit the log may have missed, because giving way costs little.
+ */
+export function findOlderPrimary(own: HeldFrames, primary: FrameLine): number | undefined {
+  const fork = findFork(own, primary)
+  if (fork === undefined || fork.isChosen) return undefined
+  const isInDoubt = fork.isUncompared && !own.isUnread
+  return isInDoubt || findLostFrames(own, primary)?.needsOperator ? fork.common : undefined
+}
+
+/** Undefined unless `own` has frames that the primary lacks. */
+function findFork(own: HeldFrames, primary: FrameLine): Fork | undefined {
   // Files that cannot be replayed do not tell where their last epoch began.
   const startOf = (start: EpochStart) =>
     primary.epochs.find(({ epoch }) => epoch === start.epoch) ?? start
   const epochs = own.isUnread ? own.epochs.map(startOf) : own.epochs
-  const count = own.frames - commonFrames({ epochs, frames: own.frames }, primary)
+  const common = commonFrames({ epochs, frames: own.frames }, primary)
   const last = own.epochs.findLast(({ at }) => at < own.frames) ?? own.epochs[0]
-  if (count <= 0 || last === undefined || isForgotten(own, primary)) return undefined
+  if (own.frames <= common || last === undefined || isForgotten(own, primary)) return undefined
   // A pair that has lost a disk may use the number of an epoch again.
   const isSame = (one: EpochStart) => (other: EpochStart) =>
     one.epoch === other.epoch && (own.isUnread === true || one.at === other.at)
@@ -46,14 +93,12 @@ export function findLostFrames(own: HeldFrames, primary: FrameLine): LostFrames 
   const isLastKnown = primary.epochs.some(isSame(last))
   const isForkKnown = own.isUnread ? isLastKnown : since.length < primary.epochs.length
   const isFailover = isForkKnown && since[0]?.cause === 'failover'
-  const isTail = !own.areAccepted && isLastKnown
-  // A paired primary accepts only what its standby has, and a cold start keeps the history only then.
-  const wasPrimary = nextEpoch(epochOf(last.epoch), own.member) === last.epoch + 2
-  // A disk that was not compared with this one may be an old copy, so the frames become orphans.
-  const wasCompared = own.history === primary.history && since[0]?.cause !== 'override'
-  if (isTail && wasPrimary && (isFailover || wasCompared)) return undefined
-  const isChosen = isFailover || since.some(({ cause }) => cause === 'override')
-  return { count, needsOperator: !isTail && !isChosen }
+  const isOverridden = since.some(
+    ({ cause, isUncompared }) => cause === 'override' && !isUncompared,
+  )
+  const isChosen = isOverridden || (isFailover && !own.hasArbiter)
+  const isUncompared = since[0]?.isUncompared === true
+  return { common, last, isLastKnown, isFailover, isChosen, isUncompared }
 }
 
 /** Whether `own` ends before everything that the primary remembers of its epochs. */

@@ -89,8 +89,8 @@ export class Replica<State> {
   onLoggedResults: ((position: number, digests: readonly number[]) => void) | undefined
   /** Faults are not reported, because they were when the frames were first processed. */
   isMuted = false
-  /** Refuses a snapshot that does not descend from the same `init()` as the current state. */
-  isOriginProtected = false
+  /** Whether to refuse a snapshot that does not descend from the same `init()` as the current state. */
+  isOriginProtected: () => boolean = () => false
   /** May throw to refuse a snapshot with these frames. */
   checkSuccessor: ((next: FrameLine) => void) | undefined
   readonly #application: Application<State>
@@ -540,7 +540,7 @@ export class Replica<State> {
   learnCauses(known: readonly EpochStart[]): void {
     const find = ({ epoch, at }: EpochStart) =>
       known.find((each) => each.epoch === epoch && each.at === at)
-    this.#epochs = this.#epochs.map((start) => find(start) ?? start)
+    this.#epochs = this.#epochs.map((start) => ({ ...find(start), ...start }))
   }
 
   #install(
@@ -590,7 +590,7 @@ export class Replica<State> {
   #checkOrigin(meta: SnapshotMeta): void {
     const origin = originOf(meta)
     const isUnrelated = origin && this.#origin && origin !== this.#origin
-    if (!this.isOriginProtected || this.frames === 0 || !isUnrelated) return
+    if (this.frames === 0 || !isUnrelated || !this.isOriginProtected()) return
     const text =
       `the primary started from init() instead of the ${this.frames} frames that this member has ` +
       'stored; stop it and empty the storage folder of the member whose state you do not want'

@@ -45,6 +45,7 @@ export class SoloLog {
   /** How many frames were applied to the state in earlier histories. */
   #formerFrames = 0
   #acceptedFrames = Number.POSITIVE_INFINITY
+  #workFrames = 0
 
   /** Above `maxBytes` of frames and outputs, the oldest are dropped. */
   constructor(maxBytes: number) {
@@ -69,6 +70,16 @@ export class SoloLog {
     return this.#acceptedFrames
   }
 
+  /** After this many frames since `init()`, a solo primary has numbered only inputs of its own. */
+  get workFrames(): number {
+    return this.#workFrames
+  }
+
+  /** The frames after `workFrames` no longer count as accepted, because nobody has waited for them. */
+  disownLastFrames(): void {
+    this.#acceptedFrames = Math.min(this.#acceptedFrames, this.#workFrames)
+  }
+
   /**
    * Starts an epoch after `frames` frames, of which `formerFrames` belong to earlier histories.
    * Unless `isSolo`, a standby has all of them.
@@ -78,6 +89,7 @@ export class SoloLog {
     this.#acceptedFrames = Number.POSITIVE_INFINITY
     if (!isSolo) return
     if (this.#isReplicated) this.#startFrames = frames
+    if (this.#isReplicated) this.#workFrames = frames
     this.#isReplicated = false
   }
 
@@ -109,8 +121,9 @@ export class SoloLog {
   }
 
   /** Logs a newly numbered frame and returns the copy, or returns `frame` if logging is off. */
-  addFrame(frame: LoggedFrame): LoggedFrame {
+  addFrame(frame: LoggedFrame, isOwn = false): LoggedFrame {
     if (this.#isReplicated) return frame
+    if (!isOwn) this.#workFrames = this.#formerFrames + frame.frameNo
     const { frameNo, stamp, kind, source, seq } = frame
     const copy = { frameNo, stamp, kind, source, seq, data: this.#arena.copy(frame.data) }
     this.#frames.push({ position: this.#positionOf(frameNo), frame: copy, outputs: [] })

@@ -121,6 +121,11 @@ export class TransferReceiver<State> {
     this.#current = { type: 'awaited' }
     this.#requestNo += 1
     const ask = this.#requestNo
+    const held = versions.peerSupports('heldFrames') ? this.#storage?.held : undefined
+    if (held) {
+      const { committed, isUnread = false, hasArbiter = false } = held
+      peer.send({ ...held, type: 'held', ask, committed, isUnread, hasArbiter })
+    }
     const logged = this.#storage?.continuableFrames
     if (after === 'other-results') peer.send({ type: 'differs', ask })
     else if (logged !== undefined && replica.hasLimits(agreed.current) && versions.hasPeerStorage) {

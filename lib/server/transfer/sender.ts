@@ -10,9 +10,10 @@ import type { SenderPort } from '../../ports/server.js'
 import type { Incarnation } from '../../util/branded.js'
 import { chunkBytes } from '../../wire/limits.js'
 import type { Message } from '../../wire/message.js'
-import type { PositionMessage } from '../../wire/storage-messages.js'
+import type { HeldMessage, PositionMessage } from '../../wire/storage-messages.js'
 import type { ServerContext } from '../context.js'
 import type { Primary } from '../primary.js'
+import { findOlderPrimary } from '../replica/lost-frames.js'
 import type { OutboundStream, StreamStart } from '../replication/outbound.js'
 import type { Transfer, TransferMethod, TransferStorage } from './method.js'
 import { PageSender } from './pages.js'
@@ -45,6 +46,8 @@ export class TransferSender<State> implements SenderPort {
   #requestNo: number | undefined
   /** What preceded a request: the follower's stored frames, or that its results have differed. */
   #preface: PositionMessage | Extract<Message, { type: 'differs' }> | undefined
+  /** What the follower would give up for the answer to a request. */
+  #held: HeldMessage | undefined
   /** The last request for which the follower has offered to take files. */
   #filesRequestNo: number | undefined
   /** The last transfer used them. If it has failed, only a snapshot is left. */
@@ -88,6 +91,7 @@ export class TransferSender<State> implements SenderPort {
     this.hasFollowerDiverged = false
     this.#requestNo = undefined
     this.#preface = undefined
+    this.#held = undefined
     this.#filesRequestNo = undefined
     this.cancel()
     this.forgetFailures()
@@ -97,6 +101,7 @@ export class TransferSender<State> implements SenderPort {
   onMessage(message: Message, from: Incarnation): true | undefined {
     const current = this.#current
     if (message.type === 'position' || message.type === 'differs') this.#preface = message
+    else if (message.type === 'held') this.#held = message
     else if (message.type === 'diverged') this.#onDiverged()
     else if (message.type === 'files' && message.step === 'offer')
       this.#filesRequestNo = message.ask
@@ -105,9 +110,21 @@ export class TransferSender<State> implements SenderPort {
         current.method.onApplied?.(message.type === 'files')
     } else if (message.type === 'ask-load') {
       this.#requestNo = message.ask
-      this.#context.events.transferRequested(from, message.highest)
+      const { events, soloLog } = this.#context
+      const isAhead = soloLog.workFrames <= (this.#findFork(message.ask) ?? -1)
+      events.transferRequested(from, message.highest, isAhead)
     } else return undefined
     return true
+  }
+
+  /** The frames that both have, if the follower has later ones that may be committed. */
+  #findFork(requestNo: number): number | undefined {
+    const { replica, peer, options } = this.#context
+    const member = peer.link?.hello.member
+    if (this.#held?.ask !== requestNo || !member || !this.#primary.isActive) return undefined
+    if (options.sharesArbiter?.() === false) return undefined
+    const own = { ...replica.epochHistory, history: replica.history }
+    return findOlderPrimary({ ...this.#held, member }, own)
   }
 
   // Starting
@@ -125,6 +142,7 @@ export class TransferSender<State> implements SenderPort {
     this.#requestNo = undefined
     if (versions.migrationError) return this.#fail(requestNo, versions.migrationError)
     if (options.sharesArbiter?.() === false) return this.#refuse(requestNo, postponedReason)
+    primary.seriesChange?.settle(this.#findFork(requestNo) !== undefined)
     if (versions.hasOlderPeer) primary.announceToOlderPeer()
     if (primary.applyLimits()) this.#storage?.replaceLog()
     const method = this.#chooseMethod(requestNo, preface?.type === 'position' ? preface : undefined)

@@ -1,5 +1,5 @@
 /**
- * Finds an arbiter that answers reads but cannot write, such as one with a full disk. A healthy
+ * Finds an arbiter that answers reads but cannot write, such as one with a full disk. An idle
  * pair writes nothing, so without a probe this would first show during a failover.
  */
 
@@ -20,6 +20,7 @@ export class WriteCheck {
   failure: string | undefined
   readonly #arbiter: ArbiterPort
   readonly #clock: ClockPort
+  readonly #onResult: () => void
   /** Undefined during a probe. */
   #timer: Timer | undefined
   /** Consecutive failed probes. */
@@ -28,9 +29,11 @@ export class WriteCheck {
   #claimError: unknown
   #isClosed = false
 
-  constructor(arbiter: ArbiterPort, clock: ClockPort) {
+  /** `onResult` is called whenever `failure` may have changed. */
+  constructor(arbiter: ArbiterPort, clock: ClockPort, onResult: () => void = () => {}) {
     this.#arbiter = arbiter
     this.#clock = clock
+    this.#onResult = onResult
     this.#schedule(confirmMs)
   }
 
@@ -40,6 +43,7 @@ export class WriteCheck {
     this.#claimError = error
     if (error === undefined) this.failure = undefined
     if (isFirstFailure && this.#timer) this.#schedule(confirmMs)
+    this.#onResult()
   }
 
   close(): void {
@@ -61,6 +65,7 @@ export class WriteCheck {
     this.failure =
       error === undefined ? undefined : `the arbiter cannot write: ${explanationOf(error)}`
     this.#schedule(error === undefined ? intervalMs : retryMs)
+    if (!this.#isClosed) this.#onResult()
   }
 
   /** Resolves with the error of a write that changes nothing. Rejects if the read fails. */

@@ -1,0 +1,67 @@
+/**
+ * How many frames of a log with `sync: 'always'` are known to be committed (docs/PROTOCOL.md#the-log). A
+ * primary must have those. Later ones may only have been in transit.
+ *
+ * Each write with frames or an epoch ends with that position. A write without it stems from an earlier
+ * release or another sync mode, and makes the position unknown.
+ */
+
+import { decodeCommitted, encodeCommitted } from '../wire/committed-position.js'
+import type { StorageEntry } from '../wire/storage-entries.js'
+import type { StorageFolder } from './folder.js'
+import type { StorageLog } from './log.js'
+
+export class CommittedFrames {
+  /** A position since `init()`. */
+  frames: number | undefined
+  /** While reading: frames or an epoch have followed the last position. */
+  #isBehind = false
+  /** While writing: the position that the log has, and where it ended then. */
+  #logged = { committed: -1, epoch: 0, frames: 0 }
+
+  /** Call with each entry that a recovery reads. */
+  add(entry: StorageEntry): void {
+    const position = entry.type === 'part' ? decodeCommitted(entry.bytes) : undefined
+    if (position !== undefined) {
+      this.frames = position
+      this.#isBehind = false
+    } else if (entry.type === 'input' || entry.type === 'epoch') this.#isBehind = true
+    else if (entry.type === 'mark' && this.#isBehind) this.frames = undefined
+  }
+
+  /** The log begins anew, or has been recovered with this position. */
+  reset(frames?: number): void {
+    this.frames = frames
+    this.#logged = { committed: -1, epoch: 0, frames: 0 }
+  }
+
+  advance(frames: number): void {
+    this.frames = Math.max(frames, this.frames ?? 0)
+  }
+
+  /** Appends the position, unless the log has it after its last frame and epoch. */
+  appendTo(log: Pick<StorageLog, 'epoch' | 'frames' | 'append'>): void {
+    const [committed, logged] = [this.frames, this.#logged]
+    if (committed === undefined) return
+    if (
+      committed === logged.committed &&
+      log.frames === logged.frames &&
+      log.epoch === logged.epoch
+    )
+      return
+    this.#logged = { committed, epoch: log.epoch, frames: log.frames }
+    log.append({ type: 'part', bytes: encodeCommitted(committed) })
+  }
+}
+
+/** For files that cannot be replayed. Damage in the last logs gives a lower position, or none. */
+export async function findCommittedFrames(folder: StorageFolder): Promise<number | undefined> {
+  const committed = new CommittedFrames()
+  try {
+    for await (const { entries } of folder.readLastLogs(2))
+      for (const entry of entries) committed.add(entry)
+  } catch {
+    // What was read so far still holds.
+  }
+  return committed.frames
+}
