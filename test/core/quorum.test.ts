@@ -84,7 +84,7 @@ for (const id of ids) {
     for (const record of [both, soloRecord(id, 104), handover]) {
       const core = restart(paired('claim')[id], id === 'a' ? recovered() : whole)
       const { epoch } = core.apply(read(record), windowEnd).grant()
-      t.match(core.last('begin-history'), { history, isPermitted: true })
+      t.match(core.last('begin-history'), { history, isUncompared: true })
       t.notOk(core.last('remove-permit'), 'the permit stays until the log says solo')
       t.ok(core.apply({ type: 'stored', epoch }).last('remove-permit'))
     }
@@ -206,7 +206,7 @@ t.test('the loser first withdraws a claim that it made before the outage', async
   t.notOk(isSolo(a))
   meet(a, b.apply({ type: 'withdrawn', claim: b.state.claim?.record.claim ?? 0n }))
   t.ok(isSolo(a))
-  t.notOk(a.last('begin-history')?.isPermitted, 'the disks were compared')
+  t.notOk(a.last('begin-history')?.isUncompared, 'the disks were compared')
 })
 
 t.test('a peer that keeps recovering counts as absent', async (t) => {
@@ -320,7 +320,7 @@ t.test(
         recovered({ isSolo: true }),
       )
       core.apply(read(soloRecord('a', epoch)), windowEnd).grant()
-      t.equal(core.last('begin-history')?.isPermitted === true, epoch === 103)
+      t.equal(core.last('begin-history')?.isUncompared === true, epoch === 103)
     }
   },
 )

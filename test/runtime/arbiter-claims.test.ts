@@ -8,7 +8,7 @@ import { recordOf } from '../core/states.js'
 
 t.test('a claim in doubt is repeated when the arbiter returns, and answered once', async (t) => {
   const clock = new VirtualClock()
-  const [swaps, listeners, posted, errors] = [[], [], [], []]
+  const [swaps, listeners, posted] = [[], [], []]
   const claims = new ArbiterClaims({
     arbiter: {
       swap: () => new Promise((resolve, reject) => swaps.push({ resolve, reject })),
@@ -16,7 +16,6 @@ t.test('a claim in doubt is repeated when the arbiter returns, and answered once
     },
     clock,
     post: ({ type }) => posted.push(type),
-    claimed: (error) => error && errors.push(error),
     reach() {},
   })
   const pass = () => clock.run(clock.now() + 5_000)
@@ -30,7 +29,7 @@ t.test('a claim in doubt is repeated when the arbiter returns, and answered once
   await pass()
   swaps[1].reject(lost)
   await pass()
-  t.same([posted, swaps.length, errors.length], [['arbiter-reach', 'granted'], 3, 1])
+  t.same([posted, swaps.length], [['arbiter-reach', 'granted'], 3])
 })
 
 /** Claims with a head start of 10 ms, of which an unanswered ping has used up 6. */
@@ -74,4 +73,54 @@ t.test('only a record with the own claim is its grant, and only once', async (t)
   await pass(20)
   for (const claim of [2n, 1n, 1n]) notify({ kind: 'record', record: { ...record, claim } })
   t.same(posted, ['kept', 'granted', 'kept'])
+})
+
+/** An arbiter that holds `record`, and answers at once. */
+function open(own = {}) {
+  const clock = new VirtualClock()
+  const stored = { record: { ...recordOf('a', 5), claim: 1n }, isReadOnly: false, swaps: 0 }
+  const posted = []
+  const swap = async (expected, next) => {
+    if (stored.isReadOnly) throw new PairError('ERR_HOTPAIR_ARBITER_UNREACHABLE', 'read-only')
+    if (expected.claim !== stored.record.claim) return { isSwapped: false, found: stored.record }
+    stored.swaps += Number(expected !== next)
+    stored.record = next
+    return { isSwapped: true }
+  }
+  const arbiter = { read: async () => stored.record, swap, watch: () => () => {}, ...own.arbiter }
+  const post = (input) => posted.push(input)
+  const claims = new ArbiterClaims({ ...own, arbiter, clock, post, reach() {} })
+  claims.open()
+  return { claims, stored, posted, pass: (ms: number) => clock.run(clock.now() + ms) }
+}
+
+t.test('an arbiter that answers reads but cannot write counts as down', async (t) => {
+  const { claims, stored, posted, pass } = open()
+  await pass(1_000)
+  stored.isReadOnly = true
+  await pass(6_000)
+  t.same(posted, [{ type: 'arbiter-reach', isReachable: false }])
+  t.match(claims.writeFailure, /read-only/)
+  stored.isReadOnly = false
+  await pass(2_000)
+  t.same(posted.slice(1), [{ type: 'arbiter-reach', isReachable: true }])
+})
+
+t.test('a position is written once per interval, and a failed write is repeated', async (t) => {
+  const positionSwap = () => {
+    const expected = known()
+    return { expected, next: { ...expected, claim: expected.claim + 1n } }
+  }
+  const known = () => posted.findLast(({ kept }) => kept)?.kept ?? first
+  const { claims, stored, posted, pass } = open({ positionSwap, arbiter: { positionEveryMs: 100 } })
+  const first = stored.record
+  await pass(350)
+  t.same([stored.swaps, known()], [3, stored.record], 'and the core learns of it')
+  stored.isReadOnly = true
+  await pass(200)
+  stored.isReadOnly = false
+  await pass(100)
+  claims.close()
+  await pass(1_000)
+  t.equal(stored.swaps, 4)
 })

@@ -16,6 +16,7 @@ import {
   encodeAccept,
   encodeCertificateData,
   encodeHello,
+  protocolVersion,
   encodeProof,
   encodeReady,
   encodeRefusal,
@@ -118,7 +119,7 @@ t.test('a hello with a fault in one field is none', async (t) => {
 })
 
 t.test('a later version may append, and is still understood', async (t) => {
-  const later = helloOf({ protocol: 5 })
+  const later = helloOf({ protocol: protocolVersion + 1 })
   t.strictSame(decodeHello(Buffer.concat([bodyOf(encodeHello(later)), Uint8Array.of(0)])), later)
 })
 

@@ -14,7 +14,7 @@ import { startAgain } from './starting.js'
 
 /** Whether this primary took the pair for a new one, and the peer turns out to have a state. */
 export function isPairOlder(state: PrimaryState): boolean {
-  const presence = state.peer?.presence
+  const presence = state.peer?.condition === 'alive' ? state.peer.presence : undefined
   if (!state.assumesNewPair || presence === undefined || assumesNewPair(presence)) return false
   // A stored state shows in the request for a transfer, which tells whether it has any frames.
   if (presence.isBlank || presence.role === 'starting') return false

@@ -19,6 +19,7 @@ import {
   type Model,
   type Transition,
 } from './model.js'
+import { checkPosition } from './old-copies.js'
 import { checkSwap } from './properties.js'
 import type { Swap } from './server.js'
 import {
@@ -224,8 +225,9 @@ function notifications(model: Model, { hasArbiter = false }: Bounds): Transition
 }
 
 /** No record returns, so other claims from the replaced one can no longer be applied. */
-function store(world: World, swap: Swap): void {
-  checkSwap(swap, world)
+export function store(world: World, swap: Swap): void {
+  if (world.accepted) checkPosition(swap, world)
+  else checkSwap(swap, world)
   for (const side of [world.a, world.b]) {
     const { isLive, knownClaim, data } = side.member
     if (data.arbiter !== swap.arbiter) continue

@@ -2,7 +2,7 @@
 
 import { type Bounds, type Fault, faults } from './world.js'
 
-const common = faults.filter((fault) => fault !== 'outages' && fault !== 'losses')
+const common = faults.slice(0, faults.indexOf('outages'))
 /** Without an arbiter, a partition ends in a split brain by design. */
 const accurate = common.filter((fault) => fault !== 'partitions')
 const arbiter = { hasArbiter: true }
@@ -60,6 +60,14 @@ const twoOfThree: readonly (readonly [readonly Fault[], Bounds])[] = [
   [['outages'], { ...short, hasDeadlines: true, permitKind: 'consent' }],
 ]
 
+/** A party that goes back in time, is new, or is reached by one member only. */
+const evidence: readonly (readonly [readonly Fault[], Bounds])[] = [
+  [['oldDisks'], { ...late, ...logged }],
+  [['deaths', 'oldRecords'], { ...late, ...logged }],
+  [['deaths', 'partitions', 'outages'], { ...short, hasRetirements: true }],
+  [['deaths'], { ...late, ...moving, startsUnheard: true }],
+]
+
 const pairsWithoutArbiter = accurate.flatMap((first, index) =>
   accurate.slice(index).map((second) => [first, second] as const),
 )
@@ -75,6 +83,8 @@ function entry(occurring: readonly Fault[], rest: Bounds): [string, Bounds] {
     ...(rest.permitKind ? [`with ${rest.permitKind} permits`] : []),
     ...(rest.startsInOutage ? ['during an outage'] : []),
     ...(rest.hasStaleSolo ? ['with a stale solo flag'] : []),
+    ...(rest.hasRetirements ? ['with retirements'] : []),
+    ...(rest.startsUnheard ? ['unheard'] : []),
     ...(rest.hasDeadlines ? ['with deadlines'] : []),
     ...(rest.isStartUpOnly || rest.endsAtTransfer ? ['until one member follows'] : []),
   ]
@@ -86,7 +96,7 @@ export const cases: Readonly<Record<string, Bounds>> = Object.fromEntries([
   ...(['deaths', 'stalls', 'partitions'] as const).map((fault) =>
     entry([fault], { ...arbiter, ...startUp }),
   ),
-  ...twoOfThree.map(([occurring, rest]) => entry(occurring, rest)),
+  ...[...twoOfThree, ...evidence].map(([occurring, rest]) => entry(occurring, rest)),
   ...pairsWithArbiter.map((pair) => entry(pair, late)),
   ...common.map((fault) => entry([fault], { ...arbiter, ...established, requests: 3 })),
   ...(['cuts', 'hangs', 'stepDowns'] as const).map((fault) => entry([fault], arbiter)),

@@ -1,12 +1,15 @@
 /** The packets of the modelled data link, and its queues. */
 
+import type { EpochStart } from '#lib/server/replica/epoch-history.js'
+import type { HeldFrames } from '#lib/server/replica/lost-frames.js'
 import type { HistoryId, Incarnation } from '#lib/util/branded.js'
 import { type Interned, memoize } from './intern.js'
 
 /** A log has one letter per frame. */
 export type Packet =
   | { readonly type: 'refuse-resume' }
-  | { readonly type: 'ask-load' | 'refuse-load'; readonly ask: number }
+  | { readonly type: 'refuse-load'; readonly ask: number }
+  | { readonly type: 'ask-load'; readonly ask: number; readonly held?: HeldFrames }
   | {
       readonly type: 'ask-resume'
       readonly epoch: number
@@ -19,6 +22,7 @@ export type Packet =
       readonly epoch: number
       readonly history: HistoryId
       readonly log: string
+      readonly epochs?: readonly EpochStart[]
     }
   | {
       readonly type: 'frame'

@@ -4,6 +4,7 @@ import type { TimerName } from '#lib/core/event.js'
 import { armedEpoch } from '#lib/core/presence.js'
 import type { Permit, Presence, RecoveredState, State } from '#lib/core/state.js'
 import { initialState } from '#lib/core/step.js'
+import type { EpochStart } from '#lib/server/replica/epoch-history.js'
 import { epochOf, type Incarnation, type MemberId } from '#lib/util/branded.js'
 import { type Interned, intern, numberOf } from './intern.js'
 
@@ -68,6 +69,8 @@ export interface MemberData {
   isReading: boolean
   /** With storage: the flags of `log`, which is always on the disk. It outlasts the process. */
   disk: Omit<RecoveredState, 'kind' | 'frames' | 'isComplete'> | undefined
+  /** Only where parties go back in time: what else the disk says of `log`. */
+  line: { readonly epochs: readonly EpochStart[]; readonly committed: number } | undefined
   /** What the former process has left. A revoked permit is there until its removal is reported. */
   inherited: Permit | undefined
   arbiter: Arbiter
@@ -97,16 +100,25 @@ export interface Member {
   readonly knownClaim: bigint | undefined
 }
 
+/**
+ * Whether it has begun a history at the second arbiter without hearing its peer. It takes no inputs in
+ * this model, and must give way.
+ */
+export function isMistaken({ state, arbiter }: MemberData): boolean {
+  return arbiter === 'second' && state.role === 'primary' && state.assumesNewPair === true
+}
+
 /** What outlasts a process. */
 export function remainsOf({
   self,
   incarnation,
   disk,
+  line,
   log,
   state: { permit },
 }: MemberData): MemberData {
   const inherited = permit && { kind: permit.kind, epoch: permit.epoch }
-  return { ...deadMember(self, incarnation), disk, log: disk ? log : '', inherited }
+  return { ...deadMember(self, incarnation), disk, line, log: disk ? log : '', inherited }
 }
 
 export function deadMember(self: MemberId, incarnation: Incarnation): MemberData {
@@ -136,6 +148,7 @@ export function deadMember(self: MemberId, incarnation: Incarnation): MemberData
     link: undefined,
     isReading: false,
     disk: undefined,
+    line: undefined,
     inherited: undefined,
     arbiter: 'first',
   }

@@ -4,6 +4,7 @@ import type { CoreInput } from '#lib/core/event.js'
 import { type Interned, intern } from './intern.js'
 import { Queue } from './link.js'
 import type { Member } from './member.js'
+import { acceptLetters, checkInstall } from './old-copies.js'
 import { checkBegin, checkPromotion, commit } from './properties.js'
 import { type Output, Reactions, type Setup, type Stimulus } from './server.js'
 import { breakLink, type Fault, peerOf, type Side, type World } from './world.js'
@@ -36,9 +37,13 @@ export function coreInput(input: CoreInput): Interned<Stimulus> {
 }
 
 export class Model {
+  readonly setup: Setup
+  /** The idle pair that the search starts from. */
+  established: World | undefined
   readonly #reactions: Reactions
 
   constructor(setup: Setup) {
+    this.setup = setup
     this.#reactions = new Reactions(setup)
   }
 
@@ -74,14 +79,17 @@ export class Model {
       case 'withdraw-claim':
         side.isWithdrawn = side.request !== undefined
         return
+      case 'install':
+        return checkInstall(output.former, output.next, world)
       case 'begin':
         checkBegin(peer.member, world)
         world.committed = output.log
         return
       case 'promote':
-        return checkPromotion(output.log, world)
+        return world.accepted ? undefined : checkPromotion(output.log, world)
       case 'commit':
       case 'commit-alone':
+        if (world.accepted) return acceptLetters(world, output.log.frames)
         return commit(world, output.log, output.type === 'commit-alone')
     }
   }

@@ -1,9 +1,10 @@
 /** Binds the model's transitions to a side, in the form that the search runs. */
 
 import type { step } from '#lib/core/step.js'
-import { arbiterTransitions, learnWhileLoading } from './arbiter.js'
+import { arbiterTransitions, learnWhileLoading, store } from './arbiter.js'
 import { faultTransitions } from './faults.js'
 import { type Deferred, Model, type Transition } from './model.js'
+import { oldCopies } from './old-copies.js'
 import { memberTransitions, replaceHeartbeat, settling } from './transitions.js'
 import { type Bounds, copyOf, countOf, unitOf, type World } from './world.js'
 
@@ -21,7 +22,7 @@ export interface Move extends Pick<Transition, 'name' | 'when' | 'run'> {
 }
 
 /** `all` includes the variants, and is indexed by `id`. */
-export function movesOf(bounds: Bounds, decide: typeof step): { basic: Move[]; all: Move[] } {
+export function movesOf(bounds: Bounds, decide: typeof step): { basic: Move[]; all: Move[]; model: Model } {
   const {
     hasArbiter = false,
     onLoss = 'wait',
@@ -36,13 +37,17 @@ export function movesOf(bounds: Bounds, decide: typeof step): { basic: Move[]; a
     permitKind,
     hasStaleSolo,
     hasSwitchovers: switchovers > 0,
+    hasOldCopies: bounds.oldDisks !== undefined || bounds.oldRecords !== undefined,
+    hasRetirements: bounds.hasRetirements ?? false,
+    startsUnheard: bounds.startsUnheard ?? false,
   })
   const usesArbiter = hasArbiter || bounds.hasNewArbiter
   const transitions = [
     ...memberTransitions(model, bounds),
     ...(usesArbiter ? arbiterTransitions(model, bounds) : []),
-    ...faultTransitions(model, bounds).filter(({ fault }) => fault === undefined || bounds[fault]),
-  ]
+    ...faultTransitions(model, bounds),
+    ...(model.setup.hasOldCopies ? oldCopies(model, store) : []),
+  ].filter(({ fault }) => fault === undefined || bounds[fault])
   const settle = settling(model)
   const all: Move[] = []
   const bind = (transition: Transition, self: 'a' | 'b', deferrals: readonly Deferred[]): Move => {
@@ -72,7 +77,7 @@ export function movesOf(bounds: Bounds, decide: typeof step): { basic: Move[]; a
       bind(each, self, deferrals),
     ),
   )
-  return { basic, all }
+  return { basic, all, model }
 }
 
 function combine(first: Deferred, second: Transition): Transition {

@@ -125,6 +125,36 @@ export const mutations: Readonly<Record<string, Mutation>> = {
       return step({ ...state, peer: { ...peer, presence } }, event, config)
     },
   },
+  'a start by permit counts as an override': {
+    bounds: { ...arbitrated, permitKind: 'claim', oldDisks: 1 },
+    expected: /^a member gives up an accepted input/,
+    decide: (state, event, config) => {
+      const next = step(state, event, config)
+      const override = (effect) => (effect.isUncompared ? { ...effect, isOverriding: true } : effect)
+      return { ...next, effects: next.effects.map(override) }
+    },
+  },
+  'a restarted member ignores the recorded position': {
+    bounds: { ...arbitrated, permitKind: 'claim', oldDisks: 1 },
+    expected: /^a member claims from behind/,
+    decide: (state, event, config) =>
+      event.type === 'recovered' && 'frames' in event.stored
+        ? step(state, { ...event, stored: { ...event.stored, frames: 1 } }, config)
+        : step(state, event, config),
+  },
+  'a primary never gives way to a peer that is ahead': {
+    bounds: { ...arbitrated, permitKind: 'claim', oldDisks: 1 },
+    expected: /^the pair cannot recover/,
+    decide: (state, event, config) => step(state, { ...event, isAhead: undefined }, config),
+  },
+  'a primary yields to an empty one at a new arbiter': {
+    bounds: { ...arbitrated, hasNewArbiter: true, startsUnheard: true, deaths: 1 },
+    expected: /^the pair cannot recover|lacks what was accepted/,
+    decide: (state, event, config) =>
+      event.type === 'heard' && event.presence.role === 'primary'
+        ? step(state, { ...event, presence: { ...event.presence, draw: 0n } }, config)
+        : step(state, event, config),
+  },
   'a standby ignores the grant of its claim': {
     bounds: { ...arbitrated, deaths: 1 },
     expected: /^the pair cannot recover/,

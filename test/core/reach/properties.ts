@@ -1,11 +1,14 @@
 /** The safety properties, which throw `Violation`, and the terms of the liveness property. */
 
-import type { Member } from './member.js'
+import { isFirstRecord } from '#lib/core/claims.js'
+import { isMistaken, type Member } from './member.js'
+import { hasWholeCopy } from './old-copies.js'
 import { type Log, type Swap, Violation } from './server.js'
 import { countOf, isRecordLost, storedFor, unitOf, type World } from './world.js'
 
 /** Checks what must hold in every state. */
 export function checkWorld(world: World): void {
+  if (world.accepted) return
   const a = world.a.member
   const b = world.b.member
   if (isServing(a) && isServing(b) && a.data.release === 'all' && b.data.release === 'all') {
@@ -34,7 +37,7 @@ function checkMember(member: Member, peer: Member, world: World): void {
 }
 
 function isServing({ data }: Member): boolean {
-  return data.life === 'up' && data.primaryEpoch !== undefined && data.isGateOpen
+  return data.life === 'up' && data.primaryEpoch !== undefined && data.isGateOpen && !isMistaken(data)
 }
 
 function isRecorded(member: Member, world: World): boolean {
@@ -88,8 +91,12 @@ export function checkBegin(peer: Member, world: World): void {
 }
 
 /** The record of a new history may replace only one whose other members have all ended. */
-export function checkSwap({ expected, next }: Swap, world: World): void {
+export function checkSwap({ expected, next, arbiter }: Swap, world: World): void {
   if (expected?.history === next.history) return
+  // A second arbiter knows nothing of the pair, and its first record counts for nothing.
+  const first = expected ?? next
+  if (arbiter === 'second' && isFirstRecord(first) && world.first.record?.history !== first.history)
+    return
   for (const { member } of [world.a, world.b]) {
     const isClaimant = next.inSync.some(
       ({ incarnation }) => incarnation === member.data.incarnation,
@@ -137,6 +144,7 @@ const closes = unitOf('closes')
  * and the survivor holds a state that it cannot prove to be the newest.
  */
 export function mustRecover(world: World): boolean {
+  if (world.accepted) return hasWholeCopy(world)
   if (countOf(world, deaths) + countOf(world, closes) === 0) return true
   const a = world.a.member
   const b = world.b.member

@@ -6,11 +6,13 @@
  */
 
 import { isInSync } from '#lib/core/claims.js'
-import type { Effect, Transition } from '#lib/core/effect.js'
+import type { Effect, HistoryStart, Transition } from '#lib/core/effect.js'
 import type { CoreInput, TimerName } from '#lib/core/event.js'
 import { brokenInvariant } from '#lib/core/invariants.js'
 import type { ArbiterRecord, CoreConfig, State } from '#lib/core/state.js'
 import { initialState, type step } from '#lib/core/step.js'
+import { type EpochCause, withEpoch } from '#lib/server/replica/epoch-history.js'
+import { findLostFrames, findOlderPrimary, type HeldFrames } from '#lib/server/replica/lost-frames.js'
 import {
   epochOf,
   type HistoryId,
@@ -24,6 +26,7 @@ import type { Packet, Queue } from './link.js'
 import {
   type Arbiter,
   type Heartbeat,
+  isMistaken,
   type Member,
   type MemberData,
   memberOf,
@@ -57,6 +60,7 @@ export type Output =
   | { readonly type: 'send'; readonly packet: Interned<Packet> }
   | { readonly type: 'claim'; readonly swap: Swap }
   | { readonly type: 'begin' | 'promote' | 'commit-alone' | 'commit'; readonly log: Log }
+  | { readonly type: 'install'; readonly former: string; readonly next: string }
   | { readonly type: 'withdraw-claim' | 'read-out' | 'reset-link' }
 
 export interface Reaction {
@@ -71,6 +75,9 @@ export interface Setup {
   readonly hasArbiter: boolean
   readonly hasSwitchovers: boolean
   readonly hasStaleSolo: boolean
+  readonly hasOldCopies: boolean
+  readonly hasRetirements: boolean
+  readonly startsUnheard: boolean
   readonly permitKind: CoreConfig['permitKind']
   readonly onLoss: CoreConfig['onLoss']
 }
@@ -134,11 +141,13 @@ function decide(setup: Setup, data: MemberData, input: CoreInput): Transition<St
     reunion: 'more-work',
   }
   const draw = drawOf(data) + 1n
+  // A history's first epoch comes from the clock, and so exceeds those that a party has forgotten.
+  const wall = setup.hasOldCopies || setup.startsUnheard ? 20 * (Number(incarnation % 10n) - 1) : 0
   const run = (entropy: bigint) =>
-    setup.decide(state, { ...input, now: instant(0), wall: 0, entropy }, config)
+    setup.decide(state, { ...input, now: instant(0), wall, entropy }, config)
   const first = run(draw)
   // With storage, only the low 48 bits of a claim's ID are random.
-  const shift = config.hasStorage ? 32n : 64n
+  const shift = config.hasStorage || isFirstStart(state, first) ? 32n : 64n
   const id = first.effects
     .map((effect) => idOf(effect, shift))
     .findLast((each) => each !== undefined)
@@ -146,6 +155,10 @@ function decide(setup: Setup, data: MemberData, input: CoreInput): Transition<St
   const broken = brokenInvariant(state, transition.state, config)
   if (broken) throw new Violation(`${self}: ${broken}`)
   return { state: simplify(transition.state, setup), effects: transition.effects }
+}
+
+function isFirstStart({ role }: State, { effects }: Transition<State>): boolean {
+  return role === 'starting' && effects.some(({ type }) => type === 'claim')
 }
 
 /** Forgets the peer's past claims where they cannot raise the epoch of a hand-over. */
@@ -169,12 +182,17 @@ function idOf(effect: Effect, shift: bigint): bigint | undefined {
 }
 
 /** Whether the timer does nothing until it is set again. */
-function isIdle(name: TimerName, state: State): boolean {
+function isIdle(name: TimerName, state: State, { hasRetirements }: Setup): boolean {
+  if (name === 'retire') return !hasRetirements || state.role !== 'starting'
   const primary = state.role === 'primary' ? state : undefined
   if (name === 'step-down') return !primary?.hasAsked
   if (name === 'hang') return !primary || state.peer?.hungIn === undefined
   if (name === 'rejoin') return !primary?.dropped
   return name === 'recovery' || (name === 'permit' && !state.permit)
+}
+
+function causeOf({ isOverriding, isUncompared }: HistoryStart): EpochCause | undefined {
+  return isOverriding ? 'override' : isUncompared && 'uncompared'
 }
 
 function drawOf({ incarnation, draws }: MemberData): bigint {
@@ -209,12 +227,13 @@ class Server {
 
   react(stimulus: Stimulus): Reaction {
     this.#handle(stimulus)
+    this.#updateLine()
     const data = this.#data
     // Resyncs never follow each other closely enough for a back-off.
     if (data.timers.includes('steady')) this.#handle({ type: 'timer', name: 'steady' })
     if (data.state.peer?.condition !== 'alive') data.lastHeard = undefined
     if (data.state.kept !== undefined) data.isReading = false
-    data.timers = data.timers.filter((name) => !isIdle(name, data.state))
+    data.timers = data.timers.filter((name) => !isIdle(name, data.state, this.#setup))
     const readOut = this.#hasReadOut ? this.#inbound : undefined
     return { member: memberOf(data), outputs: this.#outputs, readOut }
   }
@@ -317,6 +336,35 @@ class Server {
     this.#data.disk = { history: state.history, epoch: state.epoch, isSolo, ...accepted }
   }
 
+  /** Every frame that a follower has is on the primary's disk. */
+  #updateLine(): void {
+    const { line, log, release, feed } = this.#data
+    if (line === undefined || this.#data.state.role === 'starting') return
+    const isFollowing = this.#data.follow !== undefined
+    const asPrimary = release === 'all' ? log.length : Math.max(line.committed, feed?.acked ?? 0)
+    if (isFollowing || this.#data.primaryEpoch !== undefined)
+      this.#data.line = { ...line, committed: isFollowing ? log.length : asPrimary }
+  }
+
+  #beginEpoch(epoch: number, cause?: EpochCause): void {
+    const { line, log } = this.#data
+    if (!this.#setup.hasOldCopies) return
+    const epochs = withEpoch({ epochs: line?.epochs ?? [], frames: log.length }, epoch, cause)
+    this.#data.line = { committed: 0, ...line, epochs }
+  }
+
+  get #held(): HeldFrames | undefined {
+    const { line, disk, log, self: member } = this.#data
+    const own = { member, frames: log.length, hasArbiter: true, areAccepted: true }
+    return line && disk && { ...own, ...line, history: disk.history }
+  }
+
+  /** Whether the requester has frames that this primary lacks, and this primary has no others. */
+  #isBehind(held: HeldFrames | undefined): boolean {
+    const own = this.#held
+    return held !== undefined && own !== undefined && findOlderPrimary(held, own) === own.frames
+  }
+
   #execute(effect: Effect): void {
     const data = this.#data
     switch (effect.type) {
@@ -364,10 +412,16 @@ class Server {
       case 'begin-history':
         if (effect.over === 'nothing') data.log = ''
         // A complete log keeps its history, which `promote` checks.
-        if (effect.over !== 'stored') this.#output({ type: 'begin', log: this.#log(0) })
+        if (effect.over !== 'stored' && !isMistaken(data))
+          this.#output({ type: 'begin', log: this.#log(0) })
+        this.#beginEpoch(effect.epoch, causeOf(effect))
         return this.#promote(effect.epoch, 'all')
+      case 'give-way':
+        data.disk &&= { ...data.disk, isSolo: false }
+        return
       case 'take-over':
       case 'go-solo':
+        this.#beginEpoch(effect.epoch, 'failover')
         return this.#promote(effect.epoch, 'all')
       case 'demote':
         return this.#demote()
@@ -416,7 +470,7 @@ class Server {
         data.follow = undefined
         data.asked += 1
         data.awaited = data.asked
-        return this.#send({ type: 'ask-load', ask: data.asked })
+        return this.#send({ type: 'ask-load', ask: data.asked, held: this.#held })
       case 'abandon-transfer':
         data.follow = undefined
         data.awaited = undefined
@@ -475,7 +529,10 @@ class Server {
     switch (packet.type) {
       case 'ask-load':
         data.askedBy = packet.ask
-        return this.#post({ type: 'load-asked', incarnation })
+        return this.#post({
+          ...{ type: 'load-asked', incarnation },
+          ...(this.#isBehind(packet.held) && { isAhead: true }),
+        })
       case 'ask-resume': {
         this.#resumeFrom = packet.frames
         const { history, epoch } = packet
@@ -493,8 +550,13 @@ class Server {
         return this.#post({ type: 'told-in-sync', incarnation, epoch: epochOf(packet.epoch) })
       case 'load': {
         if (packet.ask !== data.awaited) return
-        const { epoch, history } = packet
+        const { epoch, history, epochs } = packet
+        const [held, frames] = [this.#held, packet.log.length]
         data.awaited = undefined
+        // A retry would be refused too.
+        if (held && findLostFrames(held, { history, epochs, frames })?.needsOperator) return
+        if (epochs) data.line = { epochs, committed: frames }
+        if (epochs) this.#output({ type: 'install', former: log, next: packet.log })
         data.follow = { epoch, mayAcknowledge: true }
         data.log = packet.log
         this.#post({ type: 'load-installed', epoch: epochOf(epoch), history })
@@ -548,7 +610,7 @@ class Server {
     data.askedBy = 0
     const frames = log.length
     data.feed = { to, ask, epoch, sent: frames, acked: frames, isNear: false, barrier: undefined }
-    this.#send({ type: 'load', ask, epoch, history: state.history, log })
+    this.#send({ type: 'load', ask, epoch, history: state.history, log, epochs: data.line?.epochs })
   }
 
   #resumeFeed(to: Incarnation): void {
@@ -593,6 +655,7 @@ class Server {
   #promote(epoch: number, release: MemberData['release']): void {
     Object.assign(this.#data, { primaryEpoch: epoch, release, follow: undefined })
     const log = this.#log(this.#data.log.length)
+    if (isMistaken(this.#data)) return
     if (release === 'all') this.#output({ type: 'promote', log })
     this.#commit()
   }
@@ -605,7 +668,7 @@ class Server {
   /** Accepts the inputs, and releases the outputs, of all frames that need no acknowledgement. */
   #commit(): void {
     const { primaryEpoch, release, log, feed } = this.#data
-    if (primaryEpoch === undefined) return
+    if (primaryEpoch === undefined || isMistaken(this.#data)) return
     if (release === 'all') this.#output({ type: 'commit-alone', log: this.#log(log.length) })
     else this.#output({ type: 'commit', log: this.#log(feed?.acked ?? 0) })
   }

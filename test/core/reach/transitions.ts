@@ -13,19 +13,19 @@ import type { Incarnation } from '#lib/util/branded.js'
 import { isNews, isPassive } from './arbiter.js'
 import { intern, memoize, numberOf } from './intern.js'
 import { Queue } from './link.js'
-import { requestedStepDown } from './member.js'
+import { isMistaken, requestedStepDown } from './member.js'
 import { coreInput, type Deferred, isReceiving, type Model, type Transition } from './model.js'
 import { type Bounds, peerOf, type Side, type World } from './world.js'
 
 const input = memoize((letter: string) => intern({ type: 'input', letter }))
 
 /** A new input differs from all that exist. Reusing the other letters keeps equal states equal. */
-function unusedLetter({ a, b, committed }: World): string {
+function unusedLetter({ a, b, committed, accepted }: World): string {
   const packets = [...a.inbound.packets, ...b.inbound.packets]
   const inTransit = packets.map((each) =>
     'letter' in each ? each.letter : 'log' in each ? each.log : '',
   )
-  const used = [committed.frames, a.member.data.log, b.member.data.log, ...inTransit].join('')
+  const used = [committed.frames, accepted?.letters, a.member.data.log, b.member.data.log, ...inTransit].join('')
   return [...'xyzuvwrst'].find((letter) => !used.includes(letter)) ?? ''
 }
 
@@ -46,6 +46,7 @@ export function memberTransitions(model: Model, bounds: Bounds): Transition[] {
         role === 'primary' &&
         data.primaryEpoch !== undefined &&
         !data.isPaused &&
+        !isMistaken(data) &&
         !(data.disk?.isSolo && data.release !== 'all') &&
         data.log.length < frames,
       run: (side, world) => model.apply(side, world, input(unusedLetter(world))),
@@ -316,11 +317,11 @@ function verdicts(model: Model): Transition[] {
 
 function timers(
   model: Model,
-  { hasArbiter, hasNewArbiter, hasDeadlines = false }: Bounds,
+  { hasArbiter, hasNewArbiter, startsUnheard, hasDeadlines = false }: Bounds,
 ): Transition[] {
   const always = () => true
   const mayFire: Record<TimerName, (side: Side, peer: Side) => boolean> = {
-    start: hasArbiter && !hasNewArbiter ? always : mayStartWindowEnd,
+    start: (hasArbiter && !hasNewArbiter) || startsUnheard ? always : mayStartWindowEnd,
     handover: mayMissHandover,
     ask: always,
     reopen: always,
@@ -332,6 +333,7 @@ function timers(
     permit: () => hasDeadlines,
     // A recovery takes no time here, and a starting member does not hang.
     recovery: () => false,
+    retire: always,
     'step-down': () => hasDeadlines,
   }
   return (Object.keys(mayFire) as TimerName[]).map((name) => ({

@@ -56,7 +56,7 @@ class Walker {
   #lastMove = 0
 
   constructor(bounds: Bounds, decide: typeof step) {
-    const { basic, all } = movesOf(bounds, decide)
+    const { basic, all, model } = movesOf(bounds, decide)
     this.#moves = basic
     this.#isStartUpOnly = bounds.isStartUpOnly ?? false
     this.#endsAtTransfer = bounds.endsAtTransfer ?? false
@@ -64,6 +64,7 @@ class Walker {
     this.#movesById = all
     const outages = basic.filter(({ unit }) => bounds.startsInOutage && unit === unitOf('outages'))
     const first = bounds.isEstablished ? establish(basic) : firstWorld()
+    model.established = first
     this.#first = outages.reduce((world, move) => successor(move, world), first)
   }
 
@@ -116,7 +117,8 @@ class Walker {
     }
   }
 
-  #isLast({ a, b }: World): boolean {
+  #isLast({ a, b, accepted }: World): boolean {
+    if (accepted) return [a, b].some(({ member }) => member.data.state.phase === 'catching-up')
     if (this.#endsAtTransfer) return isJoining(a, b) || isJoining(b, a)
     return this.#isStartUpOnly && (a.member.role === 'loading' || b.member.role === 'loading')
   }

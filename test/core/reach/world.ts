@@ -21,6 +21,8 @@ export const faults = [
   'partitions',
   'outages',
   'losses',
+  'oldDisks',
+  'oldRecords',
 ] as const
 
 export type Fault = (typeof faults)[number]
@@ -49,6 +51,10 @@ export interface Bounds extends Readonly<Partial<Record<Fault, number>>> {
   readonly startsInOutage?: boolean
   /** A primary's disk does not withdraw its solo flag for pairing (docs/PROTOCOL.md#the-log). */
   readonly hasStaleSolo?: boolean
+  /** The timer `retire` may fire. */
+  readonly hasRetirements?: boolean
+  /** With `hasNewArbiter`: the start window of a restarted member may end before it hears its peer. */
+  readonly startsUnheard?: boolean
   /** A joiner may release its state, which counts as a step-down. */
   readonly lacksMemory?: boolean
   /** The longest log. Default: 1. */
@@ -89,6 +95,8 @@ export interface World {
   orphans: Interned<{ swaps: readonly Swap[] }> | undefined
   /** The frames that were accepted or released in the newest history. */
   committed: Log
+  /** Once a party has gone back in time: the inputs that any primary has accepted. */
+  accepted: Interned<{ letters: string }> | undefined
   /** How often each fault has happened, in three bits each. */
   faults: number
 }
@@ -113,6 +121,7 @@ export function firstWorld(): World {
     second: intern({ record: undefined }),
     orphans: undefined,
     committed: intern({ history: undefined, frames: '' }),
+    accepted: undefined,
     faults: 0,
   }
 }
@@ -120,9 +129,10 @@ export function firstWorld(): World {
 /** Spelled out, because this is several times faster than spreading. */
 export function copyOf(world: World): World {
   const { isLinkBroken, isPartitioned, first, second, orphans, committed, faults } = world
+  const { accepted } = world
   const a = copyOfSide(world.a)
   const b = copyOfSide(world.b)
-  return { a, b, isLinkBroken, isPartitioned, first, second, orphans, committed, faults }
+  return { a, b, isLinkBroken, isPartitioned, first, second, orphans, committed, accepted, faults }
 }
 
 function copyOfSide(side: Side): Side {
@@ -173,6 +183,7 @@ export function isOutOfBounds({ a, b }: World, maxRequests: number): boolean {
 export function hashOf(world: World, multiplier: number): number {
   const flags = world.faults * 4 + (world.isLinkBroken ? 2 : 0) + (world.isPartitioned ? 1 : 0)
   let hash = mix(multiplier, flags, multiplier)
+  hash = mix(hash, (world.accepted?.id ?? 0) * 64 + Math.floor(flags / 2 ** 32), multiplier)
   hash = mix(mix(hash, world.first.id, multiplier), world.second.id, multiplier)
   hash = mix(hash, world.orphans?.id ?? 0, multiplier)
   hash = mix(hash, world.committed.id, multiplier)

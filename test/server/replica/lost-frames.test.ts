@@ -1,7 +1,7 @@
 /** Which frames a joining member would lose, and whether it may give them up by itself. */
 
 import t from 'tap'
-import { findLostFrames } from '#lib/server/replica/lost-frames.js'
+import { findLostFrames, findOlderPrimary } from '#lib/server/replica/lost-frames.js'
 
 const first = { epoch: 100, at: 0 }
 const line = (frames, ...later) => ({ history: 'h', frames, epochs: [first, ...later] })
@@ -25,4 +25,34 @@ t.test('an epoch number that was used again after a lost disk is not a shared ep
     { epoch: 104, at: 25, cause: 'failover' },
   )
   t.same(findLostFrames(solo, reused), { count: 10, needsOperator: true })
+})
+
+const uncompared = { cause: 'override', isUncompared: true }
+const alone = line(22, { epoch: 105, at: 20, ...uncompared })
+
+for (const member of ['a', 'b']) {
+  const held = (committed) => ({ ...line(21), member, areAccepted: member === 'a', committed })
+
+  t.test(`a start by permit does not let ${member} give up a committed frame`, async (t) => {
+    t.same(findLostFrames(held(21), alone), { count: 1, needsOperator: true })
+    t.equal(findOlderPrimary(held(21), alone), 20)
+  })
+
+  t.test(`a frame of ${member} that was never committed is no loss`, async (t) => {
+    t.equal(findLostFrames(held(20), alone), undefined)
+    t.equal(findOlderPrimary(held(20), alone), 20, 'but an idle primary gives way to be sure')
+    t.equal(findOlderPrimary({ ...held(20), isUnread: true }, alone), undefined)
+    t.equal(findOlderPrimary(held(20), line(22, { epoch: 105, at: 20 })), undefined)
+  })
+}
+
+t.test('with an arbiter, a failover past solo frames needs an operator', async (t) => {
+  const failover = line(25, { epoch: 104, at: 20, cause: 'failover' })
+  t.same(findLostFrames(solo, failover), { count: 10, needsOperator: false })
+  t.same(findLostFrames({ ...solo, hasArbiter: true }, failover), { count: 10, needsOperator: true })
+})
+
+t.test('a primary does not give way against the choice of an operator', async (t) => {
+  t.equal(findOlderPrimary(solo, line(20, { epoch: 104, at: 20, cause: 'override' })), undefined)
+  t.equal(findOlderPrimary(solo, line(20, { epoch: 104, at: 20 })), 20)
 })
