@@ -33,7 +33,7 @@ export const errorCodes = {
   ERR_HOTPAIR_STORAGE_LOSS:
     'the pair continues from disk under a new history; the last inputs may be lost',
   ERR_HOTPAIR_STORAGE_NEWER:
-    'the member has accepted frames that its primary lacks, and waits for an operator',
+    'the member has accepted frames that its primary lacks; both states are kept for an operator',
   ERR_HOTPAIR_STORAGE_WAITING:
     'the stored state may be outdated; the member waits for its peer or `force()`',
   ERR_HOTPAIR_NOT_A_BACKUP: 'the file to restore is missing or not a backup; nothing was changed',

@@ -74,7 +74,7 @@ export type Verdict = 'process-gone' | 'unreachable' | 'hung'
  * - `disk-failed`: this member's disk blocked all input (`sync: 'always'`).
  * - `broker-lost`: only this member's connector could not use the broker.
  * - `suspect`: this member halted before a suspect frame (`onSuspect: 'halt'`).
- * - `reunion`: split-brain resolution.
+ * - `reunion`: split-brain resolution, or this primary gave way to its peer's newer state.
  * - `invariant`: an internal check failed.
  */
 export type RoleCause =

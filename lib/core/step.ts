@@ -16,7 +16,6 @@ import { emitResync, newResync } from './resync.js'
 import { onArbiterEvent, onPermitRemoved } from './roles/arbiter-replies.js'
 import { compareIfPeerRestarted, onFenced } from './roles/fenced.js'
 import { cancelForce, onForceAsked, resumeForce } from './roles/force.js'
-import { giveWay, isPairOlder } from './roles/give-way.js'
 import { onLoading } from './roles/loading.js'
 import { onRecordLost, repairRecord } from './roles/lost-record.js'
 import { onArbiterChanged, recordAtNewArbiter } from './roles/new-arbiter.js'
@@ -83,7 +82,6 @@ export function step(state: State, received: Event, config: CoreConfig): Transit
 /** Actions that depend only on the state, whichever event has led to it. */
 function followUp(state: State, event: Event, config: CoreConfig): Transition<State> {
   if (state.role === 'primary') {
-    if (isPairOlder(state)) return giveWay(state, event, config)
     const repaired = repairRecord(state, event, config)
     const recorded = chain(repaired, (next) => recordAtNewArbiter(next, event, config))
     return chain(recorded, (next) => recordSolo(next, event, config))

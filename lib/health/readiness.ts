@@ -182,7 +182,9 @@ function primaryReadiness(
 }
 
 /** A starting member waits if its own record or the arbiter's lists the absent peer as in sync. */
-function waitReason({ record, kept, peer }: State, peerId: MemberId): string {
+function waitReason({ record, kept, peer, isDamaged }: StartingState, peerId: MemberId): string {
+  if (isDamaged && peer?.condition !== 'alive')
+    return `its record file is damaged, so it waits for member ${peerId}, which may hold the state`
   const records = [record, typeof kept === 'object' ? kept : undefined]
   const isListed = records.some((each) => each?.inSync.some(({ member }) => member === peerId))
   if (!isListed || peer?.condition === 'alive') return 'sees no primary'

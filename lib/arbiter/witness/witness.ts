@@ -29,6 +29,7 @@ export interface WitnessPair {
   /** The pair's secret, or two during a rotation. May be empty only on loopback. */
   readonly secrets: readonly string[]
 }
+import { positionOf } from '../../util/claim-id.js'
 
 interface WitnessOptions {
   readonly clock: ClockPort
@@ -161,7 +162,8 @@ export class Witness implements SessionHost {
   #onRecordChange(pair: string, bytes: Uint8Array): void {
     for (const session of this.#pairs.get(pair)?.sessions ?? []) session.sendChange(bytes)
     const record = decodeRecord(bytes)
-    if (record !== undefined) this.#emit({ type: 'record', pair, record })
+    // A primary raises its position every second, and changes nothing else with it.
+    if (record && positionOf(record.claim) === 0) this.#emit({ type: 'record', pair, record })
   }
 
   #listen(address: Address): Promise<void> {

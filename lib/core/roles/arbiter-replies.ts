@@ -20,6 +20,7 @@ import type { Claim, CoreConfig, PairRecord, PrimaryState, StandbyState, State }
 import { chain, drawFrom, go, hasSteppedDown, stay } from '../transition.js'
 import { beginFromState, mayBeginOnLoss, mayResume, resume } from './fenced.js'
 import { beginForced, claimForced, isDiskInTheWay, isWaiting, mayBeForced } from './force.js'
+import { isPairOlder } from './give-way.js'
 import { hasForeignRecord } from './new-arbiter.js'
 import { claimPair, pair } from './pairing.js'
 import { claimSolo, goSolo, onStandbyLost, reopen, stepDownAndFence } from './primary.js'
@@ -110,7 +111,7 @@ function useGrant(
       }
       if (state.role === 'fenced') return beginFromState(state, record, config)
       if (state.role !== 'starting' || purpose.cause === 'peer-lost') return undefined
-      return beginAsFirst(state, record, config, purpose.cause, expected)
+      return unlessRefuted(beginAsFirst(state, record, config, purpose.cause, expected))
     case 'take-over':
       if (state.role !== 'standby') return undefined
       return takeOver(state, purpose.verdict, config, record.epoch)
@@ -133,6 +134,11 @@ function useGrant(
     case 'hand-over':
       return state.role === 'primary' ? onHandoverGranted(state, record, config) : undefined
   }
+}
+
+/** A peer with a state may have been heard while the claim for a new pair was pending. */
+function unlessRefuted(begun: Transition<State>): Transition<State> | undefined {
+  return begun.state.role === 'primary' && isPairOlder(begun.state) ? undefined : begun
 }
 
 /**

@@ -31,7 +31,7 @@ import {
   stay,
   willPeerGiveWay,
 } from '../transition.js'
-import { giveWay, mayGiveWay } from './give-way.js'
+import { giveWay, isPairOlder, mayGiveWay } from './give-way.js'
 import { offeredEpoch } from './offered-epoch.js'
 import {
   dropFollower,
@@ -151,6 +151,7 @@ function onHeard(
   config: CoreConfig,
 ): Transition<State> {
   const { presence, incarnation } = event
+  if (isPairOlder(state)) return giveWay(state, event, config)
   if (willPeerGiveWay(state)) return stay(state)
   const rival = rivalOf(state, config)
   // A hung rival could not take part. When it recovers, it announces the split brain itself.

@@ -35,7 +35,7 @@ const causes: Readonly<Record<RoleCause, string>> = {
   invariant: 'an internal invariant was violated',
   suspect: 'halted before the frame in which the peer hung',
   forced: 'forced by an operator',
-  reunion: 'split-brain resolution',
+  reunion: 'the members have compared their states',
   recovered: 'it recovered the newest state from its disk',
 }
 

@@ -593,7 +593,8 @@ export class Replica<State> {
     if (this.frames === 0 || !isUnrelated || !this.isOriginProtected()) return
     const text =
       `the primary started from init() instead of the ${this.frames} frames that this member has ` +
-      'stored; stop it and empty the storage folder of the member whose state you do not want'
+      `stored, and has ${meta.formerFrames + meta.frameNo} others; both are kept until you choose; ` +
+      'stop it and empty the storage folder of the member whose state you do not want'
     throw new PairError('ERR_HOTPAIR_STORAGE_FOREIGN', text)
   }
 

@@ -189,7 +189,8 @@ function unpackEpochStart(value: unknown): EpochStart {
     epoch: asCount(entry['epoch'], 'epoch'),
     at: asCount(entry['at'], 'epoch position'),
   }
-  const { cause } = entry
+  const { cause, isUncompared } = entry
+  if (cause === 'override' && isUncompared === true) return { ...start, cause, isUncompared }
   return cause === 'failover' || cause === 'override' ? { ...start, cause } : start
 }
 
