@@ -209,11 +209,11 @@ t.test('the loser first withdraws a claim that it made before the outage', async
   t.notOk(a.last('begin-history')?.isUncompared, 'the disks were compared')
 })
 
-t.test('a peer that keeps recovering counts as absent', async (t) => {
+t.test('a peer whose recovery stalls counts as absent', async (t) => {
   const { a } = paired('claim')
   const after = (stored: StoredState, ...inputs: CoreInput[]) =>
     restart(a, stored).apply(read(both), ...inputs).state.claim
-  const slow = [heard(reporting(recovering)), windowEnd]
+  const slow = [heard(reporting({ ...recovering, isStalled: true })), windowEnd]
   t.equal(after(whole, ...slow), undefined)
   t.ok(after(whole, ...slow, timer('recovery')))
   t.ok(after(whole, heard(reporting(unusable({ frames: 51 }))), timer('recovery')))

@@ -22,7 +22,10 @@ export interface Move extends Pick<Transition, 'name' | 'when' | 'run'> {
 }
 
 /** `all` includes the variants, and is indexed by `id`. */
-export function movesOf(bounds: Bounds, decide: typeof step): { basic: Move[]; all: Move[]; model: Model } {
+export function movesOf(
+  bounds: Bounds,
+  decide: typeof step,
+): { basic: Move[]; all: Move[]; model: Model } {
   const {
     hasArbiter = false,
     onLoss = 'wait',

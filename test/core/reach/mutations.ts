@@ -130,7 +130,8 @@ export const mutations: Readonly<Record<string, Mutation>> = {
     expected: /^a member gives up an accepted input/,
     decide: (state, event, config) => {
       const next = step(state, event, config)
-      const override = (effect) => (effect.isUncompared ? { ...effect, isOverriding: true } : effect)
+      const override = (effect) =>
+        effect.isUncompared ? { ...effect, isOverriding: true } : effect
       return { ...next, effects: next.effects.map(override) }
     },
   },

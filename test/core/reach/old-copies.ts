@@ -19,7 +19,8 @@ import type { Side, World } from './world.js'
 export function oldCopies(model: Model, store: (world: World, swap: Swap) => void): Transition[] {
   const [end] = endings(model, '', () => true).slice(-1)
   const cutPower = (world: World) => {
-    for (const side of [world.a, world.b]) if (side.member.data.life !== 'dead') end.run(side, world)
+    for (const side of [world.a, world.b])
+      if (side.member.data.life !== 'dead') end.run(side, world)
     for (const side of [world.a, world.b]) side.heartbeat = undefined
     world.orphans = undefined
     world.accepted = intern({ letters: world.committed.frames })
@@ -81,6 +82,7 @@ export function hasWholeCopy({ a, b, accepted, first }: World): boolean {
   const disks = [a.member.data, b.member.data]
   // A follower cannot tell whether its acknowledgement has arrived.
   const committed = disks.map(({ log, line }) => log.slice(0, line?.committed)).join('')
-  const isWhole = ({ log }) => [...accepted.letters, ...committed].every((each) => log.includes(each))
+  const isWhole = ({ log }) =>
+    [...accepted.letters, ...committed].every((each) => log.includes(each))
   return disks.some(isWhole) && disks.some(({ disk }) => (disk?.epoch ?? 0) >= recorded)
 }

@@ -37,7 +37,9 @@ function checkMember(member: Member, peer: Member, world: World): void {
 }
 
 function isServing({ data }: Member): boolean {
-  return data.life === 'up' && data.primaryEpoch !== undefined && data.isGateOpen && !isMistaken(data)
+  return (
+    data.life === 'up' && data.primaryEpoch !== undefined && data.isGateOpen && !isMistaken(data)
+  )
 }
 
 function isRecorded(member: Member, world: World): boolean {

@@ -12,7 +12,11 @@ import { brokenInvariant } from '#lib/core/invariants.js'
 import type { ArbiterRecord, CoreConfig, State } from '#lib/core/state.js'
 import { initialState, type step } from '#lib/core/step.js'
 import { type EpochCause, withEpoch } from '#lib/server/replica/epoch-history.js'
-import { findLostFrames, findOlderPrimary, type HeldFrames } from '#lib/server/replica/lost-frames.js'
+import {
+  findLostFrames,
+  findOlderPrimary,
+  type HeldFrames,
+} from '#lib/server/replica/lost-frames.js'
 import {
   epochOf,
   type HistoryId,

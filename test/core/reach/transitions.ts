@@ -25,7 +25,13 @@ function unusedLetter({ a, b, committed, accepted }: World): string {
   const inTransit = packets.map((each) =>
     'letter' in each ? each.letter : 'log' in each ? each.log : '',
   )
-  const used = [committed.frames, accepted?.letters, a.member.data.log, b.member.data.log, ...inTransit].join('')
+  const used = [
+    committed.frames,
+    accepted?.letters,
+    a.member.data.log,
+    b.member.data.log,
+    ...inTransit,
+  ].join('')
   return [...'xyzuvwrst'].find((letter) => !used.includes(letter)) ?? ''
 }
 

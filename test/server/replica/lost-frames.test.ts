@@ -49,7 +49,10 @@ for (const member of ['a', 'b']) {
 t.test('with an arbiter, a failover past solo frames needs an operator', async (t) => {
   const failover = line(25, { epoch: 104, at: 20, cause: 'failover' })
   t.same(findLostFrames(solo, failover), { count: 10, needsOperator: false })
-  t.same(findLostFrames({ ...solo, hasArbiter: true }, failover), { count: 10, needsOperator: true })
+  t.same(findLostFrames({ ...solo, hasArbiter: true }, failover), {
+    count: 10,
+    needsOperator: true,
+  })
 })
 
 t.test('a primary does not give way against the choice of an operator', async (t) => {
