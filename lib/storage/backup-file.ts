@@ -62,7 +62,7 @@ export async function openBackup(place: StoragePlace, path: string): Promise<Bac
   checkType(path, stats)
   const file = { path, bytes: stats.size }
   const start = await readPart(place, path, { at: 0, length: startBytes }).catch(unreadable)
-  checkVersion(path, start)
+  checkVersion(path, start, place.crc32c)
   const blocks = storageBlocks(place.crc32c)
   blocks.push(start.subarray(storageStart.length))
   const [head, second] = [blocks.next()?.entries[0], blocks.next()?.entries[0]]

@@ -29,13 +29,12 @@ import { LogTail } from './log-tail.js'
 import {
   checkVersion,
   damageError,
+  edgeBytes,
   type FileBlock,
   readBlocks,
   readSnapshotFile,
 } from './read-blocks.js'
 
-/** Enough for the head and the link at the start of a file, or the mark at its end. */
-const edgeBytes = 16_384
 const namePattern = /^(\d{10})\.(snapshot|log)$/
 const leftoverPattern = /^\d{10}\.\w+(\.\w+)?\.tmp$/
 const noteName = 'recovery.note'
@@ -183,7 +182,7 @@ export class StorageFolder {
 
   async #readLink(path: string, reader: FileReader): Promise<LinkEntry | undefined> {
     const start = await reader.read(0, edgeBytes)
-    checkVersion(path, start)
+    checkVersion(path, start, this.place.crc32c)
     const blocks = storageBlocks(this.place.crc32c)
     blocks.push(start.subarray(storageStart.length))
     const [head, link] = [blocks.next()?.entries[0], blocks.next()?.entries[0]]

@@ -11,6 +11,8 @@ import {
   storageVersionOf,
 } from '../wire/storage-entries.js'
 
+/** Enough for the head and the link at the start of a file, or the mark at its end. */
+export const edgeBytes = 16_384
 const readBytes = 1_048_576
 /** Two pages of tables, with their headers. */
 const pageReadBytes = readBytes + 64
@@ -65,8 +67,8 @@ export async function* readBlocks(
     reader.read(at, Math.min(length, bytes - at), spare).catch(unreadable)
   let [hasMark, isEnded, isInPages] = [false, false, false]
   try {
-    const start = await reader.read(0, storageStart.length).catch(unreadable)
-    checkVersion(path, start)
+    const start = await reader.read(0, edgeBytes).catch(unreadable)
+    checkVersion(path, start, crc32c)
     if (storageVersionOf(start) !== storageVersion) return { end: 0, hasMark, isEnded }
     for (let at = storageStart.length; at < bytes && !blocks.isDamaged; at += readBytes) {
       if (isInPages && reusesPages) {
@@ -124,9 +126,21 @@ async function* readPages(
   }
 }
 
-export function checkVersion(path: string, start: Uint8Array): void {
+/**
+ * Throws if the file that begins with `start` has a later format. No checksum covers the version, so
+ * one that is a single bit off, before an intact head of this format, is left to be found as damage.
+ */
+export function checkVersion(
+  path: string,
+  start: Uint8Array,
+  crc32c: StoragePlace['crc32c'],
+): void {
   const version = storageVersionOf(start) ?? 0
   if (version <= storageVersion) return
+  const blocks = storageBlocks(crc32c)
+  blocks.push(start.subarray(storageStart.length))
+  const isOneBitOff = Number.isInteger(Math.log2((version ^ storageVersion) >>> 0))
+  if (isOneBitOff && blocks.next()?.entries[0]?.type === 'head') return
   const text = `${path} has format version ${version}, but this release reads only version ${storageVersion}; upgrade hotpair`
   throw new PairError('ERR_HOTPAIR_STORAGE_FORMAT', text)
 }
