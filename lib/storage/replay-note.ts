@@ -1,9 +1,9 @@
 /**
  * Tells a recovery where earlier ones have died. The note is an array of doubles: the first and last
  * frame being replayed, whether a process has died in them before, the last frame that a recovery has
- * completed and the number of its snapshot, the note's version, 1 + the index of the running call, and
- * the frames and the queries that are skipped. From the fourth on, all but the frames are negated, so
- * that the releases which do not write them ignore them.
+ * completed and the number of its snapshot, the note's version, 1 + the index of the running call, the
+ * version 3 and a checksum, and the frames and the queries that are skipped. From the fourth on, all
+ * but the frames are negated, so that the releases which do not write them ignore them.
  *
  * A disk that takes no note does not prevent the recovery.
  */
@@ -11,7 +11,11 @@
 import type { NoteWriter } from '../ports/storage.js'
 import type { StorageFolder } from './folder.js'
 
+/** Release 0.4.0 reads the call and the queries only under this version, so the next has its own place. */
 const version = 2
+const checkedVersion = 3
+const checkedVersionIndex = 7
+const checksumIndex = 8
 /** A query is noted as its frame's position times this, plus its index. */
 const callsPerFrame = 64
 
@@ -102,14 +106,34 @@ export class ReplayNote {
   async #read(): Promise<number[]> {
     const reader = await this.#folder.place.disk.open(this.#folder.notePath)
     const bytes = await reader.read(0, reader.size - (reader.size % 8)).finally(reader.close)
-    return [...new Float64Array(bytes.slice().buffer)]
+    const numbers = new Float64Array(bytes.slice().buffer)
+    const checksum = numbers[checksumIndex] ?? 0
+    // Either sign is enough, so that damage to one cannot pass for a note of an earlier version.
+    const isChecked =
+      numbers[checkedVersionIndex] === -checkedVersion || !Number.isInteger(checksum)
+    return isChecked && checksum !== this.#checksumOf(numbers) ? [] : [...numbers]
+  }
+
+  /** Between -1 and 0, where it is neither a frame nor a query. */
+  #checksumOf(numbers: Float64Array): number {
+    const covered = numbers.slice().fill(0, checksumIndex, checksumIndex + 1)
+    return -(this.#folder.place.crc32c(new Uint8Array(covered.buffer)) + 0.5) / 2 ** 32
   }
 
   #write(from: number, to: number, isRepeat: boolean, call = -1): void {
     const progress = [from, to, Number(isRepeat), -this.completed, -this.#snapshotNo]
-    const rest = [-version, -call - 1, ...this.skipped, ...this.#queries.map((entry) => -entry)]
+    const entries = [...this.skipped, ...this.#queries.map((entry) => -entry)]
+    const numbers = Float64Array.of(
+      ...progress,
+      -version,
+      -call - 1,
+      -checkedVersion,
+      0,
+      ...entries,
+    )
+    numbers[checksumIndex] = this.#checksumOf(numbers)
     try {
-      this.#writer?.write(new Uint8Array(Float64Array.of(...progress, ...rest).buffer))
+      this.#writer?.write(new Uint8Array(numbers.buffer))
     } catch {
       // See the comment at the top.
     }
