@@ -46,8 +46,13 @@ export const systemDisk: JournalDisk & StorageDisk = {
   },
   async open(path) {
     const file = await ThreadFile.open(path, O_RDONLY)
-    const { id, size } = file
-    return { id, size, read: (...range) => file.read(...range), close: () => file.close() }
+    return {
+      id: file.id,
+      size: file.size,
+      read: (...range) => file.read(...range),
+      dropCache: () => file.dropCache(),
+      close: () => file.close(),
+    }
   },
 }
 

@@ -26,6 +26,8 @@ export interface FileReader extends FileStats {
    * may be in `spare` if that is given.
    */
   read(at: number, length: number, spare?: Uint8Array): Promise<Uint8Array>
+  /** Makes the next reads come from the disk, where the platform allows that. */
+  dropCache?(): Promise<void>
   close(): Promise<void>
 }
 

@@ -43,6 +43,8 @@ const bytesPerMs = 10_000
 const minDeadlineMs = 60_000
 const deadlineFactor = 20
 const noRoomRetryMs = 30_000
+/** Between two attempts to replace damaged files, unless their pauses demand more. */
+const repairRetryMs = 5_000
 
 const tooSlow = 'it hangs, or is slower than the log grows'
 const tooLarge = 'it was stopped near the memory limit'
@@ -63,6 +65,8 @@ type CompactionOptions = StorageOptions & {
   readonly states: StateRecorder
   readonly room: Room
   readonly turns: CompactionTurns
+  /** A replay has failed, perhaps at a damaged file. */
+  readonly onReplayFailed: () => void
 }
 
 export class Compaction {
@@ -90,6 +94,7 @@ export class Compaction {
   /** The files do not lead to the live state, so a snapshot of that is due at once. */
   #isUrgent = false
   #restUntil = 0
+  #repairAt = 0
 
   constructor(
     folder: StorageFolder,
@@ -125,6 +130,7 @@ export class Compaction {
 
   get #usesReplay(): boolean {
     const { buildSnapshot, head } = this.#options
+    if (this.#folder.needsSnapshot) return false
     return buildSnapshot !== undefined && !hasTables(head.settings) && !this.#hasReplayFailed
   }
 
@@ -134,8 +140,9 @@ export class Compaction {
     const logBytes = sizeOf(this.#folder.chain)
     if (this.#running) return this.#watch(this.#running.attempt, logBytes)
     const load = Math.max(logBytes / this.#limitBytes, this.workMs / this.#limitMs)
+    const mayWait = !this.#isUrgent && !this.#folder.needsSnapshot
     if (!this.#isDue(load, logBytes)) turns.endWait()
-    else if (this.#isUrgent || turns.mayBegin(load, this.#expectedMs)) return void this.#run(false)
+    else if (!mayWait || turns.mayBegin(load, this.#expectedMs)) return void this.#run(false)
     turns.grant()
   }
 
@@ -143,6 +150,7 @@ export class Compaction {
     const now = this.#options.clock.now()
     if (!this.#log.hasWritten || this.#log.failure !== undefined) return false
     if (this.#postponedUntil !== undefined) return now >= this.#postponedUntil
+    if (this.#folder.needsSnapshot) return now >= this.#repairAt
     const mayRetry = logBytes >= this.#retryAt.bytes || this.workMs >= this.#retryAt.workMs
     return this.#isUrgent || (mayRetry && load >= (now < this.#restUntil ? maxOvergrowth : 1))
   }
@@ -150,6 +158,7 @@ export class Compaction {
   #watch({ way, abort, deadline }: Attempt, logBytes: number): void {
     const { clock, room } = this.#options
     if (way === 'replay' && logBytes > maxReplayOvergrowth * this.#limitBytes) abort.abort(tooSlow)
+    if (way === 'replay' && this.#folder.needsSnapshot) abort.abort()
     if (deadline === undefined) return
     if (clock.now() > deadline) abort.abort(tooSlow)
     if (room.isExhausted) abort.abort(tooLarge)
@@ -172,6 +181,7 @@ export class Compaction {
         this.failure = `the ${attempt.way} failed: ${reasonOf(reason)}`
         // The log must not grow without limit, so the next attempt accepts the pause.
         this.#hasReplayFailed = attempt.way === 'replay'
+        if (this.#hasReplayFailed) this.#options.onReplayFailed()
         this.#isUrgent = hasReplayDiffered(reason)
         this.#retryAt = {
           bytes: sizeOf(this.#folder.chain) + this.#limitBytes / 4,
@@ -232,9 +242,12 @@ export class Compaction {
     const { place } = this.#folder
     const { clock } = this.#options
     const startedAt = clock.now()
+    const isRepair = this.#folder.needsSnapshot
+    if (isRepair) this.#repairAt = startedAt + repairRetryMs
     const snapshot = byReplay ? undefined : this.#capture()
     attempt.snapshot = snapshot
     this.#restUntil = startedAt + restFactor * (clock.now() - startedAt)
+    if (isRepair) this.#repairAt = Math.max(this.#repairAt, this.#restUntil)
     if (!byReplay && snapshot === undefined) return
     const { frames } = this.#log
     const start = await this.#log.checkpoint(true)
@@ -261,8 +274,9 @@ export class Compaction {
     this.count += 1
     this.#retryAt = { bytes: 0, workMs: 0 }
     this.#isUrgent = false
-    // A failed replay stays reported until one succeeds.
-    if (!this.#hasReplayFailed) this.failure = undefined
+    this.#repairAt = 0
+    // A failed replay stays reported until one succeeds, unless damage explains it.
+    if (!this.#hasReplayFailed || isRepair) this.failure = undefined
     this.#hasReplayFailed = false
   }
 }

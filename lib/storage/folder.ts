@@ -23,6 +23,7 @@ import {
   storageBlocks,
   storageStart,
 } from '../wire/storage-entries.js'
+import { type EndNote, isAheadOf, type NotedFile, readEndNote } from './end-note.js'
 import type { RevocableFlag } from './flags.js'
 import { type CheckScope, FolderWatch } from './folder-watch.js'
 import { LogTail } from './log-tail.js'
@@ -46,13 +47,14 @@ export const restoredName = 'restored'
 /** An empty file of this name says that the files before the newest snapshot must be set aside. */
 const setAsideName = 'set-aside'
 
-export interface StorageFile {
-  readonly no: number
+export interface StorageFile extends NotedFile {
   readonly path: string
   /** See `FileStats`. */
   readonly id: string
   /** For a log, up to the end of its last intact block once that is known. */
   bytes: number
+  /** The scrubber has found damage in it. */
+  isDamaged?: boolean
 }
 
 export interface Segment extends StorageFile {
@@ -83,6 +85,9 @@ export class StorageFolder {
   /** The snapshots and logs that `prune` renames instead of removing them. */
   readonly #precious = new Set<string>()
   #hasSetAsideFile = false
+  #pruning: Promise<unknown> | undefined
+  /** See `beforeNextLog`. */
+  #rewriting: Promise<unknown> | undefined
 
   /** `onLoss` is called when the files no longer hold the state. Only a new snapshot helps then. */
   constructor(place: StoragePlace, onLoss: (change: string) => void = () => {}) {
@@ -147,12 +152,12 @@ export class StorageFolder {
       if (digits === undefined) continue
       const [no, path] = [Number(digits), join(folder, name)]
       const reader = await disk.open(path)
-      const link = await this.#readLink(path, reader).finally(() => reader.close())
+      const { link, writer } = await this.#readStart(path, reader).finally(() => reader.close())
       const previous = this.segments.at(-1)
       if (link && previous?.no === no - 1 && link.previousBytes > 0) {
         previous.bytes = link.previousBytes
       }
-      const file = { no, path, id: reader.id, bytes: reader.size }
+      const file = { no, path, id: reader.id, bytes: reader.size, writer }
       if (kind === 'log') this.segments.push({ ...file, link })
       else this.snapshot = file
       this.#lastNo = Math.max(this.#lastNo, no)
@@ -180,15 +185,15 @@ export class StorageFolder {
     this.#hasSetAsideFile = names.includes(setAsideName)
   }
 
-  async #readLink(path: string, reader: FileReader): Promise<LinkEntry | undefined> {
+  async #readStart(path: string, reader: FileReader): Promise<Pick<Segment, 'link' | 'writer'>> {
     const start = await reader.read(0, edgeBytes)
     checkVersion(path, start, this.place.crc32c)
     const blocks = storageBlocks(this.place.crc32c)
     blocks.push(start.subarray(storageStart.length))
     const [head, link] = [blocks.next()?.entries[0], blocks.next()?.entries[0]]
-    if (head?.type !== 'head') return undefined
+    if (head?.type !== 'head') return { link: undefined, writer: undefined }
     checkOwner(path, head, this.place.head)
-    return link?.type === 'link' ? link : undefined
+    return { link: link?.type === 'link' ? link : undefined, writer: writerOf(head) }
   }
 
   /**
@@ -253,11 +258,41 @@ export class StorageFolder {
     }
   }
 
-  /** The last mark of the last file, however damaged the files are before it. */
+  /**
+   * The last mark of the last file, however damaged the files are before it. If they have lost their
+   * end, it is the mark of the end note, which may be a second older than the last one written.
+   */
   async lastMark(): Promise<MarkEntry | undefined> {
+    const mark = await this.#lastFoundMark()
+    const note = await readEndNote(this.place)
+    return note && this.#fallsShortOf(note, mark) ? note.mark : mark
+  }
+
+  /** Call after `read`. Throws `ERR_HOTPAIR_STORAGE_DAMAGED` if the files have lost their end. */
+  async checkEnd(): Promise<void> {
+    const note = await readEndNote(this.place)
+    if (note === undefined) return
+    const { no, bytes } = note.log
+    const log = this.chain.find((each) => each.no === no)
+    if (log && log.bytes >= bytes) return
+    if (!this.#fallsShortOf(note, await this.#lastFoundMark())) return
+    const what = log ? 'its intact part ends there' : 'the file is missing'
+    throw damageError(this.pathOf(no, 'log'), log?.bytes ?? 0, `${what}, but it had ${bytes} bytes`)
+  }
+
+  #fallsShortOf(note: EndNote, mark: MarkEntry | undefined): boolean {
+    const { snapshot, chain } = this
+    return !this.isRestored && isAheadOf(note, { snapshot, log: chain.at(-1), mark })
+  }
+
+  async #lastFoundMark(): Promise<MarkEntry | undefined> {
     const log = this.chain.at(-1)
     if (log !== undefined) return this.#lastMark(log, 0)
-    return this.snapshot && this.#lastMark(this.snapshot, this.snapshot.bytes - edgeBytes)
+    return this.snapshot && this.markAtEnd(this.snapshot)
+  }
+
+  markAtEnd(file: StorageFile): Promise<MarkEntry | undefined> {
+    return this.#lastMark(file, file.bytes - edgeBytes)
   }
 
   async #lastMark({ path, bytes }: StorageFile, from: number): Promise<MarkEntry | undefined> {
@@ -265,6 +300,43 @@ export class StorageFolder {
     const reader = await this.place.disk.open(path)
     const tail = await reader.read(at, bytes - at).finally(() => reader.close())
     return findLastMark(tail, at, this.place.crc32c)
+  }
+
+  // Damage that is found while the state is in memory
+
+  /** Nothing may be sent from the files. */
+  get hasDamage(): boolean {
+    return this.snapshot?.isDamaged === true || this.segments.some(({ isDamaged }) => isDamaged)
+  }
+
+  /** A recovery would fail, until a new snapshot has made the damaged file obsolete. */
+  get needsSnapshot(): boolean {
+    return this.snapshot?.isDamaged === true || this.chain.some(({ isDamaged }) => isDamaged)
+  }
+
+  /** How much of `file` must consist of intact blocks. 0 if it is not in use, or known to be damaged. */
+  verifiableBytes(file: StorageFile): number {
+    if (file.isDamaged) return 0
+    if (file === this.snapshot) return file.bytes
+    const index = this.segments.findIndex(({ no }) => no === file.no)
+    if (this.segments[index] !== file) return 0
+    if (file.no === this.#tail?.no) return this.#tail.proven?.bytes ?? 0
+    if (file.no >= (this.snapshot?.no ?? 0)) return file.bytes
+    // No recovery has read an earlier log, so only the next one's link excludes a torn tail.
+    const next = this.segments[index + 1]
+    return next?.no === file.no + 1 ? (next.link?.previousBytes ?? 0) : 0
+  }
+
+  /** `prune` sets the file aside once it is obsolete. */
+  onDamage(file: StorageFile): void {
+    file.isDamaged = true
+    this.#precious.add(basename(file.path))
+  }
+
+  /** Holds back `createLog` until `work` has ended, which may add the snapshot that it must follow. */
+  beforeNextLog(work: Promise<void>): Promise<void> {
+    this.#rewriting = work.catch(() => {})
+    return work
   }
 
   // Changes by others
@@ -311,7 +383,7 @@ export class StorageFolder {
       if (digits === undefined) continue
       const path = join(folder, name)
       const reader = await disk.open(path)
-      await this.#readLink(path, reader).finally(() => reader.close())
+      await this.#readStart(path, reader).finally(() => reader.close())
       const file = known.get(path)
       if (file?.id !== reader.id || reader.size < file.bytes) this.#precious.add(name)
       this.#lastNo = Math.max(this.#lastNo, Number(digits))
@@ -331,6 +403,7 @@ export class StorageFolder {
     mark: (at: number) => Uint8Array,
   ): Promise<LogFile> {
     const losses = this.#losses
+    await this.#rewriting
     await this.#verify()
     const previous = this.chain.at(-1)
     const no = previous === undefined ? (this.snapshot?.no ?? 0) : previous.no + 1
@@ -351,7 +424,14 @@ export class StorageFolder {
       const { id } = await this.#publish(`${path}.tmp`, path, losses)
       if (previous) previous.bytes = previousBytes
       this.#tail = undefined
-      this.segments.push({ no, path, id, bytes: file.bytes, link })
+      this.segments.push({
+        no,
+        path,
+        id,
+        bytes: file.bytes,
+        link,
+        writer: writerOf(this.place.head),
+      })
       return file
     } catch (error) {
       await file.close().catch(() => {})
@@ -378,7 +458,8 @@ export class StorageFolder {
       await write(temporary)
       await this.#verify(losses)
       const { id, size } = await this.#publish(temporary, path, losses)
-      if (no > (this.snapshot?.no ?? 0)) this.snapshot = { no, path, id, bytes: size }
+      if (no > (this.snapshot?.no ?? 0))
+        this.snapshot = { no, path, id, bytes: size, writer: writerOf(head) }
       if (no > (this.#tail?.no ?? 0)) this.#tail = undefined
     } catch (error) {
       await disk.remove(temporary).catch(() => {})
@@ -398,11 +479,18 @@ export class StorageFolder {
    * Removes what the newest snapshot has made obsolete, except the last `keptBytes` of logs. Files
    * that were set aside, or that someone else has put here, are renamed and never removed.
    */
-  async prune(keptBytes: number): Promise<void> {
+  prune(keptBytes: number): Promise<void> {
+    // Two at a time would both rename the same file.
+    const done = Promise.resolve(this.#pruning).then(() => this.#prune(keptBytes))
+    this.#pruning = done.catch(() => {})
+    return done
+  }
+
+  async #prune(keptBytes: number): Promise<void> {
     const { disk, folder } = this.place
     await this.#verify()
     const base = this.snapshot?.no ?? 0
-    const earlier = this.segments.filter(({ no }) => no < base)
+    const earlier = this.segments.filter(({ no, isDamaged }) => no < base && !isDamaged)
     while (earlier.length > 0 && sizeOf(earlier) > keptBytes) earlier.shift()
     this.segments = [...earlier, ...this.chain]
     const names = await disk.list(folder)
@@ -481,6 +569,10 @@ export class StorageFolder {
     this.#throwIfLost(losses)
     return stats
   }
+}
+
+function writerOf({ incarnation }: Pick<JournalHead, 'incarnation'>): string {
+  return incarnation.toString(16)
 }
 
 export function sizeOf(files: readonly StorageFile[]): number {

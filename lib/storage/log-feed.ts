@@ -35,6 +35,8 @@ export interface LogSource extends StoredFiles {
   repeatDeliveries(): void
   /** Called with true before the first read, and with false after the last. */
   setReading(isReading: boolean): void
+  /** Has these files checked for damage, which only the follower would have noticed. */
+  verify(files: 'logs' | 'all'): void
 }
 
 /** Runs a `script`, which sets the cursor and may send more. The rest of the log follows it. */
@@ -70,7 +72,10 @@ export class LogFeed implements TransferMethod {
     this.#transfer = transfer
     this.#source.setReading(true)
     this.#run(transfer)
+      // The follower has confirmed a snapshot by now, but may yet reject the log.
+      .then(() => this.#source.verify('logs'))
       .catch((error: unknown) => {
+        this.#source.verify('all')
         const reason = `the primary's log cannot be read: ${reasonOf(error)}`
         this.#source.clock.defer(() => this.#isCancelled || transfer.failed(reason))
       })

@@ -37,6 +37,7 @@ export function logStartFor<State>(
   const isSameLine = follower.history === history && follower.series === ledger.channels.series
   if (!isSameLine || start === undefined || follower.processed < start.at) return undefined
   if (!files.log.hasWritten || files.log.failure !== undefined) return undefined
+  if (files.folder.hasDamage) return undefined
   const frames = commonFrames(epochHistory, { epochs: [start], frames: follower.logged })
   const offset = offsetBefore(files, follower.epoch, Math.min(frames, follower.processed))
   return offset && { offset, frames }

@@ -103,6 +103,7 @@ export class Recovery<State> {
     }
     try {
       await this.#replay().finally(() => this.#player.close())
+      if (!this.#isCancelled) await this.#folder.checkEnd()
       await this.#checkLastFrames()
       await this.#checkState()
     } catch (error) {

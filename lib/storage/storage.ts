@@ -45,6 +45,7 @@ import { captureSnapshot, type LogPlayer } from './player.js'
 import type { Recovery } from './recovery.js'
 import type { StateSnapshot } from './snapshot-file.js'
 import { Startup } from './startup.js'
+import { Upkeep } from './upkeep.js'
 
 /** With `sync: 'interval'`, the longest that an entry waits for its write to begin. */
 const intervalMs = millis(100)
@@ -70,6 +71,7 @@ export class Storage<State> implements StoragePort<State> {
   readonly #flags: Flags
   readonly #startup: Startup<State>
   readonly #compaction: Compaction
+  readonly #upkeep: Upkeep
   readonly #results = new ResultRecorder((bytes) => this.log.append({ type: 'part', bytes }))
   readonly #states: StateRecorder
   readonly #committed = new CommittedFrames()
@@ -132,7 +134,15 @@ export class Storage<State> implements StoragePort<State> {
     })
     this.#states = states
     this.turns = new CompactionTurns(options.head.member, owner.peer, clock)
-    const parts = { ...options, clock, states, room: owner.room, turns: this.turns }
+    this.#upkeep = new Upkeep({
+      ...{ folder, log, flags, clock, room: owner.room },
+      hasState: () => replica.current !== undefined && !replica.isReleased && !this.#isAltered,
+      isWaiting: () => this.#startup.isIdle,
+      capture: () => this.#capture(),
+      fault: (error) => this.#events.fault(error),
+    })
+    const onReplayFailed = () => this.#upkeep.scrubber.hurry('all')
+    const parts = { ...options, clock, states, room: owner.room, turns: this.turns, onReplayFailed }
     this.#compaction = new Compaction(folder, log, parts, () => this.#capture())
     this.#startup = new Startup({
       ...{ context: owner, options, folder, log, flags },
@@ -285,6 +295,7 @@ export class Storage<State> implements StoragePort<State> {
     const isWhole = log.hasWritten && log.failure === undefined && this.#isLogCurrent
     // Only a service logs the results that other code must match.
     const isComparable = match === 'compared' && this.#logsResults && this.#compaction.canReplay
+    if (folder.hasDamage) return undefined
     if (!isLarge || !isWhole || (match !== 'equal' && !isComparable)) return undefined
     return fileSender(this.#sourceFor(isComparable), {
       epochs: () => this.#replica.epochHistory.epochs,
@@ -300,6 +311,7 @@ export class Storage<State> implements StoragePort<State> {
       repeatDeliveries: () => {
         this.#loggedSent = []
       },
+      verify: (files) => this.#upkeep.scrubber.hurry(files),
       setReading: (isReading) => {
         this.#compaction.readers += isReading ? 1 : -1
         if (isCompared) this.#comparedTransfers += isReading ? 1 : -1
@@ -326,7 +338,7 @@ export class Storage<State> implements StoragePort<State> {
   }
 
   prepareRelease(): void {
-    const { failure } = this.log
+    const failure = this.folder.needsSnapshot ? 'its files are damaged' : this.log.failure
     if (failure !== undefined) {
       const text = `there is no memory for a second state, and the disk cannot keep the first: ${failure}`
       throw new PairError('ERR_HOTPAIR_NO_MEMORY', text)
@@ -614,6 +626,7 @@ export class Storage<State> implements StoragePort<State> {
           .then(() => {
             this.#checkTimer = undefined
             this.#watchFiles()
+            this.#upkeep.tick()
           })
       },
       'periodic',
@@ -723,6 +736,7 @@ export class Storage<State> implements StoragePort<State> {
     const save = async () => {
       await this.#compaction.cancel()
       await this.#checkFiles('all')
+      if (isReplaceable && isClean) await this.#upkeep.finishRepair()
       const isLost =
         isReplaceable && this.log.hasGap && (await this.#startup.findNewerFiles()) === undefined
       if (isLost) isUntouched = false
@@ -734,7 +748,7 @@ export class Storage<State> implements StoragePort<State> {
       await this.#writeRest(isClean)
       await this.#checkFiles('all')
     }
-    if (isWatched) await this.#untilStalled(save())
+    if (isWatched) await this.#untilStalled(save().then(() => this.#upkeep.endNote.finish()))
     const isSaved = isUntouched || this.#hasEveryFrame
     void this.#compaction.cancel()
     this.#timer?.clear()
@@ -759,7 +773,8 @@ export class Storage<State> implements StoragePort<State> {
     if ((await this.log.checkpoint()) === undefined) return
     // Only now, because a frame may crash the process.
     if (isClean) this.#owner.finishBacklog()
-    if (isClean && this.log.frames > this.#snapshotFrames) await this.#compaction.runLast()
+    const isOutdated = this.log.frames > this.#snapshotFrames || this.folder.needsSnapshot
+    if (isClean && isOutdated) await this.#compaction.runLast()
     this.#logMatchedFrames()
     await this.log.checkpoint()
   }
@@ -769,7 +784,7 @@ export class Storage<State> implements StoragePort<State> {
     return new Promise((resolve) => {
       let timer: Timer | undefined
       const check = (seen: number) => {
-        const writes = this.log.writes + this.#compaction.writes
+        const writes = this.log.writes + this.#compaction.writes + this.#upkeep.writes
         if (writes === seen) return resolve()
         timer = clock.setTimer(millis(closeTicks * intervalMs), () => check(writes))
       }
