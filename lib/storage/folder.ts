@@ -260,12 +260,13 @@ export class StorageFolder {
 
   /**
    * The last mark of the last file, however damaged the files are before it. If they have lost their
-   * end, it is the mark of the end note, which may be a second older than the last one written.
+   * end, it is the mark of the end note, which may be a second older than the last one written,
+   * and so is not complete.
    */
   async lastMark(): Promise<MarkEntry | undefined> {
     const mark = await this.#lastFoundMark()
     const note = await readEndNote(this.place)
-    return note && this.#fallsShortOf(note, mark) ? note.mark : mark
+    return note && this.#fallsShortOf(note, mark) ? { ...note.mark, isComplete: false } : mark
   }
 
   /** Call after `read`. Throws `ERR_HOTPAIR_STORAGE_DAMAGED` if the files have lost their end. */
