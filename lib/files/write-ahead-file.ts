@@ -4,21 +4,26 @@
  * A save overwrites `FILE.next` in place, and is durable then. FILE itself is replaced a little
  * later, and before the next save. So it keeps its format, and a torn write loses no saved content.
  *
- *     u16 length │ content of FILE │ u16 length │ new content │ zeros │ u32 CRC-32C
- *
  * `FILE.next` counts only while FILE has the content that it names. Whatever else replaces or
  * removes FILE, such as an operator or release 0.2.0, therefore takes precedence.
+ *
+ * A damaged file is set aside. The content then comes from memory or from what checksums prove, or is
+ * lost; `write-ahead-slot.ts` decides that.
  */
 
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
-import { BodyReader } from '../wire/body.js'
-import { crc32c } from '../wire/crc32c.js'
 import { areSameBytes } from '../wire/record.js'
 import { AtomicFile, type Files, SaveError } from './atomic-file.js'
+import { damagedCopyOf, keepDamagedCopy } from './damaged-copy.js'
+import {
+  type Classify,
+  encodeSlot,
+  type Inspection,
+  inspect,
+  slotBytes,
+} from './write-ahead-slot.js'
 
-/** Room for two record files with the longest pair name. */
-const slotBytes = 1_024
 /** The takeover that a save has allowed is over by then. */
 const replaceAfterMs = millis(20)
 
@@ -30,9 +35,26 @@ export interface OverwritingFiles extends Files {
   overwrite(path: string, bytes: Uint8Array): Promise<boolean>
 }
 
+export interface WriteAheadPlace {
+  readonly files: OverwritingFiles
+  readonly clock: ClockPort
+  readonly folder: string
+}
+
+/** Where the content has come from after damage. */
+export type RepairSource = 'memory' | 'disk' | 'nowhere'
+
+interface Found extends Inspection {
+  readonly file: Uint8Array
+  readonly slot: Uint8Array | undefined
+}
+
 /** Calls must not overlap. */
 export class WriteAheadFile {
+  /** Called after a repair, with a description of each damaged file. */
+  onDamage: (damaged: readonly string[], source: RepairSource) => void = () => {}
   readonly path: string
+  readonly #classify: Classify
   readonly #files: OverwritingFiles
   readonly #clock: ClockPort
   readonly #folder: string
@@ -47,7 +69,8 @@ export class WriteAheadFile {
   #timer: Timer | undefined
   #background: Promise<void> = Promise.resolve()
 
-  constructor(files: OverwritingFiles, clock: ClockPort, folder: string, name: string) {
+  constructor({ files, clock, folder }: WriteAheadPlace, name: string, classify: Classify) {
+    this.#classify = classify
     this.#files = files
     this.#clock = clock
     this.#folder = folder
@@ -56,7 +79,7 @@ export class WriteAheadFile {
     this.#slotPath = `${this.path}.next`
   }
 
-  /** Reads the content and makes it durable. Resolves with undefined if there is no file. */
+  /** Reads the content and makes it durable. Resolves with undefined if there is none. */
   async load(): Promise<Uint8Array | undefined> {
     this.#timer?.clear()
     this.#timer = undefined
@@ -64,20 +87,26 @@ export class WriteAheadFile {
     this.#content = undefined
     this.#isAhead = false
     this.#hasSlot = false
-    const stored = await this.#file.load()
-    const next = await this.#readSlot(stored)
-    // After a failed write, the slot may be in the page cache only, and a sync would not write it.
-    if (next !== undefined) await this.#file.save(next)
-    this.#content = next ?? stored
-    if (this.#content !== undefined) this.#schedule()
-    return this.#content
+    const found = await this.#inspect(await this.#file.load())
+    if (found) await this.#recover(found)
+    const content = found?.content
+    if (content === undefined || this.#classify(content) === 'foreign') return content
+    this.#content = content
+    this.#schedule()
+    return content
   }
 
-  /** Reads the current content, which may not be durable yet. */
+  /** Reads the current content, which may not be durable yet. Rewrites damage from memory. */
   async peek(): Promise<Uint8Array | undefined> {
-    const stored = await this.#file.peek()
-    if (stored === undefined) this.#content = undefined
-    return (await this.#readSlot(stored)) ?? stored
+    const found = await this.#inspect(await this.#file.peek())
+    if (found === undefined) this.#content = undefined
+    const known = this.#content
+    if (!known || !(found?.isFileDamaged || found?.isSlotDamaged))
+      return found && (found.content ?? found.file)
+    // While the slot is ahead, FILE differs from memory without another writer.
+    const content = this.#isAhead ? known : (found.content ?? known)
+    if (areSameBytes(content, known)) await this.#rewrite(found, known)
+    return content
   }
 
   /** Replaces the content. Rejects with a `SaveError`. */
@@ -133,24 +162,48 @@ export class WriteAheadFile {
     this.#hasSlot = true
   }
 
-  /** The content that supersedes `stored`, if the slot has any. */
-  async #readSlot(stored: Uint8Array | undefined): Promise<Uint8Array | undefined> {
-    const slot = stored && (await this.#files.read(this.#slotPath))
-    if (stored === undefined || slot?.length !== slotBytes) return undefined
-    const reader = new BodyReader().of(slot)
-    const [base, next] = [reader.raw(reader.u16()), reader.raw(reader.u16())]
-    if (!reader.isValid || !areSameBytes(base, stored) || areSameBytes(next, stored))
-      return undefined
-    return reader.of(slot.subarray(-4)).u32() === crc32c(slot.subarray(0, -4)) ? next : undefined
+  /** Undefined if there is no FILE. */
+  async #inspect(file: Uint8Array | undefined): Promise<Found | undefined> {
+    if (file === undefined) return undefined
+    // Before the read, during which the background work may finish.
+    const mayBeTorn = !this.#hasSlot
+    const slot = await this.#files.read(this.#slotPath)
+    return { file, slot, ...inspect({ file, slot, mayBeTorn }, this.#classify) }
   }
-}
 
-/** Returns undefined if the contents do not fit. */
-function encodeSlot(base: Uint8Array, next: Uint8Array): Uint8Array | undefined {
-  if (base.length + next.length + 8 > slotBytes) return undefined
-  const slot = Buffer.alloc(slotBytes)
-  slot.set(base, slot.writeUInt16LE(base.length))
-  slot.set(next, slot.writeUInt16LE(next.length, 2 + base.length))
-  slot.writeUInt32LE(crc32c(slot.subarray(0, -4)), slotBytes - 4)
-  return slot
+  /** Resolves with a description of each damaged file. */
+  async #keepDamaged({ file, slot, isFileDamaged, isSlotDamaged }: Found): Promise<string[]> {
+    const keep = async (path: string, bytes: Uint8Array) =>
+      `${path} is damaged (${await keepDamagedCopy(this.#files, path, bytes)})`
+    return [
+      ...(isFileDamaged ? [await keep(this.path, file)] : []),
+      ...(isSlotDamaged && slot ? [await keep(this.#slotPath, slot)] : []),
+    ]
+  }
+
+  /** Leaves FILE with the current content, or removes it if that is lost. */
+  async #recover(found: Found): Promise<void> {
+    const { file, content, isFileDamaged } = found
+    const damaged = await this.#keepDamaged(found)
+    if (content === undefined) {
+      const aside = isFileDamaged ? damagedCopyOf(this.path) : `${this.path}.outdated`
+      await this.#files.rename(this.path, aside)
+      await this.#files.sync(this.#folder)
+      // Without FILE, the slot does not count. It would again if the same content were saved.
+      await this.#createSlot().catch(() => {})
+    } else if (!areSameBytes(content, file)) {
+      // After a failed write, the slot may be in the page cache only, and a sync would not write it.
+      await this.#file.save(content)
+    }
+    if (damaged.length > 0) this.onDamage(damaged, content ? 'disk' : 'nowhere')
+  }
+
+  async #rewrite(found: Found, content: Uint8Array): Promise<void> {
+    const damaged = await this.#keepDamaged(found)
+    await this.idle()
+    // So that the save replaces FILE, and the slot is created anew.
+    this.#hasSlot = false
+    await this.save(content)
+    this.onDamage(damaged, 'memory')
+  }
 }

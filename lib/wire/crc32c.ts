@@ -50,3 +50,18 @@ export function crc32c(data: Uint8Array, previous = 0): number {
   for (; index < length; index += 1) crc = (crc >>> 8) ^ at(table0, crc ^ (data[index] as number))
   return ~crc >>> 0
 }
+
+/**
+ * For `bytes` that end with the little-endian checksum of the rest: the index of the one bit, counted
+ * from the lowest of the first byte, whose inversion would make that checksum right.
+ */
+export function findFlippedBit(bytes: Uint8Array): number | undefined {
+  const stored = new DataView(bytes.buffer, bytes.byteOffset).getInt32(bytes.length - 4, true)
+  const syndrome = stored ^ crc32c(bytes.subarray(0, -4))
+  let effect = 1 << 31
+  for (let bit = 8 * bytes.length - 1; bit >= 0; bit--) {
+    if (effect === syndrome) return bit
+    effect = (effect >>> 1) ^ (effect & 1 ? polynomial : 0)
+  }
+  return undefined
+}

@@ -3,8 +3,8 @@
  *
  *     8 bytes magic │ u16 version │ string pair │ content │ u32 CRC-32C of all preceding bytes
  *
- * Decoding never throws or repairs. It explains why a file is unusable, because an operator has to
- * decide what to do with it.
+ * Decoding never throws or repairs. It explains why a file is unusable. A damaged one may be replaced;
+ * about any other, an operator has to decide.
  */
 
 import { BodyReader } from './body.js'
@@ -53,4 +53,22 @@ export function decodeRecordFile(
     return 'it is truncated or damaged: its checksum is wrong'
   if (name !== pair) return `it belongs to pair ${JSON.stringify(name)}`
   return rest.slice(0, -4)
+}
+
+/**
+ * Whether `file` was an `owner`'s file of this version, and has been damaged since. Another program
+ * or a later version may place its checksum elsewhere, so a wrong one alone proves nothing.
+ */
+export function isDamagedRecordFile(owner: FileOwner, file: Uint8Array): boolean {
+  const head = Buffer.concat([magics[owner], Uint8Array.of(version, 0)])
+  if (hasChecksum(file, head.length)) return false
+  // A file system that loses a block leaves zeros or a shorter file.
+  const written = file.subarray(0, file.findLastIndex((byte) => byte !== 0) + 1)
+  if (written.subarray(0, head.length).every((byte, at) => byte === head[at])) return true
+  return hasChecksum(Buffer.concat([head, file.subarray(head.length)]), head.length)
+}
+
+function hasChecksum(file: Uint8Array, headBytes: number): boolean {
+  if (file.length < headBytes + 4) return false
+  return new BodyReader().of(file.subarray(-4)).u32() === crc32c(file.subarray(0, -4))
 }

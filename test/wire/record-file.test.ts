@@ -5,8 +5,9 @@
 import { deepStrictEqual } from 'node:assert/strict'
 import t from 'tap'
 import { crc32c } from '#lib/wire/crc32c.js'
-import { decodeRecordFile, encodeRecordFile } from '#lib/wire/record-file.js'
+import { decodeRecordFile, encodeRecordFile, isDamagedRecordFile } from '#lib/wire/record-file.js'
 import { fc } from '../support/fast-check.js'
+import { everyFlip } from '../support/flips.js'
 
 const settings = { numRuns: 500 }
 const by = fc.constantFrom('witness' as const, 'member' as const)
@@ -73,5 +74,32 @@ t.test('a torn, foreign, newer or empty file is refused in words', async (t) => 
       ) as Uint8Array
     ).length,
     0,
+  )
+})
+
+t.test('damage differs from a foreign file and from a later version', async (t) => {
+  const file = Buffer.from(encodeRecordFile('witness', 'line-4', Buffer.alloc(60, 7)))
+  const damaged = [
+    ...everyFlip(file),
+    ...Array.from(file, (_, length) => file.subarray(0, length)),
+    Buffer.alloc(file.length),
+    Buffer.from(file).fill(0xa5, 10),
+  ]
+  t.same(
+    damaged.filter((bytes) => !isDamagedRecordFile('witness', bytes)),
+    [],
+  )
+  const newer = () => Buffer.from(file).fill(2, 8, 9)
+  const others = [
+    file,
+    sealed(newer()),
+    Buffer.concat([sealed(newer()), Buffer.from('another trailer')]),
+    encodeRecordFile('witness', 'line-5', new Uint8Array(0)),
+    encodeRecordFile('member', 'line-4', new Uint8Array(0)),
+    Buffer.from('{ "epoch": 1 }'),
+  ]
+  t.same(
+    others.filter((bytes) => isDamagedRecordFile('witness', bytes)),
+    [],
   )
 })

@@ -4,7 +4,8 @@
  *
  * After a write fails midway, the disk may hold either record. The cache is then dropped, and the
  * next request reads and syncs the file again. The same happens if another process has written the
- * file. An invalid file is never overwritten: an operator must decide what to do with it.
+ * file. A damaged file is set aside; if the record is lost with it, the primary restores that. Any
+ * other invalid file is never overwritten: an operator must decide what to do with it.
  *
  * The error messages are sent to the member, whose client adds the remedy.
  */
@@ -12,22 +13,27 @@
 import { PairError, reasonOf } from '../../api/errors.js'
 import { SaveError } from '../../files/atomic-file.js'
 import { recordFileName } from '../../files/file-name.js'
-import { type OverwritingFiles, WriteAheadFile } from '../../files/write-ahead-file.js'
-import type { ClockPort } from '../../ports/clock.js'
+import {
+  type RepairSource,
+  WriteAheadFile,
+  type WriteAheadPlace,
+} from '../../files/write-ahead-file.js'
 import { areSameBytes, decodeRecord } from '../../wire/record.js'
-import { decodeRecordFile, encodeRecordFile } from '../../wire/record-file.js'
+import { decodeRecordFile, encodeRecordFile, isDamagedRecordFile } from '../../wire/record-file.js'
 
 const noRecord = new Uint8Array(0)
 
-interface RecordPlace {
-  readonly files: OverwritingFiles
-  readonly clock: ClockPort
-  readonly folder: string
+const repairs: Readonly<Record<RepairSource, string>> = {
+  memory: 'the record was written again from memory',
+  disk: 'the current record was recovered, and its checksum is right',
+  nowhere: 'the record is lost until the primary restores it',
 }
 
 export class RecordKeeper {
   /** Called when a write fails, and not again until one has succeeded. */
   onUnwritable: (message: string) => void = () => {}
+  /** Called when a damaged file has been set aside. */
+  onDamage: (message: string) => void = () => {}
   #isUnwritable = false
   readonly #pair: string
   readonly #file: WriteAheadFile
@@ -39,12 +45,17 @@ export class RecordKeeper {
 
   /** `onChange` is called with each new record once it is durable. */
   constructor(
-    { files, clock, folder }: RecordPlace,
+    place: WriteAheadPlace,
     pair: string,
     onChange: (record: Uint8Array) => void = () => {},
   ) {
     this.#pair = pair
-    this.#file = new WriteAheadFile(files, clock, folder, recordFileName(pair))
+    this.#file = new WriteAheadFile(place, recordFileName(pair), (file) => {
+      if (typeof decodeRecordFile('witness', pair, file) !== 'string') return 'intact'
+      return isDamagedRecordFile('witness', file) ? 'damaged' : 'foreign'
+    })
+    this.#file.onDamage = (damaged, source) =>
+      this.onDamage(`${damaged.join(' and ')}; ${repairs[source]}. Check the disk`)
     this.#onChange = onChange
   }
 

@@ -52,6 +52,7 @@ export type WitnessEvent =
     }
   | ({ readonly type: 'refused'; readonly address: string } & Refusal)
   | { readonly type: 'unwritable'; readonly pair: string; readonly message: string }
+  | { readonly type: 'damaged'; readonly pair: string; readonly message: string }
   /** The pair's file could not be loaded at startup. Its requests fail until that is fixed. */
   | ({ readonly type: 'unreadable'; readonly pair: string } & Refusal)
 
@@ -83,6 +84,7 @@ export class Witness implements SessionHost {
     for (const { name, secrets } of pairs) {
       const keeper = new RecordKeeper(options, name, (record) => this.#onRecordChange(name, record))
       keeper.onUnwritable = (message) => this.#emit({ type: 'unwritable', pair: name, message })
+      keeper.onDamage = (message) => this.#emit({ type: 'damaged', pair: name, message })
       this.#pairs.set(name, { keeper, sessions: new Set() })
       keys.add(name, secrets)
     }

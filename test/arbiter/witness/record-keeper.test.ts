@@ -168,9 +168,7 @@ t.test('an invalid file is reported and not overwritten', async (t) => {
   const bytes = encodeRecord(recordOf({}))
   const file = encodeRecordFile('witness', 'line-4', bytes)
   const files = new Map([
-    ['torn', file.subarray(0, file.length >> 1)],
     ['of another pair', encodeRecordFile('witness', 'line-5', bytes)],
-    ['empty', none],
     ['foreign', Buffer.from('{ "epoch": 1 }')],
   ])
   for (const [name, content] of files) {
