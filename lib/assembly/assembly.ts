@@ -188,6 +188,8 @@ export class Assembly<State> implements LoopPort {
   begin(): void {
     this.#isBegun = true
     this.#claims?.open()
+    this.store?.reportDamage()
+    this.permits?.reportDamage()
     const remembered = this.store?.remembered
     const isAlways = this.server.storage?.status.sync === 'always'
     if (this.permits) this.runtime.reconfigure({ permitKind: isAlways ? 'claim' : 'consent' })

@@ -7,13 +7,16 @@
  * Failed writes are retried but not reported: the record or the log in the same folder does that.
  */
 
+import { PairError } from '../api/errors.js'
 import type { Permit } from '../core/state.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import type { PermitPort } from '../ports/runtime.js'
 import { epochOf, type MemberId, millis } from '../util/branded.js'
 import { epochAt } from '../wire/fields.js'
-import { decodeRecordFile, encodeRecordFile } from '../wire/record-file.js'
+import { areSameBytes } from '../wire/record.js'
+import { decodeRecordFile, encodeRecordFile, isDamagedRecordFile } from '../wire/record-file.js'
 import { AtomicFile, type Files, SaveError } from './atomic-file.js'
+import { keepDamagedCopy } from './damaged-copy.js'
 import { fileStem } from './file-name.js'
 import { waitForDisk } from './timeout.js'
 
@@ -24,11 +27,13 @@ interface PermitStoreOptions {
   readonly folder: string
   readonly pair: string
   readonly member: MemberId
+  /** Called for a damaged file. */
+  readonly onError?: (error: PairError) => void
 }
 
 const kinds = ['claim', 'consent'] as const
 const permitBytes = 9
-/** Between two attempts to write, and between two checks that the file is still there. */
+/** Between two attempts to write, and between two checks of the file. */
 const retryMs = millis(1_000)
 /** Stands for a file that cannot be read now. It allows nothing, but has to be removed like any. */
 const unknown: Permit = { kind: 'claim', epoch: epochOf(0) }
@@ -40,6 +45,9 @@ export class PermitStore implements PermitPort {
   readonly #file: AtomicFile
   #wanted: Permit | undefined
   #durable: Permit | undefined | 'in doubt'
+  /** Damage that is not reported yet. */
+  #damage: string | undefined
+  #writeCount = 0
   #onRemoved: (() => void) | undefined
   #writing: Promise<void> | undefined
   #retryTimer: Timer | undefined
@@ -57,14 +65,22 @@ export class PermitStore implements PermitPort {
   static async open(options: PermitStoreOptions): Promise<PermitStore> {
     const { files, folder, pair, member } = options
     const file = new AtomicFile(files, folder, `${fileStem(pair, member)}.permit`)
-    const permit = await file
-      .peek()
-      .then((bytes) => bytes && file.load())
-      .then(
-        (bytes) => bytes && decodePermit(pair, bytes),
-        () => unknown,
-      )
-    return new PermitStore(options, file, permit)
+    let bytes: Uint8Array | undefined
+    try {
+      bytes = (await file.peek()) && (await file.load())
+    } catch {
+      return new PermitStore(options, file, unknown)
+    }
+    const store = new PermitStore(options, file, bytes && decodePermit(pair, bytes))
+    if (bytes) await store.#noteDamage(bytes, 'it permits nothing')
+    return store
+  }
+
+  /** Reports the damage that `open` has found, if any. Call it when somebody can listen. */
+  reportDamage(): void {
+    const damage = this.#damage
+    this.#damage = undefined
+    if (damage) this.#options.onError?.(new PairError('ERR_HOTPAIR_FOLDER', damage))
   }
 
   store(permit: Permit): void {
@@ -100,6 +116,7 @@ export class PermitStore implements PermitPort {
 
   async #write(permit: Permit | undefined): Promise<void> {
     const { pair, clock } = this.#options
+    this.#writeCount += 1
     try {
       await this.#file.save(encodePermit(pair, permit))
       this.#durable = permit
@@ -112,11 +129,25 @@ export class PermitStore implements PermitPort {
     else this.#update()
   }
 
-  /** Writes the file again if someone has deleted it. A failed read is no loss. */
+  /** Writes the file again if it is deleted, replaced or damaged. A failed read is no loss. */
   async #verify(): Promise<void> {
-    const isThere = await this.#file.peek().then(Boolean, () => true)
-    if (!isThere && this.#wanted && this.#writing === undefined) this.#durable = 'in doubt'
+    const [wanted, writeCount] = [this.#wanted, this.#writeCount]
+    const expected = encodePermit(this.#options.pair, wanted)
+    const found = await this.#file.peek().catch(() => expected)
+    // The bytes that `unknown` stands for are not in memory.
+    const isRight = found !== undefined && (wanted === unknown || areSameBytes(found, expected))
+    if (isRight || writeCount !== this.#writeCount || this.#isClosed) return this.#update()
+    this.#durable = 'in doubt'
     this.#update()
+    if (found) await this.#noteDamage(found, 'this member writes it again')
+    this.reportDamage()
+  }
+
+  async #noteDamage(bytes: Uint8Array, effect: string): Promise<void> {
+    if (!isDamagedRecordFile('permit', bytes)) return
+    const { path } = this.#file
+    const copy = await keepDamagedCopy(this.#options.files, path, bytes)
+    this.#damage = `${path} is damaged (${copy}); ${effect}. Check the disk`
   }
 }
 

@@ -8,6 +8,9 @@
  *
  * A failed or stalled disk does not stop the pair. The failure is reported once and the write is
  * retried. Until it succeeds, a restart finds an older record or none.
+ *
+ * A damaged file stays until there is a record to replace it, so that every restart until then knows
+ * that this member has forgotten something.
  */
 
 import { PairError, reasonOf } from '../api/errors.js'
@@ -17,8 +20,9 @@ import type { StorePort } from '../ports/runtime.js'
 import { type Epoch, epochOf, type MemberId, millis } from '../util/branded.js'
 import { claimId, diskEpochOf } from '../util/claim-id.js'
 import { areSameBytes, decodeRecord, encodeRecord } from '../wire/record.js'
-import { decodeRecordFile, encodeRecordFile } from '../wire/record-file.js'
+import { decodeRecordFile, encodeRecordFile, isDamagedRecordFile } from '../wire/record-file.js'
 import { AtomicFile, type Files } from './atomic-file.js'
+import { damagedCopyOf, keepDamagedCopy } from './damaged-copy.js'
 import { recordFileName } from './file-name.js'
 import { diskTimeoutMs, waitForDisk } from './timeout.js'
 
@@ -29,7 +33,7 @@ interface RecordStoreOptions {
   readonly folder: string
   readonly pair: string
   readonly member: MemberId
-  /** Called when a write fails or stalls, and not again until one has succeeded. */
+  /** Called when a write fails or stalls, and not again until one has succeeded. Also for damage. */
   readonly onError: (error: PairError) => void
 }
 
@@ -75,6 +79,8 @@ export class RecordStore implements StorePort {
   #record: PairRecord | undefined
   #highest: Epoch
   #diskEpoch: Epoch | undefined
+  /** The file as `open` has found it, until it is replaced. */
+  #damaged: Uint8Array | undefined
   #waiters: Waiter[] = []
   #writing: Promise<void> | undefined
   #retryMs = 0
@@ -96,7 +102,7 @@ export class RecordStore implements StorePort {
   /**
    * Loads the member's file, if there is one.
    *
-   * @throws PairError `ERR_HOTPAIR_FOLDER` if the file is unreadable, damaged, from a later version
+   * @throws PairError `ERR_HOTPAIR_FOLDER` if the file is unreadable, foreign, from a later version
    * or from another member, or if a closed member in this process is still writing it.
    */
   static async open(options: RecordStoreOptions): Promise<RecordStore> {
@@ -111,13 +117,28 @@ export class RecordStore implements StorePort {
     })
     const stored = bytes === undefined ? nothingStored : decodeMemberFile(pair, member, bytes)
     if (typeof stored !== 'string') return new RecordStore(options, file, stored)
+    if (bytes !== undefined && isDamagedRecordFile('member', bytes)) {
+      const store = new RecordStore(options, file, nothingStored)
+      store.#damaged = bytes
+      return store
+    }
     const remedy = 'Move it away while the peer is running, or while both members are stopped'
     throw folderError(`${file.path} cannot be used: ${stored}. ${remedy}`)
   }
 
   get remembered(): PersistedState {
     const { record, reserved: highest, diskEpoch } = this.#durable
+    if (this.#damaged) return { record, highest, isDamaged: true }
     return { record, highest, ...(diskEpoch !== undefined && { diskEpoch }) }
+  }
+
+  /** Reports the damage that `open` has found, if any. Call it once, when somebody can listen. */
+  reportDamage(): void {
+    if (this.#damaged === undefined) return
+    const effect = 'this member starts without its record, and begins no history without its peer'
+    const repair = `The file will be replaced, with a copy in ${damagedCopyOf(this.path)}`
+    const message = `${this.path} is damaged: ${effect}. ${repair}; check the disk`
+    this.#options.onError(folderError(message))
   }
 
   /** The file is out of date because a write has failed or stalled. */
@@ -152,12 +173,12 @@ export class RecordStore implements StorePort {
     this.#delayTimer ??= this.#options.clock.setTimer(safeDelayMs, () => this.#write())
   }
 
-  /** Writes the file again if someone has deleted or replaced it. Calls must not overlap. */
+  /** Writes the file again if it is deleted, replaced or damaged. Calls must not overlap. */
   async verify(): Promise<void> {
-    const { pair, member, onError } = this.#options
+    const { files, pair, member, onError } = this.#options
     const durable = this.#durable
     const isIdle = () => this.#writing === undefined && this.#durable === durable && !this.#isClosed
-    if (durable.record === undefined || this.#isFailing || !isIdle()) return
+    if (durable === nothingStored || this.#isFailing || !isIdle()) return
     const expected = encodeMemberFile(pair, member, durable)
     // An error is no loss. The writes report a failing disk.
     const found = await this.#file.peek().catch(() => expected)
@@ -165,9 +186,12 @@ export class RecordStore implements StorePort {
     this.#durable = nothingStored
     this.#write()
     await this.#writing
+    const isDamaged = found !== undefined && isDamagedRecordFile('member', found)
+    const copy = isDamaged && (await keepDamagedCopy(files, this.path, found))
     // A write that has failed is reported already.
     if (this.#isFailing) return
-    onError(folderError(`${this.path} was deleted or replaced; this member has written it again`))
+    const what = copy ? `damaged (${copy})` : 'deleted or replaced'
+    onError(folderError(`${this.path} was ${what}; this member has written it again`))
   }
 
   /** Resolves when the running write has finished, or after the disk timeout. */
@@ -191,6 +215,7 @@ export class RecordStore implements StorePort {
   /** True if the record has changed, a caller waits, or half of the reserved epochs are used. */
   get #needsWrite(): boolean {
     const { record, diskEpoch } = this.#durable
+    if (this.#damaged && this.#record === undefined) return false
     if (this.#waiters.length > 0 || this.#record !== record) return true
     if (this.#diskEpoch !== diskEpoch) return true
     return this.#lacksEpochs
@@ -246,7 +271,8 @@ export class RecordStore implements StorePort {
   }
 
   async #writeOnce(): Promise<void> {
-    const { pair, member } = this.#options
+    const { files, pair, member } = this.#options
+    if (this.#damaged) await keepDamagedCopy(files, this.path, this.#damaged)
     const reserved = epochOf(this.#highest + epochsAhead)
     const next: StoredRecord = { reserved, record: this.#recordToWrite, diskEpoch: this.#diskEpoch }
     try {
@@ -257,6 +283,7 @@ export class RecordStore implements StorePort {
       return this.#scheduleRetry()
     }
     this.#durable = next
+    this.#damaged = undefined
     this.#isFailing = false
     this.#retryMs = 0
     this.#releaseWaiters((record) => this.#covers(record))

@@ -107,7 +107,7 @@ export class Arbitration<State> {
     const { pair, member, storage, folder = storage?.folder } = this.#config
     if (folder === undefined) return
     const place = { files: memberFiles, clock: systemClock, folder, pair, member }
-    this.#assembly.permits = await PermitStore.open(place)
+    this.#assembly.permits = await PermitStore.open({ ...place, onError: this.#owner.fault })
   }
 
   /** Starts the background check of the record file. */

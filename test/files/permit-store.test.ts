@@ -5,19 +5,22 @@ import { fileStem } from '#lib/files/file-name.js'
 import { PermitStore } from '#lib/files/permit-store.js'
 import { VirtualClock } from '#lib/sim/clock.js'
 import { epochOf } from '#lib/util/branded.js'
+import { everyFlip } from '../support/flips.js'
 import { ModelDisk } from './model-disk.js'
 
 function setUp() {
   const [files, clock] = [new ModelDisk(), new VirtualClock()]
+  const faults: string[] = []
+  const onError = ({ code }: { code: string }) => void faults.push(code)
   const open = () =>
-    PermitStore.open({ files, clock, folder: '/data', pair: 'line-4', member: 'a' })
+    PermitStore.open({ files, clock, folder: '/data', pair: 'line-4', member: 'a', onError })
   const run = async (ms: number) => {
     for (const each of [0, ms, 0]) {
       await new Promise(setImmediate)
       await clock.run(clock.now() + each)
     }
   }
-  return { files, open, run }
+  return { files, open, run, faults }
 }
 
 for (const kind of ['claim', 'consent'] as const) {
@@ -53,9 +56,11 @@ t.test('a removal is reported only once it is durable', async (t) => {
 })
 
 t.test('a damaged file permits no epoch, and does not prevent a start', async (t) => {
-  const { files, open } = setUp()
+  const { files, open, faults } = setUp()
   files.put(`/data/${fileStem('line-4', 'a')}.permit`, Buffer.from('hotpairp'))
-  t.equal((await open()).inherited?.epoch, 0)
+  const store = await open()
+  store.reportDamage()
+  t.same([store.inherited?.epoch, faults], [0, ['ERR_HOTPAIR_FOLDER']])
 })
 
 t.test('a deleted permit is written again', async (t) => {
@@ -66,4 +71,20 @@ t.test('a deleted permit is written again', async (t) => {
   await files.rename(`/data/${fileStem('line-4', 'a')}.permit`, '/elsewhere')
   await run(1_000)
   t.strictSame((await open()).inherited, permit)
+})
+
+t.test('a permit with any flipped bit is written again, and reported', async (t) => {
+  const { files, open, run, faults } = setUp()
+  const path = `/data/${fileStem('line-4', 'a')}.permit`
+  const store = await open()
+  store.store({ kind: 'claim', epoch: epochOf(7) })
+  await run(100)
+  const written = files.durable(path) ?? new Uint8Array(0)
+  const flips = everyFlip(written)
+  for (const bytes of flips) {
+    files.put(path, bytes)
+    await run(1_000)
+    if (!Buffer.from(written).equals(files.durable(path) ?? bytes)) t.fail('it is still damaged')
+  }
+  t.same(faults, Array(flips.length).fill('ERR_HOTPAIR_FOLDER'))
 })

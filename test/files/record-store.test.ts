@@ -3,6 +3,7 @@
  * epoch is used twice, and a failing disk does not stop the pair.
  */
 
+import assert from 'node:assert/strict'
 import t from 'tap'
 import type { PairError } from '#lib/api/errors.js'
 import type { PairRecord } from '#lib/core/state.js'
@@ -10,6 +11,7 @@ import type { Files } from '#lib/files/atomic-file.js'
 import { decodeMemberFile, encodeMemberFile, RecordStore } from '#lib/files/record-store.js'
 import { VirtualClock } from '#lib/sim/clock.js'
 import { epochOf, historyId, incarnationOf, type MemberId } from '#lib/util/branded.js'
+import { everyFlip, flipped } from '../support/flips.js'
 import { ModelDisk } from './model-disk.js'
 
 const a1 = { member: 'a', incarnation: incarnationOf(1n) } as const
@@ -245,7 +247,6 @@ t.test('an invalid file is refused and left unchanged', async (t) => {
   const { path } = await open()
   const good = encodeMemberFile('line-4', 'a', { reserved: epochOf(9), record: recordOf(1, a1) })
   const cases: readonly (readonly [RegExp, Uint8Array])[] = [
-    [/truncated or damaged/, good.subarray(0, -1)],
     [/not written by a hotpair member/, Buffer.from('{"epoch": 7}')],
     [
       /belongs to pair "line-5"/,
@@ -271,4 +272,61 @@ t.test('after it is closed nothing is written', async (t) => {
   t.equal(store.save(recordOf(1, a1)), undefined)
   await settle()
   t.equal(await disk.read(store.path), undefined)
+})
+
+const intact = encodeMemberFile('line-4', 'a', { reserved: epochOf(9), record: recordOf(1, a1) })
+const forgotten = { record: undefined, highest: 0, isDamaged: true }
+
+t.test('a member opens with any flipped bit or lost end, and reports it once', async (t) => {
+  const { path } = await worldOf().open()
+  for (const bytes of [...everyFlip(intact), intact.subarray(0, -1), new Uint8Array(0)]) {
+    const { open, disk, faults } = worldOf()
+    disk.put(path, bytes)
+    const store = await open()
+    store.reportDamage()
+    await store.verify()
+    assert.deepEqual(store.remembered, forgotten)
+    assert.deepEqual(
+      faults.map(({ code }) => code),
+      ['ERR_HOTPAIR_FOLDER'],
+    )
+  }
+  t.pass()
+})
+
+t.test('a damaged file stays until a record replaces it, whenever the power fails', async (t) => {
+  const { path } = await worldOf().open()
+  const damaged = flipped(intact, 300)
+  for (let step = 0; step < 10; step += 1) {
+    const { open, disk } = worldOf()
+    disk.put(path, damaged)
+    const waiting = await open()
+    waiting.note(undefined, epochOf(5_000))
+    await waiting.close()
+    const store = await open()
+    t.strictSame(store.remembered, forgotten)
+    disk.fault = { at: disk.steps + step, how: 'kill' }
+    await store.save(recordOf(7, b1))
+    cutPower(disk)
+    const { record, isDamaged } = (await open()).remembered
+    t.ok(step < 8 ? isDamaged : record?.epoch === 7, `step ${step}`)
+    if (record) t.same(disk.durable(`${path}.damaged`), damaged)
+  }
+})
+
+t.test('a running member rewrites every flipped bit', async (t) => {
+  for (const record of [recordOf(1, a1), undefined]) {
+    const { open, disk, faults } = worldOf()
+    const store = await open()
+    store.note(record, epochOf(1))
+    await settle()
+    const written = disk.durable(store.path) ?? assert.fail()
+    for (const bytes of everyFlip(written)) {
+      disk.put(store.path, bytes)
+      await store.verify()
+      assert.deepEqual(disk.durable(store.path), written)
+      assert.deepEqual(await disk.read(`${store.path}.damaged`), bytes)
+    }
+    t.equal(faults.length, 8 * written.length)
+  }
 })
