@@ -76,6 +76,8 @@ export class TransferReceiver<State> {
   /** The tables that precede a snapshot. */
   #rows: RowReceiver<State> | undefined
   #requestNo = 0
+  /** The primary takes the timestamp of a transfer between these two times. */
+  readonly #stampWindow = { requestedAt: 0, arrivedAt: 0 }
   /** What has arrived for the latest request. Undefined once that is installed or cancelled. */
   #current:
     | { readonly type: 'awaited' }
@@ -120,6 +122,7 @@ export class TransferReceiver<State> {
     this.cancel()
     this.#current = { type: 'awaited' }
     this.#requestNo += 1
+    this.#stampWindow.requestedAt = this.#context.options.clock.now()
     const ask = this.#requestNo
     const held = versions.peerSupports('heldFrames') ? this.#storage?.held : undefined
     if (held) {
@@ -157,7 +160,9 @@ export class TransferReceiver<State> {
   }
 
   onMessage(message: TransferMessage): void {
-    const { peer } = this.#context
+    const { peer, options } = this.#context
+    if (message.type === 'begin-load' || message.type === 'end-log')
+      this.#stampWindow.arrivedAt = options.clock.now()
     let installed: Installed | undefined
     try {
       installed = this.#take(message)
@@ -246,6 +251,7 @@ export class TransferReceiver<State> {
     if (!this.#storage && match === 'equal') this.#makeRoom(snapshot.length)
     const restore = () => replica.restore(snapshot, header, startedAt, pages, peerProgram)
     const orphans = replaceState(replica, soloLog, restore, this.#storage?.held)
+    replica.clock.synchronize(replica.clock.last, this.#stampWindow)
     const isUnchanged = pages === undefined && peerProgram.version === undefined
     this.#storage?.onInstalled(isUnchanged ? snapshot : undefined, match, orphans !== undefined)
     if (orphans) events.orphaned(orphans)
@@ -308,8 +314,8 @@ export class TransferReceiver<State> {
   }
 
   #afterLog({ epoch, frameNo, stamp }: Extract<Message, { type: 'end-log' }>): Installed {
-    const { replica, options } = this.#context
-    replica.clock.observe(stamp, options.clock.now())
+    const { replica } = this.#context
+    replica.clock.synchronize(stamp, this.#stampWindow)
     return { epoch, frameNo, history: replica.history, isReplayed: true }
   }
 
