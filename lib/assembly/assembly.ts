@@ -126,7 +126,11 @@ export class Assembly<State> implements LoopPort {
     }
     this.runtime = new Runtime(config, this.#ports(wraps), wraps.step?.(step) ?? step)
     const parts = { clock: server.clock, runtime: this.runtime, server: this.server }
-    this.handover = new Handover({ ...parts, emit: owner.emit })
+    this.handover = new Handover({
+      ...parts,
+      emit: owner.emit,
+      peerLoopStallMs: () => this.#unit?.peerLoopStallMs ?? 0,
+    })
     this.negotiation = new Negotiation({
       ...parts,
       settings: server.settings,

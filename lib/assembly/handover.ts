@@ -8,10 +8,12 @@
  *
  * A service's `deliver` may call the service, and so cannot end while input waits. Before that,
  * its primary therefore starts no further output and lets the running ones end (docs/PROTOCOL.md#17).
+ *
+ * A standby whose event loop hangs still acknowledges frames, so every handover begins with a probe.
  */
 
 import type { SwitchoverOutcome } from '../api/events.js'
-import { isPeerJoining } from '../core/last-copy.js'
+import { holdsLastCopy, isPeerJoining } from '../core/last-copy.js'
 import { noEpoch } from '../core/transition.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import type { UntimedEvent } from '../ports/runtime.js'
@@ -37,6 +39,7 @@ interface HandoverParts<State> {
   readonly runtime: Pick<Runtime, 'state' | 'config' | 'post'>
   readonly server: Server<State>
   readonly emit: (event: UntimedEvent) => void
+  readonly peerLoopStallMs: () => number
 }
 
 export interface StopRequest {
@@ -46,12 +49,21 @@ export interface StopRequest {
   isArbiterUnavailable(): boolean
   isPeerRefused?(): boolean
   refuseCalls(): void
-  /** Called just before the core stops. */
-  onStop?(): void
+  /** Called just before the core stops. `isUnanswered`: the standby's event loop has not answered. */
+  onStop?(isUnanswered: boolean): void
 }
 
-/** A switchover for which input or outputs are held. */
+/**
+ * - `plain`: a switchover that needs only the standby's answer. Input waits for that, up to a window.
+ * - `prepared`: one that needs a comparison, a transfer or the end of deliveries.
+ * - `step-down`: the member closes, and an equal peer takes over without a switchover.
+ */
+type AttemptKind = 'plain' | 'prepared' | 'step-down'
+
 interface Attempt {
+  readonly kind: AttemptKind
+  /** The first probe whose answer counts. */
+  readonly probeNo: number
   readonly startedAt: number
   readonly deadline: number
   readonly failuresBefore: number
@@ -59,10 +71,8 @@ interface Attempt {
   /** Set until the core is asked. */
   timer: Timer | undefined
   preparedMs: number
-  /** What it waits for: the comparison of the states, running deliveries, or the peer. */
-  phase: 'comparing' | 'delivering' | 'holding'
-  /** The member closes, and an equal peer takes over from its step-down without a switchover. */
-  readonly stepsDown: boolean
+  /** What it waits for: the probe, the comparison of the states, running deliveries, or the peer. */
+  phase: 'asking' | 'comparing' | 'delivering' | 'holding'
   offeredAt: number
   /** When the peer was last able to get in sync. */
   fitAt: number
@@ -73,15 +83,21 @@ export class Handover<State> {
   #attempt: Attempt | undefined
   #stopPhase: StopPhase | undefined
   #stopPhaseSince = 0
+  /** The first probe whose answer counts for the stop. */
+  #stopProbeNo = 0
   #hasTried = false
   #hasChecked = false
-  /** Lets a closing member continue as soon as an attempt has ended. */
+  /** Lets a closing member continue as soon as an attempt has ended, or its standby has answered. */
   #onEnd: (() => void) | undefined
 
   constructor(parts: HandoverParts<State>) {
     this.#parts = parts
     parts.server.switchover.check.onVerified = () => {
       if (this.#attempt?.timer) this.#prepare(this.#attempt)
+    }
+    parts.server.replicator.probe.onAnswered = () => {
+      if (this.#attempt?.timer && this.#attempt.phase === 'asking') this.#prepare(this.#attempt)
+      else this.#wakeStop()
     }
   }
 
@@ -92,7 +108,8 @@ export class Handover<State> {
     const { match, passesOutputs } = server.versions
     const mayDiffer = match === 'compared' || server.sender.hasFollowerDiverged
     const needsPreparing = mayDiffer || (passesOutputs && this.#isPaired)
-    if (needsPreparing && this.#canPeerTakeState) this.#begin(deadlineMs, false)
+    if (needsPreparing && this.#canPeerTakeState) this.#begin(deadlineMs, 'prepared')
+    else if (this.#isPaired) this.#begin(deadlineMs, 'plain')
     else runtime.post({ type: 'switchover-asked', deadline: millis(deadlineMs) })
   }
 
@@ -117,6 +134,7 @@ export class Handover<State> {
   /** Stops the core, within this call if there is nothing to wait for. Idempotent. */
   stop(request: StopRequest): void {
     if (this.#stopPhase !== undefined) return
+    if (this.#attempt?.kind === 'plain' && this.#attempt.timer) this.#fail('closed')
     this.#enter('serving')
     this.#continueStop(request)
   }
@@ -124,6 +142,7 @@ export class Handover<State> {
   #enter(phase: StopPhase): void {
     this.#stopPhase = phase
     this.#stopPhaseSince = this.#parts.clock.now()
+    this.#stopProbeNo = this.#parts.server.replicator.probe.nextNo
     this.#hasTried = false
   }
 
@@ -134,7 +153,7 @@ export class Handover<State> {
     const step = nextStopStep(this.#stopPhase ?? 'serving', facts)
     this.#onEnd = undefined
     if (step === 'stop') {
-      request.onStop?.()
+      request.onStop?.(facts.isUnanswered)
       return runtime.post({ type: 'close-asked' })
     }
     if (step === 'refuse-calls') {
@@ -149,7 +168,10 @@ export class Handover<State> {
       return next()
     }
     if (step === 'hand-over')
-      this.#begin(facts.timeoutMs - facts.waitedMs, server.versions.isMonitored)
+      this.#begin(
+        facts.timeoutMs - facts.waitedMs,
+        server.versions.isMonitored ? 'step-down' : 'prepared',
+      )
     const timer = clock.setTimer(step === 'drain' ? preparePollMs : closePollMs, next)
     this.#onEnd = () => {
       timer.clear()
@@ -163,11 +185,12 @@ export class Handover<State> {
     const { versions, sender, counts } = server
     const hasSuccessor = this.#canPeerTakeState && (this.#isPaired || server.awaitsHandover)
     const mayNeedCalls = server.isPrimary && versions.passesOutputs && !request.hasBrokerOutput
+    const reliesOnStandby = this.isClosing && this.#isPaired && !holdsLastCopy(state)
     return {
       waitedMs: this.#stopPhase === 'serving' ? 0 : clock.now() - this.#stopPhaseSince,
       timeoutMs: request.timeoutMs,
       hasOutputsToPass: hasSuccessor && mayNeedCalls && counts.pending > 0,
-      isHandingOver: this.#attempt !== undefined,
+      isHandingOver: this.#attempt !== undefined && this.#attempt.kind !== 'plain',
       isFenced: state.role === 'fenced',
       peerNeeds: this.#peerNeeds,
       hasTried: this.#hasTried,
@@ -175,7 +198,17 @@ export class Handover<State> {
       isReady: this.#isReady,
       hasQueuedInput: counts.waiting > 0,
       isPeerJoining: isPeerJoining(state, config) && !sender.isStuck && !request.isPeerRefused?.(),
+      isUnanswered: reliesOnStandby && !this.#hasAnswered(this.#stopProbeNo),
+      ackTimeoutMs: config.ackTimeout,
+      hasStorage: server.storage !== undefined,
     }
+  }
+
+  /** Asks if necessary. Where that is impossible, no thread acknowledges, and heartbeats must do. */
+  #hasAnswered(probeNo: number): boolean {
+    const { server, peerLoopStallMs } = this.#parts
+    const { probe } = server.replicator
+    return probe.canAsk ? probe.confirm(probeNo) : peerLoopStallMs() === 0
   }
 
   get #peerNeeds(): StopFacts['peerNeeds'] {
@@ -209,7 +242,7 @@ export class Handover<State> {
     return this.#isPaired && isIdle && server.switchover.isAcknowledged
   }
 
-  #begin(timeoutMs: number, stepsDown: boolean): void {
+  #begin(timeoutMs: number, kind: AttemptKind): void {
     const { clock, server } = this.#parts
     const startedAt = clock.now()
     const attempt: Attempt = {
@@ -217,12 +250,15 @@ export class Handover<State> {
       offeredAt: Number.NEGATIVE_INFINITY,
       failuresBefore: server.sender.failureCount,
       startFrameNo: server.current?.frameNo ?? 0,
-      phase: 'comparing',
-      stepsDown,
+      // A closing member has asked already.
+      phase: this.isClosing && kind !== 'plain' ? 'comparing' : 'asking',
+      kind,
+      probeNo: server.replicator.probe.nextNo,
       timer: undefined,
     }
     this.#attempt = attempt
-    this.#hasChecked = stepsDown
+    this.#hasChecked = kind === 'step-down'
+    if (kind === 'plain') server.switchover.holdInput()
     this.#prepare(attempt)
   }
 
@@ -239,12 +275,12 @@ export class Handover<State> {
     // A stop cannot be refused. Its successor then begins no rewrite.
     if (server.peerCauses['rehearsal-failed'] && this.#stopPhase === undefined)
       return this.#fail('not-possible')
+    if (attempt.phase === 'asking') this.#awaitAnswer(attempt)
+    if (attempt.phase !== 'asking' && attempt.kind === 'plain') return this.#askCore(remainingMs)
     if (attempt.phase === 'comparing') this.#compare(attempt)
     if (attempt.phase === 'delivering') this.#awaitDeliveries(attempt)
     if (attempt.phase === 'holding' && this.#catchUp(attempt)) {
-      if (attempt.stepsDown) return this.#end()
-      const deadline = millis(this.isClosing ? closingDrainMs : Math.max(1, remainingMs))
-      return runtime.post({ type: 'switchover-asked', deadline })
+      return attempt.kind === 'step-down' ? this.#end() : this.#askCore(remainingMs)
     }
     const hasFailed = server.sender.failureCount - attempt.failuresBefore >= maxFailures
     const isUnfit = now - attempt.fitAt > maxUnfitMs
@@ -256,11 +292,24 @@ export class Handover<State> {
     attempt.timer = clock.setTimer(preparePollMs, () => this.#prepare(attempt))
   }
 
+  #awaitAnswer(attempt: Attempt): void {
+    const { runtime, server } = this.#parts
+    if (!this.#isPaired || this.#hasAnswered(attempt.probeNo)) attempt.phase = 'comparing'
+    // Either the core pauses input next, or the standby is too slow for calls to wait.
+    const isOver = attempt.phase !== 'asking' || attempt.preparedMs >= runtime.config.window
+    if (attempt.kind === 'plain' && isOver) server.switchover.release({ keepsInput: false })
+  }
+
+  #askCore(remainingMs: number): void {
+    const deadline = millis(this.isClosing ? closingDrainMs : Math.max(1, remainingMs))
+    this.#parts.runtime.post({ type: 'switchover-asked', deadline })
+  }
+
   /** A closing primary answers no calls anyway. It gives up only a verification without a link. */
-  #isPeerUnfit({ stepsDown }: Attempt): boolean {
+  #isPeerUnfit({ kind }: Attempt): boolean {
     const { runtime, server } = this.#parts
     const { peer, link } = runtime.state
-    if (this.isClosing) return stepsDown && link === undefined
+    if (this.isClosing) return kind === 'step-down' && link === undefined
     if (link === undefined || peer?.hungIn !== undefined) return true
     return !this.#isPaired && server.peerCauses['storage-blocking'] !== undefined
   }
@@ -297,7 +346,7 @@ export class Handover<State> {
     if (!versions.isVerifiable) return versions.match === 'equal' || this.#isReady
     const { isRunning, isStateSmall } = switchover.check
     if (this.#isPaired) {
-      if (switchover.isVerified) return attempt.stepsDown || this.#isReady
+      if (switchover.isVerified) return attempt.kind === 'step-down' || this.#isReady
       if (!isRunning) switchover.verify(isStateSmall)
     } else if (clock.now() - attempt.offeredAt >= offerEveryMs) {
       attempt.offeredAt = clock.now()
@@ -310,7 +359,7 @@ export class Handover<State> {
     const { clock, runtime, emit } = this.#parts
     const { state } = runtime
     const tookMs = clock.now() - (this.#attempt?.startedAt ?? 0)
-    const isSwitchover = this.#attempt?.stepsDown !== true
+    const isSwitchover = this.#attempt?.kind !== 'step-down'
     this.#end()
     if (isSwitchover)
       emit({ type: 'switchover', outcome, epoch: 'epoch' in state ? state.epoch : noEpoch, tookMs })
@@ -322,6 +371,10 @@ export class Handover<State> {
     this.#attempt = undefined
     this.#hasTried = true
     this.#parts.server.switchover.release({ keepsInput: this.isClosing })
+    this.#wakeStop()
+  }
+
+  #wakeStop(): void {
     const onEnd = this.#onEnd
     this.#onEnd = undefined
     onEnd?.()

@@ -6,6 +6,7 @@
  *    switches over while it still answers calls.
  * 3. `closing`: calls are refused. A joining peer gets the state, that of a service is verified, and
  *    a peer with other code gets the primary role. Then the core stops, which is a step-down.
+ *    A standby gets the role in neither way before its event loop has answered.
  */
 
 export type StopPhase = 'serving' | 'passing' | 'closing'
@@ -31,12 +32,18 @@ export interface StopFacts {
   readonly hasQueuedInput: boolean
   /** The peer is on its way to becoming the standby, and has neither failed nor been refused. */
   readonly isPeerJoining: boolean
+  /** This member has a standby whose event loop has not answered since calls were refused. */
+  readonly isUnanswered: boolean
+  readonly ackTimeoutMs: number
+  readonly hasStorage: boolean
 }
 
 /** How long a closing primary lets its outputs drain for a switchover. It then steps down instead. */
 export const closingDrainMs = 2_000
 /** How long it lets queued inputs be numbered, which would otherwise be rejected. */
 const closingQueueMs = 100
+/** A shorter `closeTimeoutMs`, such as 0, must not make a healthy standby look hung. */
+const minAnswerMs = 1_000
 
 export function nextStopStep(phase: StopPhase, facts: StopFacts): StopStep {
   const { waitedMs, timeoutMs, peerNeeds, hasTried } = facts
@@ -48,7 +55,17 @@ export function nextStopStep(phase: StopPhase, facts: StopFacts): StopStep {
     return facts.isFenced && hasTime && waitedMs < closingDrainMs ? 'wait' : 'refuse-calls'
 
   const maySwitch = hasTried ? hasTime && !facts.isAcknowledged : hasTime || facts.isReady
-  const isDue = peerNeeds === 'role' ? maySwitch : peerNeeds === 'verification' && hasTime
+  const isDue =
+    peerNeeds === 'role'
+      ? maySwitch && !facts.isUnanswered
+      : peerNeeds === 'verification' && hasTime
   if (isDue) return facts.hasQueuedInput && waitedMs < closingQueueMs ? 'drain' : 'hand-over'
+  if (facts.isUnanswered) return waitedMs < answerTimeoutMs(facts) ? 'wait' : 'stop'
   return hasTime && facts.isPeerJoining ? 'wait' : 'stop'
+}
+
+/** A standby may still resume, or be restarted and join. With storage, no state depends on that. */
+function answerTimeoutMs({ timeoutMs, ackTimeoutMs, hasStorage, peerNeeds }: StopFacts): number {
+  const limitMs = Math.max(timeoutMs, Math.min(ackTimeoutMs, minAnswerMs))
+  return hasStorage && peerNeeds === undefined ? Math.min(limitMs, ackTimeoutMs) : limitMs
 }

@@ -27,6 +27,8 @@ interface Conditions {
   readonly problems?: readonly Problem[]
   /** `isInterrupted` has held for longer than a failover takes. */
   readonly isOverdue?: boolean
+  /** The standby's event loop has not answered for `ackTimeoutMs`. */
+  readonly isStandbyBlocked?: boolean
 }
 
 /** What `canServe` depends on besides the core's state. */
@@ -113,11 +115,8 @@ export function readinessOf(state: State, self: MemberId, conditions: Conditions
   }
 }
 
-function roleReadiness(
-  state: State,
-  self: MemberId,
-  { observer, isArbiterUnreachable = false, isRecordLost = false, lacksRecordedState }: Conditions,
-): Readiness {
+function roleReadiness(state: State, self: MemberId, conditions: Conditions): Readiness {
+  const { observer, isArbiterUnreachable, isRecordLost, lacksRecordedState } = conditions
   const peerId = peerOf(self)
   if (observer !== undefined) {
     return notReady(`member ${observer} is an observer and never takes over`)
@@ -130,7 +129,7 @@ function roleReadiness(
   }
   switch (state.role) {
     case 'primary':
-      return primaryReadiness(state, self, isArbiterUnreachable)
+      return primaryReadiness(state, self, conditions)
     case 'standby':
       if (state.distrustsBefore !== undefined) return unconfirmedAfterStall(self)
       if (isArbiterUnreachable) {
@@ -153,7 +152,7 @@ function roleReadiness(
 function primaryReadiness(
   state: Primary,
   self: MemberId,
-  isArbiterUnreachable: boolean,
+  { isArbiterUnreachable, isStandbyBlocked }: Conditions,
 ): Readiness {
   const { mode, peer, link, epoch, distrustsBefore } = state
   const subject = `member ${peerOf(self)}`
@@ -166,6 +165,7 @@ function primaryReadiness(
     if (peer.hungIn !== undefined) {
       return notReady(`${subject} was in sync, but its event loop hangs`)
     }
+    if (isStandbyBlocked) return notReady(`${subject} is in sync, but its event loop is blocked`)
     const linkNote = link === state.mirror ? '' : '; the data link is down'
     return ready(`${subject} is in sync in epoch ${epoch}${linkNote}`)
   }

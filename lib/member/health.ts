@@ -12,6 +12,7 @@ import type { Config } from '../config/index.js'
 import type { State as CoreState } from '../core/state.js'
 import { isInterrupted } from '../health/readiness.js'
 import type { Timer } from '../ports/clock.js'
+import type { HeartbeatState } from '../ports/heartbeat.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import { systemClock } from '../runtime/clock.js'
 import type { Server } from '../server/server.js'
@@ -23,6 +24,7 @@ import { StateCheck } from './state-check.js'
 interface HealthOwner<State> {
   readonly server: Server<State>
   readonly state: CoreState
+  readonly heartbeat: HeartbeatState | undefined
   readonly arbitration: { readonly problems: ProblemMessages }
   readonly resources: { readonly problems: ProblemMessages }
   readonly settingDifferences: string | undefined
@@ -31,6 +33,8 @@ interface HealthOwner<State> {
 }
 
 const publishEveryMs = millis(250)
+/** Heartbeats report no stall before this part of `hangAfterMs` (`Vouch::patience` in the addon). */
+const unreportedStallShare = 1 / 4
 /** What a failover may take after its verdict, for the arbiter's grant and the record. */
 const failoverMarginMs = 1_000
 
@@ -125,6 +129,22 @@ export class Health<State> {
     return since !== undefined && systemClock.now() - since > limitMs && this.#isInterrupted
   }
 
+  /** The event loop of this primary's standby has not answered for `ackTimeoutMs`. */
+  get isStandbyBlocked(): boolean {
+    const { server, heartbeat } = this.#owner
+    const isStalled = (heartbeat?.peerLoopStallMs ?? 0) >= this.#config.ackTimeoutMs
+    return isStalled || server.replicator.probe.isOverdue
+  }
+
+  /** Sends probes only while heartbeats would not report a stall in time. */
+  #watchStandby(): void {
+    const { state, server } = this.#owner
+    if (state.role !== 'primary' || state.mode !== 'paired') return
+    const unreportedMs = unreportedStallShare * server.agreement.hangAfterMs
+    const isLate = unreportedMs > this.#config.ackTimeoutMs
+    server.replicator.probe.watch(isLate || this.#owner.heartbeat?.isPeerBusy === true)
+  }
+
   get #isInterrupted(): boolean {
     const { state, server } = this.#owner
     return isInterrupted(state, {
@@ -180,6 +200,7 @@ export class Health<State> {
     this.#timer = systemClock.setTimer(publishEveryMs, () => this.#publish(), 'periodic')
     if (this.#isInterrupted) this.#interruptedSince ??= systemClock.now()
     else this.#interruptedSince = undefined
+    this.#watchStandby()
     this.share()
   }
 

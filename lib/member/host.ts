@@ -257,11 +257,12 @@ export class Host<State> {
       isArbiterUnavailable: () => this.isArbiterUnavailable,
       isPeerRefused: () => this.health.has('peer-refused'),
       refuseCalls,
-      onStop: () => {
+      onStop: (isUnanswered) => {
+        const isLastCopy = isUnanswered || holdsLastCopy(this.state)
         if (this.server.storage && this.#isStartingAlone) this.#needsStorage = true
-        else if (!holdsLastCopy(this.state)) this.#expectsTakeover = this.state.role === 'primary'
+        else if (!isLastCopy) this.#expectsTakeover = this.state.role === 'primary'
         else if (this.server.storage) this.#needsStorage = true
-        else this.#reportLastCopy()
+        else this.#reportLastCopy(isUnanswered ? 'the standby does not answer' : undefined)
       },
     })
     return this.#closed
@@ -471,12 +472,12 @@ export class Host<State> {
     return peer?.epoch === state.epoch && (peer.isBlank || heartbeat.verdict === 'process-gone')
   }
 
-  #reportLastCopy(): void {
+  #reportLastCopy(cause = 'no peer is in sync'): void {
     const frames = this.server.counts.whole
     if (frames === 0) return
     const message =
       `closing discards the last copy of the state (frames processed: ${frames}): ` +
-      `no peer is in sync${this.server.storage ? ', and the disk lacks the last of them' : ''}`
+      `${cause}${this.server.storage ? ', and the disk lacks the last of them' : ''}`
     this.fault(new PairError('ERR_HOTPAIR_LAST_COPY', message))
   }
 

@@ -33,6 +33,7 @@ export function statusOf<State>(
     lacksRecordedState: host.lacksRecordedState,
     isClosing: host.isClosing,
     isOverdue: host.health.isOverdue,
+    isStandbyBlocked: host.health.isStandbyBlocked,
   }
   return {
     pair,

@@ -21,7 +21,8 @@ const failures: Readonly<Record<Failure, [ErrorCode, string]>> = {
   ],
   timeout: [
     'ERR_HOTPAIR_SWITCHOVER_TIMEOUT',
-    'pending frames and outputs were not confirmed by the deadline; this member remains primary',
+    'the standby did not answer, or pending frames and outputs were not confirmed by the ' +
+      'deadline; this member remains primary',
   ],
   cancelled: ['ERR_HOTPAIR_ABORTED', 'the switchover was cancelled; this member remains primary'],
   'standby-lost': [

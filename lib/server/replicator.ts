@@ -10,6 +10,7 @@ import type { Epoch, Incarnation } from '../util/branded.js'
 import { maxPacketBytes } from '../wire/limits.js'
 import type { Message } from '../wire/message.js'
 import type { ServerContext } from './context.js'
+import { LoopProbe } from './inspect/loop-probe.js'
 import { FrameDigests } from './output/frame-digests.js'
 import type { Primary } from './primary.js'
 import { OutboundStream, type StreamStart } from './replication/outbound.js'
@@ -19,6 +20,7 @@ import { saidMessages } from './versions/mixed-version.js'
 
 export class Replicator<State> implements ReplicatorPort {
   readonly sender: TransferSender<State>
+  readonly probe: LoopProbe<State>
   readonly #context: ServerContext<State>
   readonly #primary: Primary<State>
   /** The last frame that the standby holds, according to its resume request on this link. */
@@ -33,6 +35,7 @@ export class Replicator<State> implements ReplicatorPort {
   ) {
     this.#context = context
     this.#primary = primary
+    this.probe = new LoopProbe(context, primary)
     const open = (to: Incarnation, start: StreamStart) => this.#openStream(to, start)
     this.sender = new TransferSender(context, storage, { primary, open })
   }
@@ -42,6 +45,7 @@ export class Replicator<State> implements ReplicatorPort {
   onLinkDown(): void {
     this.#resumeFrom = undefined
     this.sender.onLinkDown()
+    this.probe.onLinkDown()
     this.#primary.outbound?.detach()
     this.#primary.drain.check()
     this.#primary.digests.cancelPass()
@@ -56,6 +60,7 @@ export class Replicator<State> implements ReplicatorPort {
         this.#context.events.resumeRequested(from, message.epoch, message.history)
         return true
       case 'verified':
+        this.probe.onVerified(message.checkNo)
         this.#primary.check.onConfirmed(message.checkNo)
         return true
       case 'forward':

@@ -21,6 +21,7 @@ import {
 } from '../util/branded.js'
 import { supports } from '../wire/capabilities.js'
 import type { Message } from '../wire/message.js'
+import { firstProbeNo } from '../wire/verification.js'
 import type { PeerConnection, ServerContext } from './context.js'
 import type { Durability } from './durability.js'
 import { DeferredAnswers } from './input/deferred-answers.js'
@@ -185,6 +186,11 @@ export class Standby<State> implements StandbyPort {
     if (message.type === 'results') {
       const check = this.resultCheck.isActive ? this.resultCheck : this.divergence
       if (message.epoch === this.#inbound.epoch) check.expect(message.frames)
+      return true
+    }
+    if (message.type === 'compare' && message.checkNo >= firstProbeNo) {
+      const { epoch, checkNo } = message
+      if (epoch === this.acknowledgedEpoch) this.#peer.send({ type: 'verified', checkNo })
       return true
     }
     if (message.type === 'offer-load') {

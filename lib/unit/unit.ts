@@ -110,6 +110,11 @@ export class Unit implements UnitPort {
     return this.#heartbeat.isGateOpen()
   }
 
+  /** See `HeartbeatState.peerLoopStallMs`. */
+  get peerLoopStallMs(): number {
+    return this.#heartbeat.view().peerLoopStallMs
+  }
+
   /** Checks at once whether the peer is gone, for example after the data link has ended. */
   probe(): void {
     this.#heartbeat.probe()

@@ -26,6 +26,8 @@ const firstVersions = {
   tables: 4,
   /** A follower says what it holds, and the arbiter's record may have a position. */
   heldFrames: 5,
+  /** A diverged standby answers a probe, instead of stepping down as for a check. */
+  loopProbes: 5,
 } as const
 
 export type Capability = keyof typeof firstVersions

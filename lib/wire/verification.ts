@@ -19,6 +19,9 @@ export type DigestScope = (typeof digestScopes)[number]
 /** The most numbers in `PassSlice.repeats`. At four bytes each, they fit the smallest packet. */
 export const maxRepeats = 65_534
 
+/** Checks from this number on are probes, which only ask whether the follower's event loop runs. */
+export const firstProbeNo: number = 2 ** 47
+
 /** One step of a pass, with all that another state needs to take the same step. */
 export interface PassSlice {
   readonly slice: { readonly index: number; readonly work: number }

@@ -126,7 +126,13 @@ t.test('calls are interrupted while a member waits for its peer or the arbiter',
 })
 
 t.test('an interruption is overdue only if it lasts, and only while it does', async (t) => {
-  const server = { agreement: { windowMs: 0 }, isPrimary: true, peerCauses: {}, shareProblems() {} }
+  const server = {
+    agreement: { windowMs: 0 },
+    isPrimary: true,
+    peerCauses: {},
+    shareProblems() {},
+    replicator: { probe: { watch() {} } },
+  }
   const owner = { server, state: bereft, arbitration: {}, resources: {} }
   const health: Health<unknown> = Reflect.construct(Health, [{ app: {}, stateCheckMs: 0 }, owner])
   health.start()

@@ -269,7 +269,8 @@ t.test('output numbers continue after a failed switchover', async (t) => {
     await pair.until(() => pair.isPaired)
     await give(pair, 5)
     pair.switchover()
-    await pair.advance(seed / 20)
+    // The standby first answers a probe, in one round trip.
+    await pair.advance(2 + seed / 20)
     pair.breakLink()
     await give(pair, 5)
     await pair.assertWhole()
