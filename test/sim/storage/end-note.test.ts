@@ -54,7 +54,7 @@ t.test('a close writes the note, which then also holds for a copy of the folder'
   const disk = world.disks[primary]
   const path = lastLog(disk)
   disk.revert(new Map([...disk.image(), [path, disk.files.get(path).slice(0, -1)]]))
-  t.hasStrict(await recover(world, primary), { kind: 'unusable', isComplete: true })
+  t.hasStrict(await recover(world, primary), { kind: 'unusable', isComplete: false })
 })
 
 t.test('a copy of a running folder is intact, although its note is the later', async (t) => {
