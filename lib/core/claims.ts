@@ -54,7 +54,7 @@ export function claim<Of extends State>(
 function claimedDiskEpoch(state: State, purpose: ClaimPurpose): Epoch | undefined {
   if (state.role !== 'starting') return state.diskEpoch || undefined
   const replaced = arbiterRecord(state)
-  if (purpose.type === 'retire') return diskEpochOf(replaced?.claim ?? 0n) || undefined
+  if (replaced && purpose.type === 'retire') return diskEpochOf(replaced.claim) || undefined
   // A member that is forced from an outdated or empty disk gives up the epochs that it has lost.
   const own = state.outdated ?? state.stored
   if (own?.kind === 'recovered') return own.epoch

@@ -120,6 +120,8 @@ t.test('a diverged standby has no permit until it is repaired', async (t) => {
   b.apply({ type: 'diverged', isDiverged: true })
   t.ok(b.last('remove-permit'))
   t.equal(b.apply({ type: 'permit-removed' }).state.permit, undefined)
+  const resyncing = new Core(b.config, b.state).apply({ type: 'out-of-step', reason: 'state' })
+  t.match(resyncing.state, { role: 'loading', isDiverged: true })
   t.ok(b.apply({ type: 'diverged', isDiverged: false }).state.permit)
 })
 
@@ -179,6 +181,15 @@ t.test('a primary stays if the peer is not ahead, or could not continue', async 
     a.apply(heard({ ...presenceOf(b.state, b.config), ...over }), { ...asked, isAhead: true })
     t.equal(a.state.role, 'primary')
   }
+  const silent = reunite().a.apply({ type: 'found', incarnation: other, verdict: 'unreachable' })
+  t.equal(silent.apply({ ...asked, isAhead: true }).state.role, 'primary')
+})
+
+t.test('a primary gives way beside no claim but one that merely records it', async (t) => {
+  const roleAfter = (input) =>
+    reunite().a.apply(input, { type: 'load-asked', incarnation: other, isAhead: true }).state.role
+  t.equal(roleAfter({ type: 'stored', epoch: reunite().record.epoch }), 'starting')
+  t.equal(roleAfter(read(soloRecord('b', 2_002))), 'primary')
 })
 
 for (const hasStorage of [false, true]) {
@@ -199,6 +210,26 @@ for (const hasStorage of [false, true]) {
     t.equal(a.apply(read(first)).grant().history, history, 'whose first record is replaced')
     b.apply({ type: 'recovered', stored: recovered({ history: otherHistory, frames: 0 }) })
     t.match(b.hear(a).state, { role: 'loading', history })
+  })
+
+  t.test(`nor by replacing a lost record (storage: ${hasStorage})`, async (t) => {
+    const a = holder()
+    a.state = { ...a.state, kept: 'lost' }
+    t.equal(a.apply(read(newcomer().grant())).grant().history, history)
+  })
+
+  t.test(`an empty member follows such a primary (storage: ${hasStorage})`, async (t) => {
+    const [a, b] = [new Core(withStorage('a', over)).start(empty), newcomer()]
+    b.grant()
+    t.equal(b.hear(a).apply(heard(reporting(recovered()), 0n, self)).state.role, 'primary')
+    t.equal(a.hear(b).hear(b).state.role, 'loading')
+  })
+
+  t.test(`of two such primaries, the earlier yields (storage: ${hasStorage})`, async (t) => {
+    const [a, b] = [holder(), newcomer()]
+    a.state = { ...a.state, assumesNewPair: true }
+    b.grant()
+    t.same([b.hear(a).state.role, a.hear(b).state.role], ['primary', 'loading'])
   })
 
   t.test(`nor with a grant that comes after its heartbeat (storage: ${hasStorage})`, async (t) => {
@@ -254,6 +285,13 @@ t.test('a restarted member consents once the arbiter has retired its former proc
   t.equal(restarted(later).state.claim, undefined, 'not if that has taken over')
   t.equal(restarted(record, { record: later, highest: 104 }).state.claim, undefined)
   t.equal(restarted(record).apply(heard(presence(), 0n, self)).state.consent, undefined)
+  t.equal(restarted(undefined).state.claim, undefined)
+  t.equal(diskEpochOf(restarted({ ...record, claim: 1n }).grant().claim), undefined)
+  const plain = new Core({ ...restarted(record).config, hasStorage: false })
+  t.ok(plain.apply({ type: 'opened' }, read(record)).hear(a).apply(timer('retire')).state.claim)
+  const late = restarted(record).apply(heard(primaryPresence({ mode: 'solo' }), 0n, self))
+  late.grant()
+  t.match(late.apply(timer('retire')).state, { role: 'loading', claim: undefined })
   const b = restarted(record)
   t.equal(b.state.consent, undefined)
   const next = b.grant()

@@ -176,17 +176,24 @@ t.test('a stored state has fixed bytes', async (t) => {
   // Bytes 16 to 31, and 48 to 55.
   const golden: readonly (readonly [StoredState, string, string])[] = [
     [{ kind: 'recovering' }, zeros, '0000000000000100'],
+    [{ kind: 'recovering', isStalled: true }, zeros, '0000000000000101'],
     [{ kind: 'empty' }, zeros, '0000000000000200'],
     [{ kind: 'empty', lostEpoch: frameEpoch }, zeros, '6300000000000201'],
     [recovered, storedHistory, '0102030405060301'],
     [{ ...recovered, isClosed: true }, storedHistory, '0102030405060305'],
     [{ ...recovered, areAccepted: true }, storedHistory, '0102030405060311'],
     [{ ...recovered, isRestored: true }, storedHistory, '0102030405060309'],
+    [{ ...recovered, hasGivenWay: true }, storedHistory, '0102030405060341'],
     [{ ...recovered, isComplete: false, isSolo: true }, storedHistory, '0102030405060302'],
     [
       { kind: 'unusable', ...storedEnd, frameEpoch, isSalvageable: true },
       `63${zeros.slice(2)}`,
       '0102030405060403',
+    ],
+    [
+      { kind: 'unusable', ...storedEnd, frameEpoch, isSalvageable: false, isDamagedCopy: true },
+      `63${zeros.slice(2)}`,
+      '0102030405060405',
     ],
   ]
   for (const [stored, ...expected] of golden) {

@@ -18,6 +18,11 @@ const position: StorageMessage = {
   ...{ epoch, processed: 2, logged: 3 },
 }
 
+const held = {
+  ...{ type: 'held', ask: 1, frames: 3 },
+  ...{ areAccepted: false, isUnread: false, hasArbiter: true },
+} as const
+
 /** Other versions read these bytes, so they never change. Spaces separate the fields. */
 const golden: readonly (readonly [StorageMessage, string])[] = [
   [{ type: 'durable', epoch, frameNo: 0x0605_0403_0201 }, '24 650000000000 010203040506'],
@@ -43,6 +48,14 @@ const golden: readonly (readonly [StorageMessage, string])[] = [
   ],
   [{ type: 'files', ask: 1, step: 'save' }, '2f 010000000000 02'],
   [{ type: 'turn', ask: 1, isGrant: true }, '34 010000000000 01'],
+  [
+    { ...held, history, committed: 2, areAccepted: true, epochs: [{ epoch: 4, at: 5 }] },
+    `38 010000000000 ${history} 030000000000 020000000000 05 01 040000000000 050000000000`,
+  ],
+  [
+    { ...held, history: undefined, committed: undefined, isUnread: true, epochs: [] },
+    `38 010000000000 ${'0'.repeat(32)} 030000000000 ffffffffffff 06 00`,
+  ],
 ]
 
 function bodyOf(message: StorageMessage): Uint8Array {
