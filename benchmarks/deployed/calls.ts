@@ -13,7 +13,7 @@ import {
 import { untilIdle } from '../support/machine.js'
 import { median, summarize } from '../support/statistics.js'
 import { figure, table } from '../support/table.js'
-import { names, type Subject, type Subjects } from './subjects.js'
+import { formerOf, isOwn, names, type Subject, type Subjects } from './subjects.js'
 
 export const load = { bytes: 256, depth: 1_024 }
 /** For the blocks of single calls, which get a third, and of pipelined ones. */
@@ -95,15 +95,15 @@ function targetsOf(
   peer: Series | undefined,
   [check, bound]: [typeof atMost, number],
 ): Target[] {
-  const own = series.filter(({ name }) => name === names.strict || name === names.tables)
-  const against = (other: Series | undefined, limit: number) =>
-    other === undefined
-      ? []
-      : own.map(({ what, name, blocks }) => {
-          const ratio = pairedRatio(blocks.map(median), other.blocks.map(median))
-          return check(`${what}: ${name} / ${other.name}`, ratio, limit)
-        })
-  return [...against(peer, bound), ...against(named(series, names.release), 1)]
+  const own = series.filter(({ name }) => isOwn(name))
+  const against = (otherOf: (name: string) => Series | undefined, limit: number) =>
+    own.flatMap(({ what, name, blocks }) => {
+      const other = otherOf(name)
+      if (other === undefined) return []
+      const ratio = pairedRatio(blocks.map(median), other.blocks.map(median))
+      return check(`${what}: ${name} / ${other.name}`, ratio, limit)
+    })
+  return [...against(() => peer, bound), ...against((name) => named(series, formerOf(name)), 1)]
 }
 
 function named(series: readonly Series[], wanted: string): Series | undefined {

@@ -20,7 +20,7 @@ import { median, summarize } from '../support/statistics.js'
 import { withFolders } from '../support/storage.js'
 import { figure } from '../support/table.js'
 import { calls, load } from './calls.js'
-import { names, type Service, type Subjects, startSubjects } from './subjects.js'
+import { formerOf, isOwn, type Service, type Subjects, startSubjects } from './subjects.js'
 
 const blockMs = 150
 
@@ -35,7 +35,7 @@ async function collections(
   const what = `full collections in ${figure(count)} calls`
   return {
     rows: [{ subject: name, case: what, unit: 'count', ...summarize(counts) }],
-    targets: name === names.release ? [] : [atMost(`${what}: ${name}`, Math.max(...counts), 5)],
+    targets: isOwn(name) ? [atMost(`${what}: ${name}`, Math.max(...counts), 5)] : [],
   }
 }
 
@@ -56,7 +56,7 @@ async function blockedStandby({ name, client, standby }: Service, scale: Scale):
   )
   return {
     rows: [{ subject: name, case: 'blocked standby', unit: 'ms', ...summarize(longest) }],
-    targets: name === names.release ? [] : [target],
+    targets: isOwn(name) ? [target] : [],
   }
 }
 
@@ -78,16 +78,14 @@ async function idle(
       pair.usedMs = usedMs
     }
   }
-  const release = pairs.find(({ name }) => name === names.release)
   return {
     rows: pairs.map(({ name, samples }): Row => {
       return { subject: name, case: 'idle, CPU per second', unit: 'ms', ...summarize(samples) }
     }),
-    targets: pairs.flatMap(({ name, usedMs }) =>
-      release === undefined || name === release.name
-        ? []
-        : atMost(`idle CPU: ${name} / ${release.name}`, usedMs / release.usedMs, 1),
-    ),
+    targets: pairs.flatMap(({ name, usedMs }) => {
+      const former = pairs.find((pair) => isOwn(name) && pair.name === formerOf(name))
+      return former ? atMost(`idle CPU: ${name} / ${former.name}`, usedMs / former.usedMs, 1) : []
+    }),
   }
 }
 

@@ -1,23 +1,35 @@
-/** Starts what `deployed` compares: three services, two Redis pairs and the relay. */
+/** Starts what `deployed` compares: four services, two Redis pairs and the relay. */
 
 import type { Stage } from '../service/stage.js'
 import type { StoreSettings } from '../service/store.js'
 import type { Child } from '../support/child.js'
 import type { Skipped } from '../support/findings.js'
 import { isInstalled } from '../support/machine.js'
-import { installRelease } from '../support/release.js'
-
-const version = '0.3.0'
+import { installRelease, lastRelease, releaseObstacle } from '../support/release.js'
 
 export const names = {
   strict: 'hotpair, strict',
   tables: 'hotpair, tables',
-  release: `hotpair ${version}, atomic`,
   deployedRedis: 'deployed Redis',
   bareRedis: 'bare Redis',
   rawSocket: 'bare Redis, raw socket',
   relay: 'bare Node.js relay',
 } as const
+
+const stores: ReadonlyMap<string, StoreSettings> = new Map([
+  [names.strict, { queryMode: 'read-only' }],
+  [names.tables, { hasTables: true }],
+])
+
+/** Whether it is a service of this build. */
+export function isOwn(name: string): boolean {
+  return stores.has(name)
+}
+
+/** The name of the same service on the last release. */
+export function formerOf(name: string): string {
+  return name.replace('hotpair', `hotpair ${lastRelease}`)
+}
 
 export interface Subject {
   readonly name: string
@@ -62,11 +74,10 @@ async function startRedis(stage: Stage, name: string) {
 
 /** Installs the last release in `folder`. */
 export async function startSubjects(stage: Stage, folder: string): Promise<Subjects> {
+  const services: Service[] = []
+  for (const [name, store] of stores) services.push(await startService(stage, name, store))
   const subjects: Subjects = {
-    services: [
-      await startService(stage, names.strict, { queryMode: 'read-only' }),
-      await startService(stage, names.tables, { hasTables: true }),
-    ],
+    services,
     redis: [],
     rawSocket: [],
     relay: { name: names.relay, client: await stage.relay() },
@@ -79,9 +90,11 @@ export async function startSubjects(stage: Stage, folder: string): Promise<Subje
     const client = await stage.child('../data/redis-client.js', ['connect', bare.port])
     subjects.rawSocket.push({ name: names.rawSocket, client })
   } else subjects.skipped.push({ subject: 'Redis', reason: `${missing} is not installed` })
-  if (process.arch === 'x64') {
-    stage.base = new URL('service/', installRelease(version, folder)).href
-    subjects.services.push(await startService(stage, names.release, { atomic: true }))
-  } else subjects.skipped.push({ subject: version, reason: 'its build is kept for x64 alone' })
+  if (releaseObstacle === undefined) {
+    stage.base = new URL('service/', installRelease(folder)).href
+    for (const [name, store] of stores) {
+      services.push(await startService(stage, formerOf(name), store))
+    }
+  } else subjects.skipped.push({ subject: lastRelease, reason: releaseObstacle })
   return subjects
 }

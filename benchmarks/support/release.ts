@@ -7,12 +7,19 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
 
-/** Returns the URL of a copy of the benchmarks that imports the release. */
-export function installRelease(version: string, folder: string): URL {
+export const lastRelease = '0.4.0'
+
+/** Why the last release cannot run here. */
+export const releaseObstacle =
+  process.arch === 'x64' ? undefined : 'its build is kept for x64 alone'
+
+/** Returns the URL of a copy of the benchmarks that imports the last release. */
+export function installRelease(folder: string): URL {
   const modules = join(folder, 'node_modules')
   mkdirSync(modules, { recursive: true })
   const kept = join(root, 'test/kept')
-  for (const archive of readdirSync(kept).filter((name) => name.startsWith(`hotpair-${version}`))) {
+  const archives = readdirSync(kept).filter((name) => name.startsWith(`hotpair-${lastRelease}`))
+  for (const archive of archives) {
     execFileSync('tar', ['-xf', join(kept, archive), '-C', modules])
   }
   for (const name of ['node-gyp-build', '@msgpack', 'jsonc-parser', 'ioredis']) {

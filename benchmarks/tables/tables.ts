@@ -17,13 +17,12 @@ import {
   type Target,
 } from '../support/findings.js'
 import { isInstalled, untilIdle } from '../support/machine.js'
-import { installRelease } from '../support/release.js'
+import { installRelease, lastRelease } from '../support/release.js'
 import { median, percentile, summarize } from '../support/statistics.js'
 import { withFolders } from '../support/storage.js'
 import { openPair, openRedis, type Subject, timeOf } from './subjects.js'
 
 const perSecond = 10_000
-const release = '0.4.0'
 
 interface Plan {
   readonly rows: number
@@ -215,8 +214,8 @@ async function transfers(
     return { subject, client, rates: [] as number[] }
   }
   const [own, map] = [await open('tables', false), await open('atomic Map', true)]
-  stage.base = new URL('tables/', installRelease(release, folder)).href
-  const former = await open(`tables of ${release}`, false)
+  stage.base = new URL('tables/', installRelease(folder)).href
+  const former = await open(`tables of ${lastRelease}`, false)
   const all = [own, map, former]
   for (let block = -1; block < 3 * rounds; block++) {
     for (const { client, rates } of all) {

@@ -1,6 +1,6 @@
 /**
  * What a client sees when the primary fails: beside Redis with Sentinel in the first rows of
- * `takeover`, and beside its floors in `failover`. No process is pinned.
+ * `takeover`, and beside its floors and the last release in `failover`. No process is pinned.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -17,7 +17,9 @@ import {
 import { isInstalled } from '../support/machine.js'
 import { Namespace } from '../support/namespace.js'
 import { secret } from '../support/orders.js'
+import { installRelease, lastRelease, releaseObstacle } from '../support/release.js'
 import { summarize } from '../support/statistics.js'
+import { withFolders } from '../support/storage.js'
 
 const sentinel = 'Sentinel at 100 ms, ioredis'
 const [killed, frozen] = ['longest call at kill -9', 'longest call at SIGSTOP']
@@ -62,18 +64,39 @@ async function signalled(pairs: readonly ServicePair[], fault: string, count: nu
   return pauses
 }
 
-/** The times from each kill to the client's first reply, and to the `exit` event in this process. */
-async function firstReplies(pair: ServicePair, run: Run) {
-  const fail = async (victim: 'a' | 'b') => {
-    const { pid, ended } = pair.members[victim]
-    const exitedAt = ended.then(() => process.hrtime.bigint())
-    const [killedAt, repliedAt] = await pair.client.ask<[bigint, bigint]>('kill', pid)
-    const since = (at: bigint) => Number(at - killedAt) / 1e6
-    return { reply: since(repliedAt), exit: since(await exitedAt) }
+/**
+ * The times from each kill to the client's first reply, and to the `exit` event in this process. The
+ * pairs take turns.
+ */
+async function firstReplies(pairs: readonly ServicePair[], run: Run) {
+  const kills = pairs.map((pair) => ({ pair, replies: [] as number[], exits: [] as number[] }))
+  for (let round = 0; round < countOf(run.scale, 21, 1); round++) {
+    for (const { pair, replies, exits } of kills) {
+      await failOver(pair, run, async (victim) => {
+        const { pid, ended } = pair.members[victim]
+        const exitedAt = ended.then(() => process.hrtime.bigint())
+        const [killedAt, repliedAt] = await pair.client.ask<[bigint, bigint]>('kill', pid)
+        const since = (at: bigint) => Number(at - killedAt) / 1e6
+        replies.push(since(repliedAt))
+        exits.push(since(await exitedAt))
+      })
+      await pair.primary()
+    }
   }
-  const kills: { reply: number; exit: number }[] = []
-  while (kills.length < countOf(run.scale, 21, 1)) kills.push(await failOver(pair, run, fail))
-  return { replies: kills.map(({ reply }) => reply), exits: kills.map(({ exit }) => exit) }
+  return kills
+}
+
+/** Runs a deployed pair of this build and, where it can run, one of the last release. */
+function withPairs<Result>(measure: (pairs: ServicePair[]) => Promise<Result>): Promise<Result> {
+  const addFormer = (own: ServicePair, folder: string) =>
+    Stage.use(async (stage) => {
+      stage.base = new URL('service/', installRelease(folder)).href
+      return await measure([own, await stage.deployedPair()])
+    })
+  return Stage.use(async (stage) => {
+    const own = await stage.deployedPair()
+    return releaseObstacle ? measure([own]) : withFolders((next) => addFormer(own, next()))
+  })
 }
 
 /** The primary's packets are dropped, and its process then stands still. */
@@ -150,11 +173,16 @@ export const failover: Benchmark = {
   what: 'the pause of a deployed service after kill -9 and after the loss of a host',
   async run(scale, signal) {
     const run = { scale, signal }
-    const kills = await Stage.use(async (stage) => firstReplies(await stage.deployedPair(), run))
-    const reply = rowOf('first reply after kill -9', deployed, kills.replies)
-    const exit = rowOf(reply.case, 'the parent seeing the exit', kills.exits)
+    const [own, former] = await withPairs((pairs) => firstReplies(pairs, run))
+    const reply = rowOf('first reply after kill -9', deployed, own?.replies ?? [])
+    const exit = rowOf(reply.case, 'the parent seeing the exit', own?.exits ?? [])
     const rows = [reply, exit]
     const targets = [atMost(`${reply.case} / ${exit.subject}`, reply.p50 / exit.p50, 2.5)]
+    if (former) {
+      const row = rowOf(reply.case, `hotpair ${lastRelease}, deployed`, former.replies)
+      rows.push(row)
+      targets.push(atMost(`${reply.case} / ${row.subject}`, reply.p50 / row.p50, 1))
+    }
     const reason = scale.isQuick ? 'a quick run has no timeouts' : Namespace.obstacle
     if (reason) return { rows, targets, skipped: [{ subject: lost, reason }], notes: [] }
     const loss = rowOf(lost, deployed, await hostLosses(run))
