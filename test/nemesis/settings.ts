@@ -4,7 +4,7 @@ import { parseArgs } from 'node:util'
 import { whyNoArbiter } from './arbiters.js'
 import { type NemesisFault, type NemesisSettings, nemesisFaults } from './run.js'
 import type { SyncMode } from './service/cluster.js'
-import { isPartition, serviceFaults } from './service/faults.js'
+import { isDamage, isPartition, serviceFaults } from './service/faults.js'
 
 export interface Settings extends NemesisSettings {
   readonly isStrict?: boolean
@@ -81,8 +81,8 @@ export function parseSettings(args: readonly string[], machine: Machine): Settin
   const isAllowed = machine.why === undefined
   const known = service ? serviceFaults(isAllowed) : nemesisFaults(unit, isAllowed, arbiter)
   const faults = parseFaults(values.faults, known)
-  if (faults.includes('overlap') && new Set(faults).size < 3) {
-    throw new Error('--faults overlap needs two other faults to combine')
+  if (faults.includes('overlap') && new Set(faults.filter((name) => !isDamage(name))).size < 3) {
+    throw new Error('--faults overlap needs two other faults to combine, which damage no files')
   }
   const hasNetwork = service ? faults.some(isPartition) : isAllowed
   return {

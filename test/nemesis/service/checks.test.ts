@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { createRandom } from '../../../examples/demo/random.js'
-import { isPartition, mayCrashLastCopy, schedule, serviceFaults } from './faults.js'
+import { isDamage, isPartition, mayCrashLastCopy, schedule, serviceFaults } from './faults.js'
 import { judge } from './judge.js'
 
 function roundsOf(seed, count) {
@@ -15,7 +15,7 @@ t.test('a seed fixes the schedule, which has every fault', async (t) => {
   t.same(roundsOf(7, 50), roundsOf(7, 50))
   t.notSame(roundsOf(7, 50), roundsOf(8, 50))
   t.same(
-    [...new Set(roundsOf(7, 50).map(({ name }) => name))].sort(),
+    [...new Set(roundsOf(7, 70).map(({ name }) => name))].sort(),
     serviceFaults(true).toSorted(),
   )
 })
@@ -31,6 +31,7 @@ t.test('an overlap has two or three faults that need no operator', async (t) => 
   t.same([...new Set(overlaps.map(({ steps }) => steps.length))].sort(), [2, 3])
   all(({ steps: [one, two] }) => two.atMs <= one.lastsMs, 'the second begins during the first')
   all((round) => !namesOf(round).slice(1).join().includes('wipe'), 'a wipe comes first')
+  all((round) => !namesOf(round).some(isDamage), 'damaged files have a running peer')
   all((round) => namesOf(round).filter(isPartition).length <= 1, 'at most one network fault')
 })
 

@@ -140,6 +140,11 @@ export class Cluster {
     this.#settings.timeline.log('main', `wiped the disk of ${member}`)
   }
 
+  /** The folder with the member's storage and record. */
+  diskOf(member: MemberId): string {
+    return this.#pair.diskOf(member)
+  }
+
   operatorOf(member: MemberId): OperatorClient {
     return this.#pair.client(member)
   }

@@ -12,6 +12,7 @@ import type { Namespaces } from '../../process/netns/namespaces.js'
 import { peerOf } from '../../support/process-pair.js'
 import { isNetworkFaultName, type NetworkFaultName, networkFaults } from '../faults.js'
 import type { Cluster } from './cluster.js'
+import { copyFiles, flipBit, shortenLog } from './damage.js'
 
 /** One fault of a round. */
 export interface Step {
@@ -22,6 +23,8 @@ export interface Step {
   readonly lastsMs: number
   /** Whether the primary starts first, after both members were down. */
   readonly isPrimaryFirst: boolean
+  /** Where damage hits the files, from 0 to 1. */
+  readonly place: number
 }
 
 export interface Round {
@@ -43,6 +46,12 @@ const processFaults = {
   'close-both-reverse': (it, step) => it.restart([it.standby, it.primary], 'close', step),
   wipe: (it, step) => it.restart([it.primary], 'wipe', step),
   'wipe-standby': (it, step) => it.restart([it.standby], 'wipe', step),
+  flip: (it, step) => it.damage(it.primary, flipBit, step),
+  'flip-standby': (it, step) => it.damage(it.standby, flipBit, step),
+  shorten: (it, step) => it.damage(it.primary, shortenLog, step),
+  'shorten-standby': (it, step) => it.damage(it.standby, shortenLog, step),
+  revert: (it, step) => it.revert(it.primary, step),
+  'revert-standby': (it, step) => it.revert(it.standby, step),
   switchover: (it) => it.switchover(),
 } satisfies Record<string, (injector: Injector, step: Step) => Promise<void>>
 
@@ -65,6 +74,7 @@ export function serviceFaults(hasNetwork: boolean): readonly ServiceFault[] {
 
 export const isPartition = (name: string): boolean => partitions.some((each) => each === name)
 const isWipe = (name: string): boolean => name.startsWith('wipe')
+export const isDamage = (name: string): boolean => /^(flip|shorten|revert)/.test(name)
 
 /** A fault's length in detection windows. The shortest end before the peer can notice them. */
 const windows = [0.2, 4] as const
@@ -86,7 +96,8 @@ export function* schedule(
       let atMs = 0
       const steps = (name === 'overlap' ? combination(singles, random) : [name]).map((each) => {
         const lastsMs = Math.round(windowMs * random.between(...windows))
-        const step = { name: each, atMs, lastsMs, isPrimaryFirst: random.next() < 0.5 }
+        const [isPrimaryFirst, place] = [random.next() < 0.5, isDamage(each) ? random.next() : 0]
+        const step = { name: each, atMs, lastsMs, isPrimaryFirst, place }
         // The next fault begins during this one. A switchover takes milliseconds.
         atMs += Math.round(random.next() * (each === 'switchover' ? 20 : lastsMs))
         return step
@@ -105,6 +116,8 @@ function combination(names: readonly Step['name'][], random: Random): Step['name
   const chosen: Step['name'][] = []
   for (let left = random.next() < 0.5 ? 2 : 3; left > 0; left--) {
     const allowed = names.filter((name) => {
+      // Without its peer, a member may start from an older state, and an operator must choose.
+      if (isDamage(name)) return false
       // After another fault, the wiped disk might hold the only complete state.
       if (isWipe(name)) return chosen.length === 0
       // The end of a network fault restores the whole network.
@@ -185,6 +198,29 @@ export class Injector {
     })
     for (const member of members) this.#restarts.set(member, done)
     return done
+  }
+
+  /** Kills a member, and changes its files before it starts again. */
+  async damage(
+    member: MemberId,
+    change: (folder: string, place: number) => string,
+    { lastsMs, place }: Step,
+  ): Promise<void> {
+    const { pair, log } = this.#parts
+    await pair.end(member, 'SIGKILL')
+    log(change(pair.diskOf(member), place))
+    await this.#sleep(lastsMs)
+    await pair.start(member)
+  }
+
+  /** The member restarts from a snapshot of its volume, which is as old as the fault lasts. */
+  async revert(member: MemberId, step: Step): Promise<void> {
+    const { pair } = this.#parts
+    pair.signal(member, 'SIGSTOP')
+    const putBack = copyFiles(pair.diskOf(member))
+    pair.signal(member, 'SIGCONT')
+    await this.#sleep(step.lastsMs)
+    await this.damage(member, putBack, step)
   }
 
   async switchover(): Promise<void> {

@@ -6,8 +6,8 @@ import { serviceFaults } from './faults.js'
 
 t.test('no answered call is lost', { timeout: 300_000 }, async (t) => {
   // A stall on a busy machine may cause a takeover, which is harmless: only calls are judged.
-  // The seed begins with a kill of both, and then overlaps clean stops with a pause.
-  const args = '--service --minutes 0.25 --seed 436 --window 1000 --hang-after 5000'.split(' ')
+  // The seed begins with a kill of both, overlaps clean stops with a pause, and puts back an old disk.
+  const args = '--service --minutes 0.25 --seed 3604 --window 1000 --hang-after 5000'.split(' ')
   const { code, output } = await nemesis([...args, '--faults', serviceFaults(false).join()])
   if (code !== 0) t.comment(output)
   t.equal(code, 0)
