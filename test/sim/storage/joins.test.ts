@@ -229,7 +229,8 @@ t.test('other code must match every output that is delivered during the transfer
   }
   world.start('b')
   watch(world, 'b', (step) => {
-    isTransferring = step === 'begin-files' || step === 'log'
+    // After `save`, the primary logs deliveries as usual: only the last of each write.
+    isTransferring = step === 'begin-files' || (isTransferring && step === 'log')
   })
   t.ok(await world.until(() => world.pair.isPaired))
   const gaps = [...numbers].filter((number) => !numbers.has(number + 1)).length - 1
