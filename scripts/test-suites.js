@@ -286,6 +286,7 @@ export const suites = {
       command('seeds 11 to 300 with strict queries', `${sim} --reads --seed 11 --seeds 290`),
       command('seeds 11 to 300 with tables', `${sim} --tables --seed 11 --seeds 290`),
       command('seeds 7 to 300 with changes of tables', `${sim} --changes --seed 7 --seeds 294`),
+      command('seeds 9 to 500 with damaged disks', `${sim} --disks --seed 9 --seeds 492`),
       command('clang-tidy at full depth', 'scripts/clang-tidy.js --deep'),
     ].map((job) => simulatingOnLts(job, '/opt/hotpair-node26/bin/node')),
   },

@@ -59,6 +59,8 @@ export class SimArbiter {
   readonly #inDoubt = new Set<bigint>()
   /** Changes that were done. */
   swaps = 0
+  /** It answers reads and refuses to change the record, like a witness with a full disk. */
+  isUnwritable = false
 
   constructor(options: SimArbiterOptions) {
     this.#options = options
@@ -73,9 +75,9 @@ export class SimArbiter {
     return this.#inDoubt.has(record?.claim)
   }
 
-  /** Whether the requests of `id` are neither lost nor delayed. */
+  /** Whether the requests of `id` are neither lost, delayed nor refused. */
   serves(id: MemberId): boolean {
-    return !this.#ways[id].isCut && this.#ways[id].heldMs === 0
+    return !this.isUnwritable && !this.#ways[id].isCut && this.#ways[id].heldMs === 0
   }
 
   /** Whether the member `id` reaches it. */
@@ -99,6 +101,11 @@ export class SimArbiter {
     this.#reference.forget()
   }
 
+  /** Returns a function that puts the present record back. */
+  copy(): () => void {
+    return this.#reference.copy()
+  }
+
   /** What `id` asks from now on arrives `ms` later than usual. */
   hold(id: MemberId, ms: number): void {
     this.#ways[id].heldMs = ms
@@ -113,6 +120,8 @@ export class SimArbiter {
         this.#ask(way, 'ERR_HOTPAIR_ARBITER_UNREACHABLE', signal, () => reference.read()),
       swap: (expected, next, signal) =>
         this.#ask(way, 'ERR_HOTPAIR_ARBITER_UNKNOWN', signal, () => {
+          if (this.isUnwritable && areSameRecords(expected, reference.read()))
+            return new PairError('ERR_HOTPAIR_ARBITER_UNREACHABLE', 'the record cannot be written')
           const outcome = reference.swap(expected, next)
           if (outcome.isSwapped) this.swaps += 1
           return outcome
@@ -145,7 +154,7 @@ export class SimArbiter {
     way: Way,
     code: 'ERR_HOTPAIR_ARBITER_UNREACHABLE' | 'ERR_HOTPAIR_ARBITER_UNKNOWN',
     signal: AbortSignal | undefined,
-    serve: () => Answer,
+    serve: () => Answer | PairError,
   ): Promise<Answer> {
     const { clock, delay, timeoutMs } = this.#options
     // By then a client knows that its connection is broken, and sends nothing that may be done.
@@ -169,7 +178,9 @@ export class SimArbiter {
         if (way.isCut) return
         clock.setTimer(delay(), () => {
           end()
-          if (!signal?.aborted) resolve(answer)
+          if (signal?.aborted) return
+          if (answer instanceof PairError) reject(answer)
+          else resolve(answer)
         })
       })
     })
@@ -255,7 +266,17 @@ export class ReferenceArbiter {
 
   /** All that was entrusted to it is lost, as that of a witness whose disk was not mounted. */
   forget(): void {
-    this.#kept = new Uint8Array(0)
+    this.#revert(new Uint8Array(0))
+  }
+
+  /** Returns a function that puts the present record back. */
+  copy(): () => void {
+    const kept = this.#kept
+    return () => this.#revert(kept)
+  }
+
+  #revert(kept: Uint8Array): void {
+    this.#kept = kept
     for (const changed of this.#clients) changed()
   }
 

@@ -26,6 +26,19 @@ export class SimDisk {
     this.#wait = wait
   }
 
+  /** The files as a process would read them now, by path. */
+  get files(): ReadonlyMap<string, Uint8Array> {
+    return new Map([...this.#names].map(([path, { cached }]) => [path, cached]))
+  }
+
+  /** Inverts one bit of a file. Copies keep their content. */
+  flip(path: string, bit: number): void {
+    const content = this.#names.get(path)
+    const flipped = (bytes: Uint8Array) =>
+      Uint8Array.from(bytes, (byte, at) => (at === bit >> 3 ? byte ^ (1 << (bit & 7)) : byte))
+    Object.assign(content, { cached: flipped(content.cached), durable: flipped(content.durable) })
+  }
+
   /** Returns a function that puts the present files back. */
   copy(): () => void {
     const files = [...this.#names].map(([name, { cached }]) => [name, { cached, durable: cached }])
@@ -33,6 +46,11 @@ export class SimDisk {
       this.#durableNames = new Map(files)
       this.cutPower()
     }
+  }
+
+  wipe(): void {
+    this.#durableNames = new Map()
+    this.cutPower()
   }
 
   /** Discards everything that was not synced. */

@@ -2,6 +2,7 @@
 
 import { runChanges } from './changes/trial.js'
 import type { Violation } from './check/violation.js'
+import { runDisks } from './disks/trial.js'
 import { storageCanaries } from './storage/canaries.js'
 import { runRounds } from './storage/trial.js'
 import { canaries } from './swarm/canaries.js'
@@ -9,12 +10,21 @@ import { scriptOf } from './swarm/generate.js'
 import { runScript } from './swarm/trial.js'
 import type { Outcome } from './world.js'
 
-export type Mode = 'plain' | 'storage' | 'deploy' | 'hidden' | 'reads' | 'tables' | 'changes'
+export type Mode =
+  | 'plain'
+  | 'storage'
+  | 'deploy'
+  | 'hidden'
+  | 'reads'
+  | 'tables'
+  | 'changes'
+  | 'disks'
 
 export function runSeed(mode: Mode, seed: number, name?: string): Promise<Outcome> {
   if (mode === 'plain') return runScript(scriptOf(seed), canaries[name]?.())
   const canary = storageCanaries[name]
   const chosen = canary?.mode ?? mode
+  if (chosen === 'disks') return runDisks(seed, canary)
   return chosen === 'changes' ? runChanges(seed, canary) : runRounds(chosen, seed, canary)
 }
 

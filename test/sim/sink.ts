@@ -29,6 +29,8 @@ export class Sink {
   readonly begun: { readonly id: string; readonly epoch: number }[] = []
   /** Every receiver refuses. */
   isDown = false
+  /** The receivers confirm whatever comes, as they must once numbers have been used twice. */
+  takesAll = false
   readonly #world: World
   readonly #random: () => number
   readonly #receiver = createReceiver()
@@ -106,6 +108,7 @@ export class Sink {
   /** True: confirmed. */
   #take(output: Output): boolean {
     if (this.isDown || this.down.has(output.channel)) return false
+    if (this.takesAll) return true
     const verdict = this.#receiver.take(output)
     if (verdict.type === 'fork' && output.channel !== divergingChannel) {
       this.#world.findings.report('S3', `fork at ${output.channel} ${output.number}`)

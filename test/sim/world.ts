@@ -69,7 +69,10 @@ export type WorldOptions<State = unknown> = Partial<Settings> &
 
 export type Outcome = World['outcome']
 
-/** Emits `event`, `takeover`, `fault`, `blocked` and `killed`, with the arguments of `SimOptions`. */
+/**
+ * Emits `event`, `takeover`, `fault`, `blocked` and `killed`, with the arguments of `SimOptions`, and
+ * `exit` with a member's ID and whether it has stopped cleanly.
+ */
 export class World<State = unknown> extends EventEmitter {
   readonly settings: Settings & WorldOptions<State>
   readonly clock = new VirtualClock()
@@ -453,6 +456,7 @@ export class World<State = unknown> extends EventEmitter {
       onExit: (id) => {
         this.judge.excuses.onExit(id, !this.#isKilling)
         this.availability.onExit(id)
+        this.emit('exit', id, !this.#isKilling)
         if (!this.#isKilling) this.workload.tables?.onClosed(id)
         this.network?.onExit(id)
       },

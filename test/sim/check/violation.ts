@@ -7,7 +7,7 @@
 
 import type { PairError } from '#lib/api/errors.js'
 
-/** The checked properties. docs/TESTING.md defines S1 to S9. */
+/** The checked properties. docs/TESTING.md defines S1 to S10. */
 export type Promised =
   | 'S1'
   | 'S2'
@@ -18,6 +18,7 @@ export type Promised =
   | 'S7'
   | 'S8'
   | 'S9'
+  | 'S10'
   | 'order'
   | 'pair time'
   | 'timers'

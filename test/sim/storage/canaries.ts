@@ -8,6 +8,7 @@ import { epochOf, millis } from '#lib/util/branded.js'
 import { messageSourcePrefix, streamSourcePrefix } from '#lib/wire/broker-input.js'
 import { changeCanaries } from '../changes/canaries.js'
 import type { Promised } from '../check/violation.js'
+import { diskCanaries } from '../disks/canaries.js'
 import type { Mode } from '../seeds.js'
 import { changing, withoutHeard } from '../swarm/availability-canaries.js'
 import { canaries } from '../swarm/canaries.js'
@@ -179,6 +180,7 @@ function leakOutbox({ pair }: World): void {
 export const storageCanaries: Readonly<Record<string, Canary>> = {
   ...tableCanaries,
   ...changeCanaries,
+  ...diskCanaries,
   'fsync-skipped': {
     breaks: 'S2',
     plant: ({ disks }) => {

@@ -114,6 +114,8 @@ export class ServiceClients implements Load {
   #feeds = 0
   #isSubscribed = false
   #hasLostState = false
+  /** A disk that has gone back may lack a session, although it has every answered call. */
+  #mayLackSession = false
   #unanswered = 0
 
   constructor(world: World, random: () => number) {
@@ -142,6 +144,7 @@ export class ServiceClients implements Load {
   }
 
   onPromotion(inputs: () => readonly string[], isNewHistory: boolean, altered): void {
+    this.#mayLackSession ||= this.#world.judge.maySetBack
     if (!isNewHistory) return
     this.#hasLostState = true
     const ids = withoutBroker(inputs())
@@ -156,7 +159,7 @@ export class ServiceClients implements Load {
 
   check(all: readonly string[], state: State): readonly string[] {
     const inputs = withoutBroker(all)
-    const mayFail = this.#world.settings.isTight || this.#hasLostState
+    const mayFail = this.#world.settings.isTight || this.#hasLostState || this.#mayLackSession
     const found = violations(this.#records.operations, inputs, { mayFail })
     found.push(...this.alteredIn(state).map((id) => `the state disagrees with the answer to ${id}`))
     const isWrong = ({ length, events, isEnded }) =>

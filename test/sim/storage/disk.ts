@@ -96,6 +96,17 @@ export class SimStorageDisk {
     for (const names of [this.#names, ...this.#unsyncedNames]) names.delete(path)
   }
 
+  /** Inverts one bit of a file. */
+  flip(path: string, bit: number): void {
+    this.#find(path).bytes[bit >> 3] ^= 1 << (bit & 7)
+  }
+
+  /** Drops the end of a file, synced or not. */
+  truncate(path: string, length: number): void {
+    const file = this.#find(path)
+    Object.assign(file, { length, syncedLength: Math.min(length, file.syncedLength) })
+  }
+
   /** Copies the files as a process would read them now. */
   image(): DiskImage {
     const image = new Map([...this.files].map(([path, bytes]) => [path, new Uint8Array(bytes)]))

@@ -16,7 +16,7 @@ export interface State {
   timersFired: number
 }
 
-type Link = Pick<State, 'count' | 'hash'>
+export type Link = Pick<State, 'count' | 'hash'>
 
 /** A member that has just become primary. */
 interface Promotion {
@@ -40,6 +40,14 @@ export class Judge {
   lostInputs = 0
   /** Those of them that only a lost disk explains. */
   lostWithDisk = 0
+  /**
+   * A disk or the arbiter has gone back in time, so a primary may lack accepted inputs without
+   * knowing it. `CopyCheck` then decides whether they are lost.
+   */
+  maySetBack = false
+  /** The promotions at which that has happened. */
+  setbacks = 0
+  onAccepted: (input: string, acceptance: Acceptance) => void = () => {}
   readonly #findings: Findings
   readonly #clock: VirtualClock
   /** For each state that was ever computed: the one before, and the input that led to it. */
@@ -75,6 +83,7 @@ export class Judge {
   /** The members have been paired with working disks for some time, so both have everything. */
   onSound(): void {
     this.excuses.clear()
+    this.maySetBack = false
     for (const acceptance of this.#accepted.values()) acceptance.holders = this.holders
   }
 
@@ -91,7 +100,9 @@ export class Judge {
   accepted(input: string): void {
     const [to, from = to] = [this.#clock.now(), this.#offered.get(input)]
     this.#offered.delete(input)
-    if (!this.#accepted.has(input)) this.#accepted.set(input, { from, to, holders: this.holders })
+    const acceptance = { from, to, holders: this.holders }
+    if (!this.#accepted.has(input)) this.#accepted.set(input, acceptance)
+    this.onAccepted(input, acceptance)
   }
 
   isAccepted(input: string): boolean {
@@ -125,11 +136,13 @@ export class Judge {
     if (key !== keyOf(earlier)) this.report('S5', `${when}: the states differ at ${earlier.count}`)
   }
 
-  /** Returns whether a new history has begun. */
+  /** Returns whether a new history has begun, or the state has been set back. */
   becamePrimary({ name, state, history, cause, altered }: Promotion): boolean {
     const held = new Set(this.inputsOf(state).filter((input) => !altered.includes(input)))
     const lost = [...this.#accepted].filter(([input]) => !held.has(input))
     const isNew = this.#history !== undefined && history !== this.#history
+    const isSetBack = this.maySetBack && lost.length > 0
+    for (const [input] of isSetBack ? lost.splice(0) : []) this.#accepted.delete(input)
     for (const [input, acceptance] of lost) {
       const excuse = this.excuses.find(acceptance)
       const what = `${input}, accepted at ${acceptance.to.toFixed(1)} ms, is lost`
@@ -146,13 +159,15 @@ export class Judge {
     if (isNew && this.#accepted.size > 0 && !this.excuses.isInDoubt) {
       this.report('S2', 'a new history began without cause')
     }
+    if (this.maySetBack) this.#lastSent.delete(history)
     if (state.count < this.#lastSent.get(history)) this.report('S1', `${name} lacks a sent output`)
     this.newHistories += Number(isNew)
     this.lostInputs += lost.length
     this.#primary = name
     this.#history = history
     this.#isLossReported = false
-    return isNew
+    this.setbacks += Number(isSetBack)
+    return isNew || isSetBack
   }
 
   /** `states` are those of both members. With `mayFail`, a processed input may stay unanswered. */
@@ -187,6 +202,19 @@ export class Judge {
     return this.#lineOf(state)
       .flatMap(({ input }) => input ?? [])
       .reverse()
+  }
+
+  /** The key of the last frame before `state` that has processed `input`. */
+  frameOf(input: string, state: Link): string | undefined {
+    let key = keyOf(state)
+    while (this.#links.has(key) && this.#links.get(key).input !== input)
+      key = this.#links.get(key).before
+    return this.#links.has(key) ? key : undefined
+  }
+
+  /** The keys of the frames that led to `state`. */
+  framesOf(state: Link): Set<string> {
+    return new Set(this.#lineOf(state).map(({ key }) => key))
   }
 
   /** The frames that led to `state`, last first. */

@@ -15,6 +15,7 @@ for (const [mode, count] of Object.entries({
   reads: 10,
   tables: 10,
   changes: 6,
+  disks: 8,
 })) {
   t.test(`the first seeds of --${mode} are clean and repeatable`, async (t) => {
     const results = []
@@ -22,7 +23,10 @@ for (const [mode, count] of Object.entries({
       results.push(await runSeed(mode, seed))
       t.same(results.at(-1).violations, [], commandOf(mode, seed))
     }
-    const keys = mode === 'changes' ? ['index reads', 'rollbacks'] : ['deadlines', 'replays']
+    const keys = {
+      changes: ['index reads', 'rollbacks'],
+      disks: ['flips', 'short logs', 'old disks', 'old records', 'setbacks'],
+    }[mode] ?? ['deadlines', 'replays']
     for (const key of [...keys, 'samples']) t.ok(sumOf(results, key) > 0, key)
     await assertRepeats(t, mode, count, results.at(-1))
   })

@@ -47,7 +47,7 @@ const littleMemory = (random: () => number) => () => {
   return { room: () => room, collect() {} }
 }
 
-function settingsOf(seed: number, mode: Mode): Partial<Settings> {
+export function settingsOf(seed: number, mode: Mode): Partial<Settings> {
   const deploys = mode === 'deploy' || (mode === 'reads' && seed % 5 === 0)
   const dice = new Dice(streamOf(seed, 'settings'))
   const clocks = streamOf(seed, 'clocks')
@@ -113,6 +113,15 @@ export async function runRounds(mode: Mode, seed: number, canary?: Canary): Prom
   return world.outcome
 }
 
+/** As the health monitor of a real member does. Step-downs and repairs depend on it. */
+export function shareProblems(world: World): void {
+  for (const { server, state, isRunning } of world.pair.members) {
+    const causes = { ...server.causes, 'arbiter-unreachable': state.outage && 'no answer' }
+    if (isRunning && state.role !== 'stopped') server.shareProblems(causes)
+  }
+  world.clock.setTimer(millis(250), () => shareProblems(world))
+}
+
 class Rounds {
   readonly #world: World
   readonly #dice: Dice
@@ -134,7 +143,7 @@ class Rounds {
     const world = this.#world
     const { judge, findings, pair } = world
     world.start(...ids)
-    this.#shareProblems()
+    shareProblems(world)
     // A source that the state does not know may start at any number, which would hide a loss.
     await world.until(() => pair.isPaired && judge.acceptedCount > 2)
     await world.run(300)
@@ -154,16 +163,6 @@ class Rounds {
     if (tables) await world.until(() => judge.acceptedCount >= 20)
     if (findings.violations.length === 0) await world.finish()
     this.#checkFaults()
-  }
-
-  /** As the health monitor of a real member does. Step-downs and repairs depend on it. */
-  #shareProblems(): void {
-    const { pair, clock } = this.#world
-    for (const { server, state, isRunning } of pair.members) {
-      const causes = { ...server.causes, 'arbiter-unreachable': state.outage && 'no answer' }
-      if (isRunning && state.role !== 'stopped') server.shareProblems(causes)
-    }
-    clock.setTimer(millis(250), () => this.#shareProblems())
   }
 
   async #injectOutages(): Promise<void> {

@@ -40,6 +40,8 @@ export class ChainWorkload implements Workload<State> {
   readonly tables: TableCheck | undefined
   readonly firstRelease: ReleaseName
   promotions = 0
+  /** The clients send nothing new, and the sources do not resend. */
+  isIdle = false
   onPromotion: (member: SimMember<State>) => void = () => {}
   readonly #world: World<State>
   readonly #random: () => number
@@ -124,6 +126,8 @@ export class ChainWorkload implements Workload<State> {
     this.tables?.checkStock()
     const states = pair.members.flatMap((member) => world.stateOf(member) ?? [])
     judge.atEnd(states, settings.kind === 'service', world.sink.streams)
+    // The clients' records cannot tell which of two states has answered.
+    if (judge.setbacks > 0) return
     const inputs = judge.inputsOf(states[0])
     for (const text of this.#loads.flatMap((load) => load.check(inputs, states[0])))
       judge.report('S2', text)
@@ -200,7 +204,7 @@ export class ChainWorkload implements Workload<State> {
 
   #feed(): void {
     this.#feedTimer = this.#world.clock.setTimer(millis(this.#paceMs * 2 * this.#random()), () => {
-      for (const load of this.#loads) load.feed()
+      for (const load of this.isIdle ? [] : this.#loads) load.feed()
       this.#noteOverflows()
       this.#feed()
     })
@@ -218,6 +222,7 @@ export class ChainWorkload implements Workload<State> {
     const isReplaced = output.epoch < this.#epoch && member.name !== this.#primary
     this.#hasPrimarySent ||= member.name === this.#primary
     this.#world.judge.sent(output)
+    this.#world.emit('output', output)
     if (isReplaced) this.#world.judge.sentByReplaced(member.name, output)
     return this.#world.sink.deliver(output, member)
   }

@@ -28,6 +28,7 @@ const usage = `npm run sim -- [options]
   --reads          as --storage or --deploy, with a strict service and queries at both members
   --tables         as --reads, with tables and nondeterministic handlers, also without storage
   --changes        deploy and roll back random changes of several tables, against a model
+  --disks          flip bits, shorten logs, and return disks and the arbiter to earlier copies
   --json           print the result as JSON on the last line
   --trace          print every step and event (with --seeds 1 or --replay)
   --canary NAME    inject a known bug and stop when it is found
@@ -48,6 +49,7 @@ const { values } = parseArgs({
     reads: { type: 'boolean' },
     tables: { type: 'boolean' },
     changes: { type: 'boolean' },
+    disks: { type: 'boolean' },
     json: { type: 'boolean', default: false },
     trace: { type: 'boolean', default: false },
     canary: { type: 'string' },
@@ -69,10 +71,11 @@ const first = integer(values.seed, 'seed')
 const threads = Math.max(1, Math.min(integer(values.workers, 'workers'), count))
 const { canary } = values
 const mode =
-  ['changes', 'tables', 'deploy', 'hidden', 'reads', 'storage'].find((flag) => values[flag]) ??
-  'plain'
+  ['disks', 'changes', 'tables', 'deploy', 'hidden', 'reads', 'storage'].find(
+    (flag) => values[flag],
+  ) ?? 'plain'
 const canaryNames = Object.keys(mode === 'plain' ? canaries : storageCanaries).filter(
-  (name) => !['tables', 'changes'].includes(mode) || storageCanaries[name].mode === mode,
+  (name) => !['tables', 'changes', 'disks'].includes(mode) || storageCanaries[name].mode === mode,
 )
 const wraps = () => canaries[canary]?.()
 const print = (text: string) => process.stdout.write(`${text}\n`)

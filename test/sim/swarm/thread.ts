@@ -11,7 +11,11 @@ Error.stackTraceLimit = 0
 const minimums =
   mode === 'plain'
     ? { virtualMs: 60_000, frames: 1_000, faults: 5 }
-    : { virtualMs: 1_000, frames: 10, faults: ['deploy', 'changes'].includes(mode) ? 3 : 5 }
+    : {
+        virtualMs: 1_000,
+        frames: 10,
+        faults: ['deploy', 'changes', 'disks'].includes(mode) ? 3 : 5,
+      }
 
 for (let at = Atomics.add(taken, 0, 1); at < count; at = Atomics.add(taken, 0, 1)) {
   const { violations, counts, trail } = await runSeed(mode, first + at, canary)
