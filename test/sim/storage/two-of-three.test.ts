@@ -25,20 +25,28 @@ for (const id of ids) {
     t.notOk(codesOf(world).includes('ERR_HOTPAIR_STORAGE_LOSS'))
   })
 
-  t.test(`if an old copy of ${id} starts alone, the files of its peer are kept`, async (t) => {
-    const world = await running()
-    const image = world.disks[id].image()
-    await world.run(300)
-    for (const each of ids) world.cutPower(each)
-    world.disks[id].revert(image)
-    // The calls since the copy become orphans, and the numbers of their outputs are used again.
-    for (const property of ['S1', 'S2', 'S3'] as const) world.findings.makeVoid(property)
-    world.start(id)
-    t.ok(await world.until(() => roleOf(world, id) === 'primary', 5_000))
-    t.ok(await world.pairUp())
-    await world.run(300)
-    t.ok([...world.disks[peerOf(id)].files.keys()].some((path) => path.endsWith('.replaced')))
-  })
+  t.test(
+    `if an old copy of ${id} starts alone and accepts calls, its peer keeps its own`,
+    async (t) => {
+      const world = await running()
+      const image = world.disks[id].image()
+      await world.run(300)
+      for (const each of ids) world.cutPower(each)
+      world.disks[id].revert(image)
+      world.judge.maySetBack = true
+      world.start(id)
+      t.ok(await world.until(() => roleOf(world, id) === 'primary', 5_000))
+      const answered = world.judge.acceptedCount
+      t.ok(await world.until(() => world.judge.acceptedCount > answered))
+      const files = [...world.disks[peerOf(id)].files.keys()]
+      world.start(peerOf(id))
+      t.ok(await world.until(() => codesOf(world).includes('ERR_HOTPAIR_STORAGE_NEWER')))
+      await world.run(300)
+      t.notOk(world.pair.isPaired)
+      const isChain = (path: string) => /\.(snapshot|log)$/.test(path)
+      t.same([...world.disks[peerOf(id)].files.keys()].filter(isChain), files.filter(isChain))
+    },
+  )
 }
 
 t.test('a closing primary awaits no acknowledgement over a broken link', async (t) => {
