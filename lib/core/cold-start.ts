@@ -100,6 +100,8 @@ function compareDisks(state: StartingState, config: CoreConfig): Comparison {
     const isSuccessor = own.isSolo && own.epoch > other.epoch && outdates(state, own, other, config)
     return isSuccessor ? 'wins' : compareRecovered(own, other, config)
   }
+  // A salvaged log has lost its end, so it continues by the pending `force()` or not at all.
+  if (own.kind === 'recovered' && state.isForced) return reaches(own, other) ? 'wins' : 'stuck'
   if (own.kind === 'recovered') return covers(own, other, config.self) ? 'wins' : 'stuck'
   if (other.kind === 'recovered') return covers(other, own, peerOf(config.self)) ? 'loses' : 'stuck'
   return own.kind === 'empty' && other.kind === 'empty' ? 'tie' : 'stuck'

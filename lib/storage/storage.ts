@@ -288,7 +288,8 @@ export class Storage<State> implements StoragePort<State> {
       : undefined
   }
 
-  sendFiles({ position, match, stateBytes }: FilesRequest): TransferMethod | undefined {
+  sendFiles(request: FilesRequest): TransferMethod | undefined {
+    const { position, match, stateBytes, knowsUncompared } = request
     const { folder, log } = this
     const { inlineStateBytes = Number.POSITIVE_INFINITY } = this.#options
     const isLarge = (Number.isFinite(stateBytes) ? stateBytes : folder.bytes) > inlineStateBytes
@@ -298,7 +299,10 @@ export class Storage<State> implements StoragePort<State> {
     if (folder.hasDamage) return undefined
     if (!isLarge || !isWhole || (match !== 'equal' && !isComparable)) return undefined
     return fileSender(this.#sourceFor(isComparable), {
-      epochs: () => this.#replica.epochHistory.epochs,
+      epochs: () => {
+        const { epochs } = this.#replica.epochHistory
+        return knowsUncompared ? epochs : epochs.map(({ isUncompared: _, ...start }) => start)
+      },
       cut: position && logStartFor(this, this.#replica, position),
       // Other code repeats as few frames as possible, because each is one that it may answer differently.
       refresh: isComparable ? (act) => this.#compaction.refresh(act) : undefined,

@@ -24,8 +24,18 @@ const messageType = {
  * - `save` tells the follower to serialize that state now. It answers with `log-read`.
  */
 const fileSteps = ['offer', 'needs-base', 'save'] as const
-/** Indexed by the byte on the wire, as are `fileSteps`. */
-const causes = [undefined, 'failover', 'override'] as const
+/** Indexed by the byte on the wire, as are `fileSteps`. The last needs protocol version 5. */
+const causes = [
+  {},
+  { cause: 'failover' },
+  { cause: 'override' },
+  { cause: 'override', isUncompared: true },
+] as const satisfies readonly EpochMarks[]
+
+interface EpochMarks {
+  readonly cause?: 'failover' | 'override'
+  readonly isUncompared?: true
+}
 
 /** Precedes `ask-load`: the follower has a state that the primary's log may continue. */
 export interface PositionMessage {
@@ -70,11 +80,7 @@ export interface BeginFilesMessage {
   /** If the follower's own files lead to this many frames, the log alone is enough. */
   readonly cut: number | undefined
   /** The primary's epoch history, whose causes no log has. */
-  readonly epochs: readonly {
-    readonly epoch: number
-    readonly at: number
-    readonly cause?: NonNullable<(typeof causes)[number]>
-  }[]
+  readonly epochs: readonly (EpochMarks & { readonly epoch: number; readonly at: number })[]
 }
 
 /** Asks the peer for the turn to compact, or grants its request. */
@@ -126,8 +132,11 @@ export function writeStorageMessage(writer: PacketWriter, message: StorageMessag
   if (message.type === 'files') writer.u8(fileSteps.indexOf(message.step))
   if (message.type === 'begin-files') {
     writer.u48(message.cut ?? maxU48).u8(message.epochs.length)
-    for (const { epoch, at, cause } of message.epochs)
-      writer.u48(epoch).u48(at).u8(causes.indexOf(cause))
+    for (const { epoch, at, cause, isUncompared } of message.epochs) {
+      const isSame = (each: EpochMarks) =>
+        each.cause === cause && each.isUncompared === isUncompared
+      writer.u48(epoch).u48(at).u8(causes.findIndex(isSame))
+    }
   }
   writer.end()
 }
@@ -175,9 +184,8 @@ function readBeginFiles(ask: number, reader: BodyReader): BeginFilesMessage | un
   const cut = reader.u48()
   const epochs = reader.list(reader.u8(), () => {
     const [start, code] = [{ epoch: reader.u48(), at: reader.u48() }, reader.u8()]
-    const cause = causes[code]
     isValid &&= code < causes.length
-    return cause ? { ...start, cause } : start
+    return { ...start, ...causes[code] }
   })
   if (!isValid) return undefined
   return { type: 'begin-files', ask, cut: cut === maxU48 ? undefined : cut, epochs }

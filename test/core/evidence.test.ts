@@ -256,6 +256,23 @@ t.test('a first start that has stored nothing is repeated without an operator', 
   const b = new Core(withStorage('b')).start(empty)
   connect(a.apply({ type: 'recovered', stored: empty }), b)
   t.equal(a.state.role, 'primary', 'and without an arbiter')
+  const [begun, follower] = ['a', 'b'].map((member) =>
+    new Core(withStorage(member))
+      .apply({ type: 'opened', remembered: folder(0) })
+      .apply({ type: 'recovered', stored: empty }),
+  )
+  begun.state = { ...begun.state, draw: 4n }
+  connect(begun, follower)
+  t.equal(begun.state.role, 'primary', 'even if a peer that has heard of it wins the draw')
+})
+
+t.test('a salvaged log beats a longer damaged copy only as forced', async (t) => {
+  const damaged = { ...unusable(), epoch: baseEpoch, frameEpoch: baseEpoch, frames: 90 }
+  const stored = { ...damaged, isDamagedCopy: true }
+  const [a, b] = ['a', 'b'].map((member) => new Core(withStorage(member)).start(stored))
+  connect(a, b)
+  a.apply(force, { type: 'recovered', stored: { ...whole, frames: 10 } })
+  t.equal(a.last('begin-history').isOverriding, true)
 })
 
 t.test('a member with a damaged record file follows, but does not begin alone', async (t) => {

@@ -46,6 +46,15 @@ const golden: readonly (readonly [StorageMessage, string])[] = [
     },
     '2e 010000000000 020000000000 02 030000000000 040000000000 00 050000000000 060000000000 01',
   ],
+  [
+    {
+      type: 'begin-files',
+      ask: 1,
+      cut: 2,
+      epochs: [{ epoch: 3, at: 4, cause: 'override', isUncompared: true }],
+    },
+    '2e 010000000000 020000000000 01 030000000000 040000000000 03',
+  ],
   [{ type: 'files', ask: 1, step: 'save' }, '2f 010000000000 02'],
   [{ type: 'turn', ask: 1, isGrant: true }, '34 010000000000 01'],
   [
@@ -92,7 +101,7 @@ t.test('a position without a history or a series is rejected', async (t) => {
 t.test('an unknown cause or step is rejected', async (t) => {
   const epochs = [{ epoch: 1, at: 0 }]
   t.equal(
-    readMessage(bodyOf({ type: 'begin-files', ask: 1, cut: 0, epochs }).fill(3, -1)),
+    readMessage(bodyOf({ type: 'begin-files', ask: 1, cut: 0, epochs }).fill(4, -1)),
     undefined,
   )
   t.equal(readMessage(bodyOf({ type: 'files', ask: 1, step: 'save' }).fill(3, -1)), undefined)

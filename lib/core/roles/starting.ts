@@ -242,7 +242,10 @@ export function decideFromPeer(
   // After an unused grant the record names only this member, so the peer could not begin.
   const isGranted =
     !stored && arbiterRecord(state)?.inSync.every((each) => each.incarnation === config.incarnation)
-  if (state.draw > draw || isGranted) return tryBeginHistory(state, event, config, 'draw-won')
+  // Nor could a peer that has heard of this member's unused first start, with no arbiter to ask.
+  const hasPeerHeard = !config.hasArbiter && 'lostEpoch' in (peer.presence.stored ?? {})
+  if (state.draw > draw || isGranted || hasPeerHeard)
+    return tryBeginHistory(state, event, config, 'draw-won')
   if (state.draw < draw) return wait(state)
   return go({ ...state, phase: 'drawing', draw: drawFrom(event, config) })
 }

@@ -82,6 +82,8 @@ export interface FilesRequest {
   readonly match: ProgramMatch
   /** An estimate. Infinite if there is none. */
   readonly stateBytes: number
+  /** Whether the follower can read `isUncompared` in the epoch history. */
+  readonly knowsUncompared: boolean
 }
 
 /** What a transfer needs of a member's `storage`. */

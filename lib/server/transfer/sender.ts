@@ -208,6 +208,7 @@ export class TransferSender<State> implements SenderPort {
       position,
       match: versions.match,
       stateBytes: digests.stateBytes,
+      knowsUncompared: versions.peerSupports('heldFrames'),
     })
   }
 

@@ -198,7 +198,7 @@ t.test('a frame that an earlier recovery has completed is not skipped', async (t
   const { world, standby, frame } = await withUnprovenFrame()
   await skipsAtStart(world, standby)
   const [, , , ...rest] = new Float64Array(world.disks[standby].image().get(notePath).buffer)
-  leaveNote(world.disks[standby], [frame, frame, 1, ...rest])
+  leaveNote(world.disks[standby], [frame, frame, 1, ...rest.slice(0, 4)])
   t.equal(await skipsAtStart(world, standby), false)
 })
 
