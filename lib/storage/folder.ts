@@ -261,12 +261,16 @@ export class StorageFolder {
   /**
    * The last mark of the last file, however damaged the files are before it. If they have lost their
    * end, it is the mark of the end note, which may be a second older than the last one written,
-   * and so is not complete.
+   * and so is not complete. Nor is that of the file before a log whose only mark is damaged.
    */
   async lastMark(): Promise<MarkEntry | undefined> {
     const mark = await this.#lastFoundMark()
     const note = await readEndNote(this.place)
-    return note && this.#fallsShortOf(note, mark) ? { ...note.mark, isComplete: false } : mark
+    if (note && this.#fallsShortOf(note, mark)) return { ...note.mark, isComplete: false }
+    const before = [this.snapshot, ...this.chain].at(-2)
+    if (mark !== undefined || before === undefined) return mark
+    const earlier = await this.markAtEnd(before)
+    return earlier && { ...earlier, isComplete: false }
   }
 
   /** Call after `read`. Throws `ERR_HOTPAIR_STORAGE_DAMAGED` if the files have lost their end. */

@@ -125,6 +125,19 @@ t.test('recovery finds a last log that is cut at any offset', async (t) => {
   t.same([...codes], ['ERR_HOTPAIR_STORAGE_DAMAGED'])
 })
 
+t.test('a new log with a flipped bit in its only mark still shows its epoch', async (t) => {
+  const { files, place } = await filledFolder()
+  const open = async () => {
+    const folder = new StorageFolder(place)
+    await folder.open()
+    return folder
+  }
+  const mark = (at) => bodyOf({ type: 'mark', ...position, ...noFlags, at, syncedBytes: 0 })
+  await (await open()).createLog(position, [part(3)], mark)
+  const epochOfEnd = async () => (await (await open()).lastMark())?.epoch
+  t.same(await withEachFlip(files.get('/data/0000000003.log'), epochOfEnd), [position.epoch])
+})
+
 t.test('a later format is refused, even one whose version is one bit off', async (t) => {
   const { files, place } = await filledFolder()
   const bytes = files.get('/data/0000000002.log')
