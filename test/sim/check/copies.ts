@@ -88,10 +88,15 @@ export class CopyCheck {
 
   #onAnswer(input: string, { from, to }: Acceptance): void {
     const { pair, judge } = this.#world
-    for (const member of pair.members) {
+    const holding = pair.members.flatMap((member) => {
       const state = member.role === 'primary' && this.#world.stateOf(member)
       const key = state && judge.frameOf(input, state)
-      if (!key || this.#answers.has(key)) continue
+      return key ? [{ member, key }] : []
+    })
+    // A deposed primary that has not heard of it may have numbered the same input, but cannot answer.
+    holding.sort((one, other) => other.member.state.epoch - one.member.state.epoch)
+    for (const { member, key } of holding.slice(0, 1)) {
+      if (this.#answers.has(key)) continue
       const peer = pair.member(peerOf(member.id))
       const isPaired = member.mode === 'paired' && peer?.role === 'standby'
       const holders = new Map(
@@ -114,7 +119,7 @@ export class CopyCheck {
     }
   }
 
-  #onRole(member: SimMember<State>, { role, cause }): void {
+  #onRole(member: SimMember<State>, { role, from, cause }): void {
     const { id, server } = member
     const isInSync = role === 'primary' || role === 'standby'
     if (cause === 'forced') this.onChoice(member)
@@ -124,7 +129,9 @@ export class CopyCheck {
     const dropped = []
     for (const [key, answer] of this.#answers) {
       const { holders } = answer
-      if (frames.has(key) && !holders.has(id)) holders.set(id, { from: now, to: now })
+      // A deposed primary may have numbered the same frame by chance, without having logged it.
+      const isOnDisk = isInSync || from === 'starting'
+      if (frames.has(key) && !holders.has(id) && isOnDisk) holders.set(id, { from: now, to: now })
       else if (!frames.has(key) && isInSync && holders.delete(id)) dropped.push(answer)
     }
     this.#onGivenUp(

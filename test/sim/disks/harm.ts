@@ -15,6 +15,7 @@ interface Copy {
 
 export interface Flip {
   readonly path: string
+  readonly offset: number
   /** Whether the bit is still flipped in a file of that name. */
   readonly remains: () => boolean
 }
@@ -91,7 +92,7 @@ export class Harm {
     const damaged = Buffer.from(disk.files.get(path))
     const remains = () =>
       damaged.equals(disk.files.get(path)?.subarray(0, damaged.length) ?? Buffer.of())
-    return { path, remains }
+    return { path, offset: bit >> 3, remains }
   }
 
   /** The newest log loses its end, or is deleted. */

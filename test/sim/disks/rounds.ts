@@ -71,9 +71,17 @@ export async function flipWhileRunning(parts: Parts): Promise<void> {
       .filter((path) => path.endsWith('.snapshot'))
       .sort()
       .at(-1)
+  // The last write of a recovered log is repeated in the next one. The start below shows if it is read.
+  const isInOldTail = () =>
+    world.pair
+      .member(id)
+      .server.storage.folder.segments.slice(0, -1)
+      .some(({ path, bytes }) => path === flip.path && bytes <= flip.offset)
   // A recovery reads only the newest snapshot and the logs from its number on.
   const isNeeded = () =>
-    /\.(log|snapshot)$/.test(flip?.path) && flip.path >= chainFrom()?.replace('snapshot', 'log')
+    /\.(log|snapshot)$/.test(flip?.path) &&
+    flip.path >= chainFrom()?.replace('snapshot', 'log') &&
+    !isInOldTail()
   if (!(await world.until(() => !isNeeded() || !flip.remains(), repairMs)))
     return world.findings.report('S10', `${id} has not repaired ${flip.path}`)
   await operator.restore('a flipped bit')
