@@ -258,14 +258,14 @@ export class Storage<State> implements StoragePort<State> {
     const isOwnSnapshot = this.#startup.isRecovering && !this.#startup.blocked
     const lost = held && !isOwnSnapshot ? findLostFrames(held, next) : undefined
     if (!held || !lost?.needsOperator) return
-    const { folder, head } = this.#options
-    const [own, primary] = [`member ${head.member}`, `member ${peerOf(head.member)}`]
-    const common = held.frames - lost.count
+    const { member: own } = this.#options.head
+    const [primary, common] = [peerOf(own), held.frames - lost.count]
+    // The primary's status shows only the first 270 characters or so.
     const text =
-      `the primary started from an older state: after ${common} common frames, ${own} has stored ` +
-      `${lost.count} more, and ${primary} has ${next.frames - common} others; both are kept until ` +
-      `you choose; to keep those of ${own}, stop ${primary} and force ${own}; ` +
-      `to keep those of ${primary}, stop ${own} and move the files out of ${folder}`
+      `the primary started from an older state: after ${common} common frames, member ${own} has ` +
+      `stored ${lost.count} more, and member ${primary} has ${next.frames - common} others; both are ` +
+      `kept; to keep ${own}'s, stop ${primary} and force ${own}; ` +
+      `to keep ${primary}'s, stop ${own} and move its storage files away`
     throw new PairError('ERR_HOTPAIR_STORAGE_NEWER', text)
   }
 
