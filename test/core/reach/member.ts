@@ -74,6 +74,8 @@ export interface MemberData {
   /** What the former process has left. A revoked permit is there until its removal is reported. */
   inherited: Permit | undefined
   arbiter: Arbiter
+  /** It has started with the second arbiter, and its start window may end before it hears its peer. */
+  mayBeUnheard: boolean
 }
 
 /** An immutable member, with derived facts for the search. Equal ones are the same object. */
@@ -104,8 +106,8 @@ export interface Member {
  * Whether it has begun a history at the second arbiter without hearing its peer. It takes no inputs in
  * this model, and must give way.
  */
-export function isMistaken({ state, arbiter }: MemberData): boolean {
-  return arbiter === 'second' && state.role === 'primary' && state.assumesNewPair === true
+export function isMistaken({ state, mayBeUnheard }: MemberData): boolean {
+  return mayBeUnheard && state.role === 'primary' && state.assumesNewPair === true
 }
 
 /** What outlasts a process. */
@@ -151,6 +153,7 @@ export function deadMember(self: MemberId, incarnation: Incarnation): MemberData
     line: undefined,
     inherited: undefined,
     arbiter: 'first',
+    mayBeUnheard: false,
   }
 }
 

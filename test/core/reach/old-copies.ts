@@ -81,7 +81,10 @@ export function hasWholeCopy({ a, b, accepted, first }: World): boolean {
   const recorded = diskEpochOf(first.record?.claim ?? 0n) ?? 0
   const disks = [a.member.data, b.member.data]
   // A follower cannot tell whether its acknowledgement has arrived.
-  const committed = disks.map(({ log, line }) => log.slice(0, line?.committed)).join('')
+  // A member that has claimed accepts all its frames with the grant.
+  const committed = disks
+    .map(({ log, line, state }) => (state.claim ? log : log.slice(0, line?.committed)))
+    .join('')
   const isWhole = ({ log }) =>
     [...accepted.letters, ...committed].every((each) => log.includes(each))
   return disks.some(isWhole) && disks.some(({ disk }) => (disk?.epoch ?? 0) >= recorded)

@@ -263,6 +263,7 @@ class Server {
         return this.#post({ type: 'arbiter-changed' })
       case 'start-anew':
         data.arbiter = 'second'
+        data.mayBeUnheard = this.#setup.startsUnheard
         return this.#handle({ type: 'start' })
       case 'start':
         data.incarnation = incarnationOf(data.incarnation + 1n)
