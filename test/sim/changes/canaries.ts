@@ -69,7 +69,7 @@ export const changeCanaries: Readonly<Record<string, Canary>> = {
   },
   'timers-not-kept': {
     breaks: 'S2',
-    firstSeed: 49,
+    firstSeed: 13,
     plant: ignoreReports,
     ...inFrames(notKept(isTimer, /MIGRATE|FULL/)),
   },
