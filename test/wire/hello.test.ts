@@ -16,7 +16,6 @@ import {
   encodeAccept,
   encodeCertificateData,
   encodeHello,
-  protocolVersion,
   encodeProof,
   encodeReady,
   encodeRefusal,
@@ -26,6 +25,7 @@ import {
   isAccept,
   isReady,
   isUpgrade,
+  protocolVersion,
 } from '#lib/wire/hello.js'
 import { maxRefusalBytes, maxSettings } from '#lib/wire/limits.js'
 import { packetHeaderBytes } from '#lib/wire/packet.js'

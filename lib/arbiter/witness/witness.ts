@@ -29,6 +29,7 @@ export interface WitnessPair {
   /** The pair's secret, or two during a rotation. May be empty only on loopback. */
   readonly secrets: readonly string[]
 }
+
 import { positionOf } from '../../util/claim-id.js'
 
 interface WitnessOptions {
