@@ -306,6 +306,8 @@ t.test('a restarted member consents once the arbiter has retired its former proc
   t.equal(diskEpochOf(restarted({ ...record, claim: 1n }).grant().claim), undefined)
   const plain = new Core({ ...restarted(record).config, hasStorage: false })
   t.ok(plain.apply({ type: 'opened' }, read(record)).hear(a).apply(timer('retire')).state.claim)
+  const alone = new Core(restarted(record).config).apply({ type: 'opened' }, read(record))
+  t.equal(alone.apply(timer('retire')).state.claim, undefined, 'nor without a peer')
   const late = restarted(record).apply(heard(primaryPresence({ mode: 'solo' }), 0n, self))
   late.grant()
   t.match(late.apply(timer('retire')).state, { role: 'loading', claim: undefined })

@@ -83,7 +83,7 @@ for (const [name, both] of [
     const { a, b } = await openPair(t, { both, b: { protocol: { newest: 9, oldest: 8 } } })
     const wanted = {
       code: 'ERR_HOTPAIR_PEER_VERSION',
-      message: /"a" supports 1 to 4.*"b" supports 8 to 9/,
+      message: /"a" supports 1 to 5.*"b" supports 8 to 9/,
     }
     t.match(await a.untilRefused(), wanted)
     t.match(await b.untilRefused(), wanted)
@@ -93,7 +93,7 @@ for (const [name, both] of [
 
   t.test(`${name}: a later version that still understands ours is let in`, async (t) => {
     const { a } = await openPair(t, { both, b: { protocol: { newest: 9, oldest: 1 } } })
-    t.equal((await a.untilUp()).hello.protocol, 4)
+    t.equal((await a.untilUp()).hello.protocol, 5)
   })
 
   t.test(`${name}: a second member of the same name is refused on both sides`, async (t) => {
