@@ -22,7 +22,8 @@ const stages = {
   paired: 'primary, standby',
   load: 'primary, loading',
   takeover: 'stopped, primary',
-  close: 'stopped, stopped',
+  // The primary is waiting for an answer of its standby's event loop.
+  close: 'primary, stopped',
 } as const
 /** Ends a child that hangs. */
 const guardMs = 60_000
