@@ -37,7 +37,7 @@ export class CopyCheck {
   /** The members whose files may lack what they have in memory. */
   readonly #harmed = new Set<MemberId>()
   /** The frames with which the last primary has begun, and whether it has gone beyond them. */
-  #promotion = { member: undefined, frames: 0, hasWorked: false }
+  #promotion = { member: undefined, frames: 0, hasWorked: false, isOver: false }
 
   constructor(world: World<State>) {
     this.#world = world
@@ -121,6 +121,11 @@ export class CopyCheck {
 
   #onRole(member: SimMember<State>, { role, from, cause }): void {
     const { id, server } = member
+    const former = this.#promotion
+    if (member === former.member && from === 'primary')
+      former.hasWorked ||= server.replica.frames > former.frames
+    // Until it has followed or led its peer, a restarted primary still has its earlier work.
+    if (role === 'standby' || (role === 'loading' && id === former.member?.id)) former.isOver = true
     const isInSync = role === 'primary' || role === 'standby'
     if (cause === 'forced') this.onChoice(member)
     if (!isInSync && (role === 'stopped' || server.storage.status.state !== 'ok')) return
@@ -138,8 +143,9 @@ export class CopyCheck {
       id,
       dropped.filter(({ holders }) => holders.size === 0),
     )
-    if (role === 'primary')
-      this.#promotion = { member, frames: server.replica.frames, hasWorked: false }
+    if (role !== 'primary') return
+    const hasWorked = former.hasWorked && !former.isOver && former.member.id === id
+    this.#promotion = { member, frames: server.replica.frames, hasWorked, isOver: false }
   }
 
   #onGivenUp(id: MemberId, lost: readonly Answer[]): void {

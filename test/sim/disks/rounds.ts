@@ -46,7 +46,13 @@ export async function cutPower(parts: Parts): Promise<void> {
       [...world.disks[id].files.keys()].filter(isSetAside).map((path) => id + path),
     ),
   ]
-  const before = traces()
+  // A file that an earlier round has damaged is set aside only when it is pruned.
+  const obsolete = ids.flatMap((id) => {
+    const paths = [...world.disks[id].files.keys()].sort()
+    const first = paths.findLast((path) => path.endsWith('.snapshot'))?.replace('snapshot', 'log')
+    return paths.filter((path) => path < first).map((path) => `${id}${path}.replaced`)
+  })
+  const before = [...traces(), ...obsolete]
   const first = dice.oneOf(...ids)
   world.cutPower(first)
   await world.run(dice.upTo(0, 0, 3, 100))
