@@ -53,7 +53,7 @@ groups:
         annotations:
           summary: 'Pair {{ $labels.pair }}: member {{ $labels.member }} reported {{ $labels.code }}'
       - alert: HotpairProblem
-        expr: hotpair_problem{kind!~"heap-high|memory-high|keys-full|effects-full|clients-full|tables-full|tables-high"} == 1
+        expr: hotpair_problem{kind!~"heap-high|memory-high|keys-full|effects-full|clients-full|clients-refused|tables-full|tables-high"} == 1
         for: 30s
         labels: { severity: ticket }
         annotations:

@@ -51,6 +51,7 @@ export const problemKinds = [
   'work-kept',
   'table-undeclared',
   'index-undeclared',
+  'clients-refused',
 ] as const
 
 /** The kind of a problem. docs/MONITORING.md#problems gives the cause and the remedy of each. */

@@ -139,6 +139,8 @@ export interface Announcement {
   readonly epoch: number
   /** The history in which `init()` made the state. It keeps the keys of two pairs apart. */
   readonly origin: string
+  /** The service's option of this name. */
+  readonly compatibility?: string
 }
 
 /** What the effect with `key` has returned or thrown. Only the primary submits it. */
@@ -311,7 +313,8 @@ function readOtherRequest(type: number, fields: FieldReader): Request {
       if (fields.isDone) return { type: 'barrier' }
       const [keys, epoch, origin] = [fields.count(), fields.count(), fields.text(64)]
       const rules = fields.isDone ? 1 : fields.count()
-      return { type: 'barrier', announcement: { keys, epoch, origin, rules } }
+      const option = !fields.isDone && { compatibility: fields.text(64) }
+      return { type: 'barrier', announcement: { keys, epoch, origin, rules, ...option } }
     }
     case requestTypes.poll: {
       const [id, topic] = [fields.count(), fields.text(maxNameLength)]

@@ -60,7 +60,9 @@ const table: Readonly<Record<ProblemKind, Row>> = {
   'effects-abandoned': {},
   'timers-failing': {},
   'keys-full': { either: ['room'] },
-  'clients-full': { either: ['room'] },
+  // A pool may be exactly as large as the limit.
+  'clients-full': {},
+  'clients-refused': { either: ['room'] },
   'many-viewers': {},
   'heap-high': {},
   'memory-high': {},

@@ -178,7 +178,7 @@ export class Primary<State> {
 
   /** Returns to what an older peer can process. Call before it is given the state. */
   announceToOlderPeer(): void {
-    const data = this.#replica.nextAnnouncement(true)
+    const data = this.#replica.nextAnnouncement(this.#versions.peerRules)
     if (data === undefined) return
     const now = this.#options.clock.now()
     this.#sequencer.beginTurn(0, now)
@@ -409,7 +409,7 @@ export class Primary<State> {
 
   /** It waits for other work, so that an idle primary has no frame that its peer lacks. */
   #announcement(): LoggedFrame | undefined {
-    const data = this.#replica.nextAnnouncement(this.#versions.hasOlderPeer)
+    const data = this.#replica.nextAnnouncement(this.#versions.peerRules)
     if (data === undefined || !this.#sequencer.hasWorkInTurn) return undefined
     return this.#sequencer.own(this.#lastNumbered + 1, data)
   }

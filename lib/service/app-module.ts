@@ -93,10 +93,23 @@ function sourceOf(url: unknown): string | undefined {
 
 /** The export `service`, or else the only export that is a service. */
 function findService(path: string, exports: AppModule['exports']): AnyService<unknown> | undefined {
-  if (looksLikeService(exports['service'])) return exports['service']
-  const [only, other] = new Set(Object.values(exports).filter(looksLikeService))
-  if (other === undefined) return only
+  const all = [...new Set(Object.values(exports).filter(looksLikeService))]
+  // Any object may have the keys `tables` and `commands`. If it is alone, its mistakes are reported.
+  const likely = all.filter((each) => Reflect.has(each, 'init') || declaresTables(each))
+  const found = likely.length > 0 ? likely : all
+  const named = found.find((each) => each === exports['service'])
+  if (named !== undefined || found.length < 2) return named ?? found[0]
   throw new ConfigError('module', `${path} exports several services; export one as \`service\``)
+}
+
+function declaresTables(service: object): boolean {
+  const holds = (name: string, type: string) => {
+    const part = propertyOf(service, name)
+    if (typeof part !== 'object' || part === null || Array.isArray(part)) return false
+    const values = Object.values(part)
+    return values.length === 0 || values.some((each) => typeof each === type)
+  }
+  return (holds('tables', 'object') || holds('tables', 'function')) && holds('commands', 'function')
 }
 
 function propertyOf(value: unknown, name: string): unknown {

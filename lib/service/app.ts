@@ -18,7 +18,7 @@ import { createBookkeeping } from './replicated/bookkeeping.js'
 import { StateClasses } from './replicated/classes/state-classes.js'
 import type { ServiceState } from './replicated/handlers.js'
 import { Machine, type Observer } from './replicated/machine.js'
-import { announcementFor } from './replicated/rules.js'
+import { announcementFor, newestRulesOf } from './replicated/rules.js'
 import { ServiceShapes } from './replicated/state-shape.js'
 import { callsOf } from './replicated/suspect-calls.js'
 import { heapTableHost, ServiceTables, type TableHost } from './table-app/program.js'
@@ -51,6 +51,11 @@ export function appOf<State>(
       migrateDigest: digestOfHook(migrate),
     })
   const classes = new StateClasses(service.classes)
+  const rules = {
+    version: newestRulesOf(service),
+    compatibility: service.compatibility,
+    hasEffects: service.effects.size > 0,
+  }
   return {
     [program]: {
       ...programOf(service, code),
@@ -65,9 +70,8 @@ export function appOf<State>(
     process: outsideRequests((root, frame, ctx) => machine.process(root, frame, contextOf(ctx))),
     [skipFrame]: (root, frame, ctx) => machine.skip(root, frame, contextOf(ctx)),
     [announcements]: {
-      next: (root, info) =>
-        announcementFor(root.tables, info, service.effects.size > 0) ?? rows?.urgentStep(root),
-      hasAny: ({ tables }) => tables.rules !== undefined,
+      next: (root, info) => announcementFor(root.tables, info, rules) ?? rows?.urgentStep(root),
+      newest: ({ tables }) => (tables.rules === undefined ? 1 : rules.version),
     },
     replicateGlobals: service.replicatesGlobals,
     deliver: deliver ? outsideRequests(deliver.bind(hooks)) : refuseOutput,

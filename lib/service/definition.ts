@@ -99,6 +99,7 @@ const definitionKeys: ReadonlySet<string> = new Set([
   'commands',
   'queries',
   'strict',
+  'compatibility',
   'atomic',
   'classes',
   'queryMode',

@@ -17,11 +17,12 @@ export interface Safeguards {
   readonly replicatesGlobals: boolean
   /** The default of the member's option `trap`. */
   readonly trap: 'off' | 'report'
+  readonly compatibility: '0.3' | undefined
 }
 
 type Given = Pick<
   Service<unknown, unknown, unknown>,
-  'strict' | 'atomic' | 'replicateGlobals' | 'snapshot' | 'queryMode' | 'classes'
+  'strict' | 'atomic' | 'replicateGlobals' | 'snapshot' | 'queryMode' | 'classes' | 'compatibility'
 >
 
 /** Throws ConfigError. */
@@ -43,7 +44,17 @@ export function parseSafeguards(given: Given): Safeguards {
     queryMode: parseQueryMode(given),
     replicatesGlobals: checkBoolean('replicateGlobals', replicateGlobals ?? isStrict),
     trap: isStrict ? 'report' : 'off',
+    compatibility: parseCompatibility(given),
   }
+}
+
+function parseCompatibility({ compatibility, strict }: Given): Safeguards['compatibility'] {
+  if (compatibility === undefined) return undefined
+  if (compatibility !== '0.3')
+    throw invalidValue('compatibility', "must be the string '0.3', or left out", compatibility)
+  if (!strict) return compatibility
+  const text = 'compatibility cannot be combined with strict, which 0.3.0 lacks; remove one of them'
+  throw new ConfigError('compatibility', text)
 }
 
 function parseAtomic(atomic: NonNullable<Given['atomic']>, isPlain: boolean): boolean {
@@ -70,6 +81,7 @@ const fixedByTables = {
   init: undefined,
   snapshot: undefined,
   classes: undefined,
+  compatibility: undefined,
   strict: true,
   atomic: true,
   queryMode: 'read-only',

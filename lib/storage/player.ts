@@ -14,7 +14,14 @@ import { sealSnapshot } from '../server/replica/state-store.js'
 import { toLocalTimerFrame } from '../server/versions/mixed-version.js'
 import { epochOf, instant } from '../util/branded.js'
 import type { JournalBegin } from '../wire/journal.js'
-import { codeKey, hasTables, quote, type Settings, versionKeys } from '../wire/settings.js'
+import {
+  codeKey,
+  hasTables,
+  leastHandlerRulesOf,
+  quote,
+  type Settings,
+  versionKeys,
+} from '../wire/settings.js'
 import type { InputEntry, SentMark, StorageEntry } from '../wire/storage-entries.js'
 import { type ResultDifference, ResultVerifier } from './logged-results.js'
 import type { StateSnapshot } from './snapshot-file.js'
@@ -84,6 +91,7 @@ export class LogPlayer<State> {
   #otherCode: string | undefined
   /** The last frame that other code has written. */
   #lastForeignFrame = 0
+  #leastHandlerRules = 1
   #incoming: { readonly begin: JournalBegin; readonly bytes: Uint8Array; at: number } | undefined
   #pages: IncomingPages<State> | undefined
 
@@ -158,6 +166,7 @@ export class LogPlayer<State> {
     const isNeutral = hasTables(own) && hasTables(settings)
     this.#written = isNeutral ? own : settings
     if (isNeutral) return
+    this.#leastHandlerRules = leastHandlerRulesOf(settings)
     this.#writtenCode = settings[codeKey]
     this.#otherCode = otherFingerprint(own, settings)
     const { state = 'plain' } = settings
@@ -246,8 +255,10 @@ export class LogPlayer<State> {
     this.frameEpoch = replica.epoch
     replica.clock.replayed(stamp)
     if (kind !== 'timer' && source !== '') replica.sources.record(source, seq, frame.frameNo, data)
+    replica.leastHandlerRules = this.#leastHandlerRules
     if (isSkipped) replica.skip(frame)
     else replica.apply(frame)
+    replica.leastHandlerRules = 1
     if (replica.ledger.isBatchLarge) replica.ledger.store()
     if (this.#writtenCode === undefined) return
     this.results.add({ position: entry.position, results: replica.results.logged })

@@ -11,6 +11,7 @@ import type { Timer } from '../ports/clock.js'
 import type { SnapshotJob, StorageOptions, StoragePlace } from '../ports/storage.js'
 import { systemClock } from '../runtime/clock.js'
 import { type Incarnation, millis } from '../util/branded.js'
+import { rulesSetting } from '../wire/settings.js'
 import { type CodeOrigin, codeOriginOf } from './code-changes.js'
 import { replayDiffers } from './compaction.js'
 import { SystemStorageLock } from './lock.js'
@@ -48,9 +49,10 @@ export function storageOptionsOf<State>(
   incarnation: Incarnation,
   memory?: SystemMemory,
 ): StorageOptions | undefined {
-  const { storage, pair, member, settings, limits, trap } = config
+  const { storage, pair, member, limits, trap } = config
   if (storage === undefined) return undefined
   const { folder, sync, module, compactBytes } = storage
+  const settings = { ...config.settings, ...rulesSetting }
   const head = { pair, member, incarnation, settings, begunAt: systemClock.wall() }
   const startedAt = head.begunAt - 1_000 * process.uptime()
   const code = module === undefined ? undefined : codeOriginOf(module, startedAt)

@@ -28,6 +28,7 @@ const firstVersions = {
   heldFrames: 5,
   /** A diverged standby answers a probe, instead of stepping down as for a check. */
   loopProbes: 5,
+  rulesV3: 5,
 } as const
 
 export type Capability = keyof typeof firstVersions

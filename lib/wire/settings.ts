@@ -95,6 +95,14 @@ export function canMigrate({ settings }: Pick<Sender, 'settings'>): boolean {
   return Object.hasOwn(settings, migrateKey)
 }
 
+/** Only in the head of a storage file: the newest version of a service's rules that its writer knows. */
+export const rulesSetting: Settings = { rules: '3' }
+
+/** Release 0.4.0, the first with `modules`, ran handlers under version 2 even in frames of version 1. */
+export function leastHandlerRulesOf(head: Settings): number {
+  return modulesKey in head && !('rules' in head) ? 2 : 1
+}
+
 export function hasTables(settings: Settings): boolean {
   return settings['state'] === tablesSetting
 }

@@ -47,3 +47,18 @@ t.test('a service is found under any name, unless there are several', async (t) 
   }
   await t.rejects(loadAppModule(join(folder, 'several.mjs')), { key: 'module' })
 })
+
+t.test('an export is no service just because it has tables and commands', async (t) => {
+  const lookalikes = `export const service = { tables: ['T1'], commands: ['add'] },
+    help = { tables: { T1: {} }, commands: { add: 'adds' } }`
+  const folder = t.testdir({
+    'init.mjs': `${lookalikes}, shop = { init: () => ({}), commands: {} }`,
+    'tables.mjs': `${lookalikes}, shop = { tables: { rows: {} }, commands: { add() {} } }`,
+    'mistake.mjs': `export const shop = { tables: ['rows'], commands: { add() {} } }`,
+  })
+  for (const name of ['init.mjs', 'tables.mjs']) {
+    const { service, exports } = await loadAppModule(join(folder, name))
+    t.equal(service, exports['shop'], name)
+  }
+  await t.rejects(loadAppModule(join(folder, 'mistake.mjs')), { message: /^tables/ })
+})

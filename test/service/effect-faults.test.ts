@@ -84,6 +84,26 @@ t.test(
   },
 )
 
+t.test("the last hold depends on the primary's lifetime, and not on the downtime", async (t) => {
+  let attempts = 0
+  const { pair, add } = await start(() => ++attempts && never(), {
+    settings: { timeoutMs: 600_000 },
+  })
+  await add('ann', 'pay', 1)
+  for (let count = 1; count <= 4; count += 1) {
+    await pair.until(() => pair.isPaired && attempts === count)
+    if (count < 4) pair.restart(pair.primary)
+  }
+  await pair.advance(6_000)
+  const [{ note }] = pair.wholeState(pair.primary).tables.effects.pending.values()
+  const delays = []
+  const setTimer = (ms) => void delays.push(ms)
+  const clock = { now: () => 0, wall: () => note.since + 86_400_000, defer() {}, setTimer }
+  const watch = new CrashWatch({ clock })
+  watch.hold(watch.inherit('key', { note, isPlanned: false }, 600_000), () => {})
+  t.ok(delays[0] >= 2 * 8_000 && delays[0] <= 3 * 8_100, `${delays} ms after a life of 8 s`)
+})
+
 t.test('repeated kills and handovers park no innocent effect', async (t) => {
   for (const [fault, periodMs] of [
     ['restart', 600],

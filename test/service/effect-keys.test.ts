@@ -61,7 +61,7 @@ class Timeline {
     const onStarted = ({ keys }) => this.#started.push(...keys)
     const app = appOf(parseService(billing), { claim() {}, onEvents() {}, onStarted })
     const history = String(no).repeat(32)
-    this.info = { history, epoch: 1, origin: backup?.info.origin ?? history, hasOlderPeer: false }
+    this.info = { history, epoch: 1, origin: backup?.info.origin ?? history, peerRules: 3 }
     this.root = backup ? structuredClone(backup.root) : app.init()
     if (backup) this.#timers.reset(backup.#timers.list())
     this.#stamp = backup ? 1_000 * no : 0

@@ -36,10 +36,12 @@ import {
   continuesIfResultsDiffer,
   hasNativeLink,
   isObserver,
+  leastHandlerRulesOf,
   migrateSetting,
   nativeLinkSetting,
   needsCertificates,
   observeSetting,
+  rulesSetting,
 } from '#lib/wire/settings.js'
 import { fc } from '../support/fast-check.js'
 
@@ -366,4 +368,9 @@ t.test('a native link needs the same version of the upgrade, and is never requir
     t.equal(checkCompatibility(offer, helloOf('b', nativeLinkSetting)), undefined)
   const bodies = [encodeUpgrade().subarray(4), encodeAccept().subarray(4), Uint8Array.of(8, 0)]
   t.strictSame(bodies.map(isUpgrade), [true, false, false])
+})
+
+t.test("a file's head shows whether 0.4.0 has written it", async (t) => {
+  const heads = [{}, { modules: '1.0' }, { modules: '1.0', ...rulesSetting }]
+  t.strictSame(heads.map(leastHandlerRulesOf), [1, 2, 1])
 })

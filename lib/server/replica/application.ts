@@ -46,6 +46,7 @@ interface ContextParts {
   readonly channels?: Pick<Channels, 'open' | 'has' | 'room'>
   /** The epoch of the current frame. */
   readonly epoch?: () => number
+  readonly leastHandlerRules?: () => number
   readonly readGuard?: () => ReadGuard
   readonly markCall?: (call: NamedCall, index: number) => void
 }
@@ -66,8 +67,8 @@ export interface EpochInfo {
   readonly epoch: number
   /** The history in which `init()` made the state. */
   readonly origin: HistoryId
-  /** The most recent peer has a protocol version below 4. */
-  readonly hasOlderPeer: boolean
+  /** The newest version of a service's rules that the most recent peer knows. */
+  readonly peerRules: number
 }
 
 /**
@@ -79,8 +80,8 @@ export const announcements: unique symbol = Symbol('announcements')
 export interface Announcements<State> {
   /** The data of an input that must precede any further frame, if there is one. */
   next(state: State, info: EpochInfo): Uint8Array | undefined
-  /** Whether the log may have frames that an older peer would process differently. */
-  hasAny(state: State): boolean
+  /** The newest version of the rules that frames in the log may follow. */
+  newest(state: State): number
 }
 
 export interface Announcing<State> {
@@ -140,10 +141,10 @@ export class Application<State> {
     return this.#current && this.#app[announcements]?.next(this.#current.state, info)
   }
 
-  /** See `Announcements.hasAny`. */
-  get hasAnnounced(): boolean {
+  /** See `Announcements.newest`. */
+  get newestRules(): number {
     const current = this.#current
-    return current !== undefined && this.#app[announcements]?.hasAny(current.state) === true
+    return (current && this.#app[announcements]?.newest(current.state)) ?? 1
   }
 
   /** Calls `process`. Requires a state. */
@@ -170,13 +171,18 @@ export class Application<State> {
         return fault(
           frame,
           'ERR_HOTPAIR_PROCESS_ASYNC',
-          'returned a promise; it must be synchronous',
+          `returned a promise; it must be synchronous${context.advice}`,
         )
       }
       return { outputs: context.outputs, fault: undefined }
     } catch (error) {
       context.end()
-      return fault(frame, 'ERR_HOTPAIR_PROCESS_THREW', `threw: ${reasonOf(error)}`, error)
+      return fault(
+        frame,
+        'ERR_HOTPAIR_PROCESS_THREW',
+        `threw: ${reasonOf(error)}${context.advice}`,
+        error,
+      )
     }
   }
 
@@ -240,6 +246,8 @@ export class FrameContext implements ProcessContext {
   readonly frameNo: number
   readonly now: number
   readonly history: HistoryId
+  /** Added to the message if this frame is a fault. */
+  advice = ''
   readonly #parts: ContextParts
   #random: FrameRandom | undefined
   #outputs: ProducedOutput[] | undefined
@@ -273,6 +281,11 @@ export class FrameContext implements ProcessContext {
 
   get epoch(): number {
     return this.#parts.epoch?.() ?? 0
+  }
+
+  /** See `Replica.leastHandlerRules`. */
+  get leastHandlerRules(): number {
+    return this.#parts.leastHandlerRules?.() ?? 1
   }
 
   /** In a timer's frame, when that timer was due. */

@@ -89,6 +89,8 @@ export class Replica<State> {
   onLoggedResults: ((position: number, digests: readonly number[]) => void) | undefined
   /** Faults are not reported, because they were when the frames were first processed. */
   isMuted = false
+  /** Above 1 while a frame is replayed whose writer knew no earlier rules for a service's handlers. */
+  leastHandlerRules = 1
   /** Whether to refuse a snapshot that does not descend from the same `init()` as the current state. */
   isOriginProtected: () => boolean = () => false
   /** May throw to refuse a snapshot with these frames. */
@@ -141,6 +143,7 @@ export class Replica<State> {
       arena: new Arena(),
       channels,
       epoch: () => this.epoch,
+      leastHandlerRules: () => this.leastHandlerRules,
       readGuard: () => this.suspects,
       markCall: (call: NamedCall, index: number) => {
         this.onCall?.(index)
@@ -284,14 +287,14 @@ export class Replica<State> {
   }
 
   /** The data of an input that the application needs before any further frame, if there is one. */
-  nextAnnouncement(hasOlderPeer: boolean): Uint8Array | undefined {
+  nextAnnouncement(peerRules: number): Uint8Array | undefined {
     const { history, epoch, origin } = this
-    return this.#application.nextAnnouncement({ history, epoch, origin, hasOlderPeer })
+    return this.#application.nextAnnouncement({ history, epoch, origin, peerRules })
   }
 
-  /** Whether the log may have frames that a peer before protocol version 4 would process differently. */
-  get hasAnnounced(): boolean {
-    return this.#application.hasAnnounced
+  /** See `Announcements.newest`. */
+  get newestRules(): number {
+    return this.#application.newestRules
   }
 
   /** Whether a snapshot calls the application. */

@@ -143,7 +143,7 @@ export class TransferSender<State> implements SenderPort {
     if (versions.migrationError) return this.#fail(requestNo, versions.migrationError)
     if (options.sharesArbiter?.() === false) return this.#refuse(requestNo, postponedReason)
     primary.seriesChange?.settle(this.#findFork(requestNo) !== undefined)
-    if (versions.hasOlderPeer) primary.announceToOlderPeer()
+    if (versions.peerRules < this.#context.replica.newestRules) primary.announceToOlderPeer()
     if (primary.applyLimits()) this.#storage?.replaceLog()
     const method = this.#chooseMethod(requestNo, preface?.type === 'position' ? preface : undefined)
     if (method === undefined) return this.#refuse(requestNo, postponedReason)
@@ -183,7 +183,7 @@ export class TransferSender<State> implements SenderPort {
     // Release 0.2.0 cannot read the metadata that the log has with a stream's messages.
     const isReadable =
       versions.peerSupports('brokerMetadata') || replica.sources.streams().length === 0
-    const canReplay = isReadable && !(versions.hasOlderPeer && replica.hasAnnounced)
+    const canReplay = isReadable && versions.peerRules >= replica.newestRules
     const mayUseLog = canReplay && position && this.failureCount === 0 && versions.match === 'equal'
     const log = mayUseLog ? this.#storage?.sendLog(position) : undefined
     const files =

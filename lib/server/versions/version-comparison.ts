@@ -88,6 +88,12 @@ export class VersionComparison {
     return this.#peer !== undefined && !this.peerSupports('announcements')
   }
 
+  /** The newest version of a service's rules that the most recent peer knows. */
+  get peerRules(): number {
+    if (this.#peer === undefined || this.peerSupports('rulesV3')) return 3
+    return this.hasOlderPeer ? 1 : 2
+  }
+
   /** Whether a switchover may pass on outputs that have not started: both members run a service. */
   get passesOutputs(): boolean {
     return (

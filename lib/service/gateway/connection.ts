@@ -139,6 +139,8 @@ export interface Shared extends ConnectionOptions, LiveShared {
   readonly waiting: Set<Connection>
   /** The calls submitted since the gateway last yielded to the event loop. */
   callCount: number
+  /** When a client was last refused or evicted because of `maxClients`. */
+  surplusAt: number
   isClosing: boolean
 }
 
@@ -376,6 +378,7 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
 
   refuseAsSurplus(): void {
     const text = `it has ${this.#shared.maxClients} clients (maxClients)`
+    this.#shared.surplusAt = this.#shared.clock.now()
     this.#refuse('ERR_HOTPAIR_TOO_MANY_CLIENTS', text, 'overloaded')
   }
 

@@ -47,6 +47,8 @@ import { broadcast, TurnBudget } from './turn-budget.js'
  * the oldest should not wait while unoptimized code reads and runs the rest.
  */
 const firstReadBytes = 3_072
+/** How long a refused client shows in the status, unless a slot becomes free first. */
+const surplusShownMs = 60_000
 
 export interface GatewayOptions
   extends ConnectionOptions,
@@ -128,6 +130,7 @@ export class Gateway implements Observer {
       waits: new AnswerWaits({ member, submissions, clock, codec }),
       ...sets,
       callCount: 0,
+      surplusAt: Number.NEGATIVE_INFINITY,
       isClosing: false,
     }
     this.#effects = new EffectSupervisor({
@@ -142,7 +145,7 @@ export class Gateway implements Observer {
   }
 
   get problems(): ProblemMessages {
-    const { member, clock, clients, maxClients } = this.#shared
+    const { member, clock, clients, maxClients, surplusAt } = this.#shared
     const bookkeeping = member.current?.state.tables
     const hasFullKeys =
       bookkeeping && refusesKeys(bookkeeping, { now: clock.wall(), limits: this.#limits })
@@ -157,6 +160,9 @@ export class Gateway implements Observer {
       }),
       ...(clients.size >= maxClients && {
         'clients-full': `maxClients (${maxClients}) is reached, so further connections are refused; raise it`,
+        ...(clock.now() < surplusAt + surplusShownMs && {
+          'clients-refused': 'a client was refused within the last minute; raise maxClients',
+        }),
       }),
     }
   }

@@ -68,7 +68,11 @@ export async function warmUpGateway(limits: GatewayOptions['service']['limits'])
     gateway.onRoleChange({ cause: 'takeover', verdict: 'process-gone' })
     // The first frame of a new epoch.
     const history = historyId('0'.repeat(32))
-    announcementFor(bookkeeping, { history, epoch: 1, origin: history, hasOlderPeer: false }, false)
+    announcementFor(
+      bookkeeping,
+      { history, epoch: 1, origin: history, peerRules: 2 },
+      { version: 2, hasEffects: false },
+    )
   } finally {
     client.destroy()
     gateway.close()

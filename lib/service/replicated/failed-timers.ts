@@ -32,6 +32,9 @@ const maxRetryDelayMs = 60_000
 const maxRetriedTimers = 100
 const keptTimerSpacingMs = 1
 
+export const keptTimerAdvice =
+  "; its timer fires again, unless the handler clears it or the service has compatibility: '0.3'"
+
 /** Returns how often in a row the timer has failed. */
 export function forgetFailures({ failedTimers }: Holder, name: string): number {
   const count = failedTimers?.get(name) ?? 0

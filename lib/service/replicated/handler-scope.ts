@@ -21,10 +21,16 @@ import { addEvent, type Bookkeeping } from './bookkeeping.js'
 import { encodeForClient } from './classes/values.js'
 import { Causes, type Origin } from './effects/causes.js'
 import { EffectStarts, parseStartOptions, type Starts } from './effects/starts.js'
-import { addFailure, forgetFailures, keptTimerDelayMs, type TimerSetting } from './failed-timers.js'
+import {
+  addFailure,
+  forgetFailures,
+  keptTimerAdvice,
+  keptTimerDelayMs,
+  type TimerSetting,
+} from './failed-timers.js'
 import { type Action, bytesOfActions, type Outcome } from './outcome.js'
 import { checkSize, declaredError, type ReplyScope } from './replies.js'
-import { keyTableAt, rulesAt } from './rules.js'
+import { followsRelease03, handlerRulesAt, keyTableAt, rulesAt } from './rules.js'
 import type { TableState } from './table-state.js'
 import { StartError } from './thrown.js'
 
@@ -99,11 +105,46 @@ export class HandlerScope<State> implements ReplyScope {
       return root.state
     }
     if (this.library) return root.state
-    this.#transaction = new Transaction(service, this.#parts.monitor)
+    const style = this.#rules === 1 ? 'version-1' : 'guarded'
+    this.#transaction = new Transaction(service, this.#parts.monitor, style)
     return this.#transaction.read(root.state)
   }
 
+  get #rules(): number {
+    const { service, root, frame } = this.#parts
+    return handlerRulesAt(root.tables, frame, service)
+  }
+
+  /** The handler has tried to copy large binary data through its view, and must run again without one. */
+  get needsRawBytes(): boolean {
+    return this.#transaction?.needsRawBytes === true && this.#rules >= 3
+  }
+
+  /** Undoes the handler, and returns the state for its second run. */
+  restartWithRawBytes(): State {
+    const { service, root, monitor } = this.#parts
+    this.#transaction?.rollBack()
+    this.#restart()
+    this.#transaction = new Transaction(service, monitor, 'raw-bytes')
+    return this.#transaction.read(root.state)
+  }
+
+  /** Forgets what the handler has done with its `ctx`. */
+  #restart(): void {
+    const { frame } = this.#parts
+    frame.truncateOutputs(this.#outputCount)
+    frame.endAtomic(false)
+    this.#causes?.end(false)
+    this.#starts?.end(false)
+    this.#events = undefined
+    this.#ownTimer = undefined
+    this.#changedTimers = undefined
+    frame.beginAtomic()
+  }
+
   succeed(reply = ''): void {
+    // The handler may have caught the error.
+    if (this.needsRawBytes) return
     if (this.#actions)
       this.#parts.root.rows?.database.checkCommit(reply.length + bytesOfActions(this.#actions))
     this.#transaction?.commit()
@@ -120,21 +161,13 @@ export class HandlerScope<State> implements ReplyScope {
    * exceed the limit, provided that it frees as much. Returns whether it has succeeded.
    */
   runForNetGrowth(run: () => unknown): boolean {
-    const { root, frame } = this.#parts
-    const database = root.rows?.database
+    const database = this.#parts.root.rows?.database
     if (database === undefined) return false
     const { obstacle } = database
     database.wasRefused = false
     database.end(false)
-    frame.truncateOutputs(this.#outputCount)
-    frame.endAtomic(false)
-    this.#causes?.end(false)
-    this.#starts?.end(false)
-    this.#events = undefined
-    this.#ownTimer = undefined
-    this.#changedTimers = undefined
+    this.#restart()
     this.#actions = []
-    frame.beginAtomic()
     database.begin(this.isCommand ? 'command' : 'hook', true)
     attempt(run)
     if (this.#hasSucceeded) return true
@@ -305,13 +338,14 @@ export class HandlerScope<State> implements ReplyScope {
 
   #endTimer(name: string): void {
     const { service, root, input, frame } = this.#parts
-    if (rulesAt(root.tables, frame) < 2) return
+    if (followsRelease03(root.tables, frame)) return
     const count = forgetFailures(root.tables, name)
     if (this.#hasSucceeded || !this.isAtomic) return
     const retried = service.isStrict ? input.data : undefined
     const next = addFailure(root.tables, { name, count, own: this.#ownTimer, retried })
     if (next === undefined) return
     frame.setTimer(name, next.delayMs, next.data)
+    if (!service.isStrict) frame.advice = keptTimerAdvice
     if (this.#ownTimer && !this.isTimerKept) this.#causes?.onTimerSet(name, 'hook')
     else this.#causes?.onTimerRetried(name)
     this.#causes?.end(true)
@@ -342,7 +376,17 @@ export class HandlerScope<State> implements ReplyScope {
       const text = `the arguments of effect ${JSON.stringify(name)} cannot be stored: ${reasonOf(cause)}`
       throw new StartError('ERR_HOTPAIR_ARGUMENTS', text)
     }
-    return this.#addStart({ name, args, caller }, parseStartOptions(options))
+    return this.#addStart({ name, args, caller }, this.#keyOf(options))
+  }
+
+  /** 0.3.0 has ignored a third argument, such as the key that `Map.forEach` passes. */
+  #keyOf(options: unknown): string | undefined {
+    const { root, frame } = this.#parts
+    if (options === undefined) return undefined
+    // Sessions hold the message, so that of version 2 must stay.
+    if (this.#rules === 2 || 'key' in Object(options)) return parseStartOptions(options)
+    if (followsRelease03(root.tables, frame)) return undefined
+    return parseStartOptions(options, "; compatibility: '0.3' ignores this argument")
   }
 
   #addStart<Name extends string>(

@@ -40,7 +40,7 @@ import { HandlerScope } from './handler-scope.js'
 import { addKey, isReleased, makeRoomForKey, settleKey } from './keys.js'
 import type { Outcome } from './outcome.js'
 import { runQuery } from './queries.js'
-import { Replies } from './replies.js'
+import { type Handler, type HandlerCall, Replies } from './replies.js'
 import { rulesAt } from './rules.js'
 import { keptSourcePrefix, type TableState } from './table-state.js'
 import { bugNames, readEffectResult } from './thrown.js'
@@ -88,6 +88,13 @@ interface Admitted {
   readonly args: unknown
   /** Empty without an idempotency key. */
   readonly digest: string
+}
+
+interface RepeatableCall<State> extends HandlerCall<State> {
+  /** For a second run, because the first may have changed its arguments. */
+  readonly encodedArgs: string
+  /** Only with tables. */
+  readonly identity: HandlerRun | undefined
 }
 
 export class FrameRun<State> {
@@ -162,6 +169,7 @@ export class FrameRun<State> {
           args,
           context: this.#scope.commandContext(caller),
           isNeeded: true,
+          encodedArgs: call.args,
           identity: this.#outcome && { kind: 'command', name, input: call.args },
         })
     if (this.#outcome?.isReplayed === false)
@@ -204,18 +212,12 @@ export class FrameRun<State> {
   }
 
   /** Runs a command or `done`. With tables, the caller must record or discard it. */
-  #run(
-    name: string,
-    handler: Parameters<Replies<State>['run']>[1] | undefined,
-    call: Parameters<Replies<State>['run']>[2] & {
-      readonly identity: HandlerRun | undefined
-    },
-  ): string {
+  #run(name: string, handler: Handler<State> | undefined, call: RepeatableCall<State>): string {
     const { rows } = this.#root
     if (handler === undefined)
       throw new PairError('ERR_HOTPAIR_INVARIANT', `${name} has no handler`)
     const { identity } = call
-    if (!rows || !identity) return this.#replies.run(name, handler, call)
+    if (!rows || !identity) return this.#runOnHeap(name, handler, call)
     const refusal = rows.database.guard?.refusalOf(identity)
     let reply = refusal
       ? this.#replies.refusal('ERR_HOTPAIR_SUSPECT', refusal)
@@ -223,8 +225,7 @@ export class FrameRun<State> {
     const { codec } = this.#handlers
     if (this.#scope.wasFull && readFailure(codec, reply).code === 'ERR_HOTPAIR_TABLES_FULL') {
       const { wasRefused } = this.#replies
-      // The first run may have changed its arguments.
-      const args = identity.kind === 'command' ? codec.decode(String(identity.input)) : undefined
+      const args = codec.decode(call.encodedArgs)
       const run = () => this.#replies.run(name, handler, { ...call, args })
       let second = ''
       if (this.#scope.runForNetGrowth(() => (second = rows.database.runGuarded(identity, run))))
@@ -239,6 +240,16 @@ export class FrameRun<State> {
       reply = this.#handlers.failure('ERR_HOTPAIR_TRANSACTION_TOO_LARGE', 'executed', text)
     }
     return reply
+  }
+
+  #runOnHeap(name: string, handler: Handler<State>, call: RepeatableCall<State>): string {
+    const faultCount = this.faults.length
+    const reply = this.#replies.run(name, handler, call)
+    if (!this.#scope.needsRawBytes) return reply
+    this.faults.length = faultCount
+    const state = this.#scope.restartWithRawBytes()
+    const args = this.#handlers.codec.decode(call.encodedArgs)
+    return this.#replies.run(name, handler, { ...call, state, args })
   }
 
   #repeat(outcome: Outcome, caller: string | undefined): string {
@@ -314,7 +325,7 @@ export class FrameRun<State> {
     const reply = notes?.isReplayed
       ? this.#repeat(notes, pending.caller)
       : this.#run(name, handler, {
-          ...{ owner: undefined, state, args: undefined, context, isNeeded },
+          ...{ owner: undefined, state, args: undefined, encodedArgs: '', context, isNeeded },
           identity: notes && { kind: 'done', name: pending.name, input: key },
         })
     if (notes?.isReplayed === false) {
@@ -395,7 +406,7 @@ export class FrameRun<State> {
 
   /** A frame from `keptSourcePrefix` runs the kept message in place of its own, if there still is one. */
   message(given: BrokerMessage, source: string | undefined): unknown {
-    const { hooks } = this.#handlers.service
+    const { hooks, isAtomic } = this.#handlers.service
     const outcome = this.#outcome
     const kept = outcome?.isReplayed === false ? this.#root.rows?.kept : undefined
     const isRetry = kept !== undefined && source?.startsWith(keptSourcePrefix) === true
@@ -408,7 +419,8 @@ export class FrameRun<State> {
         (state, ctx) => {
           if (!hooks.onMessage) throw new Error('the service has no onMessage')
           // The handler may change the bytes, which must stay as they are for another run.
-          const own = kept && message ? { ...message, data: Buffer.from(input) } : message
+          const copy = () => (kept ? Buffer.from(input) : new Uint8Array(input))
+          const own = isAtomic && message ? { ...message, data: copy() } : message
           return own && hooks.onMessage(state, own, ctx)
         },
         (obstacle) => {
@@ -443,7 +455,7 @@ export class FrameRun<State> {
   ): unknown {
     const [scope, outcome] = [this.#scope, this.#outcome]
     try {
-      const state = scope.begin('hook')
+      let state = scope.begin('hook')
       if (outcome?.isReplayed) return this.#repeat(outcome, undefined)
       const database = this.#root.rows?.database
       const refusal = database?.guard?.refusalOf(identity)
@@ -457,12 +469,15 @@ export class FrameRun<State> {
         return returned
       }
       try {
-        return run()
+        const returned = run()
+        if (!scope.needsRawBytes || isThenable(returned)) return returned
       } catch (error) {
         if (scope.wasFull && error === database?.obstacle && scope.runForNetGrowth(run))
           return undefined
-        throw error
+        if (!scope.needsRawBytes) throw error
       }
+      state = scope.restartWithRawBytes()
+      return run()
     } catch (error) {
       const obstacle = outcome?.isReplayed === false ? scope.obstacle : undefined
       if (obstacle === undefined) throw error

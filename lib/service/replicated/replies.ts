@@ -75,9 +75,9 @@ export function declaredError<State>(
   }
 }
 
-type Handler<State> = (state: State, args: never, ctx: never) => unknown
+export type Handler<State> = (state: State, args: never, ctx: never) => unknown
 
-interface HandlerCall<State> {
+export interface HandlerCall<State> {
   readonly owner: unknown
   readonly state: State
   readonly args: unknown

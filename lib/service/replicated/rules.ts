@@ -1,6 +1,7 @@
 /**
  * Which version of the replicated rules a frame follows (docs/PROTOCOL.md#rule-versions). Version 1 is
- * that of releases up to 0.3.0. Whatever changes the tables or a result in another way needs a later one.
+ * that of releases up to 0.3.0, and 2 that of 0.4.0. Whatever changes the bookkeeping or a result in
+ * another way needs a later one, even a correction, because stored frames must replay as they ran.
  *
  * The primary announces the version in a barrier, which older members process as any other. It holds
  * only for the rest of that epoch, because the next primary may be a release that keeps the tables
@@ -9,13 +10,16 @@
 
 import { Codec } from '../../calls/codec.js'
 import { type Announcement, requestTypes } from '../../calls/messages.js'
-import type { EpochInfo } from '../../server/replica/application.js'
+import type { EpochInfo, FrameContext } from '../../server/replica/application.js'
+import type { Safeguards } from '../strict.js'
 
 /** Snapshots hold this, so keep the field names. */
 export interface Announced {
   readonly version: number
   readonly history: string
   readonly epoch: number
+  /** The primary's option `compatibility`. From version 3 of the rules. */
+  readonly compatibility?: string
 }
 
 /** Effect keys have a version of their own, so that a service without effects keeps no causes. */
@@ -33,7 +37,6 @@ interface Holder {
 
 type Place = Pick<Announced, 'history' | 'epoch'>
 
-const newestVersion = 2
 const codec = new Codec()
 
 function versionAt(announced: Announced | undefined, place: Place): number {
@@ -47,6 +50,34 @@ export function rulesAt({ rules }: Holder, place: Place): number {
   return versionAt(rules, place)
 }
 
+/** The version by which a handler sees its state and its `ctx`. */
+export function handlerRulesAt(
+  holder: Holder,
+  frame: FrameContext,
+  { isStrict, checksStoredValues }: Safeguards,
+): number {
+  // 0.3.0 cannot run such a service, and 0.4.0 has ignored version 1 in this respect.
+  const least = isStrict || checksStoredValues ? 2 : frame.leastHandlerRules
+  return Math.max(least, rulesAt(holder, frame))
+}
+
+/** Whether 0.3.0 prevails where 0.4.0 contradicts it. */
+export function followsRelease03(holder: Holder, place: Place): boolean {
+  return rulesAt(holder, place) === 1 || holder.rules?.compatibility === '0.3'
+}
+
+/** Version 3 changes nothing for other services, whose logs thus stay usable by 0.4.0. */
+export function newestRulesOf({ isStrict, isAtomic, compatibility }: Safeguards): number {
+  return (isAtomic && !isStrict) || compatibility !== undefined ? 3 : 2
+}
+
+/** What a service would announce if no peer were older. */
+export interface WantedRules {
+  readonly version: number
+  readonly compatibility?: string | undefined
+  readonly hasEffects: boolean
+}
+
 /** Undefined under version 1. */
 export function keyTableAt({ effectKeys }: Holder, place: Place): KeyTable | undefined {
   return versionAt(effectKeys, place) === 2 ? effectKeys : undefined
@@ -56,19 +87,21 @@ export function keyTableAt({ effectKeys }: Holder, place: Place): KeyTable | und
 export function announcementFor(
   holder: Holder,
   info: EpochInfo,
-  hasEffects: boolean,
+  wanted: WantedRules,
 ): Uint8Array | undefined {
-  const rules = info.hasOlderPeer ? 1 : newestVersion
-  const keys = hasEffects && !info.hasOlderPeer ? 2 : 1
+  const rules = Math.min(wanted.version, info.peerRules)
+  const keys = wanted.hasEffects && rules >= 2 ? 2 : 1
   if (rules === rulesAt(holder, info) && keys === versionAt(holder.effectKeys, info))
     return undefined
   const origin = holder.effectKeys?.origin ?? info.origin
-  return codec.messages.encode([requestTypes.barrier, keys, info.epoch, origin, rules]).slice()
+  const fields = [requestTypes.barrier, keys, info.epoch, origin, rules]
+  if (rules >= 3 && wanted.compatibility) fields.push(wanted.compatibility)
+  return codec.messages.encode(fields).slice()
 }
 
 export function adoptRules(holder: Holder, announcement: Announcement, history: string): void {
-  const { keys, epoch, origin, rules } = announcement
-  holder.rules = { version: rules, history, epoch }
+  const { keys, epoch, origin, rules, compatibility } = announcement
+  holder.rules = { version: rules, history, epoch, ...(compatibility && { compatibility }) }
   // These timers may have ended unnoticed, under version 1 or in a skipped frame.
   holder.failedTimers?.clear()
   if (keys === 1 && holder.effectKeys === undefined) return

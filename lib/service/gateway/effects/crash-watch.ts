@@ -7,7 +7,7 @@
  *
  * An operator's kill leaves the same note. Before its last attempt an effect is therefore held for
  * longer than the former primary has lived. A failure in that time has another cause, and takes one
- * crash off the count.
+ * crash off the count. Without `strict`, so does a last attempt that far outlasts the one before.
  */
 
 import type { Timer } from '../../../ports/clock.js'
@@ -27,6 +27,8 @@ const maxStandbyWaitMs = 10_000
 const minAloneHoldMs = 5_000
 /** After the first start. The gaps shrink, so that a thousand starts take 8 s. */
 const firstGapMs = 1_000
+/** The bounds of the time between two notes of one attempt. The wall clock may jump. */
+const [minRenewalMs, maxRenewalMs] = [1_000, 3_600_000]
 
 export interface Suspect {
   readonly key: string
@@ -37,6 +39,15 @@ export interface Suspect {
   readonly open: Map<number, Timer | undefined>
   /** Set while it is parked. */
   reason: string | undefined
+  /** Its last attempt shows that the former crash had another cause if it runs for this long. */
+  acquittalMs?: number
+  /** Set while its note is due to be written again. */
+  renewal?: Timer | undefined
+}
+
+export interface WatchOptions extends InputOptions {
+  readonly isStrict?: boolean | undefined
+  readonly compatibility?: '0.3' | undefined
 }
 
 export interface Inherited {
@@ -47,7 +58,7 @@ export interface Inherited {
 
 /** For one period as primary. */
 export class CrashWatch {
-  readonly #options: InputOptions
+  readonly #options: WatchOptions
   readonly #notes: NoteWriter
   readonly #since: number
   readonly #suspects = new Set<Suspect>()
@@ -64,7 +75,7 @@ export class CrashWatch {
   #releasedCount = 0
   #timer: Timer | undefined
 
-  constructor(options: InputOptions) {
+  constructor(options: WatchOptions) {
     this.#options = options
     this.#notes = new NoteWriter(options)
     this.#since = options.clock.wall()
@@ -73,14 +84,19 @@ export class CrashWatch {
   /** Undefined if nothing speaks against the effect. */
   inherit(key: string, { note, isPlanned }: Inherited, timeoutMs: number): Suspect | undefined {
     if (note === undefined && isPlanned) return undefined
-    const { state = 'idle', attempt = 1, since = 0, reason } = note ?? {}
+    const { state = 'idle', attempt = 1, since = 0, until = Infinity, reason } = note ?? {}
+    // One that is parked already may be fatal, so it still waits for an operator.
+    if (this.#options.compatibility === '0.3' && reason === undefined) return undefined
     const crashes = (note?.crashes ?? 1) + Number(state === 'running' && !isPlanned)
     const suspect: Suspect = { key, crashes, fatalAttempt: attempt, open: new Map(), reason }
     this.#suspects.add(suspect)
     if (crashes >= levels.parked) {
       suspect.reason ??= `${crashes} primaries in a row crashed or hung while it was running`
     } else if (reason === undefined && crashes >= levels.staggered) {
-      const livedMs = Math.min(this.#since - since, staggeredHoldMs + timeoutMs + graceMs)
+      const endedAt = Math.min(this.#since, until)
+      const livedMs = Math.min(endedAt - since, staggeredHoldMs + timeoutMs + graceMs)
+      if (crashes === levels.alone && !this.#options.isStrict)
+        suspect.acquittalMs = Math.max(minAloneHoldMs, 2 * (livedMs - staggeredHoldMs))
       const holdMs =
         crashes === levels.alone ? Math.max(minAloneHoldMs, 2 * livedMs) : staggeredHoldMs
       this.#heldUntil = Math.max(this.#heldUntil, this.#options.clock.now() + holdMs)
@@ -150,6 +166,7 @@ export class CrashWatch {
     this.#withdraw(suspect)
     suspect.crashes = suspect.reason === undefined ? 1 : levels.alone
     suspect.reason = undefined
+    delete suspect.acquittalMs
     this.#write(suspect)
   }
 
@@ -178,18 +195,47 @@ export class CrashWatch {
     this.#notes.stop()
   }
 
-  #write({ key, crashes, fatalAttempt, open, reason }: Suspect, then?: () => void): void {
+  #write(suspect: Suspect, then?: () => void): void {
+    const { key, crashes, fatalAttempt, open, reason } = suspect
+    suspect.renewal?.clear()
     const common = { crashes, attempt: fatalAttempt, since: this.#since }
     let note: CrashNote | undefined
     if (reason !== undefined) note = { ...common, state: 'parked', reason }
     else if (open.size > 0)
-      note = { ...common, state: 'running', attempt: Math.max(...open.keys()) }
+      note = {
+        ...common,
+        state: 'running',
+        attempt: Math.max(...open.keys()),
+        ...this.#renewLater(suspect),
+      }
     else if (crashes > 1)
       note = { ...common, state: 'idle', crashes: Math.min(crashes, levels.staggered) }
     this.#notes.write(key, note, then)
   }
 
+  /**
+   * The next primary may start after a long downtime, and then knows this one's lifetime only from the
+   * note. The gaps grow, so that a long attempt writes few.
+   */
+  #renewLater(suspect: Suspect): Pick<CrashNote, 'until'> {
+    const { clock } = this.#options
+    const { crashes, acquittalMs } = suspect
+    if (crashes === levels.alone && acquittalMs !== undefined) {
+      suspect.renewal = clock.setTimer(millis(acquittalMs), () => {
+        suspect.crashes = levels.staggered
+        this.#write(suspect)
+      })
+    }
+    if (crashes !== levels.staggered) return {}
+    const gapMs = Math.max(minRenewalMs, Math.round((clock.wall() - this.#since) / 2))
+    suspect.renewal = clock.setTimer(millis(Math.min(gapMs, maxRenewalMs)), () =>
+      this.#write(suspect),
+    )
+    return { until: clock.wall() + gapMs }
+  }
+
   #withdraw(suspect: Suspect): void {
+    suspect.renewal?.clear()
     for (const timer of suspect.open.values()) timer?.clear()
     suspect.open.clear()
     this.#withoutStandby.delete(suspect)

@@ -12,15 +12,21 @@ import { millis } from '../../../util/branded.js'
 import { RepeatFilter } from '../../../util/repeat-filter.js'
 import type { ParsedEffect } from '../../effect-definition.js'
 import { effectFailure } from '../../replicated/thrown.js'
-import { type CrashWatch, graceMs, type Inherited, type Suspect } from './crash-watch.js'
-import { areEffectsHeld, type InputOptions, pollMs, submitResult } from './notes.js'
+import {
+  type CrashWatch,
+  graceMs,
+  type Inherited,
+  type Suspect,
+  type WatchOptions,
+} from './crash-watch.js'
+import { areEffectsHeld, pollMs, submitResult } from './notes.js'
 import { Turns } from './turns.js'
 
 /** So that the backlog of a new primary does not look like a hang. */
 const maxStartsPerTurn = 32
 const maxShownLength = 200
 
-export interface RunnerOptions extends InputOptions {
+export interface RunnerOptions extends WatchOptions {
   readonly random: () => number
   readonly limits: ServiceLimits
   readonly inputBytes: number
@@ -283,7 +289,8 @@ export class EffectRunner {
   }
 
   #parkedText({ key, lastReason }: Run): string {
-    return `effect ${JSON.stringify(this.#effect.name)} with key ${key} is parked because ${lastReason}; retry or cancel it with 'hotpair effects'`
+    const way = this.#options.isStrict ? '' : "; a service with compatibility: '0.3' parks none"
+    return `effect ${JSON.stringify(this.#effect.name)} with key ${key} is parked because ${lastReason}; retry or cancel it with 'hotpair effects'${way}`
   }
 
   #report(code: ErrorCode, text: string, cause: unknown): void {

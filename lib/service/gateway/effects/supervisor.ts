@@ -35,7 +35,6 @@ export interface SupervisorOptions extends RunnerOptions {
   readonly submissions: Submissions
   /** `onHang: 'kill'`, under which a hung peer soon returns. */
   readonly killsHung?: boolean | undefined
-  readonly isStrict?: boolean | undefined
 }
 
 /** The work of one period as primary. */

@@ -203,20 +203,20 @@ class MapView extends BareMap {
   }
 
   get(key: unknown): unknown {
-    return this.#draft.get(key)
+    return this[draftKey].get(key)
   }
 
   set(key: unknown, value: unknown): this {
-    this.#draft.set(key, value)
+    this[draftKey].set(key, value)
     return this
   }
 
   values(): IterableIterator<unknown> {
-    return this.#draft.iterate((key) => this.get(key))
+    return this[draftKey].iterate((key) => this.get(key))
   }
 
   entries(): IterableIterator<unknown[]> {
-    return this.#draft.iterate((key) => [this.#draft.tracker.read(key), this.get(key)])
+    return this[draftKey].iterate((key) => [this[draftKey].tracker.read(key), this.get(key)])
   }
 
   [Symbol.iterator](): IterableIterator<unknown> {
@@ -238,7 +238,7 @@ class SetView extends BareSet {
   }
 
   add(value: unknown): this {
-    this.#draft.set(value, undefined)
+    this[draftKey].set(value, undefined)
     return this
   }
 
@@ -247,8 +247,8 @@ class SetView extends BareSet {
   }
 
   entries(): IterableIterator<unknown[]> {
-    const { tracker } = this.#draft
-    return this.#draft.iterate((key) => [tracker.read(key), tracker.read(key)])
+    const { tracker } = this[draftKey]
+    return this[draftKey].iterate((key) => [tracker.read(key), tracker.read(key)])
   }
 
   [Symbol.iterator](): IterableIterator<unknown> {
@@ -329,10 +329,33 @@ function imitate(
 imitate(MapView, Map)
 imitate(SetView, Set)
 
+const draftsOfVersion1 = new WeakMap<object, CollectionDraft>()
+
+/** Such a view has the same methods, but is an ordinary object, which libraries copy without its entries. */
+function version1Of(methods: View): (tracker: Tracker, raw: Collection) => object {
+  const prototype: object = Object.create(methods, {
+    [draftKey]: {
+      get(this: object) {
+        return draftsOfVersion1.get(this) ?? refuseBypass()
+      },
+    },
+  })
+  return (tracker, raw) => {
+    const view: object = Object.create(prototype)
+    draftsOfVersion1.set(view, new CollectionDraft(tracker, raw, view))
+    return view
+  }
+}
+
+const mapOfVersion1 = version1Of(MapView.prototype)
+const setOfVersion1 = version1Of(SetView.prototype)
+
 export function viewOfMap(tracker: Tracker, raw: Map<unknown, unknown>): object {
+  if (tracker.style === 'version-1') return mapOfVersion1(tracker, raw)
   return new MapView(tracker, raw)
 }
 
 export function viewOfSet(tracker: Tracker, raw: Set<unknown>): object {
+  if (tracker.style === 'version-1') return setOfVersion1(tracker, raw)
   return new SetView(tracker, raw)
 }

@@ -32,7 +32,17 @@ export interface AccessMonitor {
 /** Reverts one change. It is given its arguments, so that the frequent changes need no closure. */
 export type Undo<Raw, Key> = (raw: Raw, key: Key, former: unknown) => void
 
+/**
+ * - `guarded`: a library's copy of a view is right, or throws.
+ * - `raw-bytes`: the same, but large binary data has no view, and is saved as a whole.
+ * - `version-1`: as in release 0.3.0, including its wrong copies and the gaps in its rollback.
+ */
+export type ViewStyle = 'guarded' | 'raw-bytes' | 'version-1'
+
 export interface Tracker {
+  readonly style: ViewStyle
+  /** A view has thrown for a copy that would succeed with `raw-bytes`. */
+  needsRawBytes: boolean
   readonly monitor: AccessMonitor | undefined
   /** Turns a value of the state into what a handler may hold. */
   read(value: unknown): unknown

@@ -24,15 +24,17 @@ const { isView } = ArrayBuffer
 
 export function viewOfLeaf(tracker: Tracker, raw: object): object {
   tracker.noteUnusual(raw)
-  if (isView(raw) && raw.byteLength > maxSavedBytes) return new BytesDraft(tracker, raw).view
+  if (isView(raw) && raw.byteLength > maxSavedBytes && tracker.style !== 'raw-bytes')
+    return new BytesDraft(tracker, raw).view
   if (isBinary(raw)) {
     new BytesBackup(tracker, raw).save(0, raw.byteLength)
     return raw
   }
+  const isComplete = tracker.style !== 'version-1'
   const keys = Reflect.ownKeys(raw)
   tracker.onRollback(() => {
     for (const key of Reflect.ownKeys(raw))
-      if (!keys.includes(key)) Reflect.deleteProperty(raw, key)
+      if (isComplete && !keys.includes(key)) Reflect.deleteProperty(raw, key)
   })
   if (types.isDate(raw)) {
     const time = raw.getTime()
@@ -40,7 +42,7 @@ export function viewOfLeaf(tracker: Tracker, raw: object): object {
   } else if (types.isRegExp(raw)) {
     const { lastIndex, source, flags } = raw
     tracker.onRollback(() => {
-      if (raw.source !== source || raw.flags !== flags) raw.compile(source, flags)
+      if (isComplete && (raw.source !== source || raw.flags !== flags)) raw.compile(source, flags)
       Reflect.set(raw, 'lastIndex', lastIndex)
     })
   }
@@ -175,7 +177,8 @@ class BytesDraft implements Draft, ProxyHandler<ArrayBufferView> {
   }
 
   #refuseIfTakenForObject(): void {
-    if (!this.isTakenForObject) return
+    if (!this.isTakenForObject || this.#tracker.style === 'version-1') return
+    this.#tracker.needsRawBytes = true
     throw new TypeError('with atomic, copy large binary data of the state with ctx.clone()')
   }
 
@@ -210,6 +213,8 @@ class BytesDraft implements Draft, ProxyHandler<ArrayBufferView> {
   /** Covers the elements that a method may change: all of them, unless it is known. */
   #rangeOf(method: string, args: readonly unknown[]): [start: number, count: number] {
     const [first, second] = [Object(args[0]), Number(args[1])]
+    if (this.#tracker.style === 'version-1' && method.startsWith('setFrom'))
+      return [Number(first), maxNumberBytes]
     if (/^set(Big)?(Int|Uint|Float)\d+$/.test(method)) return [Number(first), maxNumberBytes]
     if (/^write(Big)?(U?Int|Uint|Float|Double)/.test(method)) return [second, maxNumberBytes]
     if (method === 'set') return [second, Number(first.length)]

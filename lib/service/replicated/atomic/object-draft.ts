@@ -56,7 +56,8 @@ export class ObjectDraft implements DeferringDraft, ProxyHandler<object> {
     if (typeof key === 'symbol') {
       if (key === draftKey) return this
       // Libraries recognize an error by `Object.prototype.toString`, which ignores a proxy's target.
-      if (key === Symbol.toStringTag && types.isNativeError(this.raw)) return 'Error'
+      const isTag = key === Symbol.toStringTag && this.tracker.style !== 'version-1'
+      if (isTag && types.isNativeError(this.raw)) return 'Error'
     }
     this.tracker.monitor?.onRead?.(this.raw, key)
     if (this.isDetached) return Reflect.get(shadow, key)

@@ -24,6 +24,7 @@ import {
   rawOf,
   type Tracker,
   type Undo,
+  type ViewStyle,
 } from './draft.js'
 import { EncodedInstances, InstanceDraft } from './instances.js'
 import { kindOf } from './kinds.js'
@@ -96,6 +97,8 @@ class Views {
 
 export class Transaction implements Tracker {
   monitor: AccessMonitor | undefined
+  readonly style: ViewStyle
+  needsRawBytes = false
   /** What the handler holds for each object that it has reached or stored. */
   readonly #views = new Views()
   #lastChange: UndoLog | undefined
@@ -111,7 +114,8 @@ export class Transaction implements Tracker {
   #encoded: EncodedInstances | undefined
 
   /** The first `read` must be that of the state. */
-  constructor(options: Options = {}, monitor?: AccessMonitor) {
+  constructor(options: Options = {}, monitor?: AccessMonitor, style: ViewStyle = 'guarded') {
+    this.style = style
     this.monitor = monitor
     this.#options = options
   }
@@ -250,6 +254,7 @@ export class Transaction implements Tracker {
   }
 
   #watch(collection: object): object {
+    if (this.style === 'version-1') return collection
     if (this.#collections) this.#collections.push(collection)
     else this.#collections = [collection]
     return collection

@@ -42,6 +42,8 @@ export interface CrashNote {
   readonly attempt: number
   /** When the writer became primary, in Unix milliseconds. */
   readonly since: number
+  /** The writer would have replaced this note by then, so it has lived no longer. 0.4.0 omits it. */
+  readonly until?: number
   /** Why it is parked. */
   readonly reason?: string
 }

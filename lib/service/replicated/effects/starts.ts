@@ -187,14 +187,14 @@ export class EffectStarts implements Starts {
 }
 
 /** Returns the key in the options of `ctx.start`, if any. */
-export function parseStartOptions(options: unknown): string | undefined {
+export function parseStartOptions(options: unknown, advice = ''): string | undefined {
   // A bound `start` as the callback of `forEach` gets an index.
   if (options === undefined || typeof options === 'number') return undefined
   try {
     const { key } = checkObject<StartOptions>('options', options, ['key'])
     return key === undefined ? undefined : checkKey('options.key', key)
   } catch (cause) {
-    throw new StartError('ERR_HOTPAIR_ARGUMENTS', `ctx.start(): ${reasonOf(cause)}`)
+    throw new StartError('ERR_HOTPAIR_ARGUMENTS', `ctx.start(): ${reasonOf(cause)}${advice}`)
   }
 }
 
