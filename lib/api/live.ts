@@ -1,14 +1,13 @@
 /** The types of live queries. `Client` lacks them, so that its test doubles need no `live`. */
 
+import type { MembersOf, Omissible, Unchecked } from './omissible.js'
 import type {
   CallParameters,
   Client,
   FullCaller,
-  MembersOf,
   QueriesOf,
   ResultOf,
   ServiceShape,
-  Unchecked,
   UntypedService,
 } from './service.js'
 
@@ -54,7 +53,7 @@ export interface ServiceCaller<Of extends ServiceShape = UntypedService, MoreOpt
   extends FullCaller<Of, MoreOptions>,
     MembersOf<
       HasLive<QueriesOf<Of>> extends true
-        ? Pick<LiveCaller<Of, MoreOptions>, 'live'>
+        ? Omissible<Pick<LiveCaller<Of, MoreOptions>, 'live'>>
         : { live?: Unchecked }
     > {}
 

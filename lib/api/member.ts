@@ -4,6 +4,7 @@ import type { Writable } from 'node:stream'
 import type { MemberId } from '../util/branded.js'
 import type { PairError } from './errors.js'
 import type { Mode, PairEvent, PairEvents, Role, SkippedFrame } from './events.js'
+import type { Omissible } from './omissible.js'
 import type { Limits } from './options.js'
 import type { Problem } from './problems.js'
 import type { ServiceStatus } from './service-status.js'
@@ -220,8 +221,13 @@ export interface ForceOptions {
   readonly signal?: AbortSignal
 }
 
+interface WithResources {
+  /** Memory, timers and stalls. Memory is sampled once a second. */
+  readonly resources: ResourceStatus
+}
+
 /** A member's view of itself and of the pair at one moment. */
-export interface Status {
+export interface Status extends Omissible<WithResources> {
   readonly pair: string
   readonly member: MemberId
   readonly role: Role
@@ -297,8 +303,6 @@ export interface Status {
    * without a journal.
    */
   readonly journal: { readonly path: string | undefined; readonly hasEnded: boolean } | undefined
-  /** Memory, timers and stalls. Memory is sampled once a second. */
-  readonly resources: ResourceStatus
   /** Undefined without the option `storage`. */
   readonly storage: StorageStatus | undefined
   /** Absent unless the member was opened by `openService`. */

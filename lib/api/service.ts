@@ -2,6 +2,7 @@
 
 import type { ClassDeclarations, HasClasses, Received } from './classes.js'
 import type { CallError } from './errors.js'
+import type { Omissible, Unchecked } from './omissible.js'
 import type { AppHooks, DeliverBatch, MessageHeaders, ProcessContext } from './options.js'
 import type { ReadonlyTablesOf, TableLimits, TablesOf } from './tables.js'
 
@@ -19,7 +20,13 @@ export interface EventDeclaration<Value = unknown> {
   readonly types?: { readonly value: Value }
 }
 
+/** Keeps `any`, so that a `Client<any>` can stand for a client of every service. */
+type AnyOr<Type, Else> = 0 extends 1 & Type ? Type : Else
+
 type DeclaredType<Declaration> = Declaration extends EventDeclaration<infer Value> ? Value : unknown
+/** The same for a caller. */
+type ReceivedType<Declaration> =
+  Declaration extends EventDeclaration<infer Value> ? Value : AnyOr<Declaration, unknown>
 
 /** The types of a service's `errors`, `events` and `effects`. The defaults allow any name. */
 export interface Declarations<
@@ -48,6 +55,9 @@ export interface StartOptions {
   /** The `key` that `run` gets, in place of a generated one (docs/EFFECTS.md). */
   readonly key?: string | undefined
 }
+
+/** What a bound `ctx.start` gets as the callback of `map` or `forEach`. */
+type IgnoredIndex = number & { readonly key?: never }
 
 type ErrorParameters<Data> = undefined extends Data
   ? [data?: Data, message?: string]
@@ -92,7 +102,7 @@ export interface CommandContext<Of extends AnyDeclarations = Declarations>
   start<Name extends keyof Of['effects'] & string>(
     name: Name,
     args?: unknown,
-    options?: StartOptions,
+    options?: StartOptions | IgnoredIndex,
   ): StartedEffect<Name>
   /** A deep copy. With `atomic`, `structuredClone` does not accept the objects of the state. */
   clone<Value>(value: Value): Value
@@ -130,6 +140,15 @@ export type TestContext<Context = CommandContext> = WithOptional<
   'caller' | 'error' | 'start' | 'clone'
 >
 
+type LaterMethod = 'error' | 'start' | 'clone'
+
+/** Takes any `TestContext`, but lets a handler in a variant of the service call all its methods. */
+export type DefinedContext<Context = CommandContext> =
+  | TestContext<Context>
+  | (Omit<TestContext<Context>, LaterMethod> & {
+      [Name in LaterMethod & keyof Context]?: Unchecked
+    })
+
 /** Gives each handler that takes a `ctx` a signature with a `TestContext`. */
 export type Testable<Handlers> = {
   [Name in keyof Handlers]: Handlers[Name] extends (
@@ -140,7 +159,7 @@ export type Testable<Handlers> = {
     ? unknown extends Context
       ? unknown
       : // As a method, it also admits a function that takes the whole context.
-        { run(state: State, args: Args, ctx: TestContext<Context>): Result }['run']
+        { run(state: State, args: Args, ctx: DefinedContext<Context>): Result }['run']
     : unknown
 }
 
@@ -216,6 +235,7 @@ export interface Service<
   Queries,
   Of extends AnyDeclarations = Declarations,
   Context = CommandContext,
+  Atomic = boolean,
 > extends Partial<Omit<AppHooks<NoInfer<State>>, 'process'>> {
   /** Returns the initial state of a new history. Changed code also calls it to check a state. */
   readonly init: () => State
@@ -239,7 +259,7 @@ export interface Service<
    * Undoes what a handler has changed if it fails. Default `true` with `classes`; otherwise see `strict`.
    * With `snapshot` it must be a function, which calls `run` once inside a library's own transaction.
    */
-  readonly atomic?: boolean | Transact<NoInfer<State>>
+  readonly atomic?: boolean | Transact<NoInfer<State>> | Atomic
   /**
    * The classes whose instances the state may hold (docs/SERVICES.md#classes), each as itself or as
    * `{ type, encode, decode }`. Not with `snapshot`.
@@ -376,10 +396,9 @@ export interface ServiceLimits {
 }
 
 /** Exported as `ServiceLimits`. A service without effects need not list their limits. */
-export interface ListedLimits extends Omit<ServiceLimits, 'effects' | 'effectBytes'> {
-  readonly effects?: Unchecked
-  readonly effectBytes?: Unchecked
-}
+export interface ListedLimits
+  extends Omit<ServiceLimits, 'effects' | 'effectBytes'>,
+    Omissible<Pick<ServiceLimits, 'effects' | 'effectBytes'>> {}
 
 type UntypedHandlers = Readonly<Record<string, (state: never, args: unknown) => unknown>>
 
@@ -445,7 +464,9 @@ export type ArgsOf<Handler> = Handler extends (
   ? Args
   : never
 
-export type ResultOf<Handler> = Handler extends (...args: never) => infer Result ? Result : never
+export type ResultOf<Handler> = Handler extends (...args: never) => infer Result
+  ? Result
+  : AnyOr<Handler, never>
 
 type DoneOf<Definition> = Definition extends () => { done?(...args: never): infer Result }
   ? Result
@@ -518,6 +539,11 @@ export type Watched<State = unknown, Event = unknown> =
   | { readonly state: State; readonly event?: never }
   | { readonly event: Event; readonly state?: never }
 
+/** Its parameter restricts nothing, and lets the compiler infer the service from any kind of caller. */
+export interface SubscribeOptions<_Of> {
+  readonly signal?: AbortSignal | undefined
+}
+
 interface BasicCalls<Of extends ServiceShape, MoreOptions> {
   /**
    * Runs a command once, through any takeover, and resolves with its result.
@@ -547,8 +573,8 @@ interface BasicCalls<Of extends ServiceShape, MoreOptions> {
     Topic extends keyof Part<Of, 'events'> & string = keyof Part<Of, 'events'> & string,
   >(
     topic: Topic,
-    options?: { readonly signal?: AbortSignal | undefined },
-  ): AsyncIterableIterator<Value & DeclaredType<Part<Of, 'events'>[Topic]>>
+    options?: SubscribeOptions<Of>,
+  ): AsyncIterableIterator<Value & ReceivedType<Part<Of, 'events'>[Topic]>>
 }
 
 /** Calls a service. The calls of one caller run in the order in which they were made. */
@@ -565,39 +591,19 @@ export interface FullCaller<Of extends ServiceShape = UntypedService, MoreOption
     topic: Topic,
     options: WatchOptions<Name, ArgsOf<QueriesOf<Of>[Name]>> & MoreOptions,
   ): AsyncIterableIterator<
-    Watched<ResultOf<QueriesOf<Of>[Name]>, DeclaredType<Part<Of, 'events'>[Topic]>>
+    Watched<ResultOf<QueriesOf<Of>[Name]>, ReceivedType<Part<Of, 'events'>[Topic]>>
   >
   /** Whether a call has failed with the declared error `name`. */
   isError<Name extends keyof Part<Of, 'errors'> & string>(
     error: unknown,
     name: Name,
-  ): error is DeclaredCallError<Name, DeclaredType<Part<Of, 'errors'>[Name]>>
+  ): error is DeclaredCallError<Name, ReceivedType<Part<Of, 'errors'>[Name]>>
 }
 
-/** Lets an interface extend a conditional type. Only a comment of this form reaches the .d.ts file. */
-// biome-ignore lint/suspicious/noTsIgnore: the users' compiler may not report this.
-/** @ts-ignore The compiler cannot prove that this interface is a `Base`. */
-export interface MembersOf<Base extends object> extends Base {}
-
-// biome-ignore lint/suspicious/noExplicitAny: no other type can be both left out and used.
-export type Unchecked = any
-type Omissible = { watch?: Unchecked; isError?: Unchecked }
-
-type DeclaredPart<Of> = {
-  [Key in keyof Declarations]: string extends keyof Part<Of, Key> ? never : Key
-}[keyof Declarations]
-
-/**
- * What a wrapper or a test double must have. It is a `FullCaller` if the service declares errors,
- * events or effects. Otherwise `watch` and `isError` are optional and untyped.
- */
+/** What a wrapper or a test double must have: a `FullCaller` that may leave out `watch` and `isError`. */
 export interface Caller<Of extends ServiceShape = UntypedService, MoreOptions = unknown>
   extends BasicCalls<Of, MoreOptions>,
-    MembersOf<
-      [DeclaredPart<Of>] extends [never]
-        ? Omissible
-        : Pick<FullCaller<Of, MoreOptions>, keyof Omissible>
-    > {}
+    Omissible<Pick<FullCaller<Of, MoreOptions>, 'watch' | 'isError'>> {}
 
 /**
  * A connection to both members of a service. It keeps the process alive until it is closed.

@@ -2,6 +2,7 @@
 
 import type { InferredClasses } from '../api/classes.js'
 import type { SupportsLive } from '../api/live.js'
+import type { Unchecked } from '../api/omissible.js'
 import type {
   AlsoInferring,
   AnyDeclarations,
@@ -10,6 +11,7 @@ import type {
   CommandState,
   Declarations,
   DeclaredAsReceived,
+  DefinedContext,
   FixedByTables,
   IfTables,
   QueryContext,
@@ -102,11 +104,19 @@ interface WithTables<Names extends PropertyKey> extends FixedByTables {
   readonly tables: Readonly<Record<Names, TableDeclaration & NotFunction>>
 }
 
-type Defined<State, Tables, CommandMap, QueryMap, Of extends AnyDeclarations> = IfTables<
+type Defined<State, Tables, CommandMap, QueryMap, Of extends AnyDeclarations, Atomic> = IfTables<
   Tables,
   // The index keeps an expected `Service` from being matched against this branch.
   [TableService<Tables, CommandMap, QueryMap, Of, TestContext>][Tables extends unknown ? 0 : never],
-  Service<State, CommandMap, QueryMap, Of, TestContext>
+  // Unless `atomic` is a function, it can be read as a boolean.
+  Service<
+    State,
+    CommandMap,
+    QueryMap,
+    Of,
+    DefinedContext,
+    [Atomic] extends [boolean | undefined] ? Unchecked : boolean
+  >
 >
 
 /**
@@ -134,6 +144,7 @@ export function defineService<
   ClassTypes = unknown,
   Strict extends boolean = false,
   ArgsMap = unknown,
+  Atomic = boolean,
 >(
   service: Definition<
     State,
@@ -147,9 +158,7 @@ export function defineService<
     Declarations<
       Errors,
       Events,
-      EffectMap &
-        Record<EffectName, unknown> &
-        Effects<
+      EffectMap & { [Name in EffectName]?: unknown } & Effects<
           CommandState<State, Tables>,
           ContextOf<Errors, Events, EffectName, ArgsMap, Strict, Tables>
         >
@@ -159,7 +168,7 @@ export function defineService<
     IfTables<Tables, WithTables<keyof NoInfer<Tables>>, WithInit<State>> &
     WithClasses<Classes, ClassTypes> & { readonly strict?: Strict } & AlsoInferring<
       Tables,
-      { readonly effects?: InferringArgs<ArgsMap> }
+      { readonly effects?: InferringArgs<ArgsMap>; readonly atomic?: Atomic }
     > &
     NoInfer<
       IfStrict<
@@ -194,7 +203,8 @@ export function defineService<
     DeclaredAsReceived<Errors, Classes>,
     DeclaredAsReceived<Events, Classes>,
     EffectsOrDefault<EffectMap>
-  >
+  >,
+  Atomic
 >
 export function defineService(service: object): object {
   // `parseService` validates both kinds.
