@@ -7,8 +7,9 @@ import type { Usage } from '../api/status.js'
 import { attempt } from '../util/attempt.js'
 
 /**
- * The limits of this process's cgroup (v1 or v2) and of its ancestors, which
- * `process.constrainedMemory()` ignores. Each is shared with the other processes of that group.
+ * The limits of this process's cgroup (v1 or v2) and of its ancestors. Each is shared with the other
+ * processes of that group. `process.constrainedMemory()` ignores the ancestors, and takes a
+ * reservation for a limit.
  */
 export function cgroupUsages(
   root: string = '/sys/fs/cgroup',
@@ -22,8 +23,10 @@ export function cgroupUsages(
     return { used: sumOf(stat, 'total_rss|total_shmem'), limit }
   })
   const v2 = cgroupFolders(root, /^0::(.*)/m.exec(membership)?.[1]).flatMap((folder) => {
-    const limit = Number(readText(join(folder, 'memory.max')))
-    return limit
+    // Above `memory.high` the kernel throttles the process, which looks like a hang.
+    const read = (name: string) => Number(readText(join(folder, name))) || Infinity
+    const limit = Math.min(read('memory.max'), read('memory.high'))
+    return limit < Infinity
       ? [{ used: sumOf(readText(join(folder, 'memory.stat')), 'anon|shmem'), limit }]
       : []
   })
@@ -34,7 +37,7 @@ export function cgroupUsages(
 /** Bytes that this process may use: the lowest limit of a cgroup, or else the host's memory. */
 export function memoryLimit(root?: string, membership?: string): number {
   const limits = cgroupUsages(root, membership).map(({ limit }) => limit)
-  return Math.min(totalmem(), process.constrainedMemory() || Infinity, ...limits)
+  return Math.min(totalmem(), ...limits)
 }
 
 /** The folders of a cgroup and its ancestors, as in native/base/free_memory_linux.cpp. */

@@ -56,6 +56,11 @@ Text text_in(const char* folder, const char* name) noexcept {
   return text_of(path.data());
 }
 
+// UINT64_MAX for "max" or a missing file.
+std::uint64_t limit_of(const Text& text) noexcept {
+  return text[0] < '0' || text[0] > '9' ? UINT64_MAX : std::strtoull(text.data(), nullptr, 10);
+}
+
 // `group` is empty or starts with a slash.
 std::uint64_t room_with_ancestors(const Path& mount, std::string_view group) noexcept {
   Path folder{};
@@ -104,8 +109,9 @@ std::uint64_t room_in_group(const char* folder) noexcept {
   Text limit = text_in(folder, "memory.max");
   const bool is_v1 = limit[0] == '\0';
   if (is_v1) limit = text_in(folder, "memory.limit_in_bytes");
-  if (limit[0] < '0' || limit[0] > '9') return UINT64_MAX;
-  std::uint64_t most = std::strtoull(limit.data(), nullptr, 10);
+  // Above memory.high, the kernel throttles the process.
+  std::uint64_t most = std::min(limit_of(limit), limit_of(text_in(folder, "memory.high")));
+  if (most == UINT64_MAX) return UINT64_MAX;
   const Text usage = text_in(folder, is_v1 ? "memory.usage_in_bytes" : "memory.current");
   const Text parts = text_in(folder, "memory.stat");
   // v1 only: includes the ancestors that a container cannot see.

@@ -241,6 +241,8 @@ TEST(the_room_in_a_control_group_is_its_limit_less_what_cannot_be_taken_back) {
   EXPECT_EQ(room_in_group(folder.path.c_str()), UINT64_MAX);
   folder.write("memory.max", "max\n");
   EXPECT_EQ(room_in_group(folder.path.c_str()), UINT64_MAX);
+  folder.write("memory.high", "1200\n");
+  EXPECT_EQ(room_in_group(folder.path.c_str()), 1200u);
   folder.write("memory.max", "1000\n");
   EXPECT_EQ(room_in_group(folder.path.c_str()), 1000u);
   folder.write("memory.current", "700\n");
