@@ -3,7 +3,7 @@
  * primary's clients could not use would keep the state after a failover, and serve nobody.
  */
 
-import { createHmac } from 'node:crypto'
+import { hmacOf } from '../util/key-derivation.js'
 
 export interface ClientAccess {
   readonly listen: unknown
@@ -27,7 +27,7 @@ export function describeAccess(access: ClientAccess, pair: string): string {
     ['listen', 'http', 'tls', 'authenticate', 'canWatch', 'origins'] as const
   ).filter((key) => access[key] !== undefined)
   const digestOf = (text: string) =>
-    createHmac('sha256', text).update(pair).digest('hex').slice(0, digestLength)
+    hmacOf({ key: text, text: pair }).toString('hex').slice(0, digestLength)
   const origins = access.origins && [...new Set(access.origins)].sort().join()
   return [
     ...features,

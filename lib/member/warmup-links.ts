@@ -1,8 +1,8 @@
 /** The warm-up of the end of a data link, which comes in the middle of a takeover. */
 
-import { closeSync } from 'node:fs'
 import { Socket } from 'node:net'
 import { loadBinding } from '../native/load.js'
+import { closeSocket } from '../native/side-pipe.js'
 import type { Connection } from '../peer/connection.js'
 import { Link } from '../peer/link.js'
 import { NativeConnection } from '../peer/native-connection.js'
@@ -61,7 +61,7 @@ function nativeConnection(open: OpenLink, descriptor: number): Connection {
       receiver,
     )
   } finally {
-    closeSync(descriptor)
+    closeSocket(descriptor)
   }
 }
 

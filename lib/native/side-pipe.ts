@@ -5,10 +5,14 @@
  * The relay has no buffer of its own: when one stream is full, it pauses the other.
  */
 
-import { closeSync } from 'node:fs'
 import { Socket } from 'node:net'
 import type { SideStream } from '../ports/region.js'
 import type { Binding } from './binding.js'
+
+/** Closes an end of `socketPair`. In a worker thread, `fs` would warn that it has not opened it. */
+export function closeSocket(fd: number): void {
+  new Socket({ fd, readable: false, writable: false }).destroy()
+}
 
 export class SidePipe {
   readonly #socket: Socket
@@ -21,10 +25,10 @@ export class SidePipe {
     try {
       start(threadFd)
     } catch (error) {
-      closeSync(localFd)
+      closeSocket(localFd)
       throw error
     } finally {
-      closeSync(threadFd)
+      closeSocket(threadFd)
     }
     const socket = new Socket({ fd: localFd, allowHalfOpen: true })
     this.#socket = socket

@@ -11,7 +11,7 @@
  * the other one after a refusal.
  */
 
-import { hkdfSync, randomBytes } from 'node:crypto'
+import { randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
 import {
   connect,
@@ -20,6 +20,7 @@ import {
   type SecureContextOptions,
   TLSSocket,
 } from 'node:tls'
+import { hkdfOf } from '../util/key-derivation.js'
 
 // Part of the wire protocol: the HKDF label of the key, and the prefix of its identity. The
 // identity ends in a digest by which a listener selects the key. It is sent in clear, so an
@@ -72,8 +73,7 @@ export class PreSharedKeys {
 }
 
 function keyOf(secret: string, pair: string): PairKey {
-  const derive = (label: string, length: number): Buffer =>
-    Buffer.from(hkdfSync('sha256', secret, pair, label, length))
+  const derive = (label: string, length: number): Buffer => hkdfOf({ secret, pair }, label, length)
   const name = derive('hotpair key name 1', 8).toString('hex')
   return { identity: `${keyLabel} ${name}`, psk: derive(keyLabel, 32) }
 }

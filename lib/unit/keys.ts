@@ -7,7 +7,8 @@
  * heartbeats need no handshake. Without a secret (loopback only), the key merely separates pairs.
  */
 
-import { createHash, hkdfSync } from 'node:crypto'
+import { createHash } from 'node:crypto'
+import { hkdfOf } from '../util/key-derivation.js'
 
 /**
  * Returns 32 bytes per secret: the SipHash key for heartbeats from a to b, then the one from b to
@@ -15,13 +16,12 @@ import { createHash, hkdfSync } from 'node:crypto'
  */
 export function heartbeatKeys(pair: string, secrets: readonly string[]): Uint8Array {
   const each = secrets.length === 0 ? [''] : secrets
-  const keys = each.map((secret) => hkdfSync('sha256', secret, pair, 'hotpair beat keys 1', 32))
-  return Buffer.concat(keys.map((key) => new Uint8Array(key)))
+  return Buffer.concat(each.map((secret) => hkdfOf({ secret, pair }, 'hotpair beat keys 1', 32)))
 }
 
 /** The 16-byte key of the digests that compare pages of a shared state. */
 export function regionKey(pair: string, secret: string | undefined): Uint8Array {
-  return new Uint8Array(hkdfSync('sha256', secret ?? '', pair, 'hotpair region key 1', 16))
+  return new Uint8Array(hkdfOf({ secret: secret ?? '', pair }, 'hotpair region key 1', 16))
 }
 
 /** The 64-bit digest that identifies the pair in each heartbeat. */

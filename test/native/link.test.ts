@@ -233,3 +233,18 @@ t.test('a process or a worker can end while the thread is busy', async (t) => {
   await once(worker, 'message')
   t.equal(await worker.terminate(), 1)
 })
+
+t.test(
+  'a worker thread closes the sockets of a warm-up or a relay without a warning',
+  async (t) => {
+    const load = (name) => `await import('${import.meta.resolve(`#lib/${name}.js`)}')`
+    const source = `const { loseLinks } = ${load('member/warmup-links')}
+    await loseLinks((${load('native/link')}).nativeLinks(false))
+    const { SidePipe } = ${load('native/side-pipe')}
+    new SidePipe((${load('native/load')}).loadBinding(), { open() {} }, () => {}).close()`
+    const url = new URL(`data:text/javascript,${encodeURIComponent(source)}`)
+    const worker = new Worker(url, { stderr: true })
+    const [printed, [code]] = await Promise.all([worker.stderr.toArray(), once(worker, 'exit')])
+    t.strictSame([printed.join(''), code], ['', 0])
+  },
+)

@@ -6,7 +6,7 @@
  * alert lets the client distinguish a wrong secret from a pair that is not served.
  */
 
-import { hkdfSync, randomBytes } from 'node:crypto'
+import { randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { connect, createSecureContext, TLSSocket } from 'node:tls'
 import { pairDigest } from '../../files/file-name.js'
@@ -16,6 +16,7 @@ import {
   type TlsOutcome,
   wrongSecretAlerts,
 } from '../../peer/tls.js'
+import { hkdfOf } from '../../util/key-derivation.js'
 import { pingProtocol } from '../../wire/witness.js'
 
 const secureContext = createSecureContext(pskOnlyOptions)
@@ -35,8 +36,8 @@ export interface PreSharedKey {
  * accept two secrets during a rotation.
  */
 export function deriveKey(secret: string, pair: string): PreSharedKey {
-  const key = Buffer.from(hkdfSync('sha256', secret, pair, label, 32))
-  const keyId = Buffer.from(hkdfSync('sha256', secret, pair, `${label} name`, 8)).toString('hex')
+  const key = hkdfOf({ secret, pair }, label, 32)
+  const keyId = hkdfOf({ secret, pair }, `${label} name`, 8).toString('hex')
   return { key, identity: `${label} ${pairDigest(pair)} ${keyId}` }
 }
 
