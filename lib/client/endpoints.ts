@@ -207,7 +207,7 @@ export class Endpoints {
     const conditions = this.#endpoints.map(({ name, status, failure, silentChecks }) => {
       if (status === undefined) return failure?.message ?? `${name} has not answered`
       if (silentChecks >= maxSilentChecks) return `${name} is not answering`
-      return `${name} is ${['neither primary nor standby', 'standby', 'primary'][status.rank]}`
+      return `${name} is ${['neither primary nor standby, or is cut off', 'standby', 'primary'][status.rank]}`
     })
     return conditions.join('; ')
   }

@@ -175,6 +175,11 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
     this.#host.health.share()
   }
 
+  /** See `ServiceMember.isOverdue`. */
+  get isOverdue(): boolean {
+    return this.#host.health.isOverdue
+  }
+
   /** See `ServiceMember.peerNames`. */
   get peerNames(): ReadonlySet<string> | undefined {
     return this.#host.server.peerNames

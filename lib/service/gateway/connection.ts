@@ -141,6 +141,8 @@ export interface Shared extends ConnectionOptions, LiveShared {
   callCount: number
   /** When a client was last refused or evicted because of `maxClients`. */
   surplusAt: number
+  /** As of the last status interval, calls have waited for longer than a failover takes. */
+  isOverdue: boolean
   isClosing: boolean
 }
 
@@ -365,7 +367,10 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
   sendStatus(): void {
     const { member, isClosing, inputBytes, pair = '' } = this.#shared
     const { role, epoch } = member
-    const rank = !isClosing && (role === 'primary' || role === 'standby') ? role : 'unavailable'
+    // It may have been replaced, and a client behind one address looks further only beside a lower rank.
+    const isCutOff = role === 'primary' && this.#shared.isOverdue && !this.#isLocal
+    const isServing = !isClosing && !isCutOff
+    const rank = isServing && (role === 'primary' || role === 'standby') ? role : 'unavailable'
     const maxBytes = inputBytes - callerBytes(this.#caller)
     const { reads, live } = this.#shared
     const features =

@@ -131,6 +131,7 @@ export class Gateway implements Observer {
       ...sets,
       callCount: 0,
       surplusAt: Number.NEGATIVE_INFINITY,
+      isOverdue: false,
       isClosing: false,
     }
     this.#effects = new EffectSupervisor({
@@ -223,6 +224,7 @@ export class Gateway implements Observer {
     const isRepeated = change === undefined && this.#hasFailedOver
     this.#hasFailedOver = change?.cause === 'takeover' && change.verdict !== undefined
     if (isRepeated) return
+    this.#shared.isOverdue = false
     if (this.#hasFailedOver) this.#onFailover()
     else this.#sendStatus()
     this.#shared.waits.checkAll()
@@ -277,6 +279,7 @@ export class Gateway implements Observer {
         this.rehearsal.onInterval()
         this.#kept.update()
         this.#shared.live?.checkState()
+        this.#shared.isOverdue = this.#shared.member.isOverdue === true
         broadcast(this.#shared.clock, this.#shared.connections, (each) => each.onInterval())
       },
       'periodic',

@@ -26,6 +26,8 @@ import { Progress } from './request-order.js'
 export interface ServiceMember {
   readonly role: string
   readonly mode?: string | undefined
+  /** Calls have been waiting for the peer or the arbiter for longer than a failover takes. */
+  readonly isOverdue?: boolean
   readonly epoch: number
   readonly history: string | undefined
   /** The `Program.names` of a connected peer whose code differs. */
