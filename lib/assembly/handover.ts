@@ -29,7 +29,7 @@ const maxFailures = 2
 /** The part of the deadline that the comparison of a large state may use. */
 const comparisonShare = 0.5
 const offerEveryMs = 20
-/** How long an attempt waits for a peer that is cut off, hangs or cannot write. */
+/** How long an attempt or a stop waits for a peer that is cut off, hangs or cannot write. */
 const maxUnfitMs = 2_000
 
 type SwitchoverEvent = Extract<UntimedEvent, { type: 'switchover' }>
@@ -85,6 +85,8 @@ export class Handover<State> {
   #stopPhaseSince = 0
   /** The first probe whose answer counts for the stop. */
   #stopProbeNo = 0
+  /** When a closing member last found that its peer could become the standby. */
+  #peerFitAt = 0
   #hasTried = false
   #hasChecked = false
   /** Lets a closing member continue as soon as an attempt has ended, or its standby has answered. */
@@ -142,6 +144,7 @@ export class Handover<State> {
   #enter(phase: StopPhase): void {
     this.#stopPhase = phase
     this.#stopPhaseSince = this.#parts.clock.now()
+    this.#peerFitAt = this.#stopPhaseSince
     this.#stopProbeNo = this.#parts.server.replicator.probe.nextNo
     this.#hasTried = false
   }
@@ -149,10 +152,14 @@ export class Handover<State> {
   #continueStop(request: StopRequest): void {
     const { clock, runtime, server } = this.#parts
     const next = () => this.#continueStop(request)
+    const isSolo = runtime.state.role === 'primary' && !this.#isPaired
+    if (!isSolo || !(this.#isPeerBlocked || request.isArbiterUnavailable()))
+      this.#peerFitAt = clock.now()
     const facts = this.#stopFacts(request)
     const step = nextStopStep(this.#stopPhase ?? 'serving', facts)
     this.#onEnd = undefined
     if (step === 'stop') {
+      if (facts.isHandingOver && this.#attempt?.timer) this.#fail('standby-lost')
       request.onStop?.(facts.isUnanswered)
       return runtime.post({ type: 'close-asked' })
     }
@@ -198,6 +205,7 @@ export class Handover<State> {
       isReady: this.#isReady,
       hasQueuedInput: counts.waiting > 0,
       isPeerJoining: isPeerJoining(state, config) && !sender.isStuck && !request.isPeerRefused?.(),
+      isPeerStalled: clock.now() - this.#peerFitAt > maxUnfitMs,
       isUnanswered: reliesOnStandby && !this.#hasAnswered(this.#stopProbeNo),
       ackTimeoutMs: config.ackTimeout,
       hasStorage: server.storage !== undefined,
@@ -307,9 +315,14 @@ export class Handover<State> {
 
   /** A closing primary answers no calls anyway. It gives up only a verification without a link. */
   #isPeerUnfit({ kind }: Attempt): boolean {
+    if (!this.isClosing) return this.#isPeerBlocked
+    return kind === 'step-down' && this.#parts.runtime.state.link === undefined
+  }
+
+  /** The peer is cut off, hangs or cannot write. */
+  get #isPeerBlocked(): boolean {
     const { runtime, server } = this.#parts
     const { peer, link } = runtime.state
-    if (this.isClosing) return kind === 'step-down' && link === undefined
     if (link === undefined || peer?.hungIn !== undefined) return true
     return !this.#isPaired && server.peerCauses['storage-blocking'] !== undefined
   }

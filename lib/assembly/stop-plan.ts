@@ -32,6 +32,8 @@ export interface StopFacts {
   readonly hasQueuedInput: boolean
   /** The peer is on its way to becoming the standby, and has neither failed nor been refused. */
   readonly isPeerJoining: boolean
+  /** The peer is no standby, and has been unable to become one for a while. */
+  readonly isPeerStalled: boolean
   /** This member has a standby whose event loop has not answered since calls were refused. */
   readonly isUnanswered: boolean
   readonly ackTimeoutMs: number
@@ -50,6 +52,8 @@ export function nextStopStep(phase: StopPhase, facts: StopFacts): StopStep {
   const hasTime = waitedMs < timeoutMs
   if (phase === 'serving')
     return facts.hasOutputsToPass && hasTime ? 'pass-outputs' : 'refuse-calls'
+  // Without storage the state would be lost, so even a small chance is worth the wait.
+  if (phase === 'closing' && facts.isPeerStalled && facts.hasStorage) return 'stop'
   if (facts.isHandingOver) return 'wait'
   if (phase === 'passing')
     return facts.isFenced && hasTime && waitedMs < closingDrainMs ? 'wait' : 'refuse-calls'

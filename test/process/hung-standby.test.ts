@@ -69,3 +69,24 @@ t.test('an idle service does not rely on an earlier verification', async (t) => 
   await pair.kill('a', 'SIGTERM')
   t.same(pair.faultCodes, ['ERR_HOTPAIR_LAST_COPY'])
 })
+
+for (const isDropped of [true, false]) {
+  t.test(`with storage, a close does not wait for it; dropped before: ${isDropped}`, async (t) => {
+    const times = {
+      windowMs: 2_000,
+      hangAfterMs: 2_000,
+      ackTimeoutMs: 1_000,
+      closeTimeoutMs: 3_600_000,
+    }
+    const { pair, block } = await pairOf(t, service, { service: {}, storage: {}, ...times })
+    const client = await connect({ endpoints: [pair.listen.a] })
+    t.teardown(() => void client.close())
+    await client.call('add')
+    await block()
+    if (isDropped) await pair.untilStatus('a', ({ mode }) => mode === 'solo')
+    await pair.stop('a')
+    await pair.kill('b')
+    await pair.startBoth()
+    t.equal(await client.call('add'), 2)
+  })
+}
