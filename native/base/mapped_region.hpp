@@ -29,9 +29,6 @@ class MappedRegion {
   // Gives the memory back; every pointer into it is dead. Idempotent.
   void close() noexcept;
 
-  // Faults in the first `bytes` with one call. Does nothing before Linux 5.14 or on other systems.
-  void populate(std::size_t bytes) noexcept;
-
   std::uint8_t* data() const noexcept { return data_; }
   std::size_t size() const noexcept { return size_; }
   std::span<std::uint8_t> bytes() const noexcept { return {data_, size_}; }

@@ -29,13 +29,6 @@ MappedRegion& MappedRegion::operator=(MappedRegion&& other) noexcept {
   return *this;
 }
 
-void MappedRegion::populate(std::size_t bytes) noexcept {
-  CHECK(bytes <= size_);
-#if defined(MADV_POPULATE_WRITE)
-  madvise(data_, bytes, MADV_POPULATE_WRITE);
-#endif
-}
-
 void MappedRegion::close() noexcept {
   if (size_ == 0) return;
   // ENOMEM: the kernel merged it with its neighbours, and splitting them would exceed

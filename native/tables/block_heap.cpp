@@ -1,8 +1,6 @@
 #include "tables/block_heap.hpp"
 
 #include <algorithm>
-#include <cstdio>
-#include <cstdlib>
 #include <utility>
 
 #include "base/check.hpp"
@@ -26,14 +24,6 @@ constexpr std::size_t kLinearClassBytes = 4096;
 constexpr std::size_t kSpareHoleBytes = std::size_t{16} << 10;
 constexpr std::size_t kSpareSegments = 4;
 
-MappedRegion map_or_abort(std::size_t bytes) {
-  auto region = MappedRegion::open(bytes, "allocating table memory");
-  if (region.ok()) return std::move(region).value();
-  std::fprintf(stderr, "hotpair: out of memory: cannot allocate %zu bytes for tables (errno %d)\n",
-               bytes, region.error().os_error);
-  std::abort();
-}
-
 }  // namespace
 
 BlockHeap::BlockHeap() {
@@ -45,8 +35,8 @@ BlockHeap::BlockHeap() {
 
 BlockHeap::~BlockHeap() {
   for (const SizeClass& size_class : classes_) {
-    for (const MappedRegion& segment : size_class.segments) {
-      ASAN_UNPOISON_MEMORY_REGION(segment.data(), segment.size());
+    for (const std::uint8_t* segment : size_class.segments) {
+      ASAN_UNPOISON_MEMORY_REGION(segment, kSegmentBytes);
     }
   }
 }
@@ -95,7 +85,7 @@ BlockId BlockHeap::take_id() {
   if (unused_id_ != 0) return std::exchange(unused_id_, block(unused_id_).size);
   CHECK(highest_id_ < UINT32_MAX);
   if (++highest_id_ / kBlocksPerTablePart == table_.size()) {
-    table_.push_back(map_or_abort(kBlocksPerTablePart * sizeof(Block)));
+    table_.push_back(extents_.allocate(kBlocksPerTablePart * sizeof(Block)));
   }
   memory_bytes_ += sizeof(Block);
   return highest_id_;
@@ -114,7 +104,7 @@ void BlockHeap::place(BlockId id, std::size_t size) {
   placed.size = static_cast<std::uint32_t>(size);
   SizeClass* size_class = class_of(size);
   if (size_class == nullptr) {
-    placed.data = (large_blocks_[id] = map_or_abort(size)).data();
+    placed.data = extents_.allocate(size);
     memory_bytes_ += size;
     return;
   }
@@ -128,7 +118,7 @@ void BlockHeap::vacate(BlockId id) {
   const Block& old = block(id);
   SizeClass* size_class = class_of(old.size);
   if (size_class == nullptr) {
-    large_blocks_.erase(id);
+    extents_.release(old.data);
     memory_bytes_ -= old.size;
     return;
   }
@@ -153,18 +143,20 @@ BlockHeap::Slot* BlockHeap::take_slot(SizeClass& size_class) {
 
 void BlockHeap::add_segment(SizeClass& size_class) {
   if (spare_segments_.empty()) {
-    MappedRegion& segment = spare_segments_.emplace_back(map_or_abort(kSegmentBytes));
+    std::uint8_t* segment = spare_segments_.emplace_back(extents_.allocate(kSegmentBytes));
     // Page faults are the largest cost of a load. A class's first segment may stay almost empty.
-    if (!size_class.segments.empty()) segment.populate(kSegmentBytes - size_class.slot_bytes);
+    if (!size_class.segments.empty()) {
+      ExtentPool::populate(segment, kSegmentBytes - size_class.slot_bytes);
+    }
   }
-  size_class.segments.push_back(std::move(spare_segments_.back()));
+  size_class.segments.push_back(spare_segments_.back());
   spare_segments_.pop_back();
-  ASAN_POISON_MEMORY_REGION(size_class.segments.back().data(), kSegmentBytes);
+  ASAN_POISON_MEMORY_REGION(size_class.segments.back(), kSegmentBytes);
 }
 
 BlockHeap::Slot* BlockHeap::last_slot(const SizeClass& size_class) noexcept {
   const std::size_t index = (size_class.slot_count - 1) % (kSegmentBytes / size_class.slot_bytes);
-  return reinterpret_cast<Slot*>(size_class.segments.back().data() + index * size_class.slot_bytes);
+  return reinterpret_cast<Slot*>(size_class.segments.back() + index * size_class.slot_bytes);
 }
 
 // Shortens the class by its last slot.
@@ -183,10 +175,14 @@ void BlockHeap::remove_hole(SizeClass& size_class) {
   --size_class.slot_count;
   memory_bytes_ -= size_class.slot_bytes;
 
-  MappedRegion& segment = size_class.segments.back();
-  if (reinterpret_cast<std::uint8_t*>(last) != segment.data()) return;
-  ASAN_UNPOISON_MEMORY_REGION(segment.data(), segment.size());
-  if (spare_segments_.size() < kSpareSegments) spare_segments_.push_back(std::move(segment));
+  std::uint8_t* segment = size_class.segments.back();
+  if (reinterpret_cast<std::uint8_t*>(last) != segment) return;
+  ASAN_UNPOISON_MEMORY_REGION(segment, kSegmentBytes);
+  if (spare_segments_.size() < kSpareSegments) {
+    spare_segments_.push_back(segment);
+  } else {
+    extents_.release(segment);
+  }
   size_class.segments.pop_back();
 }
 

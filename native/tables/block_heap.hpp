@@ -4,17 +4,14 @@
 // deletions would return nothing to the system. Here, the blocks of each size class form a dense
 // array, and compact() moves the last ones into the holes. Blocks are therefore known by number,
 // and a table has their addresses. The work is at most one copy for each freed block.
-//
-// The process ends if the system refuses memory, because a change must not be half applied.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
-#include <map>
 #include <span>
 #include <vector>
 
-#include "base/mapped_region.hpp"
+#include "tables/extent_pool.hpp"
 
 namespace hotpair::tables {
 
@@ -43,7 +40,7 @@ class BlockHeap {
     return {block(id).data, block(id).size};
   }
 
-  // Fills holes and unmaps the memory that this empties.
+  // Fills holes and frees the memory that this empties.
   void compact();
 
   // Blocks, holes and the table. The unused end of each class's last segment is not counted.
@@ -70,7 +67,7 @@ class BlockHeap {
     std::size_t slot_bytes = 0;
     // Holes included.
     std::size_t slot_count = 0;
-    std::vector<MappedRegion> segments;
+    std::vector<std::uint8_t*> segments;
     std::vector<Slot*> holes;
     bool is_fragmented = false;
   };
@@ -78,12 +75,12 @@ class BlockHeap {
   static constexpr std::size_t kBlocksPerTablePart = 16384;
 
   Block& block(BlockId id) const noexcept {
-    auto* part = reinterpret_cast<Block*>(table_[id / kBlocksPerTablePart].data());
+    auto* part = reinterpret_cast<Block*>(table_[id / kBlocksPerTablePart]);
     return part[id % kBlocksPerTablePart];
   }
 
   BlockId take_id();
-  // Null for a block that needs a mapping of its own.
+  // Null for a block that needs an extent of its own.
   SizeClass* class_of(std::size_t size) noexcept;
   void place(BlockId id, std::size_t size);
   void vacate(BlockId id);
@@ -92,14 +89,14 @@ class BlockHeap {
   static Slot* last_slot(const SizeClass& size_class) noexcept;
   void remove_hole(SizeClass& size_class);
 
+  ExtentPool extents_;
   // In parts, so that growing copies nothing. It does not shrink.
-  std::vector<MappedRegion> table_;
+  std::vector<std::uint8_t*> table_;
   BlockId highest_id_ = 0;
   BlockId unused_id_ = 0;
   std::vector<SizeClass> classes_;
   std::vector<SizeClass*> fragmented_;
-  std::vector<MappedRegion> spare_segments_;
-  std::map<BlockId, MappedRegion> large_blocks_;
+  std::vector<std::uint8_t*> spare_segments_;
   std::size_t memory_bytes_ = 0;
   std::size_t block_count_ = 0;
 };

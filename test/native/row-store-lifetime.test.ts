@@ -1,6 +1,7 @@
 /** The addon's row store survives interrupts, garbage collection and the end of a worker. */
 
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { setImmediate } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
@@ -90,4 +91,18 @@ t.test('the addon refuses invalid arguments, and calls after close', async (t) =
   for (const [method, ...list] of calls) t.throws(() => Reflect.apply(method, {}, list), TypeError)
   store.close()
   t.throws(() => store.get(0, ''), { code: 'ERR_HOTPAIR_CLOSED' })
+})
+
+t.test('scattered deletions of large rows add no mappings, and harm no neighbour', async (t) => {
+  const mappings = () => readFileSync('/proc/self/maps', 'latin1').split('\n').length
+  const rowOf = (key) => String(key % 10).repeat(66_000 + 100 * key)
+  const keys = Array.from({ length: 800 }, (_, key) => key)
+  const store = openRowStore()
+  for (const key of keys) store.set(0, `${key}`, rowOf(key))
+  const before = mappings()
+  for (const key of keys) if (key % 2) store.set(0, `${key}`, undefined)
+  t.ok(mappings() - before < 100, 'one for each row would make 400')
+  for (const key of keys) if (key % 2) store.set(0, `${key}`, rowOf(key))
+  t.ok(keys.every((key) => store.get(0, `${key}`) === rowOf(key)))
+  store.close()
 })
