@@ -159,7 +159,9 @@ export class Host<State> {
     this.journal = createJournal(config, this.incarnation, fault)
     this.#assembly = this.#assemble(region, deliver)
     this.server = this.#assembly.server
-    const peer = createPeer(config, this.incarnation, receivedPerLink, fault)
+    const mayReplaceLink = () =>
+      this.state.role === 'standby' || this.state.peer?.presence.role === 'standby'
+    const peer = createPeer(config, this.incarnation, { receivedPerLink, mayReplaceLink, fault })
     this.#peer = peer
     this.orphans = new OrphanReporter(config, { emit, fault })
     this.arbitration = new Arbitration(config, this.#assembly, { emit, fault })
@@ -561,8 +563,15 @@ function createJournal<State>(
 function createPeer<State>(
   config: Config<State>,
   incarnation: Incarnation,
-  receivedPerLink: () => readonly number[],
-  fault: (error: PairError) => void,
+  {
+    receivedPerLink,
+    mayReplaceLink,
+    fault,
+  }: {
+    receivedPerLink(): readonly number[]
+    mayReplaceLink(): boolean
+    fault(error: PairError): void
+  },
 ): Peer {
   const { pair, member, settings, secrets, certificate, addresses, limits, windowMs } = config
   return new Peer({
@@ -586,6 +595,7 @@ function createPeer<State>(
     maxPacketBytes: packetLimit(limits.inputBytes),
     clock: systemClock,
     openLink: config.nativeLink ? nativeLinks(secrets.length > 0) : undefined,
+    mayReplaceLink,
     paths: { windowMs, heartbeatCounts: receivedPerLink },
     random: Math.random,
   })

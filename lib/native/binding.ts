@@ -32,7 +32,7 @@ export type FileCall = readonly [
 export type FileFacts = readonly [descriptor: number, device: bigint, inode: bigint, size: number]
 
 /** The required `Binding.abi`. Raise it, here and in C++, with every incompatible change. */
-export const bindingAbi = 18
+export const bindingAbi = 19
 
 /**
  * The addon's exports. Methods of the handles that it returns throw a TypeError if `this` is not
@@ -81,6 +81,7 @@ export interface Binding {
     key: Uint8Array,
     isClient: boolean,
     onReady: () => void,
+    renewalBytes: number,
   ): LinkHandle
   /** Whether this process has an OpenSSL that `openLink` can use. */
   hasTls(): boolean
@@ -655,6 +656,9 @@ export interface CallWordFacts {
 export interface WatchdogHandle {
   /** Calls `read`. Returns false if it was interrupted, which runs no `catch` or `finally`. */
   run(read: () => void): boolean
+  /** Inside `read`, defers an interrupt until `resume`. Returns false if one is on its way already. */
+  defer(): boolean
+  resume(): void
   /** Ends the thread. Idempotent. */
   close(): void
 }

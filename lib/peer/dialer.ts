@@ -54,6 +54,8 @@ export class Dialer {
   readonly #backoff: Backoff
   #isStopped = false
   #isLinked = false
+  // This round looks for a connection to replace the link.
+  #isReplacing = false
   #wasRefused = false
   // Set if `dialNow` was called during a round.
   #shouldSkipBackoff = false
@@ -90,6 +92,22 @@ export class Dialer {
     else this.#startRound()
   }
 
+  /** Runs one round although the link is up. If that fails, the link stays. */
+  dialBesideLink(): void {
+    if (this.#round !== undefined || this.#isStopped) return
+    this.#isReplacing = true
+    this.#startRound()
+  }
+
+  /** The connection that was just accepted is the link. Call again after closing a former one. */
+  linkUp(): void {
+    this.#isLinked = true
+    this.#isReplacing = false
+    this.#shouldSkipBackoff = false
+    this.#pathMonitor?.stop()
+    if (!this.#isStopped) this.#pathMonitor?.watch(this.#currentPath)
+  }
+
   /** Redials after a backoff, which is reset if the link had been stable. */
   linkDown(wasStable: boolean): void {
     this.#isLinked = false
@@ -115,6 +133,7 @@ export class Dialer {
     this.#wasRefused = false
     this.#round = this.#dialAll().finally(() => {
       this.#round = undefined
+      this.#isReplacing = false
       this.#scheduleRound()
     })
   }
@@ -137,7 +156,7 @@ export class Dialer {
   }
 
   get #isDone(): boolean {
-    return this.#isLinked || this.#isStopped
+    return (this.#isLinked && !this.#isReplacing) || this.#isStopped
   }
 
   // One round. Never rejects: failures are reported to the owner.
@@ -221,11 +240,7 @@ export class Dialer {
     return new Promise((resolve) => {
       const handshake = new Handshake(socket, 'dialer', context, (outcome) => {
         this.#cancelStep = undefined
-        if (outcome.kind === 'accepted') {
-          this.#isLinked = true
-          this.#shouldSkipBackoff = false
-          if (!this.#isStopped) this.#pathMonitor?.watch(this.#currentPath)
-        }
+        if (outcome.kind === 'accepted') this.linkUp()
         const isRefused = outcome.kind === 'refused'
         const isWrongSecret = isRefused && outcome.refusal.code === 'ERR_HOTPAIR_PEER_SECRET'
         if (!(isWrongSecret && hasAnotherSecret)) {

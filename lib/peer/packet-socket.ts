@@ -17,6 +17,8 @@ import { type Connection, lingerMs, type PacketReceiver, teardownDelayMs } from 
 export type { PacketReceiver }
 
 const readBufferBytes = 65_536
+/** A TLS record takes up to two more cipher blocks than its data. */
+const recordOverheadBytes = 32
 
 export class PacketSocket implements Connection {
   readonly remote: Address
@@ -26,6 +28,9 @@ export class PacketSocket implements Connection {
   readonly #decoder: PacketDecoder
   #linger: Timer | undefined
   #chunkCount = 0
+  /** An estimate of what the cipher has processed in both directions. */
+  #usedBytes = 0
+  #usageWatch: { readonly bytes: number; readonly notify: () => void } | undefined
   #closeReason = 'the connection was closed'
   #isClosed = false
   /** The socket may be destroyed without a delay. */
@@ -75,6 +80,20 @@ export class PacketSocket implements Connection {
 
   write(bytes: Uint8Array): void {
     this.#socket.write(bytes)
+    this.#count(bytes.length)
+  }
+
+  /** Calls `notify` once, in a later turn, after `bytes` more have been sent or received. */
+  afterBytes(bytes: number, notify: () => void): void {
+    this.#usageWatch = { bytes: this.#usedBytes + bytes, notify }
+  }
+
+  #count(bytes: number): void {
+    const watch = this.#usageWatch
+    this.#usedBytes += bytes + recordOverheadBytes
+    if (watch === undefined || this.#usedBytes < watch.bytes) return
+    this.#usageWatch = undefined
+    this.#clock.nextTurn(() => this.#isClosed || watch.notify())
   }
 
   /** Two nested turns guarantee a poll phase in between, so the kernel buffer has been read. */
@@ -154,6 +173,7 @@ export class PacketSocket implements Connection {
 
   #read(chunk: Buffer): void {
     this.#chunkCount++
+    this.#count(chunk.length)
     const fault = this.#decoder.push(chunk, this.#onBody)
     if (fault !== undefined && !this.#isClosed) this.receiver.fault(fault)
     // Later data must not overtake what the stream still holds.

@@ -27,6 +27,7 @@ import type { Paths } from './data-path.js'
 import { Dialer } from './dialer.js'
 import type { HandshakeContext, HandshakeOutcome } from './handshake.js'
 import { identify } from './identify.js'
+import { renewKeysOf } from './key-renewal.js'
 import { Link, type LinkLimits, type LinkOwner } from './link.js'
 import { Listener } from './listener.js'
 import { NativeUpgrade } from './native-upgrade.js'
@@ -61,6 +62,10 @@ export interface PeerOptions {
   /** Returns a number in [0, 1). */
   readonly random: () => number
   readonly limits?: Partial<LinkLimits>
+  /** After this many bytes, a stream link with TLS is replaced. */
+  readonly renewalBytes?: number
+  /** False while a new link would restart a state transfer. */
+  readonly mayReplaceLink?: () => boolean
   /** Supported protocol versions. Default: those in `wire/hello.ts`. */
   readonly protocol?: { readonly newest: number; readonly oldest: number }
 }
@@ -325,6 +330,7 @@ export class Peer implements PeerPort {
       return
     }
     this.#link?.close('replaced')
+    this.#dialer?.linkUp()
     this.#connection?.completeTeardown()
     this.#connection = connection
     const { pair, member, incarnation, settings } = hello
@@ -341,10 +347,21 @@ export class Peer implements PeerPort {
       { clock: this.#options.clock, limits: this.#limits, owner: this.#linkOwner(handlers) },
     )
     this.#link = link
+    if (connection instanceof PacketSocket && this.#context.preSharedKeys)
+      this.#renewKeys(connection, link)
     this.#secretInUse = secretIndex
     this.#counters.links++
     this.#refusals.reset()
     handlers.linkUp(link)
+  }
+
+  #renewKeys(connection: PacketSocket, link: Link): void {
+    const { renewalBytes, mayReplaceLink } = this.#options
+    renewKeysOf(connection, {
+      bytes: renewalBytes,
+      replace: () => mayReplaceLink?.() !== false && this.#dialer?.dialBesideLink(),
+      close: () => link.close('its TLS keys must be renewed'),
+    })
   }
 
   #linkOwner(handlers: PeerHandlers): LinkOwner {

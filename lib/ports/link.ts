@@ -36,8 +36,10 @@ export interface LinkRequest {
   readonly maxBodyBytes: number
   /** The types of packet that do not halt the thread. */
   readonly streamTypes: readonly number[]
-  /** The key has 32 bytes. */
-  readonly tls: { readonly key: Uint8Array; readonly isClient: boolean } | undefined
+  /** The key has 32 bytes. The session's keys are replaced after `renewalBytes`. */
+  readonly tls:
+    | { readonly key: Uint8Array; readonly isClient: boolean; readonly renewalBytes?: number }
+    | undefined
   /** There may be something to read, or room to write. It must call `read`. */
   onReady(): void
 }

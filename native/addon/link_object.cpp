@@ -220,8 +220,10 @@ std::optional<datalink::LinkOptions> link_options(const Napi::CallbackInfo& info
   const auto limit = socket ? whole_argument(info, 1, 1, INT_MAX / 4) : std::nullopt;
   const auto types = limit ? bytes_argument(info, 2) : std::nullopt;
   const auto key = types ? bytes_argument(info, 3) : std::nullopt;
-  if (!socket || !limit || !types || !key) return std::nullopt;
+  const auto renewal = key ? whole_argument(info, 6, 1, INT_MAX) : std::nullopt;
+  if (!socket || !limit || !types || !key || !renewal) return std::nullopt;
   datalink::TlsOptions tls{};
+  tls.renewal_bytes = static_cast<std::uint64_t>(*renewal);
   const bool is_key_valid = key->empty() || key->size() == tls.key.size();
   if (!is_key_valid || !info[4].IsBoolean() || !info[5].IsFunction()) {
     Napi::TypeError::New(info.Env(), "the data link's options are malformed")

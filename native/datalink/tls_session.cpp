@@ -13,6 +13,8 @@ namespace {
 constexpr char kIdentity[] = "hotpair native link 1";
 // A peer that reads nothing and keeps asking for new keys could otherwise make the output grow.
 constexpr std::size_t kMaxOutputBytes = std::size_t{1} << 20;
+// SSL_KEY_UPDATE_REQUESTED: the peer replaces its key too, also if it is release 0.4.0.
+constexpr int kUpdateBothKeys = 1;
 
 }  // namespace
 
@@ -77,6 +79,7 @@ void TlsSession::shake_hands() noexcept {
 std::size_t TlsSession::decrypt(Bytes received, Room into) noexcept {
   CHECK(into.size() >= received.size() + kRecordBytes);
   clear_errors();
+  used_bytes_ += received.size();
   const int size = static_cast<int>(received.size());
   if (library_.BIO_write(input_, received.data(), size) != size) has_failed_ = true;
   if (library_.BIO_ctrl_pending(output_) > kMaxOutputBytes) has_failed_ = true;
@@ -96,15 +99,25 @@ std::size_t TlsSession::decrypt(Bytes received, Room into) noexcept {
 
 void TlsSession::encrypt(Bytes plaintext) noexcept {
   CHECK(is_established_);
+  if (used_bytes_ >= options_.renewal_bytes) renew_keys();
   const int size = static_cast<int>(plaintext.size());
   if (has_failed_ || library_.SSL_write(ssl_, plaintext.data(), size) == size) return;
   has_failed_ = true;
   clear_errors();
 }
 
+// The message leaves with the next record, and nobody waits for an answer. OpenSSL refuses while it
+// has read a part of the peer's own message, and the next write then tries again.
+void TlsSession::renew_keys() noexcept {
+  if (library_.SSL_key_update(ssl_, kUpdateBothKeys) == 1) used_bytes_ = 0;
+  clear_errors();
+}
+
 std::size_t TlsSession::take_output(Room into) noexcept {
   const int count = library_.BIO_read(output_, into.data(), static_cast<int>(into.size()));
-  return static_cast<std::size_t>(std::max(0, count));
+  const auto taken = static_cast<std::size_t>(std::max(0, count));
+  used_bytes_ += taken;
+  return taken;
 }
 
 void TlsSession::on_incomplete(int result) noexcept {

@@ -15,6 +15,8 @@ namespace hotpair::datalink {
 struct TlsOptions {
   std::array<std::uint8_t, 32> key;
   bool is_client;
+  // Both keys are replaced after this many encrypted bytes, sent or received.
+  std::uint64_t renewal_bytes;
 };
 
 class TlsSession {
@@ -44,6 +46,7 @@ class TlsSession {
  private:
   bool configure() noexcept;
   void shake_hands() noexcept;
+  void renew_keys() noexcept;
   void clear_errors() const noexcept;
   void on_incomplete(int result) noexcept;
   static unsigned copy_key(ssl_st* ssl, const char* identity, unsigned char* key, unsigned room);
@@ -54,6 +57,8 @@ class TlsSession {
   ssl_st* ssl_ = nullptr;
   bio_st* input_ = nullptr;
   bio_st* output_ = nullptr;
+  // Since this side last asked for new keys.
+  std::uint64_t used_bytes_ = 0;
   bool is_established_ = false;
   bool has_failed_ = false;
 };
