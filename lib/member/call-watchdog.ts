@@ -17,6 +17,7 @@ import type { Suspects } from '../server/replica/suspects.js'
 import { attempt } from '../util/attempt.js'
 import { printable } from '../util/printable.js'
 import { type CallMark, handlerKinds } from '../wire/call-mark.js'
+import { prepareInterrupts, runInterruptibly } from './interrupts.js'
 
 const noteName = 'suspects.note'
 const noteVersion = 1
@@ -26,7 +27,7 @@ const maxNotedCalls = 16
 const maxTicket = 2 ** 30 - 1
 
 interface WatchdogOptions {
-  readonly program: Pick<Program, 'code'> & {
+  readonly program: Pick<Program, 'code' | 'isStrict'> & {
     readonly calls: Pick<Program['calls'], 'commands' | 'queries'>
   }
   readonly folder: string | undefined
@@ -49,6 +50,8 @@ export class CallWatchdog implements WatchdogPort {
 
   /** @throws NativeError if the thread cannot be started. */
   constructor({ program, folder, hangAfterMs }: WatchdogOptions) {
+    // At the first query, which may follow a takeover, this would discard optimized code.
+    if (program.isStrict) prepareInterrupts()
     // The names of timers and topics are not known ahead, so only calls are named in full.
     const labels = handlerKinds.map((kind) => `${kind}()`)
     const add = (kind: NamedCall['kind'], name: string) =>
@@ -108,7 +111,7 @@ export class CallWatchdog implements WatchdogPort {
   }
 
   run(read: () => void): boolean {
-    if (this.#inspector?.url() === undefined) return this.#handle.run(read)
+    if (this.#inspector?.url() === undefined) return runInterruptibly(this.#handle, read)
     // A breakpoint looks like an endless loop.
     read()
     return true

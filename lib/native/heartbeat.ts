@@ -18,6 +18,7 @@ import type {
 } from '../ports/heartbeat.js'
 import { systemClock } from '../runtime/clock.js'
 import { millis } from '../util/branded.js'
+import { decodeStall } from '../util/heartbeat-stall.js'
 import type {
   Binding,
   BoardFacts,
@@ -322,7 +323,7 @@ export function decodeBoard(binding: Binding, buffer: ArrayBuffer): HeartbeatVie
     heardAtMs: ms('heardAt'),
     presence: bytes('peerPresence', presenceBytes),
     peerCounters: bytes('peerCounters', counterBytes),
-    peerLoopStallMs: u32('peerVouchAge'),
+    ...decodeStall(u32('peerVouchAge')),
     isPeerBusy: u32('peerBusy') !== 0,
     ...decodeMark(u64('peerInFrame')),
     steppedDownEpoch: u64('renouncedNatively'),

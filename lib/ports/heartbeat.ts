@@ -40,6 +40,8 @@ export interface HeartbeatState {
    * does not count. 0 while the loop runs, and before any heartbeat.
    */
   readonly peerLoopStallMs: number
+  /** The peer's running call is taking so much memory that it is the cause if the peer dies now. */
+  readonly isPeerGrowing?: boolean | undefined
   /** The peer's event loop is in an announced block. */
   readonly isPeerBusy: boolean
   /** The frame that the peer was processing when its latest heartbeat left, or 0. */

@@ -14,3 +14,8 @@ export function outsideRequests<Args extends unknown[], Result>(
 ): (...args: Args) => Result {
   return (...args) => noRequest.runInAsyncScope(run, undefined, ...args)
 }
+
+/** A scope without a request's context, whose stores no other work shares. */
+export function createScope(): AsyncResource {
+  return noRequest.runInAsyncScope(() => new AsyncResource('hotpair'))
+}

@@ -452,6 +452,9 @@ export class Primary<State> {
   #endBatch(frameCount: number, startedAt: Instant): Instant {
     this.flushOutputs()
     const endedAt = this.#options.clock.now()
+    // The watchdog may have warned of a slow frame, so its end must be known before its outputs leave.
+    if (elapsed(startedAt, endedAt) >= maxProgressDelayMs)
+      this.#outbound?.hurry(this.#replica.frameNo)
     this.#durability.addWork(endedAt - startedAt)
     this.#flowControl.endBatch(frameCount, elapsed(startedAt, endedAt))
     return endedAt

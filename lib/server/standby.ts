@@ -591,9 +591,19 @@ export class Standby<State> implements StandbyPort {
 
   /**
    * Stops following, processes the backlog and applies the pending notices. The frame `skip` is
-   * skipped, and frames from `before` on stay in the backlog.
+   * skipped unless the primary has completed it, and frames from `before` on stay in the backlog.
    */
-  finish({ skip, before }: { readonly skip?: number; readonly before?: number } = {}): void {
+  finish({
+    skip: suspect = 0,
+    before,
+  }: {
+    readonly skip?: number
+    readonly before?: number
+  } = {}): void {
+    // A primary may be killed just after a call that it has warned of, and has then answered.
+    const { primaryProcessed } = this.#inbound
+    const skip = suspect > primaryProcessed ? suspect : undefined
+    this.#replica.suspects.acquit(primaryProcessed)
     this.#endStream()
     this.#processDiscarded(skip)
     this.receiver.cancel()

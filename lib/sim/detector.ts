@@ -9,6 +9,7 @@
 import type { HeartbeatView } from '../native/heartbeat.js'
 import type { HeartbeatState, HeartbeatTiming, PeerMarks } from '../ports/heartbeat.js'
 import type { Incarnation } from '../util/branded.js'
+import { decodeStall } from '../util/heartbeat-stall.js'
 import type { CallMark } from '../wire/call-mark.js'
 
 /** Offsets and role codes of the presence blob; see `lib/wire/presence.ts`. */
@@ -135,7 +136,7 @@ export class SimDetector {
       answeredSeq: BigInt(this.#answeredSeq),
       heardAtMs: this.#heardAt,
       presence: this.presence,
-      peerLoopStallMs: this.#loopStallMs,
+      ...decodeStall(this.#loopStallMs),
       isPeerBusy: this.#isBusy,
       ...(typeof this.#inFrame === 'number'
         ? { peerInFrame: this.#inFrame }
@@ -392,7 +393,7 @@ function verdictOf(
   hangAfterMs: number,
 ): HeartbeatState['verdict'] {
   if (isGone) return 'process-gone'
-  return loopStallMs >= hangAfterMs ? 'hung' : 'none'
+  return decodeStall(loopStallMs).peerLoopStallMs >= hangAfterMs ? 'hung' : 'none'
 }
 
 function read64(bytes: Uint8Array, at: number): bigint {

@@ -16,6 +16,7 @@ import type { HeartbeatTiming, PeerMarks } from '../ports/heartbeat.js'
 import { isSameTiming } from '../unit/timing.js'
 import { crashAgeMs } from '../unit/unit.js'
 import { type Incarnation, millis } from '../util/branded.js'
+import { growthAgeMs } from '../util/heartbeat-stall.js'
 import type { CallMark } from '../wire/call-mark.js'
 import type { SimTime } from './clock.js'
 import { SimDetector, SimHangLimit, SimLoopWatch, type SimPacket } from './detector.js'
@@ -273,9 +274,12 @@ export class SimHeartbeat implements Heartbeat {
     if (!this.#isStopped && this.#detector.onRejected()) this.#options.ring()
   }
 
-  /** The server is crashing inside the marked frame, as its signal handler would report. */
-  reportCrash(): void {
-    this.#crash = { loopStallMs: crashAgeMs, frameNo: this.#loopWatch.frameNo }
+  /** The server is crashing inside the marked frame, as its signal handler or watchdog would report. */
+  reportCrash(isOutOfMemory = false): void {
+    this.#crash = {
+      loopStallMs: isOutOfMemory ? growthAgeMs : crashAgeMs,
+      frameNo: this.#loopWatch.frameNo,
+    }
     this.#sendHeartbeat()
   }
 

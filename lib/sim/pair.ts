@@ -95,11 +95,11 @@ export class SimPair<State> {
   }
 
   /** Called inside `process`: the server reports a crash, waits a round trip, and dies. */
-  crash(id: MemberId): void {
+  crash(id: MemberId, cause?: 'out-of-memory'): void {
     const member = this.member(id)
     if (member === undefined) return
     member.block()
-    this.hosts[id].heartbeatOf(member.incarnation)?.reportCrash()
+    this.hosts[id].heartbeatOf(member.incarnation)?.reportCrash(cause !== undefined)
     this.options.clock.setTimer(millis(2 * this.options.heartbeatDelay()), () => this.kill(id))
   }
 

@@ -408,6 +408,7 @@ function mergeViews(view: HeartbeatView, last: HeartbeatView): HeartbeatView {
     presence: last.presence,
     peerCounters: last.peerCounters,
     peerLoopStallMs: last.peerLoopStallMs,
+    isPeerGrowing: last.isPeerGrowing,
     isPeerBusy: last.isPeerBusy,
     peerInFrame: last.peerInFrame,
     ...(last.peerInCall && { peerInCall: last.peerInCall }),

@@ -232,7 +232,8 @@ export class Unit implements UnitPort {
     const wasHung = this.#posted?.verdict === 'hung'
     const at = [view.peerInFrame, view.peerInCall?.high, view.peerInCall?.low].join()
     // The process may be gone already when its crash report is read.
-    const hasCrashed = view.peerLoopStallMs === crashAgeMs
+    const isOutOfMemory = view.isPeerGrowing === true && view.verdict === 'process-gone'
+    const hasCrashed = view.peerLoopStallMs === crashAgeMs || isOutOfMemory
     if (view.verdict === 'hung' || hasCrashed) {
       if (wasHung && at === this.#hungAt) return
       this.#posted = { incarnation: view.peerIncarnation, verdict: 'hung' }

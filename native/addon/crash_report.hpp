@@ -2,7 +2,8 @@
 //
 // The heartbeat thread still runs while the crashing thread is in its signal handler, so the
 // handler asks it to send the report and waits for the peer's answer. SIGKILL runs no handler, and
-// a signal from another process is not reported: neither says anything about the frame.
+// a signal from another process is not reported: neither says anything about the frame. A call
+// for which the OOM killer may come is therefore reported ahead (vigil/growth_watch.hpp).
 #pragma once
 
 #include <optional>
@@ -19,7 +20,7 @@ class CrashReport {
   // Installs the signal handlers. `seat` and `words` must outlive this object.
   // thread: JavaScript
   CrashReport(BeatSeat& seat, const heartbeat::PairWords& words, bool is_always);
-  ~CrashReport() = default;
+  ~CrashReport();
   CrashReport(const CrashReport&) = delete;
   CrashReport& operator=(const CrashReport&) = delete;
   CrashReport(CrashReport&&) = delete;
@@ -27,6 +28,11 @@ class CrashReport {
 
   // Does nothing outside a frame, unless `is_always`. Blocks for up to 250 ms. Async-signal-safe.
   void send() const noexcept;
+
+  // Tells the peers of the members on `event_loop` that the running call is taking much memory, or
+  // that it has returned.
+  // thread: watchdog
+  static void send_growth(std::thread::id event_loop, bool is_growing) noexcept;
 
  private:
   static void on_crash(const void* self, int signal) noexcept;
@@ -38,6 +44,8 @@ class CrashReport {
   const bool is_always_;
   const std::thread::id event_loop_ = std::this_thread::get_id();
   const vigil::CrashHook hook_{&on_crash, this};
+  // In the list of all reports.
+  CrashReport* next_ = nullptr;
   // Last, so that the handlers are removed before anything that they use.
   std::optional<vigil::CrashWord> handlers_;
 };

@@ -3,6 +3,7 @@
 
 #include <csignal>
 #include <cstdint>
+#include <mutex>
 #include <utility>
 
 #include "addon/crash_report.hpp"
@@ -16,12 +17,34 @@ constexpr Nanos kTimeout = Nanos::millis(250);
 // The packet answered in the first round trip may have been composed before the command arrived.
 constexpr int kRoundTrips = 2;
 
+// A member may replace its heartbeat at any time, so its watchdog finds the report here.
+std::mutex reports_mutex;
+CrashReport* first_report = nullptr;
+
 }  // namespace
 
 CrashReport::CrashReport(BeatSeat& seat, const heartbeat::PairWords& words, bool is_always)
     : seat_(seat), words_(words), is_always_(is_always) {
   auto installed = vigil::CrashWord::install(unwatched_, &hook_);
   if (installed.ok()) handlers_.emplace(std::move(installed).value());
+  const std::scoped_lock lock(reports_mutex);
+  next_ = std::exchange(first_report, this);
+}
+
+CrashReport::~CrashReport() {
+  const std::scoped_lock lock(reports_mutex);
+  CrashReport** place = &first_report;
+  while (*place != this) place = &(*place)->next_;
+  *place = next_;
+}
+
+// Only the member that runs the call has a frame on its board. The others ignore kGrowth.
+void CrashReport::send_growth(std::thread::id event_loop, bool is_growing) noexcept {
+  const std::scoped_lock lock(reports_mutex);
+  for (const CrashReport* report = first_report; report != nullptr; report = report->next_) {
+    if (report->event_loop_ != event_loop) continue;
+    report->seat_.post(is_growing ? heartbeat::command::kGrowth : heartbeat::command::kProbe);
+  }
 }
 
 void CrashReport::on_crash(const void* self, int signal) noexcept {

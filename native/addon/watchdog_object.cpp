@@ -7,6 +7,7 @@
 
 #include "addon/addon.hpp"
 #include "addon/args.hpp"
+#include "addon/crash_report.hpp"
 #include "addon/handle.hpp"
 #include "addon/js_error.hpp"
 #include "vigil/call_watchdog.hpp"
@@ -58,6 +59,15 @@ class WatchdogObject final {
     return Napi::Boolean::New(env, !is_interrupted);
   }
 
+  Napi::Value defer(const Napi::CallbackInfo& info) {
+    return Napi::Boolean::New(info.Env(), watchdog_.defer_interrupt());
+  }
+
+  Napi::Value resume(const Napi::CallbackInfo&) {
+    watchdog_.resume_interrupt();
+    return {};
+  }
+
   Napi::Value close(const Napi::CallbackInfo&) {
     watchdog_.stop();
     return {};
@@ -95,6 +105,7 @@ Napi::Value open_watchdog(const Napi::CallbackInfo& info) {
       .note_prefix = info[3].As<Napi::String>().Utf8Value(),
       .interrupt = &terminate_execution,
       .context = has_v8 ? current_isolate() : nullptr,
+      .on_growth = &CrashReport::send_growth,
   };
   auto object = std::make_unique<WatchdogObject>(info[0].As<Napi::Object>(), std::move(options));
   if (const auto error = object->watchdog().start()) {
@@ -111,6 +122,8 @@ void register_watchdog(Napi::Env env, Napi::Object exports, Napi::Object facts) 
   AddonData::of(env).watchdog_class =
       Class::define(env, {
                              Class::method<&WatchdogObject::run>("run"),
+                             Class::method<&WatchdogObject::defer>("defer"),
+                             Class::method<&WatchdogObject::resume>("resume"),
                              Class::method<&WatchdogObject::close>("close"),
                          });
   exports["openWatchdog"] = Napi::Function::New<open_watchdog>(env, "openWatchdog");

@@ -94,6 +94,9 @@ struct Echo {
 // As the event loop's stall: the server crashed inside `in_frame`. A 0.1.0 peer, which refuses
 // unknown flags, reads this as a hang in that frame.
 inline constexpr std::uint32_t kCrashAgeMs = UINT32_MAX;
+// The same with flag::kBusy: if the server dies now, the memory that `in_frame` takes is the cause.
+// A peer before 0.5.0 reads this as an announced block.
+inline constexpr std::uint32_t kGrowthAgeMs = kCrashAgeMs - 1;
 
 namespace flag {
 // The event loop stands in a block that it has announced.

@@ -73,6 +73,11 @@ void BeatPair::obey(Commands commands, Instant now) noexcept {
     crash_frame_ = frame_;
     wants_beat_ = true;
   }
+  if (commands & command::kGrowth) {
+    note_frame();
+    is_growing_ = frame_ != 0;
+    wants_beat_ = true;
+  }
   if (commands & command::kGone) on_gone(now);
   if (commands & command::kMove) {
     for (std::size_t i = 0; i < links_.size(); ++i) {

@@ -82,8 +82,10 @@ inline constexpr Commands kGone = 32;
 inline constexpr Commands kCrash = 64;
 // The server has written PairConfig::timing_request.
 inline constexpr Commands kRetime = 128;
+// The call on the board is taking so much memory that the server may be killed for it.
+inline constexpr Commands kGrowth = 256;
 // Those that a server in another process may leave in the words.
-inline constexpr Commands kRemote = kAnnounce | kProbe | kMove | kCrash | kRetime;
+inline constexpr Commands kRemote = kAnnounce | kProbe | kMove | kCrash | kRetime | kGrowth;
 }  // namespace command
 
 class BeatPair {
@@ -254,6 +256,8 @@ class BeatPair {
   std::uint64_t frame_ = 0;
   // The frame in which the server reported a crash; 0 for a crash between frames.
   std::optional<std::uint64_t> crash_frame_;
+  // kGrowth has come during `frame_`.
+  bool is_growing_ = false;
   // Beats sent.
   std::uint64_t beat_no_ = 0;
   // The keys that opened the last packet that could be opened: 1 or 2; 0 before.

@@ -35,6 +35,7 @@ void BeatPair::note_frame() noexcept {
   // a loop that is found hung has stood in the same frame, or outside of any, since the first look
   // at it in this stand-still: a frame begun at the end of another block is never named for it.
   frame_ = frame;
+  if (std::exchange(is_growing_, false)) wants_beat_ = true;
   vouch_.note_progress();
 }
 
@@ -103,10 +104,14 @@ Presence BeatPair::said_presence() const noexcept {
 
 void BeatPair::say_of_loop(Beat& beat) const noexcept {
   const std::int64_t age_ms = vouch_.age().count / 1'000'000;
-  beat.vouch_age_ms = static_cast<std::uint32_t>(std::min<std::int64_t>(age_ms, kCrashAgeMs - 1));
+  beat.vouch_age_ms = static_cast<std::uint32_t>(std::min<std::int64_t>(age_ms, kGrowthAgeMs - 1));
   if (vouch_.is_busy()) beat.flags |= flag::kBusy;
   if (is_gone_) beat.flags |= flag::kGone;
   beat.in_frame = is_stopped_ ? 0 : frame_;
+  if (is_growing_ && !vouch_.is_hung()) {
+    beat.vouch_age_ms = kGrowthAgeMs;
+    beat.flags |= flag::kBusy;
+  }
   // A loop that has left the frame, because another thread crashed, was not the cause.
   if (crash_frame_ != frame_) return;
   beat.vouch_age_ms = kCrashAgeMs;

@@ -20,7 +20,9 @@ constexpr std::memory_order kOrder = std::memory_order_seq_cst;
 // A call is seen up to one tick late, so its interrupt comes before 7/8 of the limit.
 constexpr int kTicksPerHang = 16;
 constexpr Nanos kMinTick = Nanos::millis(1);
-constexpr Nanos kMaxTick = Nanos::millis(250);
+// A call can allocate about 50 MB in this time.
+constexpr Nanos kMaxTick = Nanos::millis(32);
+constexpr Nanos kUrgentTick = Nanos::millis(2);
 // The report needs the allocator, whose lock the crashing thread may hold.
 constexpr Nanos kCrashTimeout = Nanos::millis(250);
 
@@ -65,6 +67,19 @@ bool CallWatchdog::forbid_interrupt() noexcept {
   }
 }
 
+bool CallWatchdog::defer_interrupt() noexcept {
+  std::int64_t seen = options_.words->ticket.load(kOrder);
+  return interruptible_.compare_exchange_strong(seen, kDeferred, kOrder) || seen == kForbidden;
+}
+
+void CallWatchdog::resume_interrupt() noexcept {
+  const std::uint32_t ticket = options_.words->ticket.load(kOrder);
+  std::int64_t expected = kDeferred;
+  const bool was_deferred = interruptible_.compare_exchange_strong(expected, ticket, kOrder);
+  // A loop may defer for nearly all of its time, so that the thread would never hit a gap.
+  if (was_deferred && overdue_.load(kOrder) == ticket) try_interrupt(ticket);
+}
+
 void CallWatchdog::on_crash(const void* self, int signal) noexcept {
   const auto& watchdog = *static_cast<const CallWatchdog*>(self);
   // V8 may abort on a collector thread when the call has filled the heap.
@@ -85,16 +100,20 @@ void CallWatchdog::run() {
     const Nanos limit = Nanos::millis(options_.words->hang_after_ms.load(kOrder));
     const Nanos tick = std::clamp(limit / kTicksPerHang, kMinTick, kMaxTick);
     const Instant before = monotonic_now();
-    wait_on(phase_, kWatching, tick);
+    wait_on(phase_, kWatching, growth_.is_urgent() ? std::min(tick, kUrgentTick) : tick);
     const std::uint32_t ticket = options_.words->ticket.load(kOrder);
+    watch_growth(ticket);
     if (std::exchange(watched, ticket) != ticket || ticket == 0) {
       age = Nanos{0};
+      overdue_.store(0, kOrder);
       retract();
       continue;
     }
     age = age + std::min(monotonic_now() - before, tick + tick);
     if (age >= limit && !is_reported_) report("has not returned within hangAfterMs");
-    if (age >= limit - limit / 4) try_interrupt(ticket);
+    if (age < limit - limit / 4) continue;
+    overdue_.store(ticket, kOrder);
+    try_interrupt(ticket);
   }
   if (phase_.load(kOrder) == kCrashing) report("was running when the process crashed or exited");
   phase_.store(kStopped, kOrder);
@@ -107,21 +126,38 @@ void CallWatchdog::try_interrupt(std::uint32_t ticket) noexcept {
   interruptible_.store(kInterrupted, kOrder);
 }
 
-void CallWatchdog::report(const char* problem) {
+void CallWatchdog::watch_growth(std::uint32_t ticket) {
+  const bool was_dangerous = growth_.is_dangerous();
+  growth_.sample(ticket);
+  if (growth_.is_dangerous() == was_dangerous) return;
+  // The peer comes first, because the disk may stall.
+  options_.on_growth(event_loop_, !was_dangerous);
+  if (!was_dangerous) write_note();
+}
+
+const std::string* CallWatchdog::label() const noexcept {
+  const std::uint32_t index = options_.words->label.load(kOrder);
+  return index < options_.labels.size() ? &options_.labels[index] : nullptr;
+}
+
+void CallWatchdog::write_note() {
   const CallWords& words = *options_.words;
-  const std::uint32_t index = words.label.load(kOrder);
-  is_reported_ = true;
-  if (index >= options_.labels.size()) return;
-  const std::string& label = options_.labels[index];
+  const std::string* name = label();
+  if (name == nullptr || note_.is_open()) return;
   const std::string mark =
       std::to_string(words.high.load(kOrder)) + " " + std::to_string(words.low.load(kOrder));
   const int flags = O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | O_NOFOLLOW;
   note_.reset(::open(options_.note_path.c_str(), flags, S_IRUSR | S_IWUSR));
-  if (note_.is_open()) {
-    note_bytes_before_ = ::lseek(note_.get(), 0, SEEK_END);
-    write_line(note_.get(), options_.note_prefix + " " + mark + " " + label + "\n");
-  }
-  write_line(STDERR_FILENO, "hotpair: " + label + " " + problem + "\n");
+  if (!note_.is_open()) return;
+  note_bytes_before_ = ::lseek(note_.get(), 0, SEEK_END);
+  write_line(note_.get(), options_.note_prefix + " " + mark + " " + *name + "\n");
+}
+
+void CallWatchdog::report(const char* problem) {
+  const std::string* name = label();
+  is_reported_ = true;
+  write_note();
+  if (name != nullptr) write_line(STDERR_FILENO, "hotpair: " + *name + " " + problem + "\n");
 }
 
 void CallWatchdog::retract() noexcept {

@@ -1,5 +1,8 @@
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { spawnSync } from 'node:child_process'
 import inspector from 'node:inspector'
+import { Writable } from 'node:stream'
+import { promisify } from 'node:util'
 import t from 'tap'
 import { CallWatchdog } from '#lib/member/call-watchdog.js'
 
@@ -34,6 +37,50 @@ t.test('an interrupt never reaches the code after its read', async (t) => {
   run(() => {})
   spin(30)
   t.pass()
+})
+
+t.test('an interrupt waits for a write to a stream, and leaves the timers working', async (t) => {
+  const run = open(t, 10)
+  let last = ''
+  const write = (chunk, _encoding, done) => {
+    spin(0.2)
+    last = String(chunk)
+    done()
+  }
+  const stream = new Writable({ write })
+  for (let round = 0; round < 10; round++) {
+    run(() => {
+      for (;;) stream.write('row')
+    })
+    stream.write('after')
+    t.equal(last, 'after')
+    run(() => {
+      for (;;) clearTimeout(setTimeout(() => {}, 3))
+    })
+    await promisify(setTimeout)(3)
+  }
+})
+
+t.test('no asynchronous context outlasts an interrupt', async (t) => {
+  const [interrupted, patient] = [open(t, 10), open(t, 60_000)]
+  const tenant = new AsyncLocalStorage()
+  const resource = tenant.run('start', () => new AsyncResource('test'))
+  const endless = () => tenant.run('ann', () => spin(Number.POSITIVE_INFINITY))
+  const seen = []
+  const note = (error?) => void seen.push(error ?? tenant.getStore())
+  process.on('uncaughtExceptionMonitor', note)
+  for (const read of [endless, () => resource.runInAsyncScope(endless)]) {
+    await new Promise((done) => {
+      setImmediate(() => {
+        seen.push(interrupted(read))
+        note()
+        patient(note)
+        done(resource.runInAsyncScope(note))
+      })
+    })
+    t.strictSame(seen.splice(0), [false, undefined, undefined, 'start'])
+  }
+  process.off('uncaughtExceptionMonitor', note)
 })
 
 t.test('the time of a frozen process does not count', async (t) => {

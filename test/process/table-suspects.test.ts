@@ -15,6 +15,13 @@ const smallHeap = {
 }
 
 const source = `import { table } from '${import.meta.resolve('hotpair/service')}'
+import { AsyncResource } from 'node:async_hooks'
+const pause = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300)
+function grow() {
+  pause()
+  ;(globalThis.buffers ??= []).push(Buffer.alloc(160e6, 1))
+  pause()
+}
 function add({ rows }, how) {
   const count = rows.update('count', (count) => count + 1, 0)
   const recurse = (depth) => rows.set(depth, 0) + recurse(depth + 1)
@@ -24,6 +31,9 @@ function add({ rows }, how) {
   if (how === 'late') setImmediate(() => rows.update('missing', () => 0))
   if (how?.pid === process.pid) process.kill(process.pid, how.signal)
   for (const kept = []; how === 'heap'; ) kept.push(new Array(1e6).fill(0.5))
+  if (how === 'pause') pause()
+  if (how === 'oom' || how === 'large') grow()
+  if (how === 'oom') process.kill(process.pid, 'SIGKILL')
   while (how === 'block') Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)
   return count
 }
@@ -32,6 +42,10 @@ export default {
   commands: { add, later: (_, how, ctx) => ctx.setTimer(how, 50) },
   onTimer: (tables, { name }) => void add(tables, name),
   queries: {
+    scoped(_, isCaptured) {
+      if (isCaptured) process.setUncaughtExceptionCaptureCallback(() => {})
+      new AsyncResource('test').runInAsyncScope(() => { for (;;); })
+    },
     all({ rows }, isEndless) {
       while (isEndless) for (const _ of rows);
       return [...rows]
@@ -92,4 +106,32 @@ t.test('a solo primary with storage needs one restart, or none', async (t) => {
   t.equal(await client.call('add', 'late'), 4)
   t.equal(await failureOf(client.query('all', true)), refused)
   t.same(await client.query('all'), [['count', 4]])
+})
+
+t.test('a command that is killed for its memory stops one process', async (t) => {
+  const settings = { storage: { sync: 'always' }, hangAfterMs: 60_000 }
+  const { pair, client, refuses } = await setUp(t, settings)
+  t.equal(await client.call('add', 'large'), 1)
+  const { primary } = await pair.untilPaired()
+  await client.call('add', 'pause')
+  await pair.kill(primary)
+  pair.start(primary)
+  t.equal(await client.call('add', 'large'), 3, 'a later kill says nothing against it')
+  const { standby: survivor } = await pair.untilPaired()
+  await refuses('oom')
+
+  // A new process has no peer to learn it from.
+  await pair.stop(survivor)
+  const { ended } = pair.start(survivor)
+  await refuses('oom', () => soon(ended, 'the kill').then(() => void pair.start(survivor)))
+})
+
+t.test('after an interrupt, a member is repaired or ends with the query marked', async (t) => {
+  const { pair, client } = await setUp(t, { hangAfterMs: 3_000 })
+  const { primary, standby } = await pair.untilPaired()
+  t.equal(await failureOf(client.query('scoped', false)), refused)
+  t.same([await client.call('add'), pair.roleOf(primary)], [1, 'primary'])
+  t.equal(await failureOf(client.query('scoped', true)), refused)
+  t.match(await pair.running[primary].ended, { code: 1 })
+  t.same([await client.call('add'), pair.roleOf(standby)], [2, 'primary'])
 })

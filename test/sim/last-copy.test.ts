@@ -134,31 +134,52 @@ t.test('writes that outrun the pages of a shared state are slowed', async (t) =>
   t.ok(pair.isPaired)
 })
 
-for (const [onSuspect, role, skipped] of [
+for (const [onSuspect, role, skipped, cause] of [
   ['skip', 'primary', [2]],
+  ['skip', 'primary', [2], 'out-of-memory'],
   ['halt', 'fenced', []],
 ]) {
-  t.test(`onSuspect '${onSuspect}' covers a crash, also if the standby is busy`, async (t) => {
-    let crashes = 0
-    const process = (state, { data }) => {
-      if (data[0] === 0) state.count++
-      else if (crashes++ === 0) pair.crash('a')
-    }
-    const { pair, a, run } = await solo({ app: { process }, onSuspect })
-    const b = pair.start('b')
-    await run(100)
-    void a.receive(Uint8Array.of(0))
-    await run(10)
-    pair.block('b', 50)
-    void a.receive(Uint8Array.of(1))
-    await run(500)
-    t.strictSame([b.role, countOf(b), crashes], [role, 1, 1])
-    t.strictSame(
-      b.server.skipped.map(({ frameNo }) => frameNo),
-      skipped,
-    )
-  })
+  t.test(
+    `onSuspect '${onSuspect}' covers ${cause ?? 'a crash'}, also if the standby is busy`,
+    async (t) => {
+      let crashes = 0
+      const process = (state, { data }) => {
+        if (data[0] === 0) state.count++
+        else if (crashes++ === 0) pair.crash('a', cause)
+      }
+      const { pair, a, run } = await solo({ app: { process }, onSuspect })
+      const b = pair.start('b')
+      await run(100)
+      void a.receive(Uint8Array.of(0))
+      await run(10)
+      pair.block('b', 50)
+      void a.receive(Uint8Array.of(1))
+      await run(500)
+      t.strictSame([b.role, countOf(b), crashes], [role, 1, 1])
+      t.strictSame(
+        b.server.skipped.map(({ frameNo }) => frameNo),
+        skipped,
+      )
+    },
+  )
 }
+
+t.test('a frame is not skipped for its memory if the primary has completed it', async (t) => {
+  const process = (state) => {
+    state.count++
+    // The warning is never withdrawn.
+    if (pair.member('a')) pair.hosts.a.heartbeatOf(a.incarnation).reportCrash(true)
+  }
+  const { pair, a, run } = await solo({ app: { process }, onSuspect: 'skip' })
+  const b = pair.start('b')
+  await run(100)
+  pair.block('b', 50)
+  void a.receive(Uint8Array.of(0))
+  await run(10)
+  pair.kill('a')
+  await run(500)
+  t.strictSame([b.role, countOf(b), b.server.skipped], ['primary', 1, []])
+})
 
 t.test('a transfer carries the archived sources and the checksums', async (t) => {
   const { pair, a, run, world } = await solo({ limits: { sources: 2 } })

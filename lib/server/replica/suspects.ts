@@ -110,6 +110,11 @@ export class Suspects implements ReadGuard {
     this.#primaryAt = undefined
   }
 
+  /** The primary has completed the frames up to `frameNo`. */
+  acquit(frameNo: number): void {
+    if (this.#primaryAt && this.#primaryAt.frameNo <= frameNo) this.forgetFrame()
+  }
+
   inherit(mark: CallMark, label: string, ms: number): void {
     const { digest } = partsOf(mark)
     const text = `an earlier start of this member hung or crashed in ${label}`

@@ -256,6 +256,11 @@ export class InboundStream {
     this.#handlers.changed()
   }
 
+  /** The last frame that the primary has reported as processed. */
+  get primaryProcessed(): number {
+    return this.#primaryProcessed
+  }
+
   /** Whether the primary has processed the first frame of the backlog. */
   get hasFrameDue(): boolean {
     return this.#epoch !== undefined && this.#lastProcessed() < this.#primaryProcessed
