@@ -12,6 +12,7 @@ export type {
   CommandContext,
   Declarations,
   DeclaredCallError,
+  DefinedContext,
   Effect,
   EffectContext,
   EffectResult,
