@@ -2,7 +2,6 @@
 
 import { Socket } from 'node:net'
 import { loadBinding } from '../native/load.js'
-import { closeSocket } from '../native/side-pipe.js'
 import type { Connection } from '../peer/connection.js'
 import { Link } from '../peer/link.js'
 import { NativeConnection } from '../peer/native-connection.js'
@@ -61,7 +60,7 @@ function nativeConnection(open: OpenLink, descriptor: number): Connection {
       receiver,
     )
   } finally {
-    closeSocket(descriptor)
+    loadBinding().closeSocket(descriptor)
   }
 }
 

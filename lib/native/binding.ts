@@ -111,6 +111,11 @@ export interface Binding {
   callFile(thread: number, call: FileCall, done: (errno: number, result: unknown) => void): void
   /** Two connected stream sockets, both owned by the caller. Throws `ERR_HOTPAIR_NATIVE`. */
   socketPair(): number[]
+  /**
+   * Closes an end of `socketPair`. `fs` would warn of that in a worker thread, and a `Socket` would make
+   * the descriptor's duplicates non-blocking.
+   */
+  closeSocket(descriptor: number): void
   /** Reserves `limitBytes`: `facts.outbox.blockBytes` to 2^43. Throws `ERR_HOTPAIR_NO_MEMORY`. */
   openOutbox(limitBytes: number): OutboxHandle
   /** Chunks carry at most `chunkBytes`. `snapshot` must not change until the writer is closed. */

@@ -9,11 +9,6 @@ import { Socket } from 'node:net'
 import type { SideStream } from '../ports/region.js'
 import type { Binding } from './binding.js'
 
-/** Closes an end of `socketPair`. In a worker thread, `fs` would warn that it has not opened it. */
-export function closeSocket(fd: number): void {
-  new Socket({ fd, readable: false, writable: false }).destroy()
-}
-
 export class SidePipe {
   readonly #socket: Socket
   #isFlushed = false
@@ -25,10 +20,10 @@ export class SidePipe {
     try {
       start(threadFd)
     } catch (error) {
-      closeSocket(localFd)
+      binding.closeSocket(localFd)
       throw error
     } finally {
-      closeSocket(threadFd)
+      binding.closeSocket(threadFd)
     }
     const socket = new Socket({ fd: localFd, allowHalfOpen: true })
     this.#socket = socket

@@ -82,6 +82,12 @@ Napi::Value open_region(const Napi::CallbackInfo& info) {
   return Handle<RegionObject>::open(env, AddonData::of(env).region_class, std::move(object));
 }
 
+Napi::Value close_socket(const Napi::CallbackInfo& info) {
+  const auto descriptor = whole_argument(info, 0, 0, INT32_MAX);
+  if (descriptor) UniqueFd(static_cast<int>(*descriptor)).reset();
+  return {};
+}
+
 Napi::Value socket_pair(const Napi::CallbackInfo& info) {
   const Napi::Env env = info.Env();
   Result<snapshot::Stream::Pair> made = snapshot::Stream::pair();
@@ -144,6 +150,7 @@ void register_region(Napi::Env env, Napi::Object exports, Napi::Object facts) {
                          });
   exports["openRegion"] = Napi::Function::New<open_region>(env, "openRegion");
   exports["socketPair"] = Napi::Function::New<socket_pair>(env, "socketPair");
+  exports["closeSocket"] = Napi::Function::New<close_socket>(env, "closeSocket");
   facts["region"] = region_facts(env);
 }
 

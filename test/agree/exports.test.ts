@@ -263,6 +263,7 @@ t.test('the open functions require their arguments', async (t) => {
       () => {},
       1,
     ],
+    closeSocket: [binding.socketPair()[0]],
     openRowStore: [],
     openWatchdog: [callWords, [], '', ''],
     reapOrphans: [],

@@ -7,7 +7,6 @@ import { Duplex } from 'node:stream'
 import { connect } from 'node:tls'
 import t from 'tap'
 import { loadBinding } from '#lib/native/load.js'
-import { closeSocket } from '#lib/native/side-pipe.js'
 import { NativeConnection } from '#lib/peer/native-connection.js'
 import { systemClock as clock } from '#lib/runtime/clock.js'
 import { anyPort, native, openPair, packetOf, secret } from './party.js'
@@ -25,7 +24,7 @@ t.test('the addon updates its key, and makes a standard peer do the same', async
     { descriptor, maxBodyBytes: 2_000, tls, remote: anyPort, clock },
     { body: () => connection.write(packet), drained() {}, ended() {} },
   )
-  closeSocket(descriptor)
+  loadBinding().closeSocket(descriptor)
   const updates = { own: 0, peer: 0 }
   const raw = new Socket({ fd })
   const socket = new Duplex({
