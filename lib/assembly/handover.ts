@@ -189,7 +189,7 @@ export class Handover<State> {
   #stopFacts(request: StopRequest): StopFacts {
     const { clock, runtime, server } = this.#parts
     const { state, config } = runtime
-    const { versions, sender, counts } = server
+    const { versions, sender, counts, causes } = server
     const hasSuccessor = this.#canPeerTakeState && (this.#isPaired || server.awaitsHandover)
     const mayNeedCalls = server.isPrimary && versions.passesOutputs && !request.hasBrokerOutput
     const reliesOnStandby = this.isClosing && this.#isPaired && !holdsLastCopy(state)
@@ -209,6 +209,7 @@ export class Handover<State> {
       isUnanswered: reliesOnStandby && !this.#hasAnswered(this.#stopProbeNo),
       ackTimeoutMs: config.ackTimeout,
       hasStorage: server.storage !== undefined,
+      isDiskFailing: Boolean(causes['storage-failing'] ?? causes['storage-blocking']),
     }
   }
 

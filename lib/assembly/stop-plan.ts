@@ -38,6 +38,8 @@ export interface StopFacts {
   readonly isUnanswered: boolean
   readonly ackTimeoutMs: number
   readonly hasStorage: boolean
+  /** This member's own disk is full, broken or stalled, and may lack answered calls. */
+  readonly isDiskFailing: boolean
 }
 
 /** How long a closing primary lets its outputs drain for a switchover. It then steps down instead. */
@@ -52,8 +54,9 @@ export function nextStopStep(phase: StopPhase, facts: StopFacts): StopStep {
   const hasTime = waitedMs < timeoutMs
   if (phase === 'serving')
     return facts.hasOutputsToPass && hasTime ? 'pass-outputs' : 'refuse-calls'
-  // Without storage the state would be lost, so even a small chance is worth the wait.
-  if (phase === 'closing' && facts.isPeerStalled && facts.hasStorage) return 'stop'
+  // Without a working disk the state would be lost, so even a small chance is worth the wait.
+  const isStored = facts.hasStorage && !facts.isDiskFailing
+  if (phase === 'closing' && facts.isPeerStalled && isStored) return 'stop'
   if (facts.isHandingOver) return 'wait'
   if (phase === 'passing')
     return facts.isFenced && hasTime && waitedMs < closingDrainMs ? 'wait' : 'refuse-calls'
