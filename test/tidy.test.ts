@@ -20,6 +20,7 @@ import { deadFiles, importTable, includeTable, noCycles } from './tidy/imports.j
 import { openEndsHaveAnIssue } from './tidy/open-ends.js'
 import { functionLength } from './tidy/shape.js'
 import { sourceOf } from './tidy/source.js'
+import { stateKinds } from './tidy/state-kinds.js'
 import { projectSources } from './tidy/tree.js'
 
 const rules = [
@@ -29,6 +30,7 @@ const rules = [
   deadFiles,
   timeAndChance,
   pureCore,
+  stateKinds,
   casts,
   consoles,
   nativeHomes,

@@ -19,6 +19,11 @@ export interface Program {
 /** The setting `state` of a service with tables. It has the version of all their formats. */
 export const tablesSetting = 'tables 1'
 
+/** What a primary could make its next frame of. */
+export type WaitingWork =
+  | 'timer'
+  | { readonly source?: string | undefined; readonly data: Uint8Array }
+
 /** A service with tables, whose handlers run on the primary alone (docs/PROTOCOL.md#32). */
 export interface TableProgram<State = unknown> {
   /** The peer's `Program.names`, whose indexes a primary builds ahead. */
@@ -34,10 +39,7 @@ export interface TableProgram<State = unknown> {
   /** The input for the next step of work in the background, if there is any. */
   nextStep(state: State): Uint8Array | undefined
   /** False while this must wait for such work, or for other code. */
-  admits(
-    state: State,
-    input: 'timer' | { readonly source?: string | undefined; readonly data: Uint8Array },
-  ): boolean
+  admits(state: State, input: WaitingWork): boolean
   /** Whether an index is being built. */
   isBuilding(state: State): boolean
   memoryBytes(state: State): number

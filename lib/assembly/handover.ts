@@ -335,10 +335,9 @@ export class Handover<State> {
     const isOpen =
       versions.isVerifiable && this.#isPaired && check.verifiedAt < attempt.startFrameNo
     const hasTime = attempt.preparedMs < comparisonShare * (attempt.deadline - attempt.startedAt)
-    // The peer's code may need that index for its first call, and its rehearsal may yet fail.
-    const { isBuildingIndex, peerCauses } = this.#parts.server
-    if (hasTime && versions.differences && (isBuildingIndex || peerCauses['rehearsal-running']))
-      return
+    // The peer's code may need a new index for its first call, and its rehearsal may yet fail.
+    const { isPreparing, peerCauses } = this.#parts.server
+    if (hasTime && versions.differences && (isPreparing || peerCauses['rehearsal-running'])) return
     if (isOpen && hasTime) return check.isRunning ? undefined : switchover.verify(true)
     if (isOpen) check.cancel()
     attempt.phase = 'delivering'

@@ -10,7 +10,8 @@ import { join } from 'node:path'
 import { reasonOf } from '../api/errors.js'
 import type { JournalDisk } from '../ports/storage.js'
 import { journalStart } from '../wire/journal.js'
-import { bodyOf, LogFile, partBytes, partsOf } from './log-file.js'
+import { partBytes } from '../wire/limits.js'
+import { bodyOf, LogFile, partsOf } from './log-file.js'
 
 export const journalSuffix = '.journal'
 

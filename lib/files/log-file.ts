@@ -6,13 +6,12 @@
 
 import type { JournalWriter } from '../ports/storage.js'
 import { blockHeader, maxEntryBytes } from '../wire/journal.js'
+import { partBytes } from '../wire/limits.js'
 import { PacketWriter, slabBytes } from '../wire/packet.js'
 import { type StorageEntry, writeStorageEntry } from '../wire/storage-entries.js'
 
 /** A block is complete at this size: half a slab, so that the next entry usually still fits. */
 const blockBytes = 32_768
-/** Snapshots are written in parts of this size, each copied and checksummed in about 0.1 ms. */
-export const partBytes = 262_144
 /** Free slabs to retain: about what a busy pair fills during one disk write. */
 const maxFreeSlabs = 64
 

@@ -500,7 +500,7 @@ export class Host<State> {
     this.#keeper?.release()
     this.#keeper = undefined
     await this.#peer.close()
-    this.server.releaseRegion()
+    this.server.releaseState()
     this.#assembly.unit?.close()
     await Promise.all([this.arbitration.close(), this.orphans.close(), this.journal?.close()])
   }

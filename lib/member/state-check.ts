@@ -19,6 +19,8 @@ interface StateCheckOptions {
   readonly current: () => { readonly state: unknown; readonly frameNo: number } | undefined
   /** What a snapshot would hold in place of `state`. Called once per scan. Default: `state`. */
   readonly dataOf?: (state: unknown) => unknown
+  /** See `Traits.userKey`. */
+  readonly userKey?: string | undefined
   /** With these, the scan reads the live state. */
   readonly instances?: InstanceLookup | undefined
   /** Describes what `restore(snapshot(state))` loses. It cannot be sliced, and does not throw. */
@@ -118,9 +120,10 @@ export class StateCheck {
   }
 
   #slice(state: unknown): void {
-    const { clock, measured, instances, dataOf = (same) => same } = this.#options
+    const { clock, measured, instances, userKey, dataOf = (same) => same } = this.#options
     const startedAt = clock.now()
-    const scan = this.#scan ?? new StateScan(instances ? state : dataOf(state), { instances })
+    const scan =
+      this.#scan ?? new StateScan(instances ? state : dataOf(state), { instances, userKey })
     let isDone = false
     do isDone = scan.advance(valuesPerStep)
     while (!isDone && clock.now() - startedAt < sliceMs)

@@ -6,10 +6,10 @@ import type { App } from '../api/options.js'
 import { programOf, tablesSetting } from '../api/program.js'
 import { openOutbox } from '../native/outbox.js'
 import { outboxCapacity } from '../server/input/flow-control.js'
+import { createReplayMachine } from '../server/machine/create.js'
 import type { LoggedFrame } from '../server/replica/frame-log.js'
 import { Replica } from '../server/replica/replica.js'
 import type { ReplicaLimits } from '../server/replica/snapshot.js'
-import { createStateStore } from '../server/replica/state-store.js'
 import { appOf } from '../service/app.js'
 import type { AppModule } from '../service/app-module.js'
 import { parseService } from '../service/definition.js'
@@ -19,7 +19,6 @@ import { LogPlayer } from '../storage/player.js'
 import { codeKey, hasTables, type Settings } from '../wire/settings.js'
 import { decodeResults, type StorageEntry } from '../wire/storage-entries.js'
 import { FrameRecorder, type ReplayedFrame } from './frame-recorder.js'
-import { allocateMemory } from './player.js'
 
 /** What a run has found so far. Part of the JSON report. */
 export interface RunSummary {
@@ -77,12 +76,11 @@ export class LogRun {
     const app: App<unknown> = service
       ? appOf(parseService(service), recorder, { code, host: systemTableHost() })
       : module.app
-    const memory = app.state && allocateMemory(app.state.bytes)
     const limits = limitsOf(written)
     const outbox = openOutbox(outboxCapacity(limits.outboxBytes))
     const loop = { markFrame, announceBlock: () => () => {} }
     const events = { fault: ({ message }: Error) => recorder.noteFault(message), skipped: () => {} }
-    this.#replica = new Replica(app, outbox, limits, loop, events, createStateStore(app, memory))
+    this.#replica = new Replica(createReplayMachine(app), outbox, limits, loop, events)
     this.#replica.results.restart(true)
     this.#replica.results.onAdd = recorder.add
     const settings = settingsOf(module, written)
@@ -99,7 +97,6 @@ export class LogRun {
     }
     this.#player = new LogPlayer(this.#replica, {
       settings,
-      region: memory?.buffer,
       onFrame: (frame) => {
         this.#frame = frame
       },

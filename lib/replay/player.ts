@@ -10,9 +10,9 @@ import type { PairError } from '../api/errors.js'
 import type { App } from '../api/options.js'
 import type { ChannelNumber } from '../ports/journal.js'
 import type { OutboxPort } from '../ports/outbox.js'
+import { createReplayMachine } from '../server/machine/create.js'
 import { Replica } from '../server/replica/replica.js'
 import type { ReplicaLimits } from '../server/replica/snapshot.js'
-import { createStateStore, type StateMemory } from '../server/replica/state-store.js'
 import type { TimerTable } from '../server/replica/timers.js'
 import { toLocalTimerFrame } from '../server/versions/mixed-version.js'
 import { epochOf, type HistoryId, instant } from '../util/branded.js'
@@ -65,8 +65,6 @@ export interface JournalMismatch {
   readonly since: number
 }
 
-const regionPageBytes = 65_536
-
 /**
  * An outbox that only computes digests. It is plain TypeScript, so that a journal can be replayed
  * on a platform without the addon.
@@ -114,8 +112,7 @@ export class Player<State> {
       skipped: () => {},
     }
     const loop = { markFrame, announceBlock: () => () => {} }
-    const store = createStateStore(app, app.state && allocateMemory(app.state.bytes))
-    this.#replica = new Replica(app, discardingOutbox, limits, loop, events, store)
+    this.#replica = new Replica(createReplayMachine(app), discardingOutbox, limits, loop, events)
     this.#steps = steps
     this.#isPlain = app.state === undefined
     this.#fromVersion = fromVersion
@@ -253,20 +250,5 @@ export class Player<State> {
 
   #recordMismatch(where: JournalMismatch['in']): void {
     this.mismatch = { at: this.position, in: where, since: this.#lastEqualAt }
-  }
-}
-
-/** Zero-filled memory for a shared state, in place of the addon's region. */
-export function allocateMemory(bytes: number): StateMemory {
-  // A stored snapshot holds all of a member's region, which is a whole number of pages.
-  const buffer = new ArrayBuffer(Math.ceil(bytes / regionPageBytes) * regionPageBytes)
-  return {
-    buffer,
-    digest() {
-      const hash = new Hash64()
-      hash.bytes(new Uint8Array(buffer))
-      return hash.digest()
-    },
-    mark: () => {},
   }
 }

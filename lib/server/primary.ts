@@ -7,7 +7,7 @@
  * this member works. One number, `committed`, then determines which inputs are answered and which
  * outputs may leave (docs/PROTOCOL.md#5).
  *
- * With tables, a frame is processed first, because it carries the outcome (docs/PROTOCOL.md#32).
+ * A frame that carries its outcome is processed first (docs/PROTOCOL.md#32).
  */
 
 import type { ClockPort, Timer } from '../ports/clock.js'
@@ -120,8 +120,8 @@ export class Primary<State> {
         return agreed.current.outboxBytes
       },
       get onSuspect() {
-        // With tables, waiting for the link would not bring the standby a suspect frame.
-        return replica.tables ? undefined : agreed.current.onSuspect
+        // Only a frame that leaves before it runs can reach the standby as a suspect.
+        return replica.machine.traits.replicates === 'inputs' ? agreed.current.onSuspect : undefined
       },
     }
     this.#flowControl = new FlowControl(flowOptions, replica.ledger)
@@ -333,7 +333,7 @@ export class Primary<State> {
   }
 
   #isAwaitingPeer(): boolean {
-    return this.#replica.suspects.handlers?.isAwaitingPeer === true
+    return this.#replica.suspects.isAwaitingPeer
   }
 
   /** Numbers, replicates and processes batches until the turn's frames or time are used up. */
@@ -347,9 +347,10 @@ export class Primary<State> {
       if (this.#flowControl.mustWaitForLink(this.#outbound, !this.isSolo)) return
       const first = this.#lastNumbered
       const maxFrames = Math.min(remaining, this.#flowControl.maxPerBatch)
-      at = this.#replica.tables
-        ? this.#executeBatch(maxFrames, now)
-        : this.#runBatch(maxFrames, now)
+      at =
+        this.#replica.machine.traits.replicates === 'outcomes'
+          ? this.#executeBatch(maxFrames, now)
+          : this.#runBatch(maxFrames, now)
       if (this.#lastNumbered === first) return
       remaining -= this.#lastNumbered - first
     }
@@ -366,7 +367,7 @@ export class Primary<State> {
     return endedAt
   }
 
-  /** The same for a service with tables. */
+  /** The same for frames that carry their outcome. */
   #executeBatch(maxFrames: number, now: Instant): Instant {
     const first = this.#lastNumbered
     const startedAt = this.#flowControl.beginBatch()

@@ -14,8 +14,8 @@ import { LoopProbe } from './inspect/loop-probe.js'
 import { FrameDigests } from './output/frame-digests.js'
 import type { Primary } from './primary.js'
 import { OutboundStream, type StreamStart } from './replication/outbound.js'
-import type { TransferStorage } from './transfer/method.js'
 import { TransferSender } from './transfer/sender.js'
+import type { TransferStorage } from './transfer/stored.js'
 import { saidMessages } from './versions/mixed-version.js'
 
 export class Replicator<State> implements ReplicatorPort {
@@ -99,7 +99,8 @@ export class Replicator<State> implements ReplicatorPort {
       ...start,
       isCompared,
       isMonitored: versions.isMonitored,
-      comparesByValue: versions.peerSupports('verification') && options.region === undefined,
+      comparesByValue:
+        versions.peerSupports('verification') && !replica.machine.traits.hasIncrementalDigest,
       omitsMetadata: !versions.peerSupports('brokerMetadata'),
       maxLagMs: options.ackTimeoutMs,
     }

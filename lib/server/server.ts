@@ -22,7 +22,7 @@ import { agree } from '../api/agreement.js'
 import { ClosedError, InputError, PairError } from '../api/errors.js'
 import type { SkippedFrame } from '../api/events.js'
 import type { ProblemMessages } from '../api/problems.js'
-import { nameOfCall, programOf } from '../api/program.js'
+import { nameOfCall } from '../api/program.js'
 import type {
   Agreement,
   MixedStatus,
@@ -48,6 +48,7 @@ import { PeerConnection, type ServerContext } from './context.js'
 import { type Durability, memoryOnly } from './durability.js'
 import { bufferedSourceOf, type Input, queueFullError } from './input/queue.js'
 import { bufferedInputOverheadBytes } from './input/standby-buffer.js'
+import { createMachine, createReplayMachine } from './machine/create.js'
 import { Primary } from './primary.js'
 import { Reads } from './reads/reads.js'
 import type { DedupTable } from './replica/dedup.js'
@@ -55,14 +56,13 @@ import type { LoggedFrame } from './replica/frame-log.js'
 import { Replica } from './replica/replica.js'
 import { Room } from './replica/room.js'
 import { SoloLog } from './replica/solo-log.js'
-import { createStateStore, type StateStore } from './replica/state-store.js'
 import { Replicator } from './replicator.js'
 import { Standby } from './standby.js'
 import { createStepDownWatches, type StepDownWatch } from './step-down-watch.js'
 import { Switchover } from './switchover.js'
 import { Takeover } from './takeover.js'
-import type { TransferStorage } from './transfer/method.js'
 import type { TransferSender } from './transfer/sender.js'
+import type { TransferStorage } from './transfer/stored.js'
 import { VersionComparison } from './versions/version-comparison.js'
 
 /** Pair time is reported as off beyond this. Hosts with any time synchronization are far closer. */
@@ -149,7 +149,6 @@ export class Server<State> implements ServerPort {
   readonly #options: ServerOptions<State>
   readonly #events: ServerEvents
   readonly #replica: Replica<State>
-  readonly #stateStore: StateStore<State>
   readonly #soloLog: SoloLog
   readonly #outbox: OutboxPort
   readonly #agreed: { current: Agreement }
@@ -160,9 +159,8 @@ export class Server<State> implements ServerPort {
   #sentCauses = '{}'
   #timeoutCheck: Timer | undefined
   #isInputStopped = false
-  /** Once set, the outbox and the region must not be accessed. */
-  #isClosed = false
-  #isReleased = false
+  /** The outbox may be accessed only while the server is open. */
+  #stage: 'open' | 'closed' | 'released' = 'open'
   #storageClosed: Promise<boolean> | undefined
 
   constructor(
@@ -173,26 +171,22 @@ export class Server<State> implements ServerPort {
     const { app, loop, journal, inFlight } = options
     const outbox = options.openOutbox()
     const limits = { ...options.limits, inFlight }
-    const stateStore = createStateStore(app, options.region, {
-      ...options,
-      onDataLoss: events.fault,
-    })
+    const machine = createMachine(app, { ...options, onDataLoss: events.fault })
     const skipped = (frame: SkippedFrame) => {
       this.storage?.mark('altered')
       events.skipped(frame)
     }
     const replicaEvents = { fault: events.fault, skipped }
-    const replica = new Replica(app, outbox, limits, loop, replicaEvents, stateStore, journal)
+    const replica = new Replica(machine, outbox, limits, loop, replicaEvents, journal)
     const room = new Room(replica, options)
     const soloLog = new SoloLog(limits.orphanBytes)
-    const versions = new VersionComparison(options.settings ?? {}, !app.state && !!app.migrate)
+    const versions = new VersionComparison(options.settings ?? {}, machine.canMigrate)
     const agreed = { current: options.configured }
     this.#agreed = agreed
     this.#outbox = outbox
     this.#options = options
     this.#events = events
     this.#replica = replica
-    this.#stateStore = stateStore
     this.#soloLog = soloLog
     this.versions = versions
 
@@ -236,15 +230,9 @@ export class Server<State> implements ServerPort {
     const outbox = this.#options.openOutbox()
     const ignore = () => {}
     const { fault } = this.#events
-    const store = createStateStore(app, undefined, { ...this.#options, onDataLoss: fault })
-    const replica = new Replica(
-      app,
-      outbox,
-      { ...limits, inFlight },
-      loop,
-      { fault: ignore, skipped: ignore },
-      store,
-    )
+    const machine = createReplayMachine(app, { ...this.#options, onDataLoss: fault })
+    const events = { fault: ignore, skipped: ignore }
+    const replica = new Replica(machine, outbox, { ...limits, inFlight }, loop, events)
     const onBlocked = (tookMs: number) => this.#replica.expectCollections(tookMs / 2)
     const close = () => {
       outbox.close()
@@ -293,14 +281,14 @@ export class Server<State> implements ServerPort {
     // First, or this member could be in sync before its peer knows that it is unfit to take over.
     this.shareProblems({ ...this.#sharedCauses, 'peer-refused': undefined })
     this.standby.onLinkUp(link)
-    const { tables } = this.#replica
-    if (tables && this.versions.peerNames === undefined) tables.peerNames = undefined
-    if ((tables || this.versions.match !== 'equal') && supports(link.hello, 'results'))
+    const { machine } = this.#replica
+    if (this.versions.peerNames === undefined) machine.onPeerNames?.(undefined)
+    if ((machine.onPeerNames || this.versions.match !== 'equal') && supports(link.hello, 'results'))
       this.#sendNames()
   }
 
   #sendNames(): void {
-    const rest = [...(programOf(this.#options.app)?.names ?? [])]
+    const rest = [...this.#replica.machine.names]
     while (rest.length > 0) {
       const names = rest.splice(0, maxNames)
       this.peer.send({ type: 'names', names, isLast: rest.length === 0 })
@@ -308,10 +296,10 @@ export class Server<State> implements ServerPort {
   }
 
   #onNames({ names, isLast }: Extract<Message, { type: 'names' }>): void {
-    const { tables } = this.#replica
+    const { machine } = this.#replica
     this.versions.addPeerNames(names, isLast)
-    if (tables === undefined || this.isPeerObserver) return
-    tables.peerNames = this.versions.peerNames
+    if (!machine.onPeerNames || this.isPeerObserver) return
+    machine.onPeerNames(this.versions.peerNames)
     this.#primary.schedule()
   }
 
@@ -549,7 +537,7 @@ export class Server<State> implements ServerPort {
     rejectAll(this.#primary.end(), new ClosedError())
     this.sender.cancel()
     this.standby.close()
-    this.#isClosed = true
+    if (this.#stage === 'open') this.#stage = 'closed'
     if (this.storage === undefined) this.#outbox.close()
   }
 
@@ -563,12 +551,11 @@ export class Server<State> implements ServerPort {
     return this.#storageClosed ?? Promise.resolve(false)
   }
 
-  /** Frees the region or the tables. That takes up to a second, so call it after the last heartbeat has left. */
-  releaseRegion(): void {
-    this.#options.region?.close()
-    const { tables, current } = this.#replica
-    if (current) tables?.close(current.state)
-    this.#isReleased = true
+  /** Frees a state outside the heap. That takes up to a second, so call it after the last heartbeat has left. */
+  releaseState(): void {
+    const { machine, current } = this.#replica
+    machine.close(current?.state)
+    this.#stage = 'released'
   }
 
   // Status
@@ -601,10 +588,10 @@ export class Server<State> implements ServerPort {
     return this.standby.divergence.cause !== undefined
   }
 
-  /** See `TableProgram.isBuilding`. */
-  get isBuildingIndex(): boolean {
-    const { tables, current } = this.#replica
-    return current !== undefined && tables?.isBuilding(current.state) === true
+  /** See `StateMachine.isPreparing`. */
+  get isPreparing(): boolean {
+    const { machine, current } = this.#replica
+    return current !== undefined && machine.isPreparing(current.state)
   }
 
   /** Whether the peer is an observer, which never becomes primary. */
@@ -614,13 +601,11 @@ export class Server<State> implements ServerPort {
 
   /** The application's state and the last frame processed; undefined while the member is empty. */
   get current(): { readonly state: State; readonly frameNo: number } | undefined {
-    const current = this.#replica.current
-    if (this.#isClosed && this.#options.region) return undefined
-    if (this.#isReleased && this.#replica.tables) return undefined
+    const { machine, current } = this.#replica
+    if (this.#stage !== 'open' && !machine.isReadableWhen(this.#stage)) return undefined
     return current && { state: current.state, frameNo: this.#replica.frameNo }
   }
 
-  /** For `hotpair dev`, which saves and restores it without `storage`. */
   get replica(): Replica<State> {
     return this.#replica
   }
@@ -647,10 +632,10 @@ export class Server<State> implements ServerPort {
     return this.#replica.stateData()
   }
 
-  /** See `StateStore.findDataLoss`. */
+  /** See `StateMachine.findDataLoss`. */
   findDataLoss(): string | undefined {
     const { current } = this.#replica
-    return current && this.#stateStore.findDataLoss(current.state)
+    return current && this.#replica.machine.findDataLoss(current.state)
   }
 
   get suspects(): Replica<State>['suspects'] {
@@ -664,14 +649,11 @@ export class Server<State> implements ServerPort {
 
   /** Undefined unless the state is a shared one. */
   get shared(): SharedStatus | undefined {
-    const { region } = this.#options
-    if (region === undefined) return undefined
     const sending = this.sender.pageProgress
     const receiving = this.standby.receiver.pageProgress
-    const { way, refusal } = region
     const incoming = receiving && ({ direction: 'in', ...receiving } as const)
     const load = sending ? ({ direction: 'out', ...sending } as const) : incoming
-    return { bytes: region.buffer.byteLength, way, refusal, load }
+    return this.#replica.machine.status?.(load)
   }
 
   /** Undefined unless the peer runs different versions. */
@@ -681,11 +663,11 @@ export class Server<State> implements ServerPort {
     const { divergence, resultCheck } = this.standby
     const compared = divergence.mixedOutputs?.compared ?? resultCheck.compared
     const prefix = nameOfCall('command', '')
-    const missingCommands = (programOf(this.#options.app)?.names ?? [])
+    const missingCommands = this.#replica.machine.names
       .filter((name) => name.startsWith(prefix) && peerNames?.has(name) === false)
       .map((name) => name.slice(prefix.length))
     const { awaitsHandover, isPrimary } = this
-    const isCompared = !isPrimary && this.#replica.tables === undefined
+    const isCompared = !isPrimary && this.#replica.machine.traits.replicates === 'inputs'
     return {
       versions,
       compared: isCompared ? compared : undefined,
@@ -738,7 +720,7 @@ export class Server<State> implements ServerPort {
       waitingBytes: queue.waitingBytes,
       unacknowledgedBytes: outbound?.unacknowledgedBytes ?? 0,
       heldBytes: standby.bufferedInputBytes,
-      outboxBytes: this.#isClosed ? 0 : ledger.bytes,
+      outboxBytes: this.#stage === 'open' ? ledger.bytes : 0,
       pending: delivery.count('pending'),
       begun: delivery.count('begun'),
       unsent: ledger.channels.pendingCount,

@@ -34,8 +34,8 @@ import type { Replica } from './replica/replica.js'
 import type { SoloLog } from './replica/solo-log.js'
 import { AckPace } from './replication/ack-pace.js'
 import { InboundStream, type OutputReport } from './replication/inbound.js'
-import type { TransferStorage } from './transfer/method.js'
 import { type Installed, TransferReceiver } from './transfer/receiver.js'
+import type { TransferStorage } from './transfer/stored.js'
 import { ResultCheck } from './versions/result-check.js'
 import type { VersionComparison } from './versions/version-comparison.js'
 
@@ -326,7 +326,7 @@ export class Standby<State> implements StandbyPort {
       this.#hasDiverged = true
     }
     // Code with tables takes the state once now, so that a failing `migrate` shows before the primary stops.
-    if (this.#versions.hasOtherKind && !this.#replica.tables)
+    if (this.#versions.hasOtherKind && !this.#versions.canTakeState)
       this.resultCheck.difference = otherKind
     const diverged = this.#hasDiverged ? 'divergence' : undefined
     this.receiver.request(
@@ -508,7 +508,7 @@ export class Standby<State> implements StandbyPort {
     try {
       this.#replica.apply(this.divergence.toLocalFrame(frame))
     } catch (error) {
-      if (!this.#replica.tables) throw error
+      if (this.#replica.machine.traits.replicates === 'inputs') throw error
       this.#onMalformedOutcome(frame, error)
       return 'state'
     }

@@ -9,11 +9,10 @@ import { reasonOf } from '../api/errors.js'
 import { systemDisk } from '../files/disk.js'
 import { loadBinding } from '../native/load.js'
 import { openOutbox } from '../native/outbox.js'
-import { allocateMemory } from '../replay/player.js'
 import { setTrap } from '../runtime/determinism-guard.js'
 import { outboxCapacity } from '../server/input/flow-control.js'
+import { createReplayMachine } from '../server/machine/create.js'
 import { Replica } from '../server/replica/replica.js'
-import { createStateStore } from '../server/replica/state-store.js'
 import { loadAppModule } from '../service/app-module.js'
 import { findChangedCode } from './code-changes.js'
 import { buildSnapshot, hasReplayDiffered, replayDiffers } from './compaction.js'
@@ -29,7 +28,6 @@ async function compact(job: CompactionJob): Promise<void> {
   }
   const changed = await findChangedCode(code)
   if (changed !== undefined) throw replayDiffers(`${changed} has changed since this member started`)
-  const memory = app.state && allocateMemory(app.state.bytes)
   const loop = {
     markFrame: (frameNo: number) => guard?.markFrame(frameNo),
     announceBlock: () => () => {},
@@ -37,10 +35,10 @@ async function compact(job: CompactionJob): Promise<void> {
   const outbox = openOutbox(outboxCapacity(limits.outboxBytes))
   const events = { fault: () => {}, skipped: () => {} }
   // The member has already accepted this state.
-  const store = createStateStore(app, memory, { checkShape: false })
-  const replica = new Replica(app, outbox, limits, loop, events, store)
+  const machine = createReplayMachine(app, { checkShape: false })
+  const replica = new Replica(machine, outbox, limits, loop, events)
   const place = { disk: systemDisk, folder: job.folder, head, crc32c: loadBinding().crc32c }
-  await buildSnapshot(place, replica, { ...job, region: memory?.buffer })
+  await buildSnapshot(place, replica, job)
 }
 
 process.on('disconnect', () => process.exit(1))

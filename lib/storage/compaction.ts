@@ -7,9 +7,9 @@
 import { isPairError, PairError, reasonOf } from '../api/errors.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { SnapshotJob, StorageOptions, StoragePlace } from '../ports/storage.js'
+import type { Traits } from '../server/machine/state-machine.js'
 import type { Replica } from '../server/replica/replica.js'
 import type { Room } from '../server/replica/room.js'
-import { hasTables } from '../wire/settings.js'
 import type { CompactionTurns } from './compaction-turns.js'
 import { StorageFolder, sizeOf } from './folder.js'
 import type { StorageLog } from './log.js'
@@ -22,9 +22,8 @@ import { blocksOf, type StateSnapshot, writeSnapshotFile } from './snapshot-file
  * only CPU time. A snapshot on the event loop pauses the pair, so it is rarer.
  */
 const growthByReplay = 1
-const growthInline = 4
-/** A snapshot of tables causes no pause, and loads far faster than a log of its size. */
-const growthOfTables = 0.125
+/** A view causes no pause, and loads far faster than a log of its size. */
+const growthInline = { copy: 4, view: 0.125 }
 /** Pauses take at most 1 % of the time, unless the log grows to this many times its limit. */
 const restFactor = 100
 const maxOvergrowth = 4
@@ -62,6 +61,7 @@ interface Attempt {
 
 type CompactionOptions = StorageOptions & {
   readonly clock: ClockPort
+  readonly storesBy: Traits['storesBy']
   readonly states: StateRecorder
   readonly room: Room
   readonly turns: CompactionTurns
@@ -110,7 +110,7 @@ export class Compaction {
 
   /** A shorter log would not repay the cost of a snapshot. */
   get #minBytes(): number {
-    const inline = hasTables(this.#options.head.settings) ? growthOfTables : growthInline
+    const inline = growthInline[this.#options.storesBy]
     return (this.#usesReplay ? growthByReplay : inline) * (this.#folder.snapshot?.bytes ?? 0)
   }
 
@@ -129,9 +129,9 @@ export class Compaction {
   }
 
   get #usesReplay(): boolean {
-    const { buildSnapshot, head } = this.#options
+    const { buildSnapshot, storesBy } = this.#options
     if (this.#folder.needsSnapshot) return false
-    return buildSnapshot !== undefined && !hasTables(head.settings) && !this.#hasReplayFailed
+    return buildSnapshot !== undefined && storesBy === 'copy' && !this.#hasReplayFailed
   }
 
   /** Starts a compaction if one is due, and watches a running one. Call it between frames. */
@@ -293,16 +293,16 @@ export function hasReplayDiffered(error: unknown): boolean {
 export async function buildSnapshot<State>(
   place: StoragePlace,
   replica: Replica<State>,
-  { no, path, slices, endNo, region }: SnapshotJob & { readonly region?: ArrayBuffer | undefined },
+  { no, path, slices, endNo }: SnapshotJob,
 ): Promise<void> {
   const states = new StateVerifier(replica, slices)
-  const player = new LogPlayer(replica, { settings: place.head.settings, region })
+  const player = new LogPlayer(replica, { settings: place.head.settings })
   const folder = new StorageFolder(place)
   await folder.open()
   const firstLater = folder.pathOf(no, 'log')
   let snapshot: StateSnapshot | undefined
   for await (const block of folder.read(endNo)) {
-    if (block.path === firstLater) snapshot ??= captureSnapshot(replica, region)
+    if (block.path === firstLater) snapshot ??= captureSnapshot(replica)
     for (const entry of block.entries) {
       if (player.isNew(entry)) states.verify()
       player.apply(entry)
@@ -318,9 +318,5 @@ export async function buildSnapshot<State>(
     throw replayDiffers(`${difference}; ${advice}`)
   }
   if (!states.isDone) throw new Error('the log ends before the state is verified')
-  await writeSnapshotFile(
-    place,
-    path,
-    blocksOf(place, snapshot ?? captureSnapshot(replica, region)),
-  )
+  await writeSnapshotFile(place, path, blocksOf(place, snapshot ?? captureSnapshot(replica)))
 }

@@ -14,11 +14,8 @@ import { turnMs } from '../server/input/flow-control.js'
 import type { EpochStart } from '../server/replica/epoch-history.js'
 import type { Replica } from '../server/replica/replica.js'
 import type { SpareReplica } from '../server/server.js'
-import {
-  type IncomingFiles,
-  ResultsDiffer,
-  type TransferMethod,
-} from '../server/transfer/method.js'
+import type { TransferMethod } from '../server/transfer/method.js'
+import { type IncomingFiles, ResultsDiffer } from '../server/transfer/stored.js'
 import type { ProgramMatch } from '../server/versions/version-comparison.js'
 import type { BlockReader } from '../wire/read-journal.js'
 import { type LogPosition, type StorageEntry, storageBlocks } from '../wire/storage-entries.js'
@@ -173,7 +170,7 @@ export class FileReceiver<State> implements IncomingFiles<State> {
     const { epoch, frameEpoch, frames } = replica
     this.#inOneBlock(() => {
       this.#saved = {
-        snapshot: captureSnapshot(replica, undefined),
+        snapshot: captureSnapshot(replica),
         end: { epoch, frameEpoch, frames },
         rest: [],
       }
@@ -202,7 +199,7 @@ export class FileReceiver<State> implements IncomingFiles<State> {
   #createPlayer(): LogPlayer<State> {
     const { settings } = this.#options.place.head
     // With a handler for differences, the player takes the frames of another version.
-    return new LogPlayer(this.#replica, { settings, region: undefined, onDifference: () => {} })
+    return new LogPlayer(this.#replica, { settings, onDifference: () => {} })
   }
 
   #inOneBlock(run: () => void): void {

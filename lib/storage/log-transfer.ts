@@ -11,7 +11,8 @@ import type { Durability } from '../server/durability.js'
 import { commonFrames } from '../server/replica/epoch-history.js'
 import type { LoggedFrame } from '../server/replica/frame-log.js'
 import type { Replica } from '../server/replica/replica.js'
-import type { IncomingLog, TransferMethod } from '../server/transfer/method.js'
+import type { TransferMethod } from '../server/transfer/method.js'
+import type { IncomingLog } from '../server/transfer/stored.js'
 import type { BlockReader } from '../wire/read-journal.js'
 import { type StorageEntry, storageBlocks } from '../wire/storage-entries.js'
 import type { EndLogMessage, PositionMessage } from '../wire/storage-messages.js'
@@ -76,12 +77,12 @@ export class LogReceiver<State> implements IncomingLog {
   readonly #player: LogPlayer<State>
   readonly #blocks: BlockReader<StorageEntry>
 
-  constructor(storage: StoredFiles & Durability, replica: Replica<State>, region?: ArrayBuffer) {
+  constructor(storage: StoredFiles & Durability, replica: Replica<State>) {
     const { head, crc32c } = storage.folder.place
     const onFrame = (frame: LoggedFrame) => storage.append(frame)
     this.#storage = storage
     this.#replica = replica
-    this.#player = new LogPlayer(replica, { settings: head.settings, region, onFrame })
+    this.#player = new LogPlayer(replica, { settings: head.settings, onFrame })
     this.#blocks = storageBlocks(crc32c, 0)
     // Frames that this member received and discarded are about to arrive again.
     replica.sources.rollBackDiscarded(replica.frameNo)

@@ -262,7 +262,7 @@ export class Recovery<State> {
 
   async #onSuspect(entry: InputEntry): Promise<void> {
     // It runs no handler, so the deaths have another cause, such as a lack of memory.
-    if (entry.outcome) return
+    if (this.#replica.machine.traits.replicates === 'outcomes') return
     const { onSuspect } = this.#options
     const { suspects, frameNo } = this.#replica
     const { position } = entry

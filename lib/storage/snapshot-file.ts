@@ -3,6 +3,7 @@
 import type { StatePages } from '../api/program.js'
 import { bodyOf, partsOf } from '../files/log-file.js'
 import type { StoragePlace } from '../ports/storage.js'
+import type { StoredPages } from '../server/machine/state-machine.js'
 import type { HistoryId } from '../util/branded.js'
 import type { LogFlags, LogPosition, MarkEntry, StorageEntry } from '../wire/storage-entries.js'
 import { entryHeadBytes, rowsEntryIn } from '../wire/storage-entries.js'
@@ -15,14 +16,10 @@ const writeBytes = 1_048_576
 const writeNow = new Uint8Array(0)
 
 /** A replica's contents, in memory that nothing else changes. */
-export interface StateSnapshot {
+export interface StateSnapshot extends StoredPages {
   readonly history: HistoryId
   readonly frameNo: number
   readonly snapshot: Uint8Array
-  /** The pages of a shared state. */
-  readonly before: readonly StorageEntry[]
-  /** The tables of a service. They can be read once, and their holder must close them. */
-  readonly pages?: StatePages | undefined
   /** The frames that a standby has received but not processed. */
   readonly after: readonly StorageEntry[]
 }

@@ -12,7 +12,6 @@ import type { StorageOptions } from '../ports/storage.js'
 import type { ServerContext } from '../server/context.js'
 import { epochOf, millis } from '../util/branded.js'
 import { maxU48 } from '../wire/packet.js'
-import { codeKey } from '../wire/settings.js'
 import type { LogFlags, LogPosition } from '../wire/storage-entries.js'
 import { findCommittedFrames } from './committed-frames.js'
 import type { Flags } from './flags.js'
@@ -141,14 +140,13 @@ export class Startup<State> {
 
   #start(): void {
     const { context, options, folder } = this.#parts
-    const { clock, region } = context.options
+    const { clock } = context.options
     const { settings } = options.head
-    const player = new LogPlayer(context.replica, { settings, region: region?.buffer })
+    const player = new LogPlayer(context.replica, { settings })
     const recovery = new Recovery(folder, context.replica, player, {
       clock,
       onSuspect: options.onSuspect ?? 'retry',
-      verifiesState:
-        codeKey in settings && !context.replica.tables && context.options.digestEvery > 0,
+      verifiesState: context.replica.machine.traits.logsResults && context.options.digestEvery > 0,
       onBlocked: (error, isSalvageable) => this.#block(error, isSalvageable),
     })
     this.#recovery = recovery
@@ -266,7 +264,7 @@ export class Startup<State> {
   /** If the new files cannot be opened, the member keeps the state that it has. */
   async #recoverAgain(): Promise<void> {
     const { context, log, flags } = this.#parts
-    const { clock, region } = context.options
+    const { clock } = context.options
     this.#newerBytes = undefined
     this.#isReopening = true
     const isOpen = await this.#reopen()
@@ -276,8 +274,7 @@ export class Startup<State> {
       if (!isOpen) return this.#report()
       this.hasRecovered = false
       log.reset()
-      // A snapshot omits the pages that are zero.
-      new Uint8Array(region?.buffer ?? new ArrayBuffer(0)).fill(0)
+      context.replica.machine.clearPages()
       this.#start()
     })
   }

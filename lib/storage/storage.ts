@@ -18,15 +18,10 @@ import type { Replica } from '../server/replica/replica.js'
 import { digestsOf } from '../server/replica/results.js'
 import type { SoloLog } from '../server/replica/solo-log.js'
 import type { StorageOwner, StoragePort } from '../server/server.js'
-import type {
-  FilesRequest,
-  IncomingFiles,
-  IncomingLog,
-  TransferMethod,
-} from '../server/transfer/method.js'
+import type { TransferMethod } from '../server/transfer/method.js'
+import type { FilesRequest, IncomingFiles, IncomingLog } from '../server/transfer/stored.js'
 import type { ProgramMatch } from '../server/versions/version-comparison.js'
 import { epochOf, millis, peerOf } from '../util/branded.js'
-import { codeKey } from '../wire/settings.js'
 import type { LogPosition, RenumberEntry, SentMark } from '../wire/storage-entries.js'
 import type { BeginFilesMessage, PositionMessage } from '../wire/storage-messages.js'
 import { CommittedFrames } from './committed-frames.js'
@@ -75,7 +70,6 @@ export class Storage<State> implements StoragePort<State> {
   readonly #results = new ResultRecorder((bytes) => this.log.append({ type: 'part', bytes }))
   readonly #states: StateRecorder
   readonly #committed = new CommittedFrames()
-  /** The log has the digests of a service's results. With tables, a replay cannot give others. */
   readonly #logsResults: boolean
   readonly #isAlways: boolean
   /** The member has recovered from a crash, and has had no peer since. A frame may have caused it. */
@@ -112,7 +106,7 @@ export class Storage<State> implements StoragePort<State> {
     this.#soloLog = owner.soloLog
     this.#owner = owner
     this.#isAlways = options.sync === 'always'
-    this.#logsResults = codeKey in options.head.settings && replica.tables === undefined
+    this.#logsResults = replica.machine.traits.logsResults
     const flags = new Flags(options.sync, () => this.#committedFrames === this.log.frames)
     const folder = new StorageFolder(options, (change) => this.#onFilesLost(change))
     const log = new StorageLog(folder, options, clock, {
@@ -142,7 +136,16 @@ export class Storage<State> implements StoragePort<State> {
       fault: (error) => this.#events.fault(error),
     })
     const onReplayFailed = () => this.#upkeep.scrubber.hurry('all')
-    const parts = { ...options, clock, states, room: owner.room, turns: this.turns, onReplayFailed }
+    const { storesBy } = replica.machine.traits
+    const parts = {
+      ...options,
+      storesBy,
+      clock,
+      states,
+      room: owner.room,
+      turns: this.turns,
+      onReplayFailed,
+    }
     this.#compaction = new Compaction(folder, log, parts, () => this.#capture())
     this.#startup = new Startup({
       ...{ context: owner, options, folder, log, flags },
@@ -333,7 +336,7 @@ export class Storage<State> implements StoragePort<State> {
 
   /** The primary has every frame of this member. */
   receiveLog(): IncomingLog {
-    const receiver = new LogReceiver(this, this.#replica, this.#server.region?.buffer)
+    const receiver = new LogReceiver(this, this.#replica)
     this.#flags.beginCatchUp()
     this.#soloLog.markReplicated()
     this.#logRecoveredResults()
@@ -380,7 +383,7 @@ export class Storage<State> implements StoragePort<State> {
   #awaitsProof(): boolean {
     const isCareful =
       this.#options.onSuspect === 'skip' || (this.#logsResults && this.#isAfterCrash)
-    return this.#isAlways && isCareful && this.#replica.tables === undefined
+    return this.#isAlways && isCareful && this.#replica.machine.traits.replicates === 'inputs'
   }
 
   get durableFrameNo(): number {
@@ -559,7 +562,7 @@ export class Storage<State> implements StoragePort<State> {
       for (const entry of received.rest) this.log.appendAny(entry)
       return
     }
-    const snapshot = () => captureSnapshot(this.#replica, this.#server.region?.buffer, received)
+    const snapshot = () => captureSnapshot(this.#replica, received)
     this.#tryRebase(snapshot, { epoch, frameEpoch, frames })
   }
 
@@ -581,7 +584,7 @@ export class Storage<State> implements StoragePort<State> {
     })
     if (replica.isReleased) return undefined
     if (this.#isAltered || replica.frames + after.length !== this.log.frames) return undefined
-    return { ...captureSnapshot(replica, this.#server.region?.buffer), after }
+    return { ...captureSnapshot(replica), after }
   }
 
   #logDeliveries(): void {

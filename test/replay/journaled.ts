@@ -6,6 +6,7 @@ import { Journal } from '#lib/files/journal.js'
 import type { ClockPort } from '#lib/ports/clock.js'
 import { Player } from '#lib/replay/player.js'
 import { type Step, stepsOf } from '#lib/replay/steps.js'
+import { createMachine } from '#lib/server/machine/create.js'
 import type { LoggedFrame } from '#lib/server/replica/frame-log.js'
 import { Replica } from '#lib/server/replica/replica.js'
 import { VirtualClock } from '#lib/sim/clock.js'
@@ -71,7 +72,7 @@ export function journaled<State>(
   const loop = { markFrame: () => {}, announceBlock: () => () => {} }
   const outbox = openReferenceOutbox(limits.outboxBytes)
   const events = { fault: () => {}, skipped: () => {} }
-  const replica = new Replica(app, outbox, limits, loop, events, undefined, memory.journal)
+  const replica = new Replica(createMachine(app), outbox, limits, loop, events, memory.journal)
   const feed = (...texts: readonly string[]) => {
     for (const text of texts) replica.apply(frameOf(replica.frameNo + 1, text))
     for (const { owner, number } of replica.ledger.flush()) replica.ledger.markSent(owner, number)

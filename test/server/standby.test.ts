@@ -11,6 +11,7 @@ import { parseLimits } from '#lib/config/index.js'
 import type { ServerOptions } from '#lib/ports/server.js'
 import { PeerConnection } from '#lib/server/context.js'
 import { memoryOnly } from '#lib/server/durability.js'
+import { createMachine } from '#lib/server/machine/create.js'
 import { Replica } from '#lib/server/replica/replica.js'
 import { SoloLog } from '#lib/server/replica/solo-log.js'
 import { Standby } from '#lib/server/standby.js'
@@ -47,7 +48,7 @@ t.test('notices are applied while a takeover processes the backlog', (t) => {
   const limits = parseLimits({ outboxBytes, inputBytes: 1_000 })
   const outbox = openReferenceOutbox(outboxBytes)
   const loop = { markFrame: () => {}, announceBlock: () => () => {} }
-  const replica = new Replica(app, outbox, limits, loop, events)
+  const replica = new Replica(createMachine(app), outbox, limits, loop, events)
   replica.init(historyId('1'.padStart(32, '0')))
   const options: ServerOptions<null> = {
     pair: 'p',

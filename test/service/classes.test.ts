@@ -7,7 +7,7 @@ import { simulateService } from 'hotpair/testing'
 import t from 'tap'
 import { programOf } from '#lib/api/program.js'
 import { SlicedDigest } from '#lib/server/inspect/sliced-digest.js'
-import { createStateStore } from '#lib/server/replica/state-store.js'
+import { createMachine } from '#lib/server/machine/create.js'
 import { appOf } from '#lib/service/app.js'
 import { parseService } from '#lib/service/definition.js'
 import { failureOf, openAlone, take } from './support.js'
@@ -315,7 +315,7 @@ t.test('the stored form has a version, which a state without instances lacks', a
 
 t.test('only a snapshot with instances has the version that former releases refuse', async (t) => {
   const versionOf = (state, timerValue: string) => {
-    const store = createStateStore(appWith({ init: () => state }), undefined)
+    const store = createMachine(appWith({ init: () => state }))
     const timers = { entries: [{ name: 't', data: Buffer.from(timerValue) }] }
     return deserialize(store.snapshot({ timers, pending: [] }, store.init()))[0].version
   }

@@ -3,7 +3,7 @@
 import { join } from 'node:path'
 import { simulatePair, simulateService } from 'hotpair/testing'
 import t from 'tap'
-import { createStateStore } from '#lib/server/replica/state-store.js'
+import { createMachine } from '#lib/server/machine/create.js'
 import { eventually } from '../support/timing.js'
 import { openAlone } from './support.js'
 
@@ -109,7 +109,7 @@ t.test('any other state starts from the last call of init()', async (t) => {
   ]) {
     const [hooks, calls] = [{ ...database, ...changes }, []]
     const noted = (name: string) => (data: unknown) => calls.push(name) && hooks[name](data)
-    createStateStore({ ...hooks, init: noted('init'), restore: noted('restore') }, undefined).init()
+    createMachine({ ...hooks, init: noted('init'), restore: noted('restore') }).init()
     t.equal(calls.join(' '), expected)
   }
 })

@@ -3,7 +3,7 @@
 import { deserialize, serialize } from 'node:v8'
 import t from 'tap'
 import { programOf } from '#lib/api/program.js'
-import { createStateStore } from '#lib/server/replica/state-store.js'
+import { createMachine } from '#lib/server/machine/create.js'
 import { appOf } from '#lib/service/app.js'
 import { parseService } from '#lib/service/definition.js'
 
@@ -28,7 +28,7 @@ function run(
   { change = (_) => {}, version, checkShape } = {},
 ): Stored {
   const app = appOf(parseService({ init, commands: { change }, migrate: (state) => state }))
-  const store = createStateStore(app, undefined, { checkShape })
+  const store = createMachine(app, { checkShape })
   const root = from
     ? store.restore(from.snapshot, () => {}, undefined, { code: from.code, version }).state
     : store.init()

@@ -5,6 +5,7 @@
 
 import t from 'tap'
 import type { App } from '#lib/api/options.js'
+import { createMachine } from '#lib/server/machine/create.js'
 import { Replica } from '#lib/server/replica/replica.js'
 import type { SimMember } from '#lib/sim/member.js'
 import { openReferenceOutbox } from '#lib/sim/outbox.js'
@@ -124,7 +125,7 @@ function replicaOf(app: App<State>): Replica<State> {
   const limits = { outboxBytes: 20_000, sources: 4, channels: 4, timers: 4 }
   const loop = { markFrame: () => {}, announceBlock: () => () => {} }
   const events = { fault: () => {}, skipped: () => {} }
-  const replica = new Replica(app, openReferenceOutbox(20_000), limits, loop, events)
+  const replica = new Replica(createMachine(app), openReferenceOutbox(20_000), limits, loop, events)
   replica.init(historyId('1'.padStart(32, '0')))
   return replica
 }

@@ -62,12 +62,27 @@ const table: Readonly<Record<string, Allowed>> = {
     ...inServer('server/versions', 'server/replica/results', 'server/replica/snapshot'),
     types: ['core', 'ports', 'server'],
   },
-  'server/versions': { ...inServer('server/output', 'server/replica'), types: ['ports'] },
+  'server/versions': {
+    ...inServer('server/output', 'server/replica'),
+    types: ['ports', 'server/machine'],
+  },
   'server/transfer': {
     ...inServer('server/input/flow-control', 'server/replica'),
     types: ['core', 'ports', 'server'],
   },
-  'server/replica': inServer('server/inspect', 'server/output', 'runtime/replicated-globals'),
+  'server/replica': {
+    ...inServer('server/inspect', 'server/output', 'runtime/replicated-globals'),
+    types: ['core', 'ports', 'server/machine/state-machine', 'server/transfer/method'],
+  },
+  'server/machine': {
+    ...inServer(
+      'server/inspect',
+      'server/replica',
+      'server/transfer',
+      'runtime/replicated-globals',
+    ),
+    types: ['ports', 'server/replication'],
+  },
   'server/output': inServer(),
   // The clock retries a read of shared memory that collided with a write.
   native: { values: ['runtime/clock'], types: ['ports'], packages: /^(node-gyp-build|node:.*)$/ },
@@ -79,9 +94,9 @@ const table: Readonly<Record<string, Allowed>> = {
   },
   files: { values: ['native', 'wire'], types: ['core', 'ports'], packages: anyOfNode },
   memory: { values: ['server/inspect/heap-guard'], types: ['ports'], packages: anyOfNode },
-  // The last two are for the entry point of the compaction process.
+  // The last is for the entry point of the compaction process.
   storage: {
-    values: ['files', 'native', 'runtime', 'server', 'wire', 'replay/player', 'service/app-module'],
+    values: ['files', 'native', 'runtime', 'server', 'wire', 'service/app-module'],
     types: ['config', 'core', 'memory', 'ports'],
     packages: anyOfNode,
   },

@@ -1,6 +1,7 @@
 /** Inputs from connectors: their stored format, their sources, and output totals. */
 
 import t from 'tap'
+import { createMachine } from '#lib/server/machine/create.js'
 import { DedupTable } from '#lib/server/replica/dedup.js'
 import { Replica } from '#lib/server/replica/replica.js'
 import { openReferenceOutbox } from '#lib/sim/outbox.js'
@@ -166,7 +167,7 @@ function createReplica(faults = []) {
   const limits = { outboxBytes: 20_000, sources: 1, channels: 4, timers: 4 }
   const loop = { markFrame: () => {}, announceBlock: () => () => {} }
   const events = { fault: ({ code }) => faults.push(code), skipped: () => {} }
-  const replica = new Replica(app, openReferenceOutbox(20_000), limits, loop, events)
+  const replica = new Replica(createMachine(app), openReferenceOutbox(20_000), limits, loop, events)
   replica.init(historyOf(1))
   return replica
 }

@@ -1,6 +1,7 @@
 /** Saves a primary's state, and restores it under code that may have changed. */
 
 import { PairError, reasonOf } from '../../api/errors.js'
+import { tableProgramOf } from '../../api/program.js'
 import type { RecoveredState } from '../../core/state.js'
 import { systemClock } from '../../runtime/clock.js'
 import type { ParsedService } from '../../service/definition.js'
@@ -48,11 +49,12 @@ export class KeptState {
 
   /** Throws what `Replica.restore` throws. */
   restore({ server: { replica }, clock }: DevMember, saved: SavedState): RecoveredState {
-    if (saved.pages && !replica.tables)
+    const tables = tableProgramOf<ServiceState<unknown>>(replica.machine.app)
+    if (saved.pages && !tables)
       throw new PairError('ERR_HOTPAIR_MIGRATE', 'the state is in tables, but the code has init')
-    const pages = saved.pages && replica.tables?.receive()
+    const pages = saved.pages && tables?.receive()
     for (const page of saved.pages ?? []) pages?.push(page)
-    const isMigrated = replica.tables ? !pages : saved.appVersion !== this.#options.appVersion
+    const isMigrated = tables ? !pages : saved.appVersion !== this.#options.appVersion
     this.#former = isMigrated ? undefined : saved.outline
     const from = { version: isMigrated ? saved.appVersion : undefined }
     replica.restore(saved.snapshot, saved, clock.now(), pages, from)
@@ -90,7 +92,7 @@ export class KeptState {
     const { path, appVersion } = this.#options
     if (isComplete) this.#creditMs = maxCreditMs
     replica.ledger.store()
-    const { history, frameNo, snapshot, pages: source } = captureSnapshot(replica, undefined)
+    const { history, frameNo, snapshot, pages: source } = captureSnapshot(replica)
     const pages: Uint8Array[] = []
     const room = new Uint8Array(source ? pageBytes : 0)
     for (let page = source?.read(room); page; page = source?.read(room))

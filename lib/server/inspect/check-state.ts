@@ -3,7 +3,7 @@
 import { CloneWalk } from './clone-check.js'
 import type { Repairs } from './clone-repairs.js'
 import { ifHeapAllows } from './heap-guard.js'
-import { StateScan } from './state-scan.js'
+import { type ScanOptions, StateScan } from './state-scan.js'
 
 export interface StateCheck {
   /** Describes a value that a snapshot would change. Completes "the state holds …". */
@@ -17,10 +17,13 @@ export interface StateCheck {
  * `CloneWalk` needs stack and heap. Without enough of them `StateScan` takes over, and if even its
  * lists of locked objects do not fit, the snapshot does without those. `timers` only add to the size.
  */
-export function checkState(state: unknown, timers?: unknown): StateCheck {
+export function checkState(
+  state: unknown,
+  { timers, userKey }: Pick<ScanOptions, 'userKey'> & { readonly timers?: unknown } = {},
+): StateCheck {
   return (
-    ifHeapAllows(() => walk([state, timers]) ?? scan(state, { recordsLocks: true })) ??
-    scan(state, { recordsLocks: false })
+    ifHeapAllows(() => walk([state, timers]) ?? scan(state, { userKey, recordsLocks: true })) ??
+    scan(state, { userKey, recordsLocks: false })
   )
 }
 
@@ -35,7 +38,7 @@ function walk(state: unknown): StateCheck | undefined {
   return { problem: walk.safety.problem, repairs: walk.safety, values: walk.values }
 }
 
-function scan(state: unknown, options: { readonly recordsLocks: boolean }): StateCheck {
+function scan(state: unknown, options: ScanOptions): StateCheck {
   const scan = new StateScan(state, options)
   scan.advance(Number.POSITIVE_INFINITY)
   return { problem: scan.refused, repairs: scan.safety, values: Number.POSITIVE_INFINITY }

@@ -40,14 +40,17 @@ const quietMsPerFrame = 0.25
 /** A quiet pair rests this many times as long as its last pass took. */
 const quietRestFactor = 4
 
-type DigestSource = Pick<Replica<unknown>, 'frameNo' | 'lastFaultFrame' | 'digests' | 'markEqual'>
+type DigestSource = Pick<
+  Replica<unknown>,
+  'frameNo' | 'lastFaultFrame' | 'digests' | 'markEqual' | 'machine'
+>
 type DigestTarget = Pick<
   OutboundStream,
   'digest' | 'compare' | 'comparesByValue' | 'isMonitored' | 'epoch' | 'isReadyForSlice' | 'pump'
 >
 type DigestOptions = Pick<
   ServerOptions<unknown>,
-  'clock' | 'digestEvery' | 'digestSliceWork' | 'ackTimeoutMs' | 'region'
+  'clock' | 'digestEvery' | 'digestSliceWork' | 'ackTimeoutMs'
 >
 
 interface Pass {
@@ -152,15 +155,15 @@ export class DigestScheduler {
   }
 
   #start(outbound: DigestTarget): void {
-    const { digestSliceWork, region } = this.#options
+    const { digestSliceWork } = this.#options
+    const { hasIncrementalDigest } = this.#replica.machine.traits
     const expectedMs = Math.min(
       this.#replica.digests.expectedMs / 2,
       this.stateBytes / digestBytesPerMs,
     )
     const isAffordable = expectedMs <= this.#maxMs
-    // The whole digest of a shared state reads only the changed pages, and lets a transfer skip
-    // the others.
-    const prefersWhole = region !== undefined && isAffordable && this.#slowDigests < maxSlowDigests
+    // Such a digest also lets a transfer skip the unchanged pages.
+    const prefersWhole = hasIncrementalDigest && isAffordable && this.#slowDigests < maxSlowDigests
     if (this.#isSliced && digestSliceWork !== undefined && !prefersWhole) {
       return this.#sendSlice(this.#beginPass(outbound, digestSliceWork))
     }

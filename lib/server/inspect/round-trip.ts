@@ -25,8 +25,8 @@ const minImageLength = 512
 interface RoundTripOptions {
   /** Calls the application's `restore`. */
   readonly restore: (data: unknown) => unknown
-  /** A service has the user's state under `state`, next to its tables. */
-  readonly isService: boolean
+  /** See `Traits.userKey`. */
+  readonly userKey: string | undefined
 }
 
 export class RoundTripCheck {
@@ -87,15 +87,16 @@ export class RoundTripCheck {
   }
 
   #restore(data: unknown, live: unknown): unknown {
-    const { restore, isService } = this.#options
+    const { restore, userKey } = this.#options
     this.#isStopped = true
-    const copy = this.#userPartOf(restore(isService ? { state: data } : data))
+    const copy = this.#userPartOf(restore(userKey ? { [userKey]: data } : data))
     this.#isStopped = isObject(copy) && copy === live
     return copy
   }
 
   #userPartOf(root: unknown): unknown {
-    return this.#options.isService && isObject(root) ? root['state'] : root
+    const { userKey } = this.#options
+    return userKey && isObject(root) ? root[userKey] : root
   }
 }
 

@@ -27,7 +27,9 @@ interface Level {
   key: unknown
 }
 
-interface ScanOptions {
+export interface ScanOptions {
+  /** See `Traits.userKey`. Paths leave that level out. */
+  readonly userKey?: string | undefined
   readonly recordsLocks?: boolean
   readonly instances?: InstanceLookup | undefined
 }
@@ -40,7 +42,6 @@ export class StateScan {
   refused: string | undefined
   /** The first value that a transfer would alter without failing. */
   altered: string | undefined
-  /** A service keeps the user's state beside its own tables. Paths leave that level out. */
   readonly #wrapperLevels: number
   readonly #recordsLocks: boolean
   readonly #instances: InstanceLookup | undefined
@@ -53,11 +54,10 @@ export class StateScan {
   #untriedDepth = safeDepth
 
   /** With `recordsLocks`, `advance` may throw `ERR_HOTPAIR_NO_MEMORY`. */
-  constructor(state: unknown, { recordsLocks = false, instances }: ScanOptions = {}) {
+  constructor(state: unknown, { recordsLocks = false, instances, userKey }: ScanOptions = {}) {
     this.#instances = instances
     this.#recordsLocks = recordsLocks
-    const tables = Object.getOwnPropertyDescriptor(Object(state), 'tables')?.value
-    this.#wrapperLevels = tables?.sessions instanceof Map ? 1 : 0
+    this.#wrapperLevels = userKey === undefined ? 0 : 1
     this.#visit(state)
   }
 

@@ -8,7 +8,7 @@
 
 import { type ErrorCode, PairError, reasonOf } from '../../api/errors.js'
 import type { App, Frame, ProcessContext } from '../../api/options.js'
-import { type NamedCall, programOf, type ReadGuard } from '../../api/program.js'
+import type { NamedCall, ReadGuard } from '../../api/program.js'
 import { installGlobals, withGlobals } from '../../runtime/replicated-globals.js'
 import { Arena } from '../../util/arena.js'
 import type { HistoryId } from '../../util/branded.js'
@@ -40,6 +40,8 @@ interface ContextParts {
   readonly timers: Timers
   /** Maximum total size of one frame's outputs. */
   readonly outputBytes: number
+  /** `process` only reads its input, so that needs no copy. */
+  readonly sharesInput?: boolean
   readonly results?: Results
   /** Holds the copies of outputs. */
   readonly arena: Arena
@@ -222,8 +224,8 @@ export class Application<State> {
       seq: hasIdentity ? seq : undefined,
       timer: kind === 'timer' ? source : undefined,
       // `process` may decode in place, but the peer, the journal and a retrying sender need the
-      // original bytes. A service only reads them.
-      data: programOf(this.#app) ? data : this.#inputArena.copy(data),
+      // original bytes.
+      data: this.#parts.sharesInput ? data : this.#inputArena.copy(data),
     }
   }
 }

@@ -8,15 +8,7 @@
 
 import { asPairError, PairError } from '../../api/errors.js'
 import type { SkippedFrame } from '../../api/events.js'
-import type { App } from '../../api/options.js'
-import type { InstanceLookup } from '../../api/program.js'
-import {
-  type NamedCall,
-  programOf,
-  type StatePages,
-  type TableProgram,
-  tableProgramOf,
-} from '../../api/program.js'
+import type { NamedCall, WaitingWork } from '../../api/program.js'
 import type { JournalPort } from '../../ports/journal.js'
 import type { OutboxPort } from '../../ports/outbox.js'
 import type { LoopPort, ServerEvents } from '../../ports/server.js'
@@ -27,8 +19,10 @@ import type { SegmentCause } from '../../wire/journal.js'
 import type { RenumberEntry } from '../../wire/storage-entries.js'
 import type { DigestScope } from '../../wire/verification.js'
 import { StateDigests } from '../inspect/state-digests.js'
+import type { OtherProgram, RestoredSnapshot, StateMachine } from '../machine/state-machine.js'
 import type { Channel } from '../output/channels.js'
 import { Ledger, type ProducedOutput } from '../output/ledger.js'
+import type { ReceivedPages } from '../transfer/method.js'
 import { Application, type FrameResult } from './application.js'
 import { DedupTable } from './dedup.js'
 import { type EpochCause, type EpochHistory, type EpochStart, withEpoch } from './epoch-history.js'
@@ -43,14 +37,7 @@ import {
   type SnapshotVersion,
   snapshotRejected,
 } from './snapshot.js'
-import {
-  createStateStore,
-  type OtherProgram,
-  type ReceivedPages,
-  type RestoredSnapshot,
-  type StateStore,
-} from './state-store.js'
-import { Suspects } from './suspects.js'
+import type { Suspects } from './suspects.js'
 import { Timers } from './timers.js'
 
 type ReplicaEvents = Pick<ServerEvents, 'fault' | 'skipped'>
@@ -77,10 +64,8 @@ export class Replica<State> {
   readonly clock: PairClock = new PairClock()
   readonly ledger: Ledger
   readonly digests: StateDigests
-  readonly instances: InstanceLookup | undefined
   readonly suspects: Suspects
-  /** Undefined unless the application is a service with tables. */
-  readonly tables: TableProgram<State> | undefined
+  readonly machine: StateMachine<State>
   /** Called before each call of a service, with its index in the frame. */
   onCall: ((index: number) => void) | undefined
   /** Those of the last frame. */
@@ -101,7 +86,6 @@ export class Replica<State> {
   #limits: ReplicaLimits
   readonly #loop: LoopPort
   readonly #events: ReplicaEvents
-  readonly #stateStore: StateStore<State>
   readonly #journal: JournalPort | undefined
   #skipped: readonly SkippedFrame[] = []
   #frameNo = 0
@@ -115,16 +99,14 @@ export class Replica<State> {
   #endCollections: (() => void) | undefined
 
   constructor(
-    app: App<State>,
+    machine: StateMachine<State>,
     outbox: OutboxPort,
     limits: ReplicaLimits,
     loop: LoopPort,
     events: ReplicaEvents,
-    stateStore: StateStore<State> = createStateStore(app, undefined),
     journal?: JournalPort,
   ) {
-    this.tables = tableProgramOf(app)
-    this.#stateStore = stateStore
+    this.machine = machine
     this.#journal = journal
     this.#configuredLimits = limits
     this.#limits = replicaLimitsOf(limits)
@@ -140,6 +122,7 @@ export class Replica<State> {
       timers,
       results,
       outputBytes,
+      sharesInput: !machine.traits.changesInput,
       arena: new Arena(),
       channels,
       epoch: () => this.epoch,
@@ -151,32 +134,30 @@ export class Replica<State> {
       },
     }
     this.#contextParts = parts
-    this.#application = new Application(app, parts)
-    this.suspects = new Suspects({
-      calls: programOf(app)?.calls,
-      hasTables: this.tables !== undefined,
+    this.#application = new Application(machine.app, parts)
+    this.suspects = machine.createSuspects({
       loop,
       fault: events.fault,
       now: () => loop.now?.() ?? 0,
       state: () => this.current?.state,
     })
-    this.instances = programOf(app)?.classes?.instances
     this.digests = new StateDigests({
-      instances: this.instances,
+      instances: machine.instances,
       journal,
-      isConverted: stateStore.isConverted,
+      isConverted: machine.isConverted,
       frameNo: () => this.#frameNo,
       current: () => this.current?.state,
-      whole: () => stateStore.digest(this.current?.state, timers.list()),
-      root: (scope) => this.#rootOf(scope, programOf(app) !== undefined),
+      whole: () => machine.digest(this.current?.state, timers.list()),
+      root: (scope) => this.#rootOf(scope),
       runBlocking: (run) => this.runBlocking(run),
     })
   }
 
-  #rootOf(scope: DigestScope, isService: boolean): unknown {
+  #rootOf(scope: DigestScope): unknown {
     if (scope === 'none') return undefined
     const all = this.walkedData()
-    const data: unknown = isService && scope !== 'all' ? Reflect.get(Object(all), 'state') : all
+    const { userKey } = this.machine.traits
+    const data: unknown = userKey && scope !== 'all' ? Reflect.get(Object(all), userKey) : all
     return scope === 'state' ? [data] : [data, this.timers.list()]
   }
 
@@ -258,13 +239,13 @@ export class Replica<State> {
 
   /** What a walk with `instances` reads in place of `stateData`. */
   walkedData(): unknown {
-    return this.instances ? this.current?.state : this.stateData()
+    return this.machine.instances ? this.current?.state : this.stateData()
   }
 
   /** The state as a snapshot holds it. Throws `ERR_HOTPAIR_STATE` if `app.snapshot` fails. */
   stateData(): unknown {
     const { current } = this
-    return current && this.#stateStore.dataOf(current.state)
+    return current && this.machine.dataOf(current.state)
   }
 
   /** The most recently skipped frames of this history. */
@@ -299,17 +280,12 @@ export class Replica<State> {
 
   /** Whether a snapshot calls the application. */
   get isConverted(): boolean {
-    return this.#stateStore.isConverted || this.instances !== undefined
-  }
-
-  /** Whether the last snapshot lacks a digest. */
-  get hasOmittedDigest(): boolean {
-    return this.#stateStore.hasOmittedDigest
+    return this.machine.isConverted || this.machine.instances !== undefined
   }
 
   /** Starts `history` with a new state from the application's `init()`. */
   init(history: HistoryId): void {
-    const init = () => this.#stateStore.init()
+    const init = () => this.machine.init()
     // Clearing a large existing state, or converting a large new one, can take long.
     const isQuick = this.current === undefined && !this.isConverted
     const state = isQuick ? init() : this.runBlocking(init)
@@ -326,13 +302,13 @@ export class Replica<State> {
     this.ledger.reset([], history)
     // `init()` may read a clock or a file, so a replay uses its result wherever that can be stored.
     const journal = this.#journal
-    if (journal) this.#beginSegment(journal, this.#stateStore.isInSnapshot ? 'image' : 'init')
+    if (journal) this.#beginSegment(journal, this.machine.traits.isInSnapshot ? 'image' : 'init')
   }
 
   /** Frees the application's state. A replacement is still checked against its position. */
   release(): void {
-    const { tables, current } = this
-    if (tables && current) this.runBlocking(() => tables.close(current.state))
+    const { machine, current } = this
+    if (machine.release && current) this.runBlocking(() => machine.release?.(current.state))
     this.#application.release()
     this.digests.cancelPass()
   }
@@ -392,40 +368,36 @@ export class Replica<State> {
 
   /** Records that both members have the same state as of the last frame, in `epoch`. */
   markEqual(epoch: Epoch): void {
-    this.#stateStore.mark([this.history, epoch, this.#frameNo])
+    this.machine.mark([this.history, epoch, this.#frameNo])
   }
 
   /** Processes the next frame. Its outputs wait in the ledger until that is flushed. */
   apply(frame: LoggedFrame): void {
-    const { tables, current } = this
-    if (!tables || !current) return this.#apply(frame)
-    tables.replay(current.state, frame.outcome, () => this.#apply(frame))
+    const { current } = this
+    if (current) this.machine.apply(current.state, frame, this.#apply)
+    else this.#apply(frame)
   }
 
-  /** On the primary of a service with tables, this takes the place of `apply`, and adds the outcome. */
+  /** On a primary that replicates outcomes, this takes the place of `apply`, and adds the outcome. */
   execute(frame: LoggedFrame): LoggedFrame {
     const { frameNo, stamp, kind, source, seq, data } = frame
-    const outcome =
-      this.current && this.tables?.execute(this.current.state, () => this.#apply(frame))
+    const outcome = this.current && this.machine.execute?.(this.current.state, frame, this.#apply)
     return { frameNo, stamp, kind, source, seq, data, outcome }
   }
 
-  /** See `TableProgram.nextStep`. */
+  /** See `StateMachine.nextStep`. */
   get nextStep(): Uint8Array | undefined {
-    return this.tables && this.current && this.tables.nextStep(this.current.state)
+    const { current } = this
+    return current && this.machine.nextStep(current.state)
   }
 
-  /** See `TableProgram.admits`. */
-  admits(input: Parameters<TableProgram['admits']>[1]): boolean {
-    return !this.tables || !this.current || this.tables.admits(this.current.state, input)
+  /** See `StateMachine.admits`. */
+  admits(work: WaitingWork): boolean {
+    const { current } = this
+    return !current || this.machine.admits(current.state, work)
   }
 
-  /** What a snapshot of tables lacks. The caller must close it. */
-  capturePages(): StatePages | undefined {
-    return this.current && this.tables?.capture(this.current.state)
-  }
-
-  #apply(frame: LoggedFrame): void {
+  readonly #apply = (frame: LoggedFrame): void => {
     if (this.#journal?.isFull) this.#rotateJournal(this.#journal)
     if (frame.kind === 'skip') return this.skip(frame)
     const { frameNo } = frame
@@ -444,7 +416,8 @@ export class Replica<State> {
   /** Counts and reports `frame` without calling `process`. A skipped timer counts as fired. */
   skip(frame: LoggedFrame): void {
     // Its handlers have ended, and later frames build on their changes.
-    if (frame.outcome && frame.kind !== 'skip') return this.apply(frame)
+    if (this.machine.traits.replicates === 'outcomes' && frame.kind !== 'skip')
+      return this.apply(frame)
     const { kind, source, seq } = frame
     this.#frameNo = frame.frameNo
     this.results.beginFrame()
@@ -466,7 +439,7 @@ export class Replica<State> {
   snapshot(epoch: Epoch, listUnsent: ListUnsent, maxVersion?: SnapshotVersion): Uint8Array {
     return this.runBlocking(() => {
       const meta = this.#meta(epoch, listUnsent)
-      return this.#stateStore.snapshot(meta, this.current?.state, maxVersion)
+      return this.machine.snapshot(meta, this.current?.state, maxVersion)
     })
   }
 
@@ -492,8 +465,8 @@ export class Replica<State> {
   }
 
   /**
-   * Replaces the replica's contents with `snapshot` and, for a shared state, its `pages`.
-   * A rejected snapshot throws as in `StateStore.restore` and changes nothing.
+   * Replaces the replica's contents with `snapshot` and its `pages`.
+   * A rejected snapshot throws as in `StateMachine.restore` and changes nothing.
    */
   restore(
     snapshot: Uint8Array,
@@ -508,8 +481,8 @@ export class Replica<State> {
       }
       this.#checkReplacement(meta)
     }
-    const store = this.#stateStore
-    const restored = this.runBlocking(() => store.restore(snapshot, check, pages, from))
+    const { machine } = this
+    const restored = this.runBlocking(() => machine.restore(snapshot, check, pages, from))
     this.#install(restored, from?.version === undefined ? snapshot : undefined, now)
   }
 
@@ -528,10 +501,10 @@ export class Replica<State> {
    * have kept references to that one's. Returns the error if that fails.
    */
   discard(other: Replica<State>): PairError | undefined {
-    const [own, built, store] = [this.current, other.current, this.#stateStore]
-    if (!store.isConverted || !own || !built || own.state === built.state) return undefined
+    const [own, built, machine] = [this.current, other.current, this.machine]
+    if (!machine.isConverted || !own || !built || own.state === built.state) return undefined
     try {
-      this.runBlocking(() => this.#application.begin(this.history, store.reload(own.state)))
+      this.runBlocking(() => this.#application.begin(this.history, machine.reload(own.state)))
       this.digests.cancelPass()
       return undefined
     } catch (cause) {
@@ -674,7 +647,7 @@ export class Replica<State> {
   #rotateJournal(journal: JournalPort): void {
     // Outputs are journaled when they enter the outbox, and the old segment must contain them all.
     if (this.ledger.isFull) return
-    this.#beginSegment(journal, this.#stateStore.isInSnapshot ? 'image' : 'unknown')
+    this.#beginSegment(journal, this.machine.traits.isInSnapshot ? 'image' : 'unknown')
   }
 
   /** Starts a segment after a restore. `received` is undefined if `migrate` changed the state. */
@@ -683,9 +656,9 @@ export class Replica<State> {
     { meta, state }: RestoredSnapshot<State>,
     received: Uint8Array | undefined,
   ): void {
-    const store = this.#stateStore
-    const snapshot = store.isInSnapshot
-      ? (received ?? attempt(() => store.snapshot(meta, state)))
+    const { machine } = this
+    const snapshot = machine.traits.isInSnapshot
+      ? (received ?? attempt(() => machine.snapshot(meta, state)))
       : undefined
     journal.begin(snapshot === undefined ? 'unknown' : 'image', meta, snapshot)
   }

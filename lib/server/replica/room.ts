@@ -23,7 +23,7 @@ const collectionRestFactor = 100
 
 const unlimited = { freeBytes: Infinity, freeHeapBytes: Infinity, heapBytes: 0, dataBytes: 0 }
 
-type RoomOptions = Pick<ServerOptions<unknown>, 'memory' | 'clock' | 'region'>
+type RoomOptions = Pick<ServerOptions<unknown>, 'memory' | 'clock'>
 
 /** `scannedBytes` is the size of the state according to a `StateScan`, or infinite if unknown. */
 export class Room {
@@ -58,8 +58,7 @@ export class Room {
   }
 
   fitsSnapshot(scannedBytes: number): boolean {
-    // A snapshot of tables is no copy.
-    if (this.#replica.tables) return true
+    if (this.#replica.machine.traits.storesBy === 'view') return true
     const { freeBytes, dataBytes } = this.#now
     const bytes = Math.min(dataBytes, snapshotPerScannedByte * scannedBytes)
     return bytes <= Math.max(negligibleBytes, freeBytes)
@@ -83,9 +82,9 @@ export class Room {
   /** Whether another state and its snapshot fit. Without `snapshotBytes`, it is taken to be like this one. */
   fitsSecondState(snapshotBytes?: number): boolean {
     const { freeBytes, freeHeapBytes, heapBytes, dataBytes } = this.#now
-    const { tables, current } = this.#replica
-    if (tables)
-      return !current || tables.memoryBytes(current.state) <= Math.max(negligibleBytes, freeBytes)
+    const { machine, current } = this.#replica
+    if (machine.receivedBytes)
+      return machine.receivedBytes(current?.state) <= Math.max(negligibleBytes, freeBytes)
     const mostBytes = heapPerSnapshotByte * (snapshotBytes ?? Infinity)
     if (mostBytes <= negligibleBytes) return true
     const like = (ownBytes: number) => Math.min(mostBytes, Math.max(ownBytes, snapshotBytes ?? 0))
@@ -99,11 +98,11 @@ export class Room {
 
   /** Resolves with `scannedBytes`, without a pause. Rejects if `app.snapshot` fails. */
   async scan(signal: AbortSignal): Promise<number> {
-    const { clock, region } = this.#options
-    if (region) return region.buffer.byteLength / snapshotPerScannedByte
+    const { clock } = this.#options
     const replica = this.#replica
+    if (replica.machine.copyBytes) return replica.machine.copyBytes() / snapshotPerScannedByte
     const scan = replica.runBlocking(
-      () => new StateScan(replica.walkedData(), { instances: replica.instances }),
+      () => new StateScan(replica.walkedData(), { instances: replica.machine.instances }),
     )
     while (!replica.runBlocking(() => scan.advance(valuesPerSlice))) {
       await new Promise<void>((resolve) => clock.setTimer(sliceRestMs, resolve))

@@ -7,7 +7,7 @@
  */
 
 import { DefaultDeserializer, deserialize, serialize } from 'node:v8'
-import { PairError } from '../../api/errors.js'
+import { PairError, reasonOf } from '../../api/errors.js'
 import type { SkippedFrame } from '../../api/events.js'
 import { frameNo, type HistoryId, historyId } from '../../util/branded.js'
 import { inThisRealm } from '../../util/realm.js'
@@ -329,4 +329,29 @@ function copyView(view: unknown): unknown {
   if (Buffer.isBuffer(view)) return Buffer.from(bytes)
   if (view instanceof DataView) return new DataView(bytes.slice().buffer)
   return Reflect.construct(view.constructor, [bytes.slice().buffer])
+}
+
+/** A snapshot is an array of two values. The caller validates them. */
+// biome-ignore lint/suspicious/noExplicitAny: a state has the type that its application gives it.
+export function partsOf(snapshot: Uint8Array): any[] {
+  const parts = deserializeSnapshot(snapshot)
+  if (!Array.isArray(parts) || parts.length !== 2) throw formatError()
+  return parts
+}
+
+export function deserializeSnapshot(snapshot: Uint8Array): unknown {
+  try {
+    return deserializeState(snapshot)
+  } catch (cause) {
+    const text = `the snapshot cannot be deserialized: ${reasonOf(cause)}`
+    throw new PairError('ERR_HOTPAIR_STATE', text, { cause })
+  }
+}
+
+export function formatError(): PairError {
+  return new PairError('ERR_HOTPAIR_STATE', 'the snapshot has an unexpected format')
+}
+
+export function digestMismatch({ frameNo }: SnapshotMeta): PairError {
+  return snapshotRejected(`state digest mismatch at frame ${frameNo}`)
 }

@@ -13,16 +13,14 @@ import { sourceKindOf } from '../../wire/broker-input.js'
 import { type CallMark, digestOf, frameOf, hashOf, partsOf } from '../../wire/call-mark.js'
 import type { LoggedFrame } from './frame-log.js'
 import { patienceMs, pauseFactor, Quarantine, type QuarantineEntry } from './quarantine.js'
-import { SuspectHandlers } from './suspect-handlers.js'
 
 const refusal = 'the same call is refused for up to 10 minutes'
 
-type FrameData = Pick<LoggedFrame, 'kind' | 'source' | 'data' | 'outcome'>
+export type FrameData = Pick<LoggedFrame, 'kind' | 'source' | 'data'>
 
-interface SuspectsOptions {
+export interface SuspectsOptions {
   /** Undefined unless the application is a service. */
   readonly calls: ProgramCalls | undefined
-  readonly hasTables?: boolean
   readonly loop: LoopPort
   readonly fault: ServerEvents['fault']
   now(): number
@@ -51,7 +49,6 @@ interface Hang {
 export class Suspects implements ReadGuard {
   /** The calls in which earlier processes of this member have hung or crashed. */
   readonly inherited: CallMark[] = []
-  readonly handlers: SuspectHandlers | undefined
   readonly #options: SuspectsOptions
   readonly #quarantine: Quarantine
   /** The logged queries from which the former primary has just returned. */
@@ -64,13 +61,16 @@ export class Suspects implements ReadGuard {
     this.#options = options
     this.#quarantine = new Quarantine(options.now)
     this.#slow = new Quarantine(options.now)
-    const report = (text: string) => this.#report(text)
-    this.handlers = options.hasTables ? new SuspectHandlers({ ...options, report }) : undefined
   }
 
-  /** Whether `mark` is that of a handler on tables. */
-  isHandler(mark: CallMark | undefined): boolean {
-    return this.handlers !== undefined && mark !== undefined && !partsOf(mark).isRead
+  /** Whether `mark` is that of a handler which runs before its frame is replicated. */
+  isHandler(_mark: CallMark | undefined): boolean {
+    return false
+  }
+
+  /** No frame may run, because the peer may still show that such a handler was only slow. */
+  get isAwaitingPeer(): boolean {
+    return false
   }
 
   /** The peer has just hung or crashed outside any call, as it would in an effect. */
@@ -82,13 +82,12 @@ export class Suspects implements ReadGuard {
   onPeerHung(frameNo: number, mark: CallMark | undefined, hasCrashed: boolean): void {
     const isInCall = frameNo > 0 || mark !== undefined
     this.#hang = { since: this.#options.now(), hasCrashed, isInCall, entries: [] }
-    this.#primaryAt = frameNo > 0 && !this.handlers ? { frameNo, mark } : undefined
-    this.handlers?.onPeerHung(this.isHandler(mark) ? mark : undefined, hasCrashed)
+    this.#primaryAt = frameNo > 0 ? { frameNo, mark } : undefined
     if (mark === undefined || !partsOf(mark).isRead) return
     this.#add({ digest: partsOf(mark).digest })
     const name = this.#options.calls?.queries.find((each) => hashOf(each) === mark.low)
     const label = name === undefined ? 'a query' : labelOf({ kind: 'query', name })
-    this.#report(`the peer hung or crashed in ${label}; ${refusal}`)
+    this.report(`the peer hung or crashed in ${label}; ${refusal}`)
   }
 
   /** The call was slow but not endless, or a pause of the process fell into it. */
@@ -101,7 +100,6 @@ export class Suspects implements ReadGuard {
       entry.until = Math.min(entry.until, isAwaited ? now : now + pauseFactor * (now - since))
     }
     this.#hang = undefined
-    this.handlers?.onPeerResumed()
     this.forgetFrame()
   }
 
@@ -118,11 +116,10 @@ export class Suspects implements ReadGuard {
   inherit(mark: CallMark, label: string, ms: number): void {
     const { digest } = partsOf(mark)
     const text = `an earlier start of this member hung or crashed in ${label}`
-    if (this.isHandler(mark)) this.handlers?.inherit(mark, ms)
-    if (digest === 0 || this.isHandler(mark)) return this.#report(text)
+    if (digest === 0 || this.isHandler(mark)) return this.report(text)
     this.inherited.push(mark)
     this.#quarantine.add({ digest }, ms)
-    this.#report(`${text}; ${refusal}`)
+    this.report(`${text}; ${refusal}`)
   }
 
   /** The index of the query in `frame` in which an earlier process has last hung or crashed. */
@@ -149,7 +146,7 @@ export class Suspects implements ReadGuard {
     if (suspect) this.blame(suspect, { frameNo, index, isSkipped: frameNo === skip, victim })
     else if (digest !== 0) {
       const report = (label: string) =>
-        this.#report(`${victim} hung or crashed in ${label}; ${refusal}`)
+        this.report(`${victim} hung or crashed in ${label}; ${refusal}`)
       this.#add({ digest, onIdentified: (call) => report(labelOf(call)) }, true)
       report('a query that it had not replicated')
     }
@@ -169,7 +166,7 @@ export class Suspects implements ReadGuard {
       refused.length === 0
         ? "it runs again here because onSuspect is 'retry'"
         : `${isSkipped ? 'its frame' : 'the query'} is skipped, and ${refusal}`
-    this.#report(`${victim} hung or crashed in ${labels}; ${outcome}`, frameNo)
+    this.report(`${victim} hung or crashed in ${labels}; ${outcome}`, frameNo)
   }
 
   /** The call with this index, or else all. */
@@ -187,8 +184,7 @@ export class Suspects implements ReadGuard {
 
   /** Returns `frame` itself unless it has calls that are refused. */
   screen<Frame extends FrameData>(frame: Frame): Frame {
-    // With tables, each call is checked where it runs.
-    if (this.handlers || this.#quarantine.isEmpty || !isRequest(frame)) return frame
+    if (this.#quarantine.isEmpty || !this.runsCalls(frame)) return frame
     const { calls, state } = this.#options
     const data = calls?.remove(frame.data, state(), (call) => {
       const entry = this.#quarantine.find(call)
@@ -218,7 +214,7 @@ export class Suspects implements ReadGuard {
   }
 
   #callsOf(frame: FrameData): readonly (NamedCall | undefined)[] {
-    return (isRequest(frame) && this.#options.calls?.list(frame.data)) || []
+    return (this.runsCalls(frame) && this.#options.calls?.list(frame.data)) || []
   }
 
   #add(known: Omit<QuarantineEntry, 'until'>, mayWait = false): void {
@@ -229,12 +225,12 @@ export class Suspects implements ReadGuard {
     hang?.entries.push(entry)
   }
 
-  #report(text: string, frameNo?: number): void {
+  protected report(text: string, frameNo?: number): void {
     this.#options.fault(new PairError('ERR_HOTPAIR_SUSPECT', text), frameNo)
   }
-}
 
-/** A frame with an outcome runs no handler. */
-function isRequest({ kind, source, outcome }: FrameData): boolean {
-  return !outcome && kind === 'input' && sourceKindOf(source) === 'sender'
+  /** Whether processing `frame` runs the calls in its data. */
+  protected runsCalls({ kind, source }: FrameData): boolean {
+    return kind === 'input' && sourceKindOf(source) === 'sender'
+  }
 }

@@ -1,22 +1,18 @@
 /**
- * The interface between a state transfer and its methods (docs/PROTOCOL.md#4): a snapshot
- * (`snapshot.ts`), the pages of a shared state (`pages.ts`) or of tables (`rows.ts`), the primary's log
- * (`lib/storage/log-transfer.ts`), and its snapshot file with that log (`file-transfer.ts` there).
+ * The interface between a state transfer and its methods (docs/PROTOCOL.md#4). The `StateMachine` supplies
+ * the method for the state in memory, and the storage those that read its files (`stored.ts`).
  */
 
 import type { PairError } from '../../api/errors.js'
+import type { IncomingPages } from '../../api/program.js'
 import type { RegionProgress } from '../../api/status.js'
+import type { ClockPort } from '../../ports/clock.js'
 import type { PeerLink } from '../../ports/peer.js'
+import type { IncomingTransfer } from '../../ports/region.js'
+import type { Epoch } from '../../util/branded.js'
 import type { Message } from '../../wire/message.js'
-import type {
-  BeginFilesMessage,
-  EndLogMessage,
-  PositionMessage,
-} from '../../wire/storage-messages.js'
-import type { HeldFrames } from '../replica/lost-frames.js'
-import type { Replica } from '../replica/replica.js'
 import type { OutboundStream } from '../replication/outbound.js'
-import type { ProgramMatch } from '../versions/version-comparison.js'
+import type { TransferThrottle } from './throttle.js'
 
 /** One answer to a follower's request. A method reports `captured` and then `done`, or `failed`. */
 export interface Transfer {
@@ -36,6 +32,8 @@ export interface Transfer {
 
 export interface TransferMethod {
   readonly progress?: RegionProgress | undefined
+  /** It serializes the whole state, which takes memory and pauses the primary. */
+  readonly copiesState?: boolean
   start(transfer: Transfer): void
   /** The follower has applied one of the messages sent. */
   onApplied?(needsBase?: boolean): void
@@ -43,67 +41,54 @@ export interface TransferMethod {
   cancel(): void
 }
 
-/** Takes the primary's log in place of a snapshot. After an exception, only a snapshot helps. */
-export interface IncomingLog {
-  /** Copies `bytes`. */
-  push(bytes: Uint8Array): void
-  /** Throws unless the replica is where the primary's stream begins. */
-  end(message: EndLogMessage): void
-}
+/** The pages that precede a snapshot, staged until they are installed. */
+export type ReceivedPages<State = unknown> =
+  | Pick<IncomingTransfer, 'arrived' | 'install'>
+  | IncomingPages<State>
 
-/** Builds a second replica from the primary's files. An exception leaves the member's own intact. */
-export interface IncomingFiles<State> {
-  /** Resolves with whether the follower's own files have replaced the primary's snapshot. */
-  readOwnFiles(): Promise<boolean>
-  /** Copies `bytes`. Throws `ResultsDiffer` if other code gives other results. */
-  push(bytes: Uint8Array, beforeSnapshot: (snapshotBytes: number) => void): void
-  /** Serializes the second replica, for `store`. */
-  save(): void
-  /** Returns it, or throws unless it is where the primary's stream begins. */
-  end(message: EndLogMessage): Replica<State>
-  /** The member has adopted it. */
-  store(hasOrphans: boolean): void
-  close(): void
-}
-
-/** The message names the result. */
-export class ResultsDiffer extends Error {
+/** What a method uses of the `Replica`. */
+export interface TransferredReplica<State> {
+  readonly current: { readonly state: State } | undefined
+  readonly epoch: Epoch
   readonly frameNo: number
-
-  constructor(message: string, frameNo: number) {
-    super(message)
-    this.frameNo = frameNo
-  }
+  markEqual(epoch: Epoch): void
+  runBlocking<Result>(run: () => Result): Result
 }
 
-export interface FilesRequest {
-  /** What the follower has stored, if it has said so. */
-  readonly position: PositionMessage | undefined
-  readonly match: ProgramMatch
-  /** An estimate. Infinite if there is none. */
-  readonly stateBytes: number
-  /** Whether the follower can read `isUncompared` in the epoch history. */
-  readonly knowsUncompared: boolean
+export interface SnapshotSource {
+  /** How long the last one took. */
+  readonly lastMs: number
+  /** If the state cannot be serialized, fails `transfer` and returns undefined. */
+  take(transfer: Transfer): Uint8Array | undefined
 }
 
-/** What a transfer needs of a member's `storage`. */
-export interface TransferStorage<State> {
-  /** What a transfer would replace. Undefined if that is nothing, or the end of the files is unknown. */
-  readonly held: HeldFrames | undefined
-  /** The frames in the log, if a primary's log may continue them. */
-  readonly continuableFrames: number | undefined
-  /** The recovered state continues in an epoch that a crash could erase and then reuse. */
-  readonly isResuming: boolean
-  /** Undefined if the log cannot continue the follower's state. */
-  sendLog(follower: PositionMessage): TransferMethod | undefined
-  receiveLog(): IncomingLog
-  /** Undefined if the files cannot serve, or the state is so small that a snapshot is cheaper. */
-  sendFiles(request: FilesRequest): TransferMethod | undefined
-  receiveFiles(begin: BeginFilesMessage, match: ProgramMatch): IncomingFiles<State>
-  /** The state is about to leave memory. Throws `ERR_HOTPAIR_NO_MEMORY` if the disk cannot keep it. */
-  prepareRelease(): void
-  /** Writes a snapshot now, because the log cannot record a change of the replica's limits. */
-  replaceLog(): void
-  /** A transfer has replaced the replica. `snapshot` is given if it can be stored as it is. */
-  onInstalled(snapshot: Uint8Array | undefined, match: ProgramMatch, hasOrphans: boolean): void
+export interface SenderParts<State = unknown> {
+  readonly replica: TransferredReplica<State>
+  readonly snapshots: SnapshotSource
+  readonly clock: ClockPort
+  /** Undefined for an observer, which must not slow the primary. */
+  readonly throttle: TransferThrottle | undefined
+}
+
+export interface ReceiverParts<State = unknown> {
+  readonly replica: TransferredReplica<State>
+  send(message: Message): void
+  /** Call before building a second state. Throws if it does not fit. */
+  makeRoom(): void
+  failed(error: PairError): void
+}
+
+export type PageMessage = Extract<Message, { type: 'begin-pages' | 'rows' }>
+
+/** Receives what precedes a snapshot, for one transfer after another. */
+export interface PageReceiver<State> {
+  readonly progress?: RegionProgress | undefined
+  /** A second state is being built, for which room has been made. */
+  readonly hasSecondState: boolean
+  /** Throws if the pages cannot be used. */
+  onMessage(message: PageMessage, link: PeerLink | undefined): void
+  pagesFor(requestNo: number): ReceivedPages<State> | undefined
+  onResult?(result: 'installed' | 'failed'): void
+  /** Idempotent. */
+  cancel(): void
 }

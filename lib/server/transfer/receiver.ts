@@ -16,14 +16,13 @@ import { supports } from '../../wire/capabilities.js'
 import type { BeginLoadMessage, Message } from '../../wire/message.js'
 import type { ServerContext } from '../context.js'
 import { replaceState } from '../replica/solo-log.js'
+import type { PageReceiver } from './method.js'
 import {
   type IncomingFiles,
   type IncomingLog,
   ResultsDiffer,
   type TransferStorage,
-} from './method.js'
-import { PageReceiver } from './pages.js'
-import { RowReceiver } from './rows.js'
+} from './stored.js'
 
 const lastingCodes: readonly string[] = [
   'ERR_HOTPAIR_NO_MEMORY',
@@ -71,10 +70,7 @@ export class TransferReceiver<State> {
   readonly #context: ServerContext<State>
   readonly #storage: TransferStorage<State> | undefined
   readonly #owner: ReceiverOwner
-  /** Undefined unless the state is a shared one. */
-  readonly #pages: PageReceiver | undefined
-  /** The tables that precede a snapshot. */
-  #rows: RowReceiver<State> | undefined
+  readonly #pages: PageReceiver<State> | undefined
   #requestNo = 0
   /** The primary takes the timestamp of a transfer between these two times. */
   readonly #stampWindow = { requestedAt: 0, arrivedAt: 0 }
@@ -91,11 +87,16 @@ export class TransferReceiver<State> {
     storage: TransferStorage<State> | undefined,
     owner: ReceiverOwner,
   ) {
-    const { region } = context.options
+    const { replica, peer } = context
     this.#context = context
     this.#storage = storage
     this.#owner = owner
-    this.#pages = region && new PageReceiver(region, context.replica, (error) => this.#fail(error))
+    this.#pages = replica.machine.createReceiver?.({
+      replica,
+      send: (message) => peer.send(message),
+      makeRoom: () => this.#makeRoom(),
+      failed: (error) => this.#fail(error),
+    })
   }
 
   /** The latest request, whose stream is awaited or followed. */
@@ -143,9 +144,6 @@ export class TransferReceiver<State> {
   }
 
   cancel(): void {
-    const rows = this.#rows
-    if (rows) this.#context.replica.runBlocking(() => rows.pages.close())
-    this.#rows = undefined
     this.#pages?.cancel()
     if (this.#current?.type === 'snapshot') this.#current.reader.close()
     if (this.#current?.type === 'files') this.#current.files.close()
@@ -155,8 +153,8 @@ export class TransferReceiver<State> {
   /** The side connection for pages ends with the link, and a second replica would only hold memory. */
   onLinkDown(): void {
     this.failure = undefined
-    this.#pages?.cancel()
-    if (this.#current?.type === 'files' || this.#rows) this.cancel()
+    if (this.#current?.type === 'files' || this.#pages?.hasSecondState) this.cancel()
+    else this.#pages?.cancel()
   }
 
   onMessage(message: TransferMessage): void {
@@ -169,7 +167,7 @@ export class TransferReceiver<State> {
     } catch (cause) {
       if (cause instanceof ResultsDiffer) return this.#onDifference(cause)
       const error = asPairError(cause, 'ERR_HOTPAIR_LOAD')
-      this.#pages?.countFailure()
+      this.#pages?.onResult?.('failed')
       if (supports(peer.link?.hello, 'transferRefusals')) {
         peer.send({ type: 'refuse-load', ask: this.#requestNo, reason: error.message })
       }
@@ -177,7 +175,7 @@ export class TransferReceiver<State> {
     }
     if (installed === undefined) return
     this.cancel()
-    this.#pages?.resetFailures()
+    this.#pages?.onResult?.('installed')
     this.failure = undefined
     this.#owner.installed(installed)
   }
@@ -199,20 +197,9 @@ export class TransferReceiver<State> {
     if (current.type === 'files') return this.#takeFiles(message, current.files)
     if (message.type === 'begin-files') return this.#beginFiles(message)
     if (message.type === 'files') return undefined
-    if (message.type === 'rows') return this.#takeRows(message)
     if (message.type === 'begin-load') return this.#beginSnapshot(message)
-    if (message.type !== 'begin-pages') return this.#takeLog(message)
-    if (link) this.#pages?.begin(message.ask, link)
-    return undefined
-  }
-
-  #takeRows(message: Extract<Message, { type: 'rows' }>): undefined {
-    const { replica, peer } = this.#context
-    if (replica.tables === undefined) return
-    if (this.#rows === undefined) this.#makeRoom()
-    this.#rows ??= new RowReceiver(replica.tables.receive())
-    this.#rows.push(message)
-    peer.send({ type: 'log-read', ask: message.ask })
+    if (message.type === 'log' || message.type === 'end-log') return this.#takeLog(message)
+    return void this.#pages?.onMessage(message, link)
   }
 
   #beginSnapshot({ epoch, history, frameNo, snapshotBytes }: BeginLoadMessage): undefined {
@@ -230,8 +217,8 @@ export class TransferReceiver<State> {
 
   /** Drops the state from memory if another does not fit beside it. Throws if it must be kept. */
   #makeRoom(snapshotBytes?: number): void {
-    const { replica, room, events, options } = this.#context
-    if (options.region || this.#rows || room.fitsSecondState(snapshotBytes)) return
+    const { replica, room, events } = this.#context
+    if (this.#pages?.hasSecondState || room.fitsSecondState(snapshotBytes)) return
     room.collect()
     if (!replica.hasState || room.fitsSecondState(snapshotBytes)) return
     this.#storage?.prepareRelease()
@@ -245,7 +232,7 @@ export class TransferReceiver<State> {
   #install(snapshot: Uint8Array, header: Installed): Installed {
     const { replica, soloLog, versions, events, options } = this.#context
     const startedAt = options.clock.now()
-    const pages = this.#rows?.pages ?? this.#pages?.arrivalFor(this.#requestNo)
+    const pages = this.#pages?.pagesFor(this.#requestNo)
     const { peerProgram, match } = versions
     // No file keeps the state, so it stays until nothing is likely to fail.
     if (!this.#storage && match === 'equal') this.#makeRoom(snapshot.length)

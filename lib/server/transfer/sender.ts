@@ -15,10 +15,9 @@ import type { ServerContext } from '../context.js'
 import type { Primary } from '../primary.js'
 import { findOlderPrimary } from '../replica/lost-frames.js'
 import type { OutboundStream, StreamStart } from '../replication/outbound.js'
-import type { Transfer, TransferMethod, TransferStorage } from './method.js'
-import { PageSender } from './pages.js'
-import { RowSender } from './rows.js'
-import { SnapshotSender, Snapshots } from './snapshot.js'
+import type { Transfer, TransferMethod } from './method.js'
+import { Snapshots } from './snapshot.js'
+import type { TransferStorage } from './stored.js'
 
 const postponedReason = 'not at the moment'
 
@@ -147,7 +146,7 @@ export class TransferSender<State> implements SenderPort {
     if (primary.applyLimits()) this.#storage?.replaceLog()
     const method = this.#chooseMethod(requestNo, preface?.type === 'position' ? preface : undefined)
     if (method === undefined) return this.#refuse(requestNo, postponedReason)
-    const lack = method instanceof SnapshotSender ? this.#prepareSnapshot() : undefined
+    const lack = method.copiesState ? this.#prepareSnapshot() : undefined
     if (lack) return this.#fail(requestNo, lack)
     this.#current = { type: 'running', requestNo, method }
     method.start(this.#transferFor({ requestNo, link }))
@@ -177,7 +176,7 @@ export class TransferSender<State> implements SenderPort {
     position: PositionMessage | undefined,
   ): TransferMethod | undefined {
     const { replica, versions, options } = this.#context
-    const { region, clock } = options
+    const { clock } = options
     const snapshots = this.#snapshots
     if (this.#storage?.isResuming && !this.#context.mayAbandonDisk()) return undefined
     // Release 0.2.0 cannot read the metadata that the log has with a stream's messages.
@@ -190,19 +189,23 @@ export class TransferSender<State> implements SenderPort {
       log || !canReplay ? undefined : this.#files(requestNo, mayUseLog ? position : undefined)
     this.#hasSentFiles = files !== undefined
     if (log ?? files) return log ?? files
-    if (replica.tables) return new RowSender(snapshots, () => replica.capturePages())
-    if (region) return new PageSender({ region, replica, snapshots, throttle: this.#throttle })
-    return snapshots.isBackingOff && !this.#primary.isHeld
+    const method = replica.machine.createSender({
+      replica,
+      snapshots,
+      clock,
+      throttle: this.#throttle,
+    })
+    return method.copiesState && snapshots.isBackingOff && !this.#primary.isHeld
       ? undefined
-      : new SnapshotSender(snapshots, clock)
+      : method
   }
 
   #files(requestNo: number, position: PositionMessage | undefined): TransferMethod | undefined {
-    const { versions, options } = this.#context
+    const { versions, replica } = this.#context
     const { isHeld, digests } = this.#primary
     // While the input is held, a pause costs nothing more.
-    if (this.#filesRequestNo !== requestNo || options.region || isHeld) return undefined
-    if (this.#context.replica.tables || versions.hasOtherKind) return undefined
+    if (this.#filesRequestNo !== requestNo || isHeld) return undefined
+    if (!replica.machine.traits.isInSnapshot || versions.hasOtherKind) return undefined
     if (this.#hasSentFiles && this.failureCount > 0) return undefined
     return this.#storage?.sendFiles({
       position,
@@ -254,7 +257,7 @@ export class TransferSender<State> implements SenderPort {
     try {
       const chunks = options.snapshot.cut(snapshot, chunkBytes)
       outbound.begin(link, { history: replica.history, snapshotBytes: snapshot.length }, chunks)
-      const isVerifiable = replica.hasOmittedDigest && !outbound.isCompared
+      const isVerifiable = replica.machine.hasOmittedDigest && !outbound.isCompared
       if (isVerifiable) this.#primary.digests.verifyTransfer(outbound)
     } catch (error) {
       this.#fail(outbound.requestNo, asPairError(error, 'ERR_HOTPAIR_LOAD'))

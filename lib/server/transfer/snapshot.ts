@@ -6,7 +6,7 @@ import { millis } from '../../util/branded.js'
 import { supports } from '../../wire/capabilities.js'
 import { turnMs } from '../input/flow-control.js'
 import type { Replica } from '../replica/replica.js'
-import type { Transfer, TransferMethod } from './method.js'
+import type { SnapshotSource, Transfer, TransferMethod } from './method.js'
 
 const slowSnapshotMs = 50
 
@@ -17,11 +17,12 @@ const maxBackOffMs = 60_000
 const unchangedBackOffMs = 10_000
 
 export class SnapshotSender implements TransferMethod {
-  readonly #snapshots: Snapshots
+  readonly copiesState = true
+  readonly #snapshots: SnapshotSource
   readonly #clock: ClockPort
   #timer: Timer | undefined
 
-  constructor(snapshots: Snapshots, clock: ClockPort) {
+  constructor(snapshots: SnapshotSource, clock: ClockPort) {
     this.#snapshots = snapshots
     this.#clock = clock
   }
@@ -41,8 +42,7 @@ export class SnapshotSender implements TransferMethod {
 }
 
 /** Takes the snapshots for one follower, and limits how often they pause the primary. */
-export class Snapshots {
-  /** How long the last one took. */
+export class Snapshots implements SnapshotSource {
   lastMs = 0
   readonly #replica: Replica<unknown>
   readonly #clock: ClockPort
@@ -64,7 +64,6 @@ export class Snapshots {
     return waitedMs < Math.min(maxBackOffMs, backOffFactor * this.lastMs)
   }
 
-  /** If the state cannot be serialized, fails `transfer` and returns undefined. */
   take(transfer: Transfer): Uint8Array | undefined {
     try {
       const snapshot = this.#serialize(supports(transfer.link.hello, 'snapshotV6') ? 6 : 5)

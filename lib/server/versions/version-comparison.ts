@@ -13,7 +13,7 @@ import {
   type Settings,
   versionKeys,
 } from '../../wire/settings.js'
-import type { OtherProgram } from '../replica/state-store.js'
+import type { OtherProgram } from '../machine/state-machine.js'
 
 /**
  * - `equal`: the members run the same program, or both have tables, so their states must be equal.

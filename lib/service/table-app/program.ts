@@ -1,7 +1,7 @@
 /** Gives a member what it needs to run, copy and store a service with tables. */
 
 import { PairError, reasonOf } from '../../api/errors.js'
-import type { IncomingPages, StatePages, TableProgram } from '../../api/program.js'
+import type { IncomingPages, StatePages, TableProgram, WaitingWork } from '../../api/program.js'
 import { Codec } from '../../calls/codec.js'
 import { readRequest, requestTypes } from '../../calls/messages.js'
 import type { RowStore } from '../../ports/rows.js'
@@ -182,7 +182,7 @@ export class ServiceTables implements TableProgram<Root> {
   }
 
   /** Timers and messages keep their order, so all wait if the tables would obstruct some. */
-  admits({ rows }: Root, input: Parameters<TableProgram['admits']>[1]): boolean {
+  admits({ rows }: Root, input: WaitingWork): boolean {
     const { maintenance, kept } = rows
     const { isOutdated } = maintenance
     if (input === 'timer') return !isOutdated && !maintenance.hasPendingIndex

@@ -13,6 +13,7 @@ import type { StateDigest } from '#lib/wire/message.js'
 
 /** Presents the fixture's digest functions as its `StateDigests`. */
 function withDigests(replica) {
+  replica.machine = { traits: {} }
   replica.digests = {
     get expectedMs() {
       return replica.digestMs

@@ -6,7 +6,7 @@ import t from 'tap'
 import { StateCheck } from '#lib/member/state-check.js'
 import { findMissingData } from '#lib/server/inspect/missing-data.js'
 import { mask, sampleOf } from '#lib/server/inspect/state-sample.js'
-import { createStateStore } from '#lib/server/replica/state-store.js'
+import { createMachine } from '#lib/server/machine/create.js'
 
 class Library {
   constructor(shape) {
@@ -86,7 +86,7 @@ t.test(
         snapshot: (same) => same,
         restore: (data) => ++calls && restore(data),
       }
-      const store = createStateStore(app, undefined, { checkRestore: true })
+      const store = createMachine(app, { checkRestore: true })
       for (let round = 0; round < 2; round++) store.findDataLoss(state)
       return calls
     }

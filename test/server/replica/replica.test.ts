@@ -2,6 +2,7 @@
 
 import t from 'tap'
 import type { App } from '#lib/api/options.js'
+import { createMachine } from '#lib/server/machine/create.js'
 import type { LoggedFrame } from '#lib/server/replica/frame-log.js'
 import { Replica } from '#lib/server/replica/replica.js'
 import { openReferenceOutbox } from '#lib/sim/outbox.js'
@@ -34,7 +35,13 @@ function replicaOf(count: number): Replica<{ sent: number }> {
     skipped: () => {},
   }
   const loop = { markFrame: () => {}, announceBlock: () => () => {} }
-  const replica = new Replica(app, openReferenceOutbox(outboxBytes), limits, loop, events)
+  const replica = new Replica(
+    createMachine(app),
+    openReferenceOutbox(outboxBytes),
+    limits,
+    loop,
+    events,
+  )
   replica.init(first)
   return replica
 }
@@ -126,7 +133,8 @@ t.test('a skipped frame keeps its number and is listed in snapshots', (t) => {
     fault: (error: Error) => t.fail(error.message),
     skipped: (one: unknown) => reported.push(one),
   }
-  const make = () => new Replica(app, openReferenceOutbox(outboxBytes), limits, loop, events)
+  const make = () =>
+    new Replica(createMachine(app), openReferenceOutbox(outboxBytes), limits, loop, events)
   const replica = make()
   replica.init(first)
   replica.apply(frame(1))

@@ -11,7 +11,7 @@ t.test('only a collection that has not helped delays the next', async (t) => {
   }
   const memory = { room: () => ({ freeBytes, dataBytes: 1e8 }), collect }
   const room = new Room(
-    Object({ runBlocking: (run) => run() }),
+    Object({ machine: { traits: { storesBy: 'copy' } }, runBlocking: (run) => run() }),
     Object({ clock: { now: () => now }, memory }),
   )
   const fitsWith = (bytes: number) => {

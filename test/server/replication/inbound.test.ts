@@ -11,6 +11,7 @@ import type { PeerLink } from '#lib/ports/peer.js'
 import { PeerConnection } from '#lib/server/context.js'
 import { memoryOnly } from '#lib/server/durability.js'
 import { turnMs } from '#lib/server/input/flow-control.js'
+import { createMachine } from '#lib/server/machine/create.js'
 import { Replica } from '#lib/server/replica/replica.js'
 import { Room } from '#lib/server/replica/room.js'
 import { SoloLog } from '#lib/server/replica/solo-log.js'
@@ -59,7 +60,13 @@ class Bench {
     }
     const app = { init: () => null, process() {}, deliver() {} }
     const loop = { markFrame() {}, announceBlock: () => () => {} }
-    const replica = new Replica(app, openReferenceOutbox(20_000), limits, loop, events)
+    const replica = new Replica(
+      createMachine(app),
+      openReferenceOutbox(20_000),
+      limits,
+      loop,
+      events,
+    )
     replica.init(history)
     replica.apply = ({ frameNo }) => note(`processed ${frameNo}`)
     replica.restore = (snapshot) => {

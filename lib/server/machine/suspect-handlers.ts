@@ -7,9 +7,15 @@
 
 import { crc32 } from 'node:zlib'
 import { type HandlerGuard, type HandlerRun, labelOfHandler } from '../../api/program.js'
-import type { LoopPort } from '../../ports/server.js'
-import { type CallMark, handlerKindOf, isSameHandler, markOfHandler } from '../../wire/call-mark.js'
-import { maxEntries, patienceMs, pauseFactor, quarantineMs } from './quarantine.js'
+import {
+  type CallMark,
+  handlerKindOf,
+  isSameHandler,
+  markOfHandler,
+  partsOf,
+} from '../../wire/call-mark.js'
+import { maxEntries, patienceMs, pauseFactor, quarantineMs } from '../replica/quarantine.js'
+import { Suspects, type SuspectsOptions } from '../replica/suspects.js'
 
 /** Beyond this, a native checksum is faster than a hash in JavaScript. */
 const maxHashedLength = 256
@@ -30,32 +36,38 @@ interface Entry {
   isReported?: boolean
 }
 
-interface Options {
-  readonly loop: LoopPort
-  now(): number
-  report(text: string): void
-}
-
-export class SuspectHandlers implements HandlerGuard {
-  readonly #options: Options
+export class TableSuspects extends Suspects implements HandlerGuard {
+  readonly handlers: HandlerGuard = this
+  readonly #options: SuspectsOptions
   #entries: readonly Entry[] = []
   #hang: { readonly entry: Entry; readonly since: number } | undefined
   #awaitedUntil: number | undefined
   #count = 0
 
-  constructor(options: Options) {
+  constructor(options: SuspectsOptions) {
+    super(options)
     this.#options = options
   }
 
-  /** No frame may run, because the peer may still show that its handler was only slow. */
-  get isAwaitingPeer(): boolean {
+  override isHandler(mark: CallMark | undefined): boolean {
+    return mark !== undefined && !partsOf(mark).isRead
+  }
+
+  /** A replicated frame has its outcome, and on the primary each handler is checked where it runs. */
+  protected override runsCalls(): boolean {
+    return false
+  }
+
+  override get isAwaitingPeer(): boolean {
     if (this.#awaitedUntil !== undefined && this.#options.now() >= this.#awaitedUntil)
       this.#awaitedUntil = undefined
     return this.#awaitedUntil !== undefined
   }
 
-  /** `mark` is undefined outside a handler. */
-  onPeerHung(mark: CallMark | undefined, hasCrashed: boolean): void {
+  override onPeerHung(frameNo: number, at: CallMark | undefined, hasCrashed: boolean): void {
+    super.onPeerHung(frameNo, at, hasCrashed)
+    this.forgetFrame()
+    const mark = this.isHandler(at) ? at : undefined
     const since = this.#options.now()
     const kind = mark && handlerKindOf(mark)
     // A refused command or timer can be repeated, so those are not worth a pause.
@@ -64,7 +76,8 @@ export class SuspectHandlers implements HandlerGuard {
     this.#hang = mark && { entry: this.#add(mark, quarantineMs), since }
   }
 
-  onPeerResumed(): void {
+  override onPeerResumed(): void {
+    super.onPeerResumed()
     if (this.#hang === undefined) return
     const { entry, since } = this.#hang
     const now = this.#options.now()
@@ -75,16 +88,16 @@ export class SuspectHandlers implements HandlerGuard {
     this.#awaitedUntil = undefined
   }
 
-  /** An earlier process of this member has hung or crashed at `mark`. */
-  inherit(mark: CallMark, ms: number): void {
-    this.#add(mark, Math.min(ms, quarantineMs))
+  override inherit(mark: CallMark, label: string, ms: number): void {
+    if (this.isHandler(mark)) this.#add(mark, Math.min(ms, quarantineMs))
+    super.inherit(mark, label, ms)
   }
 
   refusalOf(handler: HandlerRun): string | undefined {
     const entry = this.#entries.length > 0 ? this.#find(markOf(handler, 0)) : undefined
     if (entry === undefined || entry.isSlow) return undefined
     const text = `${labelOfHandler(handler)} has blocked or crashed a member, so ${consequences[handler.kind]}`
-    if (!entry.isReported) this.#options.report(text)
+    if (!entry.isReported) this.report(text)
     entry.isReported = true
     return text
   }

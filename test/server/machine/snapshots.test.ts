@@ -1,5 +1,5 @@
 /**
- * State stores: a snapshot restores a plain or shared state, and an invalid one changes nothing.
+ * A snapshot restores a plain or shared state, and an invalid one changes nothing.
  */
 
 import { deserialize, serialize } from 'node:v8'
@@ -7,12 +7,10 @@ import t from 'tap'
 import type { App } from '#lib/api/options.js'
 import { type StateOf, sharedState } from '#lib/api/shared-state.js'
 import type { RegionPort } from '#lib/ports/region.js'
+import { createMachine } from '#lib/server/machine/create.js'
+import { sealSnapshot } from '#lib/server/machine/region-transfer.js'
 import type { SnapshotMeta } from '#lib/server/replica/snapshot.js'
-import {
-  createStateStore,
-  type ReceivedPages,
-  sealSnapshot,
-} from '#lib/server/replica/state-store.js'
+import type { ReceivedPages } from '#lib/server/transfer/method.js'
 import { historyId } from '#lib/util/branded.js'
 
 const history = historyId('0123456789abcdef0123456789abcdef')
@@ -38,7 +36,7 @@ const refused = () => {
 
 function plain(state: unknown) {
   const app: App<unknown> = { init: () => state, process: () => {}, deliver: () => {} }
-  return createStateStore(app, undefined)
+  return createMachine(app)
 }
 
 t.test('a snapshot restores a plain state and its metadata', (t) => {
@@ -63,8 +61,7 @@ t.test('migrate must return a transferable state', (t) => {
   const snapshot = plain(0).snapshot(meta, { total: 1 })
   const after = (migrate: (state: unknown) => unknown) => {
     const app: App<unknown> = { init: fine, process: fine, deliver: fine, migrate }
-    return () =>
-      createStateStore(app, undefined).restore(snapshot, fine, undefined, { version: '1' }).state
+    return () => createMachine(app, undefined).restore(snapshot, fine, { version: '1' }).state
   }
   t.strictSame(after((state) => [state])(), [{ total: 1 }])
   for (const [made, what] of [
@@ -124,7 +121,7 @@ function shared(init?: (state: Shared) => void) {
   const state = sharedState(schema)
   const app = { state, process: () => {}, deliver: () => {}, ...(init && { init }) }
   const region = regionOf()
-  return { region, store: createStateStore<Shared>(app, region) }
+  return { region, store: createMachine<Shared>(app, { region }) }
 }
 
 t.test('a shared state begins as zeros, filled by init, whatever was there', (t) => {
@@ -154,7 +151,7 @@ t.test('an init that throws, or is asynchronous, is named', (t) => {
     [failing, 'init() threw: no file'],
     [async () => ({ total: 0 }), 'init() returned a promise; it must be synchronous'],
   ] as const) {
-    const store = createStateStore({ init, process: fine, deliver: fine }, undefined)
+    const store = createMachine({ init, process: fine, deliver: fine })
     t.throws(() => store.init(), { code: 'ERR_HOTPAIR_STATE', message })
   }
   const { store } = shared(failing)
@@ -164,7 +161,7 @@ t.test('an init that throws, or is asynchronous, is named', (t) => {
 
 t.test('a shared state without a region violates an invariant', (t) => {
   const app: App<Shared> = { state: sharedState(schema), process: fine, deliver: fine }
-  t.throws(() => createStateStore(app, undefined), { code: 'ERR_HOTPAIR_INVARIANT' })
+  t.throws(() => createMachine(app), { code: 'ERR_HOTPAIR_INVARIANT' })
   t.end()
 })
 
@@ -217,7 +214,7 @@ t.test('all NaN bit patterns have the same digest', (t) => {
   const app = { state: wide, process: fine, deliver: fine }
   const [one, other] = [regionOf(), regionOf()]
   const digests = [one, other].map((region, index) => {
-    const store = createStateStore(app, region)
+    const store = createMachine(app, { region })
     const state = store.init()
     const bits = new BigUint64Array(region.buffer)
     bits[1] = index === 0 ? 0x7ff8_0000_0000_0000n : 0xfff8_0000_0000_0123n
@@ -284,7 +281,7 @@ t.test('a backlog travels in batches, but not to a 0.1.0 member', async (t) => {
 
 t.test('a large state is sent without a digest, except to a version 1 peer', async (t) => {
   const app = { init: () => 0, process: fine, deliver: fine }
-  const store = createStateStore<unknown>(app, undefined, { digestSliceWork: 100 })
+  const store = createMachine<unknown>(app, { digestSliceWork: 100 })
   const restore = (state: unknown, version?: 5) =>
     store.restore(store.snapshot(meta, state, version), fine, undefined)
   const large = Array.from({ length: 1_000 }, () => Object.freeze(Object.create(null)))

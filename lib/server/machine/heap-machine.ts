@@ -1,24 +1,9 @@
-/**
- * The ways to store the application's state: a plain JavaScript value, a shared state in a memory
- * region, or the tables of a service.
- *
- * They differ in initialization, digest and snapshot. The snapshot of a plain state contains the
- * state. The others contain only its digest, because their pages travel separately.
- * A snapshot is fully validated before anything changes.
- */
+/** A JavaScript value: the state of an `app`, or of a service with `init`. One snapshot holds all of it. */
 
 import { serialize } from 'node:v8'
 import { PairError, reasonOf } from '../../api/errors.js'
-import type { App, PlainApp, SharedApp } from '../../api/options.js'
-import {
-  type IncomingPages,
-  type InitShapes,
-  type ProgramClasses,
-  programOf,
-  type TableProgram,
-  tableProgramOf,
-} from '../../api/program.js'
-import type { IncomingTransfer, RegionPort } from '../../ports/region.js'
+import type { PlainApp } from '../../api/options.js'
+import { type InitShapes, type ProgramClasses, programOf } from '../../api/program.js'
 import { withGlobals } from '../../runtime/replicated-globals.js'
 import { historyId } from '../../util/branded.js'
 import { isThenable } from '../../util/thenable.js'
@@ -29,20 +14,43 @@ import { digestOf } from '../inspect/digest.js'
 import { ifHeapAllows } from '../inspect/heap-guard.js'
 import { findMissingData } from '../inspect/missing-data.js'
 import { RoundTripCheck } from '../inspect/round-trip.js'
-import { FrameRandom } from './application.js'
+import { FrameRandom } from '../replica/application.js'
 import {
-  deserializeState,
+  digestMismatch,
   packMeta,
+  partsOf,
   type SnapshotMeta,
   type SnapshotVersion,
-  snapshotRejected,
   unpackMeta,
   versionWithInstances,
-} from './snapshot.js'
-import type { TimerTable } from './timers.js'
+} from '../replica/snapshot.js'
+import type { TimerTable } from '../replica/timers.js'
+import type { ReceivedPages, SenderParts, TransferMethod } from '../transfer/method.js'
+import { SnapshotSender } from '../transfer/snapshot.js'
+import {
+  callInit,
+  type OtherProgram,
+  type RestoredSnapshot,
+  StateMachine,
+  type Traits,
+} from './state-machine.js'
 
-/** A mark is a nonzero 48-bit number. If two marks collide, the full digest exposes it. */
-const markCount = 2n ** 48n - 1n
+const appTraits: Traits = {
+  replicates: 'inputs',
+  changesInput: true,
+  userKey: undefined,
+  isInSnapshot: true,
+  hasIncrementalDigest: false,
+  logsResults: false,
+  storesBy: 'copy',
+}
+
+const serviceTraits: Traits = {
+  ...appTraits,
+  changesInput: false,
+  userKey: 'state',
+  logsResults: true,
+}
 
 /** A digest takes as long as serializing, so only a state that needs a few milliseconds gets one. */
 const maxSnapshotSlices = 8
@@ -53,74 +61,7 @@ const maxCheckedSnapshotBytes = 4 * 1_048_576
 /** The version of `checks`, which a plain state adds to the metadata. Readers skip any other. */
 const checksVersion = 1
 
-/** The pages received for a region or for tables, staged until they are installed. */
-export type ReceivedPages<State = unknown> =
-  | Pick<IncomingTransfer, 'arrived' | 'install'>
-  | IncomingPages<State>
-
-/** The memory of a shared state. */
-export type StateMemory = Pick<RegionPort, 'buffer' | 'digest' | 'mark'>
-
-/** What wrote a snapshot, as far as it differs from this member's application. */
-export interface OtherProgram {
-  readonly version?: string | undefined
-  /** The fingerprint of a service. */
-  readonly code?: string | undefined
-}
-
-/** The validated contents of a snapshot. */
-export interface RestoredSnapshot<State> {
-  readonly meta: SnapshotMeta
-  readonly state: State
-}
-
-export interface StateStore<State> {
-  /** Whether a snapshot contains the state itself. */
-  readonly isInSnapshot: boolean
-  /** Whether the last snapshot lacks a digest, so that its receiver cannot verify it. */
-  readonly hasOmittedDigest: boolean
-  /** Whether the application has its own `snapshot` and `restore`. Those of `classes` lose nothing. */
-  readonly isConverted: boolean
-  /** What is transferred and compared in place of `state`. Throws `ERR_HOTPAIR_STATE`. */
-  dataOf(state: State): unknown
-  /**
-   * Describes the plain data that `restore(snapshot(state))` loses, if any. Without `checkRestore`,
-   * that is what a restored snapshot has lost. Never throws.
-   */
-  findDataLoss(state: State): string | undefined
-  /** Creates the initial state. Throws `ERR_HOTPAIR_STATE` if the application's `init()` fails. */
-  init(): State
-  /**
-   * `restore(snapshot(state))`, which replaces `state`. Call it after another restored state was
-   * discarded, because `restore` may have kept references to that one. Throws `ERR_HOTPAIR_STATE`.
-   */
-  reload(state: State): State
-  digest(state: State | undefined, timers: TimerTable): bigint
-  /**
-   * Marks a point at which both members have the same state, so that a later transfer can skip
-   * unchanged pages. Both must pass an equal `point`.
-   */
-  mark(point: unknown): void
-  /** Throws `ERR_HOTPAIR_STATE` if the state cannot be transferred. */
-  snapshot(
-    meta: Omit<SnapshotMeta, 'digest'>,
-    state: State | undefined,
-    maxVersion?: SnapshotVersion,
-  ): Uint8Array
-  /**
-   * Restores a snapshot and, for a shared state, its `pages`. `check` may throw to reject it.
-   * Throws `ERR_HOTPAIR_LOAD`, `ERR_HOTPAIR_STATE` or `ERR_HOTPAIR_MIGRATE` without changing
-   * anything.
-   */
-  restore(
-    snapshot: Uint8Array,
-    check: (meta: SnapshotMeta) => void,
-    pages: ReceivedPages<State> | undefined,
-    from?: OtherProgram,
-  ): RestoredSnapshot<State>
-}
-
-interface PlainOptions {
+export interface HeapOptions {
   /** Replaces the function by which states are compared. */
   readonly digestOf?: typeof digestOf | undefined
   /** If set, the snapshot of a state of more than `maxSnapshotSlices` such slices has no digest. */
@@ -134,33 +75,20 @@ interface PlainOptions {
   readonly onDataLoss?: (error: PairError) => void
 }
 
-export function createStateStore<State>(
-  app: App<State>,
-  region: StateMemory | undefined,
-  options: PlainOptions = {},
-): StateStore<State> {
-  const tables = tableProgramOf<State>(app)
-  if (app.state === undefined && tables) return new TableStateStore(app, tables)
-  if (app.state === undefined) return new PlainStateStore(app, options)
-  if (region !== undefined) return new SharedStateStore(app, region)
-  throw new PairError('ERR_HOTPAIR_INVARIANT', 'a shared state has no region')
-}
-
-class PlainStateStore<State> implements StateStore<State> {
-  readonly isInSnapshot = true
-  readonly isConverted: boolean
-  hasOmittedDigest = false
+export class HeapMachine<State> extends StateMachine<State> {
+  override readonly isConverted: boolean
   readonly #app: PlainApp<State>
   readonly #digestOf: typeof digestOf
   readonly #maxDigestedValues: number
   readonly #roundTrip: RoundTripCheck
-  readonly #options: PlainOptions
+  readonly #options: HeapOptions
   readonly #shapes: InitShapes | undefined
   readonly #classes: ProgramClasses | undefined
   readonly #hasHooks: boolean
   #restoredLoss: string | undefined
 
-  constructor(app: PlainApp<State>, options: PlainOptions) {
+  constructor(app: PlainApp<State>, options: HeapOptions) {
+    super(app, programOf(app) ? serviceTraits : appTraits)
     this.#app = app
     this.#classes = programOf(app)?.classes
     this.#hasHooks = typeof app.snapshot === 'function' && typeof app.restore === 'function'
@@ -170,7 +98,7 @@ class PlainStateStore<State> implements StateStore<State> {
       maxSnapshotSlices * (options.digestSliceWork ?? Number.POSITIVE_INFINITY)
     this.#roundTrip = new RoundTripCheck({
       restore: (data) => this.#convert('restore', () => app.restore?.(data)),
-      isService: programOf(app) !== undefined,
+      userKey: this.traits.userKey,
     })
     this.#options = options
     this.#shapes = programOf(app)?.shapes
@@ -204,10 +132,10 @@ class PlainStateStore<State> implements StateStore<State> {
     return isImage ? create() : state
   }
 
-  reload(state: State): State {
+  override reload(state: State): State {
     if (!this.isConverted) return state
     const data = this.dataOf(state)
-    const { problem, repairs } = checkState(data)
+    const { problem, repairs } = checkState(data, this.traits)
     if (problem !== undefined) throw notTransferable(problem)
     const { dictionaries, causes, locked } = repairs
     const parts = [{ dictionaries, causes, locked }, data]
@@ -223,12 +151,12 @@ class PlainStateStore<State> implements StateStore<State> {
     throw new PairError('ERR_HOTPAIR_STATE', 'init() returned a promise; it must be synchronous')
   }
 
-  dataOf(state: State | undefined): unknown {
+  override dataOf(state: State | undefined): unknown {
     if (!this.#hasHooks || state === undefined) return state
     return this.#convert('snapshot', () => this.#app.snapshot?.(state))
   }
 
-  findDataLoss(state: State): string | undefined {
+  override findDataLoss(state: State): string | undefined {
     if (!this.isConverted || !this.#options.checkRestore) return this.#restoredLoss
     return this.#roundTrip.findLoss(state, () => this.dataOf(state))
   }
@@ -252,7 +180,9 @@ class PlainStateStore<State> implements StateStore<State> {
     return this.#digestOf([this.dataOf(state), timers])
   }
 
-  mark(): void {}
+  createSender({ snapshots, clock }: SenderParts<State>): TransferMethod {
+    return new SnapshotSender(snapshots, clock)
+  }
 
   snapshot(
     meta: Omit<SnapshotMeta, 'digest'>,
@@ -279,7 +209,11 @@ class PlainStateStore<State> implements StateStore<State> {
     state: unknown,
     maxVersion: SnapshotVersion,
   ): Uint8Array {
-    const { problem, repairs: found, values } = checkState(state, meta.timers)
+    const {
+      problem,
+      repairs: found,
+      values,
+    } = checkState(state, { ...this.traits, timers: meta.timers })
     if (problem !== undefined) throw notTransferable(problem)
     const digestState = () => digestOf([state, meta.timers])
     const isSmall = values <= this.#maxDigestedValues
@@ -362,6 +296,10 @@ class PlainStateStore<State> implements StateStore<State> {
     throw new PairError('ERR_HOTPAIR_MIGRATE', text)
   }
 
+  #transferProblem(data: unknown): string | undefined {
+    return isThenable(data) ? 'a promise' : checkState(data, this.traits).problem
+  }
+
   #migrate(state: unknown, fromVersion: string): State {
     const from = `the state of version ${JSON.stringify(fromVersion)}`
     if (this.#app.migrate === undefined) {
@@ -377,145 +315,10 @@ class PlainStateStore<State> implements StateStore<State> {
     // Check now. Otherwise the problem would appear only when this member is primary and has to
     // send a snapshot.
     const isMissing = migrated === undefined && state !== undefined
-    const problem = isMissing ? 'undefined' : transferProblem(this.dataOf(migrated))
+    const problem = isMissing ? 'undefined' : this.#transferProblem(this.dataOf(migrated))
     if (problem === undefined) return migrated
     const text = `app.migrate returned an unusable result for ${from}: it is or contains ${problem}`
     throw new PairError('ERR_HOTPAIR_MIGRATE', text)
-  }
-}
-
-class SharedStateStore<State> implements StateStore<State> {
-  readonly isInSnapshot = false
-  readonly isConverted = false
-  readonly hasOmittedDigest = false
-  readonly #app: SharedApp<State>
-  readonly #region: StateMemory
-  readonly #state: State
-  readonly #canonicalise: () => void
-  #isZeroed = true
-
-  constructor(app: SharedApp<State>, region: StateMemory) {
-    const { state, canonicalise } = app.state.open(region.buffer)
-    this.#app = app
-    this.#region = region
-    this.#state = state
-    this.#canonicalise = canonicalise
-  }
-
-  init(): State {
-    if (!this.#isZeroed) new Uint8Array(this.#region.buffer).fill(0)
-    this.#isZeroed = false
-    const returned: unknown = callInit(() => this.#app.init?.(this.#state))
-    if (returned === undefined) return this.#state
-    throw new PairError(
-      'ERR_HOTPAIR_STATE',
-      'init() of a shared state must return nothing; fill in the state that is passed to it',
-    )
-  }
-
-  dataOf(state: State): unknown {
-    return state
-  }
-
-  findDataLoss(): undefined {}
-
-  reload(state: State): State {
-    return state
-  }
-
-  digest(_state: State | undefined, timers: TimerTable): bigint {
-    this.#canonicalise()
-    return digestOf([this.#region.digest(), timers])
-  }
-
-  mark(point: unknown): void {
-    this.#region.mark(Number(digestOf(point) % markCount) + 1)
-  }
-
-  snapshot(
-    meta: Omit<SnapshotMeta, 'digest'>,
-    _state: unknown,
-    maxVersion?: SnapshotVersion,
-  ): Uint8Array {
-    return serialize(packMeta({ ...meta, digest: digestOf([meta.timers]) }, maxVersion))
-  }
-
-  restore(
-    snapshot: Uint8Array,
-    check: (meta: SnapshotMeta) => void,
-    received: ReceivedPages | undefined,
-  ): RestoredSnapshot<State> {
-    const pages = received && 'arrived' in received ? received : undefined
-    const [packed, digest] = partsOf(snapshot)
-    if (!(packed instanceof Uint8Array) || typeof digest !== 'bigint') throw formatError()
-    const meta = unpackMeta(deserializeSnapshot(packed))
-    check(meta)
-    if (digestOf([meta.timers]) !== meta.digest) throw digestMismatch(meta)
-    if (pages?.arrived !== digest) {
-      const what = pages?.arrived === undefined ? 'have not arrived' : 'do not match its digest'
-      throw snapshotRejected(`its pages ${what}`)
-    }
-    pages.install()
-    this.#isZeroed = false
-    return { meta, state: this.#state }
-  }
-}
-
-class TableStateStore<State> implements StateStore<State> {
-  readonly isInSnapshot = false
-  readonly isConverted = false
-  readonly hasOmittedDigest = false
-  readonly #app: PlainApp<State>
-  readonly #tables: TableProgram<State>
-
-  constructor(app: PlainApp<State>, tables: TableProgram<State>) {
-    this.#app = app
-    this.#tables = tables
-  }
-
-  init(): State {
-    return this.#app.init()
-  }
-
-  dataOf(state: State): unknown {
-    return this.#tables.summary(state)
-  }
-
-  findDataLoss(): undefined {}
-
-  reload(state: State): State {
-    return state
-  }
-
-  digest(state: State | undefined, timers: TimerTable): bigint {
-    return digestOf([state && this.dataOf(state), timers.settings, timers.entries.length])
-  }
-
-  mark(): void {}
-
-  snapshot(meta: Omit<SnapshotMeta, 'digest'>, state: State | undefined): Uint8Array {
-    return serialize(packMeta({ ...meta, digest: this.digest(state, meta.timers) }))
-  }
-
-  /** A `version` means that the snapshot is that of a service with `init`. */
-  restore(
-    snapshot: Uint8Array,
-    check: (meta: SnapshotMeta) => void,
-    pages: ReceivedPages<State> | undefined,
-    { version }: OtherProgram = {},
-  ): RestoredSnapshot<State> {
-    if (version !== undefined) {
-      const former = new PlainStateStore(this.#app, { isMigrated: true })
-      const { meta, state } = former.restore(snapshot, check, undefined)
-      return { meta, state: this.#tables.migrate(state, version) }
-    }
-    const meta = unpackMeta(deserializeSnapshot(snapshot))
-    check(meta)
-    if (!pages || !('take' in pages)) throw snapshotRejected('its pages have not arrived')
-    const verify = (state: State) => {
-      if (this.digest(state, meta.timers) !== meta.digest) throw digestMismatch(meta)
-    }
-    return { meta, state: pages.take(verify) }
   }
 }
 
@@ -523,41 +326,6 @@ class TableStateStore<State> implements StateStore<State> {
 function fixedValues() {
   const generator = new FrameRandom(historyId('0'.repeat(32)), 0)
   return { now: 0, random: () => generator.random(), uuid: () => generator.uuid() }
-}
-
-/** Calls the application's `init()`, and names it in any error. */
-function callInit<Value>(init: () => Value): Value {
-  try {
-    return init()
-  } catch (cause) {
-    throw new PairError('ERR_HOTPAIR_STATE', `init() threw: ${reasonOf(cause)}`, { cause })
-  }
-}
-
-/** Describes what would keep `state` from being transferred, if anything. */
-function transferProblem(state: unknown): string | undefined {
-  return isThenable(state) ? 'a promise' : checkState(state).problem
-}
-
-/** Completes the snapshot of a shared state with the digest of the pages that were sent. */
-export function sealSnapshot(snapshot: Uint8Array, digest: bigint): Uint8Array {
-  return serialize([snapshot, digest])
-}
-
-/** A snapshot is an array of two values. The caller validates them. */
-function partsOf(snapshot: Uint8Array) {
-  const parts = deserializeSnapshot(snapshot)
-  if (!Array.isArray(parts) || parts.length !== 2) throw formatError()
-  return parts
-}
-
-function deserializeSnapshot(snapshot: Uint8Array): unknown {
-  try {
-    return deserializeState(snapshot)
-  } catch (cause) {
-    const text = `the snapshot cannot be deserialized: ${reasonOf(cause)}`
-    throw new PairError('ERR_HOTPAIR_STATE', text, { cause })
-  }
 }
 
 function checksOf(packed: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
@@ -568,12 +336,4 @@ function checksOf(packed: Readonly<Record<string, unknown>>): Readonly<Record<st
 function notTransferable(problem: string): PairError {
   const text = `cannot send a snapshot: the state holds ${problem}; store plain data, add the class to a service's classes, or add snapshot() and restore()`
   return new PairError('ERR_HOTPAIR_STATE', text)
-}
-
-function formatError(): PairError {
-  return new PairError('ERR_HOTPAIR_STATE', 'the snapshot has an unexpected format')
-}
-
-function digestMismatch({ frameNo }: SnapshotMeta): PairError {
-  return snapshotRejected(`state digest mismatch at frame ${frameNo}`)
 }

@@ -3,6 +3,7 @@
  * (docs/PROTOCOL.md#19).
  */
 
+import { serialize } from 'node:v8'
 import { PairError } from '../../api/errors.js'
 import type { RegionProgress } from '../../api/status.js'
 import type { PeerLink } from '../../ports/peer.js'
@@ -13,21 +14,25 @@ import type {
   RegionPort,
   SideStream,
 } from '../../ports/region.js'
-import type { Replica } from '../replica/replica.js'
-import { sealSnapshot } from '../replica/state-store.js'
-import type { Transfer, TransferMethod } from './method.js'
-import type { Snapshots } from './snapshot.js'
-import type { TransferThrottle } from './throttle.js'
+import type {
+  PageMessage,
+  PageReceiver,
+  ReceiverParts,
+  SenderParts,
+  Transfer,
+  TransferMethod,
+} from '../transfer/method.js'
 
 /** A page copy that keeps up with the writes converges in fewer rounds than this. */
 const outrunRounds = 16
 
-interface PageSource {
+interface PageSource extends SenderParts {
   readonly region: RegionPort
-  readonly replica: Replica<unknown>
-  readonly snapshots: Snapshots
-  /** Undefined for an observer, which must not slow the primary. */
-  readonly throttle: TransferThrottle | undefined
+}
+
+/** Completes the snapshot of a shared state with the digest of the pages that were sent. */
+export function sealSnapshot(snapshot: Uint8Array, digest: bigint): Uint8Array {
+  return serialize([snapshot, digest])
 }
 
 /**
@@ -35,7 +40,7 @@ interface PageSource {
  * are copied between two frames together with the snapshot, which follows once the follower has
  * confirmed them.
  */
-export class PageSender implements TransferMethod {
+export class RegionSender implements TransferMethod {
   readonly #source: PageSource
   #cancelSide: () => void = () => {}
   #sending: OutgoingTransfer | undefined
@@ -95,27 +100,27 @@ export class PageSender implements TransferMethod {
 }
 
 /** One transfer runs at a time. The complete pages of a cancelled one are kept for the next. */
-export class PageReceiver {
+export class RegionReceiver implements PageReceiver<never> {
+  readonly hasSecondState = false
   readonly #region: RegionPort
-  readonly #replica: Replica<unknown>
-  readonly #onFailed: (error: PairError) => void
+  readonly #parts: ReceiverParts
   #requestNo: number | undefined
   #cancelSide: () => void = () => {}
   #arrival: IncomingTransfer | undefined
   /** Failed transfers since the last successful one. */
   #failures = 0
 
-  constructor(region: RegionPort, replica: Replica<unknown>, onFailed: (error: PairError) => void) {
+  constructor(region: RegionPort, parts: ReceiverParts) {
     this.#region = region
-    this.#replica = replica
-    this.#onFailed = onFailed
+    this.#parts = parts
   }
 
   get progress(): RegionProgress | undefined {
     return this.#arrival?.progress()
   }
 
-  begin(requestNo: number, link: PeerLink): void {
+  onMessage({ type, ask: requestNo }: PageMessage, link: PeerLink | undefined): void {
+    if (type !== 'begin-pages' || link === undefined) return
     this.cancel()
     this.#requestNo = requestNo
     this.#cancelSide = link.openSide({
@@ -126,12 +131,10 @@ export class PageReceiver {
     })
   }
 
-  /** The pages that were received for this request. */
-  arrivalFor(requestNo: number): IncomingTransfer | undefined {
+  pagesFor(requestNo: number): IncomingTransfer | undefined {
     return requestNo === this.#requestNo ? this.#arrival : undefined
   }
 
-  /** Idempotent. */
   cancel(): void {
     this.#requestNo = undefined
     this.#cancelSide()
@@ -140,12 +143,8 @@ export class PageReceiver {
     this.#arrival = undefined
   }
 
-  countFailure(): void {
-    this.#failures += 1
-  }
-
-  resetFailures(): void {
-    this.#failures = 0
+  onResult(result: 'installed' | 'failed'): void {
+    this.#failures = result === 'failed' ? this.#failures + 1 : 0
   }
 
   #receive(requestNo: number, side: SideStream): void {
@@ -157,8 +156,8 @@ export class PageReceiver {
   }
 
   #fail(error: PairError): void {
-    this.countFailure()
-    this.#onFailed(error)
+    this.onResult('failed')
+    this.#parts.failed(error)
   }
 
   /**
@@ -168,7 +167,7 @@ export class PageReceiver {
    */
   #basis(): RegionBasis {
     const mark = this.#region.marked
-    const hasState = this.#replica.current !== undefined
+    const hasState = this.#parts.replica.current !== undefined
     if (hasState && mark !== undefined && this.#failures === 0) return { type: 'changed', mark }
     // Every fourth attempt fetches everything, in case the local pages cause the failures.
     if (this.#failures % 4 === 3) return { type: 'nothing' }

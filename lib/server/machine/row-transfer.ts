@@ -6,10 +6,15 @@
 import type { IncomingPages, StatePages } from '../../api/program.js'
 import { writeMessage } from '../../wire/message.js'
 import { PacketWriter, slabBytes, slabRing } from '../../wire/packet.js'
-import type { RowsMessage } from '../../wire/storage-messages.js'
 import type { OutboundStream } from '../replication/outbound.js'
-import type { Transfer, TransferMethod } from './method.js'
-import type { Snapshots } from './snapshot.js'
+import type {
+  PageMessage,
+  PageReceiver,
+  ReceiverParts,
+  SnapshotSource,
+  Transfer,
+  TransferMethod,
+} from '../transfer/method.js'
 
 /** Leaves room in a slab for the packet's header. */
 const messageBytes = slabBytes - 64
@@ -24,7 +29,7 @@ interface Running {
 }
 
 export class RowSender implements TransferMethod {
-  readonly #snapshots: Snapshots
+  readonly #snapshots: SnapshotSource
   readonly #capture: () => StatePages | undefined
   readonly #buffer = new Uint8Array(messageBytes)
   readonly #writer = new PacketWriter(slabBytes, slabRing(windowMessages + 1))
@@ -33,7 +38,7 @@ export class RowSender implements TransferMethod {
   #rest: Uint8Array | undefined
   #sentBytes = 0
 
-  constructor(snapshots: Snapshots, capture: () => StatePages | undefined) {
+  constructor(snapshots: SnapshotSource, capture: () => StatePages | undefined) {
     this.#snapshots = snapshots
     this.#capture = capture
   }
@@ -66,17 +71,39 @@ export class RowSender implements TransferMethod {
   }
 }
 
-export class RowReceiver<State> {
-  readonly pages: IncomingPages<State>
-  readonly #parts: Uint8Array[] = []
+export class RowReceiver<State> implements PageReceiver<State> {
+  readonly #open: () => IncomingPages<State>
+  readonly #parts: ReceiverParts<State>
+  /** `pieces` are the start of a page that exceeds one message. */
+  #incoming: { readonly pages: IncomingPages<State>; readonly pieces: Uint8Array[] } | undefined
 
-  constructor(pages: IncomingPages<State>) {
-    this.pages = pages
+  constructor(open: () => IncomingPages<State>, parts: ReceiverParts<State>) {
+    this.#open = open
+    this.#parts = parts
   }
 
-  push({ bytes, endsPage }: RowsMessage): void {
-    if (!endsPage) this.#parts.push(new Uint8Array(bytes))
-    else if (this.#parts.length === 0) this.pages.push(bytes)
-    else this.pages.push(Buffer.concat([...this.#parts.splice(0), bytes]))
+  get hasSecondState(): boolean {
+    return this.#incoming !== undefined
+  }
+
+  onMessage(message: PageMessage): void {
+    if (message.type !== 'rows') return
+    if (this.#incoming === undefined) this.#parts.makeRoom()
+    this.#incoming ??= { pages: this.#open(), pieces: [] }
+    const { pages, pieces } = this.#incoming
+    const { bytes, endsPage, ask } = message
+    if (!endsPage) pieces.push(new Uint8Array(bytes))
+    else pages.push(pieces.length === 0 ? bytes : Buffer.concat([...pieces.splice(0), bytes]))
+    this.#parts.send({ type: 'log-read', ask })
+  }
+
+  pagesFor(): IncomingPages<State> | undefined {
+    return this.#incoming?.pages
+  }
+
+  cancel(): void {
+    const incoming = this.#incoming
+    if (incoming) this.#parts.replica.runBlocking(() => incoming.pages.close())
+    this.#incoming = undefined
   }
 }
