@@ -19,6 +19,7 @@ import type { ClockPort, Timer } from '../ports/clock.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import type { Runtime } from '../runtime/runtime.js'
 import type { Server } from '../server/server.js'
+import { comparesBeforeAck, expectsEqualState } from '../server/verification/policy.js'
 import { millis } from '../util/branded.js'
 import { closingDrainMs, nextStopStep, type StopFacts, type StopPhase } from './stop-plan.js'
 
@@ -107,9 +108,9 @@ export class Handover<State> {
   switchover(deadlineMs: number): void {
     const { runtime, server } = this.#parts
     if (this.#attempt !== undefined) return
-    const { match, passesOutputs } = server.versions
-    const mayDiffer = match === 'compared' || server.sender.hasFollowerDiverged
-    const needsPreparing = mayDiffer || (passesOutputs && this.#isPaired)
+    const { mode, handover } = server.versions.policy
+    const mayDiffer = comparesBeforeAck(mode) || server.sender.hasFollowerDiverged
+    const needsPreparing = mayDiffer || (handover !== 'drained' && this.#isPaired)
     if (needsPreparing && this.#canPeerTakeState) this.#begin(deadlineMs, 'prepared')
     else if (this.#isPaired) this.#begin(deadlineMs, 'plain')
     else runtime.post({ type: 'switchover-asked', deadline: millis(deadlineMs) })
@@ -177,7 +178,7 @@ export class Handover<State> {
     if (step === 'hand-over')
       this.#begin(
         facts.timeoutMs - facts.waitedMs,
-        server.versions.isMonitored ? 'step-down' : 'prepared',
+        server.versions.policy.mode === 'results-after-ack' ? 'step-down' : 'prepared',
       )
     const timer = clock.setTimer(step === 'drain' ? preparePollMs : closePollMs, next)
     this.#onEnd = () => {
@@ -191,7 +192,8 @@ export class Handover<State> {
     const { state, config } = runtime
     const { versions, sender, counts, causes } = server
     const hasSuccessor = this.#canPeerTakeState && (this.#isPaired || server.awaitsHandover)
-    const mayNeedCalls = server.isPrimary && versions.passesOutputs && !request.hasBrokerOutput
+    const mayNeedCalls =
+      server.isPrimary && versions.policy.handover !== 'drained' && !request.hasBrokerOutput
     const reliesOnStandby = this.isClosing && this.#isPaired && !holdsLastCopy(state)
     return {
       waitedMs: this.#stopPhase === 'serving' ? 0 : clock.now() - this.#stopPhaseSince,
@@ -222,10 +224,12 @@ export class Handover<State> {
 
   get #peerNeeds(): StopFacts['peerNeeds'] {
     const { runtime, server } = this.#parts
-    if (server.versions.match !== 'equal') return this.#canPeerTakeState ? 'role' : undefined
+    if (!expectsEqualState(server.versions.policy.mode))
+      return this.#canPeerTakeState ? 'role' : undefined
     const isAlive = runtime.state.peer?.condition === 'alive'
     const follows = this.#isPaired || (server.sender.hasFollowerDiverged && this.#canPeerTakeState)
-    const isDue = server.versions.isMonitored && isAlive && follows && !this.#hasChecked
+    const isDue =
+      server.versions.policy.mode === 'results-after-ack' && isAlive && follows && !this.#hasChecked
     return isDue ? 'verification' : undefined
   }
 
@@ -333,7 +337,9 @@ export class Handover<State> {
     const { switchover, versions } = this.#parts.server
     const { check } = switchover
     const isOpen =
-      versions.isVerifiable && this.#isPaired && check.verifiedAt < attempt.startFrameNo
+      versions.policy.handover === 'verified' &&
+      this.#isPaired &&
+      check.verifiedAt < attempt.startFrameNo
     const hasTime = attempt.preparedMs < comparisonShare * (attempt.deadline - attempt.startedAt)
     // The peer's code may need a new index for its first call, and its rehearsal may yet fail.
     const { isPreparing, peerCauses } = this.#parts.server
@@ -342,21 +348,23 @@ export class Handover<State> {
     if (isOpen) check.cancel()
     attempt.phase = 'delivering'
     // A closing member takes no calls, so waiting would not help a delivery.
-    if (versions.passesOutputs && !this.isClosing) switchover.holdOutputs()
+    if (versions.policy.handover !== 'drained' && !this.isClosing) switchover.holdOutputs()
   }
 
   #awaitDeliveries(attempt: Attempt): void {
     const { switchover, versions } = this.#parts.server
-    if (versions.passesOutputs && !this.isClosing && switchover.isDelivering) return
+    if (versions.policy.handover !== 'drained' && !this.isClosing && switchover.isDelivering) return
     attempt.phase = 'holding'
-    if (versions.match !== 'equal' || versions.isVerifiable) switchover.holdInput()
+    if (!expectsEqualState(versions.policy.mode) || versions.policy.handover === 'verified')
+      switchover.holdInput()
   }
 
   /** Returns whether the peer can take the role without changing a result. */
   #catchUp(attempt: Attempt): boolean {
     const { clock, server } = this.#parts
     const { switchover, versions } = server
-    if (!versions.isVerifiable) return versions.match === 'equal' || this.#isReady
+    if (versions.policy.handover !== 'verified')
+      return expectsEqualState(versions.policy.mode) || this.#isReady
     const { isRunning, isStateSmall } = switchover.check
     if (this.#isPaired) {
       if (switchover.isVerified) return attempt.kind === 'step-down' || this.#isReady

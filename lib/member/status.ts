@@ -6,6 +6,7 @@ import type { Config } from '../config/index.js'
 import { canServe, readinessOf } from '../health/readiness.js'
 import { isWarning } from '../health/table.js'
 import { monotonicMs } from '../runtime/clock.js'
+import { expectsEqualState } from '../server/verification/policy.js'
 import { crashAgeMs } from '../unit/unit.js'
 import { type MemberId, peerOf } from '../util/branded.js'
 import { formatAddress } from '../util/net.js'
@@ -27,7 +28,7 @@ export function statusOf<State>(
   const conditions = {
     ...{ role, problems, observer: observerOf(config, host) },
     // Members with tables stay in sync whatever their code.
-    mixed: server.versions.match === 'equal' ? undefined : mixed,
+    mixed: expectsEqualState(server.versions.policy.mode) ? undefined : mixed,
     isArbiterUnreachable: arbitration.isArbiterUnreachable,
     isRecordLost: arbitration.isRecordLost,
     lacksRecordedState: host.lacksRecordedState,

@@ -5,7 +5,7 @@
 
 import type { RenumberEntry, SentMark } from '../wire/storage-entries.js'
 import type { LoggedFrame } from './replica/frame-log.js'
-import type { ProgramMatch } from './versions/version-comparison.js'
+import type { VerificationMode } from './verification/policy.js'
 
 export interface Durability {
   /** Whether frames outlast the process. */
@@ -31,8 +31,8 @@ export interface Durability {
   afterBatch(): void
   /** Logged frames have taken this long to process, as they would in a replay. */
   addWork(ms: number): void
-  /** The replica has begun an epoch. `match` describes the program of the primary it follows. */
-  beginEpoch(as: 'solo' | 'paired' | 'follower', match?: ProgramMatch): void
+  /** The replica has begun an epoch. A follower gives the `mode` of its stream. */
+  beginEpoch(as: 'solo' | 'paired' | 'follower', mode?: VerificationMode): void
   /** Whether this member may start alone after a stop. Only a solo primary may set it. */
   setSolo(isSolo: boolean): void
   /**

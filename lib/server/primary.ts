@@ -19,8 +19,6 @@ import type { Durability } from './durability.js'
 import { FlowControl, turnMs } from './input/flow-control.js'
 import { type Input, InputQueue } from './input/queue.js'
 import { Sequencer } from './input/sequencer.js'
-import { DigestScheduler } from './inspect/digest-scheduler.js'
-import { FollowerCheck } from './inspect/follower-check.js'
 import { releaseData } from './output/channel-queue.js'
 import type { Channel, OutputItem } from './output/channels.js'
 import { Delivery } from './output/delivery.js'
@@ -31,6 +29,7 @@ import type { Replica } from './replica/replica.js'
 import type { SoloLog } from './replica/solo-log.js'
 import type { OutboundStream } from './replication/outbound.js'
 import { TransferThrottle } from './transfer/throttle.js'
+import { PrimaryVerification } from './verification/primary.js'
 
 /** No event here says that the transfer throttle has opened, or that a stalled link has emptied. */
 const throttlePollMs = millis(5)
@@ -40,8 +39,7 @@ const maxProgressDelayMs = millis(1)
 export class Primary<State> {
   readonly queue: InputQueue
   readonly delivery: Delivery
-  readonly digests: DigestScheduler
-  readonly check: FollowerCheck
+  readonly verification: PrimaryVerification<State>
   readonly throttle: TransferThrottle
   readonly drain: DrainTracker
   /** No input is numbered, whatever the core says, because a handover is being prepared. */
@@ -110,8 +108,7 @@ export class Primary<State> {
       soloLog,
       hasOlderPeer: () => this.#versions.hasOlderPeer,
     })
-    this.digests = new DigestScheduler(replica, options)
-    this.check = new FollowerCheck(replica, this.digests, options)
+    this.verification = new PrimaryVerification(context)
     this.throttle = new TransferThrottle({ clock, unacknowledgedBytes, ackTimeoutMs })
     const flowOptions = {
       clock,
@@ -197,7 +194,7 @@ export class Primary<State> {
     this.delivery.isBoundByNotices = mode === 'paired'
     const { inFlight } = this.#agreed.current
     this.delivery.inFlight = Math.min(inFlight, this.#replica.limits.inFlight ?? inFlight)
-    this.#replica.results.isCompared = false
+    this.#replica.results.recordsAll = false
     this.#replica.beginEpoch(epoch, cause)
     this.#durability.beginEpoch(mode)
     if (mode === 'paired') this.#replica.endExpectedCollections()
@@ -241,13 +238,11 @@ export class Primary<State> {
   }
 
   /** Sends every further frame to `outbound`, which replaces any previous stream. */
-  replicateTo(outbound: OutboundStream, acceptsSlices: boolean): void {
+  replicateTo(outbound: OutboundStream): void {
     this.#outbound?.close()
     this.#outbound = outbound
     this.#acked = outbound.acked
-    this.digests.begin(outbound.acked, acceptsSlices)
-    this.check.cancel()
-    this.check.verifiedAt = -1
+    this.verification.begin(outbound)
     this.#notices = []
     this.#reportDurable()
   }
@@ -261,11 +256,9 @@ export class Primary<State> {
     }
     const outputs = () => [...ledger.channels].flatMap(outputsOf)
     if (this.#outbound) this.#soloLog.addUnacknowledged(this.#outbound.unacknowledged, outputs)
-    this.digests.cancelPass()
-    this.check.cancel()
+    this.verification.end()
     this.#outbound?.close()
     this.#outbound = undefined
-    this.#replica.results.isCompared = false
     this.#notices = []
   }
 
@@ -379,7 +372,7 @@ export class Primary<State> {
       // The time of a slow handler must not count against the follower's acknowledgement.
       at = this.#options.clock.now()
       this.#append(executed, at)
-      this.#afterFrame(frame, startedAt)
+      this.#afterFrame(startedAt)
     } while (this.#lastNumbered - first < maxFrames && this.isActive && elapsed(now, at) < turnMs)
     const endedAt = this.#endBatch(this.#lastNumbered - first, startedAt)
     this.#reportProgress(endedAt)
@@ -436,18 +429,14 @@ export class Primary<State> {
     const startedAt = this.#flowControl.beginBatch()
     for (const frame of frames) {
       this.#replica.apply(frame)
-      this.#afterFrame(frame, startedAt)
+      this.#afterFrame(startedAt)
     }
     return this.#endBatch(frames.length, startedAt)
   }
 
-  #afterFrame({ frameNo }: LoggedFrame, batchStartedAt: Instant): void {
-    const { ledger, results } = this.#replica
-    const outbound = this.#outbound
-    if (outbound?.isCompared || outbound?.isMonitored) outbound.results(frameNo, results.allDigests)
-    if (!outbound?.isCompared && !this.check.isRunning)
-      this.digests.afterFrame(outbound, batchStartedAt)
-    if (ledger.isBatchLarge) this.flushOutputs()
+  #afterFrame(batchStartedAt: Instant): void {
+    if (this.#outbound) this.verification.afterFrame(this.#outbound, batchStartedAt)
+    if (this.#replica.ledger.isBatchLarge) this.flushOutputs()
   }
 
   #endBatch(frameCount: number, startedAt: Instant): Instant {

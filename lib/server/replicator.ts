@@ -11,7 +11,6 @@ import { maxPacketBytes } from '../wire/limits.js'
 import type { Message } from '../wire/message.js'
 import type { ServerContext } from './context.js'
 import { LoopProbe } from './inspect/loop-probe.js'
-import { FrameDigests } from './output/frame-digests.js'
 import type { Primary } from './primary.js'
 import { OutboundStream, type StreamStart } from './replication/outbound.js'
 import { TransferSender } from './transfer/sender.js'
@@ -48,8 +47,7 @@ export class Replicator<State> implements ReplicatorPort {
     this.probe.onLinkDown()
     this.#primary.outbound?.detach()
     this.#primary.drain.check()
-    this.#primary.digests.cancelPass()
-    this.#primary.check.cancel()
+    this.#primary.verification.interrupt()
   }
 
   /** Returns undefined if the message is not one for a primary. */
@@ -61,7 +59,7 @@ export class Replicator<State> implements ReplicatorPort {
         return true
       case 'verified':
         this.probe.onVerified(message.checkNo)
-        this.#primary.check.onConfirmed(message.checkNo)
+        this.#primary.verification.check.onConfirmed(message.checkNo)
         return true
       case 'forward':
         this.#onForward(message)
@@ -90,15 +88,11 @@ export class Replicator<State> implements ReplicatorPort {
   #openStream(to: Incarnation, start: StreamStart): OutboundStream {
     const { replica, versions, options, events } = this.#context
     const { ledger, results, limits } = replica
-    const { match, peerNames } = versions
     const hasResults = versions.peerSupports('results')
     const settings = { epoch: start.epoch, inFlight: limits.inFlight ?? options.inFlight }
-    const isCompared = match === 'compared'
-    results.restart(isCompared, peerNames)
     const stream = {
       ...start,
-      isCompared,
-      isMonitored: versions.isMonitored,
+      mode: versions.policy.mode,
       comparesByValue:
         versions.peerSupports('verification') && !replica.machine.traits.hasIncrementalDigest,
       omitsMetadata: !versions.peerSupports('brokerMetadata'),
@@ -118,9 +112,8 @@ export class Replicator<State> implements ReplicatorPort {
     })
     const followerDisk = versions.hasPeerStorage
     this.#awaited = { catchUp: true, followerDisk, isDone: false }
-    ledger.frameDigests = match === 'mixed' ? new FrameDigests(start.frameNo) : undefined
     this.#primary.delivery.acknowledgeAllNotices()
-    this.#primary.replicateTo(outbound, versions.peerSupports('slices'))
+    this.#primary.replicateTo(outbound)
     return outbound
   }
 
@@ -142,7 +135,7 @@ export class Replicator<State> implements ReplicatorPort {
     // A standby that was stalled sends one request for each link that came up meanwhile, all over
     // the last one. One answer is enough.
     if (outbound.usesLink(link)) return
-    if (outbound.resume(link, from)) this.#primary.digests.compareSoon(outbound)
+    if (outbound.resume(link, from)) this.#primary.verification.digests.compareSoon(outbound)
     else this.refuseResume()
   }
 

@@ -63,6 +63,7 @@ import { Switchover } from './switchover.js'
 import { Takeover } from './takeover.js'
 import type { TransferSender } from './transfer/sender.js'
 import type { TransferStorage } from './transfer/stored.js'
+import { expectsEqualState } from './verification/policy.js'
 import { VersionComparison } from './versions/version-comparison.js'
 
 /** Pair time is reported as off beyond this. Hosts with any time synchronization are far closer. */
@@ -193,7 +194,7 @@ export class Server<State> implements ServerPort {
     const storage = createStorage?.({
       ...{ options, events, replica, soloLog, room, peer: this.peer },
       backlog: () => this.standby.backlog,
-      matched: () => Math.min(this.standby.resultCheck.matched, this.standby.divergence.matched),
+      matched: () => this.standby.verification.matched,
       committed: () => (this.isPrimary ? this.#primary.committed : this.standby.primaryDurable),
       finishBacklog: () => this.standby.finishAfterClose(),
       createSpare: () => this.createSpare(),
@@ -283,7 +284,10 @@ export class Server<State> implements ServerPort {
     this.standby.onLinkUp(link)
     const { machine } = this.#replica
     if (this.versions.peerNames === undefined) machine.onPeerNames?.(undefined)
-    if ((machine.onPeerNames || this.versions.match !== 'equal') && supports(link.hello, 'results'))
+    if (
+      (machine.onPeerNames || !expectsEqualState(this.versions.policy.mode)) &&
+      supports(link.hello, 'results')
+    )
       this.#sendNames()
   }
 
@@ -585,7 +589,7 @@ export class Server<State> implements ServerPort {
 
   /** Whether this follower's results are known to be wrong, so that it must not answer with them. */
   get hasDiverged(): boolean {
-    return this.standby.divergence.cause !== undefined
+    return this.standby.verification.divergence.found !== undefined
   }
 
   /** See `StateMachine.isPreparing`. */
@@ -660,17 +664,16 @@ export class Server<State> implements ServerPort {
   get mixed(): MixedStatus | undefined {
     const { differences: versions, peerNames } = this.versions
     if (versions === undefined) return undefined
-    const { divergence, resultCheck } = this.standby
-    const compared = divergence.mixedOutputs?.compared ?? resultCheck.compared
+    const { compared } = this.standby.verification
     const prefix = nameOfCall('command', '')
     const missingCommands = this.#replica.machine.names
       .filter((name) => name.startsWith(prefix) && peerNames?.has(name) === false)
       .map((name) => name.slice(prefix.length))
     const { awaitsHandover, isPrimary } = this
-    const isCompared = !isPrimary && this.#replica.machine.traits.replicates === 'inputs'
+    const runsFrames = !isPrimary && this.#replica.machine.traits.replicates === 'inputs'
     return {
       versions,
-      compared: isCompared ? compared : undefined,
+      compared: runsFrames ? compared : undefined,
       awaitsHandover,
       missingCommands,
     }
@@ -681,7 +684,7 @@ export class Server<State> implements ServerPort {
     const { versions, standby, sender } = this
     if (versions.hasObserver) return false
     if (this.isPrimary) return sender.isFollowerWaiting && !versions.migrationError
-    const isWaiting = standby.resultCheck.difference !== undefined && this.peer.link !== undefined
+    const isWaiting = standby.verification.difference !== undefined && this.peer.link !== undefined
     return isWaiting && versions.canTakeState && standby.receiver.failure === undefined
   }
 
@@ -715,7 +718,7 @@ export class Server<State> implements ServerPort {
       unacknowledgedMs: now - (outbound?.waitingSince ?? now),
       lag: standby.backlog.length,
       lagMs: standby.backlog.spanMs,
-      comparedAt: isActive ? primary.digests.comparedAt : standby.divergence.equalAt,
+      comparedAt: isActive ? primary.verification.digests.comparedAt : standby.verification.equalAt,
       waiting: queue.waitingCount,
       waitingBytes: queue.waitingBytes,
       unacknowledgedBytes: outbound?.unacknowledgedBytes ?? 0,
@@ -732,11 +735,13 @@ export class Server<State> implements ServerPort {
   /** The problems that replication has found. */
   get causes(): ProblemMessages {
     const { clock } = this.#options
-    const { isActive, outbound, digests } = this.#primary
+    const { isActive, outbound, verification } = this.#primary
     const transfer = (isActive ? this.sender : this.standby.receiver).failure
     const lag = outbound?.isTooFarBehind && !this.isPeerObserver ? tooFarBehind : undefined
-    const digest = isActive ? outbound && digests.failure : this.standby.divergence.failure
-    const { cause } = this.standby.divergence
+    const digest = isActive
+      ? outbound && verification.digests.failure
+      : this.standby.verification.failure
+    const cause = this.standby.verification.divergence.found?.cause
     const offsetMs = isActive ? this.#replica.clock.offsetFrom(clock.now(), clock.wall()) : 0
     const seconds = Math.round(Math.abs(offsetMs) / 1_000)
     const offset = `ctx.now is ${seconds} s ${offsetMs > 0 ? 'ahead of' : 'behind'} the wall clock`
@@ -744,7 +749,7 @@ export class Server<State> implements ServerPort {
       ...this.storage?.problems,
       'transfer-failing': transfer ? `the state transfer failed: ${transfer}` : lag,
       'comparison-stopped': digest && `state comparison has stopped: ${digest}`,
-      'results-differ': isActive ? undefined : this.standby.differenceText,
+      'results-differ': isActive ? undefined : this.standby.verification.differenceText,
       diverged: cause && `${cause}; a failover before the resync would keep that difference`,
       'deliveries-overdue': this.#primary.delivery.overdue,
       'clock-offset': Math.abs(offsetMs) > maxClockOffsetMs ? offset : undefined,
@@ -767,13 +772,13 @@ export class Server<State> implements ServerPort {
 
   /** The primary's estimate of the serialized state, or 0. */
   get stateBytes(): number {
-    const { stateBytes } = this.#primary.digests
+    const { stateBytes } = this.#primary.verification.digests
     return this.isPrimary && Number.isFinite(stateBytes) ? stateBytes : 0
   }
 
   /** Takes a new estimate of the state's size, from which the cost of a digest is predicted. */
   setStateBytes(estimatedBytes: number): void {
-    this.#primary.digests.stateBytes = estimatedBytes
+    this.#primary.verification.digests.stateBytes = estimatedBytes
   }
 }
 

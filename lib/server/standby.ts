@@ -1,24 +1,8 @@
-/**
- * The follower's side of the data path, for a standby or a loading member. It applies the primary's
- * stream (`InboundStream`) to the replica and delivers nothing: outputs stay in the outbox until
- * the primary reports them as sent.
- *
- * Inputs given to this member are buffered until their frames arrive, and forwarded if they do not.
- * Divergence or a full outbox is only reported here; the core decides what follows.
- */
-
-import { asPairError, PairError } from '../api/errors.js'
+import { asPairError } from '../api/errors.js'
 import type { SyncLossReason } from '../core/event.js'
 import type { PeerLink } from '../ports/peer.js'
 import type { ServerEvents, ServerOptions, StandbyPort } from '../ports/server.js'
-import {
-  type Epoch,
-  epochOf,
-  type HistoryId,
-  type Incarnation,
-  type Instant,
-  instant,
-} from '../util/branded.js'
+import { type Epoch, epochOf, type HistoryId, type Instant, instant } from '../util/branded.js'
 import { supports } from '../wire/capabilities.js'
 import type { Message } from '../wire/message.js'
 import { firstProbeNo } from '../wire/verification.js'
@@ -28,7 +12,6 @@ import { DeferredAnswers } from './input/deferred-answers.js'
 import { maxFramesPerTurn, TurnBudget } from './input/flow-control.js'
 import type { Input } from './input/queue.js'
 import { forwardRefusedError, StandbyBuffer } from './input/standby-buffer.js'
-import { DivergenceCheck } from './inspect/divergence-check.js'
 import type { LoggedFrame } from './replica/frame-log.js'
 import type { Replica } from './replica/replica.js'
 import type { SoloLog } from './replica/solo-log.js'
@@ -36,20 +19,17 @@ import { AckPace } from './replication/ack-pace.js'
 import { InboundStream, type OutputReport } from './replication/inbound.js'
 import { type Installed, TransferReceiver } from './transfer/receiver.js'
 import type { TransferStorage } from './transfer/stored.js'
-import { ResultCheck } from './versions/result-check.js'
+import { FollowerVerification } from './verification/follower.js'
 import type { VersionComparison } from './versions/version-comparison.js'
 
 /** Bytes of inputs forwarded at once: what a link carries in a few milliseconds. */
 const maxForwardBytes = 1_048_576
 
-const otherKind = 'the kind of state (init or tables)'
-
 type Drained = ReturnType<InboundStream['drain']>
 
 export class Standby<State> implements StandbyPort {
   readonly receiver: TransferReceiver<State>
-  readonly divergence: DivergenceCheck<State>
-  readonly resultCheck: ResultCheck
+  readonly verification: FollowerVerification<State>
   readonly #options: ServerOptions<State>
   readonly #events: ServerEvents
   readonly #replica: Replica<State>
@@ -63,13 +43,10 @@ export class Standby<State> implements StandbyPort {
   readonly #pace: AckPace
   readonly #turnBudget: TurnBudget
   readonly #updateReads: () => void
-  /** The incarnation at the other end of the most recent link. */
-  #incarnation: Incarnation | undefined
   /** Whether the deduplication table is the pair's, and so may be used to answer duplicates. */
   #isDedupCurrent = false
   #isScheduled = false
   #isClosed = false
-  #hasDiverged = false
   #unfinished: Drained | undefined
   /**
    * With storage, the backlog of an abandoned stream. Its frames are in the log and may have been
@@ -97,8 +74,7 @@ export class Standby<State> implements StandbyPort {
     this.#durability = context.durability
     this.#peer = peer
     this.#updateReads = context.updateReads
-    this.resultCheck = new ResultCheck(replica.results)
-    this.divergence = new DivergenceCheck(context)
+    this.verification = new FollowerVerification(context)
     this.#pace = new AckPace(options.clock, options.ackTimeoutMs)
     this.#turnBudget = new TurnBudget(options.clock)
     this.#inputs = new StandbyBuffer(options.limits.queueBytes)
@@ -114,10 +90,7 @@ export class Standby<State> implements StandbyPort {
       released: () => {
         this.#discarded = []
       },
-      differed: (difference, frameNo) => {
-        this.resultCheck.difference = difference
-        this.#reportDifference(frameNo)
-      },
+      differed: (difference, frameNo) => this.verification.reportDifference(difference, frameNo),
     })
   }
 
@@ -148,10 +121,7 @@ export class Standby<State> implements StandbyPort {
   // The link
 
   onLinkUp({ hello }: PeerLink): void {
-    // A restarted peer may run other code.
-    if (hello.incarnation !== this.#incarnation) this.resultCheck.difference = undefined
-    this.#incarnation = hello.incarnation
-    this.#announceDivergence()
+    this.verification.onLinkUp(hello.incarnation)
   }
 
   onLinkDown(): void {
@@ -160,7 +130,7 @@ export class Standby<State> implements StandbyPort {
   }
 
   onInSync(): void {
-    if (this.divergence.cause === undefined) this.#durability.mark('in-sync')
+    if (this.verification.divergence.found === undefined) this.#durability.mark('in-sync')
     this.#isInSync = true
     if (this.#peer.link?.acknowledger) this.#schedule(false)
   }
@@ -182,10 +152,10 @@ export class Standby<State> implements StandbyPort {
 
   /** Returns false for a protocol violation. */
   onMessage(message: Message): boolean {
-    if (message.type === 'frame' && this.#versions.hasOtherKind) return this.#refuseFrame(message)
+    if (message.type === 'frame' && this.#versions.policy.mode === 'transfer-only')
+      return this.#refuseFrame(message)
     if (message.type === 'results') {
-      const check = this.resultCheck.isActive ? this.resultCheck : this.divergence
-      if (message.epoch === this.#inbound.epoch) check.expect(message.frames)
+      if (message.epoch === this.#inbound.epoch) this.verification.expect(message.frames)
       return true
     }
     if (message.type === 'compare' && message.checkNo >= firstProbeNo) {
@@ -206,9 +176,8 @@ export class Standby<State> implements StandbyPort {
   /** The states were equal after a transfer, and only the peer's code can continue from there. */
   #refuseFrame(frame: LoggedFrame & { readonly epoch: Epoch }): true {
     if (frame.epoch !== this.#inbound.epoch) return true
-    this.resultCheck.difference = otherKind
     this.abandonTransfer()
-    this.#loseSync(this.#onDifference(frame))
+    this.#loseSync(this.verification.refuseFrame(frame.frameNo))
     return true
   }
 
@@ -225,7 +194,7 @@ export class Standby<State> implements StandbyPort {
     const drained = this.#unfinished
     this.#unfinished = undefined
     if (drained) this.#processDrained(drained)
-    else if (this.resultCheck.difference !== undefined) this.#processDiscarded(undefined)
+    else if (this.verification.difference !== undefined) this.#processDiscarded(undefined)
   }
 
   // Inputs (docs/PROTOCOL.md#12)
@@ -312,7 +281,7 @@ export class Standby<State> implements StandbyPort {
   get durableFrameNo(): number {
     const { durableFrameNo, mayCommit } = this.#durability
     if (Number.isFinite(durableFrameNo) && !mayCommit) return -1
-    return Math.min(this.#primaryDurable, this.resultCheck.matched, durableFrameNo)
+    return Math.min(this.#primaryDurable, this.verification.ackLimit, durableFrameNo)
   }
 
   // The start and end of a stream (docs/PROTOCOL.md#4)
@@ -320,23 +289,11 @@ export class Standby<State> implements StandbyPort {
   requestTransfer(highest: Epoch): void {
     this.#endStream()
     this.abandonTransfer()
-    if (this.divergence.cause !== undefined) {
-      // The member has lost sync for another reason before its repair was due.
-      this.#durability.mark('altered')
-      this.#hasDiverged = true
-    }
-    // Code with tables takes the state once now, so that a failing `migrate` shows before the primary stops.
-    if (this.#versions.hasOtherKind && !this.#versions.canTakeState)
-      this.resultCheck.difference = otherKind
-    const diverged = this.#hasDiverged ? 'divergence' : undefined
-    this.receiver.request(
-      highest,
-      this.resultCheck.difference === undefined ? diverged : 'other-results',
-    )
+    this.receiver.request(highest, this.verification.beforeTransfer())
   }
 
   abandonTransfer(): void {
-    this.divergence.stop()
+    this.verification.stop()
     this.receiver.cancel()
     const frames = this.#inbound.reset()
     if (frames.length === 0) return
@@ -354,13 +311,12 @@ export class Standby<State> implements StandbyPort {
     this.#inbound.stopAcknowledging()
   }
 
-  #onInstalled({ epoch, history, frameNo, isReplayed }: Installed): void {
+  #onInstalled({ epoch, history, frameNo, isReplayed = false }: Installed): void {
     const { sources, frameNo: awaits } = this.#replica
     this.#discarded = []
     this.#inbound.start(epoch, frameNo, { isAcknowledged: false })
     this.#beginStream(false)
-    if (!isReplayed) this.divergence.markEqual(epoch)
-    this.#hasDiverged = false
+    this.verification.afterTransfer(epoch, isReplayed)
     // Answer the buffered inputs that the snapshot already includes.
     for (const { source, seq, frameNo } of sources.list()) {
       this.#deferred.add({ source, seq, frameNo, epoch, awaits })
@@ -383,10 +339,9 @@ export class Standby<State> implements StandbyPort {
     this.#isStored = isStored
     this.#isInSync = false
     this.#pace.reset()
-    this.resultCheck.begin(this.#replica.frameNo, this.#versions)
     this.#primaryDurable = reportsDurableFrames ? -1 : Number.POSITIVE_INFINITY
+    this.verification.begin()
     this.#defersAnswers = Number.isFinite(this.durableFrameNo)
-    this.divergence.begin()
   }
 
   #endStream(): void {
@@ -396,16 +351,8 @@ export class Standby<State> implements StandbyPort {
   }
 
   #loseSync(reason: SyncLossReason): void {
-    // The log still leads to a replica whose results differ, so a close can leave a snapshot.
-    const isExplained = reason === 'lag' || this.resultCheck.difference !== undefined
-    if (!isExplained) this.#durability.mark('altered')
-    this.#hasDiverged = !isExplained && (reason === 'state' || reason === 'divergence')
-    this.#announceDivergence()
+    this.verification.onSyncLost(reason)
     this.#events.lostSync(reason)
-  }
-
-  #announceDivergence(): void {
-    if (this.#hasDiverged && this.#versions.isVerifiable) this.#peer.send({ type: 'diverged' })
   }
 
   // The hot path, in the order in which a frame takes it
@@ -449,7 +396,7 @@ export class Standby<State> implements StandbyPort {
     }
     if (isLoggedWork) this.#durability.addWork(this.#turnBudget.spentMs)
     this.#replica.sources.computeChecksums()
-    if (this.resultCheck.isActive) this.#deferred.release(this.durableFrameNo)
+    if (Number.isFinite(this.verification.ackLimit)) this.#deferred.release(this.durableFrameNo)
     this.#updateReads()
   }
 
@@ -466,8 +413,9 @@ export class Standby<State> implements StandbyPort {
   #acknowledge(): void {
     // Until the snapshot is on the disk, acknowledgements only pace the transfer.
     const stored = this.#isStored ? this.#durability.durableFrameNo : Number.POSITIVE_INFINITY
-    const mayDelegate = this.#isInSync && !this.#defersAnswers && !this.#versions.hasOtherKind
-    const allowed = Math.min(stored, this.resultCheck.matched)
+    const mayDelegate =
+      this.#isInSync && !this.#defersAnswers && this.#versions.policy.mode !== 'transfer-only'
+    const allowed = Math.min(stored, this.verification.ackLimit)
     this.#inbound.acknowledge(allowed, mayDelegate ? this.#pace.limit : undefined)
   }
 
@@ -495,26 +443,24 @@ export class Standby<State> implements StandbyPort {
 
   /** Stores new outputs, and applies the stream's reports whose frames are processed. */
   #applyReports(): SyncLossReason | undefined {
-    let reason = this.#replica.ledger.store() ? this.divergence.checkOutputs() : 'overflow'
+    let reason = this.#replica.ledger.store() ? this.verification.checkOutputs() : 'overflow'
     while (!reason) {
       const report = this.#inbound.takeReport()
       if (report === undefined) break
-      reason = this.divergence.applyReport(report)
+      reason = this.verification.applyReport(report)
     }
     return reason
   }
 
   #process(frame: LoggedFrame): SyncLossReason | undefined {
     try {
-      this.#replica.apply(this.divergence.toLocalFrame(frame))
+      this.#replica.apply(this.verification.toLocalFrame(frame))
     } catch (error) {
       if (this.#replica.machine.traits.replicates === 'inputs') throw error
       this.#onMalformedOutcome(frame, error)
       return 'state'
     }
-    if (this.#isClosed) return undefined
-    this.divergence.checkResults(frame.frameNo)
-    return this.resultCheck.isFirstDifference(frame.frameNo) ? this.#onDifference(frame) : undefined
+    return this.#isClosed ? undefined : this.verification.checkFrame(frame.frameNo)
   }
 
   /** Later frames build on this one, so they must never be applied, not even by a forced takeover. */
@@ -532,37 +478,9 @@ export class Standby<State> implements StandbyPort {
       const expected = this.#inbound.takeDigest()
       const { epoch } = this.#inbound
       if (expected === undefined || epoch === undefined) return undefined
-      const reason = this.divergence.checkState(expected, epoch)
+      const reason = this.verification.checkState(expected, epoch)
       if (reason) return reason
     }
-  }
-
-  #onDifference({ frameNo }: LoggedFrame): SyncLossReason {
-    this.#durability.mark('differing')
-    this.#reportDifference(frameNo)
-    return 'divergence'
-  }
-
-  #reportDifference(frameNo: number): void {
-    const error = new PairError('ERR_HOTPAIR_RESULTS_DIFFER', this.differenceText ?? '')
-    this.#events.fault(error, frameNo)
-  }
-
-  /** Says why this member is out of sync and what helps, if its results have differed. */
-  get differenceText(): string | undefined {
-    const { difference } = this.resultCheck
-    if (difference === undefined) return undefined
-    const { hasOtherKind, canTakeState, passesOutputs } = this.#versions
-    if (hasOtherKind && !canTakeState)
-      return 'the state has moved into tables, so this member is not in sync and does not take over; restart it with the code of the primary'
-    const remedy = canTakeState
-      ? 'switch over to it, which pauses calls while it copies the state, or restart it with the code of the primary'
-      : 'it has no migrate function for the state of the primary, so restart it with one, or with the code of the primary'
-    const option =
-      passesOutputs && !hasOtherKind
-        ? ". To fail over anyway, set onResultsDiffer: 'continue' for a new version with migrate"
-        : ''
-    return `${difference} differs from the primary's, so this member is not in sync and does not take over after a failure; ${remedy}${option}`
   }
 
   // Changes of role
@@ -574,7 +492,7 @@ export class Standby<State> implements StandbyPort {
   followFrom(epoch: Epoch, frameNo: number): number {
     this.#soloLog.markReplicated()
     this.#replica.beginEpoch(epoch)
-    this.#durability.beginEpoch('follower', this.#versions.match)
+    this.#durability.beginEpoch('follower', this.#versions.policy.mode)
     this.#beginStream(true)
     this.onInSync()
     this.abandonTransfer()
@@ -635,13 +553,13 @@ export class Standby<State> implements StandbyPort {
   #processDrained({ frames, reports }: Drained, skip?: number): void {
     const { ledger } = this.#replica
     for (const frame of frames) {
-      if (frame.frameNo === skip) this.#replica.skip(this.divergence.toLocalFrame(frame))
-      else this.#replica.apply(this.divergence.toLocalFrame(frame))
-      this.divergence.checkResults(frame.frameNo)
+      if (frame.frameNo === skip) this.#replica.skip(this.verification.toLocalFrame(frame))
+      else this.#replica.apply(this.verification.toLocalFrame(frame))
+      this.verification.checkDrainedFrame(frame.frameNo)
       // Notices free the outbox space that later frames need.
       if (ledger.isBatchLarge) this.#applyDueReports(reports)
     }
-    this.divergence.stop()
+    this.verification.stop()
     this.#applyDueReports(reports)
     this.#replica.sources.rollBackDiscarded(this.#replica.frameNo)
   }
@@ -652,6 +570,6 @@ export class Standby<State> implements StandbyPort {
     ledger.store()
     const firstLater = reports.findIndex(({ processed }) => processed > frameNo)
     const due = reports.splice(0, firstLater < 0 ? reports.length : firstLater)
-    for (const report of due) this.divergence.applyReport(report)
+    for (const report of due) this.verification.applyReport(report)
   }
 }

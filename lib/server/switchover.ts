@@ -13,11 +13,11 @@ import type { HandOverMessage } from '../wire/message.js'
 import type { NumbersMessage } from '../wire/mixed-version.js'
 import { renumber, type ServerContext } from './context.js'
 import { bufferedSourceOf, type Input } from './input/queue.js'
-import type { FollowerCheck } from './inspect/follower-check.js'
 import type { Primary } from './primary.js'
 import type { Replica } from './replica/replica.js'
 import type { Replicator } from './replicator.js'
 import type { Standby } from './standby.js'
+import type { FollowerCheck } from './verification/follower-check.js'
 import { numbersMessages } from './versions/mixed-version.js'
 
 export class Switchover<State> implements SwitchoverPort {
@@ -74,7 +74,7 @@ export class Switchover<State> implements SwitchoverPort {
   }
 
   get check(): FollowerCheck {
-    return this.#primary.check
+    return this.#primary.verification.check
   }
 
   /** Whether a check that began after the last frame has succeeded, or the state was copied then. */
@@ -82,13 +82,10 @@ export class Switchover<State> implements SwitchoverPort {
     return this.check.verifiedAt === this.#replica.frameNo
   }
 
-  /** Has the follower confirm all results so far and, if `withState`, what it can of the state. */
+  /** See `PrimaryVerification.beforeHandover`. */
   verify(withState: boolean): void {
-    const { match, peerProgram } = this.#context.versions
-    const { outbound } = this.#primary
-    // Other code may set other timers, and another version has another format.
-    const scope = match === 'equal' ? 'data' : peerProgram.version === undefined ? 'state' : 'none'
-    if (outbound) this.check.start(outbound, withState ? scope : 'none')
+    const { outbound, verification } = this.#primary
+    if (outbound) verification.beforeHandover(outbound, withState)
   }
 
   /** Ends the back-off of a follower that is out of sync. Call it while the input is held. */
@@ -154,12 +151,11 @@ export class Switchover<State> implements SwitchoverPort {
   #catchUpAndVerify({ former, history, frameNo, outputs }: HandOverMessage): boolean {
     const replica = this.#replica
     if (!this.#standby.catchUp(former, frameNo) || replica.history !== history) return false
-    const isMixed = this.#standby.divergence.mixedOutputs !== undefined
-    if (isMixed && !this.#adoptPeerNumbers(former)) return false
+    if (this.#standby.verification.mixedOutputs && !this.#adoptPeerNumbers(former)) return false
     if (replica.frameNo !== frameNo || replica.ledger.isFull) return false
     const { sentCount, pendingCount } = replica.ledger.channels
     const isComplete = [...replica.ledger.channels].every(({ produced, sent }) => produced >= sent)
-    const mayBePending = this.#context.versions.passesOutputs && isComplete
+    const mayBePending = this.#context.versions.policy.handover !== 'drained' && isComplete
     return (pendingCount === 0 || mayBePending) && sentCount === outputs
   }
 
@@ -176,7 +172,7 @@ export class Switchover<State> implements SwitchoverPort {
 
   acceptHandOver(epoch: Epoch, formerPrimary: Incarnation): void {
     this.#standby.finish()
-    this.#standby.divergence.onPromotion()
+    this.#standby.verification.onPromotion()
     for (const channel of this.#replica.ledger.channels) this.#primary.delivery.inherit(channel, 0)
     this.#primary.beginEpoch(epoch, 'paired', 'failover')
     const start = { requestNo: this.#peerRequestNo, epoch, frameNo: this.#replica.frameNo }

@@ -74,7 +74,7 @@ export class Takeover<State> {
     const drainedAt = clock.now()
 
     const { ledger } = replica
-    const { mixedOutputs } = this.#standby.divergence
+    const { mixedOutputs } = this.#standby.verification
     const mustRenumber = formerEpoch !== undefined && mixedOutputs?.peerMayHaveSent(acked) === true
     const inDoubt = queuePending(ledger, this.#primary.delivery, {
       // `inFlight` counted the other version's outputs, so it does not bound those of this one.
@@ -87,7 +87,7 @@ export class Takeover<State> {
     })
     const reconciledAt = clock.now()
 
-    const uncomparedFrames = this.#standby.divergence.onPromotion()
+    const uncomparedFrames = this.#standby.verification.onPromotion()
     this.#becomePrimary(epoch, 'failover')
     const doneAt = clock.now()
     events.takeover({
@@ -123,7 +123,7 @@ export class Takeover<State> {
       const isExact = wasLastPrimary && hasAllDeliveries
       this.#carryStateInto(history, isExact ? this.#inFlight : Number.POSITIVE_INFINITY)
     }
-    this.#standby.divergence.onPromotion()
+    this.#standby.verification.onPromotion()
     if (this.#primary.applyLimits()) durability.mark('altered')
     // Only a snapshot keeps the epoch's cause, which the peer needs however late it returns.
     if (isUncompared) durability.mark('altered')

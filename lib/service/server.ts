@@ -35,6 +35,7 @@ import { CertificateWatcher } from '../peer/certificate-watcher.js'
 import { outsideRequests } from '../runtime/async-context.js'
 import { systemClock } from '../runtime/clock.js'
 import { guardRejections } from '../runtime/stray-rejections.js'
+import { comparesBeforeAck } from '../server/verification/policy.js'
 import type { Address } from '../util/net.js'
 import { appOf } from './app.js'
 import { certificateProblems, type ServiceCertificate } from './certificate.js'
@@ -406,7 +407,9 @@ class ServiceHost<State> {
   get #needsRelay(): boolean {
     const { role, server } = this.member
     if ((role !== 'standby' && role !== 'loading') || server.peerHello === undefined) return false
-    return server.hasDiverged || (role === 'loading' && server.versions.match === 'compared')
+    return (
+      server.hasDiverged || (role === 'loading' && comparesBeforeAck(server.versions.policy.mode))
+    )
   }
 
   /** Ends the own client's connection if it leads to the wrong member. The client dials again. */

@@ -16,7 +16,7 @@ import type { Replica } from '../server/replica/replica.js'
 import type { SpareReplica } from '../server/server.js'
 import type { TransferMethod } from '../server/transfer/method.js'
 import { type IncomingFiles, ResultsDiffer } from '../server/transfer/stored.js'
-import type { ProgramMatch } from '../server/versions/version-comparison.js'
+import { expectsEqualState, type VerificationMode } from '../server/verification/policy.js'
 import type { BlockReader } from '../wire/read-journal.js'
 import { type LogPosition, type StorageEntry, storageBlocks } from '../wire/storage-entries.js'
 import type { BeginFilesMessage, EndLogMessage } from '../wire/storage-messages.js'
@@ -67,7 +67,7 @@ interface FileReceiverOptions<State> {
   readonly place: StoragePlace
   readonly clock: ClockPort
   readonly spare: SpareReplica<State>
-  readonly match: ProgramMatch
+  readonly mode: VerificationMode
   readonly maxStateBytes: number
   readonly store: (files: ReceivedFiles, hasOrphans: boolean) => void
 }
@@ -136,7 +136,7 @@ export class FileReceiver<State> implements IncomingFiles<State> {
     })
     if (blocks.isDamaged) throw rejected('it is damaged')
     const { difference, mismatch } = player
-    if (this.#options.match !== 'equal' && (difference || mismatch)) {
+    if (!expectsEqualState(this.#options.mode) && (difference || mismatch)) {
       const frameNo = (difference?.position ?? this.#replica.frames) - this.#replica.formerFrames
       throw new ResultsDiffer(
         difference ? `${difference.text} in frame ${frameNo}` : `an output up to frame ${frameNo}`,
@@ -149,7 +149,7 @@ export class FileReceiver<State> implements IncomingFiles<State> {
   }
 
   #apply(entry: StorageEntry): void {
-    const { match, maxStateBytes } = this.#options
+    const { mode, maxStateBytes } = this.#options
     // It describes the primary's state, which other code need not share.
     if (entry.type === 'part' && this.#saved && decodeLoggedSlice(entry.bytes)) return
     // The follower's own files have the primary's history and series, so they are past every renumbering.
@@ -157,7 +157,8 @@ export class FileReceiver<State> implements IncomingFiles<State> {
     if (entry.type === 'begin' && entry.snapshotBytes > maxStateBytes) {
       throw rejected(`its snapshot exceeds limits.stateBytes (${maxStateBytes})`)
     }
-    const own = entry.type === 'input' && match !== 'equal' ? { ...entry, isMixed: true } : entry
+    const own =
+      entry.type === 'input' && !expectsEqualState(mode) ? { ...entry, isMixed: true } : entry
     this.#player.apply(own)
     if (loggedTypes.includes(own.type)) this.#saved?.rest.push(own)
   }

@@ -6,7 +6,7 @@
  * false only once `stored` agrees.
  */
 
-import type { ProgramMatch } from '../server/versions/version-comparison.js'
+import { comparesBeforeAck, type VerificationMode } from '../server/verification/policy.js'
 import type { LogFlags } from '../wire/storage-entries.js'
 
 export const noFlags: LogFlags = { isSolo: false, isComplete: false, isClosed: false }
@@ -88,11 +88,11 @@ export class Flags {
     this.#stored = mark ?? { isSolo: true, isComplete: true, isClosed: false }
   }
 
-  beginEpoch(isSolo: boolean, match: ProgramMatch): void {
+  beginEpoch(isSolo: boolean, mode: VerificationMode): void {
     this.beginCatchUp()
     this.#isSolo = isSolo
-    this.#isComplete = match !== 'mixed'
-    this.#isUnmatched = match === 'compared'
+    this.#isComplete = mode !== 'outputs-may-differ'
+    this.#isUnmatched = comparesBeforeAck(mode)
     this.#wasClosed = false
   }
 

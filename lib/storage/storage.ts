@@ -20,7 +20,11 @@ import type { SoloLog } from '../server/replica/solo-log.js'
 import type { StorageOwner, StoragePort } from '../server/server.js'
 import type { TransferMethod } from '../server/transfer/method.js'
 import type { FilesRequest, IncomingFiles, IncomingLog } from '../server/transfer/stored.js'
-import type { ProgramMatch } from '../server/versions/version-comparison.js'
+import {
+  comparesBeforeAck,
+  expectsEqualState,
+  type VerificationMode,
+} from '../server/verification/policy.js'
 import { epochOf, millis, peerOf } from '../util/branded.js'
 import type { LogPosition, RenumberEntry, SentMark } from '../wire/storage-entries.js'
 import type { BeginFilesMessage, PositionMessage } from '../wire/storage-messages.js'
@@ -77,8 +81,8 @@ export class Storage<State> implements StoragePort<State> {
   #loss: StorageStatus['loss']
   /** The log does not reproduce the replica, or the replica may differ from the peer's. */
   #isAltered = false
-  /** The frames come from a primary that runs another program. */
-  #isMixed = false
+  /** That of the stream whose frames are logged. */
+  #mode: VerificationMode = 'state-only'
   /** The frames that had matched, according to the recovered log. */
   #recoveredMatches = 0
   /** The newest snapshot has at least this many frames. */
@@ -280,7 +284,7 @@ export class Storage<State> implements StoragePort<State> {
 
   get continuableFrames(): number | undefined {
     const isUsable = !this.#startup.isRecovering && this.#replica.current !== undefined
-    const isExact = !this.#isAltered && !this.#isMixed && !this.log.hasGap
+    const isExact = !this.#isAltered && expectsEqualState(this.#mode) && !this.log.hasGap
     return isUsable && isExact ? this.log.frames : undefined
   }
 
@@ -292,15 +296,15 @@ export class Storage<State> implements StoragePort<State> {
   }
 
   sendFiles(request: FilesRequest): TransferMethod | undefined {
-    const { position, match, stateBytes, knowsUncompared } = request
+    const { position, mode, stateBytes, knowsUncompared } = request
     const { folder, log } = this
     const { inlineStateBytes = Number.POSITIVE_INFINITY } = this.#options
     const isLarge = (Number.isFinite(stateBytes) ? stateBytes : folder.bytes) > inlineStateBytes
     const isWhole = log.hasWritten && log.failure === undefined && this.#isLogCurrent
     // Only a service logs the results that other code must match.
-    const isComparable = match === 'compared' && this.#logsResults && this.#compaction.canReplay
+    const isComparable = comparesBeforeAck(mode) && this.#logsResults && this.#compaction.canReplay
     if (folder.hasDamage) return undefined
-    if (!isLarge || !isWhole || (match !== 'equal' && !isComparable)) return undefined
+    if (!isLarge || !isWhole || (!expectsEqualState(mode) && !isComparable)) return undefined
     return fileSender(this.#sourceFor(isComparable), {
       epochs: () => {
         const { epochs } = this.#replica.epochHistory
@@ -312,7 +316,7 @@ export class Storage<State> implements StoragePort<State> {
     })
   }
 
-  #sourceFor(isCompared: boolean): LogSource {
+  #sourceFor(logsEachOutput: boolean): LogSource {
     return {
       ...{ folder: this.folder, log: this.log, clock: this.#server.clock },
       repeatDeliveries: () => {
@@ -321,16 +325,16 @@ export class Storage<State> implements StoragePort<State> {
       verify: (files) => this.#upkeep.scrubber.hurry(files),
       setReading: (isReading) => {
         this.#compaction.readers += isReading ? 1 : -1
-        if (isCompared) this.#comparedTransfers += isReading ? 1 : -1
+        if (logsEachOutput) this.#comparedTransfers += isReading ? 1 : -1
       },
     }
   }
 
-  receiveFiles(begin: BeginFilesMessage, match: ProgramMatch): IncomingFiles<State> {
+  receiveFiles(begin: BeginFilesMessage, mode: VerificationMode): IncomingFiles<State> {
     const { clock, limits } = this.#server
     const store = (files: ReceivedFiles, hasOrphans: boolean) =>
-      this.onInstalled(files, match, hasOrphans)
-    const parts = { place: this.#options, clock, match, maxStateBytes: limits.stateBytes, store }
+      this.onInstalled(files, mode, hasOrphans)
+    const parts = { place: this.#options, clock, mode, maxStateBytes: limits.stateBytes, store }
     return new FileReceiver({ ...parts, spare: this.#owner.createSpare() }, begin)
   }
 
@@ -361,13 +365,13 @@ export class Storage<State> implements StoragePort<State> {
 
   onInstalled(
     received: Uint8Array | ReceivedFiles | undefined,
-    match: ProgramMatch,
+    mode: VerificationMode,
     hasOrphans: boolean,
   ): void {
     this.#startup.cancel()
-    this.#flags.beginEpoch(false, match)
+    this.#flags.beginEpoch(false, mode)
     this.#isAfterCrash = false
-    this.#isMixed = match !== 'equal'
+    this.#mode = mode
     this.#committed.reset()
     if (hasOrphans) this.log.keepFiles(true)
     this.#rebase(received)
@@ -434,7 +438,11 @@ export class Storage<State> implements StoragePort<State> {
   // Logging
 
   append(frame: LoggedFrame): void {
-    this.log.appendFrame(frame, this.#replica.formerFrames + frame.frameNo, this.#isMixed)
+    this.log.appendFrame(
+      frame,
+      this.#replica.formerFrames + frame.frameNo,
+      !expectsEqualState(this.#mode),
+    )
   }
 
   onSent(marks: readonly SentMark[]): void {
@@ -476,9 +484,9 @@ export class Storage<State> implements StoragePort<State> {
       : this.log.checkpoint()
   }
 
-  beginEpoch(as: 'solo' | 'paired' | 'follower', match: ProgramMatch = 'equal'): void {
-    this.#flags.beginEpoch(as === 'solo', match)
-    this.#isMixed = match !== 'equal'
+  beginEpoch(as: 'solo' | 'paired' | 'follower', mode: VerificationMode = 'state-only'): void {
+    this.#flags.beginEpoch(as === 'solo', mode)
+    this.#mode = mode
     this.#logRecoveredResults()
     if (this.#isLogCurrent) this.log.beginEpoch(this.#replica.epoch)
     else this.#rebase()
@@ -580,7 +588,7 @@ export class Storage<State> implements StoragePort<State> {
     const replica = this.#replica
     const after = Array.from(this.#owner.backlog(), (frame) => {
       const position = replica.formerFrames + frame.frameNo
-      return { ...frame, type: 'input', position, isMixed: this.#isMixed } as const
+      return { ...frame, type: 'input', position, isMixed: !expectsEqualState(this.#mode) } as const
     })
     if (replica.isReleased) return undefined
     if (this.#isAltered || replica.frames + after.length !== this.log.frames) return undefined

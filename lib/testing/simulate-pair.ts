@@ -30,6 +30,7 @@ import {
   type SkipAware,
   skipFrame,
 } from '../server/replica/application.js'
+import { expectsEqualState } from '../server/verification/policy.js'
 import { VirtualClock } from '../sim/clock.js'
 import type { SimMember, SimOptions } from '../sim/member.js'
 import { SimPair } from '../sim/pair.js'
@@ -330,7 +331,8 @@ export class PairSimulation<State> {
     const reported = this.faults.find(({ error }) => error.code === 'ERR_HOTPAIR_DIVERGED')
     if (reported !== undefined)
       return [`${reported.member} reported: ${reported.error.message} ${help}`]
-    if (this.#pair.members.some(({ server }) => server.versions.match !== 'equal')) return []
+    if (this.#pair.members.some(({ server }) => !expectsEqualState(server.versions.policy.mode)))
+      return []
     const [a, b] = ids.map((id) => this.#pair.member(id)?.server.stateData())
     if (areEqualByValue(a, b)) return []
     const where = `the states of a and b differ after frame ${this.frameNo('a')}`

@@ -32,6 +32,8 @@ const inServer = (...folders: string[]): Allowed => ({
   functions: ['markAsUntransferable'],
 })
 
+const policy = 'server/verification/policy'
+
 /** What each folder of lib/ may import besides itself. The longest matching path applies. */
 const table: Readonly<Record<string, Allowed>> = {
   api: { packages: /^node:(crypto|stream)$/ },
@@ -54,20 +56,24 @@ const table: Readonly<Record<string, Allowed>> = {
   server: inServer('health/table'),
   'server/input': inServer('server/replication', 'server/replica', 'server/output'),
   'server/replication': {
-    ...inServer('server/replica', 'server/output'),
+    ...inServer('server/replica', 'server/output', policy),
     types: ['core', 'ports', 'server/context'],
   },
   // The comparisons take their replica as an argument.
   'server/inspect': {
-    ...inServer('server/versions', 'server/replica/results', 'server/replica/snapshot'),
+    ...inServer('server/replica/snapshot'),
     types: ['core', 'ports', 'server'],
   },
   'server/versions': {
-    ...inServer('server/output', 'server/replica'),
+    ...inServer('server/output', 'server/replica', policy),
     types: ['ports', 'server/machine'],
   },
+  'server/verification': {
+    ...inServer('server/inspect', 'server/output', 'server/replica/results', 'server/versions'),
+    types: ['core', 'ports', 'server'],
+  },
   'server/transfer': {
-    ...inServer('server/input/flow-control', 'server/replica'),
+    ...inServer('server/input/flow-control', 'server/replica', policy),
     types: ['core', 'ports', 'server'],
   },
   'server/replica': {
@@ -196,6 +202,7 @@ const table: Readonly<Record<string, Allowed>> = {
       'runtime/stray-rejections',
       'server/inspect/clone-check',
       'server/replica/application',
+      policy,
       'wire/broker-input',
       'wire/limits',
     ],

@@ -46,7 +46,7 @@ type DigestSource = Pick<
 >
 type DigestTarget = Pick<
   OutboundStream,
-  'digest' | 'compare' | 'comparesByValue' | 'isMonitored' | 'epoch' | 'isReadyForSlice' | 'pump'
+  'digest' | 'compare' | 'comparesByValue' | 'mode' | 'epoch' | 'isReadyForSlice' | 'pump'
 >
 type DigestOptions = Pick<
   ServerOptions<unknown>,
@@ -140,7 +140,7 @@ export class DigestScheduler {
   /** Compares a service's state after the frames so far, even if no more follow. */
   compareSoon(outbound: DigestTarget): void {
     const { digestEvery } = this.#options
-    if (!outbound.isMonitored || digestEvery === 0) return
+    if (outbound.mode !== 'results-after-ack' || digestEvery === 0) return
     const delayMs = Math.max(digestEvery * quietMsPerFrame, quietRestFactor * this.#lastPassMs, 10)
     const { frameNo } = this.#replica
     this.#quietTimer ??= this.#clock.setTimer(millis(delayMs), () => {

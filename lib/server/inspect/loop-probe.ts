@@ -76,7 +76,8 @@ export class LoopProbe<State> {
     const { versions } = this.#context
     const exchange = this.#exchange
     if (exchange === undefined || (!isWanted && exchange.waitingSince === undefined)) return
-    if (!versions.isMonitored || versions.peerSupports('loopProbes')) this.#ask(exchange, false)
+    if (versions.policy.mode !== 'results-after-ack' || versions.peerSupports('loopProbes'))
+      this.#ask(exchange, false)
   }
 
   /** Takes every `verified` message. */
@@ -118,7 +119,7 @@ export class LoopProbe<State> {
     if (!isUrgent && answeredNo < sentNo && now - sentAt < repeatAfterMs) return
     exchange.waitingSince ??= now
     // A follower of 0.4.0 would abandon its half of a running check, and then find a difference.
-    if (!outbound.isReadyForSlice || this.#primary.check.isRunning) return
+    if (!outbound.isReadyForSlice || this.#primary.verification.check.isRunning) return
     this.#emptySlice ??= replica.digests.createPass('none').advance(defaultSliceWork)
     const checkNo = this.#nextNo++
     exchange.sentNo = checkNo

@@ -12,6 +12,7 @@ import type { Epoch, HistoryId } from '../../util/branded.js'
 import { Deque } from '../../util/deque.js'
 import type { ServerContext } from '../context.js'
 import { turnMs } from '../input/flow-control.js'
+import { expectsEqualState } from '../verification/policy.js'
 import { ReadIndex, type Sides } from './read-index.js'
 
 export interface Read {
@@ -61,7 +62,9 @@ export class Reads<State> {
     const isServingCode = primary.isActive || versions.differences === undefined
     return (
       !hasPeer ||
-      (versions.match === 'equal' && isServingCode && versions.peerSupports('readIndex'))
+      (expectsEqualState(versions.policy.mode) &&
+        isServingCode &&
+        versions.peerSupports('readIndex'))
     )
   }
 
@@ -122,7 +125,7 @@ export class Reads<State> {
     if (this.#epoch === undefined || !this.#isSameEpoch) return false
     return primary.isActive
       ? this.#context.options.isGateOpen()
-      : standby.divergence.cause === undefined
+      : standby.verification.divergence.found === undefined
   }
 
   #restart(): void {

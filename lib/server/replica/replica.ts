@@ -407,7 +407,7 @@ export class Replica<State> {
     if (fault) this.#lastFaultFrame = frameNo
     const error = fault ?? this.#addOutputs(frameNo, outputs)
     if (error && !this.isMuted) this.#events.fault(error, frameNo)
-    if (this.results.isCompared) this.#addResults(outputs, error)
+    if (this.results.recordsAll) this.#addResults(outputs, error)
     this.onLoggedResults?.(this.frames, this.results.loggedDigests)
     const outputCount = error ? 0 : outputs.length
     this.#journal?.frame(frame, { isSkipped: false, outputCount, fault: error?.code ?? '' })

@@ -33,7 +33,7 @@ const noDigests: readonly number[] = []
 
 export class Results {
   /** Whether more than the logged results is recorded. */
-  isCompared = false
+  recordsAll = false
   /** Covers the logged results of all frames since `restart`. */
   total = 0
   /** Gives `hotpair replay` the value behind each digest. It is called inside frames. */
@@ -81,15 +81,15 @@ export class Results {
   }
 
   /** Call on both members after the same frame, where a replication stream begins. */
-  restart(isCompared: boolean, peerNames?: ReadonlySet<string>): void {
-    this.isCompared = isCompared
+  restart(recordsAll: boolean, peerNames?: ReadonlySet<string>): void {
+    this.recordsAll = recordsAll
     this.#peerNames = peerNames
     this.total = 0
   }
 
   /** A query that only one member has changes nothing, so it need not end the sync. */
   comparesQuery(name: string): boolean {
-    return this.isCompared && this.#peerNames?.has(nameOfCall('query', name)) === true
+    return this.recordsAll && this.#peerNames?.has(nameOfCall('query', name)) === true
   }
 
   beginFrame(): void {
@@ -100,7 +100,7 @@ export class Results {
   /** The name of a command or query is not part of the digest, because it may be renamed. */
   add(kind: ResultKind, name: string, value: string | Uint8Array): void {
     const isInLog = isLogged(kind)
-    if (!isInLog && !this.isCompared) return
+    if (!isInLog && !this.recordsAll) return
     const isCall = kind === 'command' || kind === 'query'
     const seed = isCall ? 0 : hashText(1, name)
     const digest = typeof value === 'string' ? hashText(seed, value) : hashBytes(seed, value)

@@ -26,6 +26,7 @@ import { PacketWriter } from '../../wire/packet.js'
 import { beginResults, type FrameResults, writeFrameResults } from '../../wire/upgrade-messages.js'
 import type { Comparison } from '../../wire/verification.js'
 import { FrameLog, type LoggedFrame } from '../replica/frame-log.js'
+import { comparesBeforeAck, type VerificationMode } from '../verification/policy.js'
 import { CatchUp } from './catch-up.js'
 
 /** Bytes of frames that are collected for one socket write. */
@@ -62,10 +63,7 @@ export interface StreamStart {
   readonly epoch: Epoch
   /** The follower gets the state as of this frame, or has it already. */
   readonly frameNo: number
-  /** The follower runs other code, and acknowledges only frames whose results it has matched. */
-  readonly isCompared?: boolean
-  /** The follower runs the same service, and compares results after it has acknowledged a frame. */
-  readonly isMonitored?: boolean
+  readonly mode?: VerificationMode
   /** The follower takes `compare` in place of `digest`. */
   readonly comparesByValue?: boolean
   /** The follower cannot read the metadata of a broker's messages. */
@@ -96,8 +94,7 @@ export class OutboundStream {
   readonly follower: Incarnation
   readonly requestNo: number
   readonly epoch: Epoch
-  readonly isCompared: boolean
-  readonly isMonitored: boolean
+  readonly mode: VerificationMode
   readonly comparesByValue: boolean
   /** The follower has rebuilt its state by replay, so it is not caught up until that is verified. */
   awaitsVerification = false
@@ -155,13 +152,12 @@ export class OutboundStream {
     maxPacketBytes: number,
     handlers: OutboundHandlers,
   ) {
-    const { requestNo, epoch, frameNo, isCompared = false, omitsMetadata = false } = start
+    const { requestNo, epoch, frameNo, mode = 'state-only', omitsMetadata = false } = start
     this.follower = follower
-    this.isMonitored = start.isMonitored ?? false
     this.comparesByValue = start.comparesByValue ?? false
     this.requestNo = requestNo
     this.epoch = epoch
-    this.isCompared = isCompared
+    this.mode = mode
     this.#omitsMetadata = omitsMetadata
     this.#maxLagMs = start.maxLagMs ?? maxPairingLagMs
     this.#handlers = handlers
@@ -185,7 +181,9 @@ export class OutboundStream {
       this.#lastPushed - this.#reportedFrameNo <= maxQuietFrames &&
       this.#unreportedBytes <= maxQuietBytes
     const canWait = isSmall && this.#reportedFrameNo >= this.#urgentFrameNo
-    return !canWait || this.isCompared || this.#notices.hasUnsent || !this.#isNearlyCaughtUp
+    return (
+      !canWait || comparesBeforeAck(this.mode) || this.#notices.hasUnsent || !this.#isNearlyCaughtUp
+    )
   }
 
   /** Whether a progress message is waiting for another write. */
@@ -371,7 +369,7 @@ export class OutboundStream {
 
   /** Queues the results of the frame just processed. They are written before its progress. */
   results(frameNo: number, digests: readonly number[]): void {
-    if (digests.length > 0 || this.isMonitored)
+    if (digests.length > 0 || this.mode === 'results-after-ack')
       this.#results.push({ frameNo, digests, progressNo: 0 })
     // They must leave before the answer does, or a crash could change that unnoticed.
     if (digests.length > 0) this.hurry(frameNo)

@@ -16,6 +16,7 @@ import { supports } from '../../wire/capabilities.js'
 import type { BeginLoadMessage, Message } from '../../wire/message.js'
 import type { ServerContext } from '../context.js'
 import { replaceState } from '../replica/solo-log.js'
+import { expectsEqualState } from '../verification/policy.js'
 import type { PageReceiver } from './method.js'
 import {
   type IncomingFiles,
@@ -233,14 +234,15 @@ export class TransferReceiver<State> {
     const { replica, soloLog, versions, events, options } = this.#context
     const startedAt = options.clock.now()
     const pages = this.#pages?.pagesFor(this.#requestNo)
-    const { peerProgram, match } = versions
+    const { peerProgram } = versions
+    const { mode } = versions.policy
     // No file keeps the state, so it stays until nothing is likely to fail.
-    if (!this.#storage && match === 'equal') this.#makeRoom(snapshot.length)
+    if (!this.#storage && expectsEqualState(mode)) this.#makeRoom(snapshot.length)
     const restore = () => replica.restore(snapshot, header, startedAt, pages, peerProgram)
     const orphans = replaceState(replica, soloLog, restore, this.#storage?.held)
     replica.clock.synchronize(replica.clock.last, this.#stampWindow)
     const isUnchanged = pages === undefined && peerProgram.version === undefined
-    this.#storage?.onInstalled(isUnchanged ? snapshot : undefined, match, orphans !== undefined)
+    this.#storage?.onInstalled(isUnchanged ? snapshot : undefined, mode, orphans !== undefined)
     if (orphans) events.orphaned(orphans)
     const tookMs = elapsed(startedAt, options.clock.now())
     // From a version 1 peer, the digest accounts for about a third of that time.
@@ -270,7 +272,7 @@ export class TransferReceiver<State> {
   #beginFiles(message: Extract<Message, { type: 'begin-files' }>): undefined {
     const { peer, versions, options } = this.#context
     if (this.#storage) this.#makeRoom()
-    const files = this.#storage?.receiveFiles(message, versions.match)
+    const files = this.#storage?.receiveFiles(message, versions.policy.mode)
     if (files === undefined) return
     const [current, { ask }] = [{ type: 'files', files } as const, message]
     this.#current = current

@@ -15,6 +15,7 @@ import type { ServerContext } from '../context.js'
 import type { Primary } from '../primary.js'
 import { findOlderPrimary } from '../replica/lost-frames.js'
 import type { OutboundStream, StreamStart } from '../replication/outbound.js'
+import { expectsEqualState } from '../verification/policy.js'
 import type { Transfer, TransferMethod } from './method.js'
 import { Snapshots } from './snapshot.js'
 import type { TransferStorage } from './stored.js'
@@ -79,11 +80,10 @@ export class TransferSender<State> implements SenderPort {
     return this.#current?.type === 'running' ? this.#current.method.progress : undefined
   }
 
-  /** A follower that is still in sync steps down when the check reaches it. */
   #onDiverged(): void {
-    const { check, outbound } = this.#primary
+    const { verification, outbound } = this.#primary
     this.hasFollowerDiverged = true
-    if (outbound?.isMonitored && !check.isRunning) check.start(outbound, 'none')
+    if (outbound) verification.onDiverged(outbound)
   }
 
   onLinkDown(): void {
@@ -154,7 +154,7 @@ export class TransferSender<State> implements SenderPort {
 
   /** Without an estimate, the state may be a tiny part of the heap, and a refusal would last. */
   #prepareSnapshot(): PairError | undefined {
-    const { stateBytes } = this.#primary.digests
+    const { stateBytes } = this.#primary.verification.digests
     return Number.isFinite(stateBytes) ? this.#context.room.prepareSnapshot(stateBytes) : undefined
   }
 
@@ -183,7 +183,8 @@ export class TransferSender<State> implements SenderPort {
     const isReadable =
       versions.peerSupports('brokerMetadata') || replica.sources.streams().length === 0
     const canReplay = isReadable && versions.peerRules >= replica.newestRules
-    const mayUseLog = canReplay && position && this.failureCount === 0 && versions.match === 'equal'
+    const mayUseLog =
+      canReplay && position && this.failureCount === 0 && expectsEqualState(versions.policy.mode)
     const log = mayUseLog ? this.#storage?.sendLog(position) : undefined
     const files =
       log || !canReplay ? undefined : this.#files(requestNo, mayUseLog ? position : undefined)
@@ -202,15 +203,16 @@ export class TransferSender<State> implements SenderPort {
 
   #files(requestNo: number, position: PositionMessage | undefined): TransferMethod | undefined {
     const { versions, replica } = this.#context
-    const { isHeld, digests } = this.#primary
+    const { isHeld, verification } = this.#primary
     // While the input is held, a pause costs nothing more.
     if (this.#filesRequestNo !== requestNo || isHeld) return undefined
-    if (!replica.machine.traits.isInSnapshot || versions.hasOtherKind) return undefined
+    if (!replica.machine.traits.isInSnapshot || versions.policy.mode === 'transfer-only')
+      return undefined
     if (this.#hasSentFiles && this.failureCount > 0) return undefined
     return this.#storage?.sendFiles({
       position,
-      match: versions.match,
-      stateBytes: digests.stateBytes,
+      mode: versions.policy.mode,
+      stateBytes: verification.digests.stateBytes,
       knowsUncompared: versions.peerSupports('heldFrames'),
     })
   }
@@ -247,18 +249,14 @@ export class TransferSender<State> implements SenderPort {
     const { clock } = options
     if (snapshot === undefined) {
       outbound.beginAfterLog(link, replica.clock.stamp(clock.now(), clock.wall()))
-      outbound.awaitsVerification = outbound.isMonitored
-      if (outbound.isMonitored) this.#primary.check.start(outbound, 'all')
-      else if (!outbound.isCompared) this.#primary.digests.verifyTransfer(outbound)
-      return
+      return this.#primary.verification.afterReplay(outbound)
     }
-    this.#primary.check.verifiedAt = outbound.acked
+    this.#primary.verification.check.verifiedAt = outbound.acked
     this.#throttle?.beginSnapshot(outbound, this.#snapshots.lastMs)
     try {
       const chunks = options.snapshot.cut(snapshot, chunkBytes)
       outbound.begin(link, { history: replica.history, snapshotBytes: snapshot.length }, chunks)
-      const isVerifiable = replica.machine.hasOmittedDigest && !outbound.isCompared
-      if (isVerifiable) this.#primary.digests.verifyTransfer(outbound)
+      this.#primary.verification.afterSnapshot(outbound)
     } catch (error) {
       this.#fail(outbound.requestNo, asPairError(error, 'ERR_HOTPAIR_LOAD'))
     }

@@ -10,7 +10,7 @@ import type {
 } from '../../wire/storage-messages.js'
 import type { HeldFrames } from '../replica/lost-frames.js'
 import type { Replica } from '../replica/replica.js'
-import type { ProgramMatch } from '../versions/version-comparison.js'
+import type { VerificationMode } from '../verification/policy.js'
 
 import type { TransferMethod } from './method.js'
 
@@ -50,7 +50,7 @@ export class ResultsDiffer extends Error {
 export interface FilesRequest {
   /** What the follower has stored, if it has said so. */
   readonly position: PositionMessage | undefined
-  readonly match: ProgramMatch
+  readonly mode: VerificationMode
   /** An estimate. Infinite if there is none. */
   readonly stateBytes: number
   /** Whether the follower can read `isUncompared` in the epoch history. */
@@ -70,11 +70,11 @@ export interface TransferStorage<State> {
   receiveLog(): IncomingLog
   /** Undefined if the files cannot serve, or the state is so small that a snapshot is cheaper. */
   sendFiles(request: FilesRequest): TransferMethod | undefined
-  receiveFiles(begin: BeginFilesMessage, match: ProgramMatch): IncomingFiles<State>
+  receiveFiles(begin: BeginFilesMessage, mode: VerificationMode): IncomingFiles<State>
   /** The state is about to leave memory. Throws `ERR_HOTPAIR_NO_MEMORY` if the disk cannot keep it. */
   prepareRelease(): void
   /** Writes a snapshot now, because the log cannot record a change of the replica's limits. */
   replaceLog(): void
   /** A transfer has replaced the replica. `snapshot` is given if it can be stored as it is. */
-  onInstalled(snapshot: Uint8Array | undefined, match: ProgramMatch, hasOrphans: boolean): void
+  onInstalled(snapshot: Uint8Array | undefined, mode: VerificationMode, hasOrphans: boolean): void
 }

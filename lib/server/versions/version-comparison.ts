@@ -14,20 +14,16 @@ import {
   versionKeys,
 } from '../../wire/settings.js'
 import type { OtherProgram } from '../machine/state-machine.js'
-
-/**
- * - `equal`: the members run the same program, or both have tables, so their states must be equal.
- * - `compared`: their states may differ, but the results of each frame must be equal.
- * - `mixed`: their outputs may differ too.
- */
-export type ProgramMatch = 'equal' | 'compared' | 'mixed'
+import {
+  expectsEqualState,
+  type VerificationMode,
+  type VerificationPolicy,
+} from '../verification/policy.js'
 
 export class VersionComparison {
   /** The peer's versions that differ from the local ones; undefined if none does. */
   differences: Settings | undefined
-  match: ProgramMatch = 'equal'
-  /** Only one of the members has tables, so neither can process the other's frames. */
-  hasOtherKind = false
+  policy: VerificationPolicy = { mode: 'state-only', handover: 'drained' }
   /** The peer's `Program.names`. Known only if its code differs, or it has tables. */
   peerNames: ReadonlySet<string> | undefined
   readonly #local: Settings
@@ -53,9 +49,7 @@ export class VersionComparison {
     if (this.#differs('trap') && traps.includes('throw')) keys.push('trap')
     const entries = keys.map((key) => [key, key === codeKey ? code : hello.settings[key]])
     this.differences = keys.length === 0 ? undefined : Object.fromEntries(entries)
-    this.hasOtherKind = hasTables(this.#local) !== hasTables(hello.settings)
-    if (this.hasOtherKind) this.match = 'compared'
-    else this.match = keys.length === 0 || hasTables(this.#local) ? 'equal' : this.#matchOf(hello)
+    this.policy = this.#choosePolicy(hello)
   }
 
   addPeerNames(names: readonly string[], isLast: boolean): void {
@@ -68,14 +62,25 @@ export class VersionComparison {
     return local !== undefined && peer !== undefined && local !== peer
   }
 
-  #matchOf(peer: PeerHello): ProgramMatch {
-    if (!supports(peer, 'results')) return 'mixed'
+  #choosePolicy(peer: PeerHello): VerificationPolicy {
+    const areServices = codeKey in this.#local && codeKey in peer.settings
+    const mode = this.#chooseMode(peer, areServices)
+    if (!areServices || mode === 'outputs-may-differ') return { mode, handover: 'drained' }
+    return { mode, handover: supports(peer, 'verification') ? 'verified' : 'unverified' }
+  }
+
+  #chooseMode(peer: PeerHello, areServices: boolean): VerificationMode {
+    const canVerify = supports(peer, 'verification')
+    if (hasTables(this.#local) !== hasTables(peer.settings)) return 'transfer-only'
+    if (this.differences === undefined || hasTables(this.#local))
+      return areServices && canVerify ? 'results-after-ack' : 'state-only'
+    if (!supports(peer, 'results')) return 'outputs-may-differ'
+    const mayDiffer = canVerify && [{ settings: this.#local }, peer].some(continuesIfResultsDiffer)
+    if (areServices && !mayDiffer) return 'results-before-ack'
     const isUpgrade = versionKeys.some((key) => this.#differs(key))
-    const mayDiffer =
-      supports(peer, 'verification') &&
-      [{ settings: this.#local }, peer].some(continuesIfResultsDiffer)
-    if (codeKey in this.#local && codeKey in peer.settings && !mayDiffer) return 'compared'
-    return isUpgrade && (this.#canMigrate || canMigrate(peer)) ? 'mixed' : 'compared'
+    return isUpgrade && (this.#canMigrate || canMigrate(peer))
+      ? 'outputs-may-differ'
+      : 'results-before-ack'
   }
 
   /** On the most recent link. */
@@ -92,25 +97,6 @@ export class VersionComparison {
   get peerRules(): number {
     if (this.#peer === undefined || this.peerSupports('rulesV3')) return 3
     return this.hasOlderPeer ? 1 : 2
-  }
-
-  /** Whether a switchover may pass on outputs that have not started: both members run a service. */
-  get passesOutputs(): boolean {
-    return (
-      codeKey in this.#local &&
-      this.#peer?.settings[codeKey] !== undefined &&
-      this.match !== 'mixed'
-    )
-  }
-
-  /** Whether the primary can have its follower confirm results and state (docs/PROTOCOL.md#29). */
-  get isVerifiable(): boolean {
-    return this.peerSupports('verification') && this.passesOutputs
-  }
-
-  /** Whether results are compared although the programs are equal. No commit waits for that. */
-  get isMonitored(): boolean {
-    return this.match === 'equal' && this.isVerifiable
   }
 
   get hasPeerStorage(): boolean {
@@ -133,20 +119,21 @@ export class VersionComparison {
 
   /** What a snapshot of the peer must be migrated from or checked against. */
   get peerProgram(): OtherProgram {
-    if (this.hasOtherKind) return { version: this.#peer?.settings['appVersion'] ?? '' }
-    if (this.match === 'equal') return { version: undefined, code: undefined }
+    if (this.policy.mode === 'transfer-only')
+      return { version: this.#peer?.settings['appVersion'] ?? '' }
+    if (expectsEqualState(this.policy.mode)) return { version: undefined, code: undefined }
     return { version: this.differences?.['appVersion'], code: this.differences?.[codeKey] }
   }
 
   /** Whether this member can use the peer's state, as far as the versions show. */
   get canTakeState(): boolean {
-    if (this.hasOtherKind) return hasTables(this.#local)
+    if (this.policy.mode === 'transfer-only') return hasTables(this.#local)
     return this.peerProgram.version === undefined || this.#canMigrate
   }
 
   /** Why the peer cannot use this member's state; undefined if it can. */
   get migrationError(): PairError | undefined {
-    if (this.hasOtherKind && hasTables(this.#local)) {
+    if (this.policy.mode === 'transfer-only' && hasTables(this.#local)) {
       const text = 'the state has moved into tables, so the peer needs the code with tables too'
       return new PairError('ERR_HOTPAIR_MIGRATE', text)
     }

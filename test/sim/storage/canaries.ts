@@ -92,10 +92,11 @@ function acknowledgeAll(world: World): void {
 
 /** A standby with other code takes each of its results for the primary's. */
 const comparisonSkipped: SimWraps<State>['server'] = (server) => {
-  const check = server.standby.resultCheck
-  check.isFirstDifference = (frameNo) => {
-    if (check.isActive) check.matched = frameNo
-    return false
+  const { verification } = server.standby
+  const checkFrame = verification.checkFrame.bind(verification)
+  verification.checkFrame = (frameNo) => {
+    if (verification.checker.mode !== 'results-before-ack') return checkFrame(frameNo)
+    verification.checker.results.matched = frameNo
   }
   return server
 }
@@ -148,8 +149,8 @@ function handoverUnverified(server) {
 }
 
 function differenceUnreported(server) {
-  server.standby.divergence.onPromotion = function () {
-    this.cause = undefined
+  server.standby.verification.onPromotion = function () {
+    this.divergence.found = undefined
     return 0
   }
   return server

@@ -29,7 +29,7 @@ for (const release of ['refactored', 'renamed', 'migrated']) {
     const world = await running()
     await restart(world, 'b', release)
     t.ok(world.pair.isPaired)
-    t.ok(world.pair.member('b').server.standby.resultCheck.compared.alike > 0)
+    t.ok(world.pair.member('b').server.standby.verification.compared.alike > 0)
     world.kill('a')
     t.ok(await world.until(() => world.pair.primary?.id === 'b'))
     world.start('a')
@@ -128,7 +128,7 @@ for (const stop of ['kill', 'close']) {
     t.ok(await world.until(() => world.pair.isPaired))
     world.failDisk('a', 'full', 5_000)
     await world.until(() => faultsOf(world, differs).length > 0)
-    const { matched } = world.pair.member('b').server.standby.resultCheck
+    const { matched } = world.pair.member('b').server.standby.verification
     world.kill('a')
     await world.run(200)
     await world[stop]('b')
@@ -186,7 +186,7 @@ t.test('an application without migrate pairs across versions of Node.js', async 
   const world = await running({ kind: 'plain' })
   await restart(world, 'b', 'first', { node: '24' })
   t.ok(world.pair.isPaired)
-  t.equal(world.pair.member('b').server.versions.match, 'compared')
+  t.equal(world.pair.member('b').server.versions.policy.mode, 'results-before-ack')
   await restart(world, 'a', 'first', { node: '24' })
   await assertOneHistory(t, world)
 })

@@ -120,7 +120,7 @@ export class ChainWorkload implements Workload<State> {
     // The subscriber's last poll is answered.
     if (settings.kind === 'service') await world.run(2_500)
     // A repair may be due later.
-    const isRepaired = ({ server }) => server.standby.divergence.cause === undefined
+    const isRepaired = ({ server }) => server.standby.verification.divergence.found === undefined
     await world.until(() => pair.isPaired && pair.members.every(isRepaired), 60_000)
     await this.tables?.finish()
     this.tables?.checkStock()

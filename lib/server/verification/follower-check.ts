@@ -8,10 +8,10 @@ import type { ClockPort, Timer } from '../../ports/clock.js'
 import type { ServerOptions } from '../../ports/server.js'
 import { millis } from '../../util/branded.js'
 import type { DigestScope } from '../../wire/verification.js'
+import type { DigestScheduler } from '../inspect/digest-scheduler.js'
+import { fastSliceWork, type SliceResult, type StatePass } from '../inspect/state-digests.js'
 import type { Replica } from '../replica/replica.js'
 import type { OutboundStream } from '../replication/outbound.js'
-import type { DigestScheduler } from './digest-scheduler.js'
-import { fastSliceWork, type SliceResult, type StatePass } from './state-digests.js'
 
 const restMs = millis(1)
 const maxSmallSlices = 4
