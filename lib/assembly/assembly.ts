@@ -178,6 +178,14 @@ export class Assembly<State> implements LoopPort {
     this.#unit.setFixedSettings(this.negotiation.fixedSettings)
   }
 
+  /**
+   * Describes the first invariant of the data path that does not hold. They hold between any two
+   * callbacks of the event loop, and the simulator checks them there.
+   */
+  brokenInvariant(): string | undefined {
+    return this.server.brokenInvariant() ?? this.handover.brokenInvariant()
+  }
+
   /** The caller closes the returned claims. */
   attachArbiter(options: Omit<ArbiterClaimsOptions, 'clock'>): ArbiterClaims {
     const swap = () =>

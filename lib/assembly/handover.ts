@@ -69,39 +69,67 @@ interface Attempt {
   readonly deadline: number
   readonly failuresBefore: number
   readonly startFrameNo: number
-  /** Set until the core is asked. */
+  /** For the next step of the preparation. */
   timer: Timer | undefined
   preparedMs: number
-  /** What it waits for: the probe, the comparison of the states, running deliveries, or the peer. */
-  phase: 'asking' | 'comparing' | 'delivering' | 'holding'
+  /** What it waits for: the probe, the comparison of the states, running deliveries, the peer, or the core. */
+  phase: 'asking' | 'comparing' | 'delivering' | 'holding' | 'switching'
   offeredAt: number
   /** When the peer was last able to get in sync. */
   fitAt: number
 }
 
+/** One phase of a clean stop. */
+interface Stop {
+  readonly phase: StopPhase
+  readonly request: StopRequest
+  readonly since: number
+  /** The first probe whose answer counts. */
+  readonly probeNo: number
+  /** When the peer was last able to become the standby. */
+  peerFitAt: number
+  /** An attempt has ended. */
+  hasTried: boolean
+  /** Continues as soon as an attempt has ended, or the standby has answered. */
+  wake?: (() => void) | undefined
+}
+
 export class Handover<State> {
   readonly #parts: HandoverParts<State>
   #attempt: Attempt | undefined
-  #stopPhase: StopPhase | undefined
-  #stopPhaseSince = 0
-  /** The first probe whose answer counts for the stop. */
-  #stopProbeNo = 0
-  /** When a closing member last found that its peer could become the standby. */
-  #peerFitAt = 0
-  #hasTried = false
+  #stop: Stop | undefined
+  /** The last attempt was a `step-down`. */
   #hasChecked = false
-  /** Lets a closing member continue as soon as an attempt has ended, or its standby has answered. */
-  #onEnd: (() => void) | undefined
 
   constructor(parts: HandoverParts<State>) {
     this.#parts = parts
     parts.server.switchover.check.onVerified = () => {
-      if (this.#attempt?.timer) this.#prepare(this.#attempt)
+      if (this.#preparing) this.#prepare(this.#preparing)
     }
     parts.server.replicator.probe.onAnswered = () => {
-      if (this.#attempt?.timer && this.#attempt.phase === 'asking') this.#prepare(this.#attempt)
+      if (this.#attempt?.phase === 'asking') this.#prepare(this.#attempt)
       else this.#wakeStop()
     }
+  }
+
+  /** The attempt, until the core is asked. */
+  get #preparing(): Attempt | undefined {
+    return this.#attempt?.phase === 'switching' ? undefined : this.#attempt
+  }
+
+  /** See `Assembly.brokenInvariant`. */
+  brokenInvariant(): string | undefined {
+    const attempt = this.#attempt
+    const { isInputHeld, areOutputsHeld } = this.#parts.server.switchover
+    if (attempt === undefined) {
+      const isHeld = areOutputsHeld || (isInputHeld && !this.isClosing)
+      return isHeld ? 'inputs or outputs are held without a handover' : undefined
+    }
+    if ((attempt.phase === 'switching') !== (attempt.timer === undefined))
+      return `a handover that is ${attempt.phase} has ${attempt.timer ? 'a' : 'no'} next step`
+    return attempt.kind === 'step-down' && !this.isClosing
+      ? 'a member steps down without closing'
+      : undefined
   }
 
   /** The outcome arrives as a `switchover` event. */
@@ -117,60 +145,59 @@ export class Handover<State> {
   }
 
   cancel(): void {
-    if (this.#attempt?.timer) this.#fail('cancelled')
+    if (this.#preparing) this.#fail('cancelled')
     else this.#parts.runtime.post({ type: 'switchover-cancelled' })
   }
 
   /** Takes the core's report, and returns it with the time of the preparation added. */
   onOutcome(event: SwitchoverEvent): SwitchoverEvent {
     const attempt = this.#attempt
-    if (attempt === undefined || attempt.timer !== undefined) return event
+    if (attempt?.phase !== 'switching') return event
     this.#end()
     return { ...event, tookMs: event.tookMs + attempt.preparedMs }
   }
 
   /** A clean stop has reached the point at which calls are refused. */
   get isClosing(): boolean {
-    return this.#stopPhase === 'closing'
+    return this.#stop?.phase === 'closing'
   }
 
   /** Stops the core, within this call if there is nothing to wait for. Idempotent. */
   stop(request: StopRequest): void {
-    if (this.#stopPhase !== undefined) return
-    if (this.#attempt?.kind === 'plain' && this.#attempt.timer) this.#fail('closed')
-    this.#enter('serving')
-    this.#continueStop(request)
+    if (this.#stop !== undefined) return
+    if (this.#preparing?.kind === 'plain') this.#fail('closed')
+    this.#continueStop(this.#enter('serving', request))
   }
 
-  #enter(phase: StopPhase): void {
-    this.#stopPhase = phase
-    this.#stopPhaseSince = this.#parts.clock.now()
-    this.#peerFitAt = this.#stopPhaseSince
-    this.#stopProbeNo = this.#parts.server.replicator.probe.nextNo
-    this.#hasTried = false
+  #enter(phase: StopPhase, request: StopRequest): Stop {
+    const since = this.#parts.clock.now()
+    const probeNo = this.#parts.server.replicator.probe.nextNo
+    this.#stop = { phase, request, since, probeNo, peerFitAt: since, hasTried: false }
+    return this.#stop
   }
 
-  #continueStop(request: StopRequest): void {
+  #continueStop(stop: Stop): void {
     const { clock, runtime, server } = this.#parts
-    const next = () => this.#continueStop(request)
+    const { request } = stop
+    const next = () => this.#continueStop(this.#stop ?? stop)
     const isSolo = runtime.state.role === 'primary' && !this.#isPaired
     if (!isSolo || !(this.#isPeerBlocked || request.isArbiterUnavailable()))
-      this.#peerFitAt = clock.now()
-    const facts = this.#stopFacts(request)
-    const step = nextStopStep(this.#stopPhase ?? 'serving', facts)
-    this.#onEnd = undefined
+      stop.peerFitAt = clock.now()
+    const facts = this.#stopFacts(stop)
+    const step = nextStopStep(stop.phase, facts)
+    stop.wake = undefined
     if (step === 'stop') {
-      if (facts.isHandingOver && this.#attempt?.timer) this.#fail('standby-lost')
+      if (facts.isHandingOver && this.#preparing) this.#fail('standby-lost')
       request.onStop?.(facts.isUnanswered)
       return runtime.post({ type: 'close-asked' })
     }
     if (step === 'refuse-calls') {
-      this.#enter('closing')
+      this.#enter('closing', request)
       request.refuseCalls()
       return next()
     }
     if (step === 'pass-outputs') {
-      this.#enter('passing')
+      this.#enter('passing', request)
       if (!server.stepDownIfBlocked() && !request.isArbiterUnavailable())
         this.switchover(Math.min(closingDrainMs, request.timeoutMs))
       return next()
@@ -181,13 +208,14 @@ export class Handover<State> {
         server.versions.policy.mode === 'results-after-ack' ? 'step-down' : 'prepared',
       )
     const timer = clock.setTimer(step === 'drain' ? preparePollMs : closePollMs, next)
-    this.#onEnd = () => {
+    stop.wake = () => {
       timer.clear()
       clock.defer(next)
     }
   }
 
-  #stopFacts(request: StopRequest): StopFacts {
+  #stopFacts(stop: Stop): StopFacts {
+    const { request } = stop
     const { clock, runtime, server } = this.#parts
     const { state, config } = runtime
     const { versions, sender, counts, causes } = server
@@ -196,19 +224,19 @@ export class Handover<State> {
       server.isPrimary && versions.policy.handover !== 'drained' && !request.hasBrokerOutput
     const reliesOnStandby = this.isClosing && this.#isPaired && !holdsLastCopy(state)
     return {
-      waitedMs: this.#stopPhase === 'serving' ? 0 : clock.now() - this.#stopPhaseSince,
+      waitedMs: stop.phase === 'serving' ? 0 : clock.now() - stop.since,
       timeoutMs: request.timeoutMs,
       hasOutputsToPass: hasSuccessor && mayNeedCalls && counts.pending > 0,
       isHandingOver: this.#attempt !== undefined && this.#attempt.kind !== 'plain',
       isFenced: state.role === 'fenced',
       peerNeeds: this.#peerNeeds,
-      hasTried: this.#hasTried,
+      hasTried: stop.hasTried,
       isAcknowledged: server.switchover.isAcknowledged,
       isReady: this.#isReady,
       hasQueuedInput: counts.waiting > 0,
       isPeerJoining: isPeerJoining(state, config) && !sender.isStuck && !request.isPeerRefused?.(),
-      isPeerStalled: clock.now() - this.#peerFitAt > maxUnfitMs,
-      isUnanswered: reliesOnStandby && !this.#hasAnswered(this.#stopProbeNo),
+      isPeerStalled: clock.now() - stop.peerFitAt > maxUnfitMs,
+      isUnanswered: reliesOnStandby && !this.#hasAnswered(stop.probeNo),
       ackTimeoutMs: config.ackTimeout,
       hasStorage: server.storage !== undefined,
       isDiskFailing: Boolean(causes['storage-failing'] ?? causes['storage-blocking']),
@@ -286,14 +314,17 @@ export class Handover<State> {
     if (!this.#isPeerUnfit(attempt)) attempt.fitAt = now
     if (role !== 'primary') return this.#fail(role === 'stopped' ? 'closed' : 'unknown')
     // A stop cannot be refused. Its successor then begins no rewrite.
-    if (server.peerCauses['rehearsal-failed'] && this.#stopPhase === undefined)
+    if (server.peerCauses['rehearsal-failed'] && this.#stop === undefined)
       return this.#fail('not-possible')
     if (attempt.phase === 'asking') this.#awaitAnswer(attempt)
-    if (attempt.phase !== 'asking' && attempt.kind === 'plain') return this.#askCore(remainingMs)
+    if (attempt.phase !== 'asking' && attempt.kind === 'plain')
+      return this.#askCore(attempt, remainingMs)
     if (attempt.phase === 'comparing') this.#compare(attempt)
     if (attempt.phase === 'delivering') this.#awaitDeliveries(attempt)
+    // A listener of a failed transfer may have cancelled it.
+    if (attempt !== this.#attempt) return
     if (attempt.phase === 'holding' && this.#catchUp(attempt)) {
-      return attempt.kind === 'step-down' ? this.#end() : this.#askCore(remainingMs)
+      return attempt.kind === 'step-down' ? this.#end() : this.#askCore(attempt, remainingMs)
     }
     const hasFailed = server.sender.failureCount - attempt.failuresBefore >= maxFailures
     const isUnfit = now - attempt.fitAt > maxUnfitMs
@@ -313,7 +344,8 @@ export class Handover<State> {
     if (attempt.kind === 'plain' && isOver) server.switchover.release({ keepsInput: false })
   }
 
-  #askCore(remainingMs: number): void {
+  #askCore(attempt: Attempt, remainingMs: number): void {
+    attempt.phase = 'switching'
     const deadline = millis(this.isClosing ? closingDrainMs : Math.max(1, remainingMs))
     this.#parts.runtime.post({ type: 'switchover-asked', deadline })
   }
@@ -390,14 +422,15 @@ export class Handover<State> {
   #end(): void {
     this.#attempt?.timer?.clear()
     this.#attempt = undefined
-    this.#hasTried = true
+    if (this.#stop) this.#stop.hasTried = true
     this.#parts.server.switchover.release({ keepsInput: this.isClosing })
     this.#wakeStop()
   }
 
   #wakeStop(): void {
-    const onEnd = this.#onEnd
-    this.#onEnd = undefined
-    onEnd?.()
+    if (this.#stop === undefined) return
+    const { wake } = this.#stop
+    this.#stop.wake = undefined
+    wake?.()
   }
 }

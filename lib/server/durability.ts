@@ -39,6 +39,7 @@ export interface Durability {
    * - `in-sync`: the member has become the standby.
    * - `differing`: the replica has results that the primary does not give.
    * - `altered`: a replay would not lead to the replica's state, so the next epoch needs a snapshot.
+   *   The replica reports its own such changes, by `onAltered`.
    */
   mark(condition: 'in-sync' | 'differing' | 'altered'): void
   /** Call before the change. */

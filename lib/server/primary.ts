@@ -160,6 +160,14 @@ export class Primary<State> {
     return this.#outbound?.acked === this.#lastNumbered
   }
 
+  /** See `Assembly.brokenInvariant`. */
+  brokenInvariant(): string | undefined {
+    if (!this.isActive) return this.#outbound && 'a member that is not primary replicates'
+    if (this.#lastNumbered !== this.#replica.frameNo) return 'a numbered frame is not processed'
+    const claimed = Math.max(this.accepted, this.#outbound?.acked ?? 0)
+    return claimed > this.#lastNumbered ? 'a frame is accepted before it is numbered' : undefined
+  }
+
   /** Applies the agreed limits, while nobody follows. Returns whether the replica's have changed. */
   applyLimits(): boolean {
     const agreed = this.#agreed.current

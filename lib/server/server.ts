@@ -94,6 +94,8 @@ export interface StoragePort<State> extends Durability, TransferStorage<State> {
   open(): Promise<void>
   /** The frames since `init()` that are on the disk. */
   readonly durableFrames: number
+  /** `heldFrames` counts those processed or in the backlog, while the member is primary or follows one. */
+  brokenInvariant(heldFrames: number | undefined): string | undefined
   /** Applies the effect `recover`. The caller has processed the backlog. */
   recover(isSalvaging: boolean): void
   /**
@@ -173,12 +175,7 @@ export class Server<State> implements ServerPort {
     const outbox = options.openOutbox()
     const limits = { ...options.limits, inFlight }
     const machine = createMachine(app, { ...options, onDataLoss: events.fault })
-    const skipped = (frame: SkippedFrame) => {
-      this.storage?.mark('altered')
-      events.skipped(frame)
-    }
-    const replicaEvents = { fault: events.fault, skipped }
-    const replica = new Replica(machine, outbox, limits, loop, replicaEvents, journal)
+    const replica = new Replica(machine, outbox, limits, loop, events, journal)
     const room = new Room(replica, options)
     const soloLog = new SoloLog(limits.orphanBytes)
     const versions = new VersionComparison(options.settings ?? {}, machine.canMigrate)
@@ -563,6 +560,20 @@ export class Server<State> implements ServerPort {
   }
 
   // Status
+
+  /** See `Assembly.brokenInvariant`. */
+  brokenInvariant(): string | undefined {
+    const { standby, storage, isPrimary } = this
+    const isFollowing = standby.epoch !== undefined
+    if (isPrimary && isFollowing) return 'a primary follows a stream'
+    const frames =
+      isPrimary || isFollowing ? this.#replica.frames + standby.backlog.length : undefined
+    return (
+      this.#primary.brokenInvariant() ??
+      standby.brokenInvariant() ??
+      storage?.brokenInvariant(frames)
+    )
+  }
 
   /** Whether this member is doing the work of a primary. */
   get isPrimary(): boolean {

@@ -27,6 +27,24 @@ const maxForwardBytes = 1_048_576
 
 type Drained = ReturnType<InboundStream['drain']>
 
+/** While `joining`, acknowledgements tell the primary how the join is going, so none is delegated. */
+interface Following {
+  type: 'joining' | 'in-sync'
+  /** This member's disk was ready for pairing in this stream, and the primary knows it. */
+  isStored: boolean
+  /** Whether answers wait for a disk or a comparison. */
+  defersAnswers: boolean
+}
+
+type Phase =
+  /** The member starts, awaits a transfer or is primary. Its deduplication table may not be the pair's. */
+  | { readonly type: 'idle' }
+  | Following
+  /** The stream was given up. Duplicates are still answered, until a transfer is requested. */
+  | { readonly type: 'abandoned' }
+  /** `unfinished` is the backlog that the final snapshot must include. */
+  | { readonly type: 'closed'; readonly unfinished?: Drained | undefined }
+
 export class Standby<State> implements StandbyPort {
   readonly receiver: TransferReceiver<State>
   readonly verification: FollowerVerification<State>
@@ -43,26 +61,17 @@ export class Standby<State> implements StandbyPort {
   readonly #pace: AckPace
   readonly #turnBudget: TurnBudget
   readonly #updateReads: () => void
-  /** Whether the deduplication table is the pair's, and so may be used to answer duplicates. */
-  #isDedupCurrent = false
+  #phase: Phase = { type: 'idle' }
   #isScheduled = false
-  #isClosed = false
-  #unfinished: Drained | undefined
   /**
    * With storage, the backlog of an abandoned stream. Its frames are in the log and may have been
    * accepted, so they count if the primary is lost before another transfer has replaced them.
    */
   #discarded: readonly LoggedFrame[] = []
-  /** Whether answers wait for a disk or a comparison. */
-  #defersAnswers = false
   /** What the primary's disk has, if answers wait for it. */
   #primaryDurable = Number.POSITIVE_INFINITY
-  /** This member's disk was ready for pairing in this stream, and the primary knows it. */
-  #isStored = false
   /** When the first frame since the last turn arrived. The others share this clock read. */
   #arrivedAt: Instant | undefined
-  /** Until then, acknowledgements tell the primary how a join is going, so none is delegated. */
-  #isInSync = false
 
   constructor(context: ServerContext<State>, storage?: TransferStorage<State>) {
     const { options, replica, peer } = context
@@ -118,6 +127,35 @@ export class Standby<State> implements StandbyPort {
     return this.#inputs.bytes
   }
 
+  // Phases
+
+  #enter(phase: Phase): void {
+    if (!this.#isClosed) this.#phase = phase
+  }
+
+  get #following(): Following | undefined {
+    const phase = this.#phase
+    return phase.type === 'joining' || phase.type === 'in-sync' ? phase : undefined
+  }
+
+  get #isClosed(): boolean {
+    return this.#phase.type === 'closed'
+  }
+
+  /** See `Assembly.brokenInvariant`. */
+  brokenInvariant(): string | undefined {
+    const [inbound, phase] = [this.#inbound, this.#following]
+    if ((phase === undefined) !== (inbound.epoch === undefined))
+      return `a follower that is ${this.#phase.type} has ${phase ? 'no' : 'a'} stream`
+    if (inbound.delegate && (phase?.type !== 'in-sync' || phase.defersAnswers))
+      return "the link's thread acknowledges frames that must wait"
+    if (phase === undefined) return undefined
+    if (this.receiver.isBusy) return 'a follower has a stream and a transfer'
+    if (this.#discarded.length > 0) return 'a follower keeps frames of an earlier stream'
+    if (inbound.acked > this.verification.ackLimit) return 'an acknowledged frame has not matched'
+    return inbound.brokenInvariant(this.#replica.frameNo)
+  }
+
   // The link
 
   onLinkUp({ hello }: PeerLink): void {
@@ -131,7 +169,7 @@ export class Standby<State> implements StandbyPort {
 
   onInSync(): void {
     if (this.verification.divergence.found === undefined) this.#durability.mark('in-sync')
-    this.#isInSync = true
+    if (this.#phase.type === 'joining') this.#phase.type = 'in-sync'
     if (this.#peer.link?.acknowledger) this.#schedule(false)
   }
 
@@ -182,17 +220,18 @@ export class Standby<State> implements StandbyPort {
   }
 
   close(): void {
-    this.#isClosed = true
+    if (this.#isClosed) return
     // Without a stream, the backlog may begin with a suspect frame.
-    const isFollowing = this.#inbound.epoch !== undefined
-    if (this.#durability.isPersistent && isFollowing) this.#unfinished = this.#inbound.drain()
+    const keepsBacklog = this.#durability.isPersistent && this.#following !== undefined
+    this.#enter({ type: 'closed', unfinished: keepsBacklog ? this.#inbound.drain() : undefined })
     this.abandonTransfer()
   }
 
   /** Processes the frames that `close` has interrupted, so that the final snapshot includes them. */
   finishAfterClose(): void {
-    const drained = this.#unfinished
-    this.#unfinished = undefined
+    if (this.#phase.type !== 'closed') return
+    const drained = this.#phase.unfinished
+    this.#phase = { type: 'closed' }
     if (drained) this.#processDrained(drained)
     else if (this.verification.difference !== undefined) this.#processDiscarded(undefined)
   }
@@ -203,7 +242,7 @@ export class Standby<State> implements StandbyPort {
   receive(input: Input, source: string): void {
     this.collectAcknowledged()
     const { sources } = this.#replica
-    const match = this.#isDedupCurrent ? sources.classify(source, input.seq) : undefined
+    const match = this.#phase.type === 'idle' ? undefined : sources.classify(source, input.seq)
     if (match?.type === 'known') {
       const frameNo = match.isNewest ? match.frameNo : undefined
       const epoch = this.#inbound.epoch ?? epochOf(0)
@@ -255,10 +294,11 @@ export class Standby<State> implements StandbyPort {
   /** This member's disk has caught up, or failed. */
   onDurable(): void {
     const { epoch } = this.#inbound
-    if (epoch === undefined) return
+    const phase = this.#following
+    if (epoch === undefined || phase === undefined) return
     const { link } = this.#peer
-    if (!this.#isStored && this.#durability.mayCommit && !this.#durability.isSoloOnDisk && link) {
-      this.#isStored = true
+    if (!phase.isStored && this.#durability.mayCommit && !this.#durability.isSoloOnDisk && link) {
+      phase.isStored = true
       if (supports(link.hello, 'durableMessages'))
         this.#peer.send({ type: 'durable', epoch, frameNo: 0 })
     }
@@ -296,6 +336,7 @@ export class Standby<State> implements StandbyPort {
     this.verification.stop()
     this.receiver.cancel()
     const frames = this.#inbound.reset()
+    if (this.#following) this.#enter({ type: 'abandoned' })
     if (frames.length === 0) return
     this.#replica.sources.markDiscarded(frames)
     if (this.#durability.isPersistent) this.#discarded = frames
@@ -334,19 +375,18 @@ export class Standby<State> implements StandbyPort {
 
   #beginStream(isStored: boolean): void {
     const { reportsDurableFrames } = this.#versions
-    this.#isDedupCurrent = true
+    const phase: Following = { type: 'joining', isStored, defersAnswers: true }
+    this.#enter(phase)
     this.#replica.suspects.forgetFrame()
-    this.#isStored = isStored
-    this.#isInSync = false
     this.#pace.reset()
     this.#primaryDurable = reportsDurableFrames ? -1 : Number.POSITIVE_INFINITY
     this.verification.begin()
-    this.#defersAnswers = Number.isFinite(this.durableFrameNo)
+    phase.defersAnswers = Number.isFinite(this.durableFrameNo)
   }
 
   #endStream(): void {
     this.#inbound.recall()
-    this.#isDedupCurrent = false
+    this.#enter({ type: 'idle' })
     this.#deferred.clear()
   }
 
@@ -364,7 +404,7 @@ export class Standby<State> implements StandbyPort {
     this.#durability.append(frame)
     if (kind === 'timer' || source === '') return
     this.#replica.sources.record(source, seq, frameNo, frame.data)
-    if (!this.#defersAnswers) this.#inputs.resolve(source, seq, frameNo, epoch)
+    if (this.#following?.defersAnswers === false) this.#inputs.resolve(source, seq, frameNo, epoch)
     else if (this.#inputs.has(source, seq)) {
       this.#deferred.add({ source, seq, frameNo, epoch, awaits: frameNo })
     }
@@ -412,9 +452,10 @@ export class Standby<State> implements StandbyPort {
 
   #acknowledge(): void {
     // Until the snapshot is on the disk, acknowledgements only pace the transfer.
-    const stored = this.#isStored ? this.#durability.durableFrameNo : Number.POSITIVE_INFINITY
-    const mayDelegate =
-      this.#isInSync && !this.#defersAnswers && this.#versions.policy.mode !== 'transfer-only'
+    const phase = this.#following
+    const stored = phase?.isStored ? this.#durability.durableFrameNo : Number.POSITIVE_INFINITY
+    const takesFrames = this.#versions.policy.mode !== 'transfer-only'
+    const mayDelegate = phase?.type === 'in-sync' && !phase.defersAnswers && takesFrames
     const allowed = Math.min(stored, this.verification.ackLimit)
     this.#inbound.acknowledge(allowed, mayDelegate ? this.#pace.limit : undefined)
   }
@@ -493,9 +534,9 @@ export class Standby<State> implements StandbyPort {
     this.#soloLog.markReplicated()
     this.#replica.beginEpoch(epoch)
     this.#durability.beginEpoch('follower', this.#versions.policy.mode)
+    this.abandonTransfer()
     this.#beginStream(true)
     this.onInSync()
-    this.abandonTransfer()
     this.#inbound.start(epoch, frameNo, { isAcknowledged: true })
     return this.receiver.requestNo
   }

@@ -57,6 +57,14 @@ export class Switchover<State> implements SwitchoverPort {
     this.#primary.areOutputsHeld = true
   }
 
+  get isInputHeld(): boolean {
+    return this.#primary.isHeld
+  }
+
+  get areOutputsHeld(): boolean {
+    return this.#primary.areOutputsHeld
+  }
+
   /** Whether an output has started and is not confirmed. */
   get isDelivering(): boolean {
     return this.#primary.delivery.maxInDoubt > 0

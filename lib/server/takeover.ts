@@ -113,10 +113,8 @@ export class Takeover<State> {
     const { replica, durability } = this.#context
     const isSameHistory = over === 'stored' && history === replica.history
     const isUncompared = start.isUncompared ?? (isSameHistory && this.#isStillUncompared)
-    if (over === 'nothing') {
-      replica.init(history)
-      durability.mark('altered')
-    } else if (over === 'state') this.#carryStateInto(history, this.#inFlight, skip)
+    if (over === 'nothing') replica.init(history)
+    else if (over === 'state') this.#carryStateInto(history, this.#inFlight, skip)
     else {
       const hasAllDeliveries = durability.resume(!isSameHistory)
       // Deliveries reach the log late, so after a crash any pending output may have been sent.
@@ -124,7 +122,7 @@ export class Takeover<State> {
       this.#carryStateInto(history, isExact ? this.#inFlight : Number.POSITIVE_INFINITY)
     }
     this.#standby.verification.onPromotion()
-    if (this.#primary.applyLimits()) durability.mark('altered')
+    this.#primary.applyLimits()
     // Only a snapshot keeps the epoch's cause, which the peer needs however late it returns.
     if (isUncompared) durability.mark('altered')
     if (isUncompared && isSameHistory) this.#primary.seriesChange = this.#changeSeries(epoch)

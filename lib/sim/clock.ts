@@ -36,8 +36,8 @@ export class VirtualClock implements ClockPort {
   #now = 0
   #order = 0
   #deferred: (() => void)[] = []
-  #watch: { readonly every: number; readonly callback: () => void } | undefined
-  #untilWatch = 0
+  /** Called between two entries, not counting quiet ones, once promises have settled. */
+  onStep: (() => void) | undefined
   /** Unix time in milliseconds at virtual time 0. */
   readonly wallAtStart: number
 
@@ -75,12 +75,6 @@ export class VirtualClock implements ClockPort {
     this.#schedule(this.#now + Math.max(delay, 0), fire, true)
   }
 
-  /** Calls `callback` once per `every` entries, not counting quiet ones. */
-  watch(every: number, callback: () => void): void {
-    this.#watch = { every, callback }
-    this.#untilWatch = every
-  }
-
   /** Accounts for `ms` of computation by the caller. All entries due meanwhile run late. */
   spend(ms: Millis): void {
     this.#now += ms
@@ -116,7 +110,7 @@ export class VirtualClock implements ClockPort {
 
   /** Runs entries up to and including the first that is not quiet. False if there is none. */
   #runEntry(until: number): boolean {
-    this.#runWatch()
+    this.onStep?.()
     for (;;) {
       const entry = this.#take(until)
       if (entry === undefined) break
@@ -128,14 +122,6 @@ export class VirtualClock implements ClockPort {
     }
     this.#now = Math.max(this.#now, until)
     return false
-  }
-
-  #runWatch(): void {
-    if (this.#watch === undefined) return
-    this.#untilWatch -= 1
-    if (this.#untilWatch > 0) return
-    this.#untilWatch = this.#watch.every
-    this.#watch.callback()
   }
 
   #runDeferred(): void {

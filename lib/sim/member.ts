@@ -154,6 +154,10 @@ export class SimMember<App> implements SimEndOwner {
     return this.#assembly.isBegun
   }
 
+  brokenInvariant(): string | undefined {
+    return this.#assembly.brokenInvariant()
+  }
+
   get isAlive(): boolean {
     return this.#process.isAlive
   }

@@ -52,18 +52,46 @@ interface Blocked {
   readonly proceed: () => void
 }
 
+type Phase<State> =
+  /** `done`: the files are read, or a transfer or a close has made that unnecessary. */
+  | { readonly type: 'unread' | 'done' }
+  | { readonly type: 'recovering'; readonly recovery: Recovery<State> }
+  | { readonly type: 'blocked'; readonly recovery: Recovery<State>; readonly blocked: Blocked }
+  /** The folder is opened again. `keepsState`: the state in memory counts until that has succeeded. */
+  | { readonly type: 'reopening'; readonly keepsState: boolean }
+
 export class Startup<State> {
-  hasRecovered = false
-  blocked: Blocked | undefined
   readonly #parts: StartupParts<State>
-  #recovery: Recovery<State> | undefined
+  #phase: Phase<State> = { type: 'unread' }
   #progressTimer: Timer | undefined
-  #isReopening = false
   /** The last result of `findNewerFiles`. */
   #newerBytes: number | undefined
 
   constructor(parts: StartupParts<State>) {
     this.#parts = parts
+  }
+
+  get hasRecovered(): boolean {
+    const phase = this.#phase
+    return phase.type === 'done' || (phase.type === 'reopening' && phase.keepsState)
+  }
+
+  get blocked(): Blocked | undefined {
+    return this.#phase.type === 'blocked' ? this.#phase.blocked : undefined
+  }
+
+  get #recovery(): Recovery<State> | undefined {
+    const phase = this.#phase
+    return phase.type === 'recovering' || phase.type === 'blocked' ? phase.recovery : undefined
+  }
+
+  /** See `Assembly.brokenInvariant`. `takesFrames`: the member is primary or follows one. */
+  brokenInvariant(takesFrames: boolean): string | undefined {
+    const { type } = this.#phase
+    if (takesFrames && type !== 'done') return `a member takes frames while its files are ${type}`
+    return this.isRecovering && this.#parts.isLogging()
+      ? 'the log is written during its recovery'
+      : undefined
   }
 
   /** A recovery is running or blocked. */
@@ -77,7 +105,8 @@ export class Startup<State> {
 
   /** Nothing is being recovered, and nothing has been logged since the member started. */
   get isIdle(): boolean {
-    return !this.#parts.isLogging() && !this.isRecovering && !this.#isReopening
+    const { type } = this.#phase
+    return (type === 'unread' || type === 'done') && !this.#parts.isLogging()
   }
 
   get logEnd(): StorageStatus['logEnd'] {
@@ -90,21 +119,19 @@ export class Startup<State> {
 
   recover(isSalvaging: boolean): void {
     if (this.#newerBytes !== undefined && this.isIdle) return void this.#recoverAgain()
-    const { blocked } = this
-    if (blocked && !isSalvaging) return this.#parts.context.events.recovered(blocked.stored)
-    this.blocked = undefined
-    if (blocked) return blocked.proceed()
-    if (this.hasRecovered || this.#parts.folder.isEmpty) return this.#report()
-    this.#start()
+    if (this.#phase.type === 'unread' && this.#parts.folder.isEmpty) return this.#finish()
+    if (this.#phase.type !== 'blocked') return this.hasRecovered ? this.#report() : this.#start()
+    const { recovery, blocked } = this.#phase
+    if (!isSalvaging) return this.#parts.context.events.recovered(blocked.stored)
+    this.#phase = { type: 'recovering', recovery }
+    blocked.proceed()
   }
 
   cancel(): void {
-    this.hasRecovered = true
     this.#recovery?.cancel()
-    this.#recovery = undefined
     this.#progressTimer?.clear()
     this.blocked?.proceed()
-    this.blocked = undefined
+    this.#phase = { type: 'done' }
   }
 
   /** A blocked recovery cannot continue, but still knows the end of the files. */
@@ -116,17 +143,16 @@ export class Startup<State> {
   async recoverReleased(stopLogging: () => Promise<void>): Promise<void> {
     const { context, folder, flags } = this.#parts
     this.cancel()
-    this.hasRecovered = false
-    this.#isReopening = true
+    const phase = { type: 'reopening', keepsState: false } as const
+    this.#phase = phase
     await stopLogging()
     const isChanged = (folder.hasLoss || folder.isEmpty) && !flags.isClosing
     // A folder that cannot be opened is unusable, and not empty.
     const isEmpty = isChanged && (await this.#reopen()) && folder.isEmpty
     context.options.clock.defer(() => {
-      this.#isReopening = false
-      if (flags.isClosing) return
+      if (this.#phase !== phase || flags.isClosing) return
       context.replica.clearPosition()
-      if (isEmpty) this.#report()
+      if (isEmpty) this.#finish()
       else this.#start()
     })
   }
@@ -149,7 +175,7 @@ export class Startup<State> {
       verifiesState: context.replica.machine.traits.logsResults && context.options.digestEvery > 0,
       onBlocked: (error, isSalvageable) => this.#block(error, isSalvageable),
     })
-    this.#recovery = recovery
+    this.#phase = { type: 'recovering', recovery }
     folder.beginRecovery()
     this.#watchProgress(recovery, { blocks: -1, idleChecks: 0 })
     void recovery.run().then((isDone) => {
@@ -173,7 +199,7 @@ export class Startup<State> {
     if (recovery !== this.#recovery) return
     const { context, options, folder, log, flags } = this.#parts
     const { replica, events } = context
-    this.#recovery = undefined
+    this.#phase = { type: 'done' }
     this.#progressTimer?.clear()
     flags.onRecovered(folder.validFlags(recovery.flags), folder.provenFlags)
     log.keepFiles(recovery.isSalvaged || player.mismatch !== undefined)
@@ -187,10 +213,14 @@ export class Startup<State> {
     this.#report()
   }
 
+  #finish(): void {
+    this.#phase = { type: 'done' }
+    this.#report()
+  }
+
   #report(): void {
     const { context, folder, flags } = this.#parts
     const { replica, events } = context
-    this.hasRecovered = true
     this.#parts.watchFiles()
     if (replica.current === undefined) return events.recovered({ kind: 'empty' })
     const { isSolo, isComplete, isClosed, areAccepted, isUnmatched } = flags.ofReplica
@@ -225,8 +255,12 @@ export class Startup<State> {
     const committed = await findCommittedFrames(folder)
     await new Promise<void>((proceed) => {
       context.options.clock.defer(() => {
-        if (recovery !== this.#recovery) return proceed()
-        this.blocked = { stored, error, mark, committed, proceed }
+        if (recovery === undefined || recovery !== this.#recovery) return proceed()
+        this.#phase = {
+          type: 'blocked',
+          recovery,
+          blocked: { stored, error, mark, committed, proceed },
+        }
         flags.onUnusable(mark)
         log.keepFiles(error.code === 'ERR_HOTPAIR_STORAGE_DAMAGED')
         context.events.fault(error)
@@ -266,13 +300,12 @@ export class Startup<State> {
     const { context, log, flags } = this.#parts
     const { clock } = context.options
     this.#newerBytes = undefined
-    this.#isReopening = true
+    const phase = { type: 'reopening', keepsState: true } as const
+    this.#phase = phase
     const isOpen = await this.#reopen()
     clock.defer(() => {
-      this.#isReopening = false
-      if (flags.isClosing) return
-      if (!isOpen) return this.#report()
-      this.hasRecovered = false
+      if (this.#phase !== phase || flags.isClosing) return
+      if (!isOpen) return this.#finish()
       log.reset()
       context.replica.machine.clearPages()
       this.#start()

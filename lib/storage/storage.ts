@@ -56,6 +56,16 @@ const maxGapTicks = 600
 /** Between two checks that the files are still there. */
 const checkEveryMs = millis(500)
 
+/**
+ * - `starting`: the files have not been read, or cannot be.
+ * - `waiting`: the core knows what they hold, so they are watched, but nothing is written.
+ * - `logging`: the member is primary or a follower, or has been since it last read them.
+ * - `closing`: the rest is written. If the member was logging, the intervals continue for that.
+ */
+type Phase =
+  | { readonly type: 'starting' | 'waiting' | 'logging' | 'closed' }
+  | { readonly type: 'closing'; readonly wasLogging: boolean }
+
 export class Storage<State> implements StoragePort<State> {
   readonly isPersistent = true
   readonly folder: StorageFolder
@@ -95,7 +105,7 @@ export class Storage<State> implements StoragePort<State> {
   #unloggedResults: readonly LoggedResults[] = []
   /** Transfers to other code, which must match every output. Otherwise a write has only the last. */
   #comparedTransfers = 0
-  /** Set while the log is being written. */
+  #phase: Phase = { type: 'starting' }
   #timer: Timer | undefined
   #checkTimer: Timer | undefined
   #gap = { ticks: 0, waitTicks: minGapTicks, isProbing: false }
@@ -153,17 +163,53 @@ export class Storage<State> implements StoragePort<State> {
     this.#compaction = new Compaction(folder, log, parts, () => this.#capture())
     this.#startup = new Startup({
       ...{ context: owner, options, folder, log, flags },
-      isLogging: () => this.#timer !== undefined,
+      isLogging: () => this.#isLogging,
       matchedFrames: () => this.#matchedFrames,
       onRecovered: (recovery, player) => this.#onRecovered(recovery, player),
-      watchFiles: () => this.#watchFiles(),
+      watchFiles: () => this.#beginWaiting(),
     })
+    replica.onAltered = () => this.mark('altered')
     replica.isOriginProtected = () => this.#committedFrames !== 0
     replica.checkSuccessor = (next) => this.#refuseOlderState(next)
     if (!this.#logsResults) return
     replica.onLoggedResults = (position, digests) => {
       if (!this.#startup.isRecovering && !this.#isAltered) this.#results.add(position, digests)
     }
+  }
+
+  // Phases
+
+  get #isLogging(): boolean {
+    const phase = this.#phase
+    return phase.type === 'logging' || (phase.type === 'closing' && phase.wasLogging)
+  }
+
+  get #isClosing(): boolean {
+    return this.#phase.type === 'closing' || this.#phase.type === 'closed'
+  }
+
+  #beginWaiting(): void {
+    if (this.#phase.type !== 'starting') return
+    this.#phase = { type: 'waiting' }
+    this.#watchFiles()
+  }
+
+  #beginLogging(): void {
+    this.#beginWaiting()
+    if (this.#phase.type !== 'waiting') return
+    this.#phase = { type: 'logging' }
+    this.#scheduleInterval()
+  }
+
+  brokenInvariant(heldFrames: number | undefined): string | undefined {
+    const { durable, completedFrames, frames } = this.log
+    if (durable.frames > frames) return 'a frame is durable before it is logged'
+    if (completedFrames > durable.frames) return 'the disk proves a frame that it lacks'
+    if (heldFrames !== undefined && !this.#isLogging)
+      return `a member takes frames while its storage is ${this.#phase.type}`
+    if (heldFrames !== undefined && heldFrames !== frames && !this.#isAltered)
+      return `the log has ${frames} frames, and the member ${heldFrames}`
+    return this.#startup.brokenInvariant(heldFrames !== undefined)
   }
 
   // Start-up
@@ -186,10 +232,10 @@ export class Storage<State> implements StoragePort<State> {
 
   async #stopLogging(): Promise<void> {
     await this.#compaction.cancel()
-    if (this.#timer) await this.log.checkpoint()
-    if (this.#flags.isClosing) return
+    if (this.#isLogging) await this.log.checkpoint()
+    if (this.#isClosing) return
     this.#timer?.clear()
-    this.#timer = undefined
+    if (this.#isLogging) this.#phase = { type: 'waiting' }
     this.#results.clear()
     await this.log.stop()
   }
@@ -375,7 +421,7 @@ export class Storage<State> implements StoragePort<State> {
     this.#committed.reset()
     if (hasOrphans) this.log.keepFiles(true)
     this.#rebase(received)
-    this.#activate()
+    this.#beginLogging()
   }
 
   // What the roles may rely on
@@ -427,7 +473,7 @@ export class Storage<State> implements StoragePort<State> {
   }
 
   #onChange(): void {
-    if (this.#flags.isClosing) return
+    if (this.#isClosing) return
     this.#owner.changed()
     const { hasWritten, durable } = this.log
     if (!hasWritten || durable.epoch === this.#storedEpoch) return
@@ -450,7 +496,7 @@ export class Storage<State> implements StoragePort<State> {
   }
 
   flush(): void {
-    if (!this.#isAlways || this.#timer === undefined) return
+    if (!this.#isAlways || !this.#isLogging) return
     this.log.flush()
     if (this.#awaitsProof()) this.#server.clock.defer(() => this.log.flushProof())
   }
@@ -474,7 +520,7 @@ export class Storage<State> implements StoragePort<State> {
   }
 
   #logState(isCallWaiting: boolean): void {
-    if (!this.#logsResults || this.#flags.isClosing) return
+    if (!this.#logsResults || this.#isClosing) return
     if (this.#replica.frames > this.#snapshotFrames) this.#states.log({ isCallWaiting })
   }
 
@@ -490,14 +536,14 @@ export class Storage<State> implements StoragePort<State> {
     this.#logRecoveredResults()
     if (this.#isLogCurrent) this.log.beginEpoch(this.#replica.epoch)
     else this.#rebase()
-    this.#activate()
+    this.#beginLogging()
     this.log.flush()
   }
 
   setSolo(isSolo: boolean): void {
     this.#flags.setSolo(isSolo)
     this.#isAfterCrash &&= isSolo
-    this.#activate()
+    this.#beginLogging()
     this.log.flush()
   }
 
@@ -613,17 +659,15 @@ export class Storage<State> implements StoragePort<State> {
 
   // Lost files and failed writes
 
-  #activate(): void {
-    this.#watchFiles()
-    this.#timer ??= this.#server.clock.setTimer(
+  #scheduleInterval(): void {
+    this.#timer = this.#server.clock.setTimer(
       intervalMs,
       () => {
-        this.#timer = undefined
-        this.#activate()
+        this.#scheduleInterval()
         this.#logState(false)
         this.#logNotes()
         this.log.tick()
-        if (this.#flags.isClosing || this.#replica.isReleased) return
+        if (this.#isClosing || this.#replica.isReleased) return
         if (this.log.hasGap) this.#tryToCloseGap()
         else this.#compaction.check()
       },
@@ -632,14 +676,13 @@ export class Storage<State> implements StoragePort<State> {
   }
 
   #watchFiles(): void {
-    if (this.#flags.isClosing) return
-    this.#checkTimer ??= this.#server.clock.setTimer(
+    if (this.#isClosing) return
+    this.#checkTimer = this.#server.clock.setTimer(
       checkEveryMs,
       () => {
         void this.#checkFiles('some')
           .then(() => this.#startup.readNewerFiles())
           .then(() => {
-            this.#checkTimer = undefined
             this.#watchFiles()
             this.#upkeep.tick()
           })
@@ -680,7 +723,7 @@ export class Storage<State> implements StoragePort<State> {
       this.#server.clock.defer(() => {
         const hasRoom = failure === undefined
         if (!hasRoom && this.log.hasGap) this.log.openGap(failure)
-        if (hasRoom && this.log.hasGap && !this.#flags.isClosing) {
+        if (hasRoom && this.log.hasGap && !this.#isClosing) {
           this.#tryRebase(() => this.#capture(), this.log.end)
         }
         const isInVain = hasRoom && this.log.hasGap
@@ -740,11 +783,12 @@ export class Storage<State> implements StoragePort<State> {
 
   /** A restart reads the last snapshot faster than the log, and another version can migrate it. */
   async close(isClean: boolean): Promise<boolean> {
-    const wasActive = this.#timer !== undefined
-    const isWatched = this.#checkTimer !== undefined
-    let isUntouched = !wasActive
+    const wasLogging = this.#isLogging
+    const isWatched = this.#phase.type !== 'starting'
+    let isUntouched = !wasLogging
     const isReplaceable = this.#startup.isIdle && this.#replica.current !== undefined
     this.#startup.cancel()
+    this.#phase = { type: 'closing', wasLogging }
     this.#flags.beginClose(isClean)
     this.#states.cancel()
     this.#checkTimer?.clear()
@@ -767,7 +811,7 @@ export class Storage<State> implements StoragePort<State> {
     const isSaved = isUntouched || this.#hasEveryFrame
     void this.#compaction.cancel()
     this.#timer?.clear()
-    this.#timer = undefined
+    this.#phase = { type: 'closed' }
     await this.log.close()
     return isSaved
   }

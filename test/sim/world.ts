@@ -116,6 +116,7 @@ export class World<State = unknown> extends EventEmitter {
   /** False once the load has ended. Transfers then suffer no more faults. */
   isFeeding = true
   #isKilling = false
+  #steps = 0
 
   constructor(options: WorldOptions<State> = {}) {
     super()
@@ -136,7 +137,7 @@ export class World<State = unknown> extends EventEmitter {
     this.#replays = new ReplayCheck(this)
     const Chosen = options.app ? CustomWorkload : settings.kind ? ChainWorkload : LogWorkload
     this.workload = new (options.Workload ?? Chosen)(this)
-    this.clock.watch(entriesPerSample, () => this.#sample())
+    this.clock.onStep = () => this.#onStep()
   }
 
   /** The members are paired, and everything is accepted and delivered. */
@@ -315,6 +316,14 @@ export class World<State = unknown> extends EventEmitter {
       return { id, isRunning, isLinked, state, storage: storage?.status, causes, ...counts }
     })
     return toText(members)
+  }
+
+  #onStep(): void {
+    for (const id of ids) {
+      const broken = this.pair.member(id)?.brokenInvariant()
+      if (broken !== undefined) this.findings.report('invariants', `${id}: ${broken}`)
+    }
+    if (++this.#steps % entriesPerSample === 0) this.#sample()
   }
 
   #sample(): void {

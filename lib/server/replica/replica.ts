@@ -72,6 +72,8 @@ export class Replica<State> {
   readonly results: Results = new Results()
   /** Called after each frame, with its position since `init()`. */
   onLoggedResults: ((position: number, digests: readonly number[]) => void) | undefined
+  /** Called at a change that no frame describes, so that a replay would not repeat it. */
+  onAltered: (() => void) | undefined
   /** Faults are not reported, because they were when the frames were first processed. */
   isMuted = false
   /** Above 1 while a frame is replayed whose writer knew no earlier rules for a service's handlers. */
@@ -172,6 +174,7 @@ export class Replica<State> {
   /** The following frames are processed under `limits`. A replay needs a snapshot from here. */
   changeLimits(limits: ReplicaLimits): void {
     this.#setLimits(limits)
+    this.onAltered?.()
     if (this.#journal && this.current) this.#rotateJournal(this.#journal)
   }
 
@@ -300,6 +303,7 @@ export class Replica<State> {
     this.sources.archive.reset()
     this.timers.reset({ settings: 0, entries: [] })
     this.ledger.reset([], history)
+    this.onAltered?.()
     // `init()` may read a clock or a file, so a replay uses its result wherever that can be stored.
     const journal = this.#journal
     if (journal) this.#beginSegment(journal, this.machine.traits.isInSnapshot ? 'image' : 'init')
@@ -431,6 +435,7 @@ export class Replica<State> {
       seq,
     }
     this.#skipped = [...this.#skipped, skipped].slice(-maxSkipped)
+    this.onAltered?.()
     this.#events.skipped(skipped)
     this.#journal?.frame(frame, { isSkipped: true, outputCount: 0, fault: '' })
   }

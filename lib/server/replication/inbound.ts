@@ -67,7 +67,6 @@ export class InboundStream {
   readonly #reports = new ReportQueue()
   readonly #acks = new AckState()
   #epoch: Epoch | undefined
-  /** While following: `#lastProcessed <= #primaryProcessed <= #lastReceived`. */
   #lastReceived = 0
   #primaryProcessed = 0
   /** The last progress message received. The count restarts on each link. */
@@ -111,6 +110,16 @@ export class InboundStream {
 
   #lastProcessed(): number {
     return this.#lastReceived - this.#backlog.length
+  }
+
+  /** Holds while following. `processed` is the replica's last frame. */
+  brokenInvariant(processed: number): string | undefined {
+    if (processed !== this.#lastProcessed()) return 'the backlog does not continue the replica'
+    if (processed > this.#primaryProcessed) return 'a follower has run a frame before its primary'
+    if (this.#primaryProcessed > this.#lastReceived) return 'a frame is due before it is received'
+    return this.acked > this.#lastReceived
+      ? 'a frame is acknowledged before it is received'
+      : undefined
   }
 
   // The link

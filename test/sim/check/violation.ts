@@ -2,7 +2,7 @@
  * The violations that checkers find.
  *
  * Checkers see only inputs, outputs, promise results and what the pair reports, never its
- * internals. Each violation names the property that was broken.
+ * internals; a member states its own invariants. Each violation names the property that was broken.
  */
 
 import type { PairError } from '#lib/api/errors.js'
