@@ -33,7 +33,8 @@ import {
 } from './bookkeeping.js'
 import { noteKey, releaseAnswer, setNote } from './effects/pending.js'
 import type { Starts } from './effects/starts.js'
-import { FrameRun, Handlers, type ServiceState } from './handlers.js'
+import { FrameRun } from './frame-run.js'
+import { Handlers, type ServiceState } from './handlers.js'
 import { releaseKey } from './keys.js'
 import { adoptRules, rulesAt } from './rules.js'
 import { explainSuspect, namedCall, skippedReply } from './suspect-calls.js'
@@ -110,7 +111,6 @@ export class Machine<State> {
     else if (topic !== undefined) {
       returned = run.message(
         headers ? { topic, data, isRetained, headers } : { topic, data, isRetained },
-        frame.source,
       )
     } else this.#request({ bookkeeping, ctx, run, isSkipped: false }, frame)
     if (timer !== undefined || topic !== undefined) this.#observer?.onChange?.()

@@ -63,14 +63,6 @@ export class Outcome {
     return this.#readCount === this.#notes.length
   }
 
-  /** The result of `compute` on the primary. */
-  decide(compute: () => string): string {
-    if (this.isReplayed) return this.nextText()
-    const text = compute()
-    this.add(text, text.length)
-    return text
-  }
-
   add(note: HandlerNote, bytes: number): void {
     this.#notes.push(note)
     this.#bytes += bytes
