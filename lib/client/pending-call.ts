@@ -91,7 +91,7 @@ interface WatchdogOwner {
 }
 
 /** Watches all calls with one timer, and one listener per signal. Both are too costly per call. */
-export class CallWatchdog {
+export class CallDeadlines {
   readonly #clock: ClockPort
   readonly #owner: WatchdogOwner
   readonly #signals = new Map<AbortSignal, { calls: Set<PendingCall>; listener: () => void }>()

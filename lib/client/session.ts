@@ -38,7 +38,7 @@ import type { Endpoints } from './endpoints.js'
 import { underKey } from './options.js'
 import { Pacer, type PacerOptions } from './pacer.js'
 import { Parking } from './parking.js'
-import { CallWatchdog, givenUp, type PendingCall } from './pending-call.js'
+import { CallDeadlines, givenUp, type PendingCall } from './pending-call.js'
 import { SendQueue } from './send-queue.js'
 
 /** Bytes of the calls that wait for room in a window, and also of those that wait for an index. */
@@ -66,7 +66,7 @@ export class Session {
   /** Called whenever the last unsettled call is settled. */
   onIdle: (() => void) | undefined
   readonly #options: SessionOptions
-  readonly #watchdog: CallWatchdog
+  readonly #watchdog: CallDeadlines
   /** The names of cheap calls, with their credit. Other calls get a frame of their own. */
   readonly #cheap = new Map<string, number>()
   #client: string
@@ -95,7 +95,7 @@ export class Session {
     })
     const backlog = () => this.#unsettledCount - this.#waiting.size - this.#parking.calls.size
     this.#pacer = new Pacer(options, backlog)
-    this.#watchdog = new CallWatchdog(options.clock, {
+    this.#watchdog = new CallDeadlines(options.clock, {
       calls: () => this.#allCalls(),
       onTimeout: (call) => {
         const text = `timed out (${this.#describeWait(call)})`

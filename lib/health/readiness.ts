@@ -103,16 +103,31 @@ export function readinessOf(state: State, self: MemberId, conditions: Conditions
   const waits = isBlocked(state, self, conditions)
   const isInSync = isReady && !waits
   const prefix = waits ? 'calls wait for the peer or the arbiter: ' : ''
-  // Both members usually report the same cause, so each kind is shown once.
-  const causes = problems
-    .filter(({ kind }, at) => problems.findIndex((first) => first.kind === kind) === at)
-    .map(({ member, message }) => `; member ${member} reports: ${message}`)
   return {
     isReady: isInSync && !prevents(...essentials),
-    because: prefix + because + causes.join(''),
+    because: [prefix + because, ...reportsOf(problems)].join('; '),
     isInSync,
     isBlocked: waits,
   }
+}
+
+/** Both members usually report the same cause, so each kind is shown once. */
+function reportsOf(problems: readonly Problem[]): string[] {
+  return problems
+    .filter(({ kind }, at) => problems.findIndex((first) => first.kind === kind) === at)
+    .map(({ member, message }) => `member ${member} reports: ${message}`)
+}
+
+/** The list that `because` was joined from, given the `problems` of the same status. */
+export function reasonsOf(
+  { because }: Pick<Readiness, 'because'>,
+  problems: readonly Problem[] = [],
+): string[] {
+  const reports = reportsOf(problems)
+  const end = ['', ...reports].join('; ')
+  return because.endsWith(end)
+    ? [because.slice(0, because.length - end.length), ...reports]
+    : [because]
 }
 
 function roleReadiness(state: State, self: MemberId, conditions: Conditions): Readiness {

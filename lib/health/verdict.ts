@@ -2,6 +2,7 @@
 
 import type { Status } from '../api/member.js'
 import { type MemberId, peerOf } from '../util/branded.js'
+import { reasonsOf } from './readiness.js'
 import { essentials, preventedBy } from './table.js'
 
 /** Whether the pair serves, and would survive the loss of its primary. */
@@ -46,9 +47,7 @@ export function judge(views: readonly View[]): PairHealth {
     first ?? views.find(({ peer }) => peer?.role === 'primary' && peer.condition === 'alive')
   if (lead !== undefined) return judgeWithPrimary(lead, views)
   // Each member also reports the problems of its peer.
-  const reasons = views.flatMap(({ readiness }) =>
-    readiness.because.split(/; (?=member . reports)/),
-  )
+  const reasons = views.flatMap(({ readiness, problems }) => reasonsOf(readiness, problems))
   return { state: 'down', ruler: undefined, because: [...new Set(reasons)].join('; ') }
 }
 

@@ -9,7 +9,7 @@ import { firstProbeNo } from '../wire/verification.js'
 import type { PeerConnection, ServerContext } from './context.js'
 import type { Durability } from './durability.js'
 import { DeferredAnswers } from './input/deferred-answers.js'
-import { maxFramesPerTurn, TurnBudget } from './input/flow-control.js'
+import { FollowerBudget, maxFramesPerTurn } from './input/flow-control.js'
 import type { Input } from './input/queue.js'
 import { forwardRefusedError, StandbyBuffer } from './input/standby-buffer.js'
 import type { LoggedFrame } from './replica/frame-log.js'
@@ -59,7 +59,7 @@ export class Standby<State> implements StandbyPort {
   readonly #deferred: DeferredAnswers
   readonly #inbound: InboundStream
   readonly #pace: AckPace
-  readonly #turnBudget: TurnBudget
+  readonly #turnBudget: FollowerBudget
   readonly #updateReads: () => void
   #phase: Phase = { type: 'idle' }
   #isScheduled = false
@@ -85,7 +85,7 @@ export class Standby<State> implements StandbyPort {
     this.#updateReads = context.updateReads
     this.verification = new FollowerVerification(context)
     this.#pace = new AckPace(options.clock, options.ackTimeoutMs)
-    this.#turnBudget = new TurnBudget(options.clock)
+    this.#turnBudget = new FollowerBudget(options.clock)
     this.#inputs = new StandbyBuffer(options.limits.queueBytes)
     this.#deferred = new DeferredAnswers(this.#inputs)
     this.#inbound = new InboundStream(peer, options.limits, {
@@ -464,7 +464,7 @@ export class Standby<State> implements StandbyPort {
    * Processes frames that the primary has processed, and applies their reports. Without a `budget` it
    * processes all of them. Returns false if the stream has ended or lost sync.
    */
-  #processFrames(budget?: TurnBudget): boolean {
+  #processFrames(budget?: FollowerBudget): boolean {
     const inbound = this.#inbound
     let reason = this.#compareDigests()
     for (let count = 0; !reason && inbound.hasFrameDue; count += 1) {

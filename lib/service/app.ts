@@ -14,7 +14,7 @@ import {
 import { namesOfSchema } from '../tables/versions.js'
 import type { ParsedService } from './definition.js'
 import { digestOfHook, fingerprintOf } from './fingerprint.js'
-import { createBookkeeping } from './replicated/bookkeeping.js'
+import { bookkeepingOf, createBookkeeping } from './replicated/bookkeeping.js'
 import { StateClasses } from './replicated/classes/state-classes.js'
 import type { ServiceState } from './replicated/handlers.js'
 import { Machine, type Observer } from './replicated/machine.js'
@@ -70,8 +70,9 @@ export function appOf<State>(
     process: outsideRequests((root, frame, ctx) => machine.process(root, frame, contextOf(ctx))),
     [skipFrame]: (root, frame, ctx) => machine.skip(root, frame, contextOf(ctx)),
     [announcements]: {
-      next: (root, info) => announcementFor(root.tables, info, rules) ?? rows?.urgentStep(root),
-      newest: ({ tables }) => (tables.rules === undefined ? 1 : rules.version),
+      next: (root, info) =>
+        announcementFor(bookkeepingOf(root), info, rules) ?? rows?.urgentStep(root),
+      newest: (root) => (bookkeepingOf(root).rules === undefined ? 1 : rules.version),
     },
     replicateGlobals: service.replicatesGlobals,
     deliver: deliver ? outsideRequests(deliver.bind(hooks)) : refuseOutput,

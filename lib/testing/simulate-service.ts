@@ -28,6 +28,7 @@ import {
   type Queries,
 } from '../service/definition.js'
 import type { CanWatch } from '../service/gateway/access-hooks.js'
+import { bookkeepingOf } from '../service/replicated/bookkeeping.js'
 import type { ServiceState } from '../service/replicated/handlers.js'
 import { type MemberId, peerOf } from '../util/branded.js'
 import { ClientNetwork } from './client-network.js'
@@ -195,7 +196,8 @@ export class SimulatedService<
 
   /** Also waits until no effect is pending. */
   override async assertWhole(withinMs?: number): Promise<void> {
-    const pendingAt = (id: MemberId) => this.wholeState(id)?.tables.effects?.pending.size ?? 0
+    const pendingAt = (id: MemberId) =>
+      bookkeepingOf(this.wholeState(id))?.effects?.pending.size ?? 0
     await this.until(() => pendingAt('a') + pendingAt('b') === 0, withinMs)
     await super.assertWhole(withinMs)
   }

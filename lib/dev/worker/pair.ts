@@ -14,6 +14,7 @@ import { defaultSliceWork } from '../../server/inspect/state-digests.js'
 import { appOf } from '../../service/app.js'
 import type { ParsedService } from '../../service/definition.js'
 import { Gateway, type GatewayOptions } from '../../service/gateway/gateway.js'
+import { bookkeepingOf } from '../../service/replicated/bookkeeping.js'
 import type { ServiceState } from '../../service/replicated/handlers.js'
 import { SimPair } from '../../sim/pair.js'
 import { serviceMemberOf, withTrap } from '../../testing/client-network.js'
@@ -106,7 +107,7 @@ export class DevPair {
       queries: [...queries.keys()],
       state: this.#shown.text,
       timers: timers?.list().entries.length ?? 0,
-      effects: current?.state.tables.effects?.pending.size ?? 0,
+      effects: bookkeepingOf(current?.state)?.effects?.pending.size ?? 0,
     }
   }
 

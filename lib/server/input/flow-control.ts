@@ -161,7 +161,7 @@ export function outboxCapacity(outboxBytes: number): number {
  * Limits a follower's turn to `turnMs`. A clock read costs as much as a small frame, so while
  * frames are fast there is one per `framesPerClockRead`. A slowdown is noticed within that many.
  */
-export class TurnBudget {
+export class FollowerBudget {
   readonly #clock: ClockPort
   #startedAt: Instant = instant(0)
   #lastReadAt: Instant = instant(0)

@@ -255,3 +255,21 @@ function isIndex(key: string, length: number): boolean {
   const index = Number(key) >>> 0
   return index < length && String(index) === key
 }
+
+/**
+ * Describes a property that a snapshot would drop or change. The replies of `atomic` handlers hold
+ * these words, so they must stay, and so must their order.
+ */
+export function flawOfProperty(
+  key: PropertyKey,
+  property: PropertyDescriptor,
+  isOwnerFrozen: boolean,
+): string | undefined {
+  if (typeof key === 'symbol') return 'a property with a symbol key'
+  if (!('value' in property)) return 'a getter or setter'
+  if (!property.enumerable) return 'a non-enumerable property'
+  return property.writable || isOwnerFrozen ? undefined : readOnlyFlaw
+}
+
+/** The only such property whose value a snapshot keeps. */
+export const readOnlyFlaw = 'a read-only property'

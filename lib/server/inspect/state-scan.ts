@@ -10,7 +10,14 @@ import { types } from 'node:util'
 import { deserialize, serialize } from 'node:v8'
 import { reasonOf } from '../../api/errors.js'
 import type { InstanceLookup } from '../../api/program.js'
-import { type AnyObject, CloneSafetyCheck, isObject, namedKeysOf } from './clone-check.js'
+import {
+  type AnyObject,
+  CloneSafetyCheck,
+  flawOfProperty,
+  isObject,
+  namedKeysOf,
+  readOnlyFlaw,
+} from './clone-check.js'
 
 const markEvery = 256
 /** Typed arrays that are checked for overlap; each takes about 200 bytes of heap. */
@@ -171,14 +178,11 @@ export class StateScan {
     for (const key of keys) {
       const property = Object.getOwnPropertyDescriptor(object, key)
       if (property === undefined) continue
-      if (typeof key === 'symbol') this.#alter('a property with a symbol key', key)
-      else if (!property.enumerable) this.#alter('a non-enumerable property', key)
-      else if (!('value' in property)) this.#alter('a getter or setter', key)
-      else {
-        if (!property.writable && !isFrozen) this.#alter('a read-only property', key)
-        this.bytes += sizeOf(key)
-        yield [key, property.value]
-      }
+      const flaw = flawOfProperty(key, property, isFrozen)
+      if (flaw !== undefined) this.#alter(flaw, key)
+      if (flaw !== undefined && flaw !== readOnlyFlaw) continue
+      this.bytes += sizeOf(key)
+      yield [key, property.value]
     }
   }
 

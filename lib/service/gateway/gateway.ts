@@ -18,6 +18,7 @@ import { millis } from '../../util/branded.js'
 import type { ParsedService } from '../definition.js'
 import type { AccessMonitor } from '../replicated/atomic/draft.js'
 import type { Bookkeeping } from '../replicated/bookkeeping.js'
+import { bookkeepingOf } from '../replicated/bookkeeping.js'
 import { InstanceCodec } from '../replicated/classes/values.js'
 import type { Starts } from '../replicated/effects/starts.js'
 import { refusesKeys } from '../replicated/keys.js'
@@ -147,7 +148,7 @@ export class Gateway implements Observer {
 
   get problems(): ProblemMessages {
     const { member, clock, clients, maxClients, surplusAt } = this.#shared
-    const bookkeeping = member.current?.state.tables
+    const bookkeeping = bookkeepingOf(member.current?.state)
     const hasFullKeys =
       bookkeeping && refusesKeys(bookkeeping, { now: clock.wall(), limits: this.#limits })
     return {
@@ -177,7 +178,7 @@ export class Gateway implements Observer {
       shed: { ...this.load.shed },
       subscriptions: polls.subscriptionCount + (live?.followerCount ?? 0),
       eventsDelivered: polls.deliveredCount,
-      tables: usageOfBookkeeping(member.current?.state.tables, this.#limits),
+      tables: usageOfBookkeeping(bookkeepingOf(member.current?.state), this.#limits),
       ...(rows && { database: statusOfDatabase(rows.database) }),
     }
   }

@@ -9,6 +9,7 @@
 import type { Codec } from '../../calls/codec.js'
 import { type CallsRequest, failureReply, isFailure, readFailure } from '../../calls/messages.js'
 import { bareMessage } from '../../client/options.js'
+import { bookkeepingOf } from '../replicated/bookkeeping.js'
 import type { ServiceMember } from './submissions.js'
 
 export function correctRefusals(
@@ -21,7 +22,7 @@ export function correctRefusals(
     const key = calls[at]?.key
     const reply = replies[at]
     if (!key || reply === undefined || !isFailure(reply)) continue
-    if (member.current?.state.tables.keys.has(key) === false) continue
+    if (bookkeepingOf(member.current?.state)?.keys.has(key) === false) continue
     const error = readFailure(codec, reply)
     const { code, outcome, issues } = error
     if (outcome !== 'not-executed' || code === 'ERR_HOTPAIR_KEY_REUSED') continue

@@ -18,6 +18,7 @@ import type { Input, InputResolver } from '../../server/input/queue.js'
 import type { Reads } from '../../server/reads/reads.js'
 import { Deque } from '../../util/deque.js'
 import type { Bookkeeping } from '../replicated/bookkeeping.js'
+import { bookkeepingOf } from '../replicated/bookkeeping.js'
 import type { Answer, Awaited } from '../replicated/machine.js'
 import type { TableState } from '../replicated/table-state.js'
 import { Progress } from './request-order.js'
@@ -233,7 +234,7 @@ export class Submissions {
     if (!isAccepted) return
     const { result, received, submitter } = submission
     const { current } = this.#member
-    const bookkeeping = current?.state.tables
+    const bookkeeping = bookkeepingOf(current?.state)
     if (!submission.isAccepted) submission.acceptedOn = bookkeeping
     submission.isAccepted = true
     if (result !== undefined && bookkeeping && submission.processedOn === bookkeeping) {

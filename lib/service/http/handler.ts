@@ -24,6 +24,7 @@ import type { Load } from '../gateway/load/load.js'
 import type { Statistics } from '../gateway/statistics.js'
 import type { ServiceMember } from '../gateway/submissions.js'
 import { requestCost, smallBytes, type TurnBudget } from '../gateway/turn-budget.js'
+import { bookkeepingOf } from '../replicated/bookkeeping.js'
 import { type AccessRules, admitOrigin, admitTopic, authenticate } from './access.js'
 import { decodePercent, keyOf, Parameters, readArgs } from './arguments.js'
 import { type Bodies, Body, parseCost } from './bodies.js'
@@ -301,7 +302,7 @@ class Exchange {
   /** A closing member cannot ask the pair, but has the keys up to its last frame. */
   #mayKnowKey(): boolean {
     const caller = this.#caller
-    const keys = this.#settings.member.current?.state.tables.keys
+    const keys = bookkeepingOf(this.#settings.member.current?.state)?.keys
     try {
       const key = keyOf(this.#request) ?? ''
       return keys?.has(caller ? scopedKey({ caller, key }) : key) !== false

@@ -78,6 +78,17 @@ export interface EventLog {
 /** What a cut leaves of a limit. */
 export const keptShare: number = 15 / 16
 
+/** Snapshots and digests have a service's bookkeeping under the key `tables`. Its tables are in `rows`. */
+export function bookkeepingOf<Value>(root: { readonly tables: Value }): Value
+export function bookkeepingOf<Value>(
+  root: { readonly tables: Value } | undefined,
+): Value | undefined
+export function bookkeepingOf<Value>(
+  root: { readonly tables: Value } | undefined,
+): Value | undefined {
+  return root?.tables
+}
+
 export function createBookkeeping(): Bookkeeping {
   const events = { first: 0, topics: [], values: [], bytes: 0 }
   return { history: '', sessions: new Map(), replyBytes: 0, keys: new Map(), keyBytes: 0, events }

@@ -14,7 +14,7 @@ import {
 } from '../../calls/messages.js'
 import type { FrameContext } from '../../server/replica/application.js'
 import { otherNamesOf } from '../declarations.js'
-import { type Owner, ownerOf } from './bookkeeping.js'
+import { bookkeepingOf, type Owner, ownerOf } from './bookkeeping.js'
 import {
   addAnswer,
   addWaitingCall,
@@ -89,7 +89,7 @@ export class FrameRun<State> {
     const reply = this.#command(call)
     this.#record('command', call.name, reply)
     this.#runner.end()
-    if (isPending(reply)) joinWaitingCall(this.#root.tables, ticketOf(reply))
+    if (isPending(reply)) joinWaitingCall(bookkeepingOf(this.#root), ticketOf(reply))
     return reply
   }
 
@@ -100,7 +100,7 @@ export class FrameRun<State> {
     const refusal = key === '' ? undefined : this.#makeRoomForKey(caller)
     if (refusal !== undefined) return refusal
     const { args, digest } = admitted
-    const bookkeeping = this.#root.tables
+    const bookkeeping = bookkeepingOf(this.#root)
     const at = this.#frame.now
     const { commands, hooks } = this.#handlers.service
     const reply = this.#runner.command({
@@ -170,7 +170,7 @@ export class FrameRun<State> {
   result(request: ResultRequest): void {
     const { key, reply: outcome } = request
     const { service, instanceCodec: codec } = this.#handlers
-    const bookkeeping = this.#root.tables
+    const bookkeeping = bookkeepingOf(this.#root)
     const pendingKey = pendingKeyOf(bookkeeping, request)
     const pending = bookkeeping.effects?.pending.get(pendingKey)
     if (pending === undefined) return this.#runner.onStaleResult?.(key)
@@ -209,7 +209,7 @@ export class FrameRun<State> {
 
   /** Ends an effect without its `done`, which would hang or crash this member too. */
   skipResult(request: ResultRequest): void {
-    const bookkeeping = this.#root.tables
+    const bookkeeping = bookkeepingOf(this.#root)
     const pending = removeEffect(bookkeeping, pendingKeyOf(bookkeeping, request))
     const text = "the former primary hung or crashed in the effect's done(), so that was skipped"
     if (pending)
@@ -219,7 +219,7 @@ export class FrameRun<State> {
   /** Returns whether a caller waits for `reply`. */
   #answer({ ticket, caller }: PendingEffect, reply: string): boolean {
     if (ticket === undefined) return false
-    const bookkeeping = this.#root.tables
+    const bookkeeping = bookkeepingOf(this.#root)
     const call = addAnswer(bookkeeping, { ticket, reply }, this.#handlers.service.limits.replyBytes)
     if (call)
       settleKey(bookkeeping, call.key, { at: this.#frame.now, reply, owner: this.#ownerOf(caller) })
@@ -259,7 +259,7 @@ export class FrameRun<State> {
   }
 
   #ownerOf(caller: string | undefined): Owner {
-    return ownerOf(caller, rulesAt(this.#root.tables, this.#frame))
+    return ownerOf(caller, rulesAt(bookkeepingOf(this.#root), this.#frame))
   }
 
   /** Returns undefined if the key is new. */
@@ -271,7 +271,7 @@ export class FrameRun<State> {
       digest,
     }: { readonly name: string; readonly args: unknown; readonly digest: string },
   ): string | undefined {
-    const bookkeeping = this.#root.tables
+    const bookkeeping = bookkeepingOf(this.#root)
     const entry = bookkeeping.keys.get(key)
     if (entry?.digest === digest) return entry.reply
     const rules = rulesAt(bookkeeping, this.#frame)
@@ -290,7 +290,7 @@ export class FrameRun<State> {
 
   /** Returns the refusal if there is none. */
   #makeRoomForKey(caller: string | undefined): string | undefined {
-    const bookkeeping = this.#root.tables
+    const bookkeeping = bookkeepingOf(this.#root)
     const rules = rulesAt(bookkeeping, this.#frame)
     const { limits } = this.#handlers.service
     const owner = ownerOf(caller, rules)

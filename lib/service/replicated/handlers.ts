@@ -15,7 +15,7 @@ import type { TableState } from './table-state.js'
 /** The state of a service's member. */
 export interface ServiceState<State> {
   readonly state: State
-  /** Snapshots and digests have it under this name. */
+  /** Read it with `bookkeepingOf`. */
   readonly tables: Bookkeeping
   readonly rows?: TableState
 }

@@ -22,6 +22,7 @@ import { type AccessMonitor, allKeys } from './atomic/draft.js'
 import {
   addReply,
   type Bookkeeping,
+  bookkeepingOf,
   confirmReplies,
   endOf,
   endSession,
@@ -99,7 +100,7 @@ export class Machine<State> {
   }
 
   process(root: ServiceState<State>, frame: Frame, ctx: FrameContext): unknown {
-    const bookkeeping = root.tables
+    const bookkeeping = bookkeepingOf(root)
     const eventsEnd = endOf(bookkeeping.events)
     this.#handlers.monitor = this.#observer?.monitorFrame?.(bookkeeping, frame.frameNo)
     if (root.rows) this.#prepareTables(root.rows, frame, ctx)
@@ -147,7 +148,7 @@ export class Machine<State> {
 
   /** Fails the calls of a skipped frame. Their clients would otherwise send them again. */
   skip(root: ServiceState<State>, frame: Frame, ctx: FrameContext): void {
-    const bookkeeping = root.tables
+    const bookkeeping = bookkeepingOf(root)
     const run = new FrameRun(this.#handlers, root, frame, ctx)
     if (bookkeeping.history !== ctx.history) enterHistory(bookkeeping, ctx.history)
     if (frame.topic !== undefined) return

@@ -6,6 +6,7 @@
 import type { Codec } from '../../../calls/codec.js'
 import { failureReply } from '../../../calls/messages.js'
 import type { ClockPort } from '../../../ports/clock.js'
+import { bookkeepingOf } from '../../replicated/bookkeeping.js'
 import type { PendingEffects, StoredAnswer, WaitingCall } from '../../replicated/effects/pending.js'
 import type { ServiceMember, Submissions } from '../submissions.js'
 
@@ -62,7 +63,7 @@ export class AnswerWaits {
   }
 
   get #effects(): PendingEffects | undefined {
-    return this.#options.member.current?.state.tables.effects
+    return bookkeepingOf(this.#options.member.current?.state)?.effects
   }
 
   #confirm(): void {

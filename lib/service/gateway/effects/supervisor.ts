@@ -13,6 +13,7 @@ import { millis } from '../../../util/branded.js'
 import { RepeatFilter } from '../../../util/repeat-filter.js'
 import type { ParsedEffect } from '../../effect-definition.js'
 import type { Bookkeeping } from '../../replicated/bookkeeping.js'
+import { bookkeepingOf } from '../../replicated/bookkeeping.js'
 import type { Starts } from '../../replicated/effects/starts.js'
 import { timerProblems } from '../../replicated/failed-timers.js'
 import { rulesAt } from '../../replicated/rules.js'
@@ -89,7 +90,7 @@ export class EffectSupervisor {
       this.#isPlanned =
         change.cause === 'switchover' || (change.cause === 'takeover' && !change.verdict)
     const isActive = member.role === 'primary' && !this.#isClosed
-    const bookkeeping = isActive ? member.current?.state.tables : undefined
+    const bookkeeping = isActive ? bookkeepingOf(member.current?.state) : undefined
     if (this.#work?.bookkeeping !== bookkeeping) {
       for (const runner of this.#work?.runners.values() ?? []) runner.stop()
       this.#work?.watch.stop(this.#isClosed)
@@ -164,7 +165,7 @@ export class EffectSupervisor {
   /** Pending effects that the code of either member lacks. */
   get #missing(): ProblemMessages {
     const { member, effects } = this.#options
-    const counts = member.current?.state.tables.effects?.counts
+    const counts = bookkeepingOf(member.current?.state)?.effects?.counts
     if (counts === undefined) return {}
     const { role, peerNames } = member
     const describe = (who: string, lacks: (name: string) => boolean) => {

@@ -13,6 +13,7 @@ import type { ServiceLimits } from '../../../api/service.js'
 import { type PollRequest, packTexts, responseTypes } from '../../../calls/messages.js'
 import type { ClockPort } from '../../../ports/clock.js'
 import type { Bookkeeping } from '../../replicated/bookkeeping.js'
+import { bookkeepingOf } from '../../replicated/bookkeeping.js'
 import type { ServiceMember, Submissions } from '../submissions.js'
 import { messageCost, smallBytes, type TurnBudget } from '../turn-budget.js'
 import type { Backlog, Reader } from './backlog.js'
@@ -184,7 +185,7 @@ export class EventPolls {
     this.#isStale = false
     submissions.barrier({
       onAnswer: (answer) => {
-        const bookkeeping = member.current?.state.tables
+        const bookkeeping = bookkeepingOf(member.current?.state)
         if (bookkeeping && answer.type === 'done')
           this.#advance(bookkeeping, answer.eventsEnd).barrierNo = barrierNo
         this.#isBarrierPending = false
@@ -264,7 +265,7 @@ export class EventPolls {
     if (poll.client.subscriber.isCongested) return poll.client.congested
     const safe = this.#safe
     const { id, history } = poll.request
-    const bookkeeping = this.#options.member.current?.state.tables
+    const bookkeeping = bookkeepingOf(this.#options.member.current?.state)
     const isCurrent =
       safe !== undefined && safe.bookkeeping === bookkeeping && safe.history === bookkeeping.history
     const isKnown = isCurrent && history === safe.history && poll.scanned <= safe.end

@@ -16,6 +16,7 @@ import {
 } from '../../../calls/messages.js'
 import type { Timer } from '../../../ports/clock.js'
 import { millis } from '../../../util/branded.js'
+import { bookkeepingOf } from '../../replicated/bookkeeping.js'
 import { costPerMs } from '../call-costs.js'
 import { messageCost, type TurnBudget } from '../turn-budget.js'
 import { LiveRunner, type RunnerParts } from './runner.js'
@@ -155,7 +156,7 @@ export class LiveQueries {
   }
 
   #noteState(): void {
-    const state = this.#parts.member.current?.state.tables
+    const state = bookkeepingOf(this.#parts.member.current?.state)
     if (state === undefined || state === this.#state?.deref()) return
     this.#state = new WeakRef(state)
     this.onChange()

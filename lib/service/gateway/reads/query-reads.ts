@@ -15,7 +15,7 @@ import type { ClockPort } from '../../../ports/clock.js'
 import { outsideRequests } from '../../../runtime/async-context.js'
 import { withGlobals } from '../../../runtime/replicated-globals.js'
 import type { AccessMonitor } from '../../replicated/atomic/draft.js'
-import { type Bookkeeping, endOf } from '../../replicated/bookkeeping.js'
+import { type Bookkeeping, bookkeepingOf, endOf } from '../../replicated/bookkeeping.js'
 import { type Answer, maxBytesBeforeQuery } from '../../replicated/machine.js'
 import { runQuery } from '../../replicated/queries.js'
 import type { ReplyParts } from '../../replicated/replies.js'
@@ -78,7 +78,7 @@ export class QueryReads {
   submit(request: CallsRequest, bytes: number, submitter: Submitter): Progress {
     const { member, submissions, clock } = this.#parts
     const progress = new Progress()
-    const bookkeeping = member.current?.state.tables
+    const bookkeeping = bookkeepingOf(member.current?.state)
     const measured = { submittedAt: clock.now(), tookMs: 0, answerBytes: 0 }
     let answer: Answer | undefined
     const end = (final: Answer | undefined) => {
@@ -111,7 +111,10 @@ export class QueryReads {
       const { service, member, random } = this.#parts
       const { current } = member
       // Another state may lack the commands that the client has made before.
-      if (current === undefined || (expected ?? current.state.tables) !== current.state.tables) {
+      if (
+        current === undefined ||
+        (expected ?? bookkeepingOf(current.state)) !== bookkeepingOf(current.state)
+      ) {
         return { answer: undefined, frameNo: 0, answerBytes: 0 }
       }
       // A member that is stopping still answers queries, but has no history for a position.

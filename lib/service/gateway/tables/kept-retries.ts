@@ -10,6 +10,7 @@ import type { Obstacle } from '../../../tables/kept.js'
 import { millis } from '../../../util/branded.js'
 import { RepeatFilter } from '../../../util/repeat-filter.js'
 import { packMessage } from '../../../wire/broker-input.js'
+import { bookkeepingOf } from '../../replicated/bookkeeping.js'
 import { keptSourcePrefix, type TableState } from '../../replicated/table-state.js'
 import { type InputOptions, submitResult } from '../effects/notes.js'
 
@@ -91,7 +92,7 @@ export class KeptRetries {
     const round =
       former?.isOver === false ? former : { digest, startedAt: now, last: undefined, isOver: false }
     const results = kept.resultsAfter(round.last, batchSize)
-    const pending = this.#options.member.current?.state.tables.effects?.pending
+    const pending = bookkeepingOf(this.#options.member.current?.state)?.effects?.pending
     const countBefore = kept.resultCount + Number(kept.hasMessage)
     this.#round = {
       ...round,
@@ -134,7 +135,7 @@ export class KeptRetries {
     const rows = this.#rows
     if (rows === undefined || (rows.kept.isEmpty && rows.keptTimers.size === 0)) return undefined
     const { kept, keptTimers } = rows
-    const { failedTimers } = this.#options.member.current?.state.tables ?? {}
+    const { failedTimers } = bookkeepingOf(this.#options.member.current?.state) ?? {}
     for (const name of keptTimers.keys()) if (!failedTimers?.has(name)) keptTimers.delete(name)
     const { message, resultCount } = kept
     const [ofTimer] = keptTimers.values()

@@ -8,7 +8,11 @@
 
 import { types } from 'node:util'
 import { PairError } from '../../../api/errors.js'
-import { CloneSafetyCheck, namedKeysOf } from '../../../server/inspect/clone-check.js'
+import {
+  CloneSafetyCheck,
+  flawOfProperty,
+  namedKeysOf,
+} from '../../../server/inspect/clone-check.js'
 import { pathOf } from '../../../server/inspect/state-scan.js'
 import type { ClassRegistry } from '../classes/registry.js'
 import { isObject, type Properties, rawOf } from './draft.js'
@@ -158,11 +162,9 @@ function flawOfProperties(
   keys: readonly PropertyKey[] = Reflect.ownKeys(object),
 ): Flaw | undefined {
   for (const key of keys) {
-    if (typeof key === 'symbol') return { what: 'a property with a symbol key', key }
     const property = Reflect.getOwnPropertyDescriptor(object, key) ?? {}
-    if (!('value' in property)) return { what: 'a getter or setter', key }
-    if (!property.enumerable) return { what: 'a non-enumerable property', key }
-    if (!property.writable && !Object.isFrozen(object)) return { what: 'a read-only property', key }
+    const what = flawOfProperty(key, property, !property.writable && Object.isFrozen(object))
+    if (what !== undefined) return { what, key }
     const flaw = flawOfValue(property.value, key)
     if (flaw) return flaw
   }

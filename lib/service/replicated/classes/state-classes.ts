@@ -7,6 +7,7 @@ import { PairError, reasonOf } from '../../../api/errors.js'
 import type { InstanceLookup, ProgramClasses, TimerValues } from '../../../api/program.js'
 import { StateScan } from '../../../server/inspect/state-scan.js'
 import { isObject } from '../atomic/draft.js'
+import { bookkeepingOf } from '../bookkeeping.js'
 import type { ServiceState } from '../handlers.js'
 import { type ClassRegistry, noClasses } from './registry.js'
 import {
@@ -45,7 +46,7 @@ export class StateClasses implements ProgramClasses {
 
   restore(data: StoredState): ServiceState<unknown> {
     try {
-      return { state: this.#read(data), tables: data.tables }
+      return { state: this.#read(data), tables: bookkeepingOf(data) }
     } catch (cause) {
       const remedy =
         'declare it as before, or give the service a new version and a migrate function'

@@ -15,7 +15,7 @@ import type { ParsedService } from '../../definition.js'
 import { cloneValue } from '../atomic/clone.js'
 import { type AccessMonitor, rawOf } from '../atomic/draft.js'
 import type { Transaction } from '../atomic/transaction.js'
-import { addEvent } from '../bookkeeping.js'
+import { addEvent, bookkeepingOf } from '../bookkeeping.js'
 import { encodeForClient } from '../classes/values.js'
 import { Causes, type Origin } from '../effects/causes.js'
 import { EffectStarts, parseStartOptions, type Starts } from '../effects/starts.js'
@@ -62,7 +62,7 @@ export abstract class HandlerScope<State> implements ReplyScope {
   protected actions: Action[] | undefined
 
   constructor(parts: ScopeParts<State>) {
-    const table = keyTableAt(parts.root.tables, parts.frame)
+    const table = keyTableAt(bookkeepingOf(parts.root), parts.frame)
     this.parts = parts
     this.replies = new Replies(parts, this, parts.faults)
     this.#causes = table && new Causes(table, parts.input, parts.frame)
@@ -106,7 +106,7 @@ export abstract class HandlerScope<State> implements ReplyScope {
 
   protected get rules(): number {
     const { service, root, frame } = this.parts
-    return handlerRulesAt(root.tables, frame, service)
+    return handlerRulesAt(bookkeepingOf(root), frame, service)
   }
 
   /** Forgets what the handler has done with its `ctx`. */
@@ -135,7 +135,7 @@ export abstract class HandlerScope<State> implements ReplyScope {
       frame.truncateOutputs(this.#outputCount)
     } else if (this.#events) {
       for (const [topic, value] of this.#events) {
-        addEvent(root.tables.events, topic, value, service.limits)
+        addEvent(bookkeepingOf(root).events, topic, value, service.limits)
         frame.results?.add('event', topic, value)
       }
     }
@@ -143,7 +143,7 @@ export abstract class HandlerScope<State> implements ReplyScope {
     this.#causes?.end(this.hasSucceeded || !this.isAtomic)
     this.#starts?.end(this.hasSucceeded)
     if (this.hasSucceeded && this.#changedTimers)
-      for (const name of this.#changedTimers) forgetFailures(root.tables, name)
+      for (const name of this.#changedTimers) forgetFailures(bookkeepingOf(root), name)
     if (input.timer !== undefined) this.#endTimer(input.timer)
     this.#origin = undefined
     this.transaction = undefined
@@ -232,16 +232,16 @@ export abstract class HandlerScope<State> implements ReplyScope {
     const { root, input, frame } = this.parts
     if (name === input.timer) this.ownTimer = change
     else if (root.rows) this.#changedTimers = (this.#changedTimers ?? new Set()).add(name)
-    else if (rulesAt(root.tables, frame) >= 2) forgetFailures(root.tables, name)
+    else if (rulesAt(bookkeepingOf(root), frame) >= 2) forgetFailures(bookkeepingOf(root), name)
   }
 
   #endTimer(name: string): void {
     const { service, root, input, frame } = this.parts
-    if (followsRelease03(root.tables, frame)) return
-    const count = forgetFailures(root.tables, name)
+    if (followsRelease03(bookkeepingOf(root), frame)) return
+    const count = forgetFailures(bookkeepingOf(root), name)
     if (this.hasSucceeded || !this.isAtomic) return
     const retried = service.isStrict ? input.data : undefined
-    const next = addFailure(root.tables, { name, count, own: this.ownTimer, retried })
+    const next = addFailure(bookkeepingOf(root), { name, count, own: this.ownTimer, retried })
     if (next === undefined) return
     frame.setTimer(name, next.delayMs, next.data)
     if (!service.isStrict) frame.advice = keptTimerAdvice
@@ -284,7 +284,7 @@ export abstract class HandlerScope<State> implements ReplyScope {
     if (options === undefined) return undefined
     // Sessions hold the message, so that of version 2 must stay.
     if (this.rules === 2 || 'key' in Object(options)) return parseStartOptions(options)
-    if (followsRelease03(root.tables, frame)) return undefined
+    if (followsRelease03(bookkeepingOf(root), frame)) return undefined
     return parseStartOptions(options, "; compatibility: '0.3' ignores this argument")
   }
 
@@ -294,7 +294,7 @@ export abstract class HandlerScope<State> implements ReplyScope {
   ): StartedEffect<Name> {
     const { service, root, input, frame } = this.parts
     this.#starts ??= new EffectStarts({
-      bookkeeping: root.tables,
+      bookkeeping: bookkeepingOf(root),
       limits: service.limits,
       input,
       frame,

@@ -10,6 +10,7 @@ import { failureReply, readFailure, retryReply } from '../../../calls/messages.j
 import type { KeptMessage, Obstacle } from '../../../tables/kept.js'
 import { attempt } from '../../../util/attempt.js'
 import { isThenable } from '../../../util/thenable.js'
+import { bookkeepingOf } from '../bookkeeping.js'
 import type { Origin } from '../effects/causes.js'
 import { requeueEffect } from '../effects/pending.js'
 import { keptTimerDelayMs } from '../failed-timers.js'
@@ -56,7 +57,7 @@ export class OutcomeRecorder<State> extends HandlerScope<State> implements Handl
   admitResult(result: DueResult): boolean {
     if (this.parts.service.effects.has(result.pending.name)) return true
     this.#outcome.add('', 0)
-    requeueEffect(this.parts.root.tables, result.pendingKey, result.pending)
+    requeueEffect(bookkeepingOf(this.parts.root), result.pendingKey, result.pending)
     return false
   }
 
@@ -74,7 +75,7 @@ export class OutcomeRecorder<State> extends HandlerScope<State> implements Handl
     this.end()
     // The gateway reports kept work once, and not for each attempt.
     this.parts.faults.length = 0
-    requeueEffect(this.parts.root.tables, pendingKey, pending)
+    requeueEffect(bookkeepingOf(this.parts.root), pendingKey, pending)
     const kept = { key: pendingKey, reply: request.reply, obstacle, at: pending.at }
     this.#outcome.addChanges(this.#rows.kept.setResult(pendingKey, kept))
     return undefined
@@ -217,7 +218,7 @@ export class OutcomeRecorder<State> extends HandlerScope<State> implements Handl
   /** Sets the timer that has fired again as it was, whatever its failed handler has done to it. */
   #keepTimer(name: string): void {
     const { root, input } = this.parts
-    const delayMs = keptTimerDelayMs(root.tables)
+    const delayMs = keptTimerDelayMs(bookkeepingOf(root))
     this.ownTimer = { delayMs, data: input.data }
     this.actions = [['setTimer', name, Buffer.from(input.data).toString(), delayMs]]
     this.isTimerKept = this.#rows.database.format === 2

@@ -1,6 +1,7 @@
 /** Repeats what `OutcomeRecorder` has noted, and runs no handler. The rows are applied already. */
 
 import type { StartedEffect } from '../../../api/service.js'
+import { bookkeepingOf } from '../bookkeeping.js'
 import type { Origin } from '../effects/causes.js'
 import { requeueEffect } from '../effects/pending.js'
 import type { Action, Outcome } from '../outcome.js'
@@ -33,7 +34,7 @@ export class OutcomeReplayer<State> extends HandlerScope<State> implements Handl
 
   admitResult({ pendingKey, pending }: DueResult): boolean {
     if (this.#outcome.nextText() !== '') return true
-    requeueEffect(this.parts.root.tables, pendingKey, pending)
+    requeueEffect(bookkeepingOf(this.parts.root), pendingKey, pending)
     return false
   }
 
