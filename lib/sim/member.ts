@@ -308,7 +308,12 @@ export class SimMember<App> implements SimEndOwner {
     const link = this.#link
     if (this.#socket !== socket || link === undefined) return true
     try {
-      const fault = this.#decoder?.push(bytes, (body) => this.server.onPacket(link, body))
+      const { onData } = this.#pair.options
+      const pass = (body: Uint8Array) => this.server.onPacket(link, body)
+      const fault = this.#decoder?.push(
+        bytes,
+        onData ? (body) => onData(body, this.id, pass) : pass,
+      )
       return fault === undefined
     } catch (error) {
       this.fault(error)

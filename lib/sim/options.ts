@@ -126,6 +126,8 @@ export interface GenericSimOptions<State, Member> {
   readonly onEvent?: (member: Member, event: UntimedEvent) => void
   /** A heartbeat has reached the host of `to`. Lets a test record it for replay. */
   readonly onPacket?: (packet: SimPacket, to: MemberId) => void
+  /** A packet of the data link is about to reach the server of `to`, which gets what `pass` is given. */
+  readonly onData?: (body: Uint8Array, to: MemberId, pass: (body: Uint8Array) => void) => void
 }
 
 /**

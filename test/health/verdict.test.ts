@@ -4,6 +4,7 @@ import t from 'tap'
 import { problemKinds } from '#lib/api/problems.js'
 import { summarize } from '#lib/cli/query.js'
 import { readinessOf } from '#lib/health/readiness.js'
+import { judge } from '#lib/health/verdict.js'
 import { headlineOf } from '#lib/operator/page/health.js'
 import { type PairStatus, pairHealthOf } from '#lib/operator/status.js'
 import { pairOf } from '../cli/statuses.js'
@@ -116,4 +117,22 @@ t.test('members of other releases are judged by their roles and known problems',
     t.equal(failoverOf('state-not-transferable', more), 'no')
   }
   t.equal(failoverOf('of-a-later-release'), 'no')
+})
+
+t.test('without a primary, each report is shown once and whole', async (t) => {
+  const quoted = 'x; member b reports: y'
+  const problems = [
+    { member: 'a', kind: 'transfer-failing', message: quoted },
+    { member: 'b', kind: 'storage-unusable', message: 'y' },
+  ]
+  const reports = `member a reports: ${quoted}; member b reports: y`
+  const views = ['a', 'b'].map((member) => {
+    return {
+      member,
+      role: 'starting',
+      problems,
+      readiness: { because: `${member} waits; ${reports}` },
+    }
+  })
+  t.equal(judge(views).because, `a waits; ${reports}; b waits`)
 })

@@ -3,6 +3,10 @@
 import assert from 'node:assert/strict'
 import t from 'tap'
 import { peerOf } from '#lib/util/branded.js'
+import { maxPacketBytes } from '#lib/wire/limits.js'
+import { writeMessage } from '#lib/wire/message.js'
+import { PacketDecoder, PacketWriter } from '#lib/wire/packet.js'
+import { readMessage } from '#lib/wire/read-message.js'
 import type { Mode } from './seeds.js'
 import { calm, withStorage } from './settings.js'
 import { runSeeds } from './swarm/pool.js'
@@ -101,6 +105,24 @@ export async function assertNothingLost(t, world: World) {
 export async function assertRepeats(t, mode: Mode, seed: number, outcome: Outcome) {
   const results = await runSeeds({ mode, first: seed, count: 1, threads: 1, keepsTrail: true })
   t.same(results, [{ seed, ...outcome }], `seed ${seed} repeats alone on a new thread`)
+}
+
+/**
+ * Lists the messages that `id` receives from now on, in place of any earlier call. `onMessage` sees each
+ * before the member does, and may return another, or false to drop it.
+ */
+export function tapLink(world: World, id, onMessage = (_message) => {}) {
+  const messages = []
+  world.pair.options.onData = (body, to, pass) => {
+    if (to !== id) return pass(body)
+    messages.push(readMessage(new Uint8Array(body)))
+    const other = onMessage(messages.at(-1))
+    if (other === undefined) return pass(body)
+    const writer = new PacketWriter(maxPacketBytes)
+    if (other) writeMessage(writer, other)
+    new PacketDecoder(maxPacketBytes).push(writer.take(), pass)
+  }
+  return messages
 }
 
 export const codesOf = ({ faults }: World) => [...new Set(faults.map(({ error }) => error.code))]

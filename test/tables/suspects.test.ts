@@ -1,8 +1,7 @@
-/** Handlers on tables that hang a simulated primary, and outcomes that a standby cannot apply. */
+/** Handlers on tables that hang a simulated primary. */
 
 import { table } from 'hotpair/service'
 import t from 'tap'
-import { Outcome } from '#lib/service/replicated/outcome.js'
 import { failureOf } from '../service/support.js'
 import { faultsOf, fill, simulate } from './support.js'
 
@@ -137,27 +136,3 @@ t.test('an endless migrate leaves the remaining rows to corrected code', async (
   await switchover()
   t.equal(await read(({ rows }) => rows.get(590)), 'fixed')
 })
-
-const withNotes = (notes: string) => Buffer.from(`\x01\0\0\0\0${notes}`)
-
-for (const [name, bytes] of Object.entries({
-  'another version': Buffer.from('\x09\0\0\0\0[]'),
-  'a torn record': Buffer.from('\x01\x01\0\0\0x[]'),
-  'too few notes': withNotes('["+"]'),
-  'too many notes': withNotes('["+","1","1"]'),
-  'an invalid note': withNotes('["+",["1"]]'),
-})) {
-  t.test(`a standby resynchronizes after an outcome with ${name}`, async (t) => {
-    const { pair, read, failover } = await setUp()
-    const { restore } = t.capture(Outcome.prototype, 'encode', () => {
-      restore()
-      return bytes
-    })
-    await pair.call('add', 'second')
-    await pair.call('add', 'third')
-    await pair.until(() => faultsOf(pair).includes('STORAGE_DAMAGED'))
-    await pair.assertWhole()
-    await failover()
-    t.same(await read(keysOf), ['first', 'second', 'third'])
-  })
-}

@@ -9,6 +9,7 @@ import { Ledger } from '#lib/server/output/ledger.js'
 import { openReferenceOutbox } from '#lib/sim/outbox.js'
 import { crc32c } from '#lib/wire/crc32c.js'
 import type { SentNotice } from '#lib/wire/message.js'
+import { over } from '../../sim/swarm/over.js'
 
 const text = (word: string) => new TextEncoder().encode(word)
 const output = (word: string, channel = 'x') => ({ channel, data: text(word) })
@@ -165,13 +166,12 @@ t.test(
   'small outputs far above the outbox go in as room is made, each handed over once or so',
   (t) => {
     const outbox = openReferenceOutbox(65_536)
-    const produce = outbox.produce.bind(outbox)
     let handed = 0
-    outbox.produce = (records) => {
+    const produce = (records) => {
       handed += records.length
-      return produce(records)
+      return outbox.produce(records)
     }
-    const ledger = new Ledger(outbox, 4)
+    const ledger = new Ledger(over(outbox, { produce }), 4)
     const count = 20_000
     const data = new Uint8Array(8)
     ledger.add(

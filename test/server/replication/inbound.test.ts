@@ -21,6 +21,7 @@ import { VersionComparison } from '#lib/server/versions/version-comparison.js'
 import { openReferenceOutbox } from '#lib/sim/outbox.js'
 import { referenceSnapshot } from '#lib/sim/snapshot.js'
 import { epochOf, historyId, incarnationOf } from '#lib/util/branded.js'
+import { crc32c } from '#lib/wire/crc32c.js'
 import type { Message } from '#lib/wire/message.js'
 import { PacketDecoder } from '#lib/wire/packet.js'
 import { readMessage } from '#lib/wire/read-message.js'
@@ -34,14 +35,63 @@ const limits = {
   lagFrames: 20,
 }
 
-/** A follower whose primary is the test. Its replica only records what it is given. */
+const loop = { markFrame() {}, announceBlock: () => () => {} }
+const outboxBytes = 20_000
+const output = Uint8Array.of(1)
+const sendOutputs = (ctx, count: number, data = output) => {
+  for (let left = count; left > 0; left -= 1) ctx.send(data)
+}
+
+const frameOf = (frameNo: number) => ({
+  ...{ frameNo, stamp: 0, kind: 'input' },
+  ...{ source: '', seq: 0, data: new Uint8Array(1) },
+})
+
+/** Its state is the number of its last frame. */
+function createReplica(onFrame, events = {}, journal = undefined) {
+  const app = {
+    init: () => ({ last: 0 }),
+    process(state, { frameNo }, ctx) {
+      state.last = frameNo
+      onFrame(frameNo, ctx)
+    },
+  }
+  const outbox = openReferenceOutbox(outboxBytes)
+  const replica = new Replica(
+    createMachine(app),
+    outbox,
+    { ...limits, inFlight: 1 },
+    loop,
+    events,
+    journal,
+  )
+  replica.init(history)
+  return replica
+}
+
+/** The primary's replica after `frameNo`. Its first frame has three outputs, which are pending. */
+function primaryAt(frameNo: number) {
+  const replica = createReplica((each, ctx) => sendOutputs(ctx, each === 1 ? 3 : 0))
+  replica.beginEpoch(primaryEpoch)
+  while (replica.frameNo < frameNo) replica.apply(frameOf(replica.frameNo + 1))
+  replica.ledger.store()
+  return replica
+}
+
+function snapshotAt(frameNo: number): Uint8Array {
+  const replica = primaryAt(frameNo)
+  return replica.snapshot(primaryEpoch, (channel) => replica.ledger.pending(channel))
+}
+
+/** A follower whose primary is the test. Its application, disk and journal record what they are given. */
 class Bench {
   readonly events: string[] = []
   readonly sent: Message[] = []
   readonly peer = new PeerConnection()
-  readonly standby: Standby<null>
+  readonly standby: Standby<unknown>
   isTurnOver = false
-  isOutboxFull = false
+  onFrame = (_ctx) => {}
+  readonly #replica: Replica<unknown>
   #turn: (() => void) | undefined
 
   constructor() {
@@ -58,23 +108,17 @@ class Bench {
       snapshotInstalled: () => note(`installed ${this.standby.acked}`),
       lostSync: (reason) => note(`lost sync: ${reason}`),
     }
-    const app = { init: () => null, process() {}, deliver() {} }
-    const loop = { markFrame() {}, announceBlock: () => () => {} }
-    const replica = new Replica(
-      createMachine(app),
-      openReferenceOutbox(20_000),
-      limits,
-      loop,
-      events,
-    )
-    replica.init(history)
-    replica.apply = ({ frameNo }) => note(`processed ${frameNo}`)
-    replica.restore = (snapshot) => {
-      if (snapshot[0] === 0) throw new Error('cannot be used')
+    const ignore = () => {}
+    const journal = {
+      ...{ begin: ignore, rename: ignore, frame: ignore, outputs: ignore },
+      digest: (frameNo) => note(`compared ${frameNo}`),
     }
-    replica.ledger.store = () => !this.isOutboxFull
-    replica.sources.markDiscarded = (frames) =>
-      note(`discarded ${Array.from(frames, ({ frameNo }) => frameNo)}`)
+    const onFrame = (frameNo, ctx) => {
+      note(`processed ${frameNo}`)
+      this.onFrame(ctx)
+    }
+    const replica = createReplica(onFrame, events, journal)
+    this.#replica = replica
     this.standby = new Standby({
       updateReads() {},
       options: { clock, limits, snapshot: referenceSnapshot },
@@ -86,13 +130,12 @@ class Bench {
       durability: { ...memoryOnly, append: ({ frameNo }) => note(`received ${frameNo}`) },
       peer: this.peer,
     })
-    this.standby.divergence.checkState = ({ frameNo, digest }) => {
-      note(`compared ${frameNo}`)
-      return digest === 0n ? 'state' : undefined
-    }
-    this.standby.divergence.applyReport = ({ notices }) =>
-      note(`sent ${notices.map(({ number }) => number)}`)
     this.attach()
+  }
+
+  /** The outputs that it knows the primary to have sent. */
+  get sentOutputs(): number {
+    return this.#replica.ledger.channels.sentCount
   }
 
   get due(): boolean {
@@ -142,7 +185,7 @@ class Bench {
   sendSnapshot(
     requestNo: number,
     frameNo: number,
-    snapshot = Uint8Array.of(1, 2, 3),
+    snapshot = snapshotAt(frameNo),
     snapshotBytes = snapshot.length,
   ): void {
     const header: Message = {
@@ -161,21 +204,11 @@ class Bench {
   }
 
   frame(frameNo: number, epoch = primaryEpoch): boolean {
-    const data = new Uint8Array(1)
-    return this.standby.onMessage({
-      type: 'frame',
-      epoch,
-      frameNo,
-      stamp: 0,
-      kind: 'input',
-      source: '',
-      seq: 0,
-      data,
-    })
+    return this.standby.onMessage({ type: 'frame', epoch, ...frameOf(frameNo) })
   }
 
   progress(progressNo: number, done: number, ...numbers: readonly number[]): boolean {
-    const sent = numbers.map((number) => ({ channel: 0, number, bytes: 1, digest: 0 }))
+    const sent = numbers.map((number) => ({ channel: 0, number, bytes: 1, digest: crc32c(output) }))
     return this.standby.onMessage({ type: 'progress', epoch: primaryEpoch, progressNo, done, sent })
   }
 
@@ -257,7 +290,7 @@ for (const cancel of ['abandonTransfer', 'stopAcknowledging', 'finish'] as const
 t.test('an unusable snapshot fails the transfer and is not installed', (t) => {
   const failing: readonly ((bench: Bench) => void)[] = [
     (bench) => bench.sendSnapshot(1, 5, Uint8Array.of(1), 10_001),
-    (bench) => bench.sendSnapshot(1, 5, Uint8Array.of(0, 1)),
+    (bench) => bench.sendSnapshot(1, 5, snapshotAt(4)),
     (bench) => {
       const header = { epoch: primaryEpoch, history, frameNo: 5 }
       bench.standby.receiver.onMessage({ type: 'begin-load', ...header, snapshotBytes: 3, ask: 1 })
@@ -287,7 +320,8 @@ t.test('a frame is acknowledged on receipt and processed after the primary', (t)
   t.equal(bench.standby.backlog.length, 2)
   bench.progress(1, 6, 1)
   bench.turn()
-  t.strictSame(bench.since(), { events: ['processed 6', 'sent 1'], sent: [acknowledged(7, 1)] })
+  t.strictSame(bench.since(), { events: ['processed 6'], sent: [acknowledged(7, 1)] })
+  t.equal(bench.sentOutputs, 1)
   t.equal(bench.standby.backlog.length, 1)
   t.end()
 })
@@ -295,10 +329,13 @@ t.test('a frame is acknowledged on receipt and processed after the primary', (t)
 t.test('a notice waits until the frames before it are processed', (t) => {
   const bench = following()
   bench.frame(6)
-  bench.progress(1, 6, 1)
-  bench.progress(2, 6, 2)
+  bench.onFrame = (ctx) => sendOutputs(ctx, 2)
+  bench.progress(1, 6, 1, 2, 3, 4)
+  bench.progress(2, 6, 5)
+  t.equal(bench.sentOutputs, 0)
   bench.turn()
-  t.strictSame(bench.since().events, ['received 6', 'processed 6', 'sent 1', 'sent 2'])
+  t.strictSame(bench.since().events, ['received 6', 'processed 6'])
+  t.equal(bench.sentOutputs, 5)
   t.end()
 })
 
@@ -321,10 +358,11 @@ t.test('a gap loses sync; a higher epoch is invalid, a lower one ignored', (t) =
 
 t.test('a full outbox loses sync', (t) => {
   const bench = following()
-  bench.isOutboxFull = true
+  bench.onFrame = (ctx) => sendOutputs(ctx, 3, new Uint8Array(outboxBytes / 2))
   bench.frame(6)
+  bench.progress(1, 6)
   bench.turn()
-  t.strictSame(bench.since().events, ['received 6', 'lost sync: overflow'])
+  t.strictSame(bench.since().events, ['received 6', 'processed 6', 'lost sync: overflow'])
   t.end()
 })
 
@@ -335,7 +373,7 @@ t.test('after stepping down it acknowledges nothing, and drains its backlog', (t
   bench.since()
   bench.standby.stopAcknowledging()
   bench.frame(7)
-  bench.progress(1, 5, 3)
+  bench.progress(1, 5, 1)
   bench.turn()
   t.strictSame(bench.since().sent, [])
   t.equal(bench.standby.acked, 6, 'outputs of frame 7 cannot have left')
@@ -431,7 +469,7 @@ t.test('a digest is compared after its frame, and a mismatch stops processing', 
     t.ok(bench.standby.onMessage({ type: 'digest', epoch, frameNo, digest }))
   for (let frameNo = 6; frameNo <= 10; frameNo += 1) bench.frame(frameNo)
   sendDigest(4, 1n)
-  sendDigest(7, 1n)
+  sendDigest(7, primaryAt(7).digests.whole())
   sendDigest(8, 0n, epochOf(1))
   sendDigest(9, 0n)
   bench.progress(1, 10)
@@ -444,6 +482,7 @@ t.test('a digest is compared after its frame, and a mismatch stops processing', 
     'processed 8',
     'processed 9',
     'compared 9',
+    'ERR_HOTPAIR_DIVERGED',
     'lost sync: state',
   ])
   t.end()
@@ -467,9 +506,11 @@ t.test('slices for a frame that is already processed are compared before the nex
   bench.frame(6)
   bench.progress(1, 6)
   bench.turn()
+  const { digests } = primaryAt(6)
   for (const index of [0, 1]) {
-    const slice = { index, work: 9 }
-    bench.standby.onMessage({ type: 'digest', epoch: primaryEpoch, frameNo: 6, digest: 1n, slice })
+    const slice = { index, work: 1 }
+    const { digest } = digests.slice(slice)
+    bench.standby.onMessage({ type: 'digest', epoch: primaryEpoch, frameNo: 6, digest, slice })
   }
   bench.frame(7)
   bench.progress(2, 7)

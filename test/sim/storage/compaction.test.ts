@@ -1,7 +1,7 @@
 /** When each member compacts, and how it does so with little memory. */
 
 import t from 'tap'
-import { assertNothingLost, started, storageOf, stored } from '../scripted.js'
+import { assertNothingLost, started, storageOf, stored, tapLink } from '../scripted.js'
 import { ids } from '../world.js'
 
 const MB = 1e6
@@ -74,7 +74,9 @@ t.test('a peer of 0.3.0 is not asked, and gets a head start', async (t) => {
   const { world, after } = await idlePair()
   const { link } = world.pair.member('a').server.peer
   Object.defineProperty(link, 'hello', { value: { ...link.hello, protocol: 3 } })
-  storageOf(world, 'b').turns.onMessage = () => t.fail('it was asked')
+  tapLink(world, 'b', ({ type }) => {
+    if (type === 'turn') t.fail('it was asked')
+  })
   storageOf(world, 'a').addWork(longMs)
   t.same([await after(5_000), await after(25_000)], [[], ['a']])
 })

@@ -1,8 +1,9 @@
 /** A standby that joins from the primary's files, so that the primary takes no snapshot. */
 
 import t from 'tap'
-import { supports } from '#lib/wire/capabilities.js'
-import { assertNothingLost, codesOf, storageOf, storedPair } from '../scripted.js'
+import { storageBlocks } from '#lib/wire/storage-entries.js'
+import { assertNothingLost, codesOf, storageOf, storedPair, tapLink } from '../scripted.js'
+import { over } from '../swarm/over.js'
 import { ids } from '../world.js'
 
 const deployed = {
@@ -19,14 +20,12 @@ async function running(settings = {}) {
 
 /** Lists the storage messages that `id` receives from now on, and calls `onStep` before each. */
 function watch(world, id, onStep = (_step) => {}) {
-  const { receiver } = world.pair.member(id).server.standby
-  const take = receiver.onMessage.bind(receiver)
   const steps = []
-  receiver.onMessage = (message) => {
+  tapLink(world, id, (message) => {
+    if (!['begin-files', 'log', 'save', 'end-log'].includes(message.step ?? message.type)) return
     steps.push(message)
     onStep(message.step ?? message.type)
-    take(message)
-  }
+  })
   return steps
 }
 
@@ -219,22 +218,26 @@ t.test('other code must match every output that is delivered during the transfer
   const world = await running({ paceMs: 1, diskMs: 3 })
   await world.close('b')
   world.install('b', 'refactored')
-  const { log } = storageOf(world, 'a')
-  const [append, numbers] = [log.append.bind(log), new Set<number>()]
-  let isTransferring = false
-  log.append = (entry) => {
-    const marks = entry.type === 'sent' && isTransferring ? entry.marks : []
-    for (const { channel, number } of marks) if (channel === 0) numbers.add(number)
-    append(entry)
-  }
+  const [channel] = world.pair.member('a').server.replica.ledger.channels
+  const sentAt = {}
   world.start('b')
-  watch(world, 'b', (step) => {
-    // After `save`, the primary logs deliveries as usual: only the last of each write.
-    isTransferring = step === 'begin-files' || (isTransferring && step === 'log')
+  const steps = watch(world, 'b', (step) => {
+    sentAt[step] = channel.sent
   })
   t.ok(await world.until(() => world.pair.isPaired))
-  const gaps = [...numbers].filter((number) => !numbers.has(number + 1)).length - 1
-  t.ok(numbers.size > 5 && gaps === 0, `${[...numbers]}`)
+  const blocks = storageBlocks(storageOf(world, 'a').place.crc32c, 0)
+  const numbers = new Set<number>()
+  for (const { bytes } of steps.filter(({ type }) => type === 'log')) {
+    blocks.push(bytes)
+    for (let block = blocks.next(); block; block = blocks.next()) {
+      for (const mark of block.entries.flatMap(({ marks = [] }) => marks))
+        if (mark.channel === channel.index) numbers.add(mark.number)
+    }
+  }
+  // After `save`, the primary logs deliveries as usual: only the last of each write.
+  const { 'begin-files': first, save: last } = sentAt
+  t.ok(last - first > 5)
+  t.equal([...numbers].filter((number) => number > first && number <= last).length, last - first)
 })
 
 for (const broker of ['stream', undefined]) {
@@ -244,10 +247,10 @@ for (const broker of ['stream', undefined]) {
       const world = await running({ kind: 'plain', broker })
       await world.close('b')
       await world.run(300)
-      world.start('b')
-      for (const { server } of world.pair.members) {
-        server.versions.peerSupports = (capability) => supports({ protocol: 2 }, capability)
+      world.pair.options.wraps = {
+        link: (link) => over(link, { hello: { ...link.hello, protocol: 2 } }),
       }
+      world.start('b')
       t.ok(await world.until(() => world.pair.isPaired))
       t.equal(world.snapshotsSent, broker ? 1 : 0)
     },

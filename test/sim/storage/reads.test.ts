@@ -1,7 +1,8 @@
 /** Strict queries with a disk, an arbiter and faults (docs/PROTOCOL.md#31). */
 
 import t from 'tap'
-import { assertNothingLost, storedPair } from '../scripted.js'
+import { peerOf } from '#lib/util/branded.js'
+import { assertNothingLost, storedPair, tapLink } from '../scripted.js'
 import { ids } from '../world.js'
 import { slotCount } from './readers.js'
 
@@ -32,11 +33,10 @@ t.test('many queries share a confirmation, and write nothing', async (t) => {
     ids.map((id) => [...world.disks[id].files.values()].map((file) => file.length))
   const before = bytes()
   for (const id of ids) {
-    const { peer } = world.pair.member(id).server
-    const sent = t.capture(peer, 'send', peer.send)
+    const sent = tapLink(world, peerOf(id))
     const calls = Array.from({ length: 500 }, () => query(id))
     t.ok(await world.until(() => calls.every(({ result }) => result === length), 200))
-    const rounds = sent.args().filter(([{ type }]) => type === 'ask-index').length
+    const rounds = sent.filter(({ type }) => type === 'ask-index').length
     t.ok(rounds > 0 && rounds < 100, `${rounds} rounds`)
   }
   t.strictSame(bytes(), before)
@@ -86,11 +86,10 @@ t.test('a primary that is cut off and replaced answers no query', async (t) => {
 
 t.test('a standby that confirms nothing is dropped, although no frame waits', async (t) => {
   const { world, query, length } = await idlePair()
-  const { index } = world.pair.member('b').server.reads
-  const { restore } = t.capture(index, 'answer')
+  tapLink(world, 'a', ({ type }) => (type === 'index' ? false : undefined))
   const call = query('a')
   t.ok(await world.until(() => call.result === length, 2 * world.settings.ackTimeoutMs))
-  restore()
+  tapLink(world, 'a')
   await assertNothingLost(t, world)
 })
 

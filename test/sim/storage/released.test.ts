@@ -86,7 +86,13 @@ t.test('a member whose disk fails keeps its state', async (t) => {
 })
 
 t.test('without storage, the state is dropped only for a complete snapshot', async (t) => {
+  const posted = { a: [], b: [] }
+  const step = (own) => (state, event, config) => {
+    posted[config.self].push(event.type)
+    return own(state, event, config)
+  }
   const world = stored({
+    wraps: { step },
     kind: 'plain',
     sync: undefined,
     hasArbiter: true,
@@ -97,19 +103,9 @@ t.test('without storage, the state is dropped only for a complete snapshot', asy
     init: () => ({ ...app.init(), ballast: 'x'.repeat(600_000) }),
   })
   const { primary: deposed } = await started(world, 100)
-  const posted = t.capture(
-    world.pair.member(deposed).runtime,
-    'post',
-    world.pair.member(deposed).runtime.post,
-  )
   world.pause(deposed, 2_000)
   await world.run(1_990)
   t.notOk(await world.until(() => isReleased(world, deposed), 1_000, 0.1))
-  t.match(
-    posted()
-      .map(({ args }) => args[0].type)
-      .join(),
-    'state-released,load-installed',
-  )
+  t.match(posted[deposed].join(), 'state-released,load-installed')
   t.ok(await world.until(() => world.pair.isPaired))
 })
