@@ -5,7 +5,7 @@ import { Flags, noFlags } from '#lib/storage/flags.js'
 
 function soloPrimary(sync = 'always') {
   const flags = new Flags(sync, () => false)
-  flags.beginEpoch(true, 'equal')
+  flags.beginEpoch(true, 'state-only')
   return flags
 }
 
@@ -41,7 +41,7 @@ t.test('a write has a flag only if it held at its end and still holds', async (t
   const flags = soloPrimary()
   const sealed = flags.current
   t.hasStrict(flags.beginWrite(noFlags, false), { isSolo: false, isComplete: false })
-  flags.beginEpoch(false, 'mixed')
+  flags.beginEpoch(false, 'outputs-may-differ')
   t.hasStrict(flags.beginWrite(sealed, false), { isSolo: false, isComplete: false })
 })
 
@@ -56,7 +56,7 @@ t.test('a flag that no longer holds is stale until it is revoked', async (t) => 
   const flags = soloPrimary()
   write(flags)
   t.strictSame([flags.stale, flags.hasChanged], [undefined, false])
-  flags.beginEpoch(false, 'mixed')
+  flags.beginEpoch(false, 'outputs-may-differ')
   t.equal(flags.hasChanged, true)
   for (const flag of ['isSolo', 'isComplete']) {
     t.equal(flags.stale, flag)
@@ -87,7 +87,7 @@ t.test(
 
 t.test('a follower of other code is unmatched unless it is in sync', async (t) => {
   const flags = new Flags('always', () => false)
-  flags.beginEpoch(false, 'compared')
+  flags.beginEpoch(false, 'results-before-ack')
   t.hasStrict(flags.current, { isUnmatched: true, areAccepted: false })
   flags.setMatched(true)
   t.hasStrict(flags.current, { isUnmatched: false, areAccepted: true })

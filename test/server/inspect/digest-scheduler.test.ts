@@ -5,15 +5,14 @@
 
 import t from 'tap'
 import type { ClockPort } from '#lib/ports/clock.js'
-import type { RegionPort } from '#lib/ports/region.js'
 import { DigestScheduler } from '#lib/server/inspect/digest-scheduler.js'
 import { VirtualClock } from '#lib/sim/clock.js'
 import { type Epoch, epochOf, instant } from '#lib/util/branded.js'
 import type { StateDigest } from '#lib/wire/message.js'
 
 /** Presents the fixture's digest functions as its `StateDigests`. */
-function withDigests(replica) {
-  replica.machine = { traits: {} }
+function withDigests(replica, hasIncrementalDigest = false) {
+  replica.machine = { traits: { hasIncrementalDigest } }
   replica.digests = {
     get expectedMs() {
       return replica.digestMs
@@ -176,9 +175,8 @@ function sliced(slices: number, options: { isShared?: boolean; acceptsSlices?: b
     pump() {},
     digest: ({ slice }: StateDigest) => void sent.push(String(slice?.index ?? 'whole')),
   }
-  const region = options.isShared ? ({} as RegionPort) : undefined
-  const settings = { clock, digestEvery: 1, digestSliceWork: 10, ackTimeoutMs: 500, region }
-  const scheduler = new DigestScheduler(withDigests(replica), settings)
+  const settings = { clock, digestEvery: 1, digestSliceWork: 10, ackTimeoutMs: 500 }
+  const scheduler = new DigestScheduler(withDigests(replica, options.isShared), settings)
   scheduler.begin(0, options.acceptsSlices ?? true)
   /** Processes a frame, waits `ms` and returns what was sent. */
   const frame = async (ms: number) => {

@@ -61,7 +61,7 @@ t.test('migrate must return a transferable state', (t) => {
   const snapshot = plain(0).snapshot(meta, { total: 1 })
   const after = (migrate: (state: unknown) => unknown) => {
     const app: App<unknown> = { init: fine, process: fine, deliver: fine, migrate }
-    return () => createMachine(app, undefined).restore(snapshot, fine, { version: '1' }).state
+    return () => createMachine(app).restore(snapshot, fine, undefined, { version: '1' }).state
   }
   t.strictSame(after((state) => [state])(), [{ total: 1 }])
   for (const [made, what] of [
