@@ -44,7 +44,7 @@ export function update(step) {
  * @param {readonly string[]} paths
  * @returns {string}
  */
-function digest(paths) {
+export function digest(paths) {
   const hash = createHash('sha256')
   for (const path of paths.flatMap(filesUnder)) {
     hash.update(`\0${path}\0`).update(fs.readFileSync(resolve(root, path)))

@@ -10,11 +10,17 @@
  * is loaded ahead of node, and HOTPAIR_PREBUILD makes node-gyp-build take the addon from here. A
  * test program of ctest counts as one. All output stays below .cmake/<kind>/, away from build/,
  * which node-gyp wipes.
+ *
+ * --build stops after the build. With a sanitizer, what has passed with the same inputs is counted
+ * but not repeated (pass-cache.js).
  */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
+import { findPass, keyOf, nativeKeyOf, recordPass, scriptsUsedBy } from './pass-cache.js'
+import { runSuite } from './test-run.js'
+import { selection } from './test-suites.js'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const reports = `${root}.cmake/reports`
@@ -49,6 +55,8 @@ if (kind !== 'plain' && !sanitizer) {
 const home = `${root}.cmake/${kind}`
 const parallel = String(availableParallelism())
 const counts = { passed: 0, failed: 0, skipped: 0 }
+const nativeKey = nativeKeyOf(kind, ['CMakeLists.txt', 'binding.gyp', 'package.json'])
+const addonFolder = `${home}/build/Debug`
 
 /** Runs a command, shows its output and returns it with the exit status. */
 function run(command, args, env = {}) {
@@ -80,14 +88,41 @@ function runPrograms() {
   if (!sum) console.log('ci-native: ctest ended without its sum.')
   counts.passed += sum ? Number(sum[2]) - failed : 0
   counts.failed += isGood ? failed : Math.max(failed, 1)
+  if (!sanitizer || counts.failed > 0) return
+  recordPass(`${nativeKey}-addon`, readFileSync(`${addonFolder}/hotpair.node`))
+  recordPass(nativeKey, JSON.stringify(counts))
+}
+
+function add(result) {
+  for (const name of Object.keys(counts)) counts[name] += result[name]
+}
+
+/** Counts an earlier pass with this key, and returns whether there is one. */
+function reusePass(key, name) {
+  const pass = findPass(key)
+  if (pass === undefined) return false
+  console.log(`passed before with these inputs: ${name}`)
+  add(JSON.parse(pass))
+  return true
+}
+
+/** In place of the build and the test programs. A test whose JavaScript has changed needs the addon. */
+function reuseBuild() {
+  const addon = findPass(`${nativeKey}-addon`)
+  if (addon === undefined || !reusePass(nativeKey, 'the test programs')) return false
+  // An earlier build's files would make the next one take this addon for their product.
+  rmSync(home, { recursive: true, force: true })
+  mkdirSync(addonFolder, { recursive: true })
+  writeFileSync(`${addonFolder}/hotpair.node`, addon)
+  return true
 }
 
 /** The addon's tests through JavaScript, in children that have the sanitizer's library loaded. */
-function runAddonTests() {
+async function runAddonTests() {
   // A sanitizer handles the signals that crash.test raises; crash_word_test covers them here.
   const files = readdirSync(`${root}test/native`)
     .filter((name) => name.endsWith('.test.ts') && name !== 'crash.test.ts')
-    .map((name) => `native/${name}`)
+    .map((name) => `native/${name.replace(/ts$/, 'js')}`)
   const paths = sanitizer.libraries.map((name) =>
     execFileSync('g++', [`-print-file-name=${name}`], { encoding: 'utf8' }).trim(),
   )
@@ -99,13 +134,17 @@ function runAddonTests() {
   }
   rmSync(reports, { recursive: true, force: true })
   mkdirSync(reports, { recursive: true })
-  const testEnv = Object.entries(env).map(([name, value]) => `--env=${name}=${value}`)
-  const { isGood, output } = run('node', ['scripts/test.js', ...testEnv, ...files])
-  const sum = /^(\d+) passed, (\d+) failed, (\d+) skipped$/m.exec(output)
-  counts.passed += Number(sum?.[1] ?? 0)
-  counts.failed += isGood ? 0 : Math.max(Number(sum?.[2] ?? 0), 1)
-  counts.skipped += Number(sum?.[3] ?? 0)
+  const keys = new Map(
+    files.map((name) => [name, keyOf(scriptsUsedBy(`build-dev/test/${name}`), [nativeKey, name])]),
+  )
+  const results = await runSuite(
+    selection(files.filter((name) => !reusePass(keys.get(name), name))),
+    env,
+  )
+  results.forEach(add)
   counts.failed += reportCount()
+  if (counts.failed > 0) return
+  for (const result of results) recordPass(keys.get(result.name), JSON.stringify(result))
 }
 
 /** Shows what AddressSanitizer reported and counts it: any error, and leaks made by our code. */
@@ -118,9 +157,11 @@ function reportCount() {
   return ours.length
 }
 
-if (build()) {
-  runPrograms()
-  if (sanitizer) runAddonTests()
+const isReused = reuseBuild()
+if (isReused || build()) {
+  if (process.argv.includes('--build')) process.exit(0)
+  if (!isReused) runPrograms()
+  if (sanitizer) await runAddonTests()
 } else {
   console.log(`ci-native: the ${kind} build failed.`)
   counts.failed++

@@ -10,13 +10,15 @@ import { availableParallelism } from 'node:os'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { main, root } from './command.js'
+import { findPass, nativeKeyOf, recordPass } from './pass-cache.js'
 
 const exempt = readFileSync(join(root, 'scripts/clang-tidy-exempt.txt'), 'utf8').split('\n')
-const files = ['native', 'benchmarks', 'examples', 'test']
+const sources = ['native', 'benchmarks', 'examples', 'test']
   .flatMap((folder) =>
     readdirSync(join(root, folder), { recursive: true }).map((name) => `${folder}/${name}`),
   )
-  .filter((path) => /\.[ch]pp$/.test(path) && !exempt.includes(path))
+  .filter((path) => /\.[ch]pp$/.test(path))
+const files = sources.filter((path) => !exempt.includes(path))
 
 const flags = [
   '-std=c++20',
@@ -54,6 +56,8 @@ function runs() {
 }
 
 await main(async () => {
+  const key = nativeKeyOf(`clang-tidy ${flags}`, ['.clang-tidy', ...sources])
+  if (findPass(key)) return console.log('clang-tidy: these inputs have passed before.')
   const remaining = runs().values()
   /** @type {string[]} */
   const findings = []
@@ -69,5 +73,6 @@ await main(async () => {
   }
   await Promise.all(Array.from({ length: availableParallelism() }, work))
   if (findings.length > 0) throw new Error(findings.join('\n'))
+  recordPass(key, '')
   console.log(`clang-tidy: no findings in ${files.length} file(s).`)
 })

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 
-const fileTimeoutMs = 900_000
+const fileTimeoutMs = Math.max(900_000, 1_000 * Number(process.env['TAP_TIMEOUT'] ?? 0))
 const files = process.argv.splice(2).map((file) => resolve(file))
 // tap names the folders of fixtures after the main file.
 process.argv[1] = files[0] ?? ''

@@ -35,7 +35,7 @@ export async function runJob(job) {
   // In a process group of its own, so that whatever it started ends with it.
   const child = spawn(file, rest, {
     cwd: root,
-    env: { TAP_TIMEOUT: '300', ...process.env, ...env },
+    env: { TAP_TIMEOUT: hasLowPriority ? '3600' : '300', ...process.env, ...env },
     stdio: ['ignore', log, log],
     detached: true,
     timeout: hasLowPriority ? 3 * hardTimeoutMs : hardTimeoutMs,

@@ -9,39 +9,8 @@
 import { rmSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { main } from './command.js'
-import { runJob } from './test-job.js'
+import { runSuite } from './test-run.js'
 import { coverageFolder, selection, suites } from './test-suites.js'
-
-/** @import { Job, Suite } from './test-suites.js' */
-
-const total = { passed: 0, failed: 0, skipped: 0 }
-/** @type {string[]} */
-const failures = []
-
-/**
- * @param {Job} job
- * @param {Suite} suite
- * @returns {Promise<void>}
- */
-async function runAndReport(job, { failsOnSkip }) {
-  const start = performance.now()
-  const { passed, failed, skipped, output, cpuSeconds } = await runJob(job)
-  const faults = failed + (failsOnSkip ? skipped : 0)
-  total.passed += passed
-  total.failed += faults
-  total.skipped += failsOnSkip ? 0 : skipped
-  const seconds = ((performance.now() - start) / 1000).toFixed(1).padStart(6)
-  console.log(
-    `${faults > 0 ? 'FAIL' : 'ok  '} ${seconds} s ${cpuSeconds.toFixed(1).padStart(5)} s CPU  ${job.name}`,
-  )
-  for (const skip of output.match(/ok \d+ .*# SKIP.*/g) ?? []) console.log(`  | ${skip}`)
-  if (faults === 0) return
-  failures.push(`# failed: ${job.name} ${/(?<=not ok \d+ ).*/.exec(output) ?? ''}`)
-  const withoutPasses = output.replace(/^ *(ok \d.*|1\.\.\d+|# Subtest.*)?\n/gm, '')
-  console.log(withoutPasses.replace(/^/gm, '  | '))
-}
-
-for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(130))
 
 await main(async () => {
   const { values, positionals } = parseArgs({
@@ -56,25 +25,10 @@ await main(async () => {
   const env = Object.fromEntries(values.env.map((each) => each.split(/=(.*)/)))
   if (suite.after) rmSync(coverageFolder, { recursive: true, force: true })
 
-  const queue = suite.jobs.values()
-  /** @type {Promise<void>[]} */
-  const computations = []
-  const work = async () => {
-    for (const job of queue) {
-      if (job.lane === 'timed') await Promise.all(computations)
-      const ended = runAndReport({ ...job, env: { ...job.env, ...env } }, suite)
-      if (job.lane === 'computing') computations.push(ended)
-      await ended
-    }
-  }
-  const workInBackground = async () => {
-    for (const job of suite.background ?? [])
-      await runAndReport({ ...job, env: { ...job.env, ...env }, hasLowPriority: true }, suite)
-  }
-  await Promise.all([...Array.from({ length: suite.concurrency }, work), workInBackground()])
-  for (const job of suite.after ?? []) await runAndReport(job, suite)
-
-  for (const failure of failures) console.log(failure)
-  console.log(`${total.passed} passed, ${total.failed} failed, ${total.skipped} skipped`)
-  process.exitCode = total.failed === 0 ? 0 : 1
+  const results = await runSuite(suite, env)
+  /** @type {(key: 'passed' | 'failed' | 'skipped') => number} */
+  const total = (key) => results.reduce((sum, result) => sum + result[key], 0)
+  for (const { name, failed } of results) if (failed > 0) console.log(`FAIL ${name}`)
+  console.log(`${total('passed')} passed, ${total('failed')} failed, ${total('skipped')} skipped`)
+  process.exitCode = total('failed') === 0 ? 0 : 1
 })

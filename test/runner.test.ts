@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** The test runner never counts a broken test file as passed. */
 import { writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'

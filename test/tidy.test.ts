@@ -1,3 +1,4 @@
+// suite: lint
 /**
  * The structural rules of the project, on its sources as text: imports, clocks, purity, links.
  *

@@ -1,3 +1,4 @@
+// suite: integration
 /**
  * docs/CLI.md lists every command with the options and exit codes of its help. Each command
  * accepts those options, and has an example and `--json`.

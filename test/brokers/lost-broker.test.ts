@@ -1,3 +1,4 @@
+// suite: integration, timed
 /** A primary that alone has lost its broker, in a service with a witness and storage. */
 
 import { join } from 'node:path'

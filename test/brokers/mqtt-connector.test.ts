@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** The MQTT connector without a member, so that a test controls the gate and the answers. */
 
 import { connectAsync } from 'mqtt'

@@ -1,3 +1,4 @@
+// suite: full
 /** `hotpair/mqtt` under twenty faults of the primary, and under faults that outlast a keep-alive. */
 
 import { setTimeout as sleep } from 'node:timers/promises'

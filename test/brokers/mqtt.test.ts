@@ -1,3 +1,4 @@
+// suite: integration, timed
 /** `hotpair/mqtt` against mosquitto. Each test has its own topics, so several run at once. */
 
 import { execFileSync, spawn } from 'node:child_process'

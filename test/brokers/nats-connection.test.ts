@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** The connection: a broker that is away, credentials, permissions, TLS, accounts and leaf nodes. */
 
 import { execFileSync } from 'node:child_process'

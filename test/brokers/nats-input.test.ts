@@ -1,3 +1,4 @@
+// suite: integration, timed
 /** The input stream: losses, unsuitable streams, unusable messages and back-pressure. */
 
 import { nats } from 'hotpair/nats'

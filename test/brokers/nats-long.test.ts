@@ -1,3 +1,4 @@
+// suite: full
 /** The NATS tests that wait for timeouts or start many processes. */
 
 import { eventually, shortTiming } from '../support/timing.js'

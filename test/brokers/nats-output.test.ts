@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** Output streams: exactly once, restarts without storage, and conflicts. */
 
 import { headers } from '@nats-io/transport-node'

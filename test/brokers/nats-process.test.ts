@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** Members in processes of their own: kills, cold starts, and a clean exit. */
 
 import { assertCleanExit, assertNoConflict, processesOf } from './nats-processes.js'

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** Beside release 0.3.0, effects and timers follow that release's rules. */
 
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** A log replays as it ran, although later releases give the same handlers other results. */
 
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** Files written by release 0.1.0, and by each format of `storage`, open with all their content. */
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'

@@ -1,3 +1,4 @@
+// suite: integration, timed
 /** The public surface of release 0.1.0 still exists. */
 import t from 'tap'
 import { assertFacts } from './facts.js'

@@ -1,3 +1,4 @@
+// suite: integration
 /**
  * The option `certificate`: mistakes that the peer would find at the next reconnect are found when
  * the member opens, and reported by option and file.

@@ -1,3 +1,4 @@
+// suite: full, computing
 /**
  * Explores breadth first, with the real `step`, every state that two members can reach.
  *

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** `hotpair dev` with code that is not deterministic, stands still or crashes. */
 
 import { once } from 'node:events'

@@ -1,3 +1,4 @@
+// suite: quick, alone
 import t from 'tap'
 import { addNewProperties, outlineOf } from '#lib/dev/worker/new-properties.js'
 import { ClassRegistry } from '#lib/service/replicated/classes/registry.js'

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** The page of `hotpair dev` in Chromium, and who may use its port. */
 
 import { once } from 'node:events'

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** What `hotpair dev` keeps through kills, edits and restarts. */
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'

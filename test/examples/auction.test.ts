@@ -1,3 +1,4 @@
+// suite: integration, timed
 /** examples/auction in Chromium. The page and each member have an origin of their own. */
 
 import { once } from 'node:events'

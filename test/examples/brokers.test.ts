@@ -1,3 +1,4 @@
+// suite: integration, timed
 /** `npm run example`: each connector's example is short, and survives a kill of its primary. */
 
 import { execFile } from 'node:child_process'

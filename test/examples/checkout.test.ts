@@ -1,3 +1,4 @@
+// suite: integration, alone
 import { fileURLToPath } from 'node:url'
 import { connect } from 'hotpair/client'
 import t from 'tap'

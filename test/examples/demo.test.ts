@@ -1,3 +1,4 @@
+// suite: integration, alone
 /**
  * Unit tests of the demo's oracle, comparison, record loader and command line. The comparison must
  * detect errors, or a passing demo would prove nothing.

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** `npm run flights`: tables in real processes, through kills, a deployment and a cold start. */
 
 import { execFile } from 'node:child_process'

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** examples/nginx with Debian's nginx, and pages in Chromium. `test:full` passes `firefox`. */
 
 import { doesNotMatch, equal } from 'node:assert/strict'

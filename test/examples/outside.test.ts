@@ -1,3 +1,4 @@
+// suite: integration, alone
 /**
  * Tests the demo's source, sink, intake and sink link over real sockets: resending, confirmation,
  * and behaviour when the other end is slow, invalid or gone.

@@ -1,3 +1,4 @@
+// suite: integration, timed
 /** The example of docs/REPLAY.md diverges, and `hotpair replay` finds the call that caused it. */
 
 import { spawnSync } from 'node:child_process'

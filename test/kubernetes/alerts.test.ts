@@ -1,3 +1,4 @@
+// suite: full
 /** The chart's alerts among other releases. test/operator/metrics.test.ts tests each rule's condition. */
 
 import { spawnSync } from 'node:child_process'

@@ -1,3 +1,4 @@
+// suite: full
 /** What the chart renders for values that the test cluster does not run. */
 
 import { spawnSync } from 'node:child_process'

@@ -1,3 +1,4 @@
+// suite: full
 /** The values of the released charts keep their effect, and an upgrade finds the same objects and volumes. */
 
 import { readFileSync } from 'node:fs'

@@ -1,3 +1,4 @@
+// suite: integration, timed
 /**
  * Members with certificates in addition to the secret, from the first start to expiry.
  */

@@ -1,3 +1,4 @@
+// suite: quick, alone
 /**
  * Determinism in a whole pair: timers arrive as frames on both members, digests detect divergence,
  * and the trap names its source.

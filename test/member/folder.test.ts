@@ -1,3 +1,4 @@
+// suite: integration
 /**
  * The option `folder` with real members: what a restarted member remembers and does, and how
  * unusable folders and files are handled.

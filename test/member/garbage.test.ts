@@ -1,3 +1,4 @@
+// suite: quick, alone
 /**
  * Garbage on every port of a pair, at every stage of its life: it is dropped and counted, its
  * connections are closed, and the pair does its work as if nothing had come.

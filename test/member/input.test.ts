@@ -1,3 +1,4 @@
+// suite: quick, timed
 /**
  * Inputs that are refused: too large, malformed, out of order, too many, too late. Each rejection
  * has a code, nothing is half accepted, and the same (source, seq) is taken when it comes again.

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** A plain state of 50 MB is transferred and compared. */
 
 import { serialize } from 'node:v8'

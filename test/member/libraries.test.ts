@@ -1,3 +1,4 @@
+// suite: quick, alone
 /** `snapshot`, `restore` and `replicateGlobals` let an application keep a library in its state. */
 
 import { randomUUID } from 'node:crypto'

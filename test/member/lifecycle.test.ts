@@ -1,3 +1,4 @@
+// suite: integration
 /**
  * Opening, watching and closing members: signals, events, `until`, intake, `read` and disposal.
  * Many openings in a row leak no descriptor, timer or port.

@@ -1,3 +1,4 @@
+// suite: quick, timed
 /**
  * An observer next to a working member: what it emits, and that nothing waits for it.
  */

@@ -1,3 +1,4 @@
+// suite: integration
 /** Problems show in the status of both members, and a loss of state is never silent. */
 
 import { mkdirSync } from 'node:fs'

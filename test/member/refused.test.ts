@@ -1,3 +1,4 @@
+// suite: integration
 /**
  * Mismatched peers are each refused and named in one event. The member keeps working and pairs with
  * a matching peer, and an unauthenticated client learns nothing.

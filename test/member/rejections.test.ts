@@ -1,3 +1,4 @@
+// suite: integration, timed
 /**
  * A working pair and an eavesdropper without the secret: no role changes, no output is lost or
  * duplicated, and rejected traffic is counted and reported.

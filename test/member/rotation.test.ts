@@ -1,3 +1,4 @@
+// suite: integration
 /**
  * A pair goes from one secret to another without a stop: each member is started again with both,
  * then with the new one first, then with the new one alone. Under load all the time, with a state

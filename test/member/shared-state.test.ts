@@ -1,3 +1,4 @@
+// suite: integration
 /**
  * Real members with a shared state, with and without a secret: transfer during writes, digest
  * comparison, takeover and switchover.

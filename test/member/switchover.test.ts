@@ -1,3 +1,4 @@
+// suite: quick, timed
 import type { Output } from 'hotpair'
 import t from 'tap'
 import { eventually, soon } from '../support/timing.js'

@@ -1,3 +1,4 @@
+// suite: quick, alone
 /**
  * The warm-up runs in the background of a member: it must finish, yield to the event loop and leave
  * nothing behind. Its benefit is measured, not tested (docs/BENCHMARKS.md).

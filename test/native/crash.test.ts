@@ -1,3 +1,4 @@
+// suite: quick, timed
 /**
  * Faults that V8 turns into exceptions (WebAssembly traps, stack overflow) are not crashes, and
  * heartbeats continue. A real crash is reported at once with its signal, even after such faults.

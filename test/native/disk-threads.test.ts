@@ -1,3 +1,4 @@
+// suite: quick, alone
 /** File calls on the addon's threads: results, errors, independence, and the end of an environment. */
 
 import { execFileSync } from 'node:child_process'

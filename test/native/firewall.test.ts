@@ -1,3 +1,4 @@
+// suite: quick, alone
 /** The detector tells a rejecting firewall from a dead process. A TCP relay plays both. */
 
 import { once } from 'node:events'

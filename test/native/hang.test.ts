@@ -1,3 +1,4 @@
+// suite: integration, timed
 /**
  * A primary in a child process blocks its event loop. Its heartbeat thread must report the stall,
  * and step down on request only if the loop really hangs.

@@ -1,3 +1,4 @@
+// suite: quick, timed
 /** Heartbeat statistics: bucket bounds, sums and differences of readings, and real counts. */
 
 import t from 'tap'

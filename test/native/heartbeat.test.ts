@@ -1,3 +1,4 @@
+// suite: quick, timed
 /**
  * The heartbeat through JavaScript: two members in one process, then a peer in a child process that
  * is killed or stopped. The failure detector is tested in C++; these tests check that its results

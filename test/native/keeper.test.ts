@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** The address-space keeper: what it may do, and that it ends with its owner however that ends. */
 
 import { spawn } from 'node:child_process'

@@ -1,3 +1,4 @@
+// suite: quick, alone
 /** The simulator's `AckRules` and the addon's thread reply alike to random streams and delegations. */
 
 import assert from 'node:assert/strict'

@@ -1,3 +1,4 @@
+// suite: quick, alone
 /** The addon's data link on loopback: the upgrade, transport, faults and the acknowledging thread. */
 
 import { spawnSync } from 'node:child_process'

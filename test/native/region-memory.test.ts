@@ -1,3 +1,4 @@
+// suite: integration, alone
 /**
  * Ownership of a region's memory, and exits of a process or worker during a transfer, which must
  * not crash, hang or leak. Each case runs in a child process, because the exit is under test.

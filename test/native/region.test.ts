@@ -1,3 +1,4 @@
+// suite: integration, alone
 /**
  * Region transfers over real connections: while the sender is being written, interrupted and
  * resumed, refused, and fed garbage. Plain copies of the bytes are the oracle.

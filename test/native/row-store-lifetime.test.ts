@@ -1,3 +1,4 @@
+// suite: quick, alone
 /** The addon's row store survives interrupts, garbage collection and the end of a worker. */
 
 import { once } from 'node:events'

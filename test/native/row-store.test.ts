@@ -1,3 +1,4 @@
+// suite: quick, alone
 /** The addon's row store gives the same results, pages and digests as the one in JavaScript. */
 
 import assert from 'node:assert/strict'

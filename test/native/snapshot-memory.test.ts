@@ -1,3 +1,4 @@
+// suite: integration, alone
 /**
  * Ownership of snapshot memory under forced garbage collection: a writer keeps its snapshot alive,
  * a taken snapshot outlives its reader, and dropped handles free their memory. Each case runs in a

@@ -1,3 +1,4 @@
+// suite: integration, timed
 /**
  * A process or worker can end in any way, at any step of a heartbeat's life, without a crash or
  * hang.

@@ -1,3 +1,4 @@
+// suite: quick, alone
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { spawnSync } from 'node:child_process'
 import inspector from 'node:inspector'

@@ -1,3 +1,4 @@
+// suite: integration
 /** Which events the status takes from the event log. */
 
 import { EventEmitter } from 'node:events'

@@ -1,3 +1,4 @@
+// suite: integration
 /** `GET /host`: a member measures its heartbeats and its host, or has its peer do so. */
 
 import { createServer } from 'node:http'

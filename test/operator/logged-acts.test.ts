@@ -1,3 +1,4 @@
+// suite: integration
 /**
  * Operator actions reach the application's log, which outlives the member's event log.
  */

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /**
  * `/metrics`: each metric follows its source and is documented, the output is valid, and each
  * example alert fires only when it should. Most statuses are edited copies of a real one, so that

@@ -1,3 +1,4 @@
+// suite: integration
 /** The server for health checks without a token. */
 
 import { once } from 'node:events'

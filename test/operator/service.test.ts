@@ -1,3 +1,4 @@
+// suite: integration
 /** A real service as operators see it: its metrics, and a certificate that clients cannot use. */
 
 import t from 'tap'

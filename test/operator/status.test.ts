@@ -1,3 +1,4 @@
+// suite: integration
 /** The status fields that are derived from a member's events. */
 
 import { type Entry, OperatorClient, serveOperator } from 'hotpair/operator'

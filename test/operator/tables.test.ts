@@ -1,3 +1,4 @@
+// suite: integration
 /** What an operator sees of a service with tables, and which changes of role are allowed. */
 
 import { OperatorClient, serveOperator } from 'hotpair/operator'

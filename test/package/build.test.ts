@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** The build scripts: what they skip, what they rebuild and what they refuse. */
 import { appendFileSync, cpSync, existsSync, rmSync, symlinkSync } from 'node:fs'
 import t from 'tap'

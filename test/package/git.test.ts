@@ -1,3 +1,4 @@
+// suite: full, computing
 import t from 'tap'
 import { assertSurvivesKill } from '../process/quick-start.js'
 import { copyRepository, Project } from './consumer.js'

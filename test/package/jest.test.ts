@@ -1,3 +1,4 @@
+// suite: full, computing
 /** The installed package under Jest, and its types in a CommonJS project on TypeScript 5. */
 
 import { cpSync, readFileSync } from 'node:fs'

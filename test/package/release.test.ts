@@ -1,3 +1,4 @@
+// suite: full, computing
 /** The cross builds: the release binaries, arm64 under QEMU, and a link for macOS. */
 import { cpSync, symlinkSync } from 'node:fs'
 import { resolve } from 'node:path'

@@ -1,3 +1,4 @@
+// suite: full
 /** The installed package with tsx, and on Bun and Deno, which run clients but no member. */
 
 import { spawn } from 'node:child_process'

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** The packed package installs without a compiler, and works where it is installed. */
 import { cpSync, existsSync, readFileSync, rmSync } from 'node:fs'
 import t from 'tap'

@@ -1,3 +1,4 @@
+// suite: full
 /**
  * Eight partitions on three hosts, with three NATS nodes and etcd, fed the demo's 200,000 flights
  * through the loss of a host, the loss of a broker node and a move.

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** Partitions of a service with tables, several in one process. */
 
 import { connectPartitions } from 'hotpair/client'

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** `hotpair run`, `status` and the client with a partitions file, on real processes and one broker. */
 
 import { execFileSync } from 'node:child_process'

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** The files of `hotpair init --partitions`, run and called. */
 
 import { execFileSync } from 'node:child_process'

@@ -1,3 +1,4 @@
+// suite: quick, alone
 /** The partition of a key, the placement, and the settings that a partitions file gives a member. */
 
 import { resolve } from 'node:path'

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** The exit code of `hotpair run` with a partitions file. */
 
 import { rm } from 'node:fs/promises'

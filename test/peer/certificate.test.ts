@@ -1,3 +1,4 @@
+// suite: integration
 /**
  * With certificates, a connection needs both a valid certificate and the secret. Both members
  * report a refusal with the same message.

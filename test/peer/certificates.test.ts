@@ -1,3 +1,4 @@
+// suite: integration
 /**
  * Reloading a member's certificate, in virtual time: a renewed one is used, an invalid one is not,
  * and expiry is reported in advance.

@@ -1,3 +1,4 @@
+// suite: integration
 /**
  * A takeover reads every packet that the dead peer had already sent, even though the connection was
  * reset and replies can no longer be written.

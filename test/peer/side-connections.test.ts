@@ -1,3 +1,4 @@
+// suite: integration
 /**
  * A side connection opens when both members request it, whichever of them sends, and never
  * otherwise.

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** `hotpair backup` of real members that are in sync, suspended, dead or waiting. */
 
 import { readdirSync, rmSync, writeFileSync } from 'node:fs'

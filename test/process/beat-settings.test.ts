@@ -1,3 +1,4 @@
+// suite: full
 /**
  * The settings that `hotpair doctor` recommends cause no false alarm on a link with a delay of 5 ±
  * 3 ms and 1% packet loss.

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** A primary that reaches neither its peer nor the witness cannot know whether it was replaced. */
 
 import { once } from 'node:events'

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** A deployed service whose standby has a blocked event loop, so that only its link's thread works. */
 
 import { existsSync, rmSync } from 'node:fs'

@@ -1,3 +1,4 @@
+// suite: full
 /** 30 stops and kills of both members lose nothing that the mode promises. */
 
 import t from 'tap'

@@ -1,3 +1,4 @@
+// suite: full
 /**
  * Tests the demo's faults and evaluation against `small-pair.ts`, a minimal pair with optional
  * bugs. The correct version must pass and the bugs must show. `demo.test.ts` tests hotpair itself.

@@ -1,3 +1,4 @@
+// suite: integration, timed
 /**
  * If the standby loses sync just as a fault is injected, the demo must not kill the member that has
  * the only copy of the state. Overload causes this by chance; these tests stop the standby instead.

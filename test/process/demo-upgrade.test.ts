@@ -1,3 +1,4 @@
+// suite: integration, timed
 /**
  * Upgrades the demo's application from version 1 to 2 and back while the stream runs, following
  * docs/UPGRADING.md with real processes.

@@ -1,3 +1,4 @@
+// suite: integration, timed
 /**
  * Runs the demo with stub members instead of a pair: one that works alone, one that is stuck and
  * one that exits.

@@ -1,3 +1,4 @@
+// suite: integration, timed
 /**
  * Runs the demo briefly from its command line, with two processes, real records and faults.
  *

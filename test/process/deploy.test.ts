@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** The procedures of docs/UPGRADING.md with `hotpair run`, under traffic. */
 
 import t from 'tap'

@@ -1,3 +1,4 @@
+// suite: full
 /**
  * No false takeover on an overloaded machine: a 30 ms window, all CPUs busy, event loops blocked
  * for 200 ms, and bursts of garbage.

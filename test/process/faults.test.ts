@@ -1,3 +1,4 @@
+// suite: integration, timed
 import t from 'tap'
 import { shortTiming } from '../support/timing.js'
 import { Driver, type MemberProcess } from './driver.js'

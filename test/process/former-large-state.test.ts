@@ -1,3 +1,4 @@
+// suite: full
 import { join } from 'node:path'
 import t from 'tap'
 import { open, portsOfPair, startAlone } from '../member/support.js'

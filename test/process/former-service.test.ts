@@ -1,3 +1,4 @@
+// suite: integration, alone
 /**
  * A rolling upgrade from each release with services: a service with storage and a witness, run by `hotpair run`,
  * under traffic from a client of each version.

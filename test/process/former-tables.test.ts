@@ -1,3 +1,4 @@
+// suite: integration, alone
 /**
  * Release 0.4.0 (member a) and this build (member b) serve one service with tables. For another
  * service, put its module in `programs`, and add a test that opens a `MixedPair` with it.

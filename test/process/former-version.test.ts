@@ -1,3 +1,4 @@
+// suite: integration, alone
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { mqtt } from 'hotpair/mqtt'

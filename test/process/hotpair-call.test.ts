@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** `hotpair call`, `query` and `watch` against the pair of `hotpair init`, and with TLS. */
 
 import { readFileSync, writeFileSync } from 'node:fs'

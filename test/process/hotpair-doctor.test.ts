@@ -1,3 +1,4 @@
+// suite: integration, timed
 /** `hotpair doctor` against real members. beat-settings.test.ts tests its recommendations. */
 
 import t, { type Test } from 'tap'

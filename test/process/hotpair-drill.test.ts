@@ -1,3 +1,4 @@
+// suite: integration, alone
 /**
  * `hotpair drill` against real members under load: every input is answered exactly once.
  */

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** `hotpair effects` and its routes, and an effect that crashes real processes. */
 
 import { connect } from 'hotpair/client'

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** `hotpair events` against real members: past events in order, and new ones with `--follow`. */
 
 import { serveOperator } from 'hotpair/operator'

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** `hotpair switchover --force` against real members: its warning, confirmation and refusals. */
 
 import { serveOperator } from 'hotpair/operator'

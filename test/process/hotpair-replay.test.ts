@@ -1,3 +1,4 @@
+// suite: integration, alone
 /**
  * `hotpair replay`: no difference for a deterministic application; otherwise the frame, the path in
  * the state and the offending call.

@@ -1,3 +1,4 @@
+// suite: integration, timed
 /** A pair set up with `hotpair init`, `check` and `run`, and its handover on a clean shutdown. */
 
 import { execFileSync } from 'node:child_process'

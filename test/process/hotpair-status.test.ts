@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** `hotpair status` against real members: the first line and the exit code have the result. */
 
 import { writeFileSync } from 'node:fs'

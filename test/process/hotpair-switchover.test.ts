@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** `hotpair switchover` against real members: through either member, or refused with a remedy. */
 
 import { serveOperator } from 'hotpair/operator'

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** The `hotpair` executable and `hotpair unit`: output, exit codes, and a unit started first. */
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /**
  * `hotpair witness` and `hotpair record`: a killed witness keeps what it acknowledged, and a second
  * one on the same folder is refused.

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** A standby whose event loop hangs, long before `hangAfterMs`, while its link's thread acknowledges. */
 
 import { existsSync, rmSync } from 'node:fs'

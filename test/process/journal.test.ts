@@ -1,3 +1,4 @@
+// suite: integration, alone
 /**
  * Journals of a real pair across a killed primary, a takeover and a resync: each replays without
  * divergence, and they agree with each other.

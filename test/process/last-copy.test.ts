@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** Real crashes, a nearly full heap and a lack of descriptors do not cost the state. */
 
 import { once } from 'node:events'

@@ -1,3 +1,4 @@
+// suite: integration, timed
 /**
  * Killing every process of a pair leaves no process and no memory behind. The only files left are
  * the units' sockets, which the next start replaces.

@@ -1,3 +1,4 @@
+// suite: full
 /** Live queries of both clients on real processes, with TLS, a witness and storage. */
 
 import { readFileSync } from 'node:fs'

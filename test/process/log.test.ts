@@ -1,3 +1,4 @@
+// suite: integration, alone
 /**
  * What `logTo` writes for a real pair during a switchover, a fault and the peer's exit.
  */

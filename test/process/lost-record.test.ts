@@ -1,3 +1,4 @@
+// suite: integration, alone
 /**
  * A witness has lost its record for good. Tests each recovery in docs/ARBITERS.md, using only
  * commands against member processes.

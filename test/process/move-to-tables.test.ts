@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** Real members move from `init` to tables, and code without tables refuses what they leave. */
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'

@@ -1,3 +1,4 @@
+// suite: full
 /**
  * Runs the nemesis briefly from its command line and checks its exit code and JSON summary.
  *

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** Running out of file descriptors fails single operations, never the process. */
 
 import { execFileSync, spawnSync } from 'node:child_process'

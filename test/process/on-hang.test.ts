@@ -1,3 +1,4 @@
+// suite: integration, timed
 /**
  * `onHang: 'kill'` with real processes. The unit kills a hung server once its peer is primary, and
  * the supervisor (here, the test) restarts it. A server that may hold the last copy of the state is

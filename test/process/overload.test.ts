@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** Slow queries and refused commands, with a witness, storage and release 0.3.0. */
 
 import { readFileSync } from 'node:fs'

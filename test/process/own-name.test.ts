@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** `hotpair run` and `hotpair witness` wait for the names that they listen on. */
 
 import { writeFileSync } from 'node:fs'

@@ -1,3 +1,4 @@
+// suite: full
 /**
  * Network faults between real hosts: one network namespace per member, two links between them, and
  * a separate wire from each to the source and the sink.

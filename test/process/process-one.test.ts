@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** `hotpair` as process 1 of a PID namespace, to which the kernel applies no default action. */
 
 import { spawnSync } from 'node:child_process'

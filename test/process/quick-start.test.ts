@@ -1,3 +1,4 @@
+// suite: quick, timed
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { assertSurvivesKill } from './quick-start.js'

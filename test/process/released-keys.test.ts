@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** A delayed copy of a request whose key was released never runs, through restarts and a rollback. */
 
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** `hotpair replay` with unusable input: a message, exit code 2, and no process left behind. */
 
 import { spawn } from 'node:child_process'

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** `hotpair replay` on a storage folder: exit codes, standard output, and that nothing is written. */
 
 import { cpSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /**
  * `hotpair replay` of an old journal with a version that has a different state layout: `migrate`
  * converts the state, and the report notes that only outputs were compared.

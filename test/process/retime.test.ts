@@ -1,3 +1,4 @@
+// suite: integration, timed
 /**
  * `retime` with the real addon: embedded, in a unit process, and with released units and servers.
  *

@@ -1,3 +1,4 @@
+// suite: integration, timed
 /** Services in real processes that are killed, frozen and switched over while clients call them. */
 
 import { EventEmitter, once } from 'node:events'

@@ -1,3 +1,4 @@
+// suite: integration, timed
 /**
  * Runs the program of docs/API.md#shared-state as two processes. The state survives exactly when one is
  * killed while paired or during a state transfer.

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** `storage` under `hotpair run`: cold starts, compaction by replay, suspect frames and backups. */
 
 import { spawnSync } from 'node:child_process'

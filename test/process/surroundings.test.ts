@@ -1,3 +1,4 @@
+// suite: full
 /**
  * Routing clients to the primary with the keepalived and HAProxy configurations in examples/.
  *

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** Queries and effects that never end, or that end their process. */
 
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** Handlers on tables that never end, end their process, or misuse it. */
 
 import { connect } from 'hotpair/client'

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /**
  * A process that contains a pair can be ended at every stage of the pair's life.
  *

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** Text from files, peers and applications cannot control a terminal or forge a log line. */
 
 import { writeFileSync } from 'node:fs'

@@ -1,3 +1,4 @@
+// suite: integration, timed
 /**
  * Unauthenticated clients at the ports of a working pair: a thousand connections at once, floods of
  * datagrams, and connections that send one byte at a time. Roles must not change, every output must

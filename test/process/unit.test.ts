@@ -1,3 +1,4 @@
+// suite: integration, timed
 /**
  * The unit as a separate process. Whether the server dies, the unit dies or their connection
  * breaks, no output is lost or repeated and nothing is left behind.

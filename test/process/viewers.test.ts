@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** Viewers of a pair under `hotpair run`, with TLS between the members, a witness and storage. */
 
 import { setTimeout as sleep } from 'node:timers/promises'

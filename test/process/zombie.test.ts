@@ -1,3 +1,4 @@
+// suite: full
 /**
  * A former primary sends nothing new when it resumes after being stopped through a takeover.
  *

@@ -1,3 +1,4 @@
+// suite: integration
 /**
  * Replaying a journal reproduces the replica's state and outputs after any sequence of operations,
  * and finds the frame of any mismatch.

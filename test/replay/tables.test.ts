@@ -1,3 +1,4 @@
+// suite: integration
 /** `hotpair replay` rehearses changed tables on a backup or a storage folder. */
 
 import { writeFileSync } from 'node:fs'

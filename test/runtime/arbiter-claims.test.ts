@@ -1,3 +1,4 @@
+// suite: quick, alone
 /** A claim whose attempts the arbiter has not answered. */
 
 import t from 'tap'

@@ -1,3 +1,4 @@
+// suite: quick, alone
 /**
  * The real clock keeps what `ClockPort` promises: never early, never within the call, in the stated
  * order.

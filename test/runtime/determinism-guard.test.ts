@@ -1,3 +1,4 @@
+// suite: quick, alone
 /** The trap catches nondeterministic calls during a frame, and affects nothing else. */
 
 import crypto, { randomUUID } from 'node:crypto'

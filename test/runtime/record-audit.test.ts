@@ -1,3 +1,4 @@
+// suite: quick, alone
 /**
  * Detection of a lost arbiter record, with responses in an order that the test chooses.
  */

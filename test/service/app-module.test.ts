@@ -1,3 +1,4 @@
+// suite: quick, alone
 /**
  * The module of a user's program, in the forms in which people export things.
  */

@@ -1,3 +1,4 @@
+// suite: integration
 /** Deliveries and effects on loopback: handovers, the status, restarts and a client of 0.2.0. */
 
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// suite: quick, alone
 /** Which modules the fingerprint covers, and when two fingerprints are equal. */
 
 import { execFileSync } from 'node:child_process'

@@ -1,3 +1,4 @@
+// suite: integration
 /** A service over HTTP, on both members, with `node:http` and in frameworks. */
 
 import { once } from 'node:events'

@@ -1,3 +1,4 @@
+// suite: integration
 /** A simulated service with more calls than it can answer. */
 
 import { defineService } from 'hotpair/service'

@@ -1,3 +1,4 @@
+// suite: quick, alone
 /** `strict` services: what the option turns on, what overrides it, and how it is deployed. */
 
 import { spawnSync } from 'node:child_process'

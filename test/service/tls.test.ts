@@ -1,3 +1,4 @@
+// suite: integration
 /** A service with TLS and a token, as other hosts must use it. */
 
 import { once } from 'node:events'

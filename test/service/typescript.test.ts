@@ -1,3 +1,4 @@
+// suite: quick, alone
 /** A TypeScript module runs where Node.js strips types, and is refused with a remedy elsewhere. */
 
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// suite: integration, computing
 /**
  * Limits reached on purpose: a full outbox, more notices than fit in a packet, full queues, and an
  * application that closes its member from `process`. The pair slows down but keeps its guarantees.

@@ -1,3 +1,4 @@
+// suite: integration, computing
 /**
  * Switchovers in virtual time: back and forth under load, and with a fault at every step from the
  * request until shortly after the new epoch's first frame. There must never be two primaries, and

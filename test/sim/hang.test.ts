@@ -1,3 +1,4 @@
+// suite: integration, computing
 /**
  * Hung event loops in virtual time: a hung primary steps down and is replaced, a hung standby is
  * dropped, and a busy one is left alone. Only the frame in which a primary hung is suspect.

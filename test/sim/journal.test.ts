@@ -1,3 +1,4 @@
+// suite: integration, computing
 /**
  * The journal of every incarnation replays to the same result, through deaths, takeovers,
  * switchovers, broken links, state transfers and split brain.

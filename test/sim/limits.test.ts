@@ -1,3 +1,4 @@
+// suite: integration, computing
 /**
  * A pair at its limits in virtual time: a primary that may have been replaced, a standby that is
  * slow, stuck or keeps losing sync, and receivers that never answer.

@@ -1,3 +1,4 @@
+// suite: integration, computing
 /**
  * A standby's link thread acknowledges while its event loop is blocked, and whatever happens next
  * loses nothing that it has acknowledged (docs/PROTOCOL.md#33).

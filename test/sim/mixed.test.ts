@@ -1,3 +1,4 @@
+// suite: integration, computing
 /**
  * A pair whose members run different application versions, in virtual time: upgrade, rollback and
  * deaths during either (docs/PROTOCOL.md, section 24).

@@ -1,3 +1,4 @@
+// suite: integration, computing
 /**
  * An observer in virtual time: it reports what a normal standby would have done, and its peer
  * behaves as if it were alone.

@@ -1,3 +1,4 @@
+// suite: integration, computing
 /** `storage/seeds.test.ts` repeats seeds of the other modes. */
 
 import { deserialize, serialize } from 'node:v8'

@@ -1,3 +1,4 @@
+// suite: integration, computing
 import t from 'tap'
 import { paths, replay } from './replay-scenarios.js'
 

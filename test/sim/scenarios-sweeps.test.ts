@@ -1,3 +1,4 @@
+// suite: full, computing
 import t from 'tap'
 import { paths, replay } from './replay-scenarios.js'
 

@@ -18,8 +18,8 @@ export const hangAfterMs = 150
 
 const worlds: World[] = []
 
-// The files of a suite share one process, and so this timeout.
-t.setTimeout(1_200_000)
+// Simulations may get only the processor time that other tests leave.
+t.setTimeout(3_600_000)
 t.afterEach(() => {
   for (const { outputs, findings, settings } of worlds.splice(0)) {
     outputs.checkRepeats()

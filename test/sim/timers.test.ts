@@ -1,3 +1,4 @@
+// suite: integration, computing
 /**
  * Application timers on members whose clocks differ: each fires once and in order, whichever member
  * is primary, and pair time never goes back.

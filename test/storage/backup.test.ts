@@ -1,3 +1,4 @@
+// suite: integration
 /** What `restore` makes of right and wrong files, and what it leaves in the folder. */
 
 import { mkdirSync, readdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs'

@@ -1,8 +1,9 @@
+// suite: integration
 /** A call of a member's own client that waits for an index delays no other caller. */
 
 import { defineService, event, table } from 'hotpair/service'
-import { simulateService } from 'hotpair/testing'
 import t from 'tap'
+import { SimulatedService } from '#lib/testing/simulate-service.js'
 import { portsOfPair, startAlone } from '../member/support.js'
 import { failureOf, openServer } from '../service/support.js'
 import { eventually, soon } from '../support/timing.js'
@@ -53,18 +54,29 @@ function track(calls) {
   return progress
 }
 
+/** A call usually advances time, which concurrent calls must leave to the test. */
+class ConcurrentService extends SimulatedService {
+  run(promise) {
+    return promise
+  }
+
+  settle(promise) {
+    return super.run(promise)
+  }
+}
+
 /** Both members will run version 2. Once `next` is primary, its rewrite takes `rowMs` for each row. */
 async function beforeRewrite(rowCount, { seed = 1, rowMs = 0.02 } = {}) {
-  const pair = await simulateService(serviceOf(), { seed })
-  for (let count = 0; count < rowCount; count += 2_000) await pair.call('load', 2_000)
+  const pair = new ConcurrentService(serviceOf(), { seed })
+  for (const id of ['a', 'b']) pair.start(id)
+  await pair.until(() => pair.isPaired)
+  const run = (promise) => pair.settle(promise)
+  for (let count = 0; count < rowCount; count += 2_000) await run(pair.call('load', 2_000))
   const [former, next] = pair.primary === 'a' ? ['a', 'b'] : ['b', 'a']
   const service = serviceOf(() => pair.primary === former || pair.clock.spend(rowMs))
   for (const id of [former, next]) pair.install(id, { service })
   pair.restart(next)
   await pair.until(() => pair.isPaired)
-  // `pair.call` advances time, which concurrent calls must leave to the test.
-  const run = pair.run.bind(pair)
-  pair.run = (promise) => promise
   const switchover = async () => {
     pair.switchover()
     await pair.until(() => pair.primary === next)

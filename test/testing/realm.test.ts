@@ -1,3 +1,4 @@
+// suite: quick, alone
 /** The Jest preset in a realm like Jest's. test/package/jest.test.ts runs Jest itself. */
 
 import assert from 'node:assert/strict'

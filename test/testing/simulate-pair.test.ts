@@ -1,3 +1,4 @@
+// suite: quick, alone
 /**
  * `hotpair/testing` itself: the example passes, a broken application is detected, and a run depends
  * only on its seed.

@@ -1,3 +1,4 @@
+// suite: full, computing
 /** Compiles each C++ header, which takes too long for `npm run lint`. */
 import t from 'tap'
 import { assertRule } from './assert-rule.js'

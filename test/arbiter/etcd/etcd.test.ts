@@ -1,3 +1,4 @@
+// suite: integration
 /**
  * The etcd client against a real etcd: the contract, restarts, slow and lost responses, several
  * endpoints, authentication and TLS.

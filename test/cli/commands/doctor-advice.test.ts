@@ -1,3 +1,4 @@
+// suite: integration
 /**
  * Recommended heartbeat settings: `openMember` accepts them, they pass the doctor's own check, and
  * worse measurements never make them tighter.

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** Storage folders, a backup and partition files written by release 0.2.0 open with all their content. */
 
 import { readFileSync, writeFileSync } from 'node:fs'

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** Folders, a backup and settings files of release 0.3.0 open with all their content. */
 
 import { readFileSync } from 'node:fs'

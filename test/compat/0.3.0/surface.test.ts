@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** What release 0.3.0 added to the public surface still exists. `npm run typecheck` checks its types. */
 
 import t from 'tap'

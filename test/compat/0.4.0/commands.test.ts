@@ -1,3 +1,4 @@
+// suite: full
 /** What release 0.4.0 added to the command line still exists. */
 
 import t from 'tap'

@@ -1,3 +1,4 @@
+// suite: full
 /** The types of release 0.4.0 are also found by a compiler that ignores the package's `exports`. */
 
 import { copyFileSync } from 'node:fs'

@@ -1,3 +1,4 @@
+// suite: full
 /** The other data of release 0.4.0: folders, backups, permits, notes, a journal and `hotpair dev` states. */
 
 import { copyFileSync } from 'node:fs'

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** Tables that release 0.4.0 has stored open with all their content. See also stored-variants.test.ts. */
 
 import t from 'tap'

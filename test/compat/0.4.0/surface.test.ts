@@ -1,3 +1,4 @@
+// suite: quick, alone
 /** What release 0.4.0 added to the library still exists. `npm run typecheck` checks its types. */
 
 import t from 'tap'

@@ -1,3 +1,4 @@
+// suite: integration, timed
 /** A short nemesis run with a service, storage and a witness, as real processes on loopback. */
 
 import t from 'tap'

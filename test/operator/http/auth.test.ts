@@ -1,3 +1,4 @@
+// suite: integration
 /** Access control: tokens, lockout, and cross-site requests. */
 
 import type { Entry } from 'hotpair/operator'

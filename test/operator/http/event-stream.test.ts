@@ -1,3 +1,4 @@
+// suite: integration
 /**
  * The event stream under backpressure: a slow reader gets every retained entry, and a stalled one
  * costs little memory and is disconnected.

@@ -1,3 +1,4 @@
+// suite: integration
 /**
  * Forced promotion over HTTP: either member accepts and records it, and it is refused if there is
  * a primary, even one that is reachable only over HTTP.

@@ -1,3 +1,4 @@
+// suite: integration
 /** A member relays its peer's status and events, and does not hang when the peer does. */
 
 import { createServer } from 'node:http'

@@ -1,3 +1,4 @@
+// suite: integration
 /** Refused requests are recorded without pushing the pair's events out of the event log. */
 
 import t from 'tap'

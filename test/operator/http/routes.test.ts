@@ -1,3 +1,4 @@
+// suite: integration
 import {
   type Entry,
   type Logger,

@@ -1,3 +1,4 @@
+// suite: integration
 /** `silentMs` stays within `tookMs`, even if the event loop stalls before the response. */
 
 import t from 'tap'

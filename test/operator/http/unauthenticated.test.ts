@@ -1,3 +1,4 @@
+// suite: integration, alone
 /**
  * Unauthenticated clients may send any bytes, endlessly, slowly or not at all, on any number of
  * connections. The member and its operator server keep working.

@@ -1,3 +1,4 @@
+// suite: integration, timed
 /**
  * After each kind of fault, `/status` of both members, `/metrics`, `/events`, the commands `status`
  * and `events`, and the page must agree. The members are real processes and receive real signals.

@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** The page's token prompt, and its fallback when operator servers stop responding. */
 
 import type { Browser } from 'playwright-core'

@@ -1,3 +1,4 @@
+// suite: integration
 /** The contrast of the page's colours. */
 
 import { readFileSync } from 'node:fs'

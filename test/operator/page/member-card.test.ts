@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** What the member cards show, also for a member that reports only the keys of release 0.1.0. */
 
 import type { MemberStatus, PairStatus } from 'hotpair/operator'

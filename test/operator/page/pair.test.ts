@@ -1,3 +1,4 @@
+// suite: integration, alone
 /**
  * The page in a browser, against the demo's pair. Switchovers and failures must leave the output
  * stream intact.

@@ -1,3 +1,4 @@
+// suite: integration
 /** The figures that the page derives from successive polls. */
 
 import t from 'tap'

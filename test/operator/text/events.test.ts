@@ -1,3 +1,4 @@
+// suite: integration
 /** The description of every event, as the command line, the log and the page show it. */
 
 import t from 'tap'

@@ -1,3 +1,4 @@
+// suite: integration
 /** Numbers and sentences as the command line and the page show them. */
 
 import t from 'tap'

@@ -1,3 +1,4 @@
+// suite: integration
 /** The state digest: unchanged by a snapshot and restore, and different for different states. */
 
 import { serialize } from 'node:v8'

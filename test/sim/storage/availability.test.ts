@@ -1,3 +1,4 @@
+// suite: integration, computing
 /** Faults that the availability check (S9) has found. */
 
 import t from 'tap'

@@ -1,3 +1,4 @@
+// suite: integration, computing
 /** When each member compacts, and how it does so with little memory. */
 
 import t from 'tap'

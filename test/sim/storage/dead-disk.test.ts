@@ -1,3 +1,4 @@
+// suite: integration, computing
 /** A solo primary whose disk fails, and the solo flag that stays on it (docs/PROTOCOL.md#26). */
 
 import t from 'tap'

@@ -1,3 +1,4 @@
+// suite: integration, computing
 /** The rules of a deployment (docs/UPGRADING.md), one scenario each. */
 
 import t from 'tap'

@@ -1,3 +1,4 @@
+// suite: integration, computing
 /** The end note tells a log that has lost its end from a torn write, and causes no other damage. */
 
 import t from 'tap'

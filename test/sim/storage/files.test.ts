@@ -1,3 +1,4 @@
+// suite: integration, computing
 /** Files that vanish under a member, writes that only seem stored, and deaths during recovery. */
 
 import t from 'tap'

@@ -1,3 +1,4 @@
+// suite: integration, computing
 /** A standby that joins from the primary's files, so that the primary takes no snapshot. */
 
 import t from 'tap'

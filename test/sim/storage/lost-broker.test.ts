@@ -1,3 +1,4 @@
+// suite: integration, computing
 /** When a primary without its broker steps down, with a service, storage and an arbiter. */
 
 import t from 'tap'

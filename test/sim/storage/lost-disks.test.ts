@@ -1,3 +1,4 @@
+// suite: integration, computing
 /** Disks that are missing, outdated or failing, together with clean stops and an arbiter. */
 
 import t from 'tap'

@@ -1,3 +1,4 @@
+// suite: integration, computing
 /** A member starts alone from a copy of its disk that is too recent for the arbiter to notice. */
 
 import t from 'tap'

@@ -1,3 +1,4 @@
+// suite: integration, computing
 /** The crashes of an effect are counted across cold starts. */
 
 import t from 'tap'

@@ -1,3 +1,4 @@
+// suite: integration, computing
 /** Strict queries with a disk, an arbiter and faults (docs/PROTOCOL.md#31). */
 
 import t from 'tap'

@@ -1,3 +1,4 @@
+// suite: integration, computing
 /** A joining member that has no memory for two states. */
 
 import t from 'tap'

@@ -1,3 +1,4 @@
+// suite: integration, computing
 /** A price file changes, so a replay of the log gives the same replies and another state. */
 
 import t from 'tap'

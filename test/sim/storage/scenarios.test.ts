@@ -1,3 +1,4 @@
+// suite: integration, computing
 /** The rules of `storage` (docs/STORAGE.md), one scenario each. */
 
 import t from 'tap'

@@ -1,3 +1,4 @@
+// suite: integration, computing
 /** Damage that appears in the files of a running member is found, and repaired from its memory. */
 
 import t from 'tap'

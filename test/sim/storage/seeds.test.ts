@@ -1,3 +1,4 @@
+// suite: integration, computing, alone
 /** A fixed batch of the seeds of `npm run sim -- --storage`, and the canaries that they must find. */
 
 import t from 'tap'

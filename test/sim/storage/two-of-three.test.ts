@@ -1,3 +1,4 @@
+// suite: integration, computing
 /** A service with storage continues with any two of its members and its arbiter. */
 
 import t from 'tap'

@@ -1,3 +1,4 @@
+// suite: integration, computing
 /** A slow or failed party does not keep the others waiting (docs/TIMING.md#waits-and-deadlines). */
 
 import t from 'tap'
