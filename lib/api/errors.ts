@@ -66,7 +66,7 @@ export const errorCodes = {
   /** @deprecated Never raised: a full outbox pauses intake or resynchronizes the standby. */
   ERR_HOTPAIR_OUTBOX_FULL: 'deprecated and never raised',
   ERR_HOTPAIR_STATE:
-    'the state, or a value that a strict handler stores, cannot be transferred whole; the previous state is kept',
+    'the state, or a value that a strict handler stores, cannot be transferred whole, a query has tried to write, or init() has failed; any previous state is kept',
   ERR_HOTPAIR_STATE_LOST: 'the pair started with empty state although an earlier history is known',
   ERR_HOTPAIR_LAST_COPY: 'the only current copy of the state was closed',
   ERR_HOTPAIR_CLOCK: "`ctx.now` is far from the primary's wall clock",
