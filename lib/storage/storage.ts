@@ -13,33 +13,30 @@ import type { Timer } from '../ports/clock.js'
 import type { ServerEvents, ServerOptions } from '../ports/server.js'
 import type { StorageOptions, StoragePlace } from '../ports/storage.js'
 import type { LoggedFrame } from '../server/replica/frame-log.js'
-import { type FrameLine, findLostFrames, type HeldFrames } from '../server/replica/lost-frames.js'
+import type { HeldFrames } from '../server/replica/lost-frames.js'
 import type { Replica } from '../server/replica/replica.js'
 import { digestsOf } from '../server/replica/results.js'
 import type { SoloLog } from '../server/replica/solo-log.js'
 import type { StorageOwner, StoragePort } from '../server/server.js'
 import type { TransferMethod } from '../server/transfer/method.js'
 import type { FilesRequest, IncomingFiles, IncomingLog } from '../server/transfer/stored.js'
-import {
-  comparesBeforeAck,
-  expectsEqualState,
-  type VerificationMode,
-} from '../server/verification/policy.js'
-import { epochOf, millis, peerOf } from '../util/branded.js'
+import { expectsEqualState, type VerificationMode } from '../server/verification/policy.js'
+import { epochOf, millis } from '../util/branded.js'
 import type { LogPosition, RenumberEntry, SentMark } from '../wire/storage-entries.js'
 import type { BeginFilesMessage, PositionMessage } from '../wire/storage-messages.js'
 import { CommittedFrames } from './committed-frames.js'
 import { Compaction } from './compaction.js'
 import { CompactionTurns } from './compaction-turns.js'
-import { FileReceiver, fileSender, type ReceivedFiles } from './file-transfer.js'
+import { FileReceiver, type ReceivedFiles } from './file-transfer.js'
 import { Flags } from './flags.js'
 import { StorageFolder } from './folder.js'
 import type { CheckScope } from './folder-watch.js'
+import { type HeldParts, heldFramesOf, refuseOlderState } from './held-state.js'
 import { StorageLog } from './log.js'
-import type { LogSource } from './log-feed.js'
-import { LogReceiver, logSender, logStartFor } from './log-transfer.js'
+import { LogReceiver } from './log-transfer.js'
 import { type LoggedResults, ResultRecorder } from './logged-results.js'
 import { StateRecorder } from './logged-states.js'
+import { OutgoingTransfers } from './outgoing-transfers.js'
 import { captureSnapshot, type LogPlayer } from './player.js'
 import type { Recovery } from './recovery.js'
 import type { StateSnapshot } from './snapshot-file.js'
@@ -81,6 +78,7 @@ export class Storage<State> implements StoragePort<State> {
   readonly #startup: Startup<State>
   readonly #compaction: Compaction
   readonly #upkeep: Upkeep
+  readonly #outgoing: OutgoingTransfers<State>
   readonly #results = new ResultRecorder((bytes) => this.log.append({ type: 'part', bytes }))
   readonly #states: StateRecorder
   readonly #committed = new CommittedFrames()
@@ -103,8 +101,6 @@ export class Storage<State> implements StoragePort<State> {
   #loggedSent: number[] = []
   /** The results of the last recovered frames, which the log lacks. */
   #unloggedResults: readonly LoggedResults[] = []
-  /** Transfers to other code, which must match every output. Otherwise a write has only the last. */
-  #comparedTransfers = 0
   #phase: Phase = { type: 'starting' }
   #timer: Timer | undefined
   #checkTimer: Timer | undefined
@@ -168,9 +164,10 @@ export class Storage<State> implements StoragePort<State> {
       onRecovered: (recovery, player) => this.#onRecovered(recovery, player),
       watchFiles: () => this.#beginWaiting(),
     })
+    this.#outgoing = this.#createOutgoing()
     replica.onAltered = () => this.mark('altered')
     replica.isOriginProtected = () => this.#committedFrames !== 0
-    replica.checkSuccessor = (next) => this.#refuseOlderState(next)
+    replica.checkSuccessor = (next) => refuseOlderState(this.#heldParts, next)
     if (!this.#logsResults) return
     replica.onLoggedResults = (position, digests) => {
       if (!this.#startup.isRecovering && !this.#isAltered) this.#results.add(position, digests)
@@ -272,54 +269,28 @@ export class Storage<State> implements StoragePort<State> {
   // State transfers
 
   get held(): HeldFrames | undefined {
-    const { heldHistory: history, epochHistory } = this.#replica
-    const { epochs } = epochHistory
-    const { member, settings } = this.#options.head
-    const own = { member, history, hasArbiter: (settings['arbiter'] ?? 'none') !== 'none' }
-    const { blocked } = this.#startup
-    if (blocked?.mark) {
-      const { frameEpoch: epoch, frames, isSolo, areAccepted = false } = blocked.mark
-      const unread = epoch > this.#replica.epoch ? [{ epoch, at: epochHistory.frames }] : []
-      const end = { epochs: [...epochs, ...unread], frames, isUnread: true }
-      if (isSolo) return { ...own, ...end, areAccepted: true }
-      // Frames that a damaged disk cannot give are not worth an outage, unless they are known to count.
-      const isDamaged = blocked.error.code === 'ERR_HOTPAIR_STORAGE_DAMAGED'
-      return {
-        ...own,
-        ...end,
-        areAccepted: areAccepted && !isDamaged,
-        committed: blocked.committed,
-      }
+    return heldFramesOf(this.#heldParts)
+  }
+
+  get #heldParts(): HeldParts<State> {
+    return {
+      head: this.#options.head,
+      replica: this.#replica,
+      log: this.log,
+      flags: this.#flags,
+      startup: this.#startup,
+      acceptedFrames: () => this.#committedFrames,
+      committedFrames: () => {
+        this.#noteCommitted()
+        return this.#committed.frames
+      },
     }
-    if (history === undefined) return undefined
-    const accepted = this.#committedFrames
-    const frames = accepted ?? Math.max(epochHistory.frames, this.log.frames)
-    const { isSolo, areAccepted = false } = this.#flags.current
-    if (accepted !== undefined || isSolo) return { ...own, epochs, frames, areAccepted: true }
-    this.#noteCommitted()
-    return { ...own, epochs, frames, areAccepted, committed: this.#committed.frames }
   }
 
   /** Known only to a former primary that has not restarted since. */
   get #committedFrames(): number | undefined {
     const { acceptedFrames } = this.#soloLog
     return Number.isFinite(acceptedFrames) ? acceptedFrames : undefined
-  }
-
-  #refuseOlderState(next: FrameLine): void {
-    const { held } = this
-    const isOwnSnapshot = this.#startup.isRecovering && !this.#startup.blocked
-    const lost = held && !isOwnSnapshot ? findLostFrames(held, next) : undefined
-    if (!held || !lost?.needsOperator) return
-    const { member: own } = this.#options.head
-    const [primary, common] = [peerOf(own), held.frames - lost.count]
-    // The primary's status shows only the first 270 characters or so.
-    const text =
-      `the primary started from an older state: after ${common} common frames, member ${own} has ` +
-      `stored ${lost.count} more, and member ${primary} has ${next.frames - common} others; both are ` +
-      `kept; to keep ${own}'s, stop ${primary} and force ${own}; ` +
-      `to keep ${primary}'s, stop ${own} and move its storage files away`
-    throw new PairError('ERR_HOTPAIR_STORAGE_NEWER', text)
   }
 
   get isResuming(): boolean {
@@ -334,46 +305,28 @@ export class Storage<State> implements StoragePort<State> {
     return isUsable && isExact ? this.log.frames : undefined
   }
 
-  sendLog(follower: PositionMessage): TransferMethod | undefined {
-    const start = logStartFor(this, this.#replica, follower)
-    return start?.frames === follower.logged
-      ? logSender(this.#sourceFor(false), start.offset)
-      : undefined
-  }
-
-  sendFiles(request: FilesRequest): TransferMethod | undefined {
-    const { position, mode, stateBytes, knowsUncompared } = request
-    const { folder, log } = this
-    const { inlineStateBytes = Number.POSITIVE_INFINITY } = this.#options
-    const isLarge = (Number.isFinite(stateBytes) ? stateBytes : folder.bytes) > inlineStateBytes
-    const isWhole = log.hasWritten && log.failure === undefined && this.#isLogCurrent
-    // Only a service logs the results that other code must match.
-    const isComparable = comparesBeforeAck(mode) && this.#logsResults && this.#compaction.canReplay
-    if (folder.hasDamage) return undefined
-    if (!isLarge || !isWhole || (!expectsEqualState(mode) && !isComparable)) return undefined
-    return fileSender(this.#sourceFor(isComparable), {
-      epochs: () => {
-        const { epochs } = this.#replica.epochHistory
-        return knowsUncompared ? epochs : epochs.map(({ isUncompared: _, ...start }) => start)
-      },
-      cut: position && logStartFor(this, this.#replica, position),
-      // Other code repeats as few frames as possible, because each is one that it may answer differently.
-      refresh: isComparable ? (act) => this.#compaction.refresh(act) : undefined,
-    })
-  }
-
-  #sourceFor(logsEachOutput: boolean): LogSource {
-    return {
-      ...{ folder: this.folder, log: this.log, clock: this.#server.clock },
+  #createOutgoing(): OutgoingTransfers<State> {
+    return new OutgoingTransfers({
+      folder: this.folder,
+      log: this.log,
+      clock: this.#server.clock,
+      replica: this.#replica,
+      compaction: this.#compaction,
+      scrubber: this.#upkeep.scrubber,
+      inlineStateBytes: this.#options.inlineStateBytes,
+      isLogCurrent: () => this.#isLogCurrent,
       repeatDeliveries: () => {
         this.#loggedSent = []
       },
-      verify: (files) => this.#upkeep.scrubber.hurry(files),
-      setReading: (isReading) => {
-        this.#compaction.readers += isReading ? 1 : -1
-        if (logsEachOutput) this.#comparedTransfers += isReading ? 1 : -1
-      },
-    }
+    })
+  }
+
+  sendLog(follower: PositionMessage): TransferMethod | undefined {
+    return this.#outgoing.sendLog(follower)
+  }
+
+  sendFiles(request: FilesRequest): TransferMethod | undefined {
+    return this.#outgoing.sendFiles(request)
   }
 
   receiveFiles(begin: BeginFilesMessage, mode: VerificationMode): IncomingFiles<State> {
@@ -492,7 +445,8 @@ export class Storage<State> implements StoragePort<State> {
   }
 
   onSent(marks: readonly SentMark[]): void {
-    if (this.#comparedTransfers > 0) this.log.append({ type: 'sent', epoch: this.log.epoch, marks })
+    if (this.#outgoing.needsEachOutput)
+      this.log.append({ type: 'sent', epoch: this.log.epoch, marks })
   }
 
   flush(): void {
