@@ -245,6 +245,10 @@ export class SimMember<App> implements SimEndOwner {
     this.act(() => this.#assembly.handover.switchover(deadlineMs))
   }
 
+  cancelSwitchover(): void {
+    this.#assembly.handover.cancel()
+  }
+
   close(refuseCalls: () => void = () => {}): void {
     const isArbiterUnavailable = () => this.#isArbiterDown
     this.#assembly.handover.stop({ timeoutMs: closeTimeoutMs, isArbiterUnavailable, refuseCalls })

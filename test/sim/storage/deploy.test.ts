@@ -53,6 +53,25 @@ t.test('a standby that answers differently says where, and waits without copying
   await assertOneHistory(t, world)
 })
 
+t.test('a listener can cancel a switchover whose transfer fails at once', async (t) => {
+  const world = await running()
+  await restart(world, 'b', 'fee-always')
+  const { primary } = world.pair
+  const { state } = primary.server.current.state
+  world.on('fault', () => {
+    delete state.uncopyable
+    primary.cancelSwitchover()
+  })
+  state.uncopyable = () => {}
+  primary.switchover(500)
+  await world.run(1_000)
+  const outcomes = world.events
+    .filter(({ type }) => type === 'switchover')
+    .map(({ outcome }) => outcome)
+  t.same([outcomes, world.pair.primary.id], [['cancelled'], 'a'])
+  t.same(world.findings.violations, [])
+})
+
 t.test('a closing primary hands over to other code, and back', async (t) => {
   const world = await running()
   await restart(world, 'b', 'fee-migrated')
