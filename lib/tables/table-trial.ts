@@ -60,6 +60,10 @@ class Pass {
     this.from = from
     this.entryBytes = Array.from({ length: indexCount }, () => ({ before: 0, after: 0 }))
   }
+
+  hasReached(key: ByteString): boolean {
+    return this.from === undefined || key < this.from
+  }
 }
 
 export class TableTrial {
@@ -82,7 +86,7 @@ export class TableTrial {
   #complete: Pass | undefined
   /** Rows that have changed since they were tried. */
   readonly #changedKeys = new Set<ByteString>()
-  #hasRepairedRow = false
+  #needsPass = false
 
   constructor(database: Contents, declared: DeclaredTable, stored: StoredTable) {
     const own = indexesOf(declared)
@@ -176,9 +180,8 @@ export class TableTrial {
 
   /** A row that this code has written itself need not be tried. */
   onChange(key: ByteString, isOwn: boolean): void {
-    const { from, watched } = this.#pass
-    this.#hasRepairedRow ||= watched.has(key) || this.#result.watched.has(key)
-    if (isOwn || (!this.isComplete && from !== undefined && key >= from)) return
+    this.#needsPass ||= this.#pass.watched.has(key) || this.#result.watched.has(key)
+    if (isOwn || (!this.isComplete && !this.#pass.hasReached(key))) return
     if (this.#changedKeys.add(key).size <= maxChangedKeys) return
     this.#changedKeys.clear()
     this.#complete = undefined
@@ -187,14 +190,14 @@ export class TableTrial {
 
   /** Begins another pass if a failed row has changed. Returns whether it has. */
   repeatIfDue(): boolean {
-    if (!this.#hasRepairedRow || this.#pass.from !== undefined) return false
+    if (!this.#needsPass || this.#pass.from !== undefined) return false
     this.#beginPass()
     return true
   }
 
   #beginPass(): void {
     this.close()
-    this.#hasRepairedRow = false
+    this.#needsPass = false
     this.#pass = new Pass(this.#indexes.length, '')
   }
 
@@ -269,7 +272,10 @@ export class TableTrial {
   }
 
   #noteUnconverted(row: TriedRow, message: string): void {
-    if (!row.isRepeat || !this.#pass.watched.has(row.key)) this.#pass.unconverted += 1
+    const pass = this.#pass
+    // In doubt the row counts again, which keeps the former code usable.
+    if (!row.isRepeat || (pass.hasReached(row.key) && !pass.watched.has(row.key)))
+      pass.unconverted += 1
     this.#note(row, { kind: 'migrate', isFailure: !this.#isRetry, message })
   }
 
@@ -354,17 +360,18 @@ export class TableTrial {
     }
   }
 
-  /** A changed row counts again only if it has not failed before, which another pass makes exact. */
+  /** A changed row counts only if it is known not to have failed before. Another pass makes that exact. */
   #note({ key, isRepeat }: TriedRow, { subject, message, ...note }: Note): void {
     const name = `${note.kind} ${subject}`
-    for (const { findings, watched } of new Set([
-      this.#pass,
-      ...(isRepeat ? [this.#result] : []),
-    ])) {
+    for (const pass of new Set([this.#pass, ...(isRepeat ? [this.#result] : [])])) {
+      if (isRepeat && !pass.hasReached(key)) continue
+      const { findings, watched } = pass
       const known = findings.get(name)
+      const isInDoubt = isRepeat && note.isFailure && watched.size >= maxWatchedKeys
+      this.#needsPass ||= isInDoubt
       if (
         known
-          ? isRepeat && (!note.isFailure || watched.has(key))
+          ? isRepeat && (!note.isFailure || watched.has(key) || isInDoubt)
           : !note.isFailure && findings.size >= maxFindings
       )
         continue

@@ -4,6 +4,8 @@ import { table } from 'hotpair/service'
 import t from 'tap'
 import { z } from 'zod'
 import { HeapRowStore } from '#lib/tables/heap-store.js'
+import { encodeKey } from '#lib/tables/keys.js'
+import { TableTrial } from '#lib/tables/table-trial.js'
 import { failureOf } from '../service/support.js'
 import { codeOf, faultsOf, fill, filled, open, simulate, withRows } from './support.js'
 
@@ -107,6 +109,28 @@ t.test('a standby also tries the rows that change later, and notices a repair', 
   await pair.advance(100)
   await switchover()
   t.equal(await failureOf(read(({ rows }) => rows.get(1))), 'TABLE_VERSION executed')
+})
+
+t.test('a failed row counts once, however often it changes', async (t) => {
+  const store = new HeapRowStore()
+  open(store, {}).write(fill(2_500, (n) => ({ n })))
+  const { database, stored } = open(
+    store,
+    failingFor((n) => n < 1_200),
+    next,
+  )
+  const trial = new TableTrial(database, database.schema.get('rows'), stored())
+  // Row 1,100 is beyond the failed rows whose keys are kept.
+  for (const key of [0, 1_100]) {
+    for (let count = 0; count < 40; count += 1) {
+      trial.onChange(encodeKey(key), false)
+      if (count === 20) trial.repeatIfDue()
+      trial.advance(256)
+    }
+    t.has(trial.findings, [{ rows: 1_200, keys: ['0', '1', '2', '3', '4'] }], `row ${key}`)
+    t.ok(trial.repeatIfDue(), 'another pass makes the count exact')
+    while (trial.hasWork) trial.advance(256)
+  }
 })
 
 t.test("a standby leaves the rehearsal of its primary's code to the primary", async (t) => {
