@@ -11,6 +11,7 @@ import type { SimMember } from '#lib/sim/member.js'
 import { openReferenceOutbox } from '#lib/sim/outbox.js'
 import { historyId, instant } from '#lib/util/branded.js'
 import { withApp } from './scripted.js'
+import { runSeed } from './seeds.js'
 import type { World } from './world.js'
 
 interface State {
@@ -167,4 +168,9 @@ t.test('a state that a transfer would alter is not sent', (t) => {
     message: /the state holds an instance of the class Account/,
   })
   t.end()
+})
+
+t.test('a seed finds a digest that depends on how V8 stores a number', async (t) => {
+  const { violations } = await runSeed('plain', 2, 'digest-over-serialized-bytes')
+  t.match(violations[0], { promise: 'S5', text: /ERR_HOTPAIR_DIVERGED/ })
 })

@@ -31,14 +31,14 @@ function bytesOf(log: Uint32Array, count: number): Uint8Array {
 
 /** Typed arrays and nothing else, so bytes are equal where values are. */
 function digestOf(state: State): string {
-  const { sums, now, due, ballast, means } = state
+  const { sums, now, due, ballast, doubles = [] } = state
   const values = [
     logOf(state).slice(),
     sums,
     now,
     due,
     ballast,
-    new Float64Array(means.values()),
+    new Float64Array(doubles),
     typeof state.poison,
   ]
   return createHash('sha256').update(serialize(values)).digest('hex')

@@ -28,10 +28,10 @@ export interface State {
   /** Pair time at which the last timer that has fired was due. */
   readonly due: Float64Array
   /**
-   * Occasionally an integer computed from fractions. V8 stores and serializes it differently from
-   * the equal number that a snapshot restores.
+   * An integer in an array that has held a fraction. V8 stores and serializes it differently from the
+   * equal array that a snapshot restores. A shared region cannot hold it.
    */
-  readonly means: Map<string, number>
+  readonly doubles?: readonly number[]
   ballast: Uint8Array
   poison: unknown
 }
@@ -148,7 +148,7 @@ export function makeApp(world: World<State>, inputs: Inputs, member: SimMember<S
     init: () => ({
       ...emptyState(),
       due: new Float64Array(1),
-      means: new Map(),
+      doubles: [0.5].fill(1),
       ballast: new Uint8Array(settings.ballastBytes),
       poison: undefined,
     }),
@@ -158,7 +158,6 @@ export function makeApp(world: World<State>, inputs: Inputs, member: SimMember<S
       const before = state.now[0] ?? 0
       if (now < before) report('pair time', `frame ${frameNo} is at ${now}, after ${before}`)
       state.now[0] = now
-      if (frameNo % 32 === 5) state.means.set('running', frameNo / 2 + frameNo / 2)
       const send = (channel: number, data: Uint8Array) =>
         ctx.send(data, { channel: channelName(channel) })
       if (frame.timer !== undefined) {

@@ -21,13 +21,6 @@ import type { Inputs } from './order.js'
 const maxFrames = 4_096
 const minBallast = 65_536
 
-/** The plain application keeps it as a map, which a region cannot hold. */
-class NoMeans extends Map<string, number> {
-  override set(): this {
-    return this
-  }
-}
-
 /** The state of the plain application, over one region. */
 function stateOf(ballastBytes: number): SharedState<State> {
   const plan = sharedState({
@@ -42,9 +35,8 @@ function stateOf(ballastBytes: number): SharedState<State> {
   return new SharedState(layout, (buffer) => {
     const { state, canonicalise } = plan.open(buffer)
     const { sums, now, due, log, frames, ballast } = state
-    const means = new NoMeans()
     return {
-      state: { sums, now, due, log, frames, ballast, means, poison: undefined },
+      state: { sums, now, due, log, frames, ballast, poison: undefined },
       canonicalise,
     }
   })
