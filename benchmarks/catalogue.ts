@@ -4,6 +4,7 @@
 
 import { falseAlarms } from './alarms/false-alarms.js'
 import { beats } from './beats/beats.js'
+import { crowd } from './crowd/crowd.js'
 import { commit } from './data/commit.js'
 import { throughput } from './data/throughput.js'
 import { deployed } from './deployed/deployed.js'
@@ -35,6 +36,7 @@ export const benchmarks: readonly Benchmark[] = [
   commit,
   throughput,
   deployed,
+  crowd,
   service,
   overload,
   queries,

@@ -5,7 +5,6 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Stage } from '../service/stage.js'
-import { threadsCpuMs } from '../support/cpu.js'
 import {
   atMost,
   type Benchmark,
@@ -13,14 +12,13 @@ import {
   type Findings,
   joined,
   type Part,
-  type Row,
   type Scale,
 } from '../support/findings.js'
 import { median, summarize } from '../support/statistics.js'
 import { withFolders } from '../support/storage.js'
 import { figure } from '../support/table.js'
 import { calls, load } from './calls.js'
-import { formerOf, isOwn, type Service, type Subjects, startSubjects } from './subjects.js'
+import { isOwn, type Service, type Subjects, startSubjects, watchRoles } from './subjects.js'
 
 const blockMs = 150
 
@@ -60,42 +58,9 @@ async function blockedStandby({ name, client, standby }: Service, scale: Scale):
   }
 }
 
-async function idle(
-  services: readonly Service[],
-  { isQuick }: Scale,
-  signal: AbortSignal,
-): Promise<Part> {
-  const pairs = services.map(({ name, primary, standby }) => {
-    const pids = [primary.pid, standby.pid]
-    return { name, pids, firstMs: threadsCpuMs(pids), usedMs: 0, samples: [] as number[] }
-  })
-  // A standby repeats its warm-up every 30 s, so the samples span that long.
-  for (let second = 0; second < (isQuick ? 1 : 30); second++) {
-    await sleep(1_000, undefined, { signal })
-    for (const pair of pairs) {
-      const usedMs = threadsCpuMs(pair.pids) - pair.firstMs
-      pair.samples.push(usedMs - pair.usedMs)
-      pair.usedMs = usedMs
-    }
-  }
-  return {
-    rows: pairs.map(({ name, samples }): Row => {
-      return { subject: name, case: 'idle, CPU per second', unit: 'ms', ...summarize(samples) }
-    }),
-    targets: pairs.flatMap(({ name, usedMs }) => {
-      const former = pairs.find((pair) => isOwn(name) && pair.name === formerOf(name))
-      return former ? atMost(`idle CPU: ${name} / ${former.name}`, usedMs / former.usedMs, 1) : []
-    }),
-  }
-}
-
-async function roleChanges({ primary, standby }: Service): Promise<number> {
-  return (await primary.ask<number>('roleChanges')) + (await standby.ask<number>('roleChanges'))
-}
-
 async function measure(subjects: Subjects, scale: Scale, signal: AbortSignal): Promise<Findings> {
   const { services, redis, rawSocket, relay, skipped } = subjects
-  const before = await Promise.all(services.map(roleChanges))
+  const checkRoles = await watchRoles(services)
   const parts: Part[] = []
   const count = scale.isQuick ? 500 : 40_000
   for (const service of services) parts.push(await collections(service, count))
@@ -106,12 +71,7 @@ async function measure(subjects: Subjects, scale: Scale, signal: AbortSignal): P
   const timed = await calls(subjects, scale, signal)
   parts.push(timed)
   for (const service of services) parts.push(await blockedStandby(service, scale))
-  parts.push(await idle(services, scale, signal))
-  const after = await Promise.all(services.map(roleChanges))
-  const notes = services
-    .filter((_, at) => after[at] !== before[at])
-    .map(({ name }) => `The figures of ${name} are not valid: a member changed its role.`)
-  return { ...joined(parts), tables: timed.tables, skipped, notes }
+  return { ...joined(parts), tables: timed.tables, skipped, notes: await checkRoles() }
 }
 
 export const deployed: Benchmark = {

@@ -16,7 +16,7 @@ export const names = {
   relay: 'bare Node.js relay',
 } as const
 
-const stores: ReadonlyMap<string, StoreSettings> = new Map([
+export const stores: ReadonlyMap<string, StoreSettings> = new Map([
   [names.strict, { queryMode: 'read-only' }],
   [names.tables, { hasTables: true }],
 ])
@@ -42,6 +42,7 @@ export interface Subject {
 export interface Service extends Subject {
   readonly primary: Child
   readonly standby: Child
+  readonly endpoints: readonly string[]
 }
 
 export interface Subjects {
@@ -53,14 +54,36 @@ export interface Subjects {
   readonly skipped: Skipped[]
 }
 
-async function startService(stage: Stage, name: string, store: StoreSettings): Promise<Service> {
+export async function startService(
+  stage: Stage,
+  [name, store]: readonly [string, StoreSettings],
+  {
+    sync,
+    ...options
+  }: { readonly sync?: 'always'; readonly http?: string; readonly maxClients?: number } = {},
+): Promise<Service> {
   stage.hasModule = !store.hasTables
-  const pair = await stage.deployedPair({}, store)
+  const pair = await stage.deployedPair(options, store, sync)
   const { client, members } = pair
   const [primary, standby] =
     (await pair.primary()) === 'a' ? [members.a, members.b] : [members.b, members.a]
   const pids = { client: client.pid, primary: primary.pid, standby: standby.pid }
-  return { name, client, primary, standby, pids }
+  return { name, client, primary, standby, pids, endpoints: pair.endpoints }
+}
+
+async function roleChanges({ primary, standby }: Service): Promise<number> {
+  return (await primary.ask<number>('roleChanges')) + (await standby.ask<number>('roleChanges'))
+}
+
+/** The result gives a note for each service in which a role has changed since this call. */
+export async function watchRoles(services: readonly Service[]): Promise<() => Promise<string[]>> {
+  const before = await Promise.all(services.map(roleChanges))
+  return async () => {
+    const after = await Promise.all(services.map(roleChanges))
+    return services
+      .filter((_, at) => after[at] !== before[at])
+      .map(({ name }) => `The figures of ${name} are not valid: a member changed its role.`)
+  }
 }
 
 async function startRedis(stage: Stage, name: string) {
@@ -75,7 +98,7 @@ async function startRedis(stage: Stage, name: string) {
 /** Installs the last release in `folder`. */
 export async function startSubjects(stage: Stage, folder: string): Promise<Subjects> {
   const services: Service[] = []
-  for (const [name, store] of stores) services.push(await startService(stage, name, store))
+  for (const store of stores) services.push(await startService(stage, store))
   const subjects: Subjects = {
     services,
     redis: [],
@@ -93,7 +116,7 @@ export async function startSubjects(stage: Stage, folder: string): Promise<Subje
   if (releaseObstacle === undefined) {
     stage.base = new URL('service/', installRelease(folder)).href
     for (const [name, store] of stores) {
-      services.push(await startService(stage, formerOf(name), store))
+      services.push(await startService(stage, [formerOf(name), store]))
     }
   } else subjects.skipped.push({ subject: lastRelease, reason: releaseObstacle })
   return subjects

@@ -9,12 +9,14 @@ import { settings, store } from './store.js'
 
 interface Server {
   readonly member: Member<unknown>
+  readonly httpAddress: string | undefined
   call(name: 'set', entry: Record<'key' | 'value', string>): Promise<unknown>
 }
 
 let member: Member<unknown> | undefined
 let set: () => Promise<unknown>
 let differs: Promise<void> | undefined
+let httpAddress: string | undefined
 let roleChanges = 0
 const profiler = new GCProfiler()
 
@@ -25,6 +27,7 @@ serve({
       ? await openService((await import('./table-store.js')).tableStore, options)
       : await openService(store, options)
     member = server.member
+    httpAddress = server.httpAddress
     member.on('role', () => roleChanges++)
     set = () => server.call('set', { key: nextKey(), value })
     differs = new Promise((resolve) => {
@@ -33,6 +36,7 @@ serve({
   },
   ping: ({ count, bytes }: Block) => pingPong(() => set(), count, bytes),
   cpuMs: () => (process.cpuUsage().user + process.cpuUsage().system) / 1_000,
+  httpAddress: () => httpAddress,
   roleChanges: () => roleChanges,
   watchCollections: () => profiler.start(),
   fullCollections: () =>

@@ -1,0 +1,202 @@
+/** `crowd`: deployed services with many clients, beside Redis, `node:http` and the last release. */
+
+import { mkdirSync } from 'node:fs'
+import {
+  formerOf,
+  names,
+  type Service,
+  startService,
+  stores,
+  watchRoles,
+} from '../deployed/subjects.js'
+import { Stage } from '../service/stage.js'
+import {
+  atMost,
+  type Benchmark,
+  type Findings,
+  joined,
+  type Part,
+  type Row,
+  type Scale,
+} from '../support/findings.js'
+import { isInstalled } from '../support/machine.js'
+import { defaultEntries } from '../support/orders.js'
+import { onePort } from '../support/ports.js'
+import { installRelease, lastRelease, releaseObstacle } from '../support/release.js'
+import { median, summarize } from '../support/statistics.js'
+import { withFolders } from '../support/storage.js'
+import { figure, table } from '../support/table.js'
+import { idle } from './idle.js'
+import { compareRates, cpuColumns, type Rates, wrkOf } from './rates.js'
+import type { Audience } from './viewers.js'
+
+interface Run {
+  readonly stage: Stage
+  readonly services: readonly Service[]
+  readonly folder: string
+  readonly scale: Scale
+  readonly signal: AbortSignal
+}
+
+interface Case {
+  readonly sync?: 'always'
+  readonly hasRelease?: boolean
+  measure(run: Run): Promise<(Part | Rates)[]>
+}
+
+const missingForRedis = () => ['redis-server', 'openssl'].find((each) => !isInstalled(each))
+
+async function commands(
+  { stage, services, scale, signal }: Run,
+  { connections, bound, sync }: { connections: number; bound: number; sync?: 'always' },
+): Promise<Rates[]> {
+  const load = async (name: string, pids: object | undefined, target: [string, unknown]) => {
+    const client = await stage.child('../crowd/callers.js', target)
+    await client.ask('connections', connections)
+    const run = (seconds: number) => client.ask<number>('run', 1_000 * seconds)
+    return { name, run, pids: { ...pids, client: client.pid } }
+  }
+  const loadRedis = async () => {
+    const redis = stage.redis()
+    const port = await redis.start({ isDurable: true, fsync: sync ?? 'everysec', hasTls: true })
+    const pids = { primary: redis.pidOf('primary'), standby: redis.pidOf('replica') }
+    return await load(names.deployedRedis, pids, ['redis', port])
+  }
+  const comparison = {
+    what: `${figure(connections)} connections${sync ? ', sync always' : ''}`,
+    services: await Promise.all(
+      services.map(({ name, pids, endpoints }) => load(name, pids, ['hotpair', endpoints])),
+    ),
+    peer: missingForRedis() ? undefined : await loadRedis(),
+    bound,
+  }
+  return [await compareRates(comparison, scale, signal)]
+}
+
+async function http({ stage, services, folder, scale, signal }: Run): Promise<Rates[]> {
+  if (!isInstalled('wrk')) return []
+  const port = await onePort()
+  const empty = await stage.child('../crowd/empty-server.js', ['listen', port])
+  const rows = { count: scale.isQuick ? 100 : defaultEntries, bytes: 0, depth: 1_024 }
+  for (const { client } of services) await client.ask('stream', rows)
+  const found: Rates[] = []
+  for (const kind of ['commands', 'queries'] as const) {
+    const wrk = wrkOf(kind, folder)
+    const load = async ({ name, primary, standby }: Service) => {
+      const pids = { primary: primary.pid, standby: standby.pid }
+      return { name, pids, run: wrk(await primary.ask('httpAddress')) }
+    }
+    const comparison = {
+      what: `HTTP ${kind}`,
+      services: await Promise.all(services.map(load)),
+      peer: {
+        name: 'empty node:http',
+        pids: { primary: empty.pid },
+        run: wrk(`127.0.0.1:${port}`),
+      },
+      bound: 0.5,
+    }
+    found.push(await compareRates(comparison, scale, signal))
+  }
+  return found
+}
+
+async function viewers({ stage, services, scale, signal }: Run): Promise<Part[]> {
+  const [few, many, writes] = scale.isQuick ? [10, 100, 10] : [100, 10_000, 200]
+  const endpoints = services.find(({ name }) => name === names.tables)?.endpoints
+  const client = await stage.child('../crowd/viewers.js', ['fill', { endpoints, users: many }])
+  const seriesOf = (viewers: number, isLive: boolean) => {
+    const audience: Audience = { viewers, isLive, writes }
+    return { audience, times: [] as number[] }
+  }
+  const [live, fewer, topics] = [seriesOf(many, true), seriesOf(few, true), seriesOf(many, false)]
+  const all = [live, fewer, topics]
+  for (let round = 0; round < (scale.isQuick ? 1 : 3); round++) {
+    signal.throwIfAborted()
+    for (const { audience, times } of all)
+      times.push(...(await client.ask<number[]>('measure', audience)))
+  }
+  const rows = all.map(
+    ({ audience, times }): Row => ({
+      subject: audience.isLive ? 'live queries' : 'a topic for each',
+      case: `write to viewer, ${figure(audience.viewers)} viewers`,
+      unit: 'ms',
+      ...summarize(times),
+    }),
+  )
+  const what = `write to viewer: ${figure(many)} live queries`
+  const targets = [
+    atMost(`${what} / a topic for each`, median(live.times) / median(topics.times), 3),
+    atMost(`${what} / ${few}`, median(live.times) / median(fewer.times), 1.5),
+  ]
+  return [{ rows, targets }]
+}
+
+export const cases: Readonly<Record<string, Case>> = {
+  viewers: { measure: viewers },
+  few: { measure: (run) => commands(run, { connections: 64, bound: 1.5 }) },
+  many: {
+    measure: (run) => commands(run, { connections: run.scale.isQuick ? 100 : 1_000, bound: 2 }),
+  },
+  synced: {
+    sync: 'always',
+    measure: (run) => commands(run, { connections: 64, bound: 1, sync: 'always' }),
+  },
+  http: { measure: http },
+  idle: {
+    hasRelease: true,
+    measure: async ({ services, scale, signal }) => [await idle(services, scale, signal)],
+  },
+}
+
+/** Each case has its own processes, so that those of the others take no time from it. */
+async function runCase({ sync, hasRelease, measure }: Case, run: Omit<Run, 'services'>) {
+  const { stage, folder } = run
+  const options = { http: '127.0.0.1:0', maxClients: 2_000, ...(sync && { sync }) }
+  const services: Service[] = []
+  mkdirSync(folder, { recursive: true })
+  for (const store of stores) services.push(await startService(stage, store, options))
+  if (hasRelease && releaseObstacle === undefined) {
+    stage.base = new URL('service/', installRelease(folder)).href
+    for (const [name, store] of stores)
+      services.push(await startService(stage, [formerOf(name), store], options))
+  }
+  const checkRoles = await watchRoles(services)
+  return { parts: await measure({ ...run, services }), notes: await checkRoles() }
+}
+
+async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
+  const results = []
+  for (const each of Object.values(cases)) {
+    results.push(
+      await withFolders((nextFolder) =>
+        Stage.use((stage) => runCase(each, { stage, folder: nextFolder(), scale, signal })),
+      ),
+    )
+  }
+  const parts = results.flatMap(({ parts }) => parts)
+  const obstacles = {
+    Redis: missingForRedis()?.concat(' is not installed'),
+    HTTP: isInstalled('wrk') ? undefined : 'wrk is not installed',
+    [lastRelease]: releaseObstacle,
+  }
+  return {
+    ...joined(parts),
+    tables: [
+      table(
+        cpuColumns,
+        parts.flatMap((part) => ('cpu' in part ? part.cpu : [])),
+      ),
+    ],
+    skipped: Object.entries(obstacles).flatMap(([subject, reason]) =>
+      reason ? { subject, reason } : [],
+    ),
+    notes: results.flatMap(({ notes }) => notes),
+  }
+}
+
+export const crowd: Benchmark = {
+  name: 'crowd',
+  what: 'many connections, HTTP, live queries and an idle pair',
+  run,
+}

@@ -1,0 +1,100 @@
+/** Requests per second from many connections, with the subjects alternating in blocks. */
+
+import { execFile } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { pairedRatio } from '../data/subjects.js'
+import { isOwn, type Subject } from '../deployed/subjects.js'
+import { totalCpuMs } from '../support/cpu.js'
+import { atLeast, countOf, type Part, type Row, type Scale } from '../support/findings.js'
+import { defaultEntries } from '../support/orders.js'
+import { summarize } from '../support/statistics.js'
+import { figure } from '../support/table.js'
+
+const roles = ['client', 'primary', 'standby'] as const
+
+export const cpuColumns: string[] = ['case', 'subject (µs of CPU per call)', ...roles]
+
+export interface Loaded {
+  readonly name: string
+  readonly pids: Partial<Subject['pids']>
+  /** Returns the rate. */
+  run(seconds: number): Promise<number>
+}
+
+interface Comparison {
+  readonly what: string
+  readonly services: readonly Loaded[]
+  readonly peer: Loaded | undefined
+  /** The least ratio to `peer` that meets the target. */
+  readonly bound: number
+}
+
+export interface Rates extends Part {
+  /** With `cpuColumns`. */
+  readonly cpu: string[][]
+}
+
+export async function compareRates(
+  { what, services, peer, bound }: Comparison,
+  scale: Scale,
+  signal: AbortSignal,
+): Promise<Rates> {
+  const all = services.concat(peer ?? []).map((subject) => {
+    return { ...subject, rates: [] as number[], cpuMs: roles.map(() => 0) }
+  })
+  if (!scale.isQuick) for (const { run } of all) await run(3)
+  const order = [...all]
+  for (let round = 0; round < countOf(scale, 7, 1); round++) {
+    for (const each of order.reverse()) {
+      signal.throwIfAborted()
+      const addCpu = (sign: number) => {
+        each.cpuMs = roles.map((role, at) => {
+          const pid = each.pids?.[role]
+          return (each.cpuMs[at] ?? 0) + (pid ? sign * totalCpuMs(pid) : 0)
+        })
+      }
+      addCpu(-1)
+      each.rates.push(await each.run(1))
+      addCpu(1)
+    }
+  }
+  const other = peer && all.at(-1)
+  return {
+    rows: all.map(
+      ({ name, rates }): Row => ({ subject: name, case: what, unit: '/s', ...summarize(rates) }),
+    ),
+    targets: all.flatMap(({ name, rates }) =>
+      other && isOwn(name)
+        ? atLeast(`${what}: ${name} / ${other.name}`, pairedRatio(rates, other.rates), bound)
+        : [],
+    ),
+    cpu: all.map(({ name, rates, cpuMs }) => {
+      const calls = rates.reduce((sum, rate) => sum + rate)
+      return [what, name, ...cpuMs.map((ms) => (ms ? figure((1_000 * ms) / calls) : ''))]
+    }),
+  }
+}
+
+const anyNumber = `math.random(${defaultEntries})`
+const requests = {
+  commands: `wrk.format('POST', '/commands/pay', { ['Content-Type'] = 'application/json' },
+    string.format('{"from":"account:%d","to":"account:%d","amount":250}', ${anyNumber}, ${anyNumber}))`,
+  queries: `wrk.format('GET', '/queries/get?args=%22order:' .. ${anyNumber} .. '%22')`,
+}
+
+/** Writes a script into `folder`. The result loads an address from 64 connections. */
+export function wrkOf(
+  kind: keyof typeof requests,
+  folder: string,
+): (address: string) => Loaded['run'] {
+  const script = join(folder, `${kind}.lua`)
+  writeFileSync(script, `function request() return ${requests[kind]} end`)
+  return (address) => async (seconds) => {
+    const flags = ['-t1', '-c64', `-d${seconds}`, '-s', script, `http://${address}`]
+    const { stdout } = await promisify(execFile)('wrk', flags)
+    if (/Non-2xx|Socket errors/.test(stdout)) throw new Error(`requests have failed:\n${stdout}`)
+    return Number(/Requests\/sec:\s*(\S+)/.exec(stdout)?.[1])
+  }
+}
