@@ -24,7 +24,10 @@ serve({
   async open(options: ServiceOptions) {
     // This program also runs on a release that has no tables.
     const server: Server = settings.hasTables
-      ? await openService((await import('./table-store.js')).tableStore, options)
+      ? await openService((await import('./table-store.js')).tableStore, {
+          ...options,
+          canWatch: () => true,
+        })
       : await openService(store, options)
     member = server.member
     httpAddress = server.httpAddress

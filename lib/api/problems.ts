@@ -52,6 +52,7 @@ export const problemKinds = [
   'table-undeclared',
   'index-undeclared',
   'clients-refused',
+  'live-queries-behind',
 ] as const
 
 /** The kind of a problem. docs/MONITORING.md#problems gives the cause and the remedy of each. */

@@ -114,6 +114,8 @@ export interface ServiceStatus {
   readonly bodyBytes: Usage
   /** Subscriptions, watches and live queries that read from this member, including those of viewers. */
   readonly subscriptions: number
+  /** How long the oldest due live query has waited for its run. Absent without `strict` or tables, and before 0.5.0. */
+  readonly liveLagMs?: number
   /** Events sent since the member was opened, counted once for each subscription. */
   readonly eventsDelivered: number
   /** Connections and HTTP requests that were refused before they became calls. */

@@ -64,6 +64,7 @@ const table: Readonly<Record<ProblemKind, Row>> = {
   'clients-full': {},
   'clients-refused': { either: ['room'] },
   'many-viewers': {},
+  'live-queries-behind': {},
   'heap-high': {},
   'memory-high': {},
   'many-timers': {},

@@ -219,6 +219,11 @@ const counters: readonly Metric[] = [
     'what',
   ],
   [
+    'service_live_lag_seconds',
+    'How long the oldest due live query has waited for its run',
+    ({ service }) => service?.liveLagMs && service.liveLagMs / 1_000,
+  ],
+  [
     'service_events_delivered_total',
     'Events sent, counted once for each subscription',
     ({ service }) => service?.eventsDelivered,

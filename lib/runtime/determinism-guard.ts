@@ -13,7 +13,12 @@ import nodeModule from 'node:module'
 import timers from 'node:timers'
 import { PairError } from '../api/errors.js'
 import { isClockScheduling } from './clock.js'
-import { isReplicatedCall, replaceDate, withGlobals } from './replicated-globals.js'
+import {
+  isReplicatedCall,
+  replaceDate,
+  replicatedReadCount,
+  withGlobals,
+} from './replicated-globals.js'
 
 /** A function to wrap, `holder[name]`, with its name in messages and the advice to give. */
 interface TrapTarget {
@@ -91,8 +96,10 @@ const strictCalls: readonly (readonly [module: string, advice: string, names: st
   ['crypto', randomAdvice, 'randomFill randomUUIDv7 generateKeySync generateKeyPairSync'],
 ]
 
-function strictTargets(): readonly TrapTarget[] {
+/** Loads only the modules that `level` needs. */
+function strictTargets(level: number): readonly TrapTarget[] {
   return strictCalls
+    .filter(([, advice]) => levelOf({ advice, isStrictOnly: true }) <= level)
     .flatMap(([name, advice, names]) =>
       targetsIn(process.getBuiltinModule(name), `${name}.`, advice, names),
     )
@@ -132,6 +139,24 @@ export function setTrap(options: TrapOptions): TrapHandle {
   return trap.join(options)
 }
 
+/** Makes `volatileReadCount` cover the globals that are not replicated, until the result is called. */
+export function countVolatileReads(): () => void {
+  return trap.use(levels.volatile)
+}
+
+/** Grows whenever the time or a random value is read. For `new Date()`, that needs replicated globals. */
+export function volatileReadCount(): number {
+  return trap.volatileCount + replicatedReadCount()
+}
+
+/** Which targets are wrapped. Each level includes the lower ones. */
+const levels = { none: 0, volatile: 1, usual: 2, strict: 3 } as const
+
+function levelOf({ advice, isStrictOnly }: Omit<Call, 'label'>): number {
+  if (advice === timeAdvice || advice === randomAdvice) return levels.volatile
+  return isStrictOnly ? levels.strict : levels.usual
+}
+
 /** Lifts the trap during `change`, and sets it on the globals as they are then. */
 export function renewTrap(change: () => void): void {
   trap.renew(change)
@@ -145,52 +170,54 @@ interface MemberContext {
 }
 
 class Trap {
+  volatileCount = 0
   #userCount = 0
-  #hasStrictTargets = false
+  #level: number = levels.none
   readonly #undo: (() => void)[] = []
   #current: MemberContext | undefined
 
   join(options: TrapOptions): TrapHandle {
     const frame: MemberContext = { options, sites: new Set(), frameNo: 0 }
-    let isOpen = true
-    const user: TrapHandle = {
+    return {
       markFrame: (frameNo) => {
         frame.frameNo = frameNo
         this.#current = frameNo > 0 ? frame : undefined
       },
-      close: () => {
-        if (isOpen && --this.#userCount === 0) this.#remove()
-        isOpen = false
-      },
+      close: this.use(options.isStrict ? levels.strict : levels.usual),
     }
-    if (this.#userCount++ === 0) this.#install()
-    if (options.isStrict && !this.#hasStrictTargets) this.#installStrict()
-    return user
+  }
+
+  /** Returns the function that ends this use, which is idempotent. */
+  use(level: number): () => void {
+    let isOpen = true
+    this.#userCount += 1
+    this.#install(level)
+    return () => {
+      if (isOpen && --this.#userCount === 0) this.#remove()
+      isOpen = false
+    }
   }
 
   renew(change: () => void): void {
     if (this.#userCount === 0) return change()
-    const wasStrict = this.#hasStrictTargets
+    const level = this.#level
     this.#remove()
     change()
-    this.#install()
-    if (wasStrict) this.#installStrict()
+    this.#install(level)
   }
 
-  #install(): void {
-    for (const target of trapTargets()) this.#replace(target)
-    this.#replaceDate()
-    nodeModule.syncBuiltinESMExports()
-  }
-
-  #installStrict(): void {
-    this.#hasStrictTargets = true
-    for (const target of strictTargets()) this.#replace(target)
+  #install(level: number): void {
+    const isNew = (each: number) => each > this.#level && each <= level
+    if (!isNew(level)) return
+    for (const target of [...trapTargets(), ...strictTargets(level)])
+      if (isNew(levelOf(target))) this.#replace(target)
+    if (isNew(levels.usual)) this.#replaceDate()
+    this.#level = level
     nodeModule.syncBuiltinESMExports()
   }
 
   #remove(): void {
-    this.#hasStrictTargets = false
+    this.#level = levels.none
     this.#current = undefined
     for (const undo of this.#undo.splice(0).reverse()) undo()
     nodeModule.syncBuiltinESMExports()
@@ -201,7 +228,9 @@ class Trap {
     if (!isObject(holder)) return
     const original: unknown = Reflect.get(holder, name)
     if (typeof original !== 'function') return
+    const isVolatile = levelOf(call) === levels.volatile
     const apply = (target: typeof original, self: unknown, args: unknown[]): unknown => {
+      if (isVolatile) this.volatileCount += 1
       this.#check(call, apply)
       return Reflect.apply(target, self, args)
     }
@@ -222,6 +251,8 @@ class Trap {
       return target()
     }
     const replaced = new Proxy(original, { construct, apply })
+    // `date-uses.ts` may have put a getter there, which `#patch` would leave alone.
+    Reflect.defineProperty(globalThis, 'Date', { value: original, writable: true })
     this.#patch(globalThis, 'Date', replaced)
     this.#patch(original.prototype, 'constructor', replaced)
   }

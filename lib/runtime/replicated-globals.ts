@@ -28,6 +28,12 @@ const replacedCalls: ReadonlySet<string> = new Set([
 
 let current: ReplicatedValues | undefined
 let isInstalled = false
+let readCount = 0
+
+/** Grows whenever a replacement is called. */
+export function replicatedReadCount(): number {
+  return readCount
+}
 
 /** Calls `run` with the globals returning `values`, or their own values if that is undefined. */
 export function withGlobals<Result>(
@@ -57,7 +63,10 @@ export function installGlobals(): void {
   replaceFunctions(randomFunctions(), () => current)
 }
 
-const replicatedTime = (read: () => number) => (current === undefined ? read() : current.now)
+function replicatedTime(read: () => number): number {
+  readCount += 1
+  return current === undefined ? read() : current.now
+}
 
 /** Replaces those globals again that a test's mocks have covered or removed since `installGlobals`. */
 export function renewGlobals(): void {
@@ -119,6 +128,7 @@ function replaceFunctions(
     const original = Reflect.get(holder, name)
     const value = (...args: unknown[]): unknown => {
       const values = valuesOf()
+      readCount += 1
       return values === undefined ? Reflect.apply(original, holder, args) : read(values)
     }
     Reflect.defineProperty(holder, name, { value, writable: true, configurable: true })

@@ -224,6 +224,7 @@ class ServiceHost<State> {
       claim: (frame) => this.#gateway.claim(frame),
       monitorFrame: (tables, frameNo) => this.#gateway.monitorFrame(tables, frameNo),
       onChange: () => this.#gateway.onChange(),
+      onMaintenance: () => this.#gateway.onMaintenance(),
       onEvents: () => this.#gateway.onEvents(),
       onStarted: (...args) => this.#gateway.onStarted(...args),
       onDone: (ticket, faults) => this.#gateway.onDone(ticket, faults),

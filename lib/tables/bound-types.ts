@@ -33,9 +33,11 @@ export class BoundTypes {
         continue
       }
       const example = this.#firstIn(space, before + nextTag(encodedNull), before + afterAll)
-      return example === undefined
-        ? undefined
-        : { offset, given, stored: typeAt(example, offset), example }
+      if (example !== undefined) return { offset, given, stored: typeAt(example, offset), example }
+      // The first value in this place may show a mismatch.
+      const unknown = { from: before + nextTag(encodedNull), to: before + afterAll }
+      this.#database.reads?.addRange(space, unknown, 2 * before.length)
+      return undefined
     }
     return undefined
   }

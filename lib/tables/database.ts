@@ -14,8 +14,10 @@ import {
   type Writer,
 } from './catalog.js'
 import type { Contents } from './contents.js'
+import { Dependents } from './dependents.js'
 import { Headroom } from './headroom.js'
 import { HeapRowStore } from './heap-store.js'
+import type { ReadSet } from './read-set.js'
 import { parseRecords } from './records.js'
 import { Rehearsal } from './rehearsal.js'
 import { Room, type RoomLimits, reserveShare } from './room.js'
@@ -50,6 +52,7 @@ export class Database implements Contents {
   readonly room: Room
   readonly headroom: Headroom
   readonly rehearsal: Rehearsal
+  readonly dependents: Dependents
   readonly openStore: () => RowStore
   readonly warn: (error: TableError) => void
   /** Changes with the store, so that what was read ahead can be dropped. */
@@ -63,6 +66,8 @@ export class Database implements Contents {
   /** The running handler has had a write refused for lack of room. */
   wasRefused = false
   monitor: RowMonitor | undefined
+  /** Set while a live query runs. */
+  reads: ReadSet | undefined
   guard: HandlerGuard | undefined
   transaction: RowTransaction | undefined
   lastRefusal: { readonly storeBytes: number } | undefined
@@ -80,6 +85,7 @@ export class Database implements Contents {
     this.warn = options.warn ?? (() => {})
     this.room = new Room(store, options)
     this.headroom = new Headroom(this)
+    this.dependents = new Dependents(store)
     this.rehearsal = new Rehearsal(this)
     this.#hasRenamedTables = [...schema.values()].some(({ formerNames }) => formerNames.length > 0)
   }
@@ -169,7 +175,9 @@ export class Database implements Contents {
     this.revision += 1
     if (this.wasRefused) this.lastRefusal = { storeBytes: this.store.bytes }
     this.wasRefused = false
-    return transaction?.records ?? ''
+    const records = transaction?.records ?? ''
+    this.dependents.onChanges(records)
+    return records
   }
 
   /** Takes the primary's changes. Returns false if they are malformed. */
@@ -179,6 +187,7 @@ export class Database implements Contents {
     if (this.#hasRenamedTables) this.#bindings = undefined
     if (!this.store.apply(records)) return false
     this.rehearsal.onApplied(records)
+    this.dependents.onChanges(records)
     return true
   }
 

@@ -4,6 +4,7 @@ import type { RangeOptions } from '../api/tables.js'
 import type { ByteString, ScanRange } from '../ports/rows.js'
 import type { Database } from './database.js'
 import { afterAll, keyError, successorOf } from './keys.js'
+import type { ReadRange } from './read-set.js'
 
 const firstBatch = 8
 const maxBatch = 256
@@ -52,6 +53,8 @@ export function* iterate<Item>(
 ): Generator<Item, undefined> {
   const { reverse } = range
   let { from, to, limit: remaining } = range
+  // What lies beyond the last entry that the query has taken cannot change its result.
+  let read: ReadRange | undefined
   for (let size = firstBatch; space !== undefined && remaining > 0 && from < to; ) {
     const { revision } = database
     const batch = database.store.scan(space, {
@@ -60,10 +63,19 @@ export function* iterate<Item>(
       reverse,
       limit: Math.min(size, remaining),
     })
-    if (batch.length === 0) return
+    if (database.reads && read === undefined) {
+      read = { from, to }
+      database.reads.addRange(space, read, from.length + to.length + (batch[0]?.length ?? 0))
+    }
+    if (batch.length === 0) {
+      if (read) Object.assign(read, { from: range.from, to: range.to })
+      return
+    }
     let key = ''
     for (let at = 0; at < batch.length && revision === database.revision; at += 2) {
       key = batch[at] ?? ''
+      if (read && reverse) read.from = key
+      else if (read) read.to = successorOf(key)
       if (admits && !admits(key)) continue
       remaining -= 1
       yield itemOf(key, batch[at + 1] ?? '')

@@ -55,3 +55,17 @@ export function parseRecords(bytes: Uint8Array): RowRecord[] | undefined {
   }
   return records
 }
+
+/** `records` must be well-formed. */
+export function forEachKey(
+  records: ByteString,
+  visit: (space: number, key: ByteString) => void,
+): void {
+  const u16At = (at: number) => records.charCodeAt(at) | (records.charCodeAt(at + 1) << 8)
+  for (let at = 0; at < records.length; ) {
+    const valueAt = at + recordHeaderBytes + u16At(at + 2)
+    const length = u16At(at + 4) + 0x1_0000 * u16At(at + 6)
+    visit(u16At(at), records.slice(at + recordHeaderBytes, valueAt))
+    at = length === deletion ? valueAt : valueAt + length
+  }
+}

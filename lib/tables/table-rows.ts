@@ -74,13 +74,13 @@ export class TableRows {
   /** Undefined until a primary has declared the table. Throws if this code is too old for its rows. */
   get stored(): StoredTable | undefined {
     const { name, version } = this.declared
-    const { bindings, store } = this.database
+    const { bindings } = this.database
     if (bindings !== this.#bindings) {
       this.#stored = bindings.get(name)
       this.#bindings = bindings
     }
     const stored = this.#stored
-    if (stored === undefined || stored.version <= version || store.count(stored.space) === 0)
+    if (stored === undefined || stored.version <= version || this.#isEmpty(stored.space))
       return stored
     const text = `${this.label} has version ${stored.version}, but this code knows only version ${version}; deploy the newer code`
     throw this.database.obstruct(new TableError('ERR_HOTPAIR_TABLE_VERSION', text))
@@ -94,14 +94,23 @@ export class TableRows {
 
   get size(): number {
     const { space } = this
-    return space === undefined ? 0 : this.database.store.count(space)
+    if (space === undefined) return 0
+    this.database.reads?.addSize(space)
+    return this.database.store.count(space)
+  }
+
+  /** A read of an empty table skips checks that its first row may fail. */
+  #isEmpty(space: number): boolean {
+    const isEmpty = this.database.store.count(space) === 0
+    if (isEmpty) this.database.reads?.addSize(space)
+    return isEmpty
   }
 
   /** Undefined if there is nothing to index yet. Throws unless the index is ready. */
   indexOf(declared: DeclaredIndex): StoredIndex | undefined {
-    const { stored, size } = this
+    const { stored, space } = this
     const index = stored?.indexes.find((each) => hasFields(each, declared))
-    if (stored === undefined || size === 0) return index
+    if (stored === undefined || space === undefined || this.#isEmpty(space)) return index
     if (index && this.#isCurrent(stored, index)) return index
     throw this.database.awaitIndex(stored, index)
   }
@@ -146,8 +155,9 @@ export class TableRows {
   }
 
   find(key: ByteString): ByteString | undefined {
-    const { store, revision, monitor } = this.database
+    const { store, revision, monitor, reads } = this.database
     monitor?.onRead?.(this.declared, key)
+    if (reads && this.stored) reads.addKey(this.stored.space, key)
     if (revision === this.#lastRevision && key === this.#lastKey) return this.#lastValue
     const { stored } = this
     this.#lastValue = stored && store.get(stored.space, key)

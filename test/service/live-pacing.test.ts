@@ -60,3 +60,19 @@ t.test('a congested connection causes no run until it has drained', async (t) =>
   runUntil(2_000)
   t.equal(sent.length, 1)
 })
+
+t.test('a first result passes the updates that are behind, which the status shows', async (t) => {
+  const { live, time, runUntil } = start(5)
+  for (let at = 0; at < 300; at += 1) {
+    const receiver = { hasRoom: () => true, send: () => live.ask(follower) }
+    const follower = live.add({ name: 'slow', args: String(at) }, receiver)
+  }
+  t.strictSame([live.lagMs, live.problems], [0, {}])
+  runUntil(20_000)
+  t.ok(live.lagMs > 5_000)
+  t.hasProp(live.problems, 'live-queries-behind')
+  const sent = []
+  live.add({ name: 'new', args: '' }, { hasRoom: () => true, send: (reply) => sent.push(reply) })
+  runUntil(time.now + 60)
+  t.equal(sent.length, 1)
+})

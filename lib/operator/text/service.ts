@@ -41,6 +41,7 @@ const figures: readonly (readonly [string, (service: ServiceStatus) => string | 
   ['viewers', ({ viewers }) => usageText(viewers, count)],
   ['tables', ({ database }) => database && usageText(database.bytes, size)],
   ['subscriptions', ({ subscriptions }) => count(subscriptions)],
+  ['live query lag', ({ liveLagMs }) => (liveLagMs ? `${count(liveLagMs)} ms` : undefined)],
   ['events sent', ({ eventsDelivered }) => count(eventsDelivered)],
   ['HTTP bodies', ({ bodyBytes }) => usageText(bodyBytes, size)],
   ['refused', ({ refused }) => reasonsText(refused) || '0'],

@@ -154,6 +154,7 @@ export class Gateway implements Observer {
     return {
       ...this.#effects.problems,
       ...this.load.problems,
+      ...this.#shared.live?.problems,
       ...this.#tableProblems.problems,
       ...this.#kept.problems,
       ...(hasFullKeys && {
@@ -177,6 +178,7 @@ export class Gateway implements Observer {
       clients: { used: clients.size, limit: maxClients },
       shed: { ...this.load.shed },
       subscriptions: polls.subscriptionCount + (live?.followerCount ?? 0),
+      ...(live && { liveLagMs: live.lagMs }),
       eventsDelivered: polls.deliveredCount,
       tables: usageOfBookkeeping(bookkeepingOf(member.current?.state), this.#limits),
       ...(rows && { database: statusOfDatabase(rows.database) }),
@@ -200,6 +202,10 @@ export class Gateway implements Observer {
 
   onChange(): void {
     this.#shared.live?.onChange()
+  }
+
+  onMaintenance(): void {
+    this.#shared.live?.onReset()
   }
 
   onEvents(): void {
@@ -233,7 +239,7 @@ export class Gateway implements Observer {
     this.rehearsal.update()
     this.#kept.update()
     polls.onChange()
-    this.onChange()
+    this.#shared.live?.onReset()
     clock.defer(() => submissions.checkAll())
   }
 

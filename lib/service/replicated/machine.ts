@@ -80,8 +80,10 @@ export interface Observer {
   claim(frame: Frame): Awaited | undefined
   /** Called before each frame. The monitor learns what its atomic handlers change. */
   monitorFrame?(bookkeeping: Bookkeeping, frameNo: number): AccessMonitor | undefined
-  /** The current frame may change the result of a query. */
+  /** A handler of the current frame may change the state. */
   onChange?(): void
+  /** The current frame may change the catalog of the tables, and so any result. */
+  onMaintenance?(): void
   /** The event log has changed. */
   onEvents(): void
   /** A handler has called `ctx.start`. */
@@ -131,7 +133,7 @@ export class Machine<State> {
     const isStep = this.#isOwnBarrier(frame)
     if (isStep) {
       monitor?.onWrite(database, allKeys)
-      this.#observer?.onChange?.()
+      this.#observer?.onMaintenance?.()
     }
     if (isStep && outcome?.isReplayed) database.onCatalogChange()
     else if (isStep) outcome?.addChanges(maintenance.step())

@@ -2,7 +2,10 @@
 
 import { PairError } from '../../api/errors.js'
 import { labelOf, type ReadGuard } from '../../api/program.js'
-import { type EncodedCall, retryReply } from '../../calls/messages.js'
+import { type EncodedCall, isFailure, retryReply } from '../../calls/messages.js'
+import { readsTimeByDate, usesDate } from '../../runtime/date-uses.js'
+import { volatileReadCount } from '../../runtime/determinism-guard.js'
+import type { ReadSet } from '../../tables/read-set.js'
 import { cloneValue } from './atomic/clone.js'
 import type { AccessMonitor } from './atomic/draft.js'
 import { StoreError } from './atomic/store-check.js'
@@ -21,6 +24,8 @@ interface QueryInput<State> {
   readonly isNeeded: boolean
   /** Replaces `readOnly`, and must refuse changes like it. */
   readonly monitor?: AccessMonitor | undefined
+  /** Learns what a query on tables reads. */
+  readonly reads?: ReadSet | undefined
   readonly guard: ReadGuard | undefined
 }
 
@@ -46,15 +51,38 @@ export function runQuery<State>(
   database.lacksIndex = false
   database.guard = input.guard?.handlers
   database.monitor = input.monitor && readsTo(input.monitor, database)
+  database.reads = input.reads
   const reply = runHandler(parts, call, input)
+  database.reads = undefined
   database.monitor = outer
   return database.lacksIndex ? retryReply : reply
+}
+
+/** The same for a live query on tables. One that uses `Date` may run twice, as `date-uses.ts` explains. */
+export function runTrackedQuery<State>(
+  parts: ReplyParts<State>,
+  call: EncodedCall,
+  input: QueryInput<State> & { readonly reads: ReadSet },
+): string {
+  if (parts.service.replicatesGlobals) return runQuery(parts, call, input)
+  const { reads } = input
+  let reply = ''
+  const hasUsedDate = usesDate(() => {
+    reply = runQuery(parts, call, input)
+  })
+  if (!hasUsedDate || reads.isVolatile || reply === retryReply || isFailure(reply)) return reply
+  let probed = ''
+  const hasReadTime = readsTimeByDate(() => {
+    probed = runQuery(parts, call, { ...input, reads: undefined, faults: [] })
+  })
+  reads.isVolatile = hasReadTime || probed !== reply
+  return reply
 }
 
 function runHandler<State>(
   parts: ReplyParts<State>,
   { name, args: encoded, caller }: EncodedCall,
-  { state, rows, now, faults, isNeeded, monitor = readOnly, guard }: QueryInput<State>,
+  { state, rows, now, faults, isNeeded, monitor = readOnly, reads, guard }: QueryInput<State>,
 ): string {
   const { service, codec } = parts
   const needsViews = service.queryMode === 'read-only' && !service.tables
@@ -79,8 +107,9 @@ function runHandler<State>(
     views ? views.clone(value) : cloneValue(value, service.classes)
   const context = { now, caller, error, clone }
   const call = { owner: service.hooks.queries, args, context, isNeeded }
-  const run = () =>
+  const runPlainly = () =>
     replies.run(name, handler, { ...call, state: views ? views.read(state) : state })
+  const run = reads ? () => noteVolatility(reads, context, runPlainly) : runPlainly
   try {
     if (guard === undefined) return run()
     const named = { kind: 'query', name, args: encoded, caller } as const
@@ -100,4 +129,21 @@ function runHandler<State>(
     // Dates and bytes have no guard, so changes to them are undone instead.
     views?.rollBack()
   }
+}
+
+function noteVolatility(reads: ReadSet, context: { now: number }, run: () => string): string {
+  let { now } = context
+  Object.defineProperty(context, 'now', {
+    get() {
+      reads.isVolatile = true
+      return now
+    },
+    set(value: number) {
+      now = value
+    },
+  })
+  const count = volatileReadCount()
+  const reply = run()
+  reads.isVolatile ||= volatileReadCount() !== count
+  return reply
 }

@@ -6,6 +6,7 @@
  */
 
 import { createHash } from 'node:crypto'
+import type { ProblemMessages } from '../../../api/problems.js'
 import {
   callerBytes,
   callOverheadBytes,
@@ -18,8 +19,11 @@ import type { Timer } from '../../../ports/clock.js'
 import { millis } from '../../../util/branded.js'
 import { bookkeepingOf } from '../../replicated/bookkeeping.js'
 import { costPerMs } from '../call-costs.js'
+import type { QueryTracker } from '../reads/query-reads.js'
 import { messageCost, type TurnBudget } from '../turn-budget.js'
+import { DueQueue } from './due-queue.js'
 import { LiveRunner, type RunnerParts } from './runner.js'
+import { Staleness } from './staleness.js'
 
 /** Between two runs of a group. */
 const minIntervalMs = 50
@@ -33,6 +37,10 @@ const batchMs = 5
 const maxChargedMs = 1_000
 /** A read gives up the rest of a batch that has become slow, but a frame cannot. */
 const maxLoggedCalls = 8
+/** One in this many batches takes updates before first results, so that newcomers cannot starve them. */
+const updatesFirstEvery = 4
+/** A longer wait for a run is a problem in the status. */
+const maxLagMs = 2_000
 
 export interface Receiver {
   /** Whether a reply of that length may be sent now. */
@@ -43,7 +51,7 @@ export interface Receiver {
 export interface Follower {
   readonly group: Group
   readonly receiver: Receiver
-  /** Its last result includes the changes up to this number. */
+  /** Its last result includes the group's changes up to this number. -1 before the first. */
   changeNo: number
   digest: string
 }
@@ -54,6 +62,8 @@ interface Group {
   readonly followers: Set<Follower>
   /** The followers that have asked for a result. */
   readonly waiting: Set<Follower>
+  /** Counts the changes that may have affected its result. */
+  changeNo: number
   /** It is due, runs or pauses, and is looked at again afterwards. */
   isBusy: boolean
   /** Of its last run. */
@@ -64,7 +74,7 @@ interface Group {
 interface Run {
   readonly group: Group
   readonly followers: readonly Follower[]
-  readonly changeNo: number
+  changeNo: number
 }
 
 interface LiveParts extends RunnerParts {
@@ -77,11 +87,14 @@ export class LiveQueries {
   readonly #parts: LiveParts
   readonly #runner: LiveRunner
   readonly #groups = new Map<string, Group>()
-  /** These wait for a change. */
-  readonly #quiet = new Set<Group>()
-  /** By caller, in the order of their turns. No set is empty. */
-  readonly #due = new Map<string | undefined, Set<Group>>()
-  #changeNo = 0
+  readonly #staleness = new Staleness<Group>((group) => {
+    group.changeNo += 1
+    if (!group.isBusy) this.#release(group)
+  })
+  /** The due groups with a follower that has no result yet, and the others. */
+  readonly #starting = new DueQueue<Group>()
+  readonly #updating = new DueQueue<Group>()
+  #batchCount = 0
   #state: WeakRef<object> | undefined
   /** A batch is about to start, runs, or is followed by its pause. */
   #isBusy = false
@@ -93,12 +106,25 @@ export class LiveQueries {
     this.#runner = new LiveRunner(parts)
   }
 
+  /** How long the oldest due query has waited for its run. */
+  get lagMs(): number {
+    const oldestAt = Math.min(this.#starting.oldestAt, this.#updating.oldestAt)
+    return Math.max(0, Math.round(this.#parts.clock.now() - oldestAt))
+  }
+
+  get problems(): ProblemMessages {
+    if (this.lagMs <= maxLagMs || !this.#isServing) return {}
+    return {
+      'live-queries-behind': `live queries wait over ${maxLagMs / 1_000} s for their runs; make them cheaper, or let them read less of what changes often`,
+    }
+  }
+
   /** Also asks for the first result. */
   add(call: EncodedCall, receiver: Receiver): Follower {
     const key = digestOf(JSON.stringify([call.caller, call.name, call.args]))
     const group: Group = this.#groups.get(key) ?? {
       ...{ key, call, followers: new Set(), waiting: new Set() },
-      ...{ isBusy: false, tookMs: undefined, pause: undefined },
+      ...{ changeNo: 0, isBusy: false, tookMs: undefined, pause: undefined },
     }
     const follower = { group, receiver, changeNo: -1, digest: '' }
     this.#groups.set(key, group)
@@ -117,9 +143,13 @@ export class LiveQueries {
   /** Call when the follower's receiver has room again. */
   resume(follower: Follower): void {
     const { group } = follower
-    if (group.isBusy || !group.waiting.has(follower)) return
-    if (this.#needsRun(follower)) this.#makeDue(group)
-    else this.#quiet.add(group)
+    if (!group.waiting.has(follower) || !this.#needsRun(follower)) return
+    const isStarting = follower.changeNo < 0
+    if (group.isBusy && !(isStarting && this.#updating.delete(group))) return
+    const queue = isStarting ? this.#starting : this.#updating
+    group.isBusy = true
+    queue.add(group, this.#parts.clock.now())
+    this.#schedule()
   }
 
   remove(follower: Follower): void {
@@ -130,16 +160,19 @@ export class LiveQueries {
     if (group.followers.size > 0) return
     group.pause?.clear()
     this.#groups.delete(group.key)
-    this.#quiet.delete(group)
-    const due = this.#due.get(group.call.caller)
-    if (due?.delete(group) && due.size === 0) this.#due.delete(group.call.caller)
+    for (const each of [this.#staleness, this.#starting, this.#updating]) each.delete(group)
   }
 
-  /** Call when a result may have changed, also inside a frame, and after a change of role. */
+  /** Call when a handler may change the state, also inside a frame. */
   onChange(): void {
-    this.#changeNo += 1
     if (this.followerCount === 0) return
-    for (const group of this.#quiet) this.#makeDue(group)
+    this.#staleness.onChange()
+    this.checkState()
+  }
+
+  /** Call when results may change without a handler: in table maintenance, and with the role. */
+  onReset(): void {
+    this.#staleness.onReset()
     this.#schedule()
   }
 
@@ -153,25 +186,23 @@ export class LiveQueries {
   close(): void {
     this.#isClosed = true
     this.#pause?.clear()
+    this.#staleness.close()
+  }
+
+  get #isServing(): boolean {
+    const { role } = this.#parts.member
+    return !this.#isClosed && (role === 'primary' || role === 'standby')
   }
 
   #noteState(): void {
     const state = bookkeepingOf(this.#parts.member.current?.state)
     if (state === undefined || state === this.#state?.deref()) return
     this.#state = new WeakRef(state)
-    this.onChange()
+    this.onReset()
   }
 
-  readonly #needsRun = ({ changeNo, receiver }: Follower): boolean =>
-    changeNo !== this.#changeNo && receiver.hasRoom(0)
-
-  #makeDue(group: Group): void {
-    const { caller } = group.call
-    group.isBusy = true
-    this.#quiet.delete(group)
-    this.#due.set(caller, (this.#due.get(caller) ?? new Set<Group>()).add(group))
-    this.#schedule()
-  }
+  readonly #needsRun = ({ group, changeNo, receiver }: Follower): boolean =>
+    changeNo !== group.changeNo && receiver.hasRoom(0)
 
   #release(group: Group): void {
     group.isBusy = false
@@ -179,44 +210,54 @@ export class LiveQueries {
   }
 
   #schedule(): void {
-    if (this.#isBusy || this.#due.size === 0) return
+    if (this.#isBusy || this.#starting.size + this.#updating.size === 0) return
     this.#isBusy = true
     // The reply to the command that has caused this goes first.
     this.#parts.clock.nextTurn(this.#runBatch)
   }
 
   readonly #runBatch = (): void => {
-    const { role } = this.#parts.member
-    const isServing = !this.#isClosed && (role === 'primary' || role === 'standby')
-    if (isServing) this.#noteState()
-    const runs = isServing ? this.#takeBatch() : []
+    if (this.#isServing) this.#noteState()
+    const runs = this.#isServing ? this.#takeBatch() : []
     this.#isBusy = runs.length > 0
     if (!this.#isBusy) return
+    const { canTrack } = this.#runner
+    if (!canTrack) for (const { group } of runs) this.#staleness.addUntracked(group)
     this.#runner.run(
       runs.map(({ group }) => group.call),
       (replies, tookMs) => this.#pace(this.#finish(runs, replies, Math.min(tookMs, maxChargedMs))),
+      canTrack ? this.#trackerOf(runs) : undefined,
     )
   }
 
-  /** Callers take turns, so that one with many queries cannot hold up the others. */
+  #trackerOf(runs: readonly Run[]): QueryTracker {
+    return (at, dependents, query) => {
+      const run = runs[at]
+      if (!run || run.group.followers.size === 0) return retryReply
+      run.changeNo = run.group.changeNo
+      return this.#staleness.track(run.group, dependents, query)
+    }
+  }
+
   #takeBatch(): Run[] {
     const { isLogged } = this.#runner
     const runs: Run[] = []
     let leftMs = batchMs
     let leftBytes = this.#parts.inputBytes - callOverheadBytes
-    for (const [caller, groups] of this.#due) {
-      const [group] = groups
-      if (!group || runs.length === (isLogged ? maxLoggedCalls : maxCallsPerMessage)) break
-      const { name, args } = group.call
-      leftMs -= group.tookMs ?? (isLogged ? batchMs : 0)
+    const fits = ({ call: { name, args, caller }, tookMs }: Group) => {
+      if (runs.length === (isLogged ? maxLoggedCalls : maxCallsPerMessage)) return false
+      leftMs -= tookMs ?? (isLogged ? batchMs : 0)
       leftBytes -= maxUtf8Bytes * (name.length + args.length) + callerBytes(caller) + 32
-      if (runs.length > 0 && (leftMs < 0 || leftBytes < 0)) break
-      groups.delete(group)
-      this.#due.delete(caller)
-      if (groups.size > 0) this.#due.set(caller, groups)
-      const followers = [...group.waiting].filter(this.#needsRun)
-      if (followers.length > 0) runs.push({ group, followers, changeNo: this.#changeNo })
-      else this.#release(group)
+      return runs.length === 0 || (leftMs >= 0 && leftBytes >= 0)
+    }
+    const queues = [this.#starting, this.#updating]
+    if (++this.#batchCount % updatesFirstEvery === 0) queues.reverse()
+    for (const queue of queues) {
+      for (const group of queue.takeWhile(fits)) {
+        const followers = [...group.waiting].filter(this.#needsRun)
+        if (followers.length > 0) runs.push({ group, followers, changeNo: group.changeNo })
+        else this.#release(group)
+      }
     }
     return runs
   }
@@ -246,6 +287,9 @@ export class LiveQueries {
         group.tookMs = eachMs
         totalMs += sendingMs
         pauseMs = Math.max(pauseMs, groupPauseFactor * (eachMs + sendingMs))
+      } else {
+        // An unfinished run may have replaced the read set of the other followers' result.
+        group.changeNo += 1
       }
       if (group.followers.size > 0)
         group.pause = clock.setTimer(millis(pauseMs), () => this.#release(group))

@@ -13,7 +13,7 @@ import {
 } from '../../../calls/messages.js'
 import type { ClockPort } from '../../../ports/clock.js'
 import type { CommandNames } from '../command-names.js'
-import type { QueryReads } from '../reads/query-reads.js'
+import type { QueryReads, QueryTracker } from '../reads/query-reads.js'
 import type { Statistics } from '../statistics.js'
 import type { ServiceMember, Submissions, Submitter } from '../submissions.js'
 
@@ -52,15 +52,19 @@ export class LiveRunner {
     return !this.#parts.reads?.areAllowed
   }
 
+  get canTrack(): boolean {
+    return !this.isLogged && this.#parts.reads?.canTrack === true
+  }
+
   /** One batch may run at a time. */
-  run(calls: readonly EncodedCall[], onDone: OnDone): void {
+  run(calls: readonly EncodedCall[], onDone: OnDone, tracker?: QueryTracker): void {
     const { reads, submissions, names, codec } = this.#parts
     const place = this.isLogged ? this.#place : readPlace
     if (place === undefined) return this.#open(calls, onDone)
     const given: CallsRequest = { type: 'calls', ...place, unanswered: place.first, calls }
     const request = names.settle(given, undefined)
     const submitter = this.#submitterOf(request, onDone)
-    if (place === readPlace) return void reads?.submit(request, 0, submitter)
+    if (place === readPlace) return void reads?.submit({ ...request, tracker }, 0, submitter)
     this.#place = undefined
     submissions.submit(request, Buffer.from(encodeCalls(codec, request)), submitter)
   }

@@ -14,10 +14,12 @@ import {
 import type { ClockPort } from '../../../ports/clock.js'
 import { outsideRequests } from '../../../runtime/async-context.js'
 import { withGlobals } from '../../../runtime/replicated-globals.js'
+import type { Dependents } from '../../../tables/dependents.js'
+import type { ReadSet } from '../../../tables/read-set.js'
 import type { AccessMonitor } from '../../replicated/atomic/draft.js'
 import { type Bookkeeping, bookkeepingOf, endOf } from '../../replicated/bookkeeping.js'
 import { type Answer, maxBytesBeforeQuery } from '../../replicated/machine.js'
-import { runQuery } from '../../replicated/queries.js'
+import { runQuery, runTrackedQuery } from '../../replicated/queries.js'
 import type { ReplyParts } from '../../replicated/replies.js'
 import { Progress } from '../request-order.js'
 import type { ServiceMember, Submissions, Submitter } from '../submissions.js'
@@ -33,6 +35,18 @@ interface ReadParts extends ReplyParts<unknown> {
   readonly submissions: Submissions
   readonly clock: ClockPort
   readonly random: () => number
+}
+
+/** Calls `run`, which runs the query at the index `at` of a request, and returns its reply. */
+export type QueryTracker = (
+  at: number,
+  dependents: Dependents,
+  run: (reads: ReadSet) => string,
+) => string
+
+export interface ReadRequest extends CallsRequest {
+  /** Only if `canTrack`. A query may run more than once. */
+  readonly tracker?: QueryTracker | undefined
 }
 
 type Current = NonNullable<ServiceMember['current']>
@@ -58,6 +72,10 @@ export class QueryReads {
     return this.#parts.member.server.reads?.areAllowed === true
   }
 
+  get canTrack(): boolean {
+    return this.#parts.service.tables !== undefined
+  }
+
   /** See `Observer.monitorFrame`. */
   monitorFrame(bookkeeping: Bookkeeping, frameNo: number): AccessMonitor | undefined {
     const { service, member } = this.#parts
@@ -75,7 +93,7 @@ export class QueryReads {
   }
 
   /** As `Submissions.submit`, in whose totals the request and its answer count. */
-  submit(request: CallsRequest, bytes: number, submitter: Submitter): Progress {
+  submit(request: ReadRequest, bytes: number, submitter: Submitter): Progress {
     const { member, submissions, clock } = this.#parts
     const progress = new Progress()
     const bookkeeping = bookkeepingOf(member.current?.state)
@@ -107,7 +125,7 @@ export class QueryReads {
   }
 
   readonly #run = outsideRequests(
-    (request: CallsRequest, expected: Bookkeeping | undefined, now: number): Outcome => {
+    (request: ReadRequest, expected: Bookkeeping | undefined, now: number): Outcome => {
       const { service, member, random } = this.#parts
       const { current } = member
       // Another state may lack the commands that the client has made before.
@@ -130,7 +148,7 @@ export class QueryReads {
     },
   )
 
-  #read({ calls }: CallsRequest, current: Current, now: number): Outcome {
+  #read({ calls, tracker }: ReadRequest, current: Current, now: number): Outcome {
     const { codec, clock, member, submissions } = this.#parts
     const { state, tables: bookkeeping, rows } = current.state
     const changes = this.#changes.get(bookkeeping)
@@ -149,7 +167,12 @@ export class QueryReads {
         replies.length > 0 && (answerBytes > maxBytesBeforeQuery || clock.now() > deadline)
       if (isSpent || !submissions.hasRoom) return retryReply
       const given = { state, rows, now, faults, isNeeded: true, monitor, guard }
-      const reply = runQuery(this.#parts, call, given)
+      const reply =
+        tracker && rows
+          ? tracker(replies.length, rows.database.dependents, (reads) =>
+              runTrackedQuery(this.#parts, call, { ...given, reads }),
+            )
+          : runQuery(this.#parts, call, given)
       isPostponed ||= reply === retryReply
       return reply
     }
