@@ -287,9 +287,13 @@ export class Primary<State> {
 
   // The hot path, in the order in which an input takes it
 
+  /**
+   * A lone input runs at once. Beside others that are unanswered, it waits for the end of the event
+   * loop's poll, so that all inputs of that poll share one send and one write to the disk.
+   */
   receive(input: Input): void {
     this.queue.push(input)
-    this.schedule()
+    this.schedule(this.queue.hasUncommitted)
   }
 
   /** Schedules a turn. With `afterIo`, acknowledgements and deliveries are handled first. */
