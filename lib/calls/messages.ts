@@ -225,8 +225,13 @@ export type Response =
       readonly waitedMs: number
     }
   | { readonly type: 'evicted'; readonly session: number; readonly first: number }
-  /** The call needs an index. A query's reply follows, but after a command the session stands still. */
-  | { readonly type: 'blocked'; readonly session: number; readonly seq: number }
+  /** The call needs an index, or its frame `isFull`. A query's reply follows, but after a command the session stands still. */
+  | {
+      readonly type: 'blocked'
+      readonly session: number
+      readonly seq: number
+      readonly isFull: boolean
+    }
   | {
       readonly type: 'events'
       readonly id: number
@@ -435,7 +440,12 @@ function readOtherResponse(type: number, fields: FieldReader): Response {
     case responseTypes.evicted:
       return { type: 'evicted', session: fields.count(), first: fields.count() }
     case responseTypes.blocked:
-      return { type: 'blocked', session: fields.count(), seq: fields.count() }
+      return {
+        type: 'blocked',
+        session: fields.count(),
+        seq: fields.count(),
+        isFull: fields.count() === 1,
+      }
     case responseTypes.events: {
       const [id, from, next] = [fields.count(), fields.count(), fields.count()]
       const values = fields.packed()

@@ -66,6 +66,8 @@ interface CallParts {
 export interface ClientSettings extends EndpointOptions {
   readonly timeoutMs: number
   readonly createId: () => string
+  /** See `SessionOptions`. */
+  readonly skipsFrames?: () => boolean
 }
 
 type OwnOptions = CallerOption & { readonly [httpCall]?: HttpCall }
@@ -325,7 +327,7 @@ export class ServiceClient implements Client {
         code = 'ERR_HOTPAIR_UNKNOWN_COMMAND'
         checkString('the name', name, 1, maxNameLength)
         if (this.#closed !== undefined) throw refusal('ERR_HOTPAIR_CLOSED', 'the client is closed')
-        const signal = options?.signal
+        const signal = options?.[httpCall]?.signal ?? options?.signal
         if (signal?.aborted) throw refusal('ERR_HOTPAIR_ABORTED', 'it was aborted', signal.reason)
         code = 'ERR_HOTPAIR_ARGUMENTS'
         const now = this.#settings.clock.now()

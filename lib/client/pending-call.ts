@@ -9,10 +9,20 @@ import { underKey } from './options.js'
 /** The key of an `HttpCall` in the options of a member's own call. */
 export const httpCall: unique symbol = Symbol('httpCall')
 
+/** What a call needs of an `AbortSignal`. */
+export interface CallSignal {
+  readonly aborted: boolean
+  readonly reason: unknown
+  addEventListener(type: 'abort', listener: () => void): void
+  removeEventListener(type: 'abort', listener: () => void): void
+}
+
 /** A call for an HTTP request, which need not keep its place among the others. */
 export interface HttpCall {
   /** See `SendQueue`. */
   readonly lane: string | undefined
+  /** Stands in for the option `signal`. */
+  readonly signal?: CallSignal | undefined
   /** Its signal only keeps it from starting, because a repeated request may want the result. */
   readonly outlivesAbort: boolean
   /**
@@ -30,7 +40,7 @@ export const forHttp: { readonly [httpCall]: HttpCall } = {
 export interface PendingCall extends EncodedCall {
   /** On the monotonic clock. */
   readonly deadline: number
-  readonly signal: AbortSignal | undefined
+  readonly signal: CallSignal | undefined
   readonly resolve: (result: unknown) => void
   readonly reject: (error: Error) => void
   /** How often it has been sent in the current session. */
@@ -94,7 +104,7 @@ interface WatchdogOwner {
 export class CallDeadlines {
   readonly #clock: ClockPort
   readonly #owner: WatchdogOwner
-  readonly #signals = new Map<AbortSignal, { calls: Set<PendingCall>; listener: () => void }>()
+  readonly #signals = new Map<CallSignal, { calls: Set<PendingCall>; listener: () => void }>()
   #timer: Timer | undefined
   #dueAt = Number.POSITIVE_INFINITY
 
@@ -107,6 +117,9 @@ export class CallDeadlines {
     if (call.deadline < this.#dueAt) this.#wakeAt(call.deadline)
     const { signal } = call
     if (signal === undefined) return
+    // No other call has this one.
+    if (call.http?.signal)
+      return signal.addEventListener('abort', () => call.isSettled || this.#owner.onAbort(call))
     let entry = this.#signals.get(signal)
     if (entry === undefined) {
       const calls = new Set<PendingCall>()

@@ -23,7 +23,7 @@ export class SendQueue {
   push(call: PendingCall, goesFirst: boolean = call.http?.isNewestFirst ?? false): void {
     const key = call.http?.lane
     const lane = key === undefined ? this.#ordered : (this.#lanes.get(key) ?? new Deque())
-    if (key !== undefined) this.#lanes.set(key, lane)
+    if (key !== undefined && lane.length === 0) this.#lanes.set(key, lane)
     if (lane.length === 0) this.#turns.push(lane)
     if (goesFirst) lane.insert(0, call)
     else lane.push(call)

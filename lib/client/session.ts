@@ -60,6 +60,8 @@ interface SessionOptions extends PacerOptions {
   readonly endpoints: Endpoints
   /** Returns an ID that no other client has. */
   readonly createId: () => string
+  /** Whether a suspect call would fail its whole frame, which HTTP callers must then not share. */
+  readonly skipsFrames?: () => boolean
 }
 
 export class Session {
@@ -117,7 +119,7 @@ export class Session {
     this.#queued.push(call)
     this.#pacer.onQueued(call)
     this.#watchdog.add(call)
-    this.#scheduleFlush()
+    this.#scheduleFlush(call.http !== undefined && this.#inFlight() > 0)
   }
 
   /** Sends everything unanswered again at the next `flush`. */
@@ -229,14 +231,15 @@ export class Session {
     if (this.#queued.first) this.#scheduleFlush()
   }
 
-  onBlocked({ session, seq }: Extract<Response, { type: 'blocked' }>): void {
+  onBlocked({ session, seq, isFull }: Extract<Response, { type: 'blocked' }>): void {
     const window = session === readSession ? this.#reads : this.#logged
     const call = session === window.session ? window.calls.at(seq - window.unanswered) : undefined
     if (call === undefined || call.isAnswered) return
     // A placeholder is on its way.
     if (call.stage === 'guarded' || call.stage === 'recalled') return
     if (call.joint) this.#fail(call, givenUp(call, 'ERR_HOTPAIR_INDEX_PENDING', 'needs an index'))
-    if (!call.isSettled) this.#parking.onBlocked(call)
+    if (isFull) this.#cheap.clear()
+    else if (!call.isSettled) this.#parking.onBlocked(call)
     if (call.kind === callKinds.command) this.#recall(seq)
   }
 
@@ -440,10 +443,12 @@ export class Session {
     })
   }
 
-  #scheduleFlush(): void {
+  /** With `afterIo`, the HTTP requests that one poll has found leave together. */
+  #scheduleFlush(afterIo = false): void {
     if (this.#isFlushDue) return
     this.#isFlushDue = true
-    this.#options.clock.defer(this.flush)
+    if (afterIo) this.#options.clock.nextTurn(this.flush)
+    else this.#options.clock.defer(this.flush)
   }
 
   #open(link: Link): void {
@@ -462,6 +467,7 @@ export class Session {
     const calls: EncodedCall[] = []
     let deadline = 0
     let isGuarded = false
+    const isolatesHttp = window === this.#logged && this.#options.skipsFrames?.() === true
     let room = Math.min(maxSharedMessageBytes, this.#options.endpoints.maxBytes - callOverheadBytes)
     for (let count = 0; count < maxCallsPerMessage; count += 1) {
       const call = window.calls.at(window.sentCount)
@@ -472,7 +478,7 @@ export class Session {
       const isCheap =
         sent !== call ||
         call.kind === callKinds.cancel ||
-        (call.stage !== 'guarded' && this.#cheap.has(call.name))
+        (call.stage !== 'guarded' && this.#cheap.has(call.name) && !(isolatesHttp && call.http))
       room -= maxUtf8Bytes * (sent.args.length + sent.name.length + sent.key.length) + 16
       room -= callerBytes(sent.caller)
       const isSecond =

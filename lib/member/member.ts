@@ -165,7 +165,14 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
   /** For a service: its peer, the link on which it relays calls, and what its effects wait for. */
   get server(): Pick<
     Host<State>['server'],
-    'versions' | 'peerHello' | 'peer' | 'relayListener' | 'maySend' | 'storage' | 'hasDiverged'
+    | 'agreement'
+    | 'versions'
+    | 'peerHello'
+    | 'peer'
+    | 'relayListener'
+    | 'maySend'
+    | 'storage'
+    | 'hasDiverged'
   > {
     return this.#host.server
   }

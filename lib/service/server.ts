@@ -270,6 +270,7 @@ class ServiceHost<State> {
       ...common,
       isTrusted: true,
       isReliable: true,
+      skipsFrames: () => !service.tables && this.member.server.agreement.onSuspect !== 'retry',
       token: '',
       timeoutMs: defaultTimeoutMs,
       endpoints: [{ name: `member ${config.member}`, dial: this.#dial }],

@@ -41,7 +41,7 @@ async function withBlocked(names) {
   await respond('status', 2, 1, 2 ** 26)
   await respond('opened', 'id', 1)
   sent()
-  await respond('blocked', 1, 0)
+  await respond('blocked', 1, 0, 0)
   return { clock, client, results, respond, reply, sent }
 }
 

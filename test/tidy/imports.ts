@@ -198,6 +198,8 @@ const table: Readonly<Record<string, Allowed>> = {
       'tables/versions',
       'runtime/async-context',
       'runtime/clock',
+      'runtime/date-uses',
+      'runtime/determinism-guard',
       'runtime/replicated-globals',
       'runtime/stray-rejections',
       'server/inspect/clone-check',
@@ -207,7 +209,9 @@ const table: Readonly<Record<string, Allowed>> = {
       'wire/limits',
     ],
     types: [
+      'tables/dependents',
       'tables/kept',
+      'tables/read-set',
       'server/input/queue',
       'server/reads/reads',
       'ports',

@@ -35,6 +35,35 @@ for (const isShared of [true, false]) {
   })
 }
 
+for (const isShared of [true, false]) {
+  t.test(
+    `an expired token ends a live query, unless the client has a fresh one (shared stream: ${isShared})`,
+    async (t) => {
+      const part = (value) => Buffer.from(JSON.stringify(value)).toString('base64url')
+      const tokenFor = (ms) =>
+        `${part({ alg: 'none' })}.${part({ exp: (Date.now() + ms) / 1_000 })}.x`
+      const callers = new Map()
+      const authenticate = (token) => callers.get(token)
+      const server = await openAlone(t, counterOf(kinds.tables), { http, authenticate })
+      const tokens = { kept: 'first', renewed: 'first' }
+      callers.set('first', 'first')
+      const open = (name) =>
+        openWeb(t, [urlOf(server)], [], { isShared, token: () => tokens[name] })
+      const clients = await Promise.all(Object.keys(tokens).map(open))
+      const [old, fresh] = [tokenFor(1_000), tokenFor(1e12)]
+      callers.set(old, 'old').set(fresh, 'fresh')
+      Object.assign(tokens, { kept: old, renewed: old })
+      const [kept, renewed] = clients.map(({ client }) => collect(client.live('mine')))
+      await Promise.all([shows(kept, 'old 0'), shows(renewed, 'old 0')])
+      callers.delete(old)
+      tokens.renewed = fresh
+      await Promise.all([shows(kept, 'UNAUTHORIZED'), shows(renewed, 'fresh 0')])
+      await shows(renewed, `fresh ${await server.call('add')}`)
+      t.strictSame(kept, ['old 0', 'UNAUTHORIZED'])
+    },
+  )
+}
+
 t.test('callers, values and errors are those of queries', async (t) => {
   const authenticate = (token) => (token === 'expired' ? undefined : token)
   const server = await openAlone(t, counterOf(), {

@@ -302,9 +302,13 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
         for (const [at, reply] of replies.entries())
           if (reply === retryReply) this.#sendBlocked(request, at)
       }
-      if (!this.#isClosed && !this.#resendTimer) this.#sendReplies(request, replies, measured)
+      // These calls may be of different callers. Sent again one by one, each gets its kept reply.
+      const count = this.#isLocal ? answer.firstOmitted : undefined
+      const sent = count === undefined ? replies : replies.slice(0, count)
+      if (!this.#isClosed && !this.#resendTimer) this.#sendReplies(request, sent, measured)
+      if (sent !== replies) this.drop()
       const { statistics, clock } = this.#shared
-      statistics.add(request.calls, replies, clock.now() - measured.submittedAt)
+      statistics.add(request.calls, sent, clock.now() - measured.submittedAt)
       this.#tracer?.onReplies(request, replies)
       for (const fault of answer.faults) this.#shared.member.report(fault)
     }
@@ -341,18 +345,18 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
     // This request was on its way when the command before it was blocked, and will come again.
     if (cause === 'missing' && this.#blocked?.session === session && this.#blocked.seq === seq)
       return
-    if (cause !== 'index') return this.drop()
-    if (this.#canPark) {
+    if (cause !== 'missing' && this.#canPark) {
       this.#blocked = { session, seq }
-      return this.#sendBlocked(request, seq - first)
+      return this.#sendBlocked(request, seq - first, cause === 'full')
     }
+    if (cause !== 'index') return this.drop()
     // Meanwhile, no reply may leave: a later query of this client has not seen the waiting command.
     this.#resendTimer = this.#shared.clock.setTimer(indexRetryMs, () => this.drop())
   }
 
-  #sendBlocked({ session, first, calls }: CallsRequest, at: number): void {
-    this.#shared.costs.onParked(calls[at]?.name ?? '')
-    this.send([responseTypes.blocked, session, first + at])
+  #sendBlocked({ session, first, calls }: CallsRequest, at: number, isFull = false): void {
+    if (!isFull) this.#shared.costs.onParked(calls[at]?.name ?? '')
+    this.send([responseTypes.blocked, session, first + at, Number(isFull)])
   }
 
   onLost(): void {

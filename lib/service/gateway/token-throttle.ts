@@ -4,7 +4,7 @@
  * from there counts as a guess. Any other is still checked, and if it keeps failing it blocks only itself.
  */
 
-import { createHash } from 'node:crypto'
+import crypto from 'node:crypto'
 import { isIPv6 } from 'node:net'
 import type { ClockPort } from '../../ports/clock.js'
 
@@ -52,7 +52,7 @@ export class TokenThrottle {
 
   attempt({ address, token }: Readonly<Record<'address' | 'token', string>>): Attempt {
     const source = sourceOf(address)
-    const digest = createHash('sha256').update(`${source} ${token}`).digest('base64')
+    const digest = crypto.hash('sha256', `${source} ${token}`, 'base64')
     const isNew = () => !this.#accepted.has(digest) && !this.#refused.has(digest)
     return {
       check: () => {
@@ -90,13 +90,18 @@ function increment(counts: Map<string, number>, key: string): void {
 
 /** A restarted member has seen no token before, but one that states its own expiry is no useful guess. */
 export function isExpiredJwt(token: string, wallMs: number): boolean {
+  return (expiryOfJwt(token) ?? Number.POSITIVE_INFINITY) <= wallMs
+}
+
+/** In Unix milliseconds. Undefined unless `token` is a JWT with `exp`. */
+export function expiryOfJwt(token: string): number | undefined {
   const payload = /^eyJ[\w-]+\.([\w-]+)\.[\w-]+$/.exec(token)?.[1] ?? ''
-  if (payload === '') return false
+  if (payload === '') return undefined
   try {
     const { exp } = JSON.parse(Buffer.from(payload, 'base64url').toString())
-    return typeof exp === 'number' && exp * 1_000 <= wallMs
+    return typeof exp === 'number' ? exp * 1_000 : undefined
   } catch {
-    return false
+    return undefined
   }
 }
 

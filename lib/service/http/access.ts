@@ -1,17 +1,24 @@
 /** Who may use an HTTP handler: which hosts, which sites' pages (CORS), which callers, and for which topics. */
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { isIP } from 'node:net'
+import { isIP, type Socket } from 'node:net'
 import { throttledText } from '../../calls/access.js'
 import { isLoopback } from '../../config/addresses.js'
 import { describeValue } from '../../config/check.js'
+import { systemClock } from '../../runtime/clock.js'
 import { hostOf } from '../../util/net.js'
 import { bearerToken } from '../../util/tokens.js'
 import { type AccessHooks, undecided } from '../gateway/access-hooks.js'
 import { type Credentials, identify, undecidedText } from '../gateway/callers.js'
 import { judgeTopic, type TopicRules, topicRefusals } from '../gateway/events/topic-access.js'
+import { expiryOfJwt } from '../gateway/token-throttle.js'
 import type { HttpOptions } from './options.js'
 import { Refusal } from './responses.js'
+
+/** An expired token that the application tolerates is checked again after this time. */
+const toleratedMs = 10_000
+/** A timer may fire early, when the token would still be accepted. */
+const timerSlackMs = 10
 
 export interface AccessRules {
   readonly caller?: HttpOptions['caller']
@@ -80,15 +87,35 @@ function isOwnOrigin({ headers }: IncomingMessage): boolean {
   return headers.origin?.replace(/^https?:\/\//, '') === headers.host
 }
 
+/** What the requests of one connection share. */
+interface Peer {
+  readonly address: string | undefined
+  readonly isLoopback: boolean
+  /** The last `Host` header that has named a loopback address. */
+  loopbackHost: string | undefined
+}
+
+const peers = new WeakMap<Socket, Peer>()
+
+function peerOf(socket: Socket): Peer {
+  const known = peers.get(socket)
+  if (known) return known
+  const address = socket.remoteAddress?.replace(/^::ffff:/, '')
+  const peer = { address, isLoopback: isLoopback(address ?? ''), loopbackHost: undefined }
+  peers.set(socket, peer)
+  return peer
+}
+
 /** Returns the caller's name, if it has one. Rejects with a Refusal, or with what `caller` throws. */
 export async function authenticate(
   request: IncomingMessage,
   { caller, credentials, hooks, behindTlsProxy, origins, timeoutMs }: AccessRules & Timed,
 ): Promise<string | undefined> {
   const { socket, headers } = request
+  const peer = peerOf(socket)
+  const { address } = peer
   // A Unix socket has no address, and neither has one that is closed.
-  const address = socket.remoteAddress?.replace(/^::ffff:/, '')
-  const isLocal = address === undefined ? !socket.destroyed : isLoopback(address)
+  const isLocal = address === undefined ? !socket.destroyed : peer.isLoopback
   if (!isLocal && !('encrypted' in socket) && !behindTlsProxy) {
     throw unauthorized(403, 'other hosts must use HTTPS; set behindTlsProxy if a proxy ends TLS')
   }
@@ -110,13 +137,22 @@ export async function authenticate(
     throw unauthorized(401, 'the header "Authorization: Bearer TOKEN" is missing or wrong')
   }
   // A page of any site in a local browser can reach loopback, directly or by DNS rebinding.
-  const host = hostOf(headers.host ?? '')
+  const { host = '' } = headers
+  if (host !== peer.loopbackHost && isLoopback(hostOf(host))) peer.loopbackHost = host
   const isAdmitted = headers.origin === undefined || origins !== undefined || isOwnOrigin(request)
-  if (isLocal && isLoopback(host) && isAdmitted) return undefined
+  if (isLocal && host === peer.loopbackHost && isAdmitted) return undefined
   throw unauthorized(
     403,
     'other hosts need the option token, authenticate or caller, and other sites origins',
   )
+}
+
+/** How long an accepted request's bearer token stays valid. Undefined unless that states its expiry. */
+export function validityOf({ headers }: IncomingMessage): number | undefined {
+  const expiry = expiryOfJwt(bearerToken(headers.authorization) ?? '')
+  if (expiry === undefined || !Number.isFinite(expiry)) return undefined
+  const leftMs = expiry - systemClock.wall()
+  return leftMs > 0 ? leftMs + timerSlackMs : toleratedMs
 }
 
 /** The last entry is the proxy's own. The client may have sent the others. */

@@ -23,28 +23,26 @@ export class Parameters {
   readonly checked: Checked
   /** Whether this request may have arguments that are dropped or altered. */
   readonly isLenient: boolean
-  #unread: readonly (readonly [name: string, encoded: string])[]
+  #unread: (readonly [name: string, encoded: string])[] = []
 
   constructor(search: string, checked: Checked) {
     this.checked = checked
     this.isLenient = checked?.size === 0
-    this.#unread = search
-      .split('&')
-      .filter(Boolean)
-      .map((part) => {
-        const [name = ''] = part.split('=', 1)
-        return [name, part.slice(name.length + 1)]
-      })
+    if (search === '') return
+    for (const part of search.includes('&') ? search.split('&') : [search]) {
+      const end = part.indexOf('=')
+      if (end >= 0) this.#unread.push([part.slice(0, end), part.slice(end + 1)])
+      else if (part !== '') this.#unread.push([part, ''])
+    }
   }
 
   take(name: string): string | undefined {
-    const [encoded, ...others] = this.#unread.flatMap(([each, value]) =>
-      each === name ? [value] : [],
-    )
+    const all = this.#unread
+    const encoded = all.find((each) => each[0] === name)?.[1]
     if (encoded === undefined) return undefined
-    this.#unread = this.#unread.filter(([each]) => each !== name)
+    this.#unread = all.filter((each) => each[0] !== name)
     if (this.isLenient) return new URLSearchParams(`value=${encoded}`).get('value') ?? ''
-    if (others.some((other) => other !== encoded))
+    if (all.some((each) => each[0] === name && each[1] !== encoded))
       throw new Refusal(400, `the URL has the parameter ${name} twice ${lenientHint}`)
     // An encoder that writes a space as a plus would have encoded the quotes too.
     if (encoded.includes('"') && literalPlus.test(encoded)) {
@@ -54,7 +52,7 @@ export class Parameters {
       )
     }
     // A percent sign that begins no escape stands for itself, as in the URL standard.
-    const escaped = encoded.replaceAll('+', ' ').replace(/%(?![\da-f]{2})/gi, '%25')
+    const escaped = encoded.replace(/\+|%(?![\da-f]{2})/gi, (sign) => (sign === '+' ? ' ' : '%25'))
     return decodePercent(escaped, { of: `the parameter ${name}` })
   }
 
@@ -70,7 +68,8 @@ export class Parameters {
 
 export function decodePercent(encoded: string, { of }: { readonly of: string }): string {
   try {
-    if (/^[ -~]*$/.test(encoded)) return decodeURIComponent(encoded)
+    if (/^[ -~]*$/.test(encoded))
+      return encoded.includes('%') ? decodeURIComponent(encoded) : encoded
   } catch {
     // It is refused below.
   }
@@ -97,17 +96,29 @@ interface Sources {
 }
 
 /**
- * Resolves with a function that parses the arguments, or with undefined if there are none. Parsed
- * JSON takes many times the memory of its text, so it must not be kept while a call waits.
+ * Parses the arguments, or is undefined if there are none. Parsed JSON takes many times the memory of
+ * its text, so it must not be kept while a call waits.
  */
-export async function readArgs(
+export type ArgsParser = (() => unknown) | undefined
+
+/** Returns a promise only if it must wait for the body. Throws or rejects with a Refusal. */
+export function readArgs(
   request: IncomingMessage,
   sources: Sources,
-): Promise<(() => unknown) | undefined> {
+): ArgsParser | Promise<ArgsParser> {
   const { checked, isLenient } = sources.parameters
   const text = sources.parameters.take('args')
   const inUrl = text === undefined ? undefined : () => parseJson(text, checked)
-  const inBody = await readBody(request, sources)
+  const choose = (inBody: ArgsParser) => chooseArgs(request, { inUrl, inBody }, isLenient)
+  const inBody = readBody(request, sources)
+  return inBody instanceof Promise ? inBody.then(choose) : choose(inBody)
+}
+
+function chooseArgs(
+  request: IncomingMessage,
+  { inUrl, inBody }: Readonly<Record<'inUrl' | 'inBody', ArgsParser>>,
+  isLenient: boolean,
+): ArgsParser {
   if (inUrl && inBody && !isLenient)
     throw new Refusal(400, `both the URL and the body have arguments; send one ${lenientHint}`)
   const parse = request.method === 'GET' ? (inUrl ?? inBody) : (inBody ?? inUrl)
@@ -129,16 +140,26 @@ export async function readArgs(
   }
 }
 
-async function readBody(
+function checkJsonType({ headers }: IncomingMessage): void {
+  if (!/^application\/([\w.-]+\+)?json\s*(;|$)/i.test(headers['content-type'] ?? ''))
+    throw new Refusal(415, 'send the arguments with "Content-Type: application/json"')
+}
+
+function readBody(request: IncomingMessage, sources: Sources): ArgsParser | Promise<ArgsParser> {
+  const { headers, method } = request
+  const { body, parameters } = sources
+  // A form on another site can send any other type, with the browser's cookies.
+  if (headers.origin !== undefined && method === 'POST') checkJsonType(request)
+  if (body.declaredBytes === 0) return undefined
+  const content = headers['content-encoding'] === undefined && body.readAtOnce()
+  return content ? () => parseJson(content, parameters.checked) : awaitBody(request, sources)
+}
+
+async function awaitBody(
   request: IncomingMessage,
   { body, parameters: { checked } }: Sources,
-): Promise<(() => unknown) | undefined> {
-  const { headers, method, readableEnded: isRead } = request
-  const isJson = /^application\/([\w.-]+\+)?json\s*(;|$)/i.test(headers['content-type'] ?? '')
-  const notJson = () => new Refusal(415, 'send the arguments with "Content-Type: application/json"')
-  // A form on another site can send any other type, with the browser's cookies.
-  if (!isJson && headers.origin !== undefined && method === 'POST') throw notJson()
-  if (body.declaredBytes === 0) return undefined
+): Promise<ArgsParser> {
+  const { headers, readableEnded: isRead } = request
   // A body parser such as `express.json()` may have read it.
   const content: unknown = isRead ? Reflect.get(request, 'body') : await body.read()
   const bytes = content instanceof Uint8Array ? content.length : (body.declaredBytes ?? smallBytes)
@@ -155,7 +176,7 @@ async function readBody(
       'the server has already read the body; mount the handler before its body parser',
     )
   }
-  if (!isJson) throw notJson()
+  checkJsonType(request)
   return () => {
     checkParsedJson(content, checked)
     return content

@@ -57,6 +57,22 @@ export class Body {
     return headers['transfer-encoding'] || httpVersionMajor > 1 ? undefined : 0
   }
 
+  /** The whole body, if it is small, has arrived with its headers, and has room. */
+  readAtOnce(): Buffer | undefined {
+    const request = this.#request
+    const { maxBytes, small } = this.#bodies
+    const bytes = request.readableLength
+    if (bytes !== this.declaredBytes || bytes > Math.min(smallBytes, maxBytes)) return undefined
+    // Other middleware may have begun to use the stream.
+    if (request.readableFlowing !== null || request.readableEncoding || request.destroyed)
+      return undefined
+    if (!small.tryAcquire(bytes, this.caller)) return undefined
+    this.#held = { allowance: small, bytes }
+    const content: Buffer = request.read(bytes)
+    request.resume()
+    return content
+  }
+
   /** Rejects with a Refusal. */
   async read(): Promise<Buffer> {
     const { maxBytes } = this.#bodies

@@ -1,4 +1,4 @@
-/** A service over HTTP, for browsers, curl and other languages (docs/WEB.md): the routes. */
+/** A service over HTTP, for browsers, curl and other languages (docs/WEB.md): each request from admission to answer. */
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { CallError, reasonOf } from '../../api/errors.js'
@@ -6,17 +6,11 @@ import type { RefusalReason } from '../../api/service-status.js'
 import { maxNameLength } from '../../calls/messages.js'
 import type { ServiceClient } from '../../client/client.js'
 import { asUnknown, defaultTimeoutMs } from '../../client/options.js'
-import { forHttp, httpCall } from '../../client/pending-call.js'
+import { forHttp, type HttpCall, httpCall } from '../../client/pending-call.js'
 import { describeValue } from '../../config/check.js'
 import { parseCallTag } from '../../web/call-tag.js'
-import {
-  type Greeting,
-  greetingPath,
-  maxReleasedKeys,
-  pairHeader,
-  releaseHeader,
-} from '../../web/protocol.js'
-import { parseJoinTag, streamPath } from '../../web/stream-protocol.js'
+import { type Greeting, maxReleasedKeys, pairHeader, releaseHeader } from '../../web/protocol.js'
+import { parseJoinTag } from '../../web/stream-protocol.js'
 import { type Exposable, parseExpose, scopedKey } from '../gateway/callers.js'
 import type { Backlog } from '../gateway/events/backlog.js'
 import type { TopicRules } from '../gateway/events/topic-access.js'
@@ -25,8 +19,9 @@ import type { Statistics } from '../gateway/statistics.js'
 import type { ServiceMember } from '../gateway/submissions.js'
 import { requestCost, smallBytes, type TurnBudget } from '../gateway/turn-budget.js'
 import { bookkeepingOf } from '../replicated/bookkeeping.js'
-import { type AccessRules, admitOrigin, admitTopic, authenticate } from './access.js'
-import { decodePercent, keyOf, Parameters, readArgs } from './arguments.js'
+import { Abandonment } from './abandonment.js'
+import { type AccessRules, admitOrigin, admitTopic, authenticate, validityOf } from './access.js'
+import { type ArgsParser, decodePercent, keyOf, Parameters, readArgs } from './arguments.js'
 import { type Bodies, Body, parseCost } from './bodies.js'
 import { failStream, type Viewer } from './event-connection.js'
 import { formatFailure, parseEventId } from './event-format.js'
@@ -34,6 +29,7 @@ import { visibleProperties } from './handler-source.js'
 import type { Checked } from './json.js'
 import { checkHttpOptions, checkOrigins, type HttpOptions } from './options.js'
 import { isTagged, problemOf, Refusal, readerOf, respond, stringify } from './responses.js'
+import { methods, type Route, type Routing, routeOf, routesOf } from './routes.js'
 import { parseStreamRequest, type ServeWatch } from './shared-streams.js'
 import type { LiveWatch, Viewers, WatchRequest } from './viewers.js'
 import type { WebCall, WebCalls } from './web-calls.js'
@@ -63,26 +59,17 @@ export interface HttpTarget extends AccessRules, TopicRules {
 }
 
 type Settings = HttpTarget &
-  Required<Pick<HttpOptions, 'timeoutMs' | 'requireKey' | 'prefix'>> & {
-    /** What each handler can see of its argument, by `KIND/NAME`. */
-    readonly visible: ReadonlyMap<string, Checked>
+  Required<Pick<HttpOptions, 'timeoutMs' | 'requireKey'>> &
+  Routing & {
+    /** What each handler can see of its argument, by kind of route and name. */
+    readonly visible: Readonly<Record<string, ReadonlyMap<string, Checked>>>
   }
 
-interface Route {
-  /** A key of `methods`, or empty. */
-  readonly kind: string
-  /** Percent-encoded. */
-  readonly name: string
-  readonly search: string
-}
-
-const methods: Readonly<Record<string, readonly string[]>> = {
-  commands: ['POST'],
-  queries: ['GET', 'POST'],
-  watch: ['GET'],
-  live: ['GET'],
-  stream: ['POST'],
-  greeting: ['GET'],
+interface SubmitOptions {
+  readonly timeoutMs: number
+  readonly caller: string | undefined
+  idempotencyKey?: string | undefined
+  [httpCall]?: HttpCall
 }
 
 const reasons: Readonly<Record<number, RefusalReason>> = {
@@ -116,7 +103,11 @@ export function createHttpHandler(target: HttpTarget, options: HttpOptions = {})
     exposed: parseExpose(options.expose, target.service) ?? target.exposed,
     behindTlsProxy: options.behindTlsProxy ?? target.behindTlsProxy,
     lenientArguments: options.lenientArguments ?? target.lenientArguments,
-    visible: visibleByRoute(target.service),
+    visible: {
+      commands: visibleByName(target.service.commands),
+      queries: visibleByName(target.service.queries),
+    },
+    routes: routesOf(target.service),
     origins: origins ? checkOrigins('origins', origins) : target.origins,
     canWatch: canWatch ? target.hooks.guardCanWatch(canWatch) : target.canWatch,
   }
@@ -131,36 +122,19 @@ export function createHttpHandler(target: HttpTarget, options: HttpOptions = {})
   }
   return (request, response, next) => {
     target.load.onSocket(request.socket)
-    const route = routeOf(request, prefix)
+    const route = routeOf(request, settings)
     if (next && owns[route.kind] === false) return next()
     void new Exchange({ request, response }, route, settings).run()
   }
 }
 
-function visibleByRoute(service: Exposable): Settings['visible'] {
-  const routes = new Map<string, Checked>()
-  for (const kind of ['commands', 'queries'] as const) {
-    for (const [name, handler] of service[kind])
-      routes.set(`${kind}/${name}`, visibleProperties(handler))
-  }
-  return routes
+function visibleByName(handlers: ReadonlyMap<string, unknown>): ReadonlyMap<string, Checked> {
+  return new Map(Array.from(handlers, ([name, handler]) => [name, visibleProperties(handler)]))
 }
 
-function routeOf({ url = '', method }: IncomingMessage, prefix: string): Route {
-  const own = url.startsWith(prefix) ? url.slice(prefix.length) : ''
-  const [path = ''] = own.split('?', 1)
-  const search = own.slice(path.length + 1)
-  const [, live] = /^\/queries\/([^/]+)\/live$/.exec(path) ?? []
-  if (live) return { kind: 'live', name: live, search }
-  // Topics often have slashes.
-  const [, kind = '', name = ''] =
-    /^\/(commands|queries)\/([^/]+)$/.exec(path) ?? /^\/(watch)\/(.+)$/.exec(path) ?? []
-  const isStream = path === streamPath && method === 'POST'
-  return {
-    kind: path === greetingPath ? 'greeting' : isStream ? 'stream' : kind,
-    name,
-    search,
-  }
+function notExposed(kind: 'command' | 'query', name: string): Refusal {
+  const text = `the service has no exposed ${kind} ${describeValue(name)}`
+  return new Refusal(404, text, 'ERR_HOTPAIR_UNKNOWN_COMMAND')
 }
 
 class Exchange {
@@ -246,24 +220,24 @@ class Exchange {
     throw new Refusal(405, `use ${allowed.join(' or ')}`)
   }
 
-  #checkExposed(kind: 'command' | 'query', name: string): void {
-    if (this.#settings.exposed?.has(name) !== false) return
-    throw new Refusal(
-      404,
-      `the service has no exposed ${kind} ${describeValue(name)}`,
-      'ERR_HOTPAIR_UNKNOWN_COMMAND',
-    )
+  #checkExposed(query: string): void {
+    if (this.#settings.exposed?.has(query) === false) throw notExposed('query', query)
   }
 
   #parametersFor(name: string): Parameters {
     const { lenientArguments, visible } = this.#settings
     const { kind, search } = this.#route
-    return new Parameters(search, lenientArguments ? new Set() : visible.get(`${kind}/${name}`))
+    return new Parameters(search, lenientArguments ? new Set() : visible[kind]?.get(name))
   }
 
-  async #readArgs(parameters: Parameters): ReturnType<typeof readArgs> {
+  #readArgs(parameters: Parameters): ArgsParser | Promise<ArgsParser> {
+    const args = readArgs(this.#request, { parameters, body: this.#body })
+    if (args instanceof Promise) return args.then((read) => this.#checkUnread(parameters, read))
+    return this.#checkUnread(parameters, args)
+  }
+
+  #checkUnread(parameters: Parameters, args: ArgsParser): ArgsParser {
     const { caller } = this.#settings
-    const args = await readArgs(this.#request, { parameters, body: this.#body })
     // Without arguments, other parameters are probably meant as such, unless `caller` may read them.
     const isGetOfQuery = this.#route.kind === 'queries' && this.#request.method === 'GET'
     if (args === undefined && (caller === undefined || isGetOfQuery)) parameters.refuseUnread()
@@ -335,30 +309,43 @@ class Exchange {
   }
 
   /** Resolves with the body of the answer. */
-  async #call(name: string): Promise<string> {
+  #call(name: string): Promise<string> {
+    if (this.#settings.exposed?.has(name) === false) return this.#refuseHidden(name)
+    const args = this.#readArgs(this.#parametersFor(name))
+    return args instanceof Promise
+      ? args.then((read) => this.#submit(name, read))
+      : this.#submit(name, args)
+  }
+
+  async #refuseHidden(name: string): Promise<never> {
+    if (this.#isKeyed) await this.#lookUpKey()
+    throw notExposed(this.#route.kind === 'queries' ? 'query' : 'command', name)
+  }
+
+  #submit(name: string, args: ArgsParser): Promise<string> {
     const { client, timeoutMs, webCalls, requireKey } = this.#settings
     const isQuery = this.#route.kind === 'queries'
-    if (this.#isKeyed && this.#settings.exposed?.has(name) === false) await this.#lookUpKey()
-    this.#checkExposed(isQuery ? 'query' : 'command', name)
-    const args = await this.#readArgs(this.#parametersFor(name))
     const webCall = this.#webCall
     this.#unhold = webCall && webCalls.hold(webCall)
     const isNewestFirst = isQuery && !webCall && isTagged(this.#request)
-    const lane = `${isNewestFirst} ${name}\0${this.#caller}`
-    const options = {
+    const caller = this.#caller
+    const lane =
+      isNewestFirst || caller !== undefined ? `${isNewestFirst} ${name}\0${caller}` : name
+    const outlivesAbort = isQuery && Boolean(webCall)
+    const options: SubmitOptions = {
       timeoutMs: Math.min(timeoutMs, webCall?.tag.timeoutMs ?? timeoutMs),
-      caller: this.#caller,
-      signal: this.#abandonment(),
-      [httpCall]: { lane, isNewestFirst, outlivesAbort: isQuery && Boolean(webCall) },
+      caller,
     }
+    // A computed key or a spread would cost a call into V8's runtime.
+    options[httpCall] = { lane, isNewestFirst, outlivesAbort, signal: this.#abandonment() }
     // An `await` here or below would keep the parsed arguments alive.
     const query = () => client.query(name, args?.(), options).then(this.#bodyOf)
     if (isQuery) return webCall ? webCalls.query(webCall, name, query) : query()
-    const idempotencyKey = keyOf(this.#request)
-    if (idempotencyKey === undefined && requireKey)
+    options.idempotencyKey = keyOf(this.#request)
+    if (options.idempotencyKey === undefined && requireKey)
       throw new Refusal(400, 'a command needs the header Idempotency-Key')
     this.#releaseKeys()
-    return client.call(name, args?.(), { ...options, idempotencyKey }).then(this.#bodyOf)
+    return client.call(name, args?.(), options).then(this.#bodyOf)
   }
 
   /**
@@ -366,12 +353,9 @@ class Exchange {
    * long freeze must not run it, because the key may be forgotten by then. Any other client may
    * send a command without waiting for its answer.
    */
-  #abandonment(): AbortSignal | undefined {
+  #abandonment(): Abandonment | undefined {
     if (!isTagged(this.#request) && this.#route.kind !== 'queries') return undefined
-    if (this.#response.destroyed) return AbortSignal.abort()
-    const controller = new AbortController()
-    this.#response.once('close', () => this.#response.writableEnded || controller.abort())
-    return controller.signal
+    return new Abandonment(this.#response)
   }
 
   async #stream(): Promise<void> {
@@ -417,10 +401,13 @@ class Exchange {
     const name = this.#name
     if (name.length > maxNameLength)
       throw new Refusal(400, `a name has at most ${maxNameLength} characters`)
-    this.#checkExposed('query', name)
+    this.#checkExposed(name)
     this.#refuseBody()
     const args = await this.#readArgs(this.#parametersFor(name))
-    return { name, args: args?.(), caller: this.#caller, timeoutMs: this.#settings.timeoutMs }
+    const [caller, { timeoutMs }] = [this.#caller, this.#settings]
+    // The option `token` admits its tokens whatever they say.
+    const validForMs = caller === undefined ? undefined : validityOf(this.#request)
+    return { name, args: args?.(), caller, timeoutMs, validForMs }
   }
 
   async #admitWatch(): Promise<WatchRequest | LiveWatch> {
@@ -435,7 +422,7 @@ class Exchange {
       throw new Refusal(400, `a topic has at most ${maxNameLength} characters`)
     this.#refuseBody()
     const args = await this.#readArgs(parameters)
-    if (name !== undefined) this.#checkExposed('query', name)
+    if (name !== undefined) this.#checkExposed(name)
     else if (args) throw new Refusal(400, 'the arguments need a query: ?query=NAME')
     await admitTopic(this.#request, { topic, caller: this.#caller }, this.#settings)
     const query = name === undefined ? undefined : { name, args: () => args?.() }

@@ -9,6 +9,11 @@ const doubleDigits = 17
 /** From here on, programs write a double with an exponent. */
 const minExponentForm = 1e21
 
+/** Short enough for any nesting to fit on the stack. */
+const maxReprintedLength = 2_048
+
+const decoder = new TextDecoder('utf-8', { fatal: true })
+
 /** The top-level properties that must be exact. If empty, nothing must be; if undefined, everything. */
 export type Checked = ReadonlySet<string> | undefined
 
@@ -20,13 +25,15 @@ export function parseJson(source: Uint8Array | string, checked?: Checked): unkno
   let text: string
   let value: unknown
   try {
-    text =
-      typeof source === 'string' ? source : new TextDecoder('utf-8', { fatal: true }).decode(source)
+    text = typeof source === 'string' ? source : decoder.decode(source)
     value = JSON.parse(text)
   } catch (error) {
     throw new Error(`are not JSON in UTF-8: ${reasonOf(error)}`)
   }
-  if (checked?.size !== 0) checkTokens(text, Array.isArray(value) ? undefined : checked)
+  if (checked?.size === 0) return value
+  // Text that prints the same again has lost nothing, and printing is much faster than the check.
+  if (text.length <= maxReprintedLength && JSON.stringify(value) === text) return value
+  checkTokens(text, Array.isArray(value) ? undefined : checked)
   return value
 }
 

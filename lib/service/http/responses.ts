@@ -10,6 +10,7 @@ import { valuesHeader } from '../../web/protocol.js'
 import { tagKey, toTagged } from '../../web/values.js'
 import type { Reader } from '../gateway/events/backlog.js'
 import { throttleWindowMs } from '../gateway/token-throttle.js'
+import { smallBytes } from '../gateway/turn-budget.js'
 import { toJson } from './json.js'
 
 /** How long the rest of a refused body is read and discarded. */
@@ -31,6 +32,12 @@ const statuses: Partial<Record<ErrorCode, number>> = {
   ERR_HOTPAIR_ROW_TOO_LARGE: 413,
   ERR_HOTPAIR_TRANSACTION_TOO_LARGE: 413,
   ERR_HOTPAIR_TABLES_FULL: 507,
+}
+
+const problemHeaders: Readonly<Record<number, object>> = {
+  401: { 'www-authenticate': 'Bearer' },
+  429: { 'retry-after': String(throttleWindowMs / 1_000) },
+  503: { 'retry-after': '1' },
 }
 
 /** A request that is refused before it becomes a call. */
@@ -97,20 +104,21 @@ export function respond(
 ): void {
   // Other middleware, such as a timeout, may have answered.
   if (response.headersSent) return
-  const body = Buffer.from(`${text}\n`)
-  response.writeHead(status, {
+  const line = `${text}\n`
+  // Node.js sends a string in one piece with the headers, and so in their encoding.
+  const isSmallAscii = line.length <= smallBytes && Buffer.byteLength(line) === line.length
+  const body = isSmallAscii ? line : Buffer.from(line)
+  const headers = {
     'content-type': status === 200 ? 'application/json' : 'application/problem+json',
     'content-length': body.length,
     'cache-control': 'no-store',
     'x-content-type-options': 'nosniff',
-    ...(status === 401 && { 'www-authenticate': 'Bearer' }),
-    ...(status === 429 && { 'retry-after': String(throttleWindowMs / 1_000) }),
-    ...(status === 503 && { 'retry-after': '1' }),
-  })
+  }
+  response.writeHead(status, status === 200 ? headers : { ...headers, ...problemHeaders[status] })
   const request = response.req
-  if (request.complete !== false || request.destroyed) return void response.end(body)
+  if (request.complete !== false || request.destroyed) return void response.end(body, 'latin1')
   // Closing with unread data would reset the connection, and the client would not see the answer.
-  response.write(body)
+  response.write(body, 'latin1')
   const timer = systemClock.setTimer(lingerMs, () => response.destroy())
   response.once('close', () => timer.clear())
   request.once('end', () => response.end()).resume()

@@ -48,6 +48,8 @@ export interface WatchRequest {
 export interface LiveWatch extends Pick<WatchRequest, 'caller' | 'timeoutMs'> {
   readonly name: string
   readonly args: unknown
+  /** Until its token expires. */
+  readonly validForMs: number | undefined
 }
 
 interface ViewersOptions {
@@ -125,6 +127,7 @@ export class Viewers {
     const { response } = viewer.connection
     if (viewer.signal.aborted) return
     if (!this.#viewers.take(viewer, watch.caller)) throw this.#tooMany()
+    const expiry = 'topic' in watch ? undefined : stopAtExpiry(viewer, watch)
     try {
       const chunks =
         'topic' in watch
@@ -137,6 +140,7 @@ export class Viewers {
         ? new CallError(error.code, 'not-executed', error.message)
         : error
     } finally {
+      expiry?.clear()
       this.#viewers.delete(viewer)
       viewer.stop()
     }
@@ -163,7 +167,7 @@ export class Viewers {
   }
 
   #resultsOf(
-    { name, args, ...options }: LiveWatch,
+    { name, args, caller, timeoutMs }: LiveWatch,
     { connection, signal }: Viewer,
   ): AsyncIterator<Buffer> {
     let count = 0
@@ -171,7 +175,7 @@ export class Viewers {
       formatResult(this.#converter.toJson(reply, connection.response.req), count++ === 0)
     // A copy for each viewer could take gigabytes, and the web client drops repeats itself.
     const reading = { read, mayRepeat: true }
-    return this.#options.client.followQuery({ name, args }, { ...options, signal }, reading)
+    return this.#options.client.followQuery({ name, args }, { caller, timeoutMs, signal }, reading)
   }
 
   #feedOf(watch: WatchRequest, { req: request }: ServerResponse): Feed<Buffer> {
@@ -253,4 +257,18 @@ export class Viewers {
       () => finish(false),
     )
   }
+}
+
+/** After a 401, a client would give up without asking for a fresh token. */
+function stopAtExpiry(viewer: Viewer, { validForMs }: LiveWatch): Timer | undefined {
+  if (validForMs === undefined) return undefined
+  const stop = () =>
+    viewer.stop(
+      new CallError(
+        'ERR_HOTPAIR_TRY_AGAIN',
+        'not-executed',
+        'the token has expired; connect again with a fresh one',
+      ),
+    )
+  return systemClock.setTimer(millis(validForMs), stop)
 }

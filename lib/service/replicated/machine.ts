@@ -56,6 +56,8 @@ export type Answer =
       readonly faults: readonly PairError[]
       /** A query must be made again, but not at once. */
       readonly isPostponed?: boolean
+      /** The index of the first command whose reply had no room here, and is an error instead. */
+      readonly firstOmitted?: number | undefined
     }
   | { readonly type: 'opened'; readonly session: number }
   /** The session is unknown, and nothing has run. */
@@ -222,6 +224,7 @@ export class Machine<State> {
     let seq = request.first
     let bytes = 0
     let isPostponed = false
+    let firstOmitted: number | undefined
     for (const call of request.calls) {
       const isNew = seq === nextSeq(session)
       const kept = isNew ? undefined : session.replies[seq - session.first]
@@ -248,8 +251,9 @@ export class Machine<State> {
       // The rest may be endless too, so they wait for a later turn.
       if (isQuery && scope.run.faults.at(-1)?.code === 'ERR_HOTPAIR_SUSPECT') queryBytes = -1
       if (hasRoom) bytes += reply?.length ?? 0
+      else if (!isQuery) firstOmitted ??= index
     }
-    return { type: 'replies', replies, faults: scope.run.faults, isPostponed }
+    return { type: 'replies', replies, faults: scope.run.faults, isPostponed, firstOmitted }
   }
 
   #run(

@@ -2,9 +2,7 @@
 
 import { PairError } from '../../api/errors.js'
 import { labelOf, type ReadGuard } from '../../api/program.js'
-import { type EncodedCall, isFailure, retryReply } from '../../calls/messages.js'
-import { readsTimeByDate, usesDate } from '../../runtime/date-uses.js'
-import { volatileReadCount } from '../../runtime/determinism-guard.js'
+import { type EncodedCall, retryReply } from '../../calls/messages.js'
 import type { ReadSet } from '../../tables/read-set.js'
 import { cloneValue } from './atomic/clone.js'
 import type { AccessMonitor } from './atomic/draft.js'
@@ -15,7 +13,7 @@ import { checkSize, declaredError, Replies, type ReplyParts, type ReplyScope } f
 import { refusedReply, suspectReply } from './suspect-calls.js'
 import { readsTo, type TableState } from './table-state.js'
 
-interface QueryInput<State> {
+export interface QueryInput<State> {
   readonly state: State
   readonly rows?: TableState | undefined
   readonly now: number
@@ -58,27 +56,6 @@ export function runQuery<State>(
   return database.lacksIndex ? retryReply : reply
 }
 
-/** The same for a live query on tables. One that uses `Date` may run twice, as `date-uses.ts` explains. */
-export function runTrackedQuery<State>(
-  parts: ReplyParts<State>,
-  call: EncodedCall,
-  input: QueryInput<State> & { readonly reads: ReadSet },
-): string {
-  if (parts.service.replicatesGlobals) return runQuery(parts, call, input)
-  const { reads } = input
-  let reply = ''
-  const hasUsedDate = usesDate(() => {
-    reply = runQuery(parts, call, input)
-  })
-  if (!hasUsedDate || reads.isVolatile || reply === retryReply || isFailure(reply)) return reply
-  let probed = ''
-  const hasReadTime = readsTimeByDate(() => {
-    probed = runQuery(parts, call, { ...input, reads: undefined, faults: [] })
-  })
-  reads.isVolatile = hasReadTime || probed !== reply
-  return reply
-}
-
 function runHandler<State>(
   parts: ReplyParts<State>,
   { name, args: encoded, caller }: EncodedCall,
@@ -106,10 +83,10 @@ function runHandler<State>(
   const clone = (value: unknown) =>
     views ? views.clone(value) : cloneValue(value, service.classes)
   const context = { now, caller, error, clone }
+  if (reads) noteReadsOfNow(context, reads)
   const call = { owner: service.hooks.queries, args, context, isNeeded }
-  const runPlainly = () =>
+  const run = () =>
     replies.run(name, handler, { ...call, state: views ? views.read(state) : state })
-  const run = reads ? () => noteVolatility(reads, context, runPlainly) : runPlainly
   try {
     if (guard === undefined) return run()
     const named = { kind: 'query', name, args: encoded, caller } as const
@@ -131,7 +108,7 @@ function runHandler<State>(
   }
 }
 
-function noteVolatility(reads: ReadSet, context: { now: number }, run: () => string): string {
+function noteReadsOfNow(context: { now: number }, reads: ReadSet): void {
   let { now } = context
   Object.defineProperty(context, 'now', {
     get() {
@@ -142,8 +119,4 @@ function noteVolatility(reads: ReadSet, context: { now: number }, run: () => str
       now = value
     },
   })
-  const count = volatileReadCount()
-  const reply = run()
-  reads.isVolatile ||= volatileReadCount() !== count
-  return reply
 }

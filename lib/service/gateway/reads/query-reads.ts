@@ -19,11 +19,12 @@ import type { ReadSet } from '../../../tables/read-set.js'
 import type { AccessMonitor } from '../../replicated/atomic/draft.js'
 import { type Bookkeeping, bookkeepingOf, endOf } from '../../replicated/bookkeeping.js'
 import { type Answer, maxBytesBeforeQuery } from '../../replicated/machine.js'
-import { runQuery, runTrackedQuery } from '../../replicated/queries.js'
+import { runQuery } from '../../replicated/queries.js'
 import type { ReplyParts } from '../../replicated/replies.js'
 import { Progress } from '../request-order.js'
 import type { ServiceMember, Submissions, Submitter } from '../submissions.js'
 import { RecentChanges } from './recent-changes.js'
+import { runTrackedQuery } from './tracked-query.js'
 
 /** The queries of one request were cheap until now. If they take longer, the rest are made again. */
 const maxRequestMs = 20
