@@ -11,11 +11,13 @@ export async function idle(
   { isQuick }: Scale,
   signal: AbortSignal,
 ): Promise<Part> {
+  // V8 shrinks the heap soon after the start, upon which a standby repeats its warm-up once.
+  if (!isQuick) await sleep(40_000, undefined, { signal })
   const pairs = services.map(({ name, primary, standby }) => {
     const pids = [primary.pid, standby.pid]
     return { name, pids, firstMs: threadsCpuMs(pids), usedMs: 0, samples: [] as number[] }
   })
-  // A standby repeats its warm-up every 30 s, so the samples span that long.
+  // A standby may repeat its warm-up every 30 s, so the samples span that long.
   for (let second = 0; second < (isQuick ? 1 : 30); second++) {
     await sleep(1_000, undefined, { signal })
     for (const pair of pairs) {

@@ -399,22 +399,28 @@ export class Endpoints {
   }
 
   #scheduleCheck(): void {
-    this.#check = this.#options.clock.setTimer(millis(statusIntervalMs), () => {
-      this.#scheduleCheck()
-      for (const endpoint of [...this.#endpoints, ...this.#trials]) {
-        if (endpoint.link === undefined) continue
-        const { receivedBytes } = endpoint.link
-        const isTrusted = this.#options.isReliable && endpoint.status !== undefined
-        const isSilent = receivedBytes === endpoint.checkedBytes && !isTrusted
-        if (!isSilent && endpoint.silentChecks >= suspectChecks) this.#endSilence(endpoint)
-        endpoint.silentChecks = isSilent ? endpoint.silentChecks + 1 : 0
-        endpoint.checkedBytes = receivedBytes
-        if (endpoint.status && endpoint.silentChecks === suspectChecks) this.#restartTrials()
-        if (endpoint.silentChecks >= maxSilentChecks && endpoint !== this.#chosen)
-          this.#dropSilent(endpoint)
-      }
-      this.#checkChosen()
-    })
+    // Any other connection must get whole intervals.
+    const kind = this.#options.isReliable && this.isConnected ? 'periodic' : undefined
+    this.#check = this.#options.clock.setTimer(
+      millis(statusIntervalMs),
+      () => {
+        this.#scheduleCheck()
+        for (const endpoint of [...this.#endpoints, ...this.#trials]) {
+          if (endpoint.link === undefined) continue
+          const { receivedBytes } = endpoint.link
+          const isTrusted = this.#options.isReliable && endpoint.status !== undefined
+          const isSilent = receivedBytes === endpoint.checkedBytes && !isTrusted
+          if (!isSilent && endpoint.silentChecks >= suspectChecks) this.#endSilence(endpoint)
+          endpoint.silentChecks = isSilent ? endpoint.silentChecks + 1 : 0
+          endpoint.checkedBytes = receivedBytes
+          if (endpoint.status && endpoint.silentChecks === suspectChecks) this.#restartTrials()
+          if (endpoint.silentChecks >= maxSilentChecks && endpoint !== this.#chosen)
+            this.#dropSilent(endpoint)
+        }
+        this.#checkChosen()
+      },
+      kind,
+    )
   }
 
   #checkChosen(): void {

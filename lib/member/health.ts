@@ -32,7 +32,9 @@ interface HealthOwner<State> {
   fault(error: PairError): void
 }
 
-const publishEveryMs = millis(250)
+const publishEveryMs = millis(200)
+/** Collecting the problems is the largest cost of an idle member, which does so only at one in this many ticks. */
+const idleTicks = 5
 /** Heartbeats report no stall before this part of `hangAfterMs` (`Vouch::patience` in the addon). */
 const unreportedStallShare = 1 / 4
 /** What a failover may take after its verdict, for the arbiter's grant and the record. */
@@ -68,6 +70,9 @@ export class Health<State> {
   /** Why the last handshake failed; cleared when a link comes up. */
   #refusal: string | undefined
   #isLinked = false
+  /** The replica's position when this member last had no problem. Any event clears it. */
+  #quietAt: number | undefined
+  #skippedTicks = 0
   /** Sampled at each `#publish`. */
   #interruptedSince: number | undefined
 
@@ -185,6 +190,7 @@ export class Health<State> {
 
   /** Called with every event of the member. */
   onEvent(event: UntimedEvent): void {
+    this.#quietAt = undefined
     if (event.type === 'link') this.#isLinked = event.up
     if (this.#isLinked) this.#refusal = undefined
     else if (event.type === 'refused' && mismatches.includes(event.code)) {
@@ -202,7 +208,15 @@ export class Health<State> {
     if (this.#isInterrupted) this.#interruptedSince ??= systemClock.now()
     else this.#interruptedSince = undefined
     this.#watchStandby()
-    this.share()
+    if (!this.#isIdle || ++this.#skippedTicks >= idleTicks) this.share()
+  }
+
+  /** Since the problems were last shared, with none among them, there was no frame and no event. */
+  get #isIdle(): boolean {
+    const { replica, storage } = this.#owner.server
+    // The peer decides by these whether to step down.
+    if (this.isBrokerLost || Object.values(storage?.problems ?? {}).some(Boolean)) return false
+    return this.#quietAt === replica.frames
   }
 
   /** Tells the peer of this member's problems now. */
@@ -213,7 +227,10 @@ export class Health<State> {
     server.shareProblems(this.#published)
     server.isBrokerLost =
       this.isBrokerLost && server.peerHello?.settings[connectorKey] !== undefined
-    for (const { kind, message } of listProblems(this.#config.member, this.#published)) {
+    const problems = listProblems(this.#config.member, this.#published)
+    this.#quietAt = problems.length === 0 ? server.replica.frames : undefined
+    this.#skippedTicks = 0
+    for (const { kind, message } of problems) {
       const code = faultCodes[kind]
       if (code && previous[kind] === undefined) this.#owner.fault(new PairError(code, message))
     }

@@ -36,7 +36,7 @@ import { Peer } from '../peer/peer.js'
 import type { HeartbeatState } from '../ports/heartbeat.js'
 import type { PeerHandlers } from '../ports/peer.js'
 import type { UntimedEvent } from '../ports/runtime.js'
-import { systemClock, wallText } from '../runtime/clock.js'
+import { loopIdleMs, systemClock, wallText } from '../runtime/clock.js'
 import { setTrap, type TrapHandle } from '../runtime/determinism-guard.js'
 import { traceTransition } from '../runtime/diagnostics.js'
 import { outboxCapacity } from '../server/input/flow-control.js'
@@ -174,6 +174,7 @@ export class Host<State> {
       timers: () => this.server.timers,
       hangAfterMs: () => this.server.agreement.hangAfterMs,
       isInSync: () => this.state.role === 'primary' || this.state.role === 'standby',
+      idleMs: loopIdleMs,
       starvedMs: readStarvedMs,
       announcedMs: () => this.#assembly.announcedMs,
     })

@@ -12,7 +12,7 @@ import type { Timer } from '../ports/clock.js'
 import { systemClock } from '../runtime/clock.js'
 import { millis } from '../util/branded.js'
 
-const checkEveryMs = millis(250)
+const checkEveryMs = millis(500)
 /** A keeper that is killed more often than this is not wanted on the host. */
 const maxKills = 3
 

@@ -17,6 +17,8 @@ const minHighSamples = 3
 /** A stall is measured up to one tick too short. */
 const ticksPerHang = 10
 const minTickMs = 20
+/** An event loop that is active for less than this share of a tick skips the next. */
+const idleShare = 0.1
 const stallWindowMs = 600_000
 const longStallShare = 0.5
 /** A single long stall may be a pause of the whole host. */
@@ -37,6 +39,8 @@ interface ResourceSources {
   announcedMs(): number
   /** The total time that the event loop has waited for a processor. */
   starvedMs(): number
+  /** The total time that it has waited for events. */
+  idleMs?(): number
 }
 
 const plainAdvice = {
@@ -62,6 +66,7 @@ export class Resources {
   #highSamples = 0
   /** As of the last sample or long stall. A reading costs more than the rest of a tick. */
   #starvedMs = 0
+  #idleMs = 0
   /** Within the window, each stall that is longer than all later ones. */
   readonly #peaks: { readonly at: number; readonly ms: number }[] = []
   /** When the last long stalls within the window ended. */
@@ -100,18 +105,24 @@ export class Resources {
     }
   }
 
-  start(): void {
+  start(isIdle = false): void {
     const { clock, hangAfterMs, announcedMs, isInSync } = this.#sources
     const tickMs = Math.min(sampleEveryMs / 4, Math.max(minTickMs, hangAfterMs() / ticksPerHang))
-    const [dueAt, announced, wasInSync] = [clock.now() + tickMs, announcedMs(), isInSync()]
+    const waitMs = isIdle ? 2 * tickMs : tickMs
+    const startedAt = clock.now()
+    const announced = announcedMs()
+    const wasInSync = isInSync()
     this.#timer = clock.setTimer(
-      millis(tickMs),
+      millis(waitMs),
       () => {
         const now = clock.now()
-        const stalledMs = wasInSync ? now - dueAt - (announcedMs() - announced) : 0
+        const activeMs = now - startedAt - this.#takeIdleMs()
+        // The skipped tick may have fallen into a stall.
+        const lateMs = Math.max(now - startedAt - waitMs, activeMs - tickMs)
+        const stalledMs = wasInSync ? lateMs - (announcedMs() - announced) : 0
         this.#addStall(now, Math.max(0, Math.round(stalledMs)))
         if (now >= this.#sampleAt) this.#sampleMemory(now)
-        this.start()
+        this.start(activeMs < idleShare * waitMs)
       },
       'periodic',
     )
@@ -132,6 +143,12 @@ export class Resources {
     const long = this.#longStalls
     if (ms > longMs && ms - this.#takeStarvedMs() > longMs) long.push(now)
     while (long.length > minLongStalls || (long[0] ?? now) <= since) long.shift()
+  }
+
+  #takeIdleMs(): number {
+    const before = this.#idleMs
+    this.#idleMs = this.#sources.idleMs?.() ?? 0
+    return this.#idleMs - before
   }
 
   #takeStarvedMs(): number {

@@ -27,6 +27,11 @@ export function monotonicMs(): number {
   return Number(process.hrtime.bigint()) / 1e6
 }
 
+/** The total time for which the event loop has waited for events. */
+export function loopIdleMs(): number {
+  return monotonic.nodeTiming.idleTime
+}
+
 /** Formats Unix time in milliseconds as ISO 8601, such as 2026-08-01T03:15:00.000Z. */
 export function wallText(ms: number): string {
   return new Date(ms).toISOString()
@@ -40,10 +45,53 @@ function timerDelay(ms: number): number {
 /** Differs between the processes of a host, so that they do not all work at once. */
 const phaseMs = process.pid * 37
 
-/** Timers whose periods divide each other then fire together. Node.js may fire one a little early. */
-function untilNextPeriod(periodMs: number): number {
-  const restMs = periodMs - ((Math.floor(monotonicMs()) + phaseMs) % periodMs)
-  return restMs > 2 ? restMs : periodMs
+/** Node.js may fire a timer this much too early, which must not repeat its period. */
+const earlyMs = 2
+/** Longer periods are rounded down to a multiple of this. */
+const gridMs = 100
+
+/** The periodic timers that are due at one moment. Each timer of Node.js would wake the process. */
+interface Slot {
+  readonly timer: Timer
+  readonly entries: Set<{ readonly fire: () => void }>
+}
+
+const slots = new Map<number, Slot>()
+
+function setPlainTimer(delayMs: number, fire: () => void): Timer {
+  isScheduling = true
+  const handle = setTimeout(fire, timerDelay(delayMs))
+  isScheduling = false
+  return { clear: () => clearTimeout(handle) }
+}
+
+/** Fires at the next multiple of its period, and so together with timers whose periods divide that. */
+function setPeriodicTimer(delayMs: number, fire: () => void): Timer {
+  const periodMs = delayMs < gridMs ? delayMs : delayMs - (delayMs % gridMs)
+  const now = readMonotonic() + phaseMs
+  const dueAt = periodMs * (Math.floor((now + earlyMs) / periodMs) + 1)
+  const slot = slots.get(dueAt) ?? openSlot(dueAt, dueAt - now)
+  const entry = { fire }
+  slot.entries.add(entry)
+  return {
+    clear() {
+      slot.entries.delete(entry)
+      if (slot.entries.size > 0 || slots.get(dueAt) !== slot) return
+      slot.timer.clear()
+      slots.delete(dueAt)
+    },
+  }
+}
+
+function openSlot(dueAt: number, delayMs: number): Slot {
+  const entries: Slot['entries'] = new Set()
+  const timer = setPlainTimer(delayMs, () => {
+    slots.delete(dueAt)
+    for (const { fire } of entries) runDeferred(fire)
+  })
+  const slot = { timer, entries }
+  slots.set(dueAt, slot)
+  return slot
 }
 
 /** `AbortSignal.timeout` for a delay that may be fractional or very long. */
@@ -73,10 +121,9 @@ export const systemClock: ClockPort = {
     return Date.now()
   },
   setTimer(delay: Millis, fire: () => void, kind?: 'periodic'): Timer {
-    isScheduling = true
-    const handle = setTimeout(fire, kind ? untilNextPeriod(timerDelay(delay)) : timerDelay(delay))
-    isScheduling = false
-    return { clear: () => clearTimeout(handle) }
+    return kind && delay > 0
+      ? setPeriodicTimer(timerDelay(delay), fire)
+      : setPlainTimer(delay, fire)
   },
   defer(run: () => void): void {
     void settled.then(() => runDeferred(run))

@@ -435,15 +435,19 @@ export class Server<State> implements ServerPort {
     const { clock, windowMs, ackTimeoutMs } = this.#options
     const periodMs = Math.min(windowMs, ackTimeoutMs) / 4
     const dueAt = clock.now() + periodMs
-    this.#timeoutCheck = clock.setTimer(millis(periodMs), () => {
-      this.standby.forwardOverdue()
-      this.reads.update()
-      // If this timer fired late, acknowledgements may be unread in the socket buffer. Skip the
-      // timeout check this round.
-      if (this.isAckOverdue && clock.now() - dueAt < periodMs) this.#events.ackTimeout()
-      for (const watch of this.#watches) watch.check()
-      this.#scheduleTimeoutCheck()
-    })
+    this.#timeoutCheck = clock.setTimer(
+      millis(periodMs),
+      () => {
+        this.standby.forwardOverdue()
+        this.reads.update()
+        // If this timer fired late, acknowledgements may be unread in the socket buffer. Skip the
+        // timeout check this round.
+        if (this.isAckOverdue && clock.now() - dueAt < periodMs) this.#events.ackTimeout()
+        for (const watch of this.#watches) watch.check()
+        this.#scheduleTimeoutCheck()
+      },
+      'periodic',
+    )
   }
 
   // Effects of the core, documented in `ServerPort`

@@ -128,6 +128,7 @@ t.test('calls are interrupted while a member waits for its peer or the arbiter',
 t.test('an interruption is overdue only if it lasts, and only while it does', async (t) => {
   const server = {
     agreement: { windowMs: 0 },
+    replica: { frames: 0 },
     isPrimary: true,
     peerCauses: {},
     shareProblems() {},

@@ -13,6 +13,7 @@ function watch(changes = {}) {
     state: 0,
     timers: 0,
     starvedMs: 0,
+    idleMs: 0,
     isInSync: true,
     ...changes,
   }
@@ -34,6 +35,7 @@ function watch(changes = {}) {
     hangAfterMs: () => 1_000,
     isInSync: () => given.isInSync,
     starvedMs: () => given.starvedMs,
+    idleMs: () => given.idleMs,
     announcedMs: () => blocks.totalMs,
   })
   resources.start()
@@ -46,7 +48,14 @@ function watch(changes = {}) {
     for (const end = now + ms; now < end; ) stall(0)
     return Object.keys(resources.problems)
   }
-  return { given, blocks, stall, run, longest: () => resources.status.stallMs.used }
+  /** The loop works for `ms`, and then waits for the next tick. Returns the length of that tick. */
+  const work = (ms: number) => {
+    const tickMs = next.at - now
+    given.idleMs += Math.max(0, tickMs - ms)
+    stall(Math.max(0, ms - tickMs))
+    return tickMs
+  }
+  return { given, work, blocks, stall, run, longest: () => resources.status.stallMs.used }
 }
 
 for (const [name, given, kinds] of [
@@ -105,4 +114,12 @@ t.test('waits for a processor are a figure, and no problem', async (t) => {
     stall(ms)
   }
   t.same([run(1_000), longest()], [[], 800])
+})
+
+t.test('an idle loop is woken half as often, and its stalls are measured as closely', async (t) => {
+  const { work, longest } = watch()
+  t.strictSame([0, 0, 0, 180, 0].map(work), [100, 200, 200, 200, 100])
+  t.equal(longest(), 80)
+  work(700)
+  t.equal(longest(), 600)
 })

@@ -43,3 +43,16 @@ t.test('deferred work comes before the next turn', async (t) => {
   })
   t.strictSame(order, ['now', 'deferred', 'turn'])
 })
+
+t.test('periodic timers share a timer of Node.js, and are cleared one by one', async (t) => {
+  const count = () => process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length
+  const before = count()
+  const timers = [1, 2, 3].map(() => clock.setTimer(1e9, t.fail, 'periodic'))
+  const counts = timers.map((timer) => [count() - before, timer.clear()][0])
+  t.strictSame([...counts, count() - before], [1, 1, 1, 0])
+  await new Promise((resolve) => {
+    clock.setTimer(10, () => cleared.clear(), 'periodic')
+    const cleared = clock.setTimer(10, () => t.fail('it was cleared'), 'periodic')
+    clock.setTimer(10, resolve, 'periodic')
+  })
+})
