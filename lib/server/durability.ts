@@ -31,8 +31,8 @@ export interface Durability {
   afterBatch(): void
   /** Logged frames have taken this long to process, as they would in a replay. */
   addWork(ms: number): void
-  /** The replica has begun an epoch. A follower gives the `mode` of its stream. */
-  beginEpoch(as: 'solo' | 'paired' | 'follower', mode?: VerificationMode): void
+  /** The replica has begun an epoch. A follower gives the `mode` of its stream, and is a `standby` if it begins in sync. */
+  beginEpoch(as: 'solo' | 'paired' | 'follower' | 'standby', mode?: VerificationMode): void
   /** Whether this member may start alone after a stop. Only a solo primary may set it. */
   setSolo(isSolo: boolean): void
   /**

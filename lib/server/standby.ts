@@ -533,7 +533,7 @@ export class Standby<State> implements StandbyPort {
   followFrom(epoch: Epoch, frameNo: number): number {
     this.#soloLog.markReplicated()
     this.#replica.beginEpoch(epoch)
-    this.#durability.beginEpoch('follower', this.#versions.policy.mode)
+    this.#durability.beginEpoch('standby', this.#versions.policy.mode)
     this.abandonTransfer()
     this.#beginStream(true)
     this.onInSync()

@@ -117,7 +117,7 @@ export class Storage<State> implements StoragePort<State> {
     this.#owner = owner
     this.#isAlways = options.sync === 'always'
     this.#logsResults = replica.machine.traits.logsResults
-    const flags = new Flags(options.sync, () => this.#committedFrames === this.log.frames)
+    const flags = new Flags(options.sync, () => this.#acceptedFrames === this.log.frames)
     const folder = new StorageFolder(options, (change) => this.#onFilesLost(change))
     const log = new StorageLog(folder, options, clock, {
       flags,
@@ -166,7 +166,7 @@ export class Storage<State> implements StoragePort<State> {
     })
     this.#outgoing = this.#createOutgoing()
     replica.onAltered = () => this.mark('altered')
-    replica.isOriginProtected = () => this.#committedFrames !== 0
+    replica.isOriginProtected = () => this.#acceptedFrames !== 0
     replica.checkSuccessor = (next) => refuseOlderState(this.#heldParts, next)
     if (!this.#logsResults) return
     replica.onLoggedResults = (position, digests) => {
@@ -279,7 +279,7 @@ export class Storage<State> implements StoragePort<State> {
       log: this.log,
       flags: this.#flags,
       startup: this.#startup,
-      acceptedFrames: () => this.#committedFrames,
+      acceptedFrames: () => this.#acceptedFrames,
       committedFrames: () => {
         this.#noteCommitted()
         return this.#committed.frames
@@ -288,7 +288,7 @@ export class Storage<State> implements StoragePort<State> {
   }
 
   /** Known only to a former primary that has not restarted since. */
-  get #committedFrames(): number | undefined {
+  get #acceptedFrames(): number | undefined {
     const { acceptedFrames } = this.#soloLog
     return Number.isFinite(acceptedFrames) ? acceptedFrames : undefined
   }
@@ -484,8 +484,12 @@ export class Storage<State> implements StoragePort<State> {
       : this.log.checkpoint()
   }
 
-  beginEpoch(as: 'solo' | 'paired' | 'follower', mode: VerificationMode = 'state-only'): void {
+  beginEpoch(
+    as: 'solo' | 'paired' | 'follower' | 'standby',
+    mode: VerificationMode = 'state-only',
+  ): void {
     this.#flags.beginEpoch(as === 'solo', mode)
+    if (as === 'standby') this.#flags.setMatched(true)
     this.#mode = mode
     this.#logRecoveredResults()
     if (this.#isLogCurrent) this.log.beginEpoch(this.#replica.epoch)
