@@ -464,6 +464,7 @@ export class World<State = unknown> extends EventEmitter {
       },
       onExit: (id) => {
         this.judge.excuses.onExit(id, !this.#isKilling)
+        this.#noteMissedHandover(id)
         this.availability.onExit(id)
         this.emit('exit', id, !this.#isKilling)
         if (!this.#isKilling) this.workload.tables?.onClosed(id)
@@ -484,6 +485,15 @@ export class World<State = unknown> extends EventEmitter {
     if (event.role !== 'primary') return
     this.doubts.becamePrimary(name)
     if (event.cause === 'recovered') this.outputs.onColdStart()
+  }
+
+  /** The disk of a member that has closed before its epoch as primary looks like an old copy. */
+  #noteMissedHandover(id: MemberId): void {
+    const last = this.eventsOf('role', id).at(-1)
+    const isMissed = ({ role, cause, epoch }) =>
+      role === 'standby' && cause === 'switchover' && epoch === last.epoch + 1
+    if (last?.cause === 'closed' && this.eventsOf('role', peerOf(id)).some(isMissed))
+      this.judge.excuses.isInDoubt = true
   }
 }
 
