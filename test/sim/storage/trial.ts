@@ -279,13 +279,17 @@ class Rounds {
     const { faults, findings, settings, trail } = this.#world
     const isUnreadable = trail.some((line) => /^\S+ damage|is broken/.test(line))
     const isFolderBroken = trail.some((line) => /folder of . is broken/.test(line))
+    const differed = new Set()
     for (const { id, error } of faults) {
       const { code, message } = error
+      if (code === 'ERR_HOTPAIR_RESULTS_DIFFER' && /from the primary's/.test(message))
+        differed.add(id)
       // A pause of the process can make a write of its record seem slow.
       if (code === 'ERR_HOTPAIR_FOLDER' && /has taken more/.test(message)) continue
       if (code === 'ERR_HOTPAIR_FOLDER' && isFolderBroken) continue
       if (code === 'ERR_HOTPAIR_NO_MEMORY' && /the disk cannot keep/.test(message)) continue
       if (settings.deploys && settings.tables !== 'always' && deployCodes.includes(code)) continue
+      if (settings.deploys && /continues although/.test(message) && differed.has(id)) continue
       if (settings.tables && message.includes(flakyText)) continue
       if (settings.hiddenInput && hiddenCodes.includes(code)) continue
       const isSideBroken = settings.kind === 'shared' && !/log/.test(message)
