@@ -38,6 +38,8 @@ export class Auditors implements Load {
   onPromotion(_inputs, isNewHistory: boolean): void {
     const world = this.#world
     if (isNewHistory) [this.#seen, this.#draws] = [[], new Map()]
+    // An old disk may lack nothing but draws, which the judge does not count as a setback.
+    if (world.judge.maySetBack) this.#draws = new Map()
     const state = world.stateOf(world.pair.member(world.lastPrimary))
     for (const text of this.check([], state)) world.judge.report('S2', text)
   }
