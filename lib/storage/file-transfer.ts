@@ -21,6 +21,7 @@ import type { BlockReader } from '../wire/read-journal.js'
 import { type LogPosition, type StorageEntry, storageBlocks } from '../wire/storage-entries.js'
 import type { BeginFilesMessage, EndLogMessage } from '../wire/storage-messages.js'
 import { decodeLoggedSlice } from '../wire/verification.js'
+import { ContinuedLog } from './continued-log.js'
 import { StorageFolder } from './folder.js'
 import { LogFeed, type LogSource } from './log-feed.js'
 import { type LogStart, rejected } from './log-transfer.js'
@@ -80,7 +81,8 @@ export class FileReceiver<State> implements IncomingFiles<State> {
   readonly #player: LogPlayer<State>
   readonly #blocks: BlockReader<StorageEntry>
   readonly #begin: BeginFilesMessage
-  #hasOwnBase = false
+  /** Set if the second replica has started from the follower's own files. */
+  #continued: ContinuedLog | undefined
   #saved: (ReceivedFiles & { readonly rest: StorageEntry[] }) | undefined
   #isClosed = false
 
@@ -98,8 +100,9 @@ export class FileReceiver<State> implements IncomingFiles<State> {
     if (cut === undefined) return false
     const isExact = await this.#replayOwnFiles(cut).catch(() => false)
     const isShared = epochs.some(({ epoch }) => epoch === replica.epoch)
-    this.#hasOwnBase = isExact && isShared && replica.frames === cut
-    return this.#hasOwnBase
+    if (!isExact || !isShared || replica.frames !== cut) return false
+    this.#continued = new ContinuedLog(replica, (entry) => this.#apply(entry))
+    return true
   }
 
   /** Resolves with whether the files have a frame after `cut`, and gave their logged results before it. */
@@ -129,7 +132,8 @@ export class FileReceiver<State> implements IncomingFiles<State> {
     this.#inOneBlock(() => {
       for (let block = blocks.next(); block; block = blocks.next()) {
         for (const entry of block.entries) {
-          this.#apply(entry)
+          if (this.#continued) this.#continued.push(entry)
+          else this.#apply(entry)
           if (entry.type === 'begin') beforeSnapshot(entry.snapshotBytes)
         }
       }
@@ -145,15 +149,13 @@ export class FileReceiver<State> implements IncomingFiles<State> {
     }
     if (difference) throw rejected(`${difference.text} differs from the logged one`)
     if (mismatch !== undefined) throw rejected(mismatch)
-    if (this.#hasOwnBase && player.isAltered) throw rejected('another version has written it')
+    if (this.#continued && player.isAltered) throw rejected('another version has written it')
   }
 
   #apply(entry: StorageEntry): void {
     const { mode, maxStateBytes } = this.#options
     // It describes the primary's state, which other code need not share.
     if (entry.type === 'part' && this.#saved && decodeLoggedSlice(entry.bytes)) return
-    // The follower's own files have the primary's history and series, so they are past every renumbering.
-    if (entry.type === 'renumber' && this.#hasOwnBase) return
     if (entry.type === 'begin' && entry.snapshotBytes > maxStateBytes) {
       throw rejected(`its snapshot exceeds limits.stateBytes (${maxStateBytes})`)
     }
@@ -166,6 +168,7 @@ export class FileReceiver<State> implements IncomingFiles<State> {
   save(): void {
     const replica = this.#replica
     if (replica.current === undefined) throw rejected('it is incomplete')
+    this.#continued?.release()
     replica.learnCauses(this.#begin.epochs)
     replica.ledger.store()
     const { epoch, frameEpoch, frames } = replica

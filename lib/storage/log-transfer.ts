@@ -16,6 +16,7 @@ import type { IncomingLog } from '../server/transfer/stored.js'
 import type { BlockReader } from '../wire/read-journal.js'
 import { type StorageEntry, storageBlocks } from '../wire/storage-entries.js'
 import type { EndLogMessage, PositionMessage } from '../wire/storage-messages.js'
+import { ContinuedLog } from './continued-log.js'
 import type { Segment } from './folder.js'
 import type { LogOffset } from './log.js'
 import { LogFeed, type LogSource, type StoredFiles } from './log-feed.js'
@@ -75,6 +76,7 @@ export class LogReceiver<State> implements IncomingLog {
   readonly #storage: StoredFiles & Durability
   readonly #replica: Replica<State>
   readonly #player: LogPlayer<State>
+  readonly #continued: ContinuedLog
   readonly #blocks: BlockReader<StorageEntry>
 
   constructor(storage: StoredFiles & Durability, replica: Replica<State>) {
@@ -83,6 +85,10 @@ export class LogReceiver<State> implements IncomingLog {
     this.#storage = storage
     this.#replica = replica
     this.#player = new LogPlayer(replica, { settings: head.settings, onFrame })
+    this.#continued = new ContinuedLog(replica, (entry) => {
+      this.#player.apply(entry)
+      if (entry.type === 'epoch') storage.log.beginEpoch(replica.epoch)
+    })
     this.#blocks = storageBlocks(crc32c, 0)
     // Frames that this member received and discarded are about to arrive again.
     replica.sources.rollBackDiscarded(replica.frameNo)
@@ -93,11 +99,7 @@ export class LogReceiver<State> implements IncomingLog {
     blocks.push(new Uint8Array(bytes))
     this.#replica.runBlocking(() => {
       for (let block = blocks.next(); block; block = blocks.next()) {
-        // The follower has the primary's history and series, so it is past every renumbering.
-        for (const entry of block.entries) {
-          if (entry.type !== 'renumber') player.apply(entry)
-          if (entry.type === 'epoch') this.#storage.log.beginEpoch(this.#replica.epoch)
-        }
+        for (const entry of block.entries) this.#continued.push(entry)
       }
     })
     this.#replica.sources.computeChecksums()
@@ -109,6 +111,8 @@ export class LogReceiver<State> implements IncomingLog {
   end({ epoch, frameNo }: EndLogMessage): void {
     const replica = this.#replica
     if (replica.epoch !== epoch || replica.frameNo !== frameNo) throw rejected('it is incomplete')
+    this.#continued.release()
+    if (this.#player.mismatch) throw rejected(this.#player.mismatch)
     replica.ledger.store()
     this.#storage.beginEpoch('follower')
   }

@@ -60,3 +60,19 @@ t.test('a closing primary awaits no acknowledgement over a broken link', async (
   runtime.post({ type: 'close-asked' })
   t.ok(await world.until(() => roleOf(world, 'b') === 'primary', 500))
 })
+
+t.test('a follower catches up from a log in which the series has changed', async (t) => {
+  const world = await storedPair({ sync: 'always', hasArbiter: true, deliverMs: 20 }, 1_500)
+  for (const id of ids) world.cutPower(id)
+  world.start('a')
+  await world.until(() => roleOf(world, 'a') === 'primary', 5_000)
+  for (let round = 0; round < 2; round += 1) {
+    await world.run(200)
+    world.start('b')
+    t.ok(await world.until(() => world.pair.isPaired))
+    await world.run(50)
+    await world.close('b')
+  }
+  t.strictSame(codesOf(world), [])
+  await assertNothingLost(t, world)
+})
