@@ -80,6 +80,11 @@ export class SimArbiter {
     return !this.isUnwritable && !this.#ways[id].isCut && this.#ways[id].heldMs === 0
   }
 
+  /** When the member `id` last lost it. */
+  cutAt(id: MemberId): number {
+    return this.#ways[id].cutAt
+  }
+
   /** Whether the member `id` reaches it. */
   cut(id: MemberId, isCut: boolean): void {
     const way = this.#ways[id]

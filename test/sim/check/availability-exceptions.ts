@@ -132,7 +132,10 @@ export const exceptions: Readonly<Record<string, (outage: Outage) => boolean>> =
     if (!lacksArbiter(outage) || exits.size !== 1 || world.settings.sync === 'always') return false
     const [exit] = exits.values()
     if (outage.wasSolo) return !couldWrite(world, exit, exit.soloAt)
-    const noticedAt = exit.arbiter.from + 1.5 * world.settings.arbiterTimeoutMs
+    // Late claims before the outage do not show in a read.
+    const cutAt = outage.health.arbiterOf(exit.member.id).cutAt(exit.member.id)
+    const lostAt = cutAt <= exit.at ? Math.max(cutAt, exit.arbiter.from) : exit.arbiter.from
+    const noticedAt = lostAt + 1.5 * world.settings.arbiterTimeoutMs
     return (
       exit.arbiter.to < exit.at ||
       exit.member.state.claim !== undefined ||
