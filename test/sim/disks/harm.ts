@@ -90,9 +90,12 @@ export class Harm {
       `flip bit ${bit & 7} of byte ${bit >> 3} of ${bytes.length} in ${path}`,
     )
     const damaged = Buffer.from(disk.files.get(path))
+    const finalPath = path.replace(/(?<=\.(log|snapshot))\..*tmp$/, '')
     const remains = () =>
-      damaged.equals(disk.files.get(path)?.subarray(0, damaged.length) ?? Buffer.of())
-    return { path, offset: bit >> 3, remains }
+      [path, finalPath].some((each) =>
+        damaged.equals(disk.files.get(each)?.subarray(0, damaged.length) ?? Buffer.of()),
+      )
+    return { path: finalPath, offset: bit >> 3, remains }
   }
 
   /** The newest log loses its end, or is deleted. */
