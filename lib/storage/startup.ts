@@ -63,6 +63,8 @@ type Phase<State> =
 export class Startup<State> {
   readonly #parts: StartupParts<State>
   #phase: Phase<State> = { type: 'unread' }
+  /** The member has offered its state to a cold start, perhaps after following, and begun no epoch since. */
+  #isOffered = false
   #progressTimer: Timer | undefined
   /** The last result of `findNewerFiles`. */
   #newerBytes: number | undefined
@@ -112,7 +114,8 @@ export class Startup<State> {
   get logEnd(): StorageStatus['logEnd'] {
     const { blocked } = this
     const { replica } = this.#parts.context
-    const recovered = this.isIdle && replica.current !== undefined ? replica : undefined
+    const isWaiting = this.isIdle || (this.#isOffered && this.#phase.type === 'done')
+    const recovered = isWaiting && replica.current !== undefined ? replica : undefined
     const end = blocked && continuedCodes.includes(blocked.error.code) ? blocked.mark : recovered
     return end && { epoch: end.epoch, frames: end.frames }
   }
@@ -125,6 +128,10 @@ export class Startup<State> {
     if (!isSalvaging) return this.#parts.context.events.recovered(blocked.stored)
     this.#phase = { type: 'recovering', recovery }
     blocked.proceed()
+  }
+
+  onEpoch(): void {
+    this.#isOffered = false
   }
 
   cancel(): void {
@@ -221,6 +228,7 @@ export class Startup<State> {
   #report(): void {
     const { context, folder, flags } = this.#parts
     const { replica, events } = context
+    this.#isOffered = true
     this.#parts.watchFiles()
     if (replica.current === undefined) return events.recovered({ kind: 'empty' })
     const { isSolo, isComplete, isClosed, areAccepted, isUnmatched } = flags.ofReplica

@@ -489,6 +489,7 @@ export class Storage<State> implements StoragePort<State> {
     mode: VerificationMode = 'state-only',
   ): void {
     this.#flags.beginEpoch(as === 'solo', mode)
+    this.#startup.onEpoch()
     if (as === 'standby') this.#flags.setMatched(true)
     this.#mode = mode
     this.#logRecoveredResults()

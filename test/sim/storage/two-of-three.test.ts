@@ -76,3 +76,17 @@ t.test('a follower catches up from a log in which the series has changed', async
   t.strictSame(codesOf(world), [])
   await assertNothingLost(t, world)
 })
+
+t.test('a member that starts again without a restart shows the end of its log', async (t) => {
+  const world = await running()
+  const { id, server } = world.pair.primary
+  world.pause(id, 1_500)
+  await world.run(1_000)
+  await world.close(peerOf(id))
+  await world.run(1_000)
+  world.start(peerOf(id))
+  t.ok(await world.until(() => roleOf(world, id) === 'starting', 5_000, 0.05))
+  t.equal(server.storage.status.logEnd?.frames, server.counts.whole)
+  await assertNothingLost(t, world)
+  t.equal(server.storage.status.logEnd, undefined)
+})
