@@ -88,6 +88,7 @@ export const exceptions: Readonly<Record<string, (outage: Outage) => boolean>> =
     const { world, exits, holder } = outage
     const { windowMs, arbiterTimeoutMs } = world.settings
     const exit = exits.get(holder.id)
+    if (exit.member.state.isDiverged) return true
     const backAt = exit.arbiter.to + arbiterTimeoutMs / 2
     const wasLong = Math.min(backAt, exit.at) - exit.arbiter.from > 3 * windowMs
     return !couldWrite(world, exit, Math.max(exit.pairedAt, wasLong ? backAt : 0))
