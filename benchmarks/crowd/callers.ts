@@ -41,6 +41,7 @@ serve({
   async connections(count: number) {
     await Promise.all(callers.splice(count).map((each) => each.close()))
     while (callers.length < count) callers.push(await open())
+    await Promise.all(callers.map((each) => each.pay()))
   },
   /** Returns the commands per second. */
   async run(ms: number) {

@@ -52,9 +52,10 @@ async function commands(
 ): Promise<Rates[]> {
   const load = async (name: string, pids: object | undefined, target: [string, unknown]) => {
     const client = await stage.child('../crowd/callers.js', target)
-    await client.ask('connections', connections)
+    const setConnected = (isConnected: boolean) =>
+      client.ask('connections', isConnected ? connections : 0)
     const run = (seconds: number) => client.ask<number>('run', 1_000 * seconds)
-    return { name, run, pids: { ...pids, client: client.pid } }
+    return { name, run, setConnected, pids: { ...pids, client: client.pid } }
   }
   const loadRedis = async () => {
     const redis = stage.redis()

@@ -12,6 +12,7 @@ import { defaultEntries } from '../support/orders.js'
 import { summarize } from '../support/statistics.js'
 import { figure } from '../support/table.js'
 
+const warmUpSeconds = 6
 const roles = ['client', 'primary', 'standby'] as const
 
 export const cpuColumns: string[] = ['case', 'subject (µs of CPU per call)', ...roles]
@@ -19,6 +20,8 @@ export const cpuColumns: string[] = ['case', 'subject (µs of CPU per call)', ..
 export interface Loaded {
   readonly name: string
   readonly pids: Partial<Subject['pids']>
+  /** Connections that stay open would take time from the other subjects. */
+  setConnected?(isConnected: boolean): Promise<unknown>
   /** Returns the rate. */
   run(seconds: number): Promise<number>
 }
@@ -36,6 +39,12 @@ export interface Rates extends Part {
   readonly cpu: string[][]
 }
 
+async function inBlock({ setConnected }: Loaded, run: () => Promise<unknown>): Promise<void> {
+  await setConnected?.(true)
+  await run()
+  await setConnected?.(false)
+}
+
 export async function compareRates(
   { what, services, peer, bound }: Comparison,
   scale: Scale,
@@ -44,9 +53,10 @@ export async function compareRates(
   const all = services.concat(peer ?? []).map((subject) => {
     return { ...subject, rates: [] as number[], cpuMs: roles.map(() => 0) }
   })
-  if (!scale.isQuick) for (const { run } of all) await run(3)
+  for (const each of scale.isQuick ? [] : all) await inBlock(each, () => each.run(warmUpSeconds))
+  const seconds = scale.isQuick ? 1 : 2
   const order = [...all]
-  for (let round = 0; round < countOf(scale, 7, 1); round++) {
+  for (let round = 0; round < countOf(scale, 5, 1); round++) {
     for (const each of order.reverse()) {
       signal.throwIfAborted()
       const addCpu = (sign: number) => {
@@ -55,9 +65,11 @@ export async function compareRates(
           return (each.cpuMs[at] ?? 0) + (pid ? sign * totalCpuMs(pid) : 0)
         })
       }
-      addCpu(-1)
-      each.rates.push(await each.run(1))
-      addCpu(1)
+      await inBlock(each, async () => {
+        addCpu(-1)
+        each.rates.push(await each.run(seconds))
+        addCpu(1)
+      })
     }
   }
   const other = peer && all.at(-1)
@@ -71,7 +83,7 @@ export async function compareRates(
         : [],
     ),
     cpu: all.map(({ name, rates, cpuMs }) => {
-      const calls = rates.reduce((sum, rate) => sum + rate)
+      const calls = seconds * rates.reduce((sum, rate) => sum + rate)
       return [what, name, ...cpuMs.map((ms) => (ms ? figure((1_000 * ms) / calls) : ''))]
     }),
   }
