@@ -33,6 +33,7 @@ import {
   ticketOf,
 } from '../calls/messages.js'
 import { type ShedReason, shedErrors } from '../calls/queueing.js'
+import { Gathering } from '../util/gathering.js'
 import { CallWindow } from './call-window.js'
 import type { Endpoints } from './endpoints.js'
 import { underKey } from './options.js'
@@ -87,6 +88,9 @@ export class Session {
   #unsettledCount = 0
   #lastCallNo = 0
   #isFlushDue = false
+  readonly #gathering = new Gathering()
+  /** The calls for HTTP requests since the last flush. */
+  #gatheredCount = 0
 
   constructor(options: SessionOptions) {
     this.#options = options
@@ -119,7 +123,9 @@ export class Session {
     this.#queued.push(call)
     this.#pacer.onQueued(call)
     this.#watchdog.add(call)
-    this.#scheduleFlush(call.http !== undefined && this.#inFlight() > 0)
+    if (call.http === undefined) return this.#scheduleFlush()
+    this.#gatheredCount += 1
+    this.#scheduleFlush(this.#gathering.isCrowded || this.#inFlight() > 0)
   }
 
   /** Sends everything unanswered again at the next `flush`. */
@@ -137,6 +143,7 @@ export class Session {
   /** Sends as many calls as the window allows. */
   readonly flush = (): void => {
     this.#isFlushDue = false
+    this.#gatheredCount = 0
     const { link } = this.#options.endpoints
     this.#pacer.endBatch()
     if (link === undefined || this.#pacer.isPaused) return
@@ -447,8 +454,13 @@ export class Session {
   #scheduleFlush(afterIo = false): void {
     if (this.#isFlushDue) return
     this.#isFlushDue = true
-    if (afterIo) this.#options.clock.nextTurn(this.flush)
+    if (afterIo) this.#options.clock.nextTurn(this.#gather)
     else this.#options.clock.defer(this.flush)
+  }
+
+  readonly #gather = (): void => {
+    if (this.#gathering.waits(this.#gatheredCount)) this.#options.clock.nextTurn(this.#gather)
+    else this.flush()
   }
 
   #open(link: Link): void {

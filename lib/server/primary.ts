@@ -13,6 +13,7 @@
 import type { ClockPort, Timer } from '../ports/clock.js'
 import type { ServerOptions } from '../ports/server.js'
 import { type Epoch, elapsed, type Instant, type Millis, millis } from '../util/branded.js'
+import { Gathering } from '../util/gathering.js'
 import type { AcknowledgeMessage, SentNotice } from '../wire/message.js'
 import type { ServerContext } from './context.js'
 import type { Durability } from './durability.js'
@@ -59,6 +60,7 @@ export class Primary<State> {
   readonly #durability: Durability
   readonly #sequencer: Sequencer<State>
   readonly #flowControl: FlowControl
+  readonly #gathering = new Gathering()
   readonly #onOverflow: () => void
   #epoch: Epoch | undefined
   #lastNumbered = 0
@@ -68,6 +70,8 @@ export class Primary<State> {
   /** The outputs delivered since the last progress report. */
   #notices: SentNotice[] = []
   #isScheduled = false
+  /** The inputs with `isSingleCall` since the last turn. */
+  #singleCalls = 0
   #throttlePoll: Timer | undefined
   #progressTimer: Timer | undefined
 
@@ -198,6 +202,7 @@ export class Primary<State> {
   beginEpoch(epoch: Epoch, mode: 'solo' | 'paired', cause: EpochCause | undefined): void {
     this.#epoch = epoch
     this.accepted = -1
+    this.#gathering.isCrowded = false
     this.#lastNumbered = this.#replica.frameNo
     this.delivery.isBoundByNotices = mode === 'paired'
     const { inFlight } = this.#agreed.current
@@ -288,12 +293,14 @@ export class Primary<State> {
   // The hot path, in the order in which an input takes it
 
   /**
-   * A lone input runs at once. Beside others that are unanswered, it waits for the end of the event
-   * loop's poll, so that all inputs of that poll share one send and one write to the disk.
+   * A lone call runs at once. Among others, it waits for the end of the event
+   * loop's poll, so that all calls of that poll share one send and one write to the disk.
    */
   receive(input: Input): void {
     this.queue.push(input)
-    this.schedule(this.queue.hasUncommitted)
+    if (!input.isSingleCall) return this.schedule()
+    this.#singleCalls += 1
+    this.schedule(this.queue.hasUncommitted || this.#gathering.isCrowded)
   }
 
   /** Schedules a turn. With `afterIo`, acknowledgements and deliveries are handled first. */
@@ -310,6 +317,9 @@ export class Primary<State> {
   readonly #turn = (): void => {
     this.#isScheduled = false
     if (this.#epoch === undefined) return
+    const mayWait = this.#singleCalls === this.queue.waitingCount && this.#notices.length === 0
+    if (this.#gathering.waits(this.#singleCalls, mayWait)) return this.schedule(true)
+    this.#singleCalls = 0
     const isGateOpen = this.#options.isGateOpen()
     // All frames of a turn share this timestamp.
     const now = this.#options.clock.now()

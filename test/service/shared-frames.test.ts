@@ -21,13 +21,12 @@ function add({ rows }, { id, bytes = 0, fails = false }) {
   return [id, rows.get(id), 'x'.repeat(bytes)]
 }
 
-// Whether a call counts as cheap depends on this machine's speed.
-const { onReplies } = Session.prototype
-Session.prototype.onReplies = function (response) {
-  onReplies.call(this, { ...response, isCheap: true })
-}
-
 async function start(t, kind, options = {}) {
+  // Whether a call counts as cheap depends on this machine's speed.
+  const { onReplies } = Session.prototype
+  t.capture(Session.prototype, 'onReplies', function (response) {
+    onReplies.call(this, { ...response, isCheap: true })
+  })
   const service = defineService({ ...kinds[kind], commands: { add } })
   const timing = { hangAfterMs: 20_000, ackTimeoutMs: 20_000 }
   const servers = await openServers(t, service, { http: '127.0.0.1:0', ...timing, ...options })
@@ -55,7 +54,7 @@ t.test('the calls of many connections share their sends', async (t) => {
     await Promise.all(clients.map((client, id) => client.call('add', { id })))
     turnCounts.push(new Set(pushes().map(({ args }) => args[1])).size)
   }
-  t.ok(turnCounts.includes(2), 'the first call leaves alone, and the rest in one turn')
+  t.ok(turnCounts.includes(1), 'all leave in one turn')
 })
 
 for (const [kind, onSuspect, areShared] of [

@@ -107,17 +107,19 @@ async function check(seed: number) {
   }
 }
 
-for (let seed = 1; seed <= seeds; seed += 1) await t.resolves(check(seed), `seed ${seed}`)
+t.test('live results are those of repeated queries', async (t) => {
+  for (let seed = 1; seed <= seeds; seed += 1) await t.resolves(check(seed), `seed ${seed}`)
+})
 
-await t.resolves(
-  withMethod([Dependents, 'createReadSet', () => () => new ReadSet(600)], () => check(1)),
-  'with read sets that overflow',
-)
+t.test('that holds for read sets that overflow', async (t) => {
+  await t.resolves(
+    withMethod([Dependents, 'createReadSet', () => () => new ReadSet(600)], () => check(1)),
+  )
+})
 
 for (const method of ['addRange', 'addKey', 'addSize']) {
-  await t.rejects(
-    withMethod([ReadSet, method, () => () => {}], () => check(1)),
-    { code: 'ERR_ASSERTION' },
-    `a canary that forgets ${method} is caught`,
-  )
+  t.test(`a canary that forgets ${method} is caught`, async (t) => {
+    const checked = withMethod([ReadSet, method, () => () => {}], () => check(1))
+    await t.rejects(checked, { code: 'ERR_ASSERTION' })
+  })
 }

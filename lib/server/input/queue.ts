@@ -29,6 +29,8 @@ export interface Input {
   /** The primary has no copy, so a standby forwards it without waiting for its frame. */
   readonly forward?: boolean | undefined
   readonly isForwarded?: boolean
+  /** It holds one call of a service, and so is worth sending together with others. */
+  readonly isSingleCall?: boolean
 }
 
 /** The source under which a member that is not primary may buffer `input`, if it may. */

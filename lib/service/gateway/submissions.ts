@@ -169,7 +169,8 @@ export class Submissions {
     submission.submittedAt = this.#clock.now()
     this.#pending.push(submission)
     this.bytes += data.length
-    this.#member.submit({ data, source, seq, answer: submission, forward: true })
+    const isSingleCall = request.type === 'calls' && request.calls.length === 1
+    this.#member.submit({ data, source, seq, answer: submission, forward: true, isSingleCall })
     return submission.progress
   }
 
