@@ -12,7 +12,7 @@ import { defaultEntries } from '../support/orders.js'
 import { summarize } from '../support/statistics.js'
 import { figure } from '../support/table.js'
 
-const warmUpSeconds = 6
+const warmUpSeconds = [2, 2, 4]
 const roles = ['client', 'primary', 'standby'] as const
 
 export const cpuColumns: string[] = ['case', 'subject (µs of CPU per call)', ...roles]
@@ -53,7 +53,10 @@ export async function compareRates(
   const all = services.concat(peer ?? []).map((subject) => {
     return { ...subject, rates: [] as number[], cpuMs: roles.map(() => 0) }
   })
-  for (const each of scale.isQuick ? [] : all) await inBlock(each, () => each.run(warmUpSeconds))
+  for (const each of scale.isQuick ? [] : all) {
+    // V8 discards optimized code when the first connections close.
+    for (const seconds of warmUpSeconds) await inBlock(each, () => each.run(seconds))
+  }
   const seconds = scale.isQuick ? 1 : 2
   const order = [...all]
   for (let round = 0; round < countOf(scale, 5, 1); round++) {
@@ -66,6 +69,7 @@ export async function compareRates(
         })
       }
       await inBlock(each, async () => {
+        if (each.setConnected) await each.run(0.5)
         addCpu(-1)
         each.rates.push(await each.run(seconds))
         addCpu(1)
