@@ -168,6 +168,8 @@ t.test('each metric follows what it is named for', async (t) => {
     events.emit(String(event['type']), event)
     check(line, await read())
   }
+  const lagging = { ...service, liveLagMs: 2_500 }
+  check('service_live_lag_seconds 2.5', await read({ service: lagging }))
   const all = await read({ service })
   promtool(t, ['check', 'metrics'], all)
   const named = [...all.matchAll(/^# TYPE (\w+) /gm)].map(([, name = '']) => name)
