@@ -21,13 +21,13 @@ function add({ rows }, { id, bytes = 0, fails = false }) {
   return [id, rows.get(id), 'x'.repeat(bytes)]
 }
 
-async function start(t, kind, options = {}) {
+async function start(t, kind, { limits = {}, ...options } = {}) {
   // Whether a call counts as cheap depends on this machine's speed.
   const { onReplies } = Session.prototype
   t.capture(Session.prototype, 'onReplies', function (response) {
     onReplies.call(this, { ...response, isCheap: true })
   })
-  const service = defineService({ ...kinds[kind], commands: { add } })
+  const service = defineService({ ...kinds[kind], commands: { add }, limits })
   const timing = { hangAfterMs: 20_000, ackTimeoutMs: 20_000 }
   const servers = await openServers(t, service, { http: '127.0.0.1:0', ...timing, ...options })
   const agent = new Agent({ keepAlive: true })
@@ -100,3 +100,11 @@ for (const [kind, bytes] of [
     )
   }
 }
+
+t.test('results beyond replyBytes evict no small reply of their frame', async (t) => {
+  const limits = { replyBytes: 4_000_000, resultBytes: 4_000_000 }
+  const { primary, burst } = await start(t, 'strict', { limits })
+  await burst(primary)
+  const results = await burst(primary, (id) => ({ bytes: (id % 2) * 3_000_000 }))
+  for (let id = 0; id < count; id += 2) t.strictSame(results[id], [id, 2, 0])
+})

@@ -302,17 +302,22 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
         for (const [at, reply] of replies.entries())
           if (reply === retryReply) this.#sendBlocked(request, at)
       }
-      // These calls may be of different callers. Sent again one by one, each gets its kept reply.
-      const count = this.#isLocal ? answer.firstOmitted : undefined
-      const sent = count === undefined ? replies : replies.slice(0, count)
-      if (!this.#isClosed && !this.#resendTimer) this.#sendReplies(request, sent, measured)
-      if (sent !== replies) this.drop()
-      const { statistics, clock } = this.#shared
-      statistics.add(request.calls, sent, clock.now() - measured.submittedAt)
+      if (this.#isLocal && answer.omitted) {
+        for (const [at, reply] of replies.entries())
+          if (!answer.omitted.includes(at)) this.#reply(callAt(request, at), [reply], measured)
+        // The others may be of different callers. Sent again one by one, each gets its kept reply.
+        this.drop()
+      } else this.#reply(request, replies, measured)
       this.#tracer?.onReplies(request, replies)
       for (const fault of answer.faults) this.#shared.member.report(fault)
     }
     this.#onSettled()
+  }
+
+  #reply(request: CallsRequest, replies: readonly string[], measured: Waited): void {
+    const { statistics, clock } = this.#shared
+    if (!this.#isClosed && !this.#resendTimer) this.#sendReplies(request, replies, measured)
+    statistics.add(request.calls, replies, clock.now() - measured.submittedAt)
   }
 
   #explain(request: CallsRequest, replies: readonly string[]): readonly string[] {
@@ -555,6 +560,10 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
     this.#sentCount += 1
     if (!this.#isClosed) this.#link.send(message, atOnce)
   }
+}
+
+function callAt(request: CallsRequest, at: number): CallsRequest {
+  return { ...request, first: request.first + at, calls: request.calls.slice(at, at + 1) }
 }
 
 /** `Buffer.from` would first call into Node.js to learn the type of its argument. */

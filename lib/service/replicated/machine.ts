@@ -47,6 +47,8 @@ import { type TableState, writesTo } from './table-state.js'
  */
 export const maxBytesBeforeQuery = 1_048_576
 const maxBytesBeforeCommand = 16 * 1_048_576
+/** A command's reply up to this size always has room. */
+const smallReplyBytes = 65_536
 
 /** The result of a request. It may leave this member only once the pair has accepted the frame. */
 export type Answer =
@@ -56,8 +58,8 @@ export type Answer =
       readonly faults: readonly PairError[]
       /** A query must be made again, but not at once. */
       readonly isPostponed?: boolean
-      /** The index of the first command whose reply had no room here, and is an error instead. */
-      readonly firstOmitted?: number | undefined
+      /** The indexes of the commands whose replies had no room here, and are errors instead. */
+      readonly omitted?: readonly number[] | undefined
     }
   | { readonly type: 'opened'; readonly session: number }
   /** The session is unknown, and nothing has run. */
@@ -224,7 +226,7 @@ export class Machine<State> {
     let seq = request.first
     let bytes = 0
     let isPostponed = false
-    let firstOmitted: number | undefined
+    let omitted: number[] | undefined
     for (const call of request.calls) {
       const isNew = seq === nextSeq(session)
       const kept = isNew ? undefined : session.replies[seq - session.first]
@@ -247,13 +249,14 @@ export class Machine<State> {
       if (!isAwaited) continue
       const explained = reply && explainSuspect(reply, sent[index] ?? call, call)
       isPostponed ||= explained === retryReply
-      replies.push((hasRoom ? explained : undefined) ?? (isQuery ? retryReply : this.#evicted()))
+      const fits = hasRoom || (!isQuery && (reply?.length ?? 0) <= smallReplyBytes)
+      replies.push((fits ? explained : undefined) ?? (isQuery ? retryReply : this.#evicted()))
       // The rest may be endless too, so they wait for a later turn.
       if (isQuery && scope.run.faults.at(-1)?.code === 'ERR_HOTPAIR_SUSPECT') queryBytes = -1
-      if (hasRoom) bytes += reply?.length ?? 0
-      else if (!isQuery) firstOmitted ??= index
+      if (fits) bytes += reply?.length ?? 0
+      else if (!isQuery) omitted = [...(omitted ?? []), index]
     }
-    return { type: 'replies', replies, faults: scope.run.faults, isPostponed, firstOmitted }
+    return { type: 'replies', replies, faults: scope.run.faults, isPostponed, omitted }
   }
 
   #run(
