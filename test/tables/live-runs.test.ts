@@ -75,6 +75,30 @@ t.test('time, randomness or no read of a table repeat a query after any change',
   }
 })
 
+t.test('a recheck finds the queries that read a variable, and only those', async (t) => {
+  let variable = 0
+  const ran = []
+  const queries = {
+    mixed: ({ rows }) => [rows.has(0), variable],
+    pure: ({ rows }) => ran.push('pure') && rows.has(0),
+  }
+  const { pair, write } = await simulate({ ...withRows({}), queries })
+  const after = async (ms) => {
+    ran.length = 0
+    await write(() => ++variable)
+    await pair.advance(ms)
+    return [[...new Set(views.map((seen) => seen.at(-1)[1]))], ran.length]
+  }
+  await write(() => {})
+  const client = pair.connect()
+  collect(client.live('pure'))
+  const views = Array.from({ length: 100 }, (_, id) => collect(client.live('mixed', id)))
+  await pair.advance(300)
+  t.strictSame(await after(5_200), [[1], 1], 'one difference updates all of that name')
+  t.strictSame(await after(200), [[2], 0])
+  t.strictSame(await after(20_000), [[3], 1], 'rechecks end with the changes')
+})
+
 t.test('real members track reads, and results come from the real Date', async (t) => {
   const [{ define, on }, savedDate] = [scripted(), Date]
   let runCount = 0

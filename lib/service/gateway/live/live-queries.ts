@@ -64,6 +64,8 @@ interface Group {
   readonly waiting: Set<Follower>
   /** Counts the changes that may have affected its result. */
   changeNo: number
+  /** The last `changeNo` that stands for a recheck, and for no known change. */
+  recheckNo: number
   /** It is due, runs or pauses, and is looked at again afterwards. */
   isBusy: boolean
   /** Of its last run. */
@@ -87,10 +89,7 @@ export class LiveQueries {
   readonly #parts: LiveParts
   readonly #runner: LiveRunner
   readonly #groups = new Map<string, Group>()
-  readonly #staleness = new Staleness<Group>((group) => {
-    group.changeNo += 1
-    if (!group.isBusy) this.#release(group)
-  })
+  readonly #staleness: Staleness<Group>
   /** The due groups with a follower that has no result yet, and the others. */
   readonly #starting = new DueQueue<Group>()
   readonly #updating = new DueQueue<Group>()
@@ -104,6 +103,11 @@ export class LiveQueries {
   constructor(parts: LiveParts) {
     this.#parts = parts
     this.#runner = new LiveRunner(parts)
+    this.#staleness = new Staleness(parts.clock, (group, isRecheck) => {
+      group.changeNo += 1
+      if (isRecheck) group.recheckNo = group.changeNo
+      if (!group.isBusy) this.#release(group)
+    })
   }
 
   /** How long the oldest due query has waited for its run. */
@@ -124,7 +128,7 @@ export class LiveQueries {
     const key = digestOf(JSON.stringify([call.caller, call.name, call.args]))
     const group: Group = this.#groups.get(key) ?? {
       ...{ key, call, followers: new Set(), waiting: new Set() },
-      ...{ changeNo: 0, isBusy: false, tookMs: undefined, pause: undefined },
+      ...{ changeNo: 0, recheckNo: -1, isBusy: false, tookMs: undefined, pause: undefined },
     }
     const follower = { group, receiver, changeNo: -1, digest: '' }
     this.#groups.set(key, group)
@@ -308,6 +312,8 @@ export class LiveQueries {
       const isNew = follower.digest !== digest
       if (!group.waiting.has(follower) || (isNew && !follower.receiver.hasRoom(reply.length)))
         continue
+      if (isNew && changeNo === group.recheckNo && follower.changeNo === changeNo - 1)
+        this.#staleness.stopTracking(group.call.name)
       follower.changeNo = changeNo
       if (!isNew) continue
       follower.digest = digest

@@ -1,11 +1,24 @@
 /** Says when the last result of a live query may have become stale. */
 
+import type { ClockPort } from '../../../ports/clock.js'
 import { countVolatileReads } from '../../../runtime/determinism-guard.js'
 import type { Dependents } from '../../../tables/dependents.js'
 import type { ReadSet } from '../../../tables/read-set.js'
+import { Rechecks } from './rechecks.js'
 
-export class Staleness<Query> {
-  readonly #onStale: (query: Query) => void
+interface LiveQuery {
+  readonly call: { readonly name: string }
+  readonly tookMs: number | undefined
+}
+
+/** With `isRecheck`, the next run should give the same result, unless a second call comes first. */
+type OnStale<Query> = (query: Query, isRecheck?: boolean) => void
+
+export class Staleness<Query extends LiveQuery> {
+  readonly #onStale: OnStale<Query>
+  readonly #rechecks: Rechecks<Query>
+  /** Queries of these names depend on more than their read sets show. */
+  readonly #untrackedNames = new Set<string>()
   /** Both hold only queries that are not stale. Any change affects the untracked ones. */
   readonly #untracked = new Set<Query>()
   readonly #tracked = new Set<Query>()
@@ -14,9 +27,14 @@ export class Staleness<Query> {
   #stopCounting: (() => void) | undefined
   #isClosed = false
 
-  /** `onStale` is called at most once for each run, possibly inside a frame. */
-  constructor(onStale: (query: Query) => void) {
+  /** `onStale` may be called inside a frame. */
+  constructor(clock: ClockPort, onStale: OnStale<Query>) {
     this.#onStale = onStale
+    this.#rechecks = new Rechecks(clock, (query) => {
+      if (!this.#tracked.has(query)) return 0
+      onStale(query, true)
+      return query.tookMs ?? 0
+    })
   }
 
   /** Call before a run whose reads are not known. */
@@ -32,7 +50,8 @@ export class Staleness<Query> {
     const reads = dependents.createReadSet()
     const reply = run(reads)
     // A query that reads no table probably reads a variable, which any command may change.
-    if (reads.isVolatile || reads.spaces.size === 0) this.#untracked.add(query)
+    const isUnknown = reads.spaces.size === 0 || this.#untrackedNames.has(query.call.name)
+    if (reads.isVolatile || isUnknown || this.#isClosed) this.#untracked.add(query)
     else this.#addTracked(query, dependents, reads)
     return reply
   }
@@ -42,12 +61,14 @@ export class Staleness<Query> {
       if (this.#tracked.delete(query)) this.#onStale(query)
     }
     this.#tracked.add(query)
+    this.#rechecks.add(query)
     this.#removals.set(query, dependents.add(reads, onTouched))
   }
 
   delete(query: Query): void {
     this.#untracked.delete(query)
     this.#tracked.delete(query)
+    this.#rechecks.delete(query)
     this.#removals.get(query)?.()
     this.#removals.delete(query)
   }
@@ -55,6 +76,15 @@ export class Staleness<Query> {
   /** A handler runs. The tables report what it writes. */
   onChange(): void {
     this.#expire(this.#untracked)
+    this.#rechecks.onChange()
+  }
+
+  /** A recheck of a query with this name has given another result. */
+  stopTracking(name: string): void {
+    if (this.#untrackedNames.has(name)) return
+    this.#untrackedNames.add(name)
+    for (const query of this.#tracked)
+      if (query.call.name === name && this.#tracked.delete(query)) this.#onStale(query)
   }
 
   /** Any result may have changed. */
@@ -65,6 +95,7 @@ export class Staleness<Query> {
 
   close(): void {
     this.#isClosed = true
+    this.#rechecks.close()
     this.#stopCounting?.()
   }
 
