@@ -179,6 +179,11 @@ const gauges: readonly Metric[] = [
   ['service_used', 'Use of a bounded resource of the service', usageOf('used'), 'resource'],
   ['service_limit', 'Limit of a bounded resource of the service', usageOf('limit'), 'resource'],
   [
+    'service_live_lag_seconds',
+    'How long the oldest due live query has waited for its run',
+    ({ service }) => service?.liveLagMs && service.liveLagMs / 1_000,
+  ],
+  [
     'service_subscriptions',
     'Subscriptions and watches that read from this member',
     ({ service }) => service?.subscriptions,
@@ -217,11 +222,6 @@ const counters: readonly Metric[] = [
     'Refused heartbeats, connections and data links',
     ({ refused }) => Object.entries(refused),
     'what',
-  ],
-  [
-    'service_live_lag_seconds',
-    'How long the oldest due live query has waited for its run',
-    ({ service }) => service?.liveLagMs && service.liveLagMs / 1_000,
   ],
   [
     'service_events_delivered_total',

@@ -168,9 +168,9 @@ t.test('each metric follows what it is named for', async (t) => {
     events.emit(String(event['type']), event)
     check(line, await read())
   }
-  const lagging = { ...service, liveLagMs: 2_500 }
-  check('service_live_lag_seconds 2.5', await read({ service: lagging }))
-  const all = await read({ service })
+  const all = await read({ service: { ...service, liveLagMs: 2_500 } })
+  check('service_live_lag_seconds 2.5', all)
+  t.notMatch(all, /^# TYPE \w+(?<!_total) counter/m, 'only totals are counters')
   promtool(t, ['check', 'metrics'], all)
   const named = [...all.matchAll(/^# TYPE (\w+) /gm)].map(([, name = '']) => name)
   t.same(
