@@ -2,6 +2,7 @@
 /** The rules of a deployment (docs/UPGRADING.md), one scenario each. */
 
 import t from 'tap'
+import { Flags } from '#lib/storage/flags.js'
 import { storedPair } from '../scripted.js'
 import { ids } from '../world.js'
 
@@ -80,6 +81,18 @@ t.test('a closing primary hands over to other code, and back', async (t) => {
   await restart(world, 'b', 'first')
   t.equal(world.pair.primary.id, 'a')
   await assertOneHistory(t, world)
+})
+
+t.test('a primary that hands over to other code never logs its frames as unmatched', async (t) => {
+  const world = await running()
+  await restart(world, 'b', 'refactored')
+  world.isFeeding = false
+  await world.run(200)
+  const writes = t.capture(Flags.prototype, 'onWritten', Flags.prototype.onWritten)
+  world.pair.primary.switchover(2_000)
+  await world.run(500)
+  t.equal(world.pair.primary.id, 'b')
+  t.same([...new Set(writes().map(({ args }) => args[0].isUnmatched))], [false])
 })
 
 for (const release of ['fee-always', 'fee-migrated']) {
