@@ -293,6 +293,8 @@ export class StepRunner {
     const own = pair.member(id)
     if (other === undefined || own === undefined || !other.isSendingHeartbeats || !own.isRunning)
       return false
+    // A closing peer may still be primary, but cannot confirm this member after a stall.
+    if (this.#downUntil.has(other.id)) return false
     const { state } = other
     // One that stood still a moment ago finds out with its next look, and trusts itself no more.
     const { heartbeatMs, joinMs } = this.#world.settings
