@@ -314,7 +314,9 @@ export class Standby<State> implements StandbyPort {
 
   /** The last frame that the primary has on its disk. -1 until it has said so, and infinite if it never does. */
   get primaryDurable(): number {
-    return this.#inbound.epoch === undefined ? -1 : this.#primaryDurable
+    const phase = this.#phase
+    const hasStream = phase.type === 'closed' ? phase.unfinished : this.#following
+    return hasStream ? this.#primaryDurable : -1
   }
 
   /** The last frame that has matched, and is on every disk which must have it. */

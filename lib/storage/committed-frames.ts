@@ -32,6 +32,11 @@ export class CommittedFrames {
   /** The log begins anew, or has been recovered with this position. */
   reset(frames?: number): void {
     this.frames = frames
+    this.repeat()
+  }
+
+  /** A snapshot has no position, so the log after it needs one even without a frame. */
+  repeat(): void {
     this.#logged = { committed: -1, epoch: 0, frames: 0 }
   }
 

@@ -69,7 +69,7 @@ interface LogOwner {
   /** A write may begin: the time to append what is worth one. */
   beforeWrite(): void
   /** A batch is about to end: the time to append what can wait for a write. */
-  beforeSeal?(): void
+  beforeSeal?(startsFile: boolean): void
   /** Something was written, or the disk has failed. Called outside any call to the log. */
   changed(): void
 }
@@ -226,7 +226,7 @@ export class StorageLog {
 
   /**
    * Writes all entries so far. Resolves with where they end, or with undefined if the disk fails or
-   * the state is replaced first. With `startsFile`, the result is the start of a new, empty log.
+   * the state is replaced first. With `startsFile`, the result is the start of a new log without frames.
    */
   checkpoint(startsFile = false): Promise<LogOffset | undefined> {
     if (this.hasGap) return Promise.resolve(undefined)
@@ -302,7 +302,7 @@ export class StorageLog {
   #seal(parts: Partial<Pick<Batch, 'startsFile' | 'settle'>> = {}): void {
     const { startsFile = false, settle } = parts
     this.#owner.beforeWrite()
-    this.#owner.beforeSeal?.()
+    this.#owner.beforeSeal?.(startsFile)
     this.#endBlock()
     const bodies = this.#bodies.splice(0)
     if (this.#owner.isProcessed()) this.#completed = this.#frames

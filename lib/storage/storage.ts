@@ -123,7 +123,7 @@ export class Storage<State> implements StoragePort<State> {
       flags,
       isProcessed: () => this.#isLogCurrent,
       beforeWrite: () => this.#logDeliveries(),
-      beforeSeal: () => this.#logNotes(),
+      beforeSeal: (startsFile) => this.#logNotes(startsFile),
       changed: () => this.#onChange(),
     })
     this.#flags = flags
@@ -519,7 +519,8 @@ export class Storage<State> implements StoragePort<State> {
   }
 
   /** Appends what is not worth a write of its own before the next interval. */
-  #logNotes(): void {
+  #logNotes(startsFile = false): void {
+    if (startsFile) this.#committed.repeat()
     this.#results.flush()
     this.#noteCommitted()
     this.#committed.appendTo(this.log)
@@ -580,6 +581,7 @@ export class Storage<State> implements StoragePort<State> {
   }
 
   #tryRebase(capture: () => StateSnapshot | undefined, end: LogPosition): void {
+    this.#committed.repeat()
     try {
       const snapshot = capture()
       if (snapshot) this.log.rebase(snapshot, end)
@@ -749,6 +751,8 @@ export class Storage<State> implements StoragePort<State> {
     this.#startup.cancel()
     this.#phase = { type: 'closing', wasLogging }
     this.#flags.beginClose(isClean)
+    if (wasLogging && this.#isAlways && this.#acceptedFrames !== undefined)
+      this.#committed.advance(Math.min(this.#acceptedFrames, this.log.frames))
     this.#states.cancel()
     this.#checkTimer?.clear()
     const save = async () => {
