@@ -19,6 +19,8 @@ const turnsMs = 15
 const arbiterMs = 1_500
 /** How long a member that was closed waits for its receivers and for the other one. */
 const settleMs = 2_000
+/** Before that, a service with pending outputs tries a switchover for this long (docs/TIMING.md). */
+const passingMs = 2_000
 
 /**
  * A member that has asked its peer to step down, or has claimed an epoch without it, is the last
@@ -167,7 +169,8 @@ export class RoleCheck {
     const expect = (ms: number, why: string) => this.#expectPrimary(successor, ms, why)
     const lossMs = settings.heartbeatLoss > 0 ? settings.maxHeartbeatsLostInRow * heartbeatMs : 0
     if (action.do === 'close') {
-      const withinMs = settleMs + windowMs + trips
+      const cannotDrain = settings.kind === 'service' && this.#world.sink.isDown
+      const withinMs = (cannotDrain ? passingMs : 0) + settleMs + windowMs + trips
       return expect(withinMs, `the clean stop of ${who}`)
     }
     const hungMs = 1.25 * hangAfterMs + 2 * lossMs + 2 * heartbeatMs + trips
