@@ -94,6 +94,10 @@ void BeatPair::run_probes(Link& link, Instant now) noexcept {
   }
   run_connect_probe(link, probes.control, Role::kProbeControl, now);
   run_connect_probe(link, probes.data, Role::kProbeData, now);
+  // The control probe sends a packet, which a half-open connection answers with a reset.
+  if (probes.control.is_refused() && !has_beat_connection() && !has_sentinel()) {
+    probes.data.doubt(now, suspicion_.probe_spacing(now));
+  }
 }
 
 void BeatPair::run_connect_probe(Link& link, ConnectProbe& probe, Role role, Instant now) noexcept {

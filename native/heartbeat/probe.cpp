@@ -10,6 +10,7 @@ namespace hotpair::heartbeat {
 void ConnectProbe::reset(Instant now) noexcept {
   stage_ = Stage::kIdle;
   is_refused_ = false;
+  was_doubted_ = false;
   due_at_ = now;
 }
 
@@ -38,6 +39,12 @@ void ConnectProbe::connected() noexcept {
   CHECK(stage_ == Stage::kConnecting);
   stage_ = Stage::kConnected;
   is_refused_ = false;
+}
+
+void ConnectProbe::doubt(Instant now, Nanos spacing) noexcept {
+  if (stage_ != Stage::kConnected || was_doubted_) return;
+  was_doubted_ = true;
+  ended(now, spacing);
 }
 
 void ConnectProbe::refused(Instant now, Nanos spacing) noexcept {

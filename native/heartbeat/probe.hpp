@@ -26,6 +26,9 @@ class ConnectProbe {
   void began(Instant now) noexcept;
   // Established: nothing further is due while it stands.
   void connected() noexcept;
+  // Connects once more after `spacing`, at most once a round. If a listener closes during the
+  // handshake, Linux may send no reset, and an idle connection would stay half-open for good.
+  void doubt(Instant now, Nanos spacing) noexcept;
   // Refused, or reset after it was established; the next is due after `spacing`.
   void refused(Instant now, Nanos spacing) noexcept;
   // Ended in another way: no evidence, try again.
@@ -38,6 +41,7 @@ class ConnectProbe {
   Stage stage_ = Stage::kIdle;
   // The last result of this round.
   bool is_refused_ = false;
+  bool was_doubted_ = false;
   // Of the connect under way.
   Instant began_at_{};
   // When an idle probe is due.

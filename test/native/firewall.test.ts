@@ -33,7 +33,7 @@ async function relayed(t) {
     await eventually('verdicts', () => both.every((each) => each.view().verdict !== 'none'))
     return both.map((each) => each.view().verdict)
   }
-  return { sockets, verdicts }
+  return { sockets, verdicts, dataPort: port + 3 }
 }
 
 t.test('resets that only answer packets mean unreachable', async (t) => {
@@ -49,5 +49,24 @@ t.test('resets that only answer packets mean unreachable', async (t) => {
 t.test('the end of every connection means process-gone', async (t) => {
   const { sockets, verdicts } = await relayed(t)
   for (const socket of sockets) socket.destroy()
+  t.strictSame(await verdicts(), ['process-gone', 'process-gone'])
+})
+
+t.test('a probe that a closing listener has left open does not delay the verdict', async (t) => {
+  const { sockets, verdicts, dataPort } = await relayed(t)
+  const [relays, probes] = [[...sockets], []]
+  const data = createServer((socket) => {
+    sockets.push(socket.on('error', () => {}))
+    if (probes.push(socket) < 2) return
+    data.close()
+    for (const each of relays) each.destroy()
+  })
+  await once(data.listen(dataPort, '127.0.0.1'), 'listening')
+  // Both sides probe, while the sentinel is still open.
+  for (const socket of relays)
+    socket
+      .unpipe()
+      .once('data', () => socket.resetAndDestroy())
+      .resume()
   t.strictSame(await verdicts(), ['process-gone', 'process-gone'])
 })
