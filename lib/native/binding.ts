@@ -32,7 +32,7 @@ export type FileCall = readonly [
 export type FileFacts = readonly [descriptor: number, device: bigint, inode: bigint, size: number]
 
 /** The required `Binding.abi`. Raise it, here and in C++, with every incompatible change. */
-export const bindingAbi = 19
+export const bindingAbi = 20
 
 /**
  * The addon's exports. Methods of the handles that it returns throw a TypeError if `this` is not
@@ -134,6 +134,7 @@ export interface RowStoreHandle {
   get(space: number, key: string): string | undefined
   set(space: number, key: string, value: string | undefined): number
   count(space: number): number
+  countRange(space: number, from: string, to: string): number
   /** Returns records. */
   scan(space: number, from: string, to: string, reverse: boolean, limit: number): string
   apply(changes: Uint8Array): number | undefined
@@ -141,12 +142,14 @@ export interface RowStoreHandle {
   digest(): bigint
   memoryBytes(): number
   snapshot(): RowSnapshotHandle
+  fork(): RowStoreHandle
   close(): void
 }
 
 export interface RowSnapshotHandle {
   read(into: Uint8Array): number
   clone(): RowSnapshotHandle
+  discard(): boolean
   close(): void
 }
 

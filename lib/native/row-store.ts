@@ -8,12 +8,17 @@ import { loadBinding } from './load.js'
 
 /** Close the store and its snapshots: the garbage collector does not know how large they are. */
 export function openRowStore(): RowStore {
-  return new NativeRowStore()
+  return new NativeRowStore(loadBinding().openRowStore(), 0)
 }
 
 class NativeRowStore implements RowStore {
-  #handle: RowStoreHandle | undefined = loadBinding().openRowStore()
-  #bytes = 0
+  #handle: RowStoreHandle | undefined
+  #bytes: number
+
+  constructor(handle: RowStoreHandle, bytes: number) {
+    this.#handle = handle
+    this.#bytes = bytes
+  }
 
   get bytes(): number {
     return this.#bytes
@@ -35,6 +40,10 @@ class NativeRowStore implements RowStore {
     return this.#openHandle().count(space)
   }
 
+  countRange(space: number, { from, to }: Pick<ScanRange, 'from' | 'to'>): number {
+    return this.#openHandle().countRange(space, from, to)
+  }
+
   scan(space: number, { from, to, reverse, limit }: ScanRange): ByteString[] {
     return keysAndValuesOf(this.#openHandle().scan(space, from, to, reverse, limit))
   }
@@ -53,6 +62,10 @@ class NativeRowStore implements RowStore {
 
   snapshot(): RowSnapshot {
     return snapshotOf(this.#openHandle().snapshot())
+  }
+
+  fork(): RowStore {
+    return new NativeRowStore(this.#openHandle().fork(), this.#bytes)
   }
 
   close(): void {
@@ -76,6 +89,7 @@ function snapshotOf(handle: RowSnapshotHandle): RowSnapshot {
   return {
     read: (into) => callNative(() => handle.read(into)),
     clone: () => snapshotOf(callNative(() => handle.clone())),
+    discard: () => callNative(() => handle.discard()),
     close: () => handle.close(),
   }
 }

@@ -25,12 +25,13 @@ export interface ScanRange {
 export interface RowStore {
   /** The size of all keys and values, and 8 bytes for each entry. Reading it is cheap. */
   readonly bytes: number
-  /** The memory in use, with what only open snapshots keep. */
+  /** The memory in use, with what only open snapshots and forks keep. */
   readonly memoryBytes: number
   get(space: number, key: ByteString): ByteString | undefined
   /** Without a value, deletes the entry if there is one. */
   set(space: number, key: ByteString, value: ByteString | undefined): void
   count(space: number): number
+  countRange(space: number, range: Pick<ScanRange, 'from' | 'to'>): number
   /**
    * Keys and values in turn. It ends early once it has 256 KiB of them, so only an empty result shows
    * that the range is empty.
@@ -47,6 +48,8 @@ export interface RowStore {
   digest(): bigint
   /** The entries as they are now. Its time does not depend on their number. */
   snapshot(): RowSnapshot
+  /** A copy that shares memory until either changes, in the time of `snapshot`. */
+  fork(): RowStore
   /** Frees the memory. Open snapshots stay valid, and other methods throw `ERR_HOTPAIR_CLOSED`. */
   close(): void
 }
@@ -60,6 +63,8 @@ export interface RowSnapshot {
   read(into: Uint8Array): number
   /** Another reader at the same position. */
   clone(): RowSnapshot
+  /** Does a short part of the work of `close`, and returns whether more is left. No `read` may follow. */
+  discard(): boolean
   /** Idempotent. */
   close(): void
 }

@@ -26,7 +26,7 @@ type Chunk = readonly Entry[]
 
 export class HeapRowStore implements RowStore {
   #chunks: Chunk[] = []
-  readonly #counts = new Map<number, number>()
+  #counts = new Map<number, number>()
   #bytes = 0
   #digest = 0n
   #isClosed = false
@@ -73,6 +73,14 @@ export class HeapRowStore implements RowStore {
     return this.#counts.get(space) ?? 0
   }
 
+  countRange(space: number, { from, to }: Pick<ScanRange, 'from' | 'to'>): number {
+    this.#checkOpen()
+    if (from >= to) return 0
+    const [first, end] = [this.#seek({ space, key: from }), this.#seek({ space, key: to })]
+    const between = this.#chunks.slice(first.chunk, end.chunk)
+    return between.reduce((sum, { length }) => sum + length, end.index - first.index)
+  }
+
   scan(space: number, { from, to, reverse, limit }: ScanRange): ByteString[] {
     this.#checkOpen()
     const found: ByteString[] = []
@@ -116,6 +124,16 @@ export class HeapRowStore implements RowStore {
   snapshot(): RowSnapshot {
     this.#checkOpen()
     return new HeapSnapshot(this.#chunks.toReversed(), 0)
+  }
+
+  fork(): RowStore {
+    this.#checkOpen()
+    const copy = new HeapRowStore()
+    copy.#chunks = this.#chunks.slice()
+    copy.#counts = new Map(this.#counts)
+    copy.#bytes = this.#bytes
+    copy.#digest = this.#digest
+    return copy
   }
 
   close(): void {
@@ -185,6 +203,10 @@ class HeapSnapshot implements RowSnapshot {
 
   clone(): RowSnapshot {
     return new HeapSnapshot(this.#openStack().slice(), this.#index)
+  }
+
+  discard(): boolean {
+    return false
   }
 
   close(): void {

@@ -70,6 +70,7 @@ class RowSnapshotObject final {
     const auto methods = {
         Class::method<&RowSnapshotObject::read>("read"),
         Class::method<&RowSnapshotObject::clone>("clone"),
+        Class::method<&RowSnapshotObject::discard>("discard"),
     };
     return Class::open(env, methods, snapshot);
   }
@@ -81,6 +82,12 @@ class RowSnapshotObject final {
 
   napi_value clone(const BoundCall& call) { return open(call.env, snapshot_); }
 
+  napi_value discard(const BoundCall& call) {
+    napi_value result = nullptr;
+    napi_get_boolean(call.env, snapshot_.discard(), &result);
+    return result;
+  }
+
  private:
   tables::RowSnapshot snapshot_;
 };
@@ -88,6 +95,28 @@ class RowSnapshotObject final {
 class RowStoreObject final {
  public:
   static constexpr const char* kClosedMessage = "the row store is closed";
+
+  explicit RowStoreObject(const tables::RowStore& store) : store_(store) {}
+
+  static napi_value open(napi_env env, const tables::RowStore& store) {
+    using Class = BoundHandle<RowStoreObject>;
+    const auto methods = {
+        Class::method<&RowStoreObject::get>("get"),
+        Class::method<&RowStoreObject::set>("set"),
+        Class::method<&RowStoreObject::count>("count"),
+        Class::method<&RowStoreObject::scan>("scan"),
+        Class::method<&RowStoreObject::apply>("apply"),
+        Class::method<&RowStoreObject::load>("load"),
+        Class::method<&RowStoreObject::digest>("digest"),
+        Class::method<&RowStoreObject::memory_bytes>("memoryBytes"),
+        Class::method<&RowStoreObject::snapshot>("snapshot"),
+        Class::method<&RowStoreObject::count_range>("countRange"),
+        Class::method<&RowStoreObject::fork>("fork"),
+    };
+    return Class::open(env, methods, store);
+  }
+
+  napi_value fork(const BoundCall& call) { return open(call.env, store_); }
 
   napi_value get(const BoundCall& call) {
     const auto key = read_key(call);
@@ -119,6 +148,13 @@ class RowStoreObject final {
   napi_value count(const BoundCall& call) {
     const auto space = read_space(call);
     return space ? number_result(call.env, store_.count(*space)) : nullptr;
+  }
+
+  napi_value count_range(const BoundCall& call) {
+    const auto from = read_key(call);
+    if (!from) return nullptr;
+    const auto to = read_latin1(call.env, call.arguments[2], value_buffer_);
+    return to ? number_result(call.env, store_.tree().count({*from, {from->space, *to}})) : nullptr;
   }
 
   napi_value scan(const BoundCall& call) {
@@ -189,19 +225,7 @@ class RowStoreObject final {
 };
 
 Napi::Value open_row_store(const Napi::CallbackInfo& info) {
-  using Class = BoundHandle<RowStoreObject>;
-  const auto methods = {
-      Class::method<&RowStoreObject::get>("get"),
-      Class::method<&RowStoreObject::set>("set"),
-      Class::method<&RowStoreObject::count>("count"),
-      Class::method<&RowStoreObject::scan>("scan"),
-      Class::method<&RowStoreObject::apply>("apply"),
-      Class::method<&RowStoreObject::load>("load"),
-      Class::method<&RowStoreObject::digest>("digest"),
-      Class::method<&RowStoreObject::memory_bytes>("memoryBytes"),
-      Class::method<&RowStoreObject::snapshot>("snapshot"),
-  };
-  return {info.Env(), Class::open(info.Env(), methods)};
+  return {info.Env(), RowStoreObject::open(info.Env(), tables::RowStore())};
 }
 
 }  // namespace

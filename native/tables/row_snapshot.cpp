@@ -27,6 +27,21 @@ std::ptrdiff_t RowSnapshot::read(std::span<std::uint8_t> into) {
   return length;
 }
 
+bool RowSnapshot::discard() {
+  constexpr int kNodes = 512;
+  if (!heap_.is_shared()) return false;
+  for (int left = kNodes; left > 0 && !unread_.empty(); --left) {
+    if (heap_->is_shared(unread_.back())) {
+      heap_->release(unread_.back());
+      unread_.pop_back();
+    } else {
+      advance();
+    }
+  }
+  heap_->compact();
+  return !unread_.empty();
+}
+
 std::ptrdiff_t RowSnapshot::fill(std::span<std::uint8_t> into) {
   std::ptrdiff_t length = 0;
   for (; !unread_.empty(); advance()) {

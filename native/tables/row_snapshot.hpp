@@ -23,6 +23,8 @@ class RowSnapshot {
 
   // Returns the length of the page, 0 at the end, or the negated size of a record that is too large.
   std::ptrdiff_t read(std::span<std::uint8_t> into);
+  // Frees some of the nodes that only this snapshot keeps. Returns whether any may be left.
+  bool discard();
 
  private:
   std::ptrdiff_t fill(std::span<std::uint8_t> into);

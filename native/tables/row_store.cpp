@@ -12,6 +12,12 @@ constexpr std::size_t kLoadBatchBytes = 11 * kMaxNodeBytes;
 
 }  // namespace
 
+RowStore::RowStore(const RowStore& other)
+    : tree_(other.tree_), bytes_(other.bytes_), digest_(other.digest_) {
+  // The vector's copy constructor would need GLIBCXX_3.4.29.
+  for (const std::size_t count : other.counts_) counts_.push_back(count);
+}
+
 void RowStore::set(const Record& record) {
   const auto old = tree_.seek(record.key);
   if (old) remove_from_totals(record.key, *old);

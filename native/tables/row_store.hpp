@@ -15,6 +15,11 @@ namespace hotpair::tables {
 
 class RowStore {
  public:
+  RowStore() = default;
+  RowStore(const RowStore& other);
+  RowStore& operator=(const RowStore&) = delete;
+  ~RowStore() = default;
+
   // The value is valid until the store or one of its snapshots changes.
   std::optional<std::string_view> get(Key key) { return tree_.seek(key); }
   // The record must be within the limits, and must not point into the store.

@@ -29,6 +29,8 @@ void collect(Node node, std::size_t begin, std::size_t end, std::vector<Cell>& c
 
 Tree::Tree() : root_(Node::create(*heap_, 0, {})) {}
 
+Tree::Tree(const Tree& other) : heap_(other.heap_), root_(other.root_) { heap_->retain(root_); }
+
 Tree::~Tree() {
   // The last owner unmaps the whole heap instead.
   if (!heap_.is_shared()) return;
@@ -65,6 +67,22 @@ std::optional<Key> Tree::seek_end() {
   cursor_.push_back({id, node.count()});
   if (node.count() == 0) return {};
   return node.key(node.count() - 1);
+}
+
+std::size_t Tree::count_node(BlockId id, const Range* range) const noexcept {
+  const Node node(*heap_, id);
+  std::size_t begin = 0;
+  std::size_t end = node.count();
+  if (range != nullptr) {
+    begin = node.search(range->from);
+    end = node.search(range->to) + (node.is_leaf() ? 0 : 1);
+  }
+  if (node.is_leaf()) return end - std::min(begin, end);
+  std::size_t count = 0;
+  for (std::size_t at = begin; at < end; ++at) {
+    count += count_node(node.reference(at), at == begin || at + 1 == end ? range : nullptr);
+  }
+  return count;
 }
 
 std::optional<std::string_view> Tree::value_at_cursor(Key key) const noexcept {

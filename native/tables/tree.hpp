@@ -39,7 +39,8 @@ class Tree {
  public:
   Tree();
   ~Tree();
-  Tree(const Tree&) = delete;
+  // Shares all nodes, so its time does not depend on their number.
+  Tree(const Tree& other);
   Tree& operator=(const Tree&) = delete;
 
   // Moves the cursor to where `key` is or belongs, and returns its value.
@@ -61,6 +62,9 @@ class Tree {
     scan_node(root_, range, visit);
   }
 
+  // Visits each leaf of the range, but none of its cells.
+  std::size_t count(const Range& range) const noexcept { return count_node(root_, &range); }
+
   const SharedPtr<BlockHeap>& heap() const noexcept { return heap_; }
   BlockId root() const noexcept { return root_; }
 
@@ -70,6 +74,8 @@ class Tree {
     std::size_t index;
   };
 
+  // Without a range, it counts the whole subtree.
+  std::size_t count_node(BlockId id, const Range* range) const noexcept;
   std::optional<std::string_view> value_at_cursor(Key key) const noexcept;
   void write(std::size_t removed, std::span<const Cell> cells);
   BlockId own_child(Step parent);

@@ -25,7 +25,7 @@ function readAll(snapshot: RowSnapshot, pageBytes = 100_000): Buffer[] {
   return pages
 }
 
-type Step = (store: RowStore, snapshots: RowSnapshot[]) => unknown
+type Step = (store: RowStore, snapshots: RowSnapshot[], forks: RowStore[]) => unknown
 
 /** A step whose arguments appear in the report of a failure. */
 function stepOf<Args>(name: string, args: fc.Arbitrary<Args>, make: (args: Args) => Step) {
@@ -71,7 +71,12 @@ const steps = fc.oneof(
       const [from = '', to = ''] = args.bounds.map(
         ([key, extra]) => keyOf(key) + '\0'.repeat(extra),
       )
-      return (store) => store.scan(args.space, { ...args, from, to })
+      return (store, _, forks) =>
+        [store, ...forks.slice(0, 2)].map((each) => [
+          each.scan(args.space, { ...args, from, to }),
+          each.countRange(args.space, { from, to }),
+          each.count(args.space),
+        ])
     },
   ),
   ...(['apply', 'apply', 'load'] as const).map((method) =>
@@ -93,14 +98,27 @@ const steps = fc.oneof(
     const page = Buffer.alloc(size + 2)
     return [snapshots[at]?.read(page.subarray(1, -1)), page]
   }),
+  stepOf(
+    'fork',
+    fc.nat(2),
+    (at) => (store, _, forks) => forks.splice(at, 1, store.fork())[0]?.close(),
+  ),
+  stepOf('discard', fc.nat(3), (at) => (_, snapshots) => {
+    while (snapshots[at]?.discard());
+    snapshots.splice(at, 1)[0]?.close()
+  }),
   stepOf('close', fc.nat(3), (at) => (_, snapshots) => snapshots.splice(at, 1)[0]?.close()),
 )
 
 function resultsOf(store: RowStore, list: readonly { run: Step }[]): unknown[] {
   const snapshots: RowSnapshot[] = []
-  const results = list.map(({ run }) => [run(store, snapshots), store.bytes, store.digest()])
-  snapshots.push(store.snapshot())
-  store.close()
+  const forks: RowStore[] = []
+  const results = list.map(({ run }) => [run(store, snapshots, forks), store.bytes, store.digest()])
+  for (const each of [store, ...forks]) {
+    snapshots.push(each.snapshot())
+    results.push([each.bytes, each.digest()])
+    each.close()
+  }
   return [...results, ...snapshots.map((snapshot) => readAll(snapshot))]
 }
 
