@@ -53,6 +53,7 @@ export const problemKinds = [
   'index-undeclared',
   'clients-refused',
   'live-queries-behind',
+  'expiry-overdue',
 ] as const
 
 /** The kind of a problem. docs/MONITORING.md#problems gives the cause and the remedy of each. */

@@ -97,7 +97,7 @@ export interface ProgramCalls {
 
 /** One run of the application's code that may change tables. */
 export interface HandlerRun {
-  readonly kind: 'command' | 'onTimer' | 'onMessage' | 'done' | 'migrate'
+  readonly kind: 'command' | 'onTimer' | 'onMessage' | 'done' | 'migrate' | 'onExpire'
   /** Of the command, timer, topic, effect or table. */
   readonly name: string
   /** What tells it from other runs with this name, and is the same on the next primary. */
@@ -116,6 +116,8 @@ export interface ReadGuard {
   readonly handlers?: HandlerGuard | undefined
   /** Runs a query that cannot change the state, unless it is in quarantine. */
   read(call: NamedCall, run: () => void): 'done' | 'refused' | 'interrupted'
+  /** Names a long query as the running call, or none. Returns `hangAfterMs`. */
+  markRead?(call: NamedCall | undefined): number | undefined
   /** Runs a logged query. One that is known to be slow does not count as a hang. */
   runLogged<Result>(call: NamedCall, run: () => Result): Result
 }
@@ -127,7 +129,13 @@ export function labelOf({ kind, name }: Pick<NamedCall, 'kind' | 'name'>): strin
 
 export function labelOfHandler({ kind, name }: HandlerRun): string {
   if (kind === 'command') return labelOf({ kind, name })
-  const owner = { onTimer: 'timer', onMessage: 'topic', done: 'effect', migrate: 'table' }[kind]
+  const owner = {
+    onTimer: 'timer',
+    onMessage: 'topic',
+    done: 'effect',
+    migrate: 'table',
+    onExpire: 'table',
+  }[kind]
   return `${kind}() of ${owner} ${JSON.stringify(name)}`
 }
 

@@ -1,5 +1,6 @@
 /** The tables of a service (docs/TABLES.md). Types only. */
 
+import type { Omissible } from './omissible.js'
 import type { StandardSchema } from './standard-schema.js'
 
 /** Keys sort by type in this order, and then by value. Strings sort by code point. */
@@ -89,8 +90,33 @@ export interface RangeOptions<Bound = TableKey> {
   readonly limit?: number | undefined
 }
 
+/** What `page` returns. */
+export interface Page<Key, Row> {
+  readonly rows: [Key, Frozen<Row>][]
+  /** Leads to the next page, and is absent on the last. */
+  readonly cursor?: string
+}
+
+export interface PageStart {
+  /** That of the page before. It cannot lead outside the range. */
+  readonly cursor?: string | null | undefined
+}
+
+interface Paged<Row, Key, Options> {
+  /**
+   * Up to `limit` rows of a range, by default 100.
+   *
+   * @throws PairError `ERR_HOTPAIR_TABLE_KEY` if an option or the cursor is invalid.
+   */
+  page(options?: Options & PageStart): Page<Key, Row>
+  /** The number of rows in a range. It decodes none of them. */
+  count(options?: Options): number
+}
+
 /** Rows in order. An iteration sees the changes that are made ahead of its position. */
-export interface OrderedRows<Row, Key, Bound> extends Iterable<[Key, Frozen<Row>]> {
+export interface OrderedRows<Row, Key, Bound>
+  extends Iterable<[Key, Frozen<Row>]>,
+    Omissible<Paged<Row, Key, RangeOptions<Bound>>> {
   /** @throws PairError `ERR_HOTPAIR_TABLE_KEY` if an option is invalid. */
   range(options?: RangeOptions<Bound>): IterableIterator<[Key, Frozen<Row>]>
   keys(options?: RangeOptions<Bound>): IterableIterator<Key>
@@ -178,7 +204,9 @@ interface CheckedRange<Bound, Prefix> extends Pick<RangeOptions, 'reverse' | 'li
   readonly prefix?: Prefix
 }
 
-interface CheckedRows<Row, Key, Bound, Prefix> extends Iterable<[Key, Frozen<Row>]> {
+interface CheckedRows<Row, Key, Bound, Prefix>
+  extends Iterable<[Key, Frozen<Row>]>,
+    Paged<Row, Key, CheckedRange<Bound, Prefix>> {
   /** @throws PairError `ERR_HOTPAIR_TABLE_KEY` if an option is invalid, or a bound has another type than the stored values. */
   range(options?: CheckedRange<Bound, Prefix>): IterableIterator<[Key, Frozen<Row>]>
   keys(options?: CheckedRange<Bound, Prefix>): IterableIterator<Key>
@@ -248,6 +276,46 @@ export type ReadonlyTablesOf<Tables> = {
     KeyOf<Tables[Name]>
   >
 }
+
+/** A table or an index whose ranges are read with `for await`. */
+type Streamed<Rows> = Rows extends {
+  range(options?: infer Options): IterableIterator<[infer Key, infer Row]>
+}
+  ? Pick<Rows, keyof Rows & ('size' | 'get' | 'has' | 'page' | 'count')> &
+      AsyncIterable<[Key, Row]> & {
+        range(options?: Options): AsyncIterableIterator<[Key, Row]>
+        keys(options?: Options): AsyncIterableIterator<Key>
+        values(options?: Options): AsyncIterableIterator<Row>
+      }
+  : never
+
+type StreamedIndexes<Rows> = Rows extends {
+  by: (index: string) => TableIndex<infer Row, infer Key>
+}
+  ? { by(index: string): Streamed<TableIndex<Row, Key>> }
+  : Rows extends ReadonlyCheckedTable<infer Row, infer Key, infer Indexes>
+    ? {
+        by<Name extends NamesOf<Indexes>>(
+          index: Name,
+        ): Streamed<CheckedIndex<Row, Key, ValuesOf<Row, Indexes[Name]>>>
+      }
+    : never
+
+/** The first argument of a long query, as in `SnapshotOf<ReadonlyTablesOf<typeof tables>>`. */
+export type SnapshotOf<Tables> = {
+  readonly [Name in keyof Tables]: Streamed<Tables[Name]> & StreamedIndexes<Tables[Name]>
+}
+
+/** The names of the fields that hold a date or milliseconds. */
+export type TimeFieldOf<Row> = unknown extends Row
+  ? string
+  : Row extends unknown
+    ? {
+        [Field in keyof Row & string]-?: NonNullable<Row[Field]> extends Date | number
+          ? Field
+          : never
+      }[keyof Row & string]
+    : never
 
 interface Checked {
   readonly checked: { readonly indexes: unknown; readonly input: unknown }

@@ -243,6 +243,11 @@ export class Assembly<State> implements LoopPort {
     return this.marks.runRead(call, run) ? undefined : this.server.agreement.hangAfterMs
   }
 
+  markRead(call: NamedCall | undefined): number {
+    this.marks.markRead(call)
+    return this.server.agreement.hangAfterMs
+  }
+
   runHandler<Result>(handler: HandlerRun, mark: CallMark, run: () => Result): Result {
     return this.marks.runHandler(handler, mark, run)
   }

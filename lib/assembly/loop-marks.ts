@@ -23,10 +23,15 @@ export class LoopMarks {
     this.#enter(call, markOfCall(call, index, this.#frameNo))
   }
 
-  /** Returns false if it was interrupted. */
-  runRead(call: NamedCall, run: () => void): boolean {
+  markRead(call: NamedCall | undefined): void {
+    if (call === undefined) return this.#leave()
     this.#readCount = (this.#readCount + 1) | 0
     this.#enter(call, markOfRead(call, this.#readCount))
+  }
+
+  /** Returns false if it was interrupted. */
+  runRead(call: NamedCall, run: () => void): boolean {
+    this.markRead(call)
     try {
       if (this.watchdog) return this.watchdog.run(run)
       run()

@@ -3,7 +3,8 @@
  * within a session, and all unanswered ones are sent again whenever the connection changes. The pair
  * runs each number once, and keeps its reply until a later request confirms it.
  *
- * A call that waits for an effect gives up its number for a ticket, so that it holds up no other.
+ * A long query or a call that waits for an effect gives up its number for a ticket, so that it holds
+ * up no other.
  *
  * Queries for a member that keeps them out of the log are numbered in a second window.
  *
@@ -218,7 +219,10 @@ export class Session {
         continue
       }
       if (call.stage === 'recalled' && !call.isSettled) this.#failOvertaken(call, reply)
-      if (call.name !== rated && !(isCheap && isFailure(reply))) {
+      const isLong = call.kind === callKinds.query && isPending(reply)
+      // In one message with the start of a subscription, a long query would look like a watch.
+      if (isLong) this.#cheap.delete(call.name)
+      else if (call.name !== rated && !(isCheap && isFailure(reply))) {
         rated = call.name
         this.#rate(rated, isCheap)
       }
@@ -228,8 +232,11 @@ export class Session {
         continue
       }
       if (this.#parking.isActive && !call.isSettled) this.#parking.remove(call, true)
-      if (isPending(reply)) this.#wait(call, ticketOf(reply))
-      else if (!call.isSettled) this.#settle(call, reply)
+      if (isPending(reply)) {
+        // A long query may need another number.
+        window.calls.set(index - 1, { ...call, isSettled: true, isAnswered: true })
+        this.#wait(call, ticketOf(reply))
+      } else if (!call.isSettled) this.#settle(call, reply)
       call.isAnswered = true
     }
     window.advance()
@@ -309,7 +316,24 @@ export class Session {
   }
 
   onAnswer({ ticket, reply }: Extract<Response, { type: 'answer' }>): void {
-    for (const call of this.#waiting.get(ticket) ?? []) this.#settle(call, reply)
+    for (const call of this.#waiting.get(ticket) ?? []) {
+      if (call.kind === callKinds.query) this.#endLongQuery(call, { ticket, reply })
+      else this.#settle(call, reply)
+    }
+  }
+
+  /** Its answer needs no release. If the member has lost it or never had it, it is made again. */
+  #endLongQuery(call: PendingCall, { ticket, reply }: Record<'ticket' | 'reply', string>): void {
+    const { codec, clock } = this.#options
+    const isLost = isFailure(reply) && readFailure(codec, reply).code === 'ERR_HOTPAIR_EVICTED'
+    call.ticket = undefined
+    if (isLost) {
+      call.isAnswered = false
+      this.#restartWait(call, clock.now())
+      this.#queued.push(call)
+      this.#scheduleFlush()
+    } else this.#settle(call, reply)
+    this.#waiting.delete(ticket)
   }
 
   /**
@@ -417,7 +441,10 @@ export class Session {
   }
 
   #describeWait(call: PendingCall): string {
-    if (call.ticket) return 'its effect is still pending'
+    if (call.ticket)
+      return call.kind === callKinds.query
+        ? 'it is a long query; raise timeoutMs'
+        : 'its effect is still pending'
     if (!this.#parking.calls.has(call)) return this.#options.endpoints.describe()
     return 'it or an earlier call waits for an index'
   }
@@ -428,6 +455,8 @@ export class Session {
     this.#waiting.set(ticket, (this.#waiting.get(ticket) ?? new Set<PendingCall>()).add(call))
     this.#unsentTickets.push(ticket)
     this.#scheduleFlush()
+    // An HTTP query outlives its abort until it is answered.
+    if (call.signal?.aborted) this.#abort(call)
   }
 
   #sendTickets(link: Link): void {

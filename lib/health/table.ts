@@ -59,6 +59,7 @@ const table: Readonly<Record<ProblemKind, Row>> = {
   'effects-full': { either: ['room'] },
   'effects-abandoned': {},
   'timers-failing': {},
+  'expiry-overdue': {},
   'keys-full': { either: ['room'] },
   // A pool may be exactly as large as the limit.
   'clients-full': {},

@@ -43,6 +43,8 @@ export interface LoopPort {
   markCall?(call: NamedCall, index: number): void
   /** Runs a query that cannot change the state. Returns `hangAfterMs` if it was interrupted. */
   runRead?(call: NamedCall, run: () => void): number | undefined
+  /** See `ReadGuard.markRead`. */
+  markRead?(call: NamedCall | undefined): number
   /** Runs a handler on tables under `mark`. */
   runHandler?<Result>(handler: HandlerRun, mark: CallMark, run: () => Result): Result
   /** Monotonic time in milliseconds. */

@@ -52,11 +52,11 @@ export function entriesOf(key: string, option: unknown): [name: string, value: u
   return Object.entries(option)
 }
 
-export function checkHandler(key: string, handler: unknown): void {
+export function checkHandler(key: string, handler: unknown, advice = ''): void {
   checkFunction(key, handler)
   if (Object(handler).constructor.name !== 'AsyncFunction') return
   const text = "must not be async: handlers run one at a time, so do I/O in an effect's run"
-  throw new ConfigError(key, `${key} ${text}`)
+  throw new ConfigError(key, `${key} ${text}${advice}`)
 }
 
 /** The other names of the command that is called `name`, now or formerly. */

@@ -25,6 +25,7 @@ import type {
 import type {
   CheckedDeclaration,
   CheckedOptions,
+  Frozen,
   IndexDeclaration,
   SteppedOptions,
   TableDeclaration,
@@ -32,6 +33,7 @@ import type {
   TableLimits,
   TableOptions,
   TablesOf,
+  TimeFieldOf,
 } from '../api/tables.js'
 import { type AnyService, type Commands, parseService, type Queries } from './definition.js'
 import type { Effects } from './effect-definition.js'
@@ -213,6 +215,15 @@ export function defineService(service: object): object {
   return service
 }
 
+interface Expiring<Row, Key> {
+  /** Deletes each row once the time in its `field` has passed (docs/TABLES.md#expiry). */
+  readonly expires?: NoInfer<{
+    readonly field: TimeFieldOf<Row>
+    /** Runs after the deletion, in its transaction. The type of `tables` cannot be inferred here. */
+    onExpire?(tables: Unchecked, entry: [key: Key, row: Frozen<Row>], ctx: CommandContext): void
+  }>
+}
+
 /** Declares one of a service's `tables`, whose types come from its schemas (docs/TABLES.md). */
 export function table<
   Input,
@@ -222,14 +233,16 @@ export function table<
     never,
     never
   >,
->(options: CheckedOptions<Input, Row, Key, Indexes>): CheckedDeclaration<Row, Key, Indexes, Input>
+>(
+  options: CheckedOptions<Input, Row, Key, Indexes> & Expiring<Row, Key>,
+): CheckedDeclaration<Row, Key, Indexes, Input>
 /** Declares a table without a `row` schema, and with one `migrate` for each version. */
 export function table<Row = unknown, Key extends TableKey = TableKey>(
-  options: SteppedOptions<Row, Key>,
+  options: SteppedOptions<Row, Key> & Expiring<Row, Key>,
 ): TableDeclaration<Row, Key>
 /** Declares a table without a `row` schema. `defineService` validates the options. */
 export function table<Row = unknown, Key extends TableKey = TableKey>(
-  options?: TableOptions<Row, Key>,
+  options?: TableOptions<Row, Key> & Expiring<Row, Key>,
 ): TableDeclaration<Row, Key>
 export function table(options: object = {}): object {
   return options

@@ -1,6 +1,7 @@
-/** `validated`, and the validation of a definition. */
+/** `validated`, `longQuery`, and the validation of a definition. */
 
 import { CallError, ConfigError } from '../api/errors.js'
+import type { Unchecked } from '../api/omissible.js'
 import type {
   AnyDeclarations,
   Command,
@@ -10,7 +11,7 @@ import type {
   ServiceLimits,
   StandardSchema,
 } from '../api/service.js'
-import type { TableLimits } from '../api/tables.js'
+import type { SnapshotOf, TableLimits } from '../api/tables.js'
 import { maxNameLength } from '../calls/messages.js'
 import {
   checkFunction,
@@ -27,6 +28,7 @@ import { checkHandler, entriesOf, parseErrors, parseEvents } from './declaration
 import { type ParsedEffect, parseEffects } from './effect-definition.js'
 import { wrappedHandler } from './fingerprint.js'
 import type { ClassRegistry } from './replicated/classes/registry.js'
+import { isLong, type LongRun, longHandler } from './replicated/long-runs.js'
 import { invalidArguments, isRefusalOf } from './replicated/thrown.js'
 import { parseSafeguards, type Safeguards, safeguardsOfTables } from './strict.js'
 
@@ -152,6 +154,23 @@ export function validated<State, Input, Output, Context, Result>(
   return Object.assign(checked, { [wrappedHandler]: handler })
 }
 
+/**
+ * Returns a query for a service with tables that reads one snapshot with `for await`, while other calls
+ * go on (docs/TABLES.md#long-queries). Beyond its limits it fails with `ERR_HOTPAIR_LONG_QUERY`.
+ *
+ * @throws ConfigError if `handler` is no function.
+ */
+export function longQuery<State, Args, Context, Result>(
+  handler: (tables: SnapshotOf<State>, args: Args, ctx: Context) => Result,
+): (state: State, args: [Args] extends [never] ? unknown : Args, ctx: Context) => Awaited<Result>
+export function longQuery(handler: (...args: Unchecked[]) => unknown): unknown {
+  checkFunction('the argument of longQuery()', handler)
+  const mark = { [longHandler]: handler }
+  const query = (_tables: unknown, args: unknown, ctx: unknown): LongRun =>
+    Object.assign((snapshot: unknown) => handler(snapshot, args, ctx), mark)
+  return Object.assign(query, mark, { [wrappedHandler]: handler })
+}
+
 function argumentsError(found: readonly SchemaIssue[], handler: unknown): CallError {
   const issues = found.slice(0, maxIssues).map(({ message, path = [] }) => ({
     message: String(message).slice(0, maxIssueLength),
@@ -191,7 +210,7 @@ export function parseService<State>(hooks: AnyService<State>): ParsedService<Sta
   }
   if (hooks.version !== undefined) checkString('version', hooks.version, 0, 200)
   const commands = parseHandlers('commands', hooks.commands)
-  const queries = parseHandlers('queries', hooks.queries ?? {})
+  const queries = parseHandlers('queries', hooks.queries ?? {}, hasTables)
   const effects = parseEffects(hooks.effects ?? {})
   const renamed = parseRenamed(hooks.renamed ?? {}, [commands, queries, effects], Object(declared))
   return {
@@ -224,7 +243,10 @@ function parseTables(
     transactionBytes: limit('transactionBytes'),
     tableBytes,
   }
-  return { schema: parseSchema(declared, renamed), limits }
+  const schema = parseSchema(declared, renamed)
+  for (const { name, expires } of schema.values())
+    if (expires?.onExpire) checkHandler(`tables.${name}.expires.onExpire`, expires.onExpire)
+  return { schema, limits }
 }
 
 /** The result leaves out what names only a table. */
@@ -267,8 +289,14 @@ function withFormerNames<Handler>(
 function parseHandlers<Handler>(
   key: string,
   handlers: Readonly<Record<string, Handler>>,
+  mayBeLong = false,
 ): Map<string, Handler> {
-  for (const [name, handler] of entriesOf(key, handlers)) checkHandler(`${key}.${name}`, handler)
+  for (const [name, handler] of entriesOf(key, handlers)) {
+    const place = `${key}.${name}`
+    checkHandler(place, handler, mayBeLong ? '; for many rows, use longQuery()' : '')
+    if (!mayBeLong && [handler, Object(handler)[wrappedHandler]].some(isLong))
+      throw new ConfigError(place, `${place} cannot be a longQuery, which is for queries on tables`)
+  }
   return new Map(Object.entries(handlers))
 }
 

@@ -53,10 +53,12 @@ export type {
   IndexDeclaration,
   IndexValue,
   OrderedRows,
+  Page,
   RangeOptions,
   ReadonlyCheckedTable,
   ReadonlyTable,
   ReadonlyTablesOf,
+  SnapshotOf,
   Table,
   TableDeclaration,
   TableIndex,
@@ -67,7 +69,7 @@ export type {
 } from '../api/tables.js'
 export { error, event } from './declarations.js'
 export { defineService, table } from './define.js'
-export { validated } from './definition.js'
+export { longQuery, validated } from './definition.js'
 export { effect } from './effect-definition.js'
 export { type Authenticate, type CanWatch, tryAgain } from './gateway/access-hooks.js'
 export type { CallTrace } from './gateway/tracing.js'

@@ -8,6 +8,7 @@ import type { ServiceCaller } from '../api/live.js'
 import type { Member } from '../api/member.js'
 import type { ProblemMessages } from '../api/problems.js'
 import { rehearsalControl } from '../api/rehearsal.js'
+import { rowsControl } from '../api/rows.js'
 import type {
   AnyDeclarations,
   CallerOption,
@@ -324,7 +325,8 @@ class ServiceHost<State> {
   async open(): Promise<void> {
     const { listen, http } = this.#access
     Object.defineProperty(this.member, effectControl, { value: this.#gateway.effectControl })
-    const { rehearsal } = this.#gateway
+    const { rehearsal, rows } = this.#gateway
+    Object.defineProperty(this.member, rowsControl, { value: rows?.control })
     Object.defineProperty(this.member, rehearsalControl, { value: rehearsal })
     rehearsal.onChange = () => this.member.shareProblems()
     const certificate = this.#certificate

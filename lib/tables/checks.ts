@@ -103,6 +103,15 @@ function areAlike(output: unknown, input: unknown): output is Record<string, unk
   return Array.isArray(input) && input.length === output.length
 }
 
+/** Whether a row has fields. */
+export function isRecord(value: unknown): value is Record<string, unknown> {
+  if (typeof value !== 'object' || value === null) return false
+  return (
+    Object.getPrototypeOf(value) === Object.prototype ||
+    Object.prototype.toString.call(value) === '[object Object]'
+  )
+}
+
 function isContainer(value: unknown): value is Record<string, unknown> {
-  return Array.isArray(value) || Object.prototype.toString.call(value) === '[object Object]'
+  return Array.isArray(value) || isRecord(value)
 }

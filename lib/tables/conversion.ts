@@ -1,9 +1,10 @@
 /** Turns what a handler or `migrate` gives into the stored bytes of a row. It reads no store. */
 
+import { isDeepStrictEqual, types } from 'node:util'
 import { reasonOf } from '../api/errors.js'
 import type { ByteString } from '../ports/rows.js'
 import { isThenable } from '../util/thenable.js'
-import { check, describeKey, withStoredFields } from './checks.js'
+import { check, describeKey, fieldOf, withStoredFields } from './checks.js'
 import { decodeKey, keyError } from './keys.js'
 import { decodeRow, encodeRow, versionOfRow } from './rows.js'
 import { type DeclaredTable, labelOfTable } from './schema.js'
@@ -46,6 +47,18 @@ export class RowConversion {
     }
     const stored = () => before && decodeRow(before)
     return withStoredFields(checked.value, { input, stored, onRestored })
+  }
+
+  /** A time of another type, such as a date that HTTP has turned into a string, would never expire. */
+  checkExpiry(row: unknown, { key, before }: Target): void {
+    const field = this.#declared.expires?.field
+    if (field === undefined) return
+    const time = fieldOf(row, field) ?? 0
+    if (typeof time === 'number' || types.isDate(time)) return
+    if (before && isDeepStrictEqual(time, fieldOf(decodeRow(before), field))) return
+    throw keyError(
+      `the row ${describeKey(decodeKey(key))} of ${this.#label} could never expire: its field ${JSON.stringify(field)} must be a date, milliseconds or null, but has the type ${typeof time}`,
+    )
   }
 
   encode(row: unknown): ByteString {

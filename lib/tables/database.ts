@@ -214,6 +214,11 @@ export class Database implements Contents {
     return error
   }
 
+  /** See `Rehearsal.leavesAlone`. */
+  leavesAlone(declared: DeclaredTable, index: StoredIndex): boolean {
+    return this.rehearsal.leavesAlone(declared, index)
+  }
+
   /** Why an index that is not ready will stay so. Undefined while the maintenance is on its way. */
   stallOf(table: StoredTable, index: StoredIndex | undefined): TableError | undefined {
     if (index === undefined) return undefined

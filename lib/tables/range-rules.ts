@@ -9,8 +9,8 @@ import { attempt } from '../util/attempt.js'
 import { BoundTypes, type Mismatch } from './bound-types.js'
 import { check, fieldOf } from './checks.js'
 import { endOfValues } from './index-entries.js'
-import { encodeField, encodeKey, endOfValue, keyError, typeAt } from './keys.js'
-import { type BoundCodec, parseRange } from './ranges.js'
+import { encodeField, endOfValue, keyError, typeAt } from './keys.js'
+import { type BoundCodec, encodeBound, parseRange } from './ranges.js'
 import { type DeclaredIndex, labelOfIndex } from './schema.js'
 import type { TableRows } from './table-rows.js'
 
@@ -43,7 +43,7 @@ export class RangeRules implements BoundCodec {
   }
 
   bound(value: unknown): ByteString {
-    return this.#checkTypes(this.#encode(value), value)
+    return this.#checkTypes(encodeBound(value, this.#index), value)
   }
 
   /** Without its last byte, a string or an array is the start of all that continue it. */
@@ -68,15 +68,6 @@ export class RangeRules implements BoundCodec {
       'get() has a null, which finds a row that lacks the field; use range() for those',
     )
     return true
-  }
-
-  /** The row's key may follow the fields, so that a page can begin among rows with equal values. */
-  #encode(value: unknown): ByteString {
-    if (this.#index === undefined) return encodeKey(value)
-    const { name, fields } = this.#index
-    const values = Array.isArray(value) ? value : [value]
-    if (values.length <= fields.length + 1) return Array.from(values, encodeField).join('')
-    throw keyError(`the index ${JSON.stringify(name)} has fewer fields than the range has values`)
   }
 
   #checkTypes(bound: ByteString, value: unknown): ByteString {

@@ -2,9 +2,11 @@
 
 import type { RangeOptions } from '../api/tables.js'
 import type { ByteString, ScanRange } from '../ports/rows.js'
+import type { StoredIndex } from './catalog.js'
 import type { Database } from './database.js'
-import { afterAll, keyError, successorOf } from './keys.js'
+import { afterAll, encodeField, encodeKey, keyError, successorOf } from './keys.js'
 import type { ReadRange } from './read-set.js'
+import { decodeScan } from './rows.js'
 
 const firstBatch = 8
 const maxBatch = 256
@@ -39,17 +41,19 @@ export function parseRange(options: RangeOptions<unknown>, codec: BoundCodec): S
   return { from: from > first ? from : first, to: to < last ? to : last, reverse, limit }
 }
 
-interface Selection extends ScanRange {
+export interface Selection extends ScanRange {
   readonly space: number | undefined
   /** Leaves out the entries for which it is false. */
   readonly admits?: ((key: ByteString) => boolean) | undefined
+  /** The rows of this version may be decoded ahead, for `itemOf`. */
+  readonly version?: number | undefined
 }
 
 /** Reads ahead in growing batches, and drops a batch when the store changes. */
 export function* iterate<Item>(
   database: Database,
-  { space, admits, ...range }: Selection,
-  itemOf: (key: ByteString, value: ByteString) => Item,
+  { space, admits, version, ...range }: Selection,
+  itemOf: (key: ByteString, value: ByteString, row: unknown) => Item,
 ): Generator<Item, undefined> {
   const { reverse } = range
   let { from, to, limit: remaining } = range
@@ -71,6 +75,8 @@ export function* iterate<Item>(
       if (read) Object.assign(read, { from: range.from, to: range.to })
       return
     }
+    const isLarge = version !== undefined && batch.length > 2 * firstBatch
+    const rows = isLarge ? decodeScan(batch, version) : undefined
     let key = ''
     for (let at = 0; at < batch.length && revision === database.revision; at += 2) {
       key = batch[at] ?? ''
@@ -78,10 +84,35 @@ export function* iterate<Item>(
       else if (read) read.to = successorOf(key)
       if (admits && !admits(key)) continue
       remaining -= 1
-      yield itemOf(key, batch[at + 1] ?? '')
+      yield itemOf(key, batch[at + 1] ?? '', rows?.[at / 2])
     }
     if (reverse) to = key
     else from = successorOf(key)
     size = revision === database.revision ? Math.min(maxBatch, 4 * size) : 1
   }
+}
+
+export function countOf(database: Database, selection: Selection): number {
+  const { space, admits, from, to, limit } = selection
+  if (space === undefined || from >= to) return 0
+  if (admits === undefined) {
+    database.reads?.addRange(space, { from, to }, from.length + to.length)
+    return Math.min(limit, database.store.countRange(space, selection))
+  }
+  let count = 0
+  for (const _ of iterate(database, selection, String)) count += 1
+  return count
+}
+
+/** In an index, the row's key may follow the fields, so that a range can begin among equal values. */
+export function encodeBound(
+  value: unknown,
+  index: Pick<StoredIndex, 'name' | 'fields'> | undefined,
+): ByteString {
+  if (index === undefined) return encodeKey(value)
+  const values = Array.isArray(value) ? value : [value]
+  if (values.length <= index.fields.length + 1) return Array.from(values, encodeField).join('')
+  throw keyError(
+    `the index ${JSON.stringify(index.name)} has fewer fields than the range has values`,
+  )
 }

@@ -51,6 +51,24 @@ export function decodeRow(bytes: ByteString): unknown {
   return mark === utf8Mark ? JSON.parse(body.toString()) : packer.decode(body)
 }
 
+/** The row as JSON, if it is stored as that in ASCII. */
+export function asciiJsonOf(bytes: ByteString): string | undefined {
+  return bytes[1] === utf8Mark || bytes[1] === packedMark ? undefined : bytes.slice(1)
+}
+
+/**
+ * Decodes the values of a scan in one call of the parser, which takes half the time. It leaves null for
+ * those of another version or encoding.
+ */
+export function decodeScan(found: readonly ByteString[], version: number): unknown[] {
+  const texts: string[] = []
+  for (let at = 1; at < found.length; at += 2) {
+    const bytes = found[at] ?? ''
+    texts.push((versionOfRow(bytes) === version && asciiJsonOf(bytes)) || 'null')
+  }
+  return JSON.parse(`[${texts.join()}]`)
+}
+
 /** Spares a counter the JSON parser. Undefined unless the row is a short whole number. */
 function integerIn(bytes: ByteString): number | undefined {
   const start = bytes[1] === '-' ? 2 : 1

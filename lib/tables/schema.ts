@@ -13,12 +13,22 @@ import {
   invalidValue,
 } from '../config/check.js'
 import { isThenable } from '../util/thenable.js'
+import { isRecord } from './checks.js'
 
 export interface DeclaredIndex {
   readonly table: string
   readonly name: string
   readonly fields: readonly string[]
   readonly isUnique: boolean
+}
+
+export interface DeclaredExpiry {
+  readonly field: string
+  /** One of the table's, with only that field. */
+  readonly index: DeclaredIndex
+  readonly onExpire:
+    | ((tables: unknown, entry: readonly unknown[], ctx: unknown) => unknown)
+    | undefined
 }
 
 export interface DeclaredTable {
@@ -34,11 +44,12 @@ export interface DeclaredTable {
   readonly row: StandardSchema | undefined
   /** An index that is to be removed has a name and no declaration. */
   readonly indexes: ReadonlyMap<string, DeclaredIndex | undefined>
+  readonly expires: DeclaredExpiry | undefined
 }
 
 export type Schema = ReadonlyMap<string, DeclaredTable>
 
-const optionKeys = ['key', 'row', 'indexes', 'version', 'migrate'] as const
+const optionKeys = ['key', 'row', 'indexes', 'version', 'migrate', 'expires'] as const
 const maxTables = 256
 const maxIndexes = 16
 const maxFields = 8
@@ -46,6 +57,7 @@ const maxNameLength = 64
 /** What the peer accepts as one of `Program.names`. */
 const maxIndexNameBytes = 800
 const indexPrefix = 'index '
+const expiryIndexName = '(expires)'
 
 /** `renamed` has the present name by the former one. Throws ConfigError. */
 export function parseSchema(
@@ -92,13 +104,35 @@ function parseTable(name: string, given: unknown): Omit<DeclaredTable, 'formerNa
     if (twin) throw new ConfigError(key, `${key}.indexes.${each} has the fields of ${twin.name}`)
     indexes.set(each, index)
   }
+  const expires =
+    options.expires === undefined ? undefined : parseExpiry({ name, indexes }, options.expires)
+  // Code that does not need this index removes it.
+  if (!indexes.has(expiryIndexName)) indexes.set(expiryIndexName, undefined)
+  if (expires) indexes.set(expires.index.name, expires.index)
   return {
-    ...{ name, version, indexes },
+    ...{ name, version, indexes, expires },
     migrate: version > 1 ? parseMigrate(`${key}.migrate`, options.migrate, version) : undefined,
     ignoresVersion: typeof options.migrate === 'function' && options.migrate.length === 1,
     key: parseStandardSchema(`${key}.key`, options.key),
     row: parseStandardSchema(`${key}.row`, options.row),
   }
+}
+
+function parseExpiry(
+  { name, indexes }: Pick<DeclaredTable, 'name' | 'indexes'>,
+  given: unknown,
+): DeclaredExpiry {
+  const key = `tables.${name}.expires`
+  if (!isRecord(given))
+    throw invalidValue(key, "must be an object such as { field: 'until' }", given)
+  const { onExpire, ...options } = checkObject<DeclaredExpiry>(key, given, ['field', 'onExpire'])
+  const field = checkString(`${key}.field`, options.field, 1, maxNameLength)
+  if (field.includes('.'))
+    throw invalidValue(`${key}.field`, 'must be a field of the row itself, without a dot', field)
+  if (onExpire !== undefined) checkFunction(`${key}.onExpire`, onExpire)
+  const own = parseIndex({ table: name, name: expiryIndexName }, [field])
+  const index = [...indexes.values()].find((each) => each && hasFields(each, own)) ?? own
+  return { field, index, onExpire: onExpire && Object(onExpire) }
 }
 
 function parseStandardSchema(key: string, given: unknown): StandardSchema | undefined {
@@ -154,10 +188,6 @@ function parseIndex(place: Pick<DeclaredIndex, 'table' | 'name'>, given: unknown
   if (path) throw invalidValue(key, 'must list fields of the row itself, without a dot', path)
   if (Buffer.byteLength(nameOfIndex(index)) <= maxIndexNameBytes) return index
   throw new ConfigError(key, `the names in ${key} are too long`)
-}
-
-function isRecord(value: unknown): value is object {
-  return Object.prototype.toString.call(value) === '[object Object]'
 }
 
 function namedEntries(key: string, option: unknown, maxCount: number): [string, unknown][] {

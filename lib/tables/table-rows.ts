@@ -43,7 +43,7 @@ export function isCurrent(
 ): boolean {
   if (!isReady(index)) return false
   const isUnknown = awaitsRewrite(table, declared, database.code)
-  return !isUnknown || database.rehearsal.leavesAlone(declared, index)
+  return !isUnknown || database.leavesAlone(declared, index)
 }
 
 export class TableRows {
@@ -201,6 +201,7 @@ export class TableRows {
   set(key: ByteString, given: unknown): unknown {
     const { conversion, declared } = this
     const row = declared.row ? conversion.checkRow(given, { key, before: this.find(key) }) : given
+    if (declared.expires) conversion.checkExpiry(row, { key, before: this.find(key) })
     this.put(key, conversion.encode(row))
     return row
   }
@@ -234,7 +235,8 @@ export class TableRows {
       const removed = before && (fitValuesOf(index, oldRow) ?? this.#unfitEntry(index, key, oldRow))
       let added = after && fitValuesOf(index, newRow)
       if (after && added === undefined) {
-        if (isChecked) this.#checkUnfit(index, change, newRow)
+        if (isChecked && index.isAdopted && this.declared.indexes.get(index.name))
+          this.checkFields(index, change, newRow)
         added = valuesOf(index, newRow, format)
       }
       const isNew = removed !== added || (isChecked && this.#mayHaveMoved(table, index, change))
@@ -266,9 +268,12 @@ export class TableRows {
       : valuesOf(index, row, 1)
   }
 
-  /** A handler may leave an unfit field as it has found it. */
-  #checkUnfit(index: StoredIndex, { key, before }: Change, row: unknown): void {
-    if (!index.isAdopted || !this.declared.indexes.get(index.name)) return
+  /** Throws for a field that is unfit for the index, unless the row leaves it as it was. */
+  checkFields(
+    index: StoredIndex | DeclaredIndex,
+    { key, before }: Pick<Change, 'key' | 'before'>,
+    row: unknown,
+  ): void {
     const found = before && decodeRow(this.upgrade(key, before))
     const wereUnfit = unfitFieldsOf(index, found)
     const isLeft = (field: string) =>

@@ -4,11 +4,12 @@ import type * as Api from '../api/tables.js'
 import type { ByteString } from '../ports/rows.js'
 import { attempt } from '../util/attempt.js'
 import { isThenable } from '../util/thenable.js'
+import { afterCursor, cursorAt } from './cursors.js'
 import type { Database } from './database.js'
 import { endOfValues } from './index-entries.js'
 import { decodeKey, keyError } from './keys.js'
 import { RangeRules } from './range-rules.js'
-import { iterate } from './ranges.js'
+import { countOf, iterate, type Selection } from './ranges.js'
 import { decodeRow, encodeRow, freeze } from './rows.js'
 import type { DeclaredIndex } from './schema.js'
 import { TableError } from './table-error.js'
@@ -16,11 +17,8 @@ import { TableRows } from './table-rows.js'
 
 type Options = Api.RangeOptions<unknown>
 type Entry = [Api.TableKey, unknown]
-/** Calls `itemOf` with the key of each row, and with its value if that is at hand. */
-type Scan = <Item>(
-  options: Options,
-  itemOf: (key: ByteString, value?: ByteString) => Item,
-) => IterableIterator<Item>
+
+const defaultPageRows = 100
 
 export function tablesOf(database: Database): Readonly<Record<string, Api.Table>> {
   const entries = Array.from(database.schema, ([name, declared]) => [
@@ -33,30 +31,88 @@ export function tablesOf(database: Database): Readonly<Record<string, Api.Table>
 
 class OrderedRows {
   readonly #rows: TableRows
-  readonly #scan: Scan
+  readonly #rules: RangeRules
+  readonly #index: DeclaredIndex | undefined
 
-  constructor(rows: TableRows, scan: Scan) {
+  constructor(rows: TableRows, rules: RangeRules, index?: DeclaredIndex) {
     this.#rows = rows
-    this.#scan = scan
+    this.#rules = rules
+    this.#index = index
   }
 
   range(options: Options = {}): IterableIterator<Entry> {
-    return this.#scan(options, (key, value): Entry => [decodeKey(key), this.#rowOf(key, value)])
+    return this.#scan(
+      options,
+      (key, value, row): Entry => [decodeKey(key), this.#rowOf(key, value, row)],
+    )
   }
 
   keys(options: Options = {}): IterableIterator<Api.TableKey> {
-    return this.#scan(options, decodeKey)
+    return this.#scan(options, decodeKey, false)
   }
 
   values(options: Options = {}): IterableIterator<unknown> {
-    return this.#scan(options, (key, value) => this.#rowOf(key, value))
+    return this.#scan(options, (key, value, row) => this.#rowOf(key, value, row))
   }
 
   [Symbol.iterator](): IterableIterator<Entry> {
     return this.range()
   }
 
-  #rowOf(key: ByteString, value: ByteString | undefined): unknown {
+  count(options: Options = {}): number {
+    return countOf(this.#rows.database, this.#select(options))
+  }
+
+  page(options: Options & Api.PageStart = {}): Api.Page<Api.TableKey, unknown> {
+    const { cursor, ...others } = Object(options)
+    const range = this.#select('cursor' in Object(options) ? others : options)
+    const { limit = defaultPageRows } = options
+    if (limit === 0) throw keyError('the limit of a page must be at least 1')
+    const { database, stored } = this.#rows
+    const index = this.#index
+    const order = { space: stored?.space, fields: index?.fields, reverse: range.reverse }
+    const rest = { ...afterCursor(range, cursor, order), limit: limit + 1 }
+    const rows: Entry[] = []
+    let last = ''
+    for (const [entry, value] of iterate(database, rest, (...found) => found)) {
+      if (rows.length === limit) return { rows, cursor: cursorAt(last, order) }
+      const key = index ? entry.slice(endOfValues(index, entry)) : entry
+      rows.push([decodeKey(key), this.#rowOf(key, index ? undefined : value)])
+      last = entry
+    }
+    return { rows }
+  }
+
+  #select(options: Options, decodesAhead = false): Selection {
+    const rows = this.#rows
+    const index = this.#index && rows.indexOf(this.#index)
+    const space = this.#index ? index?.space : rows.space
+    const admits = index && rows.verifierOf(index)
+    return {
+      ...this.#rules.parse(options, space),
+      space,
+      admits,
+      version: decodesAhead ? rows.declared.version : undefined,
+    }
+  }
+
+  /** Calls `itemOf` with the key of each row, and with its value if that is at hand. */
+  #scan<Item>(
+    options: Options,
+    itemOf: (key: ByteString, value?: ByteString, row?: unknown) => Item,
+    needsRows = true,
+  ): IterableIterator<Item> {
+    const index = this.#index
+    const ofEntry = index && ((entry: ByteString) => itemOf(entry.slice(endOfValues(index, entry))))
+    return iterate(
+      this.#rows.database,
+      this.#select(options, needsRows && !index),
+      ofEntry ?? itemOf,
+    )
+  }
+
+  #rowOf(key: ByteString, value: ByteString | undefined, row?: unknown): unknown {
+    if (row) return freeze(row)
     return value === undefined ? this.#rows.get(key) : this.#rows.decode(key, value)
   }
 }
@@ -68,10 +124,7 @@ class Table extends OrderedRows implements Api.Table {
 
   constructor(rows: TableRows) {
     const rules = new RangeRules(rows, undefined, new Set())
-    super(rows, (options, itemOf) => {
-      const { space } = rows
-      return iterate(rows.database, { ...rules.parse(options, space), space }, itemOf)
-    })
+    super(rows, rules)
     this.#rows = rows
     this.#rules = rules
   }
@@ -136,13 +189,7 @@ class TableIndex extends OrderedRows implements Api.TableIndex {
   readonly #rules: RangeRules
 
   constructor(rows: TableRows, declared: DeclaredIndex, rules: RangeRules) {
-    super(rows, (options, itemOf) => {
-      const index = rows.indexOf(declared)
-      const [space, admits] = [index?.space, index && rows.verifierOf(index)]
-      return iterate(rows.database, { ...rules.parse(options, space), space, admits }, (entry) =>
-        itemOf(entry.slice(endOfValues(declared, entry))),
-      )
-    })
+    super(rows, rules, declared)
     this.#rules = rules
   }
 

@@ -13,19 +13,24 @@ export function toTaggedBody(value: unknown): unknown {
   return tagged('value', toTagged(value))
 }
 
-/** Throws if `value` cannot be encoded. */
-export function toTagged(value: unknown, depth = 0): unknown {
+/**
+ * Throws if `value` cannot be encoded. With `isForFile`, bigints are decimal and dates are in ISO 8601,
+ * which releases before 0.5.0 cannot read.
+ */
+export function toTagged(value: unknown, depth = 0, isForFile = false): unknown {
   if (value === undefined) return depth === 0 ? tagged('undefined', null) : undefined
   if (value === null || typeof value === 'string' || typeof value === 'boolean') return value
-  if (typeof value === 'bigint') return tagged('bigint', value.toString(16))
+  if (typeof value === 'bigint')
+    return isForFile ? tagged('integer', String(value)) : tagged('bigint', value.toString(16))
   if (typeof value === 'number') {
     return Math.abs(value) <= Number.MAX_SAFE_INTEGER ? value : tagged('number', String(value))
   }
   if (typeof value !== 'object') throw new TypeError(`it holds a ${typeof value}; use plain data`)
+  if (isForFile && isDate(value) && value.toJSON()) return tagged('time', value.toJSON())
   if (isDate(value)) return tagged('date', String(value.getTime()))
   if (value instanceof Uint8Array) return tagged('bytes', toBase64(value))
   if (depth === maxDepth) throw tooDeep()
-  const convert = (item: unknown) => toTagged(item, depth + 1)
+  const convert = (item: unknown) => toTagged(item, depth + 1, isForFile)
   if (Array.isArray(value)) return value.map(convert)
   if (value instanceof Set) return tagged('set', Array.from(value, convert))
   if (value instanceof Map)
@@ -67,6 +72,9 @@ function fromText(type: unknown, text: string): unknown {
   if (type === 'date') return new Date(Number(text))
   if (type === 'bigint')
     return text.startsWith('-') ? -BigInt(`0x${text.slice(1)}`) : BigInt(`0x${text}`)
+  if (type === 'integer' && /^-?\d+$/.test(text)) return BigInt(text)
+  if (type === 'time' && /^[-+]?\d{4,6}-/.test(text) && new Date(text).toJSON())
+    return new Date(text)
   if (type !== 'bytes') throw malformed()
   const binary = atob(text)
   return new Uint8Array(binary.length).map((_, at) => binary.charCodeAt(at))

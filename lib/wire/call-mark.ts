@@ -33,6 +33,7 @@ export const handlerKinds: readonly HandlerRun['kind'][] = [
   'onMessage',
   'done',
   'migrate',
+  'onExpire',
 ]
 
 /** FNV-1a over UTF-16 code units. */

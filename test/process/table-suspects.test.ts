@@ -15,7 +15,7 @@ const smallHeap = {
   launcher: ['sh', '-c', 'ulimit -c 0; exec "$@"', 'sh'],
 }
 
-const source = `import { table } from '${import.meta.resolve('hotpair/service')}'
+const source = `import { longQuery, table } from '${import.meta.resolve('hotpair/service')}'
 import { AsyncResource } from 'node:async_hooks'
 const pause = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300)
 function grow() {
@@ -39,10 +39,16 @@ function add({ rows }, how) {
   return count
 }
 export default {
-  tables: { rows: table() },
-  commands: { add, later: (_, how, ctx) => ctx.setTimer(how, 50) },
+  tables: { rows: table(), holds: table({ expires: { field: 'at', onExpire: () => process.exit(9) } }) },
+  commands: { add, hold: ({ holds }, key) => holds.set(key, { at: 0 }), later: (_, how, ctx) => ctx.setTimer(how, 50) },
   onTimer: (tables, { name }) => void add(tables, name),
   queries: {
+    long: longQuery(async ({ rows }, how) => {
+      while (how === 'gets') await rows.get(1)
+      if (how === 'stray') Promise.reject(new Error('nobody awaits this'))
+      for (let count = 0; ; count += 1)
+        for await (const _ of rows) while (how === 'endless' && count > 10_000);
+    }),
     scoped(_, isCaptured) {
       if (isCaptured) process.setUncaughtExceptionCaptureCallback(() => {})
       new AsyncResource('test').runInAsyncScope(() => { for (;;); })
@@ -135,4 +141,21 @@ t.test('after an interrupt, a member is repaired or ends with the query marked',
   t.equal(await failureOf(client.query('scoped', true)), refused)
   t.match(await pair.running[primary].ended, { code: 1 })
   t.same([await client.call('add'), pair.roleOf(standby)], [2, 'primary'])
+})
+
+t.test('a faulty long query or onExpire stops at most one process', async (t) => {
+  const { pair, client } = await setUp(t)
+  const { primary, standby } = await pair.untilPaired()
+  await client.call('add')
+  t.equal(await failureOf(client.query('long', 'gets')), 'LONG_QUERY executed')
+  t.equal(await failureOf(client.query('long', 'stray')), 'HANDLER executed')
+  t.equal(await failureOf(client.query('long', 'endless')), refused)
+  await pair.kill(primary)
+  pair.start(primary)
+  await pair.untilPaired()
+  await Promise.all([client.call('hold', 1), client.call('hold', 2)])
+  await soon(pair.running[standby].ended, 'onExpire ends the process')
+  const isRefusal = ({ error }) => error.message.includes('onExpire() of table "holds"')
+  await eventually(() => pair.lines('fault').some(isRefusal), 'the expiry is refused')
+  t.equal(await client.call('add'), 2)
 })

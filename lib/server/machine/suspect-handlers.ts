@@ -26,6 +26,7 @@ const consequences = {
   onMessage: 'the message is dropped',
   done: 'the effect ends without it',
   migrate: 'the remaining rows of earlier versions cannot be read on this member',
+  onExpire: 'no row of that table expires on this member',
 } as const
 
 interface Entry {
@@ -117,7 +118,7 @@ export class TableSuspects extends Suspects implements HandlerGuard {
   #add(mark: CallMark, ms: number): Entry {
     const kind = handlerKindOf(mark)
     // No caller ever gives up on these, so they would end a process each time that the refusal expired.
-    const recurs = kind === 'onTimer' || kind === 'migrate'
+    const recurs = kind === 'onTimer' || kind === 'migrate' || kind === 'onExpire'
     const entry = { mark, until: recurs ? Infinity : this.#options.now() + ms }
     const others = this.#entries.filter((each) => !isSameHandler(each.mark, mark))
     this.#entries = [...others, entry].slice(-maxEntries)

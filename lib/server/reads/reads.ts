@@ -8,7 +8,7 @@
  * If the epoch ends meanwhile, those frames may be lost, so the read starts again.
  */
 
-import type { Epoch, HistoryId } from '../../util/branded.js'
+import type { Epoch, HistoryId, Instant } from '../../util/branded.js'
 import { Deque } from '../../util/deque.js'
 import type { ServerContext } from '../context.js'
 import { turnMs } from '../input/flow-control.js'
@@ -77,6 +77,12 @@ export class Reads<State> {
   /** Whether frames are accepted only once this member's disk has them. */
   get awaitsDisk(): boolean {
     return Number.isFinite(this.#context.durability.durableFrameNo)
+  }
+
+  pairTime(now: Instant): number {
+    const { replica, options } = this.#context
+    const wall = options.clock.wall()
+    return Math.max(Math.floor(wall + replica.clock.offsetFrom(now, wall)), replica.clock.last)
   }
 
   add(read: Read): void {
@@ -151,14 +157,13 @@ export class Reads<State> {
   }
 
   #run(): void {
-    const { replica, options } = this.#context
+    const { options } = this.#context
     // A read may close the member.
     while (this.#spentMs < turnMs && this.#isSameEpoch) {
       const read = this.#confirmed.shift()
       if (read === undefined) return
-      const [startedAt, wall] = [options.clock.now(), options.clock.wall()]
-      const now = Math.floor(wall + replica.clock.offsetFrom(startedAt, wall))
-      this.#finished.push({ read, frameNo: read.run(Math.max(now, replica.clock.last)) })
+      const startedAt = options.clock.now()
+      this.#finished.push({ read, frameNo: read.run(this.pairTime(startedAt)) })
       this.#spentMs += options.clock.now() - startedAt
     }
   }

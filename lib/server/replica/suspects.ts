@@ -203,6 +203,10 @@ export class Suspects implements ReadGuard {
     return 'interrupted'
   }
 
+  markRead(call: NamedCall | undefined): number | undefined {
+    return this.#options.loop.markRead?.(call)
+  }
+
   runLogged<Result>(call: NamedCall, run: () => Result): Result {
     if (!this.#slow.find(call)) return run()
     const end = this.#options.loop.announceBlock(2 * patienceMs)

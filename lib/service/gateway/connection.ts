@@ -32,7 +32,6 @@ import {
 } from '../../calls/messages.js'
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import { millis } from '../../util/branded.js'
-import type { WaitingCall } from '../replicated/effects/pending.js'
 import type { Answer } from '../replicated/machine.js'
 import { hookDeadlineMs } from './access-hooks.js'
 import type { CallCosts } from './call-costs.js'
@@ -48,7 +47,7 @@ import {
   withOwner,
 } from './callers.js'
 import type { CommandNames } from './command-names.js'
-import type { AnswerWaits, Waiter } from './effects/answer-waits.js'
+import type { AnsweredCall, AnswerWaits, Waiter } from './effects/answer-waits.js'
 import { PollFilter } from './events/poll-filter.js'
 import type { EventPolls, Subscriber } from './events/polls.js'
 import type { TopicRules } from './events/topic-access.js'
@@ -62,6 +61,7 @@ import { isRead, RequestOrder } from './request-order.js'
 import type { Slots } from './slots.js'
 import type { Statistics } from './statistics.js'
 import type { ServiceMember, Submissions, Submitter } from './submissions.js'
+import type { LongQueries } from './tables/long-queries.js'
 import type { CallTracer } from './tracing.js'
 import { smallBytes, type TurnBudget } from './turn-budget.js'
 
@@ -127,6 +127,7 @@ export interface Shared extends ConnectionOptions, LiveShared {
   readonly names: CommandNames
   readonly polls: EventPolls
   readonly waits: AnswerWaits
+  readonly longQueries: LongQueries | undefined
   readonly costs: CallCosts
   readonly load: Load
   readonly readBudget: TurnBudget
@@ -238,6 +239,7 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
     else if (request.type === 'liveNext') this.#live?.ask(request.id)
     else if (request.type === 'wait') this.#wait(request.ticket)
     else this.#inbox.add(request, data)
+    this.#shared.longQueries?.onRequest(this, request)
     this.#submit()
   }
 
@@ -322,10 +324,12 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
 
   #explain(request: CallsRequest, replies: readonly string[]): readonly string[] {
     const explained = this.#shared.names.explain(request, replies, this.#exposed)
-    return correctRefusals(request, explained, this.#shared)
+    const corrected = correctRefusals(request, explained, this.#shared)
+    if (this.#isClosed) return corrected
+    return this.#shared.longQueries?.start(this, request, corrected) ?? corrected
   }
 
-  onEffectAnswer(ticket: string, reply: string, call: WaitingCall | undefined): void {
+  onTicketAnswer(ticket: string, reply: string, call: AnsweredCall | undefined): void {
     const { statistics, clock } = this.#shared
     const calls = this.#tickets.get(ticket) ?? []
     this.#tickets.delete(ticket)
@@ -337,7 +341,7 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
     })
     if (call === undefined) return
     statistics.add(
-      [{ kind: callKinds.command, name: call.name }],
+      [{ kind: callKinds[call.kind ?? 'command'], name: call.name }],
       [reply],
       Math.max(0, clock.wall() - call.at),
     )
@@ -403,6 +407,7 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
     for (const set of [connections, clients, waiting]) set.delete(this)
     for (const ticket of this.#tickets.keys()) this.#shared.waits.remove(this, ticket)
     this.#tickets.clear()
+    this.#shared.longQueries?.removeAll(this)
     polls.removeAll(this)
     this.#pollFilter?.close()
     this.#live?.close()
@@ -419,7 +424,7 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
     )
       calls.push(call)
     this.#tickets.set(ticket, calls)
-    this.#shared.waits.add(this, ticket)
+    if (!this.#shared.longQueries?.wait(this, ticket)) this.#shared.waits.add(this, ticket)
   }
 
   #onHello({ protocol, token, pair, features }: Extract<Request, { type: 'hello' }>): void {

@@ -41,6 +41,7 @@ import { type ServiceMember, Submissions } from './submissions.js'
 import { KeptRetries } from './tables/kept-retries.js'
 import { TableProblems } from './tables/problems.js'
 import { RehearsalDriver } from './tables/rehearsal-driver.js'
+import { RowWork } from './tables/row-work.js'
 import { broadcast, TurnBudget } from './turn-budget.js'
 
 /**
@@ -68,6 +69,8 @@ export class Gateway implements Observer {
   readonly load: Load
   readonly effectControl: EffectControl
   readonly rehearsal: RehearsalDriver
+  /** Undefined without tables. */
+  readonly rows: RowWork | undefined
   readonly #limits: ServiceLimits
   readonly #shared: Shared
   readonly #effects: EffectSupervisor
@@ -88,12 +91,8 @@ export class Gateway implements Observer {
     this.#limits = limits
     this.#tableProblems = new TableProblems(member, clock)
     this.#kept = new KeptRetries({ member, clock, codec, createId })
-    this.rehearsal = new RehearsalDriver({
-      member,
-      clock,
-      submissions,
-      problems: this.#tableProblems,
-    })
+    const problems = this.#tableProblems
+    this.rehearsal = new RehearsalDriver({ member, clock, submissions, problems })
     const budget = new TurnBudget(clock)
     const { backlog, statistics } = this
     const polls = new EventPolls({ member, submissions, clock, budget, backlog, limits })
@@ -114,6 +113,7 @@ export class Gateway implements Observer {
       names: new CommandNames(service, member, codec),
       statistics,
     }
+    if ('queryMode' in service && service.tables) this.rows = new RowWork({ ...parts, service })
     this.#shared = {
       ...parts,
       live:
@@ -129,6 +129,7 @@ export class Gateway implements Observer {
       readBudget: new TurnBudget(clock),
       sendBudget: budget,
       waits: new AnswerWaits({ member, submissions, clock, codec }),
+      longQueries: this.rows?.longQueries,
       ...sets,
       callCount: 0,
       surplusAt: Number.NEGATIVE_INFINITY,
@@ -157,6 +158,7 @@ export class Gateway implements Observer {
       ...this.#shared.live?.problems,
       ...this.#tableProblems.problems,
       ...this.#kept.problems,
+      ...this.rows?.problems,
       ...(hasFullKeys && {
         'keys-full':
           'the table of idempotency keys is full, so the callers with the most keys are refused; raise limits.keys and limits.keyBytes',
@@ -202,9 +204,11 @@ export class Gateway implements Observer {
 
   onChange(): void {
     this.#shared.live?.onChange()
+    this.rows?.update()
   }
 
   onMaintenance(): void {
+    this.rows?.update()
     this.#shared.live?.onReset()
   }
 
@@ -238,6 +242,7 @@ export class Gateway implements Observer {
     this.#effects.update(change)
     this.rehearsal.update()
     this.#kept.update()
+    this.rows?.update()
     polls.onChange()
     this.#shared.live?.onReset()
     clock.defer(() => submissions.checkAll())
@@ -245,23 +250,24 @@ export class Gateway implements Observer {
 
   /** Sends clients to the peer. Requests that are already submitted are still answered. */
   beginClose(): void {
-    this.#shared.live?.close()
-    this.#effects.close()
-    this.rehearsal.close()
-    this.#kept.close()
-    this.#shared.isClosing = true
+    this.#stopWork()
     this.#sendStatus()
   }
 
   close(): void {
+    this.#stopWork()
+    this.#statusTimer?.clear()
+    this.backlog.close()
+    for (const connection of this.#shared.connections) connection.drop()
+  }
+
+  #stopWork(): void {
+    this.rows?.close()
     this.#shared.live?.close()
     this.#effects.close()
     this.rehearsal.close()
     this.#kept.close()
     this.#shared.isClosing = true
-    this.#statusTimer?.clear()
-    this.backlog.close()
-    for (const connection of this.#shared.connections) connection.drop()
   }
 
   /** The replies to clients that have moved here already go before the status. */
@@ -284,6 +290,7 @@ export class Gateway implements Observer {
         this.#shared.submissions.checkAll()
         this.#effects.update()
         this.rehearsal.onInterval()
+        this.rows?.onInterval()
         this.#kept.update()
         this.#shared.live?.checkState()
         this.#shared.isOverdue = this.#shared.member.isOverdue === true

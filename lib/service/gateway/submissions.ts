@@ -47,7 +47,10 @@ export interface ServiceMember {
     readonly maySend: boolean
     readonly suspects?: ReadGuard & { readonly hasPeerFailedBetweenCalls: boolean }
     readonly hasDiverged?: boolean
-    readonly reads?: Pick<Reads<unknown>, 'add' | 'areAllowed' | 'accepted' | 'awaitsDisk'>
+    readonly reads?: Pick<
+      Reads<unknown>,
+      'add' | 'areAllowed' | 'accepted' | 'awaitsDisk' | 'pairTime'
+    >
     readonly storage?: { sync(): Promise<unknown> } | undefined
   }
   receive(data: Uint8Array): Promise<Received>

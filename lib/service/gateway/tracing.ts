@@ -15,6 +15,7 @@ import {
 import type { ServiceClient } from '../../client/client.js'
 import { outsideRequests } from '../../runtime/async-context.js'
 import { systemClock } from '../../runtime/clock.js'
+import type { AnsweredCall } from './effects/answer-waits.js'
 
 /** A message of the diagnostics channel `hotpair:call`: one call that this member has answered. */
 export interface CallTrace {
@@ -93,17 +94,13 @@ export class CallTracer {
     }
   }
 
-  /** A command that ran at the pair time `at`, perhaps on the peer, has waited for its effect. */
+  /** A long query has ended, or a command from the pair time `at` has waited for its effect. */
   onAnswer(
-    { name, caller, at }: Omit<Subject, 'kind'> & { readonly at: number },
+    { kind = 'command', name, caller, at }: Omit<Subject, 'kind'> & AnsweredCall,
     reply: string,
   ): void {
     if (!calls.hasSubscribers) return
-    this.#publishReply(
-      { kind: 'command', name, caller },
-      Math.max(0, systemClock.wall() - at),
-      reply,
-    )
+    this.#publishReply({ kind, name, caller }, Math.max(0, systemClock.wall() - at), reply)
   }
 
   readonly #publishReply = outsideRequests((subject: Subject, durationMs: number, reply: string) =>

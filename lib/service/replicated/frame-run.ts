@@ -32,7 +32,7 @@ import type { ScopeParts } from './runners/handler-scope.js'
 import { ObjectRunner } from './runners/object-runner.js'
 import { OutcomeRecorder } from './runners/outcome-recorder.js'
 import { OutcomeReplayer } from './runners/outcome-replayer.js'
-import type { Admitted, HandlerRunner } from './runners/runner.js'
+import type { Admitted, HandlerRunner, OwnCall } from './runners/runner.js'
 import { bugNames, readEffectResult } from './thrown.js'
 
 function createRunner<State>(parts: ScopeParts<State>): HandlerRunner<State> {
@@ -93,8 +93,8 @@ export class FrameRun<State> {
     return reply
   }
 
-  #command(call: EncodedCall): string {
-    const { name, key, caller } = call
+  #command(call: OwnCall): string {
+    const { name, key, caller, own } = call
     const admitted = this.#runner.admit(() => this.#admit(call))
     if (typeof admitted === 'string') return admitted
     const refusal = key === '' ? undefined : this.#makeRoomForKey(caller)
@@ -105,7 +105,8 @@ export class FrameRun<State> {
     const { commands, hooks } = this.#handlers.service
     const reply = this.#runner.command({
       name,
-      handler: commands.get(name),
+      handler: own?.run ?? commands.get(name),
+      own,
       owner: hooks.commands,
       caller,
       args,
@@ -121,9 +122,10 @@ export class FrameRun<State> {
   }
 
   /** Returns the reply if the handler must not run. It changes nothing. */
-  #admit({ name, args: encoded, key }: EncodedCall): Admitted | string {
+  #admit({ name, args: encoded, key, own }: OwnCall): Admitted | string {
     const { service, codec } = this.#handlers
-    if (!service.commands.has(name)) return this.#runner.replies.unknown(name, 'command')
+    const isKnown = own ? own.database === this.#root.rows?.database : service.commands.has(name)
+    if (!isKnown) return this.#runner.replies.unknown(name, 'command')
     let args: unknown
     let digest = ''
     try {

@@ -15,7 +15,7 @@ import { readsTo, type TableState } from './table-state.js'
 
 export interface QueryInput<State> {
   readonly state: State
-  readonly rows?: TableState | undefined
+  readonly rows?: Pick<TableState, 'database'> | undefined
   readonly now: number
   readonly faults: PairError[]
   /** Whether to encode the result. */
@@ -25,6 +25,8 @@ export interface QueryInput<State> {
   /** Learns what a query on tables reads. */
   readonly reads?: ReadSet | undefined
   readonly guard: ReadGuard | undefined
+  /** Gets what runs a long query on the streamed tables, and resolves with its reply. */
+  readonly onLong?: (run: (tables: unknown) => Promise<string>) => void
 }
 
 export const readOnly: AccessMonitor = {
@@ -59,7 +61,17 @@ export function runQuery<State>(
 function runHandler<State>(
   parts: ReplyParts<State>,
   { name, args: encoded, caller }: EncodedCall,
-  { state, rows, now, faults, isNeeded, monitor = readOnly, reads, guard }: QueryInput<State>,
+  {
+    state,
+    rows,
+    now,
+    faults,
+    isNeeded,
+    monitor = readOnly,
+    reads,
+    guard,
+    onLong,
+  }: QueryInput<State>,
 ): string {
   const { service, codec } = parts
   const needsViews = service.queryMode === 'read-only' && !service.tables
@@ -68,6 +80,7 @@ function runHandler<State>(
     isAtomic: views !== undefined,
     isCommand: false,
     encode: (value) => checkSize(encodeForClient(parts, value, views), service),
+    onLong: rows && ((run) => onLong?.((tables) => replies.runLong(name, run, tables))),
     succeed: () => views?.reportHiddenChanges(),
   }
   const replies = new Replies(parts, scope, faults)
@@ -99,7 +112,7 @@ function runHandler<State>(
     if (outcome !== 'interrupted') return outcome === 'done' ? reply : refusedReply(named)
     codec.messages.reset()
     rows?.database.onInterrupt()
-    const text = `${labelOf(named)} was interrupted after 3/4 of hangAfterMs; make it faster, or raise hangAfterMs`
+    const text = `${labelOf(named)} was interrupted after 3/4 of hangAfterMs; make it faster${rows ? ' or a longQuery' : ''}, or raise hangAfterMs`
     faults.push(new PairError('ERR_HOTPAIR_SUSPECT', text))
     return suspectReply(text)
   } finally {

@@ -8,6 +8,7 @@ import { isThenable } from '../../util/thenable.js'
 import type { ParsedService } from '../definition.js'
 import { runInLibrary } from './atomic/library-transaction.js'
 import { StoreError } from './atomic/store-check.js'
+import { isLong, type LongRun, longHandler, longReply } from './long-runs.js'
 import {
   bugNames,
   DeclaredError,
@@ -34,6 +35,8 @@ export interface ReplyScope {
   succeed?(reply: string): void
   /** If `result` is an effect that the handler has started, the ticket of its answer. */
   ticketFor?(result: unknown): string | undefined
+  /** Set if the handler may be a long query. */
+  readonly onLong?: ((run: LongRun) => void) | undefined
   /** Throws if `value` cannot be encoded, or is too large. */
   encode(value: unknown): string
 }
@@ -123,12 +126,29 @@ export class Replies<State> {
       return this.#bug('ERR_HOTPAIR_PROCESS_ASYNC', text)
     }
     if (!call.isNeeded) return ''
+    if (!isLong(result) || !this.#scope.onLong) return this.#encode(name, result)
+    this.#scope.onLong(result)
+    return longReply
+  }
+
+  /** Never rejects. */
+  async runLong(name: string, run: LongRun, tables: unknown): Promise<string> {
+    try {
+      return this.#encode(name, await run(tables))
+    } catch (thrown) {
+      return this.#threw(name, run[longHandler], thrown)
+    }
+  }
+
+  #encode(name: string, result: unknown): string {
     const ticket = this.#scope.ticketFor?.(result)
     try {
       return ticket === undefined ? this.#scope.encode(result) : pendingReply(ticket)
     } catch (cause) {
       const isRange = this.#parts.service.tables && typeof Object(result).next === 'function'
-      const reason = isRange ? 'it is an iterator; return [...range]' : reasonOf(cause)
+      const remedy =
+        Symbol.asyncIterator in Object(result) ? 'read it with for await' : 'return [...range]'
+      const reason = isRange ? `it is an iterator; ${remedy}` : reasonOf(cause)
       const text = `the result of ${name} cannot be sent: ${reason}`
       return this.#bug('ERR_HOTPAIR_RESULT', messageOf(text))
     }

@@ -17,16 +17,19 @@ export interface Rehearsed extends RehearsalStatus {
   readonly notes: readonly string[]
 }
 
+/** `state` is that of a replica. */
+export function databaseOf(state: unknown): Database {
+  const { rows }: ServiceState<unknown> = Object(state)
+  if (rows) return rows.database
+  throw new PairError('ERR_HOTPAIR_STORAGE_DAMAGED', 'the files hold no tables')
+}
+
 export class OfflineRehearsal {
   readonly #database: Database
 
-  /** `state` is that of a replica. */
   constructor(state: unknown) {
-    const { rows }: ServiceState<unknown> = Object(state)
-    if (rows === undefined)
-      throw new PairError('ERR_HOTPAIR_STORAGE_DAMAGED', 'the files hold no tables')
-    this.#database = rows.database
-    rows.database.rehearsal.includeAll()
+    this.#database = databaseOf(state)
+    this.#database.rehearsal.includeAll()
   }
 
   /** Returns undefined until it has tried all rows. */

@@ -10,11 +10,15 @@ import { bookkeepingOf } from '../../replicated/bookkeeping.js'
 import type { PendingEffects, StoredAnswer, WaitingCall } from '../../replicated/effects/pending.js'
 import type { ServiceMember, Submissions } from '../submissions.js'
 
+export type AnsweredCall = Pick<WaitingCall, 'name' | 'at'> & {
+  readonly kind?: 'command' | 'query'
+}
+
 export interface Waiter {
   /** A congested waiter is passed over, and calls `check` once it has drained. */
   readonly isCongested: boolean
   /** `call` is undefined if the answer was evicted. */
-  onEffectAnswer(ticket: string, reply: string, call: WaitingCall | undefined): void
+  onTicketAnswer(ticket: string, reply: string, call: AnsweredCall | undefined): void
   /** Closes the connection, which makes the client wait anew. */
   drop(): void
 }
@@ -102,7 +106,7 @@ export class AnswerWaits {
     for (const waiter of this.#waiters.get(ticket) ?? []) {
       if (waiter.isCongested) continue
       this.remove(waiter, ticket)
-      waiter.onEffectAnswer(ticket, reply, seen)
+      waiter.onTicketAnswer(ticket, reply, seen)
     }
     return true
   }

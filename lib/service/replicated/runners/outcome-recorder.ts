@@ -39,8 +39,13 @@ export class OutcomeRecorder<State> extends HandlerScope<State> implements Handl
   }
 
   command(call: ReplyingCall<State>): string {
-    this.begin('command')
-    const reply = this.#run(call, { kind: 'command', name: call.name, input: call.encodedArgs })
+    const identity = call.own?.identity ?? {
+      kind: 'command',
+      name: call.name,
+      input: call.encodedArgs,
+    }
+    this.begin('command', identity.kind === 'command' ? 'command' : 'hook')
+    const reply = this.#run(call, identity)
     this.#record(reply, this.replies.wasRefused)
     return reply
   }
@@ -119,9 +124,9 @@ export class OutcomeRecorder<State> extends HandlerScope<State> implements Handl
 
   // One handler
 
-  protected override begin(origin: Origin): void {
+  protected override begin(origin: Origin, room: 'command' | 'hook' = 'hook'): void {
     super.begin(origin)
-    this.#rows.database.begin(origin === 'command' ? 'command' : 'hook')
+    this.#rows.database.begin(room)
     this.actions = []
   }
 

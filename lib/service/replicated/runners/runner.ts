@@ -1,5 +1,7 @@
+import type { HandlerRun } from '../../../api/program.js'
 import type { BrokerMessage, CommandContext } from '../../../api/service.js'
-import type { ResultRequest } from '../../../calls/messages.js'
+import type { EncodedCall, ResultRequest } from '../../../calls/messages.js'
+import type { Database } from '../../../tables/database.js'
 import type { PendingEffect } from '../effects/pending.js'
 import type { Starts } from '../effects/starts.js'
 import type { Handler, Replies } from '../replies.js'
@@ -10,8 +12,24 @@ export interface Admitted {
   readonly digest: string
 }
 
+/**
+ * A command of the primary itself, for an expiry or an import. Its frame has only a name, which no service
+ * knows, so nobody else can make it. Followers of any release apply its outcome like that of any command.
+ */
+export interface OwnCommand {
+  readonly identity: HandlerRun
+  /** The command is unknown in any other, as after a join. */
+  readonly database: Database
+  run(tables: unknown, args: unknown, ctx: CommandContext): unknown
+}
+
+export interface OwnCall extends EncodedCall {
+  readonly own?: OwnCommand
+}
+
 /** A command, or the `done` of an effect. */
 export interface ReplyingCall<State> {
+  readonly own?: OwnCommand | undefined
   /** For messages. */
   readonly name: string
   /** A replay needs none. */

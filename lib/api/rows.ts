@@ -1,0 +1,100 @@
+/** How the operator server reaches the rows of a service (docs/HTTP.md#rows). It is not public. */
+
+import type { ErrorCode } from './errors.js'
+import type { TableStatus } from './service-status.js'
+
+/** The member of a service with tables has a `RowsControl` here. The CLI may be another copy of hotpair. */
+export const rowsControl: unique symbol = Symbol.for('hotpair.rowsControl')
+
+/** The version of the lines of an export, and of `ImportBatch`. */
+export const rowsFormat = 1
+
+/** The answer of `GET /rows` without a table. */
+export interface TableList {
+  readonly role: string
+  readonly tables: readonly TableStatus[]
+  /** The longest record of an import, in characters. */
+  readonly maxRecordLength: number
+}
+
+export const rowQueryTexts = ['by', 'key', 'prefix', 'from', 'to', 'cursor', 'duplicates'] as const
+export const rowQueryFlags = ['reverse', 'failed', 'columns'] as const
+
+/** The parameters of `GET /rows`. A bound is JSON, or else a string. */
+export type RowQuery = { readonly table: string; readonly limit?: number | undefined } & {
+  readonly [Name in (typeof rowQueryTexts)[number]]?: string | undefined
+} & { readonly [Name in (typeof rowQueryFlags)[number]]?: boolean | undefined }
+
+/** The first line of an export. It describes the selected rows only with `columns`. */
+export interface ExportHead {
+  readonly format: number
+  readonly fields: readonly string[]
+  /** Some row is no object. */
+  readonly hasValues: boolean
+  readonly hasErrors: boolean
+}
+
+/** A line between the first and the last, with its values as tagged JSON. */
+export interface ExportedRow {
+  readonly key: unknown
+  readonly row: unknown
+  readonly version: number
+  /** Why the row has an earlier version than its table. */
+  readonly error?: string
+}
+
+export interface RowFailure {
+  readonly code: ErrorCode
+  readonly message: string
+}
+
+/** The last line has this under `end`. Without that line, the export is incomplete. */
+export interface ExportEnd {
+  readonly rows?: number
+  readonly cursor?: string | undefined
+  readonly failure?: RowFailure
+}
+
+/** The body of `POST /rows/import`. */
+export interface ImportBatch {
+  readonly format: number
+  readonly table: string
+  readonly isDryRun: boolean
+  /** The fields that make up the key. Without any, it is apart from the row, as in an export. */
+  readonly keys: readonly string[]
+  /** With these, a record is its cells, joined by `separator`. Otherwise it is a line of JSON. */
+  readonly columns?: readonly string[] | undefined
+  /** No cell has it. Arrays of short strings would take several times as long to parse. */
+  readonly separator?: string | undefined
+  readonly records: readonly string[]
+}
+
+export interface ImportAnswer {
+  /** So many of the first records are written, or valid. */
+  readonly count: number
+  /** Of the next record. */
+  readonly failure?: RowFailure | undefined
+}
+
+/** The values of a record in a unique index, and the key of another row that has them now. */
+export type UniqueValues = readonly [at: number, index: string, values: string, holder: string]
+
+/** The answer of a dry run. Keys and values are encoded, and serve only to find duplicates. */
+export interface CheckAnswer extends ImportAnswer {
+  readonly keys: readonly string[]
+  readonly unique: readonly UniqueValues[]
+  readonly replaced: number
+  readonly unchanged: number
+  /** Fields that the schema has removed. */
+  readonly ignored: readonly string[]
+}
+
+/** Takes whole lines. If it returns a promise, the export waits for that. */
+export type LineSink = (lines: string) => Promise<unknown> | undefined
+
+/** `export` and `import` reject with a PairError. */
+export interface RowsControl {
+  list(): TableList
+  export(query: RowQuery, sink: LineSink, signal: AbortSignal): Promise<void>
+  import(batch: ImportBatch, signal: AbortSignal): Promise<ImportAnswer>
+}

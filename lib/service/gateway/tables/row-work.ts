@@ -1,0 +1,46 @@
+/** What a gateway does with rows besides calls: long queries, expiry, exports and imports. */
+
+import type { ProblemMessages } from '../../../api/problems.js'
+import type { RowsControl } from '../../../api/rows.js'
+import type { SessionParts } from '../own-session.js'
+import { ExpiryDriver } from './expiry-driver.js'
+import { type LongParts, LongQueries } from './long-queries.js'
+import { Readers } from './readers.js'
+import { RowOperations } from './row-operations.js'
+
+export class RowWork {
+  readonly longQueries: LongQueries
+  readonly control: RowsControl
+  readonly #readers: Readers
+  readonly #expiry: ExpiryDriver | undefined
+
+  constructor(parts: Omit<LongParts, 'readers'> & SessionParts) {
+    const { tables, limits } = parts.service
+    const readers = new Readers(parts)
+    this.#readers = readers
+    this.longQueries = new LongQueries({ ...parts, readers })
+    this.control = new RowOperations({ ...parts, readers })
+    if ([...(tables?.schema.values() ?? [])].some(({ expires }) => expires))
+      this.#expiry = new ExpiryDriver({ ...parts, limits })
+  }
+
+  get problems(): ProblemMessages {
+    return this.#expiry?.problems ?? {}
+  }
+
+  /** Call after each change of the role or the rows. It may be called in a frame. */
+  update(): void {
+    this.#readers.check()
+    this.#expiry?.update()
+  }
+
+  onInterval(): void {
+    this.update()
+    this.longQueries.update()
+  }
+
+  close(): void {
+    this.#readers.close()
+    this.#expiry?.close()
+  }
+}

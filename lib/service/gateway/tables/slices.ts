@@ -1,0 +1,103 @@
+/** Divides one reader's work into slices, between which the event loop serves calls. */
+
+import type { NamedCall, ReadGuard } from '../../../api/program.js'
+import type { ClockPort } from '../../../ports/clock.js'
+import { tolerate } from '../../../runtime/late-errors.js'
+import type { Pace } from '../../../tables/streamed.js'
+import { TableError } from '../../../tables/table-error.js'
+import { millis } from '../../../util/branded.js'
+
+const sliceMs = 1
+/** Reading the clock costs a tenth of a row. */
+const rowsPerLook = 4
+const readsPerLook = 16
+/** Where work takes no time, as in a simulation, so many rows count as a millisecond. */
+const rowsPerVirtualMs = 256
+/** Virtual time passes unless a turn is due, and a query may need several for the promises of one row. */
+const maxIdleTurns = 16
+const hangShare = 0.75
+
+interface SliceParts {
+  readonly clock: ClockPort
+  readonly signal: AbortSignal
+  readonly guard: ReadGuard | undefined
+  /** What a hang or crash within a slice is blamed on. */
+  readonly call: NamedCall | undefined
+}
+
+export class Slices implements Pace {
+  readonly #parts: SliceParts
+  /** Undefined between two slices. */
+  #startedAt: number | undefined
+  #hangAfterMs = Infinity
+  #rowCount = 0
+  /** Since the last row. */
+  #readCount = 0
+  #lookedAt = Number.NaN
+  /** Zero unless a turn is scheduled. */
+  #turnsLeft = 0
+  #rest: Promise<void> | undefined
+
+  constructor(parts: SliceParts) {
+    this.#parts = parts
+    parts.signal.addEventListener('abort', () => this.#end())
+  }
+
+  pause(): Promise<void> | undefined {
+    if (this.#rest !== undefined) return this.#rest
+    const startedAt = this.#startedAt ?? this.#begin()
+    this.#readCount = 0
+    if (++this.#rowCount % rowsPerLook !== 0) return undefined
+    const now = this.#parts.clock.now()
+    const isVirtual =
+      now === this.#lookedAt && now === startedAt && this.#rowCount % rowsPerVirtualMs === 0
+    this.#lookedAt = now
+    return isVirtual || now - startedAt >= sliceMs ? this.#beginRest(isVirtual) : undefined
+  }
+
+  check(): void {
+    const startedAt = this.#startedAt ?? this.#begin()
+    if (++this.#readCount % readsPerLook !== 0) return
+    if (this.#parts.clock.now() - startedAt < hangShare * this.#hangAfterMs) return
+    const text =
+      'a long query has run for 3/4 of hangAfterMs without a pause; only "for await" over a range lets other calls run'
+    throw new TableError('ERR_HOTPAIR_LONG_QUERY', text)
+  }
+
+  #begin(): number {
+    const { clock, signal, guard, call } = this.#parts
+    // The query may have left a promise behind that nobody awaits.
+    if (signal.aborted)
+      throw tolerate(new TableError('ERR_HOTPAIR_CLOSED', 'the long query has ended'))
+    this.#hangAfterMs = (call && guard?.markRead?.(call)) ?? Infinity
+    this.#startedAt = clock.now()
+    if (this.#turnsLeft === 0) clock.nextTurn(this.#onTurn)
+    this.#turnsLeft = maxIdleTurns
+    return this.#startedAt
+  }
+
+  #end(): void {
+    const { guard, call } = this.#parts
+    if (call && this.#startedAt !== undefined) guard?.markRead?.(undefined)
+    this.#startedAt = undefined
+  }
+
+  #beginRest(isVirtual: boolean): Promise<void> {
+    const { clock } = this.#parts
+    this.#end()
+    this.#rest = new Promise((resolve) => {
+      const resume = () => {
+        this.#rest = undefined
+        resolve()
+      }
+      if (isVirtual) clock.setTimer(millis(1), resume)
+      else clock.nextTurn(resume)
+    })
+    return this.#rest
+  }
+
+  readonly #onTurn = (): void => {
+    this.#end()
+    if (--this.#turnsLeft > 0) this.#parts.clock.nextTurn(this.#onTurn)
+  }
+}
