@@ -23,7 +23,7 @@ import { printWarning } from './output.js'
 
 /** The keys that `readSecrets` reads. */
 export const secretKeys = ['secret', 'secretFile'] as const
-const operatorKeys = ['listen', 'token', 'tokenFile', 'peer'] as const
+const operatorKeys = ['listen', 'token', 'tokenFile', 'peer', 'rows'] as const
 
 /** Parses the file and validates it with `check`. Throws a ConfigError that names the file. */
 export function readSettings<Settings>(
@@ -176,12 +176,13 @@ export function inSection<Settings>(section: string, check: () => Settings): Set
 /** The `operator` section of a member's file. An `override` token replaces the configured one. */
 export function operatorSection(given: unknown, override?: string): OperatorSettings {
   const section = checkObject<SettingsObject>('operator', given, operatorKeys)
-  const { listen, peer } = section
+  const { listen, peer, rows } = section
   const token =
     override ??
     (section['tokenFile'] === undefined
       ? section['token']
       : tokenInFile('operator.tokenFile', section['tokenFile']))
   // `operatorSettings` validates this cast.
-  return inSection('operator', () => operatorSettings({ listen, peer, token } as OperatorOptions))
+  const options = { listen, peer, token, rows } as OperatorOptions
+  return inSection('operator', () => operatorSettings(options))
 }

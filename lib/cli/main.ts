@@ -66,6 +66,14 @@ const commands: Readonly<Record<string, Command>> = {
     summary: "List, retry or cancel a service's pending effects",
     load: async () => (await import('./commands/effects.js')).effectsCommand,
   },
+  rows: {
+    summary: 'Show or export the rows of a table, from a pair or a backup',
+    load: async () => (await import('./commands/rows.js')).rowsCommand,
+  },
+  import: {
+    summary: 'Load rows into a table from JSON Lines or CSV',
+    load: async () => (await import('./commands/import.js')).importCommand,
+  },
   rehearsal: {
     summary: 'Show or accept what the rehearsal of changed tables has found',
     load: async () => (await import('./commands/rehearsal.js')).rehearsalCommand,

@@ -57,3 +57,23 @@ export function connectableUrl(url: string): string {
   const host = url.includes('//[::]:') && isInterfaceAddress('::1') ? '[::1]' : '127.0.0.1'
   return url.replace(/\/\/(0\.0\.0\.0|\[::\]):/, `//${host}:`)
 }
+
+/** One line on standard error that is rewritten in place. Without a terminal, a line after each `logEveryMs`. */
+export class ProgressLine {
+  readonly #everyMs: number
+  #shownAt = process.stderr.isTTY ? 0 : Date.now()
+
+  constructor(logEveryMs: number = Infinity) {
+    this.#everyMs = process.stderr.isTTY ? 100 : logEveryMs
+  }
+
+  show(text: string): void {
+    if (Date.now() - this.#shownAt < this.#everyMs) return
+    this.#shownAt = Date.now()
+    process.stderr.write(process.stderr.isTTY ? `\r${text}\x1b[K` : `${text}\n`)
+  }
+
+  clear(): void {
+    if (process.stderr.isTTY && this.#shownAt > 0) process.stderr.write('\r\x1b[K')
+  }
+}

@@ -52,3 +52,13 @@ export function exitNow(code: number): never {
 function reapOrphans(): void {
   if (attempt(loadBinding)?.reapOrphans() === false) setTimeout(reapOrphans, reapAgainMs).unref()
 }
+
+/** For a command that does not stop cleanly: calls `cleanUp` before a signal ends the process. */
+export function beforeInterrupt(cleanUp: () => void): void {
+  for (const signal of stopSignals) {
+    process.once(signal, () => {
+      cleanUp()
+      process.kill(process.pid, signal)
+    })
+  }
+}

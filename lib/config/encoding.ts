@@ -20,7 +20,7 @@ export function decodeText(bytes: Buffer): DecodedText {
 }
 
 /** Without a byte order mark, UTF-16 shows in the zero bytes of two leading ASCII characters. */
-function utf16Order(bytes: Buffer): 'little' | 'big' | undefined {
+export function utf16Order(bytes: Buffer): 'little' | 'big' | undefined {
   if (bytes.length % 2 !== 0) return undefined
   const start = bytes.toString('hex', 0, 4)
   if (/^(fffe|..00..00)/.test(start)) return 'little'

@@ -22,3 +22,8 @@ export function localOriginOf(request: IncomingMessage): string | undefined {
   const [origin, authority = ''] = /^https?:\/\/(.+)$/.exec(request.headers.origin ?? '') ?? []
   return hasLocalHost(request) && isLoopback(hostOf(authority)) ? origin : undefined
 }
+
+/** Only programs and the page of `hotpair dev` may use these. */
+export function isRowsPath(path: string): boolean {
+  return path === '/rows' || path === '/rows/import'
+}

@@ -12,7 +12,7 @@ import { admitOrigin, unauthorized } from '../service/http/access.js'
 import { problemOf, Refusal, respond } from '../service/http/responses.js'
 import { boundAddress, listen } from '../util/net.js'
 import type { Forwarder } from './forwarder.js'
-import { hasLocalHost, isOwnRequest, localOriginOf } from './origins.js'
+import { hasLocalHost, isOwnRequest, isRowsPath, localOriginOf } from './origins.js'
 import type { Reloader } from './reloader.js'
 
 export interface DevParts {
@@ -20,12 +20,19 @@ export interface DevParts {
   readonly forwarder: Forwarder
 }
 
-const pageFiles: ReadonlyMap<string, readonly [path: string, type: string]> = new Map([
+const pageFiles: ReadonlyMap<string, readonly [path: string, type: string]> = new Map<
+  string,
+  readonly [string, string]
+>([
   ['/', ['page/index.html', 'text/html']],
   ['/dev/main.js', ['page/main.js', 'text/javascript']],
   ['/dev/dev.css', ['page/dev.css', 'text/css']],
   ['/dev/page.css', ['../operator/page/page.css', 'text/css']],
+  ['/dev/grid.css', ['../operator/page/grid.css', 'text/css']],
   ['/dev/icon.svg', ['../operator/page/icon.svg', 'image/svg+xml']],
+  ...['page/grid', 'page/dom', 'text/cells', 'text/format'].map(
+    (name) => [`/dev/${name}.js`, [`../operator/${name}.js`, 'text/javascript']] as const,
+  ),
 ])
 
 const pageHeaders = {
@@ -79,7 +86,7 @@ async function route(
     return void response.writeHead(200, { ...pageHeaders, 'content-type': type }).end(bytes)
   }
   const isOfService = !path.startsWith('/dev/')
-  const origin = isOfService ? localOriginOf(request) : undefined
+  const origin = isOfService && !isRowsPath(path) ? localOriginOf(request) : undefined
   if (origin === undefined && !isOwnRequest(request))
     throw unauthorized(403, 'hotpair dev does not answer other sites or host names')
   if (origin !== undefined && admitOrigin(request, response, [origin])) return

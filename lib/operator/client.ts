@@ -3,6 +3,7 @@
  * peer. Every error names the address and the cause.
  */
 
+import { StringDecoder } from 'node:string_decoder'
 import type {
   EffectAction,
   EffectChange,
@@ -80,14 +81,15 @@ export class OperatorError extends PairError {
   }
 }
 
+const tokens = new WeakMap<OperatorClient, string | undefined>()
+
 /** A client of one member's operator server. Every method rejects with an `OperatorError`. */
 export class OperatorClient {
   readonly url: URL
-  readonly #token: string | undefined
 
   constructor(url: URL, token?: string) {
     this.url = url
-    this.#token = token
+    tokens.set(this, token)
   }
 
   /** The status of this member only. Times out after 2 s. */
@@ -115,15 +117,15 @@ export class OperatorClient {
     const connection = new AbortController()
     const timer = systemClock.setTimer(millis(defaultTimeoutMs), () => connection.abort())
     try {
-      const headers = this.#headers('text/event-stream')
+      const headers = headersOf(this, 'text/event-stream')
       const url = new URL(`/events?after=${after}`, this.url)
       const response = await fetch(url, { headers, signal: connection.signal })
       if (!response.ok || response.body === null) {
-        throw this.#responseError(response, parseJson(await response.text()))
+        throw responseError(this, response, parseJson(await response.text()))
       }
       return entryStream(response.body, connection)
     } catch (cause) {
-      throw cause instanceof OperatorError ? cause : this.#networkError(cause, defaultTimeoutMs)
+      throw cause instanceof OperatorError ? cause : networkError(this, cause, defaultTimeoutMs)
     } finally {
       timer.clear()
     }
@@ -183,7 +185,7 @@ export class OperatorClient {
     init: RequestInit = {},
     timeoutMs = defaultTimeoutMs,
   ): Promise<Body> {
-    const headers = this.#headers('application/json')
+    const headers = headersOf(this, 'application/json')
     if (init.body) headers.set('content-type', 'application/json')
     const timeout = timeoutSignal(timeoutMs)
     const signal = init.signal ? AbortSignal.any([init.signal, timeout]) : timeout
@@ -195,14 +197,14 @@ export class OperatorClient {
       response = await fetch(new URL(path, this.url), { ...init, headers, signal })
       text = await response.text()
     } catch (cause) {
-      throw this.#networkError(cause, timeoutMs)
+      throw networkError(this, cause, timeoutMs)
     } finally {
       keepAlive.clear()
     }
     const body = parseJson(text)
     // The server is this library, so the body is not validated.
     if (response.ok && body !== undefined) return body as Body
-    throw this.#responseError(response, body)
+    throw responseError(this, response, body)
   }
 
   /** Catches a wrong port at which some other service returns JSON. */
@@ -210,32 +212,58 @@ export class OperatorClient {
     if (typeof body === 'object' && body !== null && key in body) return body
     throw new OperatorError('ERR_HOTPAIR_OPERATOR', `${this.url.host} ${notAMember}`)
   }
+}
 
-  #headers(accept: string): Headers {
-    const headers = new Headers({ accept })
-    if (this.#token !== undefined) headers.set('authorization', `Bearer ${this.#token}`)
-    return headers
+/** Yields an answer in pieces. With a `body`, it is a POST. It waits for `silentMs` at a time. */
+export async function* fetchText(
+  client: OperatorClient,
+  path: string,
+  { silentMs, body }: { readonly silentMs: number; readonly body?: string },
+): AsyncGenerator<string> {
+  const connection = new AbortController()
+  const wait = () => systemClock.setTimer(millis(silentMs), () => connection.abort())
+  let timer = wait()
+  try {
+    const headers = headersOf(client, 'application/json, application/jsonl')
+    if (body) headers.set('content-type', 'application/json')
+    const init = { headers, signal: connection.signal, ...(body && { method: 'POST', body }) }
+    const response = await fetch(new URL(path, client.url), init)
+    if (!response.ok) throw responseError(client, response, parseJson(await response.text()))
+    const decoder = new StringDecoder()
+    for await (const chunk of response.body ?? []) {
+      timer.clear()
+      yield decoder.write(chunk)
+      timer = wait()
+    }
+  } catch (cause) {
+    throw cause instanceof OperatorError ? cause : networkError(client, cause, silentMs)
+  } finally {
+    timer.clear()
   }
+}
 
-  #responseError({ status }: Response, body: unknown): OperatorError {
-    const fields: { code?: unknown; message?: unknown } =
-      typeof body === 'object' && body !== null ? body : {}
-    // A newer member may use codes that this release does not know.
-    const code = isErrorCode(fields.code) ? fields.code : 'ERR_HOTPAIR_OPERATOR'
-    // The server does not distinguish a wrong token from a missing one, but the client can.
-    const isWrongToken = status === 401 && this.#token !== undefined
-    const reason = isWrongToken ? 'the token is wrong' : fields.message
-    const text =
-      typeof reason === 'string'
-        ? `refused the request: ${reason}`
-        : `${notAMember} (HTTP ${status})`
-    return new OperatorError(code, `${this.url.host} ${text}`, status)
-  }
+function headersOf(client: OperatorClient, accept: string): Headers {
+  const headers = new Headers({ accept })
+  if (tokens.get(client) !== undefined) headers.set('authorization', `Bearer ${tokens.get(client)}`)
+  return headers
+}
 
-  #networkError(cause: unknown, timeoutMs: number): OperatorError {
-    const message = `${this.url.host} ${describeNetworkError(cause, timeoutMs)}`
-    return new OperatorError('ERR_HOTPAIR_OPERATOR', message, undefined, cause)
-  }
+function responseError(client: OperatorClient, { status }: Response, body: unknown): OperatorError {
+  const fields: { code?: unknown; message?: unknown } =
+    typeof body === 'object' && body !== null ? body : {}
+  // A newer member may use codes that this release does not know.
+  const code = isErrorCode(fields.code) ? fields.code : 'ERR_HOTPAIR_OPERATOR'
+  // The server does not distinguish a wrong token from a missing one, but the client can.
+  const isWrongToken = status === 401 && tokens.get(client) !== undefined
+  const reason = isWrongToken ? 'the token is wrong' : fields.message
+  const text =
+    typeof reason === 'string' ? `refused the request: ${reason}` : `${notAMember} (HTTP ${status})`
+  return new OperatorError(code, `${client.url.host} ${text}`, status)
+}
+
+function networkError(client: OperatorClient, cause: unknown, timeoutMs: number): OperatorError {
+  const message = `${client.url.host} ${describeNetworkError(cause, timeoutMs)}`
+  return new OperatorError('ERR_HOTPAIR_OPERATOR', message, undefined, cause)
 }
 
 /** Parses server-sent events. Aborting `connection` ends `body`. */

@@ -33,6 +33,7 @@ export interface OperatorAct {
     | 'retry-effects'
     | 'cancel-effects'
     | 'accept-rehearsal'
+    | 'import-rows'
   /** For `retry-effects` and `cancel-effects`: which ones. */
   readonly filter?: EffectFilter
   /** For `force`: the member to promote. */

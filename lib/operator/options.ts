@@ -3,6 +3,7 @@
 import { ConfigError } from '../api/errors.js'
 import { isPortAsHost, parseListen } from '../config/addresses.js'
 import {
+  checkOneOf,
   checkString,
   checkToken,
   invalidValue,
@@ -33,6 +34,8 @@ export interface OperatorOptions {
    * refused requests. Use `logTo` for the pair's own events. Default: none.
    */
   readonly logger?: Logger
+  /** Lets operators read the rows of a service's tables, or also import rows. Default `'none'`. */
+  readonly rows?: 'none' | 'read' | 'write'
 }
 
 export interface OperatorSettings {
@@ -41,10 +44,11 @@ export interface OperatorSettings {
   readonly token: string | undefined
   readonly peer: URL | undefined
   readonly logger: Logger | undefined
+  readonly rows?: OperatorOptions['rows']
 }
 
 export const defaultListen = '127.0.0.1:7480'
-const optionNames: ReadonlySet<string> = new Set(['listen', 'token', 'peer', 'logger'])
+const optionNames: ReadonlySet<string> = new Set(['listen', 'token', 'peer', 'logger', 'rows'])
 
 /** Validates the options and fills in the defaults. Throws ConfigError. */
 export function operatorSettings(options: OperatorOptions = {}): OperatorSettings {
@@ -52,7 +56,8 @@ export function operatorSettings(options: OperatorOptions = {}): OperatorSetting
     throw invalidValue('options', 'must be an object', options)
   }
   rejectUnknownKeys(options, optionNames, '')
-  const { listen = defaultListen, token, peer, logger } = options
+  const { listen = defaultListen, token, peer, logger, rows } = options
+  if (rows !== undefined) checkOneOf('rows', rows, ['none', 'read', 'write'])
   const { host, port } = parseListen('listen', listen)
   if (token !== undefined) checkToken('token', token)
   else if (!isLocalHost(host)) {
@@ -61,7 +66,14 @@ export function operatorSettings(options: OperatorOptions = {}): OperatorSetting
   if (logger !== undefined && !isLogger(logger)) {
     throw invalidValue('logger', 'must have the methods info, warn and error', logger)
   }
-  return { host, port, token, logger, peer: peer === undefined ? undefined : parsePeer(peer) }
+  return {
+    host,
+    port,
+    token,
+    logger,
+    peer: peer === undefined ? undefined : parsePeer(peer),
+    ...(rows && { rows }),
+  }
 }
 
 /** Unlike `isLoopback` in lib/config, accepts non-canonical forms such as 127.000.000.001. */

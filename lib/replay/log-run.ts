@@ -106,6 +106,10 @@ export class LogRun {
     })
   }
 
+  get state(): unknown {
+    return this.#replica.current?.state
+  }
+
   noteNondeterminism(message: string): void {
     const calls = this.#summary.nondeterministicCalls
     if (calls.length < maxNondeterministicCalls) calls.push(message)

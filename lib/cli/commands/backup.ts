@@ -17,8 +17,9 @@ import { lastWrittenAt } from '../backup/folder-holder.js'
 import { probeMember } from '../backup/probe.js'
 import { missingFrames, type Warning } from '../backup/sync-check.js'
 import type { MemberSettings } from '../member-config.js'
-import { print, printError, printJson, printWarning } from '../output.js'
+import { ProgressLine, print, printError, printJson, printWarning } from '../output.js'
 import { localMemberSettings } from '../partitions-file.js'
+import { beforeInterrupt } from '../signals.js'
 
 const optionsUsage = `options:
   --config FILE      The settings of a member on this host, with "storage"
@@ -51,6 +52,9 @@ const restoreUsage = `usage: hotpair restore BACKUP --config FILE [--json]
 Copy BACKUP into the empty storage folder of a stopped member. The pair continues from it under a new
 history, unless the peer has a newer state. To go back in time, empty both folders first.
 
+A restored pair runs its timers and effects. To only read a table, use 'hotpair rows TABLE' with
+  --backup BACKUP
+
 ${optionsUsage}
 
 example:
@@ -61,8 +65,6 @@ exit codes:
   1  the folder is not empty or is in use, or BACKUP is missing, no backup, truncated, damaged, of a
      later format or of another pair
   2  invalid arguments or settings`
-
-const progressEveryMs = 100
 
 interface Options {
   readonly path: string
@@ -102,12 +104,7 @@ async function copyToBackup(options: Options, onProgress: OnProgress): Promise<O
   const { member } = place.head
   if (existsSync(path)) throw new Error(`${path} already exists; nothing was written`)
   const temporary = `${path}.${randomBytes(4).toString('hex')}.tmp`
-  for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-    process.once(signal, () => {
-      rmSync(temporary, { force: true })
-      process.kill(process.pid, signal)
-    })
-  }
+  beforeInterrupt(() => rmSync(temporary, { force: true }))
   const { warning, status } = await probeMember(settings, place.folder)
   const writtenAt = lastWrittenAt(place.folder)
   const lastWrite = writtenAt === undefined ? undefined : `last written ${timeAndAge(writtenAt)}`
@@ -146,7 +143,9 @@ async function runCopy(name: keyof typeof commands, args: readonly string[]): Pr
   const { path, place, isJson } = options
   const progress = new ProgressLine()
   try {
-    const outcome = await copy(options, progress.show).finally(() => progress.clear())
+    const outcome = await copy(options, (bytes, total) =>
+      progress.show(`${percent(bytes / total)} of ${size(total)}`),
+    ).finally(() => progress.clear())
     const { contents, warnings, details, remark } = outcome
     const { frames, dataAt } = contents
     const { size: bytes } = statSync(path)
@@ -200,20 +199,5 @@ function parseOptions(name: keyof typeof commands, args: readonly string[]): Opt
     isPartition: values.partition !== undefined,
     isJson: values.json,
     requiresCurrent,
-  }
-}
-
-/** One line on standard error that is rewritten in place, if that is a terminal. */
-class ProgressLine {
-  #shownAt = 0
-
-  readonly show = (bytes: number, totalBytes: number): void => {
-    if (!process.stderr.isTTY || Date.now() - this.#shownAt < progressEveryMs) return
-    this.#shownAt = Date.now()
-    process.stderr.write(`\r${percent(bytes / totalBytes)} of ${size(totalBytes)}\x1b[K`)
-  }
-
-  clear(): void {
-    if (this.#shownAt > 0) process.stderr.write('\r\x1b[K')
   }
 }

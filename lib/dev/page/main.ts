@@ -64,6 +64,9 @@ function render({ module, condition, error = '', pair, log }: DevStatus): void {
   }
   show('name', { commands: pair.commands, queries: pair.queries }, drawNames)
   show('state', pair.state)
+  byId('state').hidden = pair.hasTables
+  byId('grid').hidden = !pair.hasTables
+  if (pair.hasTables && condition === 'running') byId('grid').dispatchEvent(new Event('refresh'))
   show('pending', `timers: ${pair.timers}, pending effects: ${pair.effects}`)
 }
 

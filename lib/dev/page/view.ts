@@ -8,6 +8,7 @@ export interface PairView {
   readonly queries: readonly string[]
   /** Shortened, for people to read. */
   readonly state: string
+  readonly hasTables: boolean
   readonly timers: number
   readonly effects: number
 }

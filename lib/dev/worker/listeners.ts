@@ -8,6 +8,7 @@ import { SocketLink } from '../../calls/socket-link.js'
 import { ServiceClient } from '../../client/client.js'
 import { defaultTimeoutMs } from '../../client/options.js'
 import { parseLimits } from '../../config/index.js'
+import { serveRows } from '../../operator/http/rows.js'
 import { systemClock } from '../../runtime/clock.js'
 import type { ParsedService } from '../../service/definition.js'
 import { Backlog } from '../../service/gateway/events/backlog.js'
@@ -20,7 +21,7 @@ import { WebCalls } from '../../service/http/web-calls.js'
 import type { MemberId } from '../../util/branded.js'
 import { boundAddress, listen } from '../../util/net.js'
 import type { WorkerPorts } from '../messages.js'
-import { isOwnRequest } from '../origins.js'
+import { isOwnRequest, isRowsPath } from '../origins.js'
 import { type DevPair, devPairName } from './pair.js'
 
 export type Guards = Pick<HttpTarget, 'hooks' | 'credentials' | 'canWatch'>
@@ -31,9 +32,17 @@ export async function openListeners(
   guards: Guards,
 ): Promise<WorkerPorts> {
   const handler = createHttpHandler(httpTargetOf(pair, service, guards))
-  const http = createHttpServer((request, response) =>
-    isOwnRequest(request) ? handler(request, response) : response.writeHead(403).end(),
-  )
+  const http = createHttpServer((request, response) => {
+    const { url = '' } = request
+    if (!isOwnRequest(request)) response.writeHead(403).end()
+    else if (!isRowsPath(url.split('?', 1).join())) handler(request, response)
+    else
+      void pair
+        .rowsControl()
+        .then((control) =>
+          serveRows(response, new URL(url, 'http://dev'), { access: 'write', control }),
+        )
+  })
   // `hotpair dev` could otherwise send a call on a connection that is being closed.
   http.keepAliveTimeout = 0
   const clients = createServer((socket) => {

@@ -6,6 +6,7 @@
 import { randomUUID } from 'node:crypto'
 import { PairError } from '../../api/errors.js'
 import type { App } from '../../api/options.js'
+import type { RowsControl } from '../../api/rows.js'
 import type { Link, LinkHandler } from '../../calls/link.js'
 import type { UntimedEvent } from '../../ports/runtime.js'
 import { systemClock } from '../../runtime/clock.js'
@@ -95,7 +96,7 @@ export class DevPair {
   }
 
   get view(): PairView {
-    const { commands, queries } = this.#options.kept.service
+    const { commands, queries, tables } = this.#options.kept.service
     const { current, frames = 0, timers } = this.primary?.server.replica ?? {}
     if (current && frames !== this.#shown.frames)
       this.#shown = { frames, text: stateText(current.state) }
@@ -106,6 +107,7 @@ export class DevPair {
       commands: [...commands.keys()],
       queries: [...queries.keys()],
       state: this.#shown.text,
+      hasTables: tables !== undefined,
       timers: timers?.list().entries.length ?? 0,
       effects: bookkeepingOf(current?.state)?.effects?.pending.size ?? 0,
     }
@@ -158,6 +160,20 @@ export class DevPair {
       this.#pair.kill(primary.id)
     }
     await this.#until(() => this.primary?.id === peerOf(primary.id), 5_000)
+  }
+
+  /** That of the primary. An import is answered once it is saved. */
+  async rowsControl(): Promise<RowsControl | undefined> {
+    await this.#until(() => this.primary !== undefined)
+    const control = this.#sites.get(this.primary?.id ?? 'a')?.gateway.rows?.control
+    return (
+      control && {
+        list: () => control.list(),
+        export: (...args) => control.export(...args),
+        import: (...args) =>
+          control.import(...args).then((answer) => this.#mayActOutside().then(() => answer)),
+      }
+    )
   }
 
   /** Connects `link` to the member `id`, and calls `reset` if that is down or is killed. */

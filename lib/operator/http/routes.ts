@@ -5,8 +5,6 @@
 
 import { readFile } from 'node:fs/promises'
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { ConfigError, isPairError, reasonOf } from '../../api/errors.js'
-import { decodeText } from '../../config/encoding.js'
 import type { ClockPort } from '../../ports/clock.js'
 import { millis } from '../../util/branded.js'
 import type { EventLog } from '../event-log.js'
@@ -23,8 +21,10 @@ import {
 } from '../status.js'
 import type { Authorizer, Refusal, RefusalLog } from './auth.js'
 import type { EffectsHandler } from './effects.js'
+import { readJson, sendError, sendJson } from './json.js'
 import type { PeerProxy } from './peer-proxy.js'
-import { jsonHeaders, sendSlowJson, streamEvents } from './streams.js'
+import { type RowsParts, serveRows } from './rows.js'
+import { sendSlowJson, streamEvents } from './streams.js'
 import { parseSwitchoverRequest, type SwitchoverHandler } from './switchover.js'
 
 interface RouterParts {
@@ -35,6 +35,7 @@ interface RouterParts {
   readonly authorizer: Authorizer
   readonly refusalLog: RefusalLog
   readonly peer: PeerProxy
+  readonly rows: RowsParts
   readonly effects: EffectsHandler
   readonly switchovers: SwitchoverHandler
   acceptRehearsal(body: unknown, by: string | undefined): Promise<unknown>
@@ -52,6 +53,8 @@ const methods: ReadonlyMap<string, 'GET' | 'POST'> = new Map([
   ['/effects/retry', 'POST'],
   ['/effects/cancel', 'POST'],
   ['/rehearsal/accept', 'POST'],
+  ['/rows', 'GET'],
+  ['/rows/import', 'POST'],
 ])
 
 const refusalMessages: Readonly<Record<Refusal, string>> = {
@@ -88,14 +91,12 @@ export class Router {
     this.#metrics = new Metrics(parts.eventLog, () => this.#memberStatus())
   }
 
-  /** Never rejects: a `ConfigError` becomes a 400 response, another `PairError` a 409, the rest a 500. */
+  /** Never rejects. */
   async handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     try {
       await this.#handle(request, response)
     } catch (error) {
-      const code = isPairError(error) ? error.code : undefined
-      const status = error instanceof ConfigError ? 400 : 409
-      sendJson(response, code === undefined ? 500 : status, { code, message: reasonOf(error) })
+      sendError(response, error)
     }
   }
 
@@ -145,6 +146,9 @@ export class Router {
         return this.#host(response, query)
       case '/effects':
         return sendJson(response, 200, await this.#parts.effects.list(query))
+      case '/rows':
+      case '/rows/import':
+        return serveRows(response, url, this.#parts.rows)
       default:
         return this.#post(request, response, path)
     }
@@ -192,12 +196,8 @@ export class Router {
   }
 
   async #post(request: IncomingMessage, response: ServerResponse, path: string): Promise<void> {
-    // Another site cannot send this content type without a CORS preflight.
-    if (!request.headers['content-type']?.startsWith('application/json')) {
-      return sendJson(response, 415, { message: 'the body must be application/json' })
-    }
-    const read = await readJson(request)
-    if (typeof read === 'string') return sendJson(response, 400, { message: read })
+    const read = await readJson(response, maxBodyBytes)
+    if (read === undefined) return
     const by = request.socket.remoteAddress
     if (path === '/rehearsal/accept')
       return sendJson(response, 200, await this.#parts.acceptRehearsal(read.value, by))
@@ -245,23 +245,4 @@ async function readPageFile(path: string): Promise<{ type: string; bytes: Buffer
   } catch {
     return undefined
   }
-}
-
-/** The value in the body, or why it is invalid. */
-async function readJson(body: IncomingMessage): Promise<{ value: unknown } | string> {
-  let bytes = Buffer.alloc(0)
-  for await (const chunk of body) {
-    bytes = Buffer.concat([bytes, chunk])
-    if (bytes.length > maxBodyBytes) return `the body is too large: at most ${maxBodyBytes} bytes`
-  }
-  try {
-    return { value: JSON.parse(decodeText(bytes).text) }
-  } catch {
-    return 'the body must be a JSON object'
-  }
-}
-
-function sendJson(response: ServerResponse, status: number, body: unknown): void {
-  if (response.headersSent) return void response.end()
-  response.writeHead(status, jsonHeaders).end(`${JSON.stringify(body)}\n`)
 }

@@ -6,8 +6,10 @@
 import { createServer, type Server } from 'node:http'
 import { ClosedError } from '../../api/errors.js'
 import type { Member } from '../../api/member.js'
+import { rowsControl } from '../../api/rows.js'
 import { systemClock as clock } from '../../runtime/clock.js'
 import { type Address, boundAddress, formatAddress, listen } from '../../util/net.js'
+import { RepeatFilter } from '../../util/repeat-filter.js'
 import { OperatorClient } from '../client.js'
 import { EventLog } from '../event-log.js'
 import { logActions } from '../log.js'
@@ -30,7 +32,7 @@ export interface Operator {
 }
 
 const serverOptions = {
-  // A request is a few hundred bytes.
+  // A request is a few hundred bytes, or a batch of an import.
   requestTimeout: 5_000,
   // By default, Node.js enforces that timeout only every 30 s.
   connectionsCheckingInterval: 1_000,
@@ -77,11 +79,12 @@ class OperatorServer implements Operator {
   readonly #server: Server
   #closing: Promise<void> | undefined
 
-  constructor(member: ServedMember, { token, peer }: OperatorSettings, eventLog: EventLog) {
+  constructor(member: ServedMember, { token, peer, rows }: OperatorSettings, eventLog: EventLog) {
     const peerClient = peer && new OperatorClient(peer, token)
     this.#eventLog = eventLog
     this.#heartbeats = new RecentHeartbeats(member, clock)
     this.#refusalLog = new RefusalLog(eventLog, clock)
+    const imports = new RepeatFilter()
     const router = new Router({
       member,
       clock,
@@ -90,6 +93,15 @@ class OperatorServer implements Operator {
       authorizer: new Authorizer(token, peer, clock),
       refusalLog: this.#refusalLog,
       peer: new PeerProxy(peerClient, clock),
+      rows: {
+        access: rows,
+        control: Reflect.get(member, rowsControl),
+        onImport(table, by) {
+          const reason = `table ${JSON.stringify(table)}`
+          if (imports.admits(`${by} ${table}`, clock.now()))
+            eventLog.recordAction({ at: clock.wall(), what: 'import-rows', by, reason })
+        },
+      },
       effects: new EffectsHandler({ member, eventLog, peerClient, clock }),
       acceptRehearsal: (body, by) =>
         acceptRehearsal({ member, eventLog, peerClient, clock }, body, by),

@@ -4,6 +4,7 @@ import { Client, RefusedError, TokenError, UnreachableError } from './client.js'
 import { monotonicMs, sleep } from './clock.js'
 import { find } from './dom.js'
 import { EventList } from './events.js'
+import { RowGrid } from './grid.js'
 import { Page } from './page.js'
 import { SwitchoverDialog } from './switchover-dialog.js'
 import { promptForToken, storedToken } from './token-dialog.js'
@@ -17,6 +18,11 @@ const page = new Page(client)
 const events = new EventList(client)
 const switchover = new SwitchoverDialog(client)
 find(document, '#switch').addEventListener('click', () => void switchover.open())
+const grid = find(document, 'row-grid', RowGrid)
+grid.source = client
+find(document, '#tables details').addEventListener('toggle', () =>
+  grid.dispatchEvent(new Event('refresh')),
+)
 
 /** Returns the delay until the next poll, in milliseconds. */
 async function poll(): Promise<number> {

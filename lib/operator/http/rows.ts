@@ -1,0 +1,123 @@
+/** Handles `GET /rows` and `POST /rows/import` (docs/HTTP.md#rows), also for `hotpair dev`. */
+
+import { once } from 'node:events'
+import type { ServerResponse } from 'node:http'
+import { asPairError, ConfigError, PairError } from '../../api/errors.js'
+import {
+  type ImportBatch,
+  type RowQuery,
+  type RowsControl,
+  rowQueryFlags,
+  rowQueryTexts,
+  rowsFormat,
+} from '../../api/rows.js'
+import {
+  checkBoolean,
+  checkNumber,
+  checkObject,
+  checkOneOf,
+  checkString,
+  rejectUnknownKeys,
+} from '../../config/check.js'
+import type { OperatorOptions } from '../options.js'
+import { readJson, sendError, sendJson } from './json.js'
+
+/** A client that reads nothing for this long loses its snapshot. */
+const idleMs = 600_000
+/** Besides one record of the greatest length. */
+const batchBytes = 4 * 1_048_576
+const linesHeaders = {
+  'content-type': 'application/jsonl; charset=utf-8',
+  'cache-control': 'no-store',
+}
+const parameters: ReadonlySet<string> = new Set([
+  'table',
+  'limit',
+  ...rowQueryTexts,
+  ...rowQueryFlags,
+])
+
+export interface RowsParts {
+  readonly access: OperatorOptions['rows']
+  /** Undefined without tables. */
+  readonly control: RowsControl | undefined
+  /** Called before each batch is written, with the client's address. */
+  onImport?(table: string, by: string | undefined): void
+}
+
+/** The caller has authorized the request. Never rejects. */
+export async function serveRows(
+  response: ServerResponse,
+  url: URL,
+  parts: RowsParts,
+): Promise<void> {
+  const { access, control } = parts
+  const needed = url.pathname === '/rows' ? 'read' : 'write'
+  if (access !== needed && access !== 'write') {
+    const message = `operators may not ${needed} rows; set operator.rows to "${needed}" on both members`
+    return sendJson(response, 403, { code: 'ERR_HOTPAIR_UNAUTHORIZED', message })
+  }
+  const closed = new AbortController()
+  response.setTimeout(idleMs, () => response.destroy()).once('close', () => closed.abort())
+  const { signal } = closed
+  try {
+    if (control === undefined)
+      throw new PairError('ERR_HOTPAIR_OPERATOR', 'this pair has no tables')
+    if (needed === 'write') {
+      const body = await readJson(response, batchBytes + 2 * control.list().maxRecordLength)
+      if (body === undefined) return
+      const batch = parseBatch(body.value)
+      if (!batch.isDryRun) parts.onImport?.(batch.table, response.socket?.remoteAddress)
+      return sendJson(response, 200, await control.import(batch, signal))
+    }
+    if (url.search === '') return sendJson(response, 200, control.list())
+    const sink = (lines: string) => {
+      if (!response.headersSent) response.writeHead(200, linesHeaders)
+      return response.writableEnded || response.write(lines)
+        ? undefined
+        : once(response, 'drain', { signal })
+    }
+    await control.export(parseQuery(url.searchParams), sink, signal)
+    response.end()
+  } catch (error) {
+    if (!response.headersSent) return sendError(response, error)
+    const { code, message } = asPairError(error, 'ERR_HOTPAIR_OPERATOR')
+    response.end(`${JSON.stringify({ end: { failure: { code, message } } })}\n`)
+  }
+}
+
+function parseQuery(search: URLSearchParams): RowQuery {
+  const given = Object.fromEntries(search)
+  const { table, limit } = given
+  rejectUnknownKeys(given, parameters, '')
+  const flagOf = (name: string) =>
+    checkOneOf(name, given[name] ?? 'false', ['true', 'false']) === 'true'
+  return {
+    ...given,
+    ...Object.fromEntries(rowQueryFlags.map((name) => [name, flagOf(name)])),
+    table: checkString('table', table, 1, 64),
+    limit: limit === undefined ? undefined : checkNumber('limit', Number(limit), 1, 2 ** 48, true),
+  }
+}
+
+function parseBatch(body: unknown): ImportBatch {
+  const names = ['format', 'table', 'isDryRun', 'keys', 'columns', 'separator', 'records']
+  const { format, table, isDryRun, keys, columns, separator, records } = checkObject<ImportBatch>(
+    'body',
+    body,
+    names,
+  )
+  const isTexts = (list: unknown): list is readonly string[] =>
+    Array.isArray(list) && list.every((each) => typeof each === 'string')
+  checkNumber('format', format, rowsFormat, rowsFormat, true)
+  if (!isTexts(keys) || !isTexts(records) || (columns !== undefined && !isTexts(columns)))
+    throw new ConfigError('body', 'keys, columns and records must be arrays of strings')
+  if (columns?.includes('__proto__'))
+    throw new ConfigError('columns', 'no column can be named __proto__')
+  return {
+    ...{ format: rowsFormat, keys, columns, records },
+    table: checkString('table', table, 1, 64),
+    separator: columns && checkString('separator', separator, 1, 1),
+    isDryRun: checkBoolean('isDryRun', isDryRun),
+  }
+}
