@@ -124,6 +124,7 @@ export class ChainWorkload implements Workload<State> {
     await world.until(() => pair.isPaired && pair.members.every(isRepaired), 60_000)
     await this.tables?.finish()
     this.tables?.checkStock()
+    this.tables?.checkHolds()
     const states = pair.members.flatMap((member) => world.stateOf(member) ?? [])
     judge.atEnd(states, settings.kind === 'service', world.sink.streams)
     // The clients' records cannot tell which of two states has answered.
@@ -167,6 +168,7 @@ export class ChainWorkload implements Workload<State> {
         process,
         random: this.#random,
         report,
+        sleep: (ms) => new Promise((resolve) => this.#world.clock.setTimer(ms, resolve)),
       })
     }
     return serviceOf(name, {

@@ -68,7 +68,8 @@ export class Auditors implements Load {
     const seen = this.#seen
     try {
       const choice = this.#random()
-      if (choice < 0.5) await this.#read(client, seen)
+      if (choice < 0.1) await this.#readLong(client, seen)
+      else if (choice < 0.5) await this.#read(client, seen)
       else await (choice < 0.75 ? this.#refuse(client) : this.#draw(client))
     } catch ({ code, message }) {
       const mayBeEvicted = settings.isTight || judge.newHistories > 0
@@ -84,6 +85,14 @@ export class Auditors implements Load {
     if (entry) seen.push(entry)
     else if (known && seen === this.#seen)
       this.#world.judge.report('S2', `a read by index is stale: it lacks ${known.id}`)
+  }
+
+  async #readLong(client, seen): Promise<void> {
+    const known = seen.at(-1)
+    const entry = await client.query('audit', 150 * this.#random())
+    if (entry) seen.push(entry)
+    if (known && seen === this.#seen && !(entry?.position >= known.position))
+      this.#world.judge.report('S2', `a long query is stale: it lacks ${known.id}`)
   }
 
   async #draw(client): Promise<void> {

@@ -37,8 +37,27 @@ function forgetKeyTimes(replay, root, outcome, process) {
   for (const entry of root.tables.keys.values()) entry.at = 0
 }
 
+/** A long query reads the live store. */
+function forkNothing(execute, root, process) {
+  const { store } = root.rows.database
+  const own = (name) => store[name].bind?.(store) ?? store[name]
+  store.fork = () => new Proxy({}, { get: (_, name) => (name === 'close' ? () => {} : own(name)) })
+  return execute(root, process)
+}
+
+/** `onExpire` does not run for the rows that have become due during a failover. */
+function skipLateExpiry(execute, root, process) {
+  const { expires } = root.rows.database.schema.get('holds')
+  expires.own ??= expires.onExpire
+  expires.onExpire = (tables, entry, ctx) =>
+    ctx.now - entry[1].until > 100 || expires.own(tables, entry, ctx)
+  return execute(root, process)
+}
+
 export const tableCanaries: Readonly<Record<string, Canary>> = {
   'recovery-reruns-handlers': { breaks: 'S2', mode: 'tables', wraps: { app: rerunInRecovery } },
+  'long-query-without-snapshot': { breaks: 'S5', ...replacing('execute', forkNothing) },
+  'late-expiry-skipped': { breaks: 'S5', ...replacing('execute', skipLateExpiry) },
   'index-entry-kept': { breaks: 'S5', ...replacing('execute', keepIndexEntries) },
   'standby-bookkeeping-altered': { breaks: 'S5', ...replacing('replay', forgetKeyTimes) },
   'snapshot-left-open': {

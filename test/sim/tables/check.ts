@@ -8,6 +8,7 @@ import { catalogSpace, isReady, keptSpace, readCatalog } from '#lib/tables/catal
 import { encodeField } from '#lib/tables/keys.js'
 import { decodeRow } from '#lib/tables/rows.js'
 import type { World } from '../world.js'
+import { hasHold } from './service.js'
 import { entriesOf } from './view.js'
 
 type Member = SimMember<unknown>
@@ -36,6 +37,8 @@ export class TableCheck {
       open.add(held)
       held.close = () => open.delete(held) && close()
       held[copy] = () => track(take(), 'clone')
+      const fork = held.fork?.bind(held)
+      if (fork) held.fork = () => track(fork(), 'snapshot')
       return held
     }
     this.#open.set(member, open)
@@ -98,6 +101,19 @@ export class TableCheck {
     const view = this.#world.stateOf()
     const sum = view.rowsOf('stock').reduce((all, [, row]) => all + row.amount / row.format, 0)
     if (sum !== view.moves) findings.report('S2', `the stock has ${sum} of ${view.moves} moves`)
+  }
+
+  /** Each has expired, and only once. */
+  checkHolds(): void {
+    const { pair, findings } = this.#world
+    if (!rootOf(pair.primary).rows) return
+    const view = this.#world.stateOf()
+    const expected = view
+      .rowsOf('entries')
+      .flatMap(([key, { fee }]) => (hasHold(fee) ? [[key, 1]] : []))
+    if (view.rowsOf('holds').length > 0) findings.report('S6', 'a hold has not expired')
+    else if (!isDeepStrictEqual(view.rowsOf('released'), expected))
+      findings.report('S2', 'a hold has expired twice, or without onExpire')
   }
 
   get #areLevel(): boolean {

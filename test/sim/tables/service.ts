@@ -5,7 +5,7 @@
  * Deployments change the indexes and the format of `stock`, which most handlers use.
  */
 
-import { event, table } from 'hotpair/service'
+import { event, longQuery, table } from 'hotpair/service'
 import type { ProcessContext } from '#lib/api/options.js'
 import { parseService } from '#lib/service/definition.js'
 import { wrappedHandler } from '#lib/service/fingerprint.js'
@@ -18,6 +18,8 @@ export const noTotals = {
   ...{ count: 0, hash: 0, now: 0, timersSet: 0, timersFired: 0 },
   ...{ calls: 0, moves: 0 },
 }
+
+export const hasHold = (fee: number) => fee % 4 === 0
 
 const serial = { fields: ['serial'], unique: true }
 
@@ -40,6 +42,7 @@ interface Parts {
   /** Shared by the members, so that it never gives two runs the same value. */
   random(): number
   report(text: string): void
+  sleep(ms: number): Promise<void>
 }
 
 export function tableServiceOf(name: keyof typeof tableReleases, parts: Parts) {
@@ -52,6 +55,10 @@ export function tableServiceOf(name: keyof typeof tableReleases, parts: Parts) {
     tables: {
       ...{ totals: table(), slots: table(), orders: table(), ...(hasNotes && { notes: table() }) },
       entries: table({ indexes: { id: { fields: ['id'], unique: true } } }),
+      holds: table({
+        expires: { field: 'until', onExpire: (...args) => handlers.release(...args) },
+      }),
+      released: table(),
       stock: table({ indexes, ...(format > 1 && { version: format, migrate }) }),
     },
     events: { ids: event(), fees: event() },
@@ -65,6 +72,7 @@ export function tableServiceOf(name: keyof typeof tableReleases, parts: Parts) {
     ...(command !== 'append' && { renamed: { append: command } }),
     queries: {
       length: (tables) => handlers.length(tables),
+      audit: longQuery((tables, ms) => handlers.audit(tables, ms)),
       slot: ({ slots }, slot) => slots.get(slot),
       last: ({ entries }) => [...entries.values({ reverse: true, limit: 1 })][0],
       entry: ({ entries }, id) => entries.by('id').get(id),
@@ -104,7 +112,7 @@ class Handlers {
     this.#parts = parts
   }
 
-  append({ totals, entries, slots, stock, notes }, id: string, ctx) {
+  append({ totals, entries, slots, stock, notes, holds }, id: string, ctx) {
     const sums = { ...(totals.get('all') ?? noTotals) }
     const fee = (this.#release.minFee ?? 1) + this.#below(2 ** 30)
     const position = ++sums.calls
@@ -116,6 +124,8 @@ class Handlers {
     if (!notes?.delete(fee % 8)) notes?.set(fee % 8, new Map([[id, BigInt(fee)]]))
     if (fee % 16 === 1) ctx.setTimer('flaky', fee % 200)
     if (fee % 16 === 2) ctx.clearTimer('flaky')
+    const until = ctx.now + (fee % 300)
+    if (hasHold(fee)) holds.set(position, { until: position % 2 === 0 ? until : new Date(until) })
     // Last, so that a wait for an index has the most to undo.
     if (fee % 3 === 0) unlessOutdated(() => this.#move(stock, sums))
     totals.set('all', sums)
@@ -128,6 +138,32 @@ class Handlers {
     this.#parts.process(sums, input, ctx, this.#below(2 ** 30))
     this.#move(stock, sums)
     totals.set('all', sums)
+  }
+
+  release({ released, stock }, [position, { until }], ctx): void {
+    if (ctx.now < until) this.#parts.report(`the hold ${position} has expired early`)
+    released.update(position, (count) => count + 1, 0)
+    if (position % 3 === 0) unlessOutdated(() => this.#lookUp(stock))
+  }
+
+  /** Returns the last entry. All tables must be those of one frame, although it sleeps between them. */
+  async audit({ entries, totals, holds, released, stock }, ms: number) {
+    const { report, sleep } = this.#parts
+    const last = []
+    for await (const entry of entries.values({ reverse: true, limit: 40 })) last.push(entry)
+    const wereHeld = last.map(({ position }) => Number(holds.has(position)))
+    await sleep(ms)
+    unlessOutdated(() => {
+      if (this.#release.indexes.place && stock.by('place').count() !== stock.size)
+        report('a long query has read an incomplete index')
+    })
+    if (last.length > 0 && totals.get('all').calls !== last[0].position)
+      report('a long query has seen a later call')
+    for (const [at, { position, fee }] of last.entries()) {
+      if (wereHeld[at] + (released.get(position) ?? 0) !== Number(hasHold(fee)))
+        report(`a long query finds the hold ${position} lost or repeated`)
+    }
+    return last[0]
   }
 
   fail(tables, ctx): never {
