@@ -1,12 +1,13 @@
 /** Two `hotpair run` processes and a witness on loopback. They and their folder end with this process. */
 
-import { type ChildProcess, spawn } from 'node:child_process'
+import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
 import type { MemberId } from 'hotpair'
 import { freePorts } from '../demo/ports.js'
 import { until } from '../demo/until.js'
@@ -62,7 +63,7 @@ export function start(member: MemberId, release: Release): Promise<void> {
     // With 'interval', a kill of both members could undo answered calls.
     storage: { folder: `data-${member}`, sync: 'always' },
     service: { listen: listen[member] },
-    operator: { listen: operator[member] },
+    operator: { listen: operator[member], rows: 'write' },
     // All processes share one machine. A kill is still noticed at once.
     windowMs: 3_000,
     hangAfterMs: 5_000,
@@ -74,6 +75,14 @@ export function start(member: MemberId, release: Release): Promise<void> {
 export async function stop(member: MemberId, signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
   const child = running.get(member)
   if (child?.kill(signal)) await once(child, 'exit')
+}
+
+/** Resolves with what `hotpair import` has printed. */
+export async function importCsv(table: string, lines: readonly string[]): Promise<string> {
+  const path = join(folder, `${table}.csv`)
+  writeFileSync(path, lines.join('\n'))
+  const args = [cli, 'import', table, path, '--key', 'id', '--url', operator.a, '--url', operator.b]
+  return (await promisify(execFile)(process.execPath, args)).stdout.trim()
 }
 
 export async function roles(): Promise<Roles> {

@@ -31,3 +31,17 @@ export function expectedReport(flights: readonly Added[], release: Release): obj
   const around = sorted.filter((flight) => kmOf(flight) >= 990 && kmOf(flight) < 1_010)
   return { ...report, around1000Km: around.sort((a, b) => kmOf(a) - kmOf(b)).map(idOf) }
 }
+
+export function expectedPunctuality(flights: readonly Flight[]): object {
+  const hours = new Set(flights.map(({ time }) => Math.floor(time)))
+  const figuresOf = (hour: number) => {
+    const all = flights.filter(({ time }) => time >= hour && time < hour + 1)
+    return { flights: all.length, late: all.filter(({ delay }) => delay > 14).length }
+  }
+  return new Map(Array.from(hours, (hour) => [hour, figuresOf(hour)]))
+}
+
+export function expectedLongest(flights: readonly Flight[]): object {
+  const rows = flights.map((flight, id) => ({ id, ...flight }))
+  return rows.sort((a, b) => b.distance - a.distance || b.id - a.id)
+}

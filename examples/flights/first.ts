@@ -3,6 +3,7 @@
 import { randomBytes } from 'node:crypto'
 import { defineService, table } from 'hotpair/service'
 import { z } from 'zod'
+import { history, historyQueries } from './history.js'
 
 const flight = z.object({
   /** In minutes. */
@@ -22,6 +23,7 @@ export const service = defineService({
       indexes: { delay: ['delay'] },
     }),
     delayByHour: table({ key: z.int(), row: z.number() }),
+    history,
   },
   commands: {
     add: ({ flights, delayByHour }, batch: Flight[]) =>
@@ -33,6 +35,7 @@ export const service = defineService({
       }),
   },
   queries: {
+    ...historyQueries,
     get: ({ flights }, ids: string[]) => ids.map((id) => flights.get(id)),
     report: ({ flights, delayByHour }) => ({
       count: flights.size,

@@ -10,6 +10,7 @@ import { connect } from 'hotpair/client'
 import { flights, loadRecords } from '../demo/records.js'
 import {
   endpoints,
+  importCsv,
   type Release,
   type Roles,
   roles,
@@ -17,7 +18,13 @@ import {
   startWitness,
   stop,
 } from './deployment.js'
-import { type Added, expectedReport, expectedRow } from './expected.js'
+import {
+  type Added,
+  expectedLongest,
+  expectedPunctuality,
+  expectedReport,
+  expectedRow,
+} from './expected.js'
 import type { Flight, service as first } from './first.js'
 import type { service as second } from './second.js'
 
@@ -27,7 +34,8 @@ if (!Number.isInteger(count) || count < 1_000 || count > records.length) {
   console.error(`usage: npm run flights -- [COUNT from 1000 to ${records.length}]`)
   process.exit(2)
 }
-const waiting = records.slice(0, count).map((line): Flight => JSON.parse(line))
+const all = records.slice(0, count).map((line): Flight => JSON.parse(line))
+const waiting = [...all]
 const added: Added[] = []
 let release: Release = 'first'
 
@@ -79,6 +87,29 @@ async function compare(): Promise<void> {
   }
 }
 
+/** The primary is killed during the reports, and between the first two pages. */
+async function readHistory(): Promise<void> {
+  const before = await roles()
+  let page = await client.query('longest')
+  const reports = Array.from({ length: 8 }, () => client.query('punctuality'))
+  await Promise.race(reports)
+  await killPrimary(before)
+  const expected = expectedPunctuality(all)
+  for (const report of reports) deepStrictEqual(await report, expected)
+  const rows = [...page.rows]
+  while (page.cursor !== undefined) {
+    page = await client.query('longest', page.cursor)
+    rows.push(...page.rows)
+  }
+  deepStrictEqual(
+    rows.map(([, row]) => row),
+    expectedLongest(all),
+  )
+  console.log(
+    `through a kill: the long query and the pages of ${rows.length} rows equal those of one process`,
+  )
+}
+
 startWitness()
 await startBoth()
 const client = await connect<typeof first | typeof second>({ endpoints, timeoutMs: 60_000 })
@@ -94,4 +125,7 @@ for (const [name, step] of steps) {
   await compare()
   console.log(`after ${name}: ${added.length} flights, and the answers equal those of one process`)
 }
+const lines = all.map(({ delay, distance, time }, id) => [id, delay, distance, time].join())
+console.log(await importCsv('history', ['id,delay,distance,time', ...lines]))
+await readHistory()
 process.exit()

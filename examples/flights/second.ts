@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { defineService, table } from 'hotpair/service'
 import { z } from 'zod'
 import type { Flight } from './first.js'
+import { history, historyQueries } from './history.js'
 
 function toMetric({ distance, ...rest }: Flight & { addedAt: number }) {
   return { ...rest, km: Math.round(distance * 1.609344) }
@@ -19,6 +20,7 @@ export const service = defineService({
       migrate: { 2: toMetric },
     }),
     delayByHour: table({ key: z.int(), row: z.number() }),
+    history,
   },
   commands: {
     add({ flights, delayByHour }, batch: Flight[]) {
@@ -32,6 +34,7 @@ export const service = defineService({
     },
   },
   queries: {
+    ...historyQueries,
     get: ({ flights }, ids: string[]) => ids.map((id) => flights.get(id)),
     report: ({ flights, delayByHour }) => ({
       count: flights.size,

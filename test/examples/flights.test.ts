@@ -14,4 +14,5 @@ t.test('the answers equal those of one process after each step', { timeout }, as
   const { stdout } = await promisify(execFile)(process.execPath, [program, '8000'], { timeout })
   const counts = stdout.match(/\d+(?= flights, and the answers equal)/g)
   t.strictSame(counts.map(Number), [2_000, 4_000, 6_000, 8_000])
+  t.match(stdout, /8,000 added.*\n.*pages of 8000 rows equal/)
 })
