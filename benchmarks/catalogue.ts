@@ -21,6 +21,7 @@ import { service } from './service/service.js'
 import { storage } from './storage/storage.js'
 import type { Benchmark } from './support/findings.js'
 import { switchover } from './switchover/switchover.js'
+import { reading } from './tables/reading.js'
 import { tables } from './tables/tables.js'
 import { backlog } from './takeover/backlog.js'
 import { failover } from './takeover/calls.js'
@@ -41,6 +42,7 @@ export const benchmarks: readonly Benchmark[] = [
   overload,
   queries,
   tables,
+  reading,
   storage,
   partitions,
   outbox,

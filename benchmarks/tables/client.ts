@@ -35,6 +35,7 @@ serve({
       await fill(first, Math.min(rows, first + fillRows))
   },
   set: () => set(0),
+  sum: () => client.query('sum'),
   size: () => client.query('size'),
   start({ rows, perSecond }: Record<'rows' | 'perSecond', number>) {
     const times: number[] = []

@@ -2,7 +2,14 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Member } from 'hotpair'
-import { defineService, openService, type ServiceOptions, table } from 'hotpair/service'
+import {
+  defineService,
+  openService,
+  type ReadonlyTablesOf,
+  type ServiceOptions,
+  type SnapshotOf,
+  table,
+} from 'hotpair/service'
 import type { StoreSettings } from '../service/store.js'
 import { serve } from '../support/serve.js'
 import { createOrder, keyOf, type Order } from './rows.js'
@@ -10,7 +17,7 @@ import { createOrder, keyOf, type Order } from './rows.js'
 type Transfer = Record<'from' | 'to', string>
 
 const settings: StoreSettings = JSON.parse(process.env['BENCH_STORE'] ?? '{}')
-const { entries = 0, version = '1', reply = 'OK', atomic, isChanged } = settings
+const { entries = 0, version = '1', reply = 'OK', atomic, isChanged, isIndexed } = settings
 
 /** It is only rehearsed, so the handlers need not know its rows. */
 async function changedOrders() {
@@ -24,8 +31,32 @@ async function changedOrders() {
   })
 }
 
+/** Release 0.4.0 runs this file too, and lacks `longQuery`. */
+async function readingParts() {
+  const [{ z }, { longQuery }] = [await import('zod'), await import('hotpair/service')]
+  const [text, number] = [z.string(), z.coerce.number()]
+  const row = z.object({
+    customer: text,
+    symbol: text,
+    quantity: number,
+    price: number,
+    at: number,
+  })
+  const sum = longQuery(async ({ orders }: SnapshotOf<ReadonlyTablesOf<typeof tables>>) => {
+    let total = 0
+    for await (const { price } of orders.values()) total += price
+    return total
+  })
+  return {
+    tables: { imported: table({ key: text, row, indexes: { customer: ['customer'] } }) },
+    queries: { sum },
+  }
+}
+
+const reading = isIndexed ? await readingParts() : undefined
 const tables = { orders: table<Order, string>() }
 if (isChanged) Object.assign(tables, { orders: await changedOrders() })
+Object.assign(tables, reading?.tables)
 
 const withTables = defineService({
   version,
@@ -43,7 +74,7 @@ const withTables = defineService({
       return orders.update(from, (row) => ({ ...row, quantity: row.quantity - 1 })).quantity
     },
   },
-  queries: { size: ({ orders }) => orders.size },
+  queries: { size: ({ orders }) => orders.size, ...reading?.queries },
 })
 
 const withMap = defineService({
@@ -79,6 +110,10 @@ serve({
     member.on('role', () => roleChanges++)
   },
   counts: () => ({ roleChanges, compactions: member?.status().storage?.compactions }),
+  async operator() {
+    const { serveOperator } = await import('hotpair/operator')
+    return member && (await serveOperator(member, { listen: '127.0.0.1:0', rows: 'write' })).url
+  },
   switchover: () => member?.switchover(),
   async rehearsed() {
     for (;;) {

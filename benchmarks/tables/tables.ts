@@ -4,8 +4,7 @@ import { rmSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { RehearsalStatus } from 'hotpair/service'
 import { pairedRatio } from '../data/subjects.js'
-import { Stage } from '../service/stage.js'
-import type { Child } from '../support/child.js'
+import type { Stage } from '../service/stage.js'
 import {
   atLeast,
   atMost,
@@ -16,37 +15,15 @@ import {
   type Scale,
   type Target,
 } from '../support/findings.js'
-import { isInstalled, untilIdle } from '../support/machine.js'
+import { isInstalled } from '../support/machine.js'
 import { installRelease, lastRelease } from '../support/release.js'
 import { median, percentile, summarize } from '../support/statistics.js'
 import { withFolders } from '../support/storage.js'
+import { onStage, type Plan, planOf, whileWriting } from './plan.js'
+import { reading } from './reading.js'
 import { openPair, openRedis, type Subject, timeOf } from './subjects.js'
 
-const perSecond = 10_000
-
-interface Plan {
-  readonly rows: number
-  readonly writeMs: number
-  readonly rounds: number
-  /** Waits for an idle machine, and throws after an interrupt. */
-  rest(): Promise<void>
-}
-
 type Measured = Awaited<ReturnType<typeof measure>>
-
-function onStage<Result>(run: (stage: Stage) => Promise<Result>): Promise<Result> {
-  return Stage.use((stage) =>
-    run(Object.assign(stage, { base: import.meta.url, hasModule: false })),
-  )
-}
-
-/** Returns the result of `work`, and the sorted times of the writes meanwhile. */
-async function whileWriting<Result>(client: Child, rows: number, work: () => Promise<Result>) {
-  await client.ask('start', { rows, perSecond })
-  const result = await work()
-  const times = (await client.ask<Float64Array>('stop')).sort()
-  return { result, times, longest: percentile(times, 1) }
-}
 
 async function measure(subject: Subject, name: string, { rows, writeMs, rounds, rest }: Plan) {
   const { client } = subject
@@ -237,16 +214,8 @@ async function transfers(
   }
 }
 
-async function run({ isQuick, seconds, n }: Scale, signal: AbortSignal): Promise<Findings> {
-  const planFor = (factor: number): Plan => ({
-    rows: factor * (isQuick ? 1_000 : 1_000_000),
-    writeMs: 1_000 * (seconds ?? (isQuick ? 0.5 : 60)),
-    rounds: n ?? (isQuick ? 1 : 3),
-    async rest() {
-      signal.throwIfAborted()
-      if (!isQuick) await untilIdle()
-    },
-  })
+async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
+  const planFor = (factor: number) => planOf(scale, signal, factor)
   const withTables = (factor: number) =>
     onStage(async (stage) => measure(await openPair(stage), 'tables', planFor(factor)))
   const own = await withTables(3)
@@ -255,10 +224,12 @@ async function run({ isQuick, seconds, n }: Scale, signal: AbortSignal): Promise
     : undefined
   const [small, large] = [await withTables(1), await withTables(10)]
   const all = [own, ...(redis ? [redis] : []), small, large]
+  const read = await reading.run(scale, signal)
   const parts = [
     await onStage((stage) => deployments(stage, planFor(1))),
     await onStage((stage) => rehearsals(stage, planFor(1))),
     await withFolders((next) => onStage((stage) => transfers(stage, planFor(1), next()))),
+    read,
   ]
   return {
     rows: [...rowsOf(all), ...parts.flatMap(({ rows }) => rows)],
@@ -268,7 +239,10 @@ async function run({ isQuick, seconds, n }: Scale, signal: AbortSignal): Promise
       ...parts.flatMap(({ targets }) => targets),
       ...growth(small, large),
     ],
-    skipped: redis ? [] : [{ subject: 'Redis', reason: 'redis-server is not installed' }],
+    skipped: [
+      ...(redis ? [] : [{ subject: 'Redis', reason: 'redis-server is not installed' }]),
+      ...(read.skipped ?? []),
+    ],
     notes: [
       `Compactions per member during the writes, in the order above: ${all.map((each) => each.compactions).join(', ')}.`,
     ],
