@@ -2,6 +2,7 @@
 
 import type { ByteString, RowStore } from '#lib/ports/rows.js'
 import type { Database } from '#lib/tables/database.js'
+import { KeptWork } from '#lib/tables/kept.js'
 import { afterAll, decodeKey, encodeKey, successorOf } from '#lib/tables/keys.js'
 import { decodeRow } from '#lib/tables/rows.js'
 import { noTotals } from './service.js'
@@ -32,6 +33,10 @@ export class TableView {
     this.#fees = []
     for (const [position, { fee }] of this.rowsOf('entries')) this.#fees[position - 1] = fee
     return this.#fees
+  }
+
+  get keptMessage(): string | undefined {
+    return new KeptWork(this.#database).message?.message.topic
   }
 
   get orders(): ReadonlyMap<number, unknown> {
