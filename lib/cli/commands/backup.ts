@@ -52,8 +52,7 @@ const restoreUsage = `usage: hotpair restore BACKUP --config FILE [--json]
 Copy BACKUP into the empty storage folder of a stopped member. The pair continues from it under a new
 history, unless the peer has a newer state. To go back in time, empty both folders first.
 
-A restored pair runs its timers and effects. To only read a table, use 'hotpair rows TABLE' with
-  --backup BACKUP
+A restored pair runs its timers and effects. To only read a backup's tables, use 'hotpair rows'.
 
 ${optionsUsage}
 

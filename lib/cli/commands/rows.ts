@@ -32,7 +32,8 @@ ${queryUsage}
   --from VALUE       Only those from this one on
   --to VALUE         Only those before this one
   --failed           Only the rows that migrate fails on, as they are stored
-  --duplicates INDEX Only the rows that share their values in this index
+  --duplicates INDEX
+                     Only the rows that share their values in this index
   --reverse          Begin with the last
   --limit N          At most N rows (default: 20, and all with --output)
   --all              No limit
