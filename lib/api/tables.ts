@@ -1,6 +1,6 @@
 /** The tables of a service (docs/TABLES.md). Types only. */
 
-import type { Omissible } from './omissible.js'
+import type { Unchecked } from './omissible.js'
 import type { StandardSchema } from './standard-schema.js'
 
 /** Keys sort by type in this order, and then by value. Strings sort by code point. */
@@ -114,9 +114,10 @@ interface Paged<Row, Key, Options> {
 }
 
 /** Rows in order. An iteration sees the changes that are made ahead of its position. */
-export interface OrderedRows<Row, Key, Bound>
-  extends Iterable<[Key, Frozen<Row>]>,
-    Omissible<Paged<Row, Key, RangeOptions<Bound>>> {
+export interface OrderedRows<Row, Key, Bound> extends Iterable<[Key, Frozen<Row>]> {
+  /** Both are always present. They are typed only with `row`, so that a test double needs neither. */
+  page?: Unchecked
+  count?: Unchecked
   /** @throws PairError `ERR_HOTPAIR_TABLE_KEY` if an option is invalid. */
   range(options?: RangeOptions<Bound>): IterableIterator<[Key, Frozen<Row>]>
   keys(options?: RangeOptions<Bound>): IterableIterator<Key>
@@ -281,7 +282,8 @@ export type ReadonlyTablesOf<Tables> = {
 type Streamed<Rows> = Rows extends {
   range(options?: infer Options): IterableIterator<[infer Key, infer Row]>
 }
-  ? Pick<Rows, keyof Rows & ('size' | 'get' | 'has' | 'page' | 'count')> &
+  ? Pick<Rows, keyof Rows & ('size' | 'get' | 'has')> &
+      Paged<Row, Key, NonNullable<Options>> &
       AsyncIterable<[Key, Row]> & {
         range(options?: Options): AsyncIterableIterator<[Key, Row]>
         keys(options?: Options): AsyncIterableIterator<Key>

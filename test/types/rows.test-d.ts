@@ -6,6 +6,7 @@ import {
   error,
   longQuery,
   type Page,
+  type ReadonlyTable,
   type TablesOf,
   table,
   validated,
@@ -71,3 +72,10 @@ is<number>()(await client.query('of', 'c7'))
 is<bigint | undefined>()(await client.query('checked', 'o1'))
 // @ts-expect-error: it takes a string.
 void client.query('of', 7)
+
+// The test doubles of release 0.4.0 have neither `page` nor `count`.
+declare const double: Omit<ReadonlyTable, 'page' | 'count'>
+declare const overrides: Partial<ReadonlyTable>
+void (double satisfies Omit<ReadonlyTable, 'by'>)
+void (double satisfies Readonly<ReadonlyTable>)
+void ({ ...double, ...overrides } satisfies ReadonlyTable)
