@@ -67,8 +67,12 @@ export class ProgressLine {
     this.#everyMs = process.stderr.isTTY ? 100 : logEveryMs
   }
 
+  get isDue(): boolean {
+    return Date.now() - this.#shownAt >= this.#everyMs
+  }
+
   show(text: string): void {
-    if (Date.now() - this.#shownAt < this.#everyMs) return
+    if (!this.isDue) return
     this.#shownAt = Date.now()
     process.stderr.write(process.stderr.isTTY ? `\r${text}\x1b[K` : `${text}\n`)
   }

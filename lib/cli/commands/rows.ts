@@ -151,7 +151,7 @@ async function saveRows({ source, query, format }: Export, path: string): Promis
   try {
     await source
       .export(query, (lines) => {
-        progress.show(counted(formatter.rowCount, 'row'))
+        if (progress.isDue) progress.show(counted(formatter.rowCount, 'row'))
         return file.appendFile(formatter.push(lines))
       })
       .finally(() => progress.clear())

@@ -10,6 +10,7 @@ import { alignColumns } from '../output.js'
 export type Format = 'table' | 'jsonl' | 'csv'
 
 const maxCellLength = 60
+const notPlainAscii = /[^\n -~]/
 /** Includes what looks escaped, so that an import can undo the escape. */
 const formula = /^'*(\s*[-=+@\uff0b\uff0d\uff1d\uff20]|[\t\r\n])/
 /** A spreadsheet may split a line at these too. */
@@ -54,7 +55,8 @@ export class RowFormatter {
         'the rows have a later format; upgrade this command',
       )
     this.rowCount += lines.length
-    if (this.#format === 'jsonl') return lines.map((line) => `${printable(line)}\n`).join('')
+    if (this.#format === 'jsonl')
+      return [...(notPlainAscii.test(text) ? lines.map(printable) : lines), ''].join('\n')
     const rows = lines.map((line) => cellsOf(JSON.parse(line), head))
     if (!this.#hasTitles) rows.unshift(columnsOf(head).map((text) => ({ text, isNumber: false })))
     this.#hasTitles = true
