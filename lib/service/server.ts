@@ -226,6 +226,7 @@ class ServiceHost<State> {
       monitorFrame: (tables, frameNo) => this.#gateway.monitorFrame(tables, frameNo),
       onChange: () => this.#gateway.onChange(),
       onMaintenance: () => this.#gateway.onMaintenance(),
+      afterStep: () => this.#gateway.afterStep(),
       onEvents: () => this.#gateway.onEvents(),
       onStarted: (...args) => this.#gateway.onStarted(...args),
       onDone: (ticket, faults) => this.#gateway.onDone(ticket, faults),

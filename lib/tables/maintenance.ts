@@ -73,6 +73,8 @@ interface Declined extends Pick<StoredIndex, 'fields'> {
 }
 
 export class Maintenance {
+  /** Set while the jobs give way to calls. They do not while a handler may have to wait for them. */
+  isResting = false
   readonly #database: Database
   readonly #options: MaintenanceOptions
   readonly #jobs: Jobs
@@ -97,7 +99,8 @@ export class Maintenance {
     const { changed, jobs } = this.#plan
     if (rehearsal.hasWork) return true
     if (changed.length === 0 && jobs.length === 0) return false
-    return changed.some(({ space }) => store.count(space) > 0) || jobs.some(canRun)
+    if (changed.some(({ space }) => store.count(space) > 0)) return true
+    return (!this.isResting || this.hasPendingIndex) && jobs.some(canRun)
   }
 
   /** An index is being built, perhaps only for the peer. */

@@ -113,7 +113,8 @@ export class Gateway implements Observer {
       names: new CommandNames(service, member, codec),
       statistics,
     }
-    if ('queryMode' in service && service.tables) this.rows = new RowWork({ ...parts, service })
+    if ('queryMode' in service && service.tables)
+      this.rows = new RowWork({ ...parts, service }, this.load)
     this.#shared = {
       ...parts,
       live:
@@ -210,6 +211,11 @@ export class Gateway implements Observer {
   onMaintenance(): void {
     this.rows?.update()
     this.#shared.live?.onReset()
+    this.rows?.steps.beforeStep()
+  }
+
+  afterStep(): void {
+    this.rows?.steps.afterStep()
   }
 
   onEvents(): void {

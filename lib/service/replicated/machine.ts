@@ -88,6 +88,8 @@ export interface Observer {
   onChange?(): void
   /** The current frame may change the catalog of the tables, and so any result. */
   onMaintenance?(): void
+  /** Follows `onMaintenance` if this member has run that step itself. */
+  afterStep?(): void
   /** The event log has changed. */
   onEvents(): void
   /** A handler has called `ctx.start`. */
@@ -140,7 +142,10 @@ export class Machine<State> {
       this.#observer?.onMaintenance?.()
     }
     if (isStep && outcome?.isReplayed) database.onCatalogChange()
-    else if (isStep) outcome?.addChanges(maintenance.step())
+    else if (isStep) {
+      outcome?.addChanges(maintenance.step())
+      this.#observer?.afterStep?.()
+    }
     database.monitor = monitor && writesTo(monitor)
     if (!isStep && outcome?.applied) database.reportApplied(outcome.applied)
     this.#handlers.useLimits(database.catalog.limits)

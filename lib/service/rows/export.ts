@@ -18,7 +18,7 @@ import { RowSelection, type SelectedRow } from './selection.js'
 
 const chunkLength = 65_536
 /** While no row is found, an empty line after so many pauses shows that the member is alive. */
-const pausesPerChunk = 256
+const pausesPerChunk = 32
 const maxFields = 1_000
 
 interface Source {

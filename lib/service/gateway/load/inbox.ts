@@ -101,6 +101,7 @@ export class Inbox {
     if (submitter === undefined) return undefined
     this.#entries.shift()
     load.backlog -= 1
+    if (entry.waitedMs > 0) load.dequeuedAt = now
     this.#bytes -= entry.data.length + entryBytes
     if (entry.reason) return submitter
     if (entry.hasCalls()) load.resent.begin(entry)

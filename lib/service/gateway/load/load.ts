@@ -27,6 +27,8 @@ export class Load {
   readonly detector: OverloadDetector = new OverloadDetector()
   /** The requests in all inboxes. */
   backlog = 0
+  /** When a request that had to wait has last left an inbox. */
+  dequeuedAt: number = Number.NEGATIVE_INFINITY
   readonly resent: ResentQueries
   readonly shed: Record<ShedReason, number> = { refused: 0, dropped: 0 }
   /** The budget of `CallCosts`. */
@@ -47,6 +49,11 @@ export class Load {
 
   get isProgressing(): boolean {
     return this.#clock.now() - this.queueClock.answeredAt < progressMs
+  }
+
+  /** Calls are queueing. Those of a client that reads no replies do not move, and so do not count. */
+  get isBehind(): boolean {
+    return this.backlog > 0 && this.#clock.now() - this.dequeuedAt < progressMs
   }
 
   get problems(): ProblemMessages {

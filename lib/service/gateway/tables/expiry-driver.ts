@@ -17,6 +17,7 @@ import { millis } from '../../../util/branded.js'
 import { RepeatFilter } from '../../../util/repeat-filter.js'
 import { bookkeepingOf } from '../../replicated/bookkeeping.js'
 import type { OwnCall } from '../../replicated/runners/runner.js'
+import type { Background } from '../load/background.js'
 import { type OwnResults, OwnSession, type SessionParts } from '../own-session.js'
 import type { ServiceMember } from '../submissions.js'
 
@@ -36,6 +37,7 @@ const overdueMs = 60_000
 interface DriverParts extends SessionParts {
   readonly member: ServiceMember
   readonly clock: ClockPort
+  readonly background: Background
   readonly limits: ServiceLimits
 }
 
@@ -44,6 +46,8 @@ interface ExpiringTable {
   batchRows: number
   restsUntil: number
   startsEffects: boolean
+  /** The table's size when more rows became due than fit a batch, until none is left. */
+  sizeAtBacklog?: number | undefined
   /** Until a retry has found no failure. `retryAt` is infinite during that retry. */
   failure?:
     | { readonly text: string; readonly delayMs: number; readonly retryAt: number }
@@ -150,19 +154,24 @@ export class ExpiryDriver {
   })
 
   #submit(table: ExpiringTable, due: readonly DueRow[]): void {
+    const { size } = table.expiry.rows
+    const hasMore = due.length === table.batchRows
+    const hasGrown = size > (table.sizeAtBacklog ?? size)
+    table.sizeAtBacklog = hasMore ? (table.sizeAtBacklog ?? size) : undefined
     this.#isBusy = true
     this.#known = [...this.#known.filter((each) => each !== table), table]
     this.#session.submit(callsFor(table, due), (results) => {
       const { clock, limits } = this.#parts
       const { replies, tookMs } = results
-      const hasMore = due.length === table.batchRows
       const fitting = replies.length < due.length ? due.length / 2 : (due.length * batchMs) / tookMs
       const most = table.startsEffects ? Math.min(maxBatchRows, limits.effects / 8) : maxBatchRows
       table.batchRows = Math.ceil(Math.min(2 * table.batchRows, fitting, most))
       if (replies.every(isFailure)) table.restsUntil = clock.now() + restMs
       if (this.#isActive && replies.some(isFailure)) this.#onFailures(table, due, results)
-      if (hasMore) clock.nextTurn(this.#search)
-      else this.#schedule(gatherMs)
+      if (!hasMore) this.#schedule(gatherMs)
+      // Calls that add rows faster than a resting expiry deletes them would fill the tables.
+      else if (hasGrown) clock.nextTurn(this.#search)
+      else this.#parts.background.after(tookMs, this.#search)
     })
   }
 

@@ -9,12 +9,14 @@ import type { ClockPort } from '../../../ports/clock.js'
 import type { RowSnapshot } from '../../../ports/rows.js'
 import { TableSnapshot } from '../../../tables/snapshot.js'
 import type { Pace } from '../../../tables/streamed.js'
+import type { Background } from '../load/background.js'
 import type { ServiceMember, Submissions } from '../submissions.js'
 import { Slices } from './slices.js'
 
 interface ReaderParts {
   readonly member: ServiceMember
   readonly clock: ClockPort
+  readonly background: Background
   readonly submissions: Submissions
 }
 
@@ -56,11 +58,11 @@ export class Readers {
     { signal, call }: { readonly signal: AbortSignal; readonly call?: NamedCall },
     work: (reading: Reading) => Promise<Result>,
   ): Promise<Result> {
-    const { member, clock } = this.#parts
+    const { member, clock, background } = this.#parts
     const reader: Reader = { controller: new AbortController(), database: undefined, now: 0 }
     const own = reader.controller.signal
     const abort = () => this.#end(reader, signal.reason)
-    const pace = new Slices({ clock, call, signal: own, guard: member.server.suspects })
+    const pace = new Slices({ clock, background, call, signal: own, guard: member.server.suspects })
     return new Promise<Result>((resolve, reject) => {
       signal.throwIfAborted()
       if (this.#isClosed) throw lostSnapshotError()

@@ -16,6 +16,7 @@ import { statusOfDatabase } from '../../../tables/status.js'
 import { millis } from '../../../util/branded.js'
 import { exportRows } from '../../rows/export.js'
 import { RowImport } from '../../rows/import.js'
+import type { Background } from '../load/background.js'
 import { type OwnResults, OwnSession, type SessionParts } from '../own-session.js'
 import type { ServiceMember } from '../submissions.js'
 import type { Readers } from './readers.js'
@@ -31,6 +32,7 @@ const keyCharacters = 65_536
 interface OperationParts extends SessionParts {
   readonly member: ServiceMember
   readonly clock: ClockPort
+  readonly background: Background
   readonly readers: Readers
 }
 
@@ -108,7 +110,7 @@ export class RowOperations implements RowsControl {
 
   /** Undefined if the frame has needed an index, was lost, or has gone to another primary. */
   async #writeFrame(batch: ImportBatch, first: number): Promise<ImportAnswer | undefined> {
-    const { clock, codec } = this.#parts
+    const { clock, codec, background } = this.#parts
     const database = this.#databaseOf(['primary'])
     const rows = new RowImport(database, batch)
     const { identity } = rows
@@ -124,11 +126,10 @@ export class RowOperations implements RowsControl {
       key: '',
       own: { identity, database, run },
     }
-    const { replies } = await new Promise<OwnResults>((resolve) =>
+    const { replies, tookMs } = await new Promise<OwnResults>((resolve) =>
       this.#session.submit([call], resolve),
     )
-    // A solo primary answers within this turn, and would otherwise serve nobody else.
-    await new Promise<void>((resolve) => clock.nextTurn(resolve))
+    await new Promise<void>((resolve) => background.after(tookMs, resolve))
     const [reply] = replies
     if (reply === undefined) return undefined
     if (!isFailure(reply)) return written

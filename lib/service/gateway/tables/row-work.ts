@@ -2,22 +2,28 @@
 
 import type { ProblemMessages } from '../../../api/problems.js'
 import type { RowsControl } from '../../../api/rows.js'
+import { Background } from '../load/background.js'
+import type { Load } from '../load/load.js'
 import type { SessionParts } from '../own-session.js'
 import { ExpiryDriver } from './expiry-driver.js'
 import { type LongParts, LongQueries } from './long-queries.js'
 import { Readers } from './readers.js'
 import { RowOperations } from './row-operations.js'
+import { StepPacer } from './step-pacer.js'
 
 export class RowWork {
   readonly longQueries: LongQueries
   readonly control: RowsControl
+  readonly steps: StepPacer
   readonly #readers: Readers
   readonly #expiry: ExpiryDriver | undefined
 
-  constructor(parts: Omit<LongParts, 'readers'> & SessionParts) {
+  constructor(given: Omit<LongParts, 'readers'> & SessionParts, load: Load) {
+    const parts = { ...given, background: new Background(given.clock, load) }
     const { tables, limits } = parts.service
     const readers = new Readers(parts)
     this.#readers = readers
+    this.steps = new StepPacer({ ...parts, load })
     this.longQueries = new LongQueries({ ...parts, readers })
     this.control = new RowOperations({ ...parts, readers })
     if ([...(tables?.schema.values() ?? [])].some(({ expires }) => expires))

@@ -6,6 +6,7 @@ import { tolerate } from '../../../runtime/late-errors.js'
 import type { Pace } from '../../../tables/streamed.js'
 import { TableError } from '../../../tables/table-error.js'
 import { millis } from '../../../util/branded.js'
+import type { Background } from '../load/background.js'
 
 const sliceMs = 1
 /** Reading the clock costs a tenth of a row. */
@@ -19,6 +20,7 @@ const hangShare = 0.75
 
 interface SliceParts {
   readonly clock: ClockPort
+  readonly background: Background
   readonly signal: AbortSignal
   readonly guard: ReadGuard | undefined
   /** What a hang or crash within a slice is blamed on. */
@@ -29,6 +31,8 @@ export class Slices implements Pace {
   readonly #parts: SliceParts
   /** Undefined between two slices. */
   #startedAt: number | undefined
+  /** Of the slices since the last rest. One that awaits something else ends without a rest. */
+  #usedMs = 0
   #hangAfterMs = Infinity
   #rowCount = 0
   /** Since the last row. */
@@ -52,7 +56,8 @@ export class Slices implements Pace {
     const isVirtual =
       now === this.#lookedAt && now === startedAt && this.#rowCount % rowsPerVirtualMs === 0
     this.#lookedAt = now
-    return isVirtual || now - startedAt >= sliceMs ? this.#beginRest(isVirtual) : undefined
+    const isOver = this.#usedMs + now - startedAt >= sliceMs
+    return isVirtual || isOver ? this.#beginRest(isVirtual) : undefined
   }
 
   check(): void {
@@ -78,12 +83,14 @@ export class Slices implements Pace {
 
   #end(): void {
     const { guard, call } = this.#parts
-    if (call && this.#startedAt !== undefined) guard?.markRead?.(undefined)
+    if (this.#startedAt === undefined) return
+    if (call) guard?.markRead?.(undefined)
+    if (this.#lookedAt > this.#startedAt) this.#usedMs += this.#lookedAt - this.#startedAt
     this.#startedAt = undefined
   }
 
   #beginRest(isVirtual: boolean): Promise<void> {
-    const { clock } = this.#parts
+    const { clock, background } = this.#parts
     this.#end()
     this.#rest = new Promise((resolve) => {
       const resume = () => {
@@ -91,8 +98,9 @@ export class Slices implements Pace {
         resolve()
       }
       if (isVirtual) clock.setTimer(millis(1), resume)
-      else clock.nextTurn(resume)
+      else background.after(this.#usedMs, resume)
     })
+    this.#usedMs = 0
     return this.#rest
   }
 
