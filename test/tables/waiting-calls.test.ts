@@ -3,6 +3,7 @@
 
 import { defineService, event, table } from 'hotpair/service'
 import t from 'tap'
+import { Jobs } from '#lib/tables/jobs.js'
 import { SimulatedService } from '#lib/testing/simulate-service.js'
 import { portsOfPair, startAlone } from '../member/support.js'
 import { failureOf, openServer } from '../service/support.js'
@@ -181,29 +182,30 @@ t.test('commands run once and in order, and queries see them, whatever fails', a
 })
 
 t.test('HTTP requests pass waiting commands, queries and watches on either member', async (t) => {
-  let [isSlow, finds] = [false, 0]
-  const onRow = () => {
-    for (const end = performance.now() + 0.02; isSlow && performance.now() < end; );
-  }
+  let finds = 0
+  // The rewrite takes its steps, but passes no row until it is released.
+  const { restore: releaseRewrite } = t.capture(Jobs.prototype, 'rewrite', (stored) => stored)
   const ports = await portsOfPair()
   const options = { http: '127.0.0.1:0', canWatch: () => true, maxQueueMs: 60_000 }
   const a = await openServer(t, serviceOf(), ['a', ports], options)
   await startAlone(a.member)
-  const newer = serviceOf(onRow, () => ++finds)
+  const newer = serviceOf(
+    () => {},
+    () => ++finds,
+  )
   const b = await openServer(t, newer, ['b', ports], options)
   const servers = [a, b]
   const paired = () =>
     soon(Promise.all(servers.map(({ member }) => member.until('paired'))), 'both are paired')
   await paired()
-  for (let count = 0; count < 5; count += 1) await a.call('load', 5_000)
+  await a.call('load', 5_000)
   const webs = await Promise.all(servers.map((each) => openWeb(t, [`http://${each.httpAddress}`])))
-  // A server accepts one connection per turn, which would use up the rewrite.
+  // Opens the connections. A busy machine refuses part of this burst, which counts as errors.
   await Promise.all(webs.flatMap(({ client }) => rangeOf(60).map(() => client.query('log'))))
   const errorCount = () =>
     b.member.status().service.calls.reduce((sum, each) => sum + each.errors, 0)
   const errorsBefore = errorCount()
   await a.member.switchover()
-  isSlow = true
   await paired()
   const first = (values) => {
     const iterator = values[Symbol.asyncIterator]()
@@ -232,7 +234,7 @@ t.test('HTTP requests pass waiting commands, queries and watches on either membe
   }
   await Promise.all(servers.map(pass))
   t.equal(waiting.count, 0)
-  isSlow = false
+  releaseRewrite()
   const result = { size: -1 }
   const each = [undefined, result, { state: result }]
   t.strictSame(
