@@ -38,6 +38,9 @@ export const errorCodes = {
     'the stored state may be outdated; the member waits for its peer or `force()`',
   ERR_HOTPAIR_NOT_A_BACKUP: 'the file to restore is missing or not a backup; nothing was changed',
   ERR_HOTPAIR_BACKUP_NOT_CURRENT: 'the member may be out of sync; no backup was written',
+  ERR_HOTPAIR_ARCHIVE:
+    'the archive cannot be read or written, or is behind; calls are not affected',
+  ERR_HOTPAIR_ARCHIVE_MOMENT: 'the archive lacks that moment, or has it in several timelines',
   ERR_HOTPAIR_UNIT: 'the unit process is missing or incompatible, or it hung and was killed',
   ERR_HOTPAIR_CLOSED: 'the member is closed or closing, and accepts no inputs',
   ERR_HOTPAIR_NOT_PRIMARY: 'only the primary accepts inputs without `source` and `seq`',

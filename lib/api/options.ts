@@ -537,6 +537,13 @@ export interface StorageOption {
    * 64 MiB, from 64 KiB to 1 TiB.
    */
   readonly compactBytes?: number
+  /** A continuous copy elsewhere, from which any moment can be restored (docs/ARCHIVE.md). */
+  readonly archive?: {
+    /** `s3://bucket/prefix`, which needs `@aws-sdk/client-s3`, or `file:///folder`. Both members use the same. */
+    readonly url: string | URL
+    /** How far back a restore can go. Default 30, from 1 to 36,500. */
+    readonly keepDays?: number
+  }
 }
 
 /** The option `journal` (docs/REPLAY.md). */

@@ -54,6 +54,8 @@ export const problemKinds = [
   'clients-refused',
   'live-queries-behind',
   'expiry-overdue',
+  'archive-failing',
+  'archive-behind',
 ] as const
 
 /** The kind of a problem. docs/MONITORING.md#problems gives the cause and the remedy of each. */

@@ -237,6 +237,26 @@ export interface StorageStatus {
   readonly loss:
     | { readonly at: number; readonly formerHistory: string; readonly frameNo: number }
     | undefined
+  /** Set with `storage.archive`. */
+  readonly archive?: ArchiveStatus
+}
+
+/** What a member knows of the archive (docs/ARCHIVE.md). */
+export interface ArchiveStatus {
+  readonly url: string
+  /**
+   * - `standby`: the member is not primary, and has nothing left to archive.
+   * - `behind`: `lagMs` exceeds 30 s.
+   * - `failing`: `problems` says why.
+   */
+  readonly state: 'ok' | 'standby' | 'behind' | 'failing'
+  /** The age of the oldest frame that this member has committed and the archive lacks, or 0. */
+  readonly lagMs: number
+  /** On the primary: the first and last moment that can be restored, in Unix milliseconds. */
+  readonly oldestAt: number | undefined
+  readonly newestAt: number | undefined
+  /** On the primary: the number of gaps between them. */
+  readonly gaps: number | undefined
 }
 
 /** How far a member has read its snapshot and logs. */

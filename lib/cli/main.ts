@@ -86,6 +86,10 @@ const commands: Readonly<Record<string, Command>> = {
     summary: "Copy a backup into a member's empty storage folder",
     load: async () => (await import('./commands/backup.js')).restoreCommand,
   },
+  archive: {
+    summary: 'List the moments in an archive, or the calls around one',
+    load: async () => (await import('./commands/archive.js')).archiveCommand,
+  },
   record: {
     summary: "Print the arbiter's record for a pair",
     load: async () => (await import('./commands/record.js')).recordCommand,

@@ -36,7 +36,7 @@ const maps: ReadonlySet<string> = new Set([
 ])
 
 const numberKeys =
-  /(Ms|Bytes)$|^(limits\..+|service\.max.+|journal\.files|nats\.replicas|inFlight|digestEvery|partitions|port|processes)$/
+  /(Ms|Bytes|Days)$|^(limits\..+|service\.max.+|journal\.files|nats\.replicas|inFlight|digestEvery|partitions|port|processes)$/
 const booleanKeys =
   /^(observe|keeper|nativeLink|warmup|batchOutputs|checkRestore|checkShape|failback|quiet|once|service|certificate\.isRequired|service\.(authenticate|canWatch|behindTlsProxy|lenientArguments)|mqtt\.output\.(retain|envelope))$/
 /** A variable for one of these may by mistake hold the secret instead of its path. */

@@ -3,6 +3,7 @@
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { StorageOption } from '../api/options.js'
+import { type ArchiveConfig, parseArchive } from './archive.js'
 import { checkNumber, checkOneOf, checkString, invalidValue, rejectUnknownKeys } from './check.js'
 import { resolveFolder } from './files.js'
 
@@ -12,6 +13,7 @@ export interface StorageConfig {
   readonly sync: 'interval' | 'always'
   readonly module: string | undefined
   readonly compactBytes: number
+  readonly archive?: ArchiveConfig
 }
 
 const defaultCompactBytes = 64 * 1_048_576
@@ -22,14 +24,21 @@ export function parseStorage(option: unknown): StorageConfig | undefined {
   if (typeof option !== 'object' || option === null) {
     throw invalidValue('storage', "must be an object such as { folder: '/var/lib/line-4' }", option)
   }
-  rejectUnknownKeys(option, new Set(['folder', 'sync', 'module', 'compactBytes']), 'storage.')
+  rejectUnknownKeys(
+    option,
+    new Set(['folder', 'sync', 'module', 'compactBytes', 'archive']),
+    'storage.',
+  )
   const given: { readonly [Key in keyof StorageOption]?: unknown } = option
   const { folder, sync = 'interval', module = false, compactBytes = defaultCompactBytes } = given
+  const path = resolveFolder('storage.folder', folder)
+  const archive = parseArchive(given.archive, path)
   return {
-    folder: resolveFolder('storage.folder', folder),
+    folder: path,
     sync: checkOneOf('storage.sync', sync, ['interval', 'always']),
     module: module === false ? undefined : modulePath(module),
     compactBytes: checkNumber('storage.compactBytes', compactBytes, 65_536, 2 ** 40, true),
+    ...(archive && { archive }),
   }
 }
 

@@ -52,6 +52,8 @@ const table: Readonly<Record<ProblemKind, Row>> = {
   'comparison-stopped': {},
   'clock-offset': {},
   'compaction-failing': {},
+  'archive-failing': {},
+  'archive-behind': {},
   'settings-differ': {},
   'deliveries-overdue': {},
   'effects-overdue': {},

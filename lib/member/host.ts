@@ -13,6 +13,7 @@ import type { Status } from '../api/member.js'
 import type { App } from '../api/options.js'
 import { programOf } from '../api/program.js'
 import type { BeatStatistics } from '../api/status.js'
+import { withArchive } from '../archive/system.js'
 import { Assembly, type CoreSettings } from '../assembly/assembly.js'
 import type { Config } from '../config/index.js'
 import { lacksRecordedState } from '../core/cold-start.js'
@@ -327,7 +328,10 @@ export class Host<State> {
           region,
           journal: this.journal,
           memory: this.#memory,
-          storage: storageOptionsOf(config, this.incarnation, this.#memory),
+          storage: withArchive(
+            storageOptionsOf(config, this.incarnation, this.#memory),
+            config.storage?.archive,
+          ),
           openOutbox: () => openOutbox(outboxCapacity(config.limits.outboxBytes)),
           snapshot: nativeSnapshot,
           clock: systemClock,

@@ -170,6 +170,16 @@ const gauges: readonly Metric[] = [
     ({ storage }) => storage && Number(storage.loss !== undefined),
   ],
   [
+    'archive_lag_seconds',
+    'Age of the oldest committed frame that the archive lacks',
+    ({ storage }) => storage?.archive && storage.archive.lagMs / 1_000,
+  ],
+  [
+    'archive_gaps',
+    'Spans of time that the archive cannot restore',
+    ({ storage }) => storage?.archive?.gaps,
+  ],
+  [
     'resource_used',
     'Use of memory and timers, and the longest stall',
     resourceOf('used'),

@@ -7,6 +7,7 @@ import { dirname, join } from 'node:path'
 import { ConfigError } from '../api/errors.js'
 import type { MemberOptions } from '../api/options.js'
 import { isLoopback } from '../config/addresses.js'
+import { parseArchiveUrl } from '../config/archive.js'
 import {
   checkBoolean,
   checkNumber,
@@ -172,10 +173,12 @@ export function settingsOfMember<Settings extends CheckedMember>(
   const own = partition[member]
   const ownFolder = (key: string, parent: unknown) =>
     join(checkString(key, parent, 1, 4_000), `${partition.pair}-${member}`)
-  const withFolder = (key: string) => {
+  const withFolder = (key: string, others?: SettingsObject) => {
     const section = sectionOf(given, key)
     return (
-      section && { [key]: { ...section, folder: ownFolder(`${key}.folder`, section['folder']) } }
+      section && {
+        [key]: { ...section, ...others, folder: ownFolder(`${key}.folder`, section['folder']) },
+      }
     )
   }
   const service = sectionOf(given, 'service')
@@ -194,7 +197,7 @@ export function settingsOfMember<Settings extends CheckedMember>(
       },
       service: service && { ...service, listen: own.service },
       ...('folder' in given && { folder: ownFolder('folder', given['folder']) }),
-      ...withFolder('storage'),
+      ...withFolder('storage', ownArchive(given, partition.pair)),
       ...withFolder('journal'),
       nats,
     },
@@ -204,6 +207,14 @@ export function settingsOfMember<Settings extends CheckedMember>(
   const checks = partitionChecks(layout, partition)
   const connector = natsConnector({ ...parseNatsOptions(nats), partition: checks })
   return { ...settings, options: { ...settings.options, connector } }
+}
+
+/** Each partition has an archive of its own below the given URL. */
+function ownArchive(given: SettingsObject, pair: string): SettingsObject | undefined {
+  const archive = sectionOf(sectionOf(given, 'storage') ?? {}, 'archive')
+  if (archive === undefined) return undefined
+  const url = `${parseArchiveUrl('storage.archive.url', archive['url'])}/${encodeURIComponent(pair)}`
+  return { archive: { ...archive, url } }
 }
 
 function sectionOf(given: SettingsObject, key: string): SettingsObject | undefined {

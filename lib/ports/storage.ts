@@ -2,6 +2,7 @@
 
 import type { JournalHead } from '../wire/journal.js'
 import type { LoggedSlice } from '../wire/verification.js'
+import type { ArchiveOptions } from './archive.js'
 
 /** A file that is open for appending. Calls must not overlap. */
 export interface JournalWriter {
@@ -95,6 +96,7 @@ export interface StorageOptions extends StoragePlace {
    * `ERR_HOTPAIR_RESULTS_DIFFER` if that is not the live state. Without it, the member serializes its own.
    */
   readonly buildSnapshot?: ((job: SnapshotJob, signal: AbortSignal) => Promise<void>) | undefined
+  readonly archive?: ArchiveOptions | undefined
 }
 
 /** Asks for the state as of the start of log `no`, in the file `path`. */

@@ -16,6 +16,7 @@ import {
 import type { LoggedFrame } from '../server/replica/frame-log.js'
 import { isLogged, type Result } from '../server/replica/results.js'
 import type { Awaited, Observer } from '../service/replicated/machine.js'
+import { attempt } from '../util/attempt.js'
 import { sourceKindOf, unpackMessage } from '../wire/broker-input.js'
 import { crc32c } from '../wire/crc32c.js'
 
@@ -45,6 +46,8 @@ export interface ReplayedFrame {
   /** The logged results in the order of their digests in the log, then everything else. */
   readonly results: readonly ReplayedResult[]
 }
+
+type Input = Pick<LoggedFrame, 'kind' | 'source' | 'data'>
 
 /** Of each value, enough to find the place where two replies differ. */
 const maxKeptLength = 2_000
@@ -116,6 +119,23 @@ export class FrameRecorder implements Observer {
     return { position, frameNo: frame.frameNo, stamp: frame.stamp, input, results }
   }
 
+  /** What a frame asks for, without running it. Of a service, that omits queries and bookkeeping. */
+  causesOf(frame: Input, isService: boolean): readonly (Cause & { readonly caller?: string })[] {
+    const isRequest = isService && frame.kind !== 'timer' && sourceKindOf(frame.source) === 'sender'
+    if (!isRequest) return [inputOf(frame, false)]
+    const request = attempt(() => readRequest(this.#codec, frame.data))
+    if (request?.type === 'result')
+      return [{ kind: 'effect', name: request.key, args: this.#valueText(request.reply) }]
+    return (request?.type === 'calls' ? request.calls : [])
+      .filter(({ kind }) => kind === callKinds.command)
+      .map(({ name, args, caller }) => ({
+        kind: 'command',
+        name,
+        args: this.#valueText(args),
+        ...(caller && { caller }),
+      }))
+  }
+
   #calls(): readonly ReplayedResult[] {
     const { request, replies = [] } = this.#answered ?? {}
     return (request?.calls ?? []).flatMap(({ kind: code, name, args }, call) => {
@@ -154,7 +174,7 @@ export function isUnanswered({ kind, value }: ReplayedResult): boolean {
   return kind === 'query' && value === retryReply
 }
 
-function inputOf({ kind, source, data }: LoggedFrame, isRequest: boolean): Cause {
+function inputOf({ kind, source, data }: Input, isRequest: boolean): Cause {
   if (kind === 'timer') return { kind, name: source, args: bytesText(data) }
   if (isRequest) return { kind: 'input', name: '', args: 'several calls' }
   const message = source === '' || sourceKindOf(source) === 'sender' ? '' : unpackMessage(data)

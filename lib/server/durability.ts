@@ -22,6 +22,8 @@ export interface Durability {
   readonly isBlocked: boolean
   /** Call when the primary numbers a frame, and when a follower receives it. */
   append(frame: LoggedFrame): void
+  /** Call on the primary when it answers the inputs up to `frameNo`. */
+  onCommitted(frameNo: number): void
   /** Call on the primary when the receiver has confirmed these outputs. */
   onSent(outputs: readonly SentMark[]): void
   /** Call on a follower when it has received a batch of frames. */
@@ -61,6 +63,7 @@ export const memoryOnly: Durability = {
   isCongested: false,
   isBlocked: false,
   append() {},
+  onCommitted() {},
   onSent() {},
   flush() {},
   beforeBatch() {},

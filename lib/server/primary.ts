@@ -529,6 +529,7 @@ export class Primary<State> {
     if (!this.#durability.mayCommit) return
     const committed = this.committed
     this.accepted = Math.max(this.accepted, committed)
+    this.#durability.onCommitted(committed)
     this.queue.commit(committed, epoch)
     this.delivery.release(this.seriesChange?.released(committed) ?? committed)
     this.#reads.updateReads()

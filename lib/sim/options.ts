@@ -35,7 +35,7 @@ export interface SimDisk {
 
 export interface SimStorage
   extends Pick<StorageOptions, 'sync' | 'compactBytes' | 'segmentBytes' | 'maxQueuedBytes'>,
-    Pick<StorageOptions, 'inlineStateBytes' | 'buildSnapshot'> {
+    Pick<StorageOptions, 'inlineStateBytes' | 'buildSnapshot' | 'archive'> {
   readonly disk: {
     diskOf(clock: ClockPort): StorageDisk
     /** Holds the permit of a member that has no disk for its record. */

@@ -37,26 +37,36 @@ const attempts = 3
  * Copies the folder of a member, which may be running, through `temporary` to `path`. Every block is
  * verified.
  */
-export async function backUp(
+export function backUp(
+  place: StoragePlace,
+  target: Target,
+  onProgress: OnProgress,
+): Promise<Contents> {
+  return readLiveFolder(place, async (folder) => {
+    if (folder.isEmpty) {
+      throw new PairError('ERR_HOTPAIR_STORAGE', `${place.folder} holds no state to back up`)
+    }
+    const totalBytes = sizeOf(folder.chain) + (folder.snapshot?.bytes ?? 0)
+    return writeBackup(place, target, {
+      blocks: folder.read(),
+      onProgress: (bytes) => onProgress(bytes, totalBytes),
+    })
+  })
+}
+
+/** Writes the blocks of a snapshot and its logs through `temporary` to `path`. */
+export async function writeBackup(
   place: StoragePlace,
   { path, temporary, check }: Target,
-  onProgress: OnProgress,
+  source: { readonly blocks: AsyncIterable<FileBlock>; onProgress(bytes: number): void },
 ): Promise<Contents> {
   const { disk } = place
   try {
-    return await readLiveFolder(place, async (folder) => {
-      if (folder.isEmpty) {
-        throw new PairError('ERR_HOTPAIR_STORAGE', `${place.folder} holds no state to back up`)
-      }
-      const totalBytes = sizeOf(folder.chain) + (folder.snapshot?.bytes ?? 0)
-      const contents = await copy(place, folder.read(), temporary, (bytes) =>
-        onProgress(bytes, totalBytes),
-      )
-      check?.(contents)
-      await disk.rename(temporary, path)
-      await disk.sync(dirname(path))
-      return contents
-    })
+    const contents = await copy(place, source.blocks, temporary, source.onProgress)
+    check?.(contents)
+    await disk.rename(temporary, path)
+    await disk.sync(dirname(path))
+    return contents
   } finally {
     await disk.remove(temporary).catch(() => {})
   }
@@ -153,15 +163,14 @@ async function copy(
       onProgress(bytes)
       for (const entry of entries) {
         time.note(entry)
-        const { epoch, frameEpoch, frames } =
-          entry.type === 'link' || entry.type === 'mark' ? entry : end
-        Object.assign(end, {
-          epoch: entry.type === 'epoch' ? entry.epoch : epoch,
-          frameEpoch,
-          frames,
-        })
-        if (entry.type === 'input')
-          Object.assign(end, { frameEpoch: epoch, frames: entry.position })
+        if (entry.type === 'epoch') end.epoch = entry.epoch
+        else if (entry.type === 'input') {
+          end.frameEpoch = end.epoch
+          end.frames = entry.position
+        } else if (entry.type === 'link' || entry.type === 'mark') {
+          const { epoch, frameEpoch, frames } = entry
+          Object.assign(end, { epoch, frameEpoch, frames })
+        }
       }
       const [first] = entries
       if (first?.type === 'head') {

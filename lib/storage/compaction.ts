@@ -30,7 +30,7 @@ const maxOvergrowth = 4
 /** A replay is given up at this many times the limit. It may hang, or never catch up. */
 const maxReplayOvergrowth = 8
 
-/** How many times the usual amount of old logs is kept for a transfer that is still reading them. */
+/** How many times the usual amount of old logs is kept for a running transfer, or for an archive. */
 const keptForReaders = 4
 
 /** The handlers' time that makes a compaction due. A larger `compactBytes` raises it in proportion. */
@@ -44,6 +44,7 @@ const deadlineFactor = 20
 const noRoomRetryMs = 30_000
 /** Between two attempts to replace damaged files, unless their pauses demand more. */
 const repairRetryMs = 5_000
+const requestEveryMs = 3_600_000
 
 const tooSlow = 'it hangs, or is slower than the log grows'
 const tooLarge = 'it was stopped near the memory limit'
@@ -88,13 +89,14 @@ export class Compaction {
   #running: { readonly done: Promise<void>; readonly attempt: Attempt } | undefined
   /** After a failure, the length of the log at which to try again. */
   #retryAt = { bytes: 0, workMs: 0 }
-  /** Set if the last attempt found no room. */
+  /** Set if the last attempt found no room, or one is requested. */
   #postponedUntil: number | undefined
   #hasReplayFailed = false
   /** The files do not lead to the live state, so a snapshot of that is due at once. */
   #isUrgent = false
   #restUntil = 0
   #repairAt = 0
+  #requestableAt = 0
 
   constructor(
     folder: StorageFolder,
@@ -116,6 +118,12 @@ export class Compaction {
 
   get #limitBytes(): number {
     return Math.max(this.#options.compactBytes, this.#minBytes)
+  }
+
+  get #keptBytes(): number {
+    const { archive } = this.#options
+    const factor = this.readers > 0 || archive ? keptForReaders : 1
+    return Math.max(factor * this.#limitBytes, archive?.minKeptBytes ?? 0)
   }
 
   get #limitMs(): number {
@@ -196,6 +204,15 @@ export class Compaction {
     return done
   }
 
+  /** Makes a compaction due, unless it would pause the member or one has been requested lately. */
+  request(): void {
+    const now = this.#options.clock.now()
+    if (this.#running || now < this.#requestableAt) return
+    if (this.#options.storesBy === 'copy' && !this.#usesReplay) return
+    this.#requestableAt = now + requestEveryMs
+    this.#postponedUntil ??= now
+  }
+
   get canReplay(): boolean {
     return this.#usesReplay
   }
@@ -269,8 +286,7 @@ export class Compaction {
       attempt.deadline = undefined
     })
     this.workMs = Math.max(0, this.workMs - workMs)
-    if (!signal.aborted)
-      await this.#folder.prune((this.readers > 0 ? keptForReaders : 1) * this.#limitBytes)
+    if (!signal.aborted) await this.#folder.prune(this.#keptBytes)
     this.count += 1
     this.#retryAt = { bytes: 0, workMs: 0 }
     this.#isUrgent = false

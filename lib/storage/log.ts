@@ -138,6 +138,11 @@ export class StorageLog {
     return this.#frames
   }
 
+  /** Changes whenever the files stop leading to the end of the log. */
+  get generation(): number {
+    return this.#generation
+  }
+
   get isWriting(): boolean {
     return this.#isWriting
   }

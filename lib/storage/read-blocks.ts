@@ -23,6 +23,12 @@ interface FilePart {
   readonly bytes: number
   /** A page of tables is valid only until the next block is asked for. */
   readonly reusesPages?: boolean
+  /** The offset of the first block to read. */
+  readonly from?: number
+}
+
+interface ReadPlace extends Pick<StoragePlace, 'crc32c'> {
+  readonly disk: Pick<StoragePlace['disk'], 'open'>
 }
 
 export interface FileBlock extends Block<StorageEntry> {
@@ -38,7 +44,7 @@ export function damageError(path: string, offset: number, what: string): PairErr
 
 /** Yields the blocks of a snapshot or a backup. Returns whether it has a mark. */
 export async function* readSnapshotFile(
-  place: Pick<StoragePlace, 'disk' | 'crc32c'>,
+  place: ReadPlace,
   file: FilePart,
 ): AsyncGenerator<FileBlock, boolean> {
   const { end, hasMark, isEnded } = yield* readBlocks(place, file)
@@ -48,10 +54,10 @@ export async function* readSnapshotFile(
 
 /** Yields the blocks up to the first that is not intact, and returns where that begins. */
 export async function* readBlocks(
-  { disk, crc32c }: Pick<StoragePlace, 'disk' | 'crc32c'>,
-  { path, bytes, reusesPages }: FilePart,
+  { disk, crc32c }: ReadPlace,
+  { path, bytes, reusesPages, from = storageStart.length }: FilePart,
 ): AsyncGenerator<FileBlock, { end: number; hasMark: boolean; isEnded: boolean }> {
-  let blocks = storageBlocks(crc32c)
+  let blocks = storageBlocks(crc32c, from)
   const unreadable = (cause: unknown) => {
     throw damageError(path, blocks.offset, `it cannot be read (${reasonOf(cause)})`)
   }
@@ -70,7 +76,7 @@ export async function* readBlocks(
     const start = await reader.read(0, edgeBytes).catch(unreadable)
     checkVersion(path, start, crc32c)
     if (storageVersionOf(start) !== storageVersion) return { end: 0, hasMark, isEnded }
-    for (let at = storageStart.length; at < bytes && !blocks.isDamaged; at += readBytes) {
+    for (let at = from; at < bytes && !blocks.isDamaged; at += readBytes) {
       if (isInPages && reusesPages) {
         at = yield* readPages({ path, read, crc32c }, blocks.offset)
         blocks = storageBlocks(crc32c, at)

@@ -24,6 +24,7 @@ import { expectsEqualState, type VerificationMode } from '../server/verification
 import { epochOf, millis } from '../util/branded.js'
 import type { LogPosition, RenumberEntry, SentMark } from '../wire/storage-entries.js'
 import type { BeginFilesMessage, PositionMessage } from '../wire/storage-messages.js'
+import { ArchiveFeed } from './archive-feed.js'
 import { CommittedFrames } from './committed-frames.js'
 import { Compaction } from './compaction.js'
 import { CompactionTurns } from './compaction-turns.js'
@@ -79,6 +80,7 @@ export class Storage<State> implements StoragePort<State> {
   readonly #compaction: Compaction
   readonly #upkeep: Upkeep
   readonly #outgoing: OutgoingTransfers<State>
+  #archive: ArchiveFeed | undefined
   readonly #results = new ResultRecorder((bytes) => this.log.append({ type: 'part', bytes }))
   readonly #states: StateRecorder
   readonly #committed = new CommittedFrames()
@@ -220,6 +222,14 @@ export class Storage<State> implements StoragePort<State> {
     // The previous process may have died before it synced a name that this one will rely on.
     await this.#options.disk.sync(this.#options.folder).catch(() => {})
     await this.folder.removeLeftovers().catch(() => {})
+    const { archive } = this.#options
+    if (archive === undefined || this.#isClosing) return
+    this.#archive = new ArchiveFeed(archive, {
+      ...{ folder: this.folder, log: this.log, clock: this.#server.clock, replica: this.#replica },
+      fault: (error) => this.#events.fault(error),
+      requestSnapshot: () => this.#compaction.request(),
+      verifyFiles: () => this.#upkeep.scrubber.hurry('all'),
+    })
   }
 
   recover(isSalvaging: boolean): void {
@@ -234,6 +244,7 @@ export class Storage<State> implements StoragePort<State> {
     this.#timer?.clear()
     if (this.#isLogging) this.#phase = { type: 'waiting' }
     this.#results.clear()
+    this.#archive?.endTerm()
     await this.log.stop()
   }
 
@@ -340,6 +351,7 @@ export class Storage<State> implements StoragePort<State> {
   /** The primary has every frame of this member. */
   receiveLog(): IncomingLog {
     const receiver = new LogReceiver(this, this.#replica)
+    this.#archive?.onFollowing()
     this.#flags.beginCatchUp()
     this.#soloLog.markReplicated()
     this.#logRecoveredResults()
@@ -431,6 +443,7 @@ export class Storage<State> implements StoragePort<State> {
     const { hasWritten, durable } = this.log
     if (!hasWritten || durable.epoch === this.#storedEpoch) return
     this.#storedEpoch = durable.epoch
+    this.#archive?.tick()
     this.#events.stored(epochOf(durable.epoch))
   }
 
@@ -442,6 +455,10 @@ export class Storage<State> implements StoragePort<State> {
       this.#replica.formerFrames + frame.frameNo,
       !expectsEqualState(this.#mode),
     )
+  }
+
+  onCommitted(frameNo: number): void {
+    this.#archive?.onCommitted(frameNo)
   }
 
   onSent(marks: readonly SentMark[]): void {
@@ -491,6 +508,9 @@ export class Storage<State> implements StoragePort<State> {
     this.#flags.beginEpoch(as === 'solo', mode)
     this.#startup.onEpoch()
     if (as === 'standby') this.#flags.setMatched(true)
+    if (as === 'follower' || as === 'standby') this.#archive?.onFollowing()
+    // The archive may lack deliveries that this log has before the frame at which it continues.
+    else if (this.#archive) this.#loggedSent = []
     this.#mode = mode
     this.#logRecoveredResults()
     if (this.#isLogCurrent) this.log.beginEpoch(this.#replica.epoch)
@@ -562,6 +582,7 @@ export class Storage<State> implements StoragePort<State> {
 
   #rebase(received?: Uint8Array | ReceivedFiles): void {
     const { epoch, frameEpoch, frames } = this.#replica
+    this.#archive?.endTerm()
     void this.#compaction.cancel()
     this.#compaction.workMs = 0
     this.#isAltered = false
@@ -628,6 +649,7 @@ export class Storage<State> implements StoragePort<State> {
         this.#logState(false)
         this.#logNotes()
         this.log.tick()
+        this.#archive?.tick()
         if (this.#isClosing || this.#replica.isReleased) return
         if (this.log.hasGap) this.#tryToCloseGap()
         else this.#compaction.check()
@@ -717,6 +739,7 @@ export class Storage<State> implements StoragePort<State> {
       ...(logEnd && { logEnd }),
       recovery: this.#startup.progress,
       loss: this.#loss,
+      ...(this.#archive && { archive: this.#archive.status }),
     }
   }
 
@@ -739,6 +762,7 @@ export class Storage<State> implements StoragePort<State> {
       [isBlocking ? 'storage-blocking' : 'storage-failing']: failing,
       'storage-unusable': this.#startup.blocked?.error.message,
       'compaction-failing': compaction && `the log cannot be compacted as usual: ${compaction}`,
+      ...this.#archive?.problems,
     }
   }
 
@@ -775,7 +799,9 @@ export class Storage<State> implements StoragePort<State> {
     void this.#compaction.cancel()
     this.#timer?.clear()
     this.#phase = { type: 'closed' }
+    this.#archive?.endTerm()
     await this.log.close()
+    if (this.#archive) await this.#archive.close()
     return isSaved
   }
 

@@ -19,6 +19,7 @@ export type Mode =
   | 'tables'
   | 'changes'
   | 'disks'
+  | 'archive'
 
 export function runSeed(mode: Mode, seed: number, name?: string): Promise<Outcome> {
   if (mode === 'plain') return runScript(scriptOf(seed), canaries[name]?.())

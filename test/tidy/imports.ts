@@ -106,6 +106,11 @@ const table: Readonly<Record<string, Allowed>> = {
     types: ['config', 'core', 'memory', 'ports'],
     packages: anyOfNode,
   },
+  archive: {
+    values: ['files', 'native/load', 'runtime/clock', 'storage', 'wire'],
+    types: ['config', 'ports'],
+    packages: /^(@aws-sdk\/client-s3|node:.*)$/,
+  },
   arbiter: {
     values: ['wire', 'peer', 'files'],
     types: ['config/arbiter', 'ports'],
@@ -319,6 +324,7 @@ const table: Readonly<Record<string, Allowed>> = {
     values: [
       'memory',
       'arbiter',
+      'archive/system',
       'assembly',
       'cli/main',
       'config',
@@ -345,6 +351,7 @@ const table: Readonly<Record<string, Allowed>> = {
   cli: {
     values: [
       'arbiter',
+      'archive',
       'calls/messages',
       'client',
       'config',

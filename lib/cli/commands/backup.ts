@@ -1,18 +1,27 @@
-/** `hotpair backup` and `hotpair restore`: copy a member's storage to one file, and back. */
+/** `hotpair backup` and `hotpair restore`: copy a member's storage or an archive to one file, and back. */
 
 import { randomBytes } from 'node:crypto'
 import { existsSync, rmSync, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { ConfigError, isPairError, PairError, reasonOf } from '../../api/errors.js'
+import { describeTimeline, isoTime } from '../../archive/read/choice.js'
+import { readMoment } from '../../archive/read/moment.js'
+import { systemDisk } from '../../files/disk.js'
 import { counted, dayAndTime, duration, percent, size } from '../../operator/text/format.js'
 import { createFolder } from '../../partitions/folder.js'
 import type { StoragePlace } from '../../ports/storage.js'
-import { backUp, type Contents, restore } from '../../storage/backup.js'
+import { backUp, type Contents, restore, writeBackup } from '../../storage/backup.js'
 import { openBackup } from '../../storage/backup-file.js'
 import { openStorage, storageOptionsOf } from '../../storage/system.js'
 import { incarnationOf } from '../../util/branded.js'
 import { printable } from '../../util/printable.js'
 import { parseFlags, parseOrExit } from '../args.js'
+import {
+  type ArchiveRequest,
+  momentFlags,
+  openArchiveAt,
+  parseArchiveRequest,
+} from '../backup/archive.js'
 import { lastWrittenAt } from '../backup/folder-holder.js'
 import { probeMember } from '../backup/probe.js'
 import { missingFrames, type Warning } from '../backup/sync-check.js'
@@ -30,21 +39,27 @@ const optionsUsage = `options:
                      "ageMs", "warnings", ... }`
 
 const backupUsage = `usage: hotpair backup BACKUP --config FILE [--require-current] [--json]
+       hotpair backup BACKUP --from URL [--at TIME] [--json]
 
 Copy a member's stored state to the new file BACKUP, verify every checksum, and print the time of
 the data. The pair may be running, and does not pause. There is a warning unless the member is
 running as primary or in-sync standby, with a disk that keeps up.
 
+With --from, build BACKUP from an archive alone. --config then only checks the pair's name.
+
 ${optionsUsage}
   --require-current  Fail instead of warning, and write no file; for scheduled backups
+  --from URL         The archive, as in "storage.archive"
+  --at TIME          The moment to restore, such as 2027-01-05T09:41:00Z (default: the latest)
+  --timeline ID      The timeline, if several have that moment; see 'hotpair archive'
 
 example:
   hotpair backup /backups/line-4.hotpair --config a.jsonc
 
 exit codes:
   0  the backup is complete, with or without a warning
-  1  BACKUP exists or cannot be written, the stored state is missing or damaged, or
-     --require-current is not met
+  1  BACKUP exists or cannot be written, the stored state is missing or damaged, the archive lacks
+     that moment, or --require-current is not met
   2  invalid arguments or settings`
 
 const restoreUsage = `usage: hotpair restore BACKUP --config FILE [--json]
@@ -74,11 +89,19 @@ interface Options {
   readonly requiresCurrent: boolean
 }
 
+interface ArchiveOptions extends Pick<Options, 'path' | 'isJson'> {
+  readonly archive: ArchiveRequest
+  readonly pair: string | undefined
+}
+
 interface Outcome {
   readonly contents: Contents
-  readonly warnings: readonly (Warning | { readonly kind: 'snapshot'; readonly message: string })[]
+  readonly warnings: readonly (
+    | Warning
+    | { readonly kind: 'snapshot' | 'damaged' | 'timeline'; readonly message: string }
+  )[]
   /** Further keys of the JSON output. */
-  readonly details?: { readonly writtenAt: number | null; readonly role: string | null }
+  readonly details?: Readonly<Record<string, string | number | null>>
   /** Follows the time of the data. */
   readonly remark?: string | undefined
 }
@@ -98,12 +121,52 @@ export function restoreCommand(args: readonly string[]): Promise<void> {
   return runCopy('restore', args)
 }
 
-async function copyToBackup(options: Options, onProgress: OnProgress): Promise<Outcome> {
-  const { path, place, settings, requiresCurrent } = options
-  const { member } = place.head
+function temporaryFor(path: string): string {
   if (existsSync(path)) throw new Error(`${path} already exists; nothing was written`)
   const temporary = `${path}.${randomBytes(4).toString('hex')}.tmp`
   beforeInterrupt(() => rmSync(temporary, { force: true }))
+  return temporary
+}
+
+async function copyFromArchive(options: ArchiveOptions, onProgress: OnProgress): Promise<Outcome> {
+  const { path, archive: request } = options
+  const target = { path, temporary: temporaryFor(path) }
+  const archive = await openArchiveAt(request.url, options.pair)
+  const { pair, crc32c, timelines } = archive
+  // A backup serves either member, and its heads are those of the archive.
+  const head = {
+    pair,
+    member: 'a',
+    incarnation: incarnationOf(1n),
+    begunAt: 0,
+    settings: {},
+  } as const
+  const place = { disk: systemDisk, folder: dirname(path), head, crc32c }
+  const { result, timeline, damaged } = await readMoment(archive, request, (blocks, total) =>
+    writeBackup(place, target, { blocks, onProgress: (bytes) => onProgress(bytes, total) }),
+  )
+  const others = timelines.filter((each) => each !== timeline && request.timeline === undefined)
+  const choice = `this is the timeline ${describeTimeline(timeline)}; --timeline selects another: ${others.map(describeTimeline).join(', ')}`
+  const warnings = [
+    ...damaged.map(
+      (text) =>
+        ({ kind: 'damaged', message: `${text}; the backup is complete without it` }) as const,
+    ),
+    ...(others.length > 0 ? [{ kind: 'timeline', message: choice } as const] : []),
+  ]
+  const details = { url: request.url, pair, timeline: timeline.id }
+  return {
+    contents: result,
+    warnings,
+    details,
+    remark: `the archive of ${pair} at ${isoTime(result.dataAt)}`,
+  }
+}
+
+async function copyToBackup(options: Options, onProgress: OnProgress): Promise<Outcome> {
+  const { path, place, settings, requiresCurrent } = options
+  const { member } = place.head
+  const temporary = temporaryFor(path)
   const { warning, status } = await probeMember(settings, place.folder)
   const writtenAt = lastWrittenAt(place.folder)
   const lastWrite = writtenAt === undefined ? undefined : `last written ${timeAndAge(writtenAt)}`
@@ -139,17 +202,19 @@ async function runCopy(name: keyof typeof commands, args: readonly string[]): Pr
   const { usage, verb, copy } = commands[name]
   const options = parseOrExit(() => parseOptions(name, args), usage)
   if (options === 'help') return console.log(usage)
-  const { path, place, isJson } = options
+  const { path, isJson } = options
   const progress = new ProgressLine()
   try {
-    const outcome = await copy(options, (bytes, total) =>
-      progress.show(`${percent(bytes / total)} of ${size(total)}`),
-    ).finally(() => progress.clear())
+    const show: OnProgress = (bytes, total) =>
+      progress.show(`${percent(bytes / total)} of ${size(total)}`)
+    const copying = 'archive' in options ? copyFromArchive(options, show) : copy(options, show)
+    const outcome = await copying.finally(() => progress.clear())
     const { contents, warnings, details, remark } = outcome
     const { frames, dataAt } = contents
     const { size: bytes } = statSync(path)
     for (const { message } of warnings) printWarning(message)
-    const facts = { path, folder: place.folder, frames, bytes, dataAt, ageMs: ageOf(dataAt) }
+    const folder = 'place' in options ? options.place.folder : null
+    const facts = { path, folder, frames, bytes, dataAt, ageMs: ageOf(dataAt) }
     if (isJson) return printJson({ ...facts, ...details, warnings })
     print(
       `${verb} a state of ${counted(frames, 'frame')}: ${path} (${size(bytes)})`,
@@ -170,13 +235,18 @@ function timeAndAge(at: number): string {
   return `${dayAndTime(at)} (${duration(ageOf(at))} ago)`
 }
 
-function parseOptions(name: keyof typeof commands, args: readonly string[]): Options | 'help' {
+function parseOptions(
+  name: keyof typeof commands,
+  args: readonly string[],
+): Options | ArchiveOptions | 'help' {
   const { values, positionals } = parseFlags(args, {
     config: { type: 'string' },
     partition: { type: 'string' },
     member: { type: 'string' },
     host: { type: 'string' },
     'require-current': { type: 'boolean', default: false },
+    from: { type: 'string' },
+    ...momentFlags,
   })
   if (values.help) return 'help'
   const requiresCurrent = values['require-current']
@@ -186,6 +256,16 @@ function parseOptions(name: keyof typeof commands, args: readonly string[]): Opt
   const [path, ...others] = positionals
   if (path === undefined || others.length > 0) {
     throw new ConfigError('backup', `expected one backup file, got ${positionals.length}`)
+  }
+  if (values.from !== undefined && name === 'backup' && !requiresCurrent) {
+    const archive = parseArchiveRequest('--from', { ...values, url: values.from })
+    const pair = values.config && localMemberSettings(values.config, values).config.pair
+    return { path: resolve(path), isJson: values.json, archive, pair }
+  }
+  if ((values.from ?? values.at ?? values.timeline) !== undefined) {
+    const text =
+      "--from, --at and --timeline apply only to 'hotpair backup BACKUP --from URL', without --require-current"
+    throw new ConfigError('--from', text)
   }
   if (values.config === undefined) throw new ConfigError('--config', 'missing --config FILE')
   const settings = localMemberSettings(values.config, values)

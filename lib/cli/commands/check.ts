@@ -226,6 +226,8 @@ function storageErrors(one: Config<unknown>, other: Config<unknown>): readonly s
     return first === second ? [] : ['only one member has storage']
   }
   const errors = first.sync === second.sync ? [] : ['storage.sync differs']
+  if (JSON.stringify(first.archive) !== JSON.stringify(second.archive))
+    errors.push('storage.archive differs')
   const { self, peer } = one.addresses
   const isOneHost = [...self, ...peer].every(({ host }) => isLoopback(host))
   if (!isOneHost || first.folder !== second.folder) return errors

@@ -12,6 +12,7 @@ import {
   type UnreachableStatus,
 } from '../../operator/status.js'
 import {
+  archiveText,
   count,
   counted,
   dayAndTime,
@@ -222,6 +223,8 @@ function table({ members: { a, b } }: PairStatus): readonly string[] {
     linkRows.push(['transport', ({ dataLink }) => dataLink ?? 'unknown'])
   const hasStorage = [a, b].some((status) => isSeen(status) && status.storage !== undefined)
   const storageRows: Row[] = hasStorage ? [['storage', ({ storage }) => storageText(storage)]] : []
+  if ([a, b].some((status) => isSeen(status) && status.storage?.archive))
+    storageRows.push(['archive', ({ storage }) => archiveText(storage)])
   const hasResources = [a, b].some((status) => isSeen(status) && status.resources !== undefined)
   const body = [...rows, ...storageRows, ...(hasResources ? resourceRows : []), ...linkRows].map(
     ([label, cell]) => [label, ...[a, b].map((status) => (isSeen(status) ? cell(status) : '?'))],

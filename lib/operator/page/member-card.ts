@@ -9,6 +9,7 @@ import type {
 } from '#lib/operator/status.js'
 import { describeCause } from '../text/events.js'
 import {
+  archiveText,
   capitalize,
   count,
   duration,
@@ -99,7 +100,8 @@ export class MemberCard {
     this.#set('arbiter', arbiterText(status))
     const stored = record?.isFailing ? 'cannot be written' : 'on disk'
     this.#set('record', record === undefined ? 'in memory' : stored)
-    this.#set('storage', storageText(status.storage))
+    const archive = status.storage?.archive ? `; archive ${archiveText(status.storage)}` : ''
+    this.#set('storage', storageText(status.storage) + archive)
     this.#set('unit', unit.place === 'process' ? 'unit process' : 'server process')
     this.#showLinks(status.links)
     this.#showQueues(status.queues)

@@ -33,6 +33,14 @@ export function storageText(storage: StorageStatus | undefined): string {
   return state === 'ok' ? `frame ${count(durableFrameNo)} on disk, ${size(diskBytes)}` : state
 }
 
+/** 'ok, lag 400 ms', 'failing, lag 12 s, 1 gap'. */
+export function archiveText(storage: StorageStatus | undefined): string {
+  if (storage?.archive === undefined) return 'none'
+  const { state, lagMs, gaps } = storage.archive
+  const parts = [state, lagMs && `lag ${duration(lagMs)}`, gaps && counted(gaps, 'gap')]
+  return parts.filter(Boolean).join(', ')
+}
+
 /** Formats a ratio from 0 to 1: '3 %', '0.4 %'. */
 export function percent(ratio: number): string {
   return `${Number((100 * ratio).toFixed(ratio < 0.1 ? 1 : 0))} %`

@@ -7,7 +7,7 @@
 
 import type { PairError } from '#lib/api/errors.js'
 
-/** The checked properties. docs/TESTING.md defines S1 to S10. */
+/** The checked properties. docs/TESTING.md defines S1 to S11. */
 export type Promised =
   | 'S1'
   | 'S2'
@@ -19,6 +19,7 @@ export type Promised =
   | 'S8'
   | 'S9'
   | 'S10'
+  | 'S11'
   | 'order'
   | 'pair time'
   | 'timers'

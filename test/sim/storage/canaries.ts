@@ -6,6 +6,7 @@ import type { SimWraps } from '#lib/sim/member.js'
 import { openReferenceOutbox } from '#lib/sim/outbox.js'
 import { epochOf, millis } from '#lib/util/branded.js'
 import { messageSourcePrefix, streamSourcePrefix } from '#lib/wire/broker-input.js'
+import type { ArchiveCheck } from '../archive/check.js'
 import { changeCanaries } from '../changes/canaries.js'
 import type { Promised } from '../check/violation.js'
 import { diskCanaries } from '../disks/canaries.js'
@@ -25,7 +26,7 @@ export interface Canary {
   /** The seeds that can find it. Default: `'storage'`. */
   readonly mode?: Mode
   readonly wraps?: SimWraps<State>
-  readonly plant?: (world: World) => void
+  readonly plant?: (world: World, archive?: ArchiveCheck) => void
 }
 
 type Step = typeof step
@@ -182,6 +183,13 @@ export const storageCanaries: Readonly<Record<string, Canary>> = {
   ...tableCanaries,
   ...changeCanaries,
   ...diskCanaries,
+  'uncommitted-archived': {
+    breaks: 'S11',
+    mode: 'archive',
+    plant(_, archive) {
+      archive.changeUpdate = (files) => ({ ...files, term: { ...files.term, committed: 2 ** 40 } })
+    },
+  },
   'fsync-skipped': {
     breaks: 'S2',
     plant: ({ disks }) => {

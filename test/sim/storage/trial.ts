@@ -6,9 +6,11 @@
  * half of the rounds are planned handovers. With `--reads`, the service is strict, and every fifth seed
  * deploys. Each seed ends with long outages; with `--reads`, about every third does.
  * `--tables` is like `--reads`, but two thirds of its seeds deploy, and a fifth have no storage.
+ * `--archive` takes turns between `--storage`, `--deploy` and `--tables`, and adds an archive.
  */
 
 import { millis } from '#lib/util/branded.js'
+import { ArchiveCheck } from '../archive/check.js'
 import { streamOf } from '../random.js'
 import type { Mode } from '../seeds.js'
 import { nativeLinksOf, type Settings, withStorage } from '../settings.js'
@@ -29,7 +31,7 @@ const tableRounds = 2
 
 /** Faults that the injected ones cause. */
 const expectedCodes = new Set(
-  ['DELIVER', 'EFFECT', 'RESYNC', 'STORAGE', 'STORAGE_LOSS', 'STORAGE_NEWER'].map(
+  ['ARCHIVE', 'DELIVER', 'EFFECT', 'RESYNC', 'STORAGE', 'STORAGE_LOSS', 'STORAGE_NEWER'].map(
     (code) => `ERR_HOTPAIR_${code}`,
   ),
 )
@@ -48,6 +50,10 @@ const littleMemory = (random: () => number) => () => {
 }
 
 export function settingsOf(seed: number, mode: Mode): Partial<Settings> {
+  if (mode === 'archive') {
+    const settings = settingsOf(seed, ['storage', 'deploy', 'tables'][seed % 3])
+    return { ...settings, sync: settings.sync ?? 'interval' }
+  }
   const deploys = mode === 'deploy' || (mode === 'reads' && seed % 5 === 0)
   const dice = new Dice(streamOf(seed, 'settings'))
   const clocks = streamOf(seed, 'clocks')
@@ -104,13 +110,18 @@ export async function runRounds(mode: Mode, seed: number, canary?: Canary): Prom
   const settings = { ...settingsOf(seed, mode), ...(canary && { nativeLinks: 0 }) }
   const world = new World({ ...settings, wraps: canary?.wraps })
   world.note(JSON.stringify(settings))
-  canary?.plant?.(world)
+  const archive = mode === 'archive' ? new ArchiveCheck(world) : undefined
+  archive?.injectFaults()
+  canary?.plant?.(world, archive)
   await new Rounds(world).run()
+  if (world.findings.violations.length === 0) await archive?.finish()
+  for (const key of archive?.store.everWritten.keys() ?? []) world.note(`archived ${key}`)
   for (const id of ids) {
     for (const [path, { length }] of world.disks[id].files)
       world.note(`${id} ${path}: ${length} bytes`)
   }
-  return world.outcome
+  const { outcome } = world
+  return { ...outcome, counts: { ...outcome.counts, ...archive?.counts } }
 }
 
 /** As the health monitor of a real member does. Step-downs and repairs depend on it. */

@@ -29,6 +29,7 @@ const usage = `npm run sim -- [options]
   --tables         as --reads, with tables and nondeterministic handlers, also without storage
   --changes        deploy and roll back random changes of several tables, against a model
   --disks          flip bits, shorten logs, and return disks and the arbiter to earlier copies
+  --archive        as --storage, --deploy or --tables, with an archive on a store that fails
   --json           print the result as JSON on the last line
   --trace          print every step and event (with --seeds 1 or --replay)
   --canary NAME    inject a known bug and stop when it is found
@@ -50,6 +51,7 @@ const { values } = parseArgs({
     tables: { type: 'boolean' },
     changes: { type: 'boolean' },
     disks: { type: 'boolean' },
+    archive: { type: 'boolean' },
     json: { type: 'boolean', default: false },
     trace: { type: 'boolean', default: false },
     canary: { type: 'string' },
@@ -71,11 +73,13 @@ const first = integer(values.seed, 'seed')
 const threads = Math.max(1, Math.min(integer(values.workers, 'workers'), count))
 const { canary } = values
 const mode =
-  ['disks', 'changes', 'tables', 'deploy', 'hidden', 'reads', 'storage'].find(
+  ['archive', 'disks', 'changes', 'tables', 'deploy', 'hidden', 'reads', 'storage'].find(
     (flag) => values[flag],
   ) ?? 'plain'
 const canaryNames = Object.keys(mode === 'plain' ? canaries : storageCanaries).filter(
-  (name) => !['tables', 'changes', 'disks'].includes(mode) || storageCanaries[name].mode === mode,
+  (name) =>
+    !['tables', 'changes', 'disks', 'archive'].includes(mode) ||
+    storageCanaries[name].mode === mode,
 )
 const wraps = () => canaries[canary]?.()
 const print = (text: string) => process.stdout.write(`${text}\n`)

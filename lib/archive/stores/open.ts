@@ -1,0 +1,38 @@
+/** Opens the store that a URL names. */
+
+import { createRequire } from 'node:module'
+import { PairError, reasonOf } from '../../api/errors.js'
+import type { ObjectStore } from '../../ports/archive.js'
+import { attempt } from '../../util/attempt.js'
+
+const sdk = '@aws-sdk/client-s3'
+
+/** Throws `ERR_HOTPAIR_ARCHIVE` if the store needs a package that is missing. Loads nothing. */
+export function checkInstalled(url: string): void {
+  if (!url.startsWith('s3:') || attempt(() => createRequire(import.meta.url).resolve(sdk))) return
+  throw new PairError(
+    'ERR_HOTPAIR_ARCHIVE',
+    `the archive ${url} needs a package; run npm install ${sdk}`,
+  )
+}
+
+/** Its methods reject with `ERR_HOTPAIR_ARCHIVE`. It leaves room on the disk of `storageFolder`. */
+export function openStore(url: string, storageFolder?: string): ObjectStore {
+  checkInstalled(url)
+  const opening = url.startsWith('s3:')
+    ? import('./s3.js').then(({ s3Store }) => s3Store(url))
+    : import('./folder.js').then(({ folderStore }) => folderStore(url, storageFolder))
+  const use = <Result>(verb: string, run: (store: ObjectStore) => Promise<Result>) =>
+    opening.then(run).catch((error: unknown) => {
+      // Without the path, the message stays the same while the failure lasts.
+      const reason = reasonOf(error).replace(/, \w+ '.*$/s, '')
+      throw new PairError('ERR_HOTPAIR_ARCHIVE', `the archive ${url} cannot be ${verb}: ${reason}`)
+    })
+  return {
+    url,
+    put: (key, bytes) => use('written', (store) => store.put(key, bytes)),
+    get: (key) => use('read', (store) => store.get(key)),
+    list: (folder) => use('listed', (store) => store.list(folder)),
+    remove: (key) => use('pruned', (store) => store.remove(key)),
+  }
+}

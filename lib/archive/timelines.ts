@@ -1,0 +1,121 @@
+/**
+ * Orders generations into *timelines*, in each of which the state only moves forward. A restore to an
+ * earlier moment, a copy of the pair or a split brain begins another. It does no I/O.
+ */
+
+import type { Term } from '../ports/archive.js'
+import type { Catalog, Generation } from './catalog.js'
+import type { Point } from './format.js'
+
+/** In pair time, with both ends. */
+export interface Span {
+  readonly from: number
+  readonly to: number
+}
+
+/** The moments that a generation can restore. */
+export interface Coverage extends Span {
+  readonly generation: Generation
+}
+
+/** It spans the time in which its pair ran. Its first snapshot may reach further back. */
+export interface Timeline extends Span {
+  /** That of its first generation. */
+  readonly id: string
+  readonly generations: readonly Generation[]
+  /** Of the generations that have a snapshot to start from. */
+  readonly coverage: readonly Coverage[]
+  /** The restorable moments. Between two spans is a gap. */
+  readonly spans: readonly Span[]
+}
+
+export function shortIdOf({ id }: Pick<Generation, 'id'>): string {
+  return id.slice(id.lastIndexOf('-') + 1)
+}
+
+/** Whether the state of `later` has every frame of `earlier`. */
+export function precedes(earlier: Generation, later: Term): boolean {
+  const { frameEpoch, frames } = earlier.end
+  const { epochs } = later
+  const [oldest] = epochs
+  if (earlier.origin !== later.origin || oldest === undefined) return false
+  if (earlier.history !== later.history && frames > later.formerFrames) return false
+  // A state remembers a limited number of epochs.
+  if (frameEpoch < oldest.epoch) return frames === oldest.at
+  // A copy of the pair may use the same epoch numbers for other frames.
+  const known = earlier.epochs.findLast(({ epoch }) => epoch <= frameEpoch)
+  if (epochs.some(({ epoch, at }) => epoch === known?.epoch && at !== known.at)) return false
+  const index = epochs.findIndex(({ epoch }) => epoch === frameEpoch)
+  const end = epochs[index + 1]?.at ?? Math.max(later.startFrames, later.committed)
+  return frames >= (epochs[index]?.at ?? Number.POSITIVE_INFINITY) && frames <= end
+}
+
+/** The oldest first. */
+export function timelinesOf(catalog: Pick<Catalog, 'generations'>): readonly Timeline[] {
+  const lines: { furthest: Generation; readonly all: Generation[] }[] = []
+  const starts = new Map<string, Start | undefined>()
+  for (const next of [...catalog.generations.values()].sort(byProgress)) {
+    starts.set(next.id, startOf(next, starts.get(next.parent ?? '')))
+    const line = lines
+      .filter(({ furthest }) => precedes(furthest, next))
+      .sort((one, other) => one.furthest.end.frames - other.furthest.end.frames)
+      .at(-1)
+    if (line === undefined) lines.push({ furthest: next, all: [next] })
+    else if (next.end.frames >= line.furthest.end.frames) line.furthest = next
+    line?.all.push(next)
+  }
+  return lines.map(({ all }) => timelineOf(all, starts)).sort((one, other) => one.from - other.from)
+}
+
+/** Clocks may differ, but a later generation never has a lower epoch. */
+function byProgress(one: Generation, other: Generation): number {
+  return (
+    (one.epochs.at(-1)?.epoch ?? 0) - (other.epochs.at(-1)?.epoch ?? 0) ||
+    one.committed - other.committed ||
+    one.end.frames - other.end.frames ||
+    Number(one.parent === other.id) - Number(other.parent === one.id)
+  )
+}
+
+/** The earliest state that a generation can restore. */
+type Start = Pick<Point, 'at' | 'frames'>
+
+function startOf({ base, hasStart, snapshots }: Generation, parent: Start | undefined) {
+  return hasStart && parent && parent.frames < base.frames ? base : snapshots[0]
+}
+
+function timelineOf(
+  generations: readonly Generation[],
+  starts: ReadonlyMap<string, Start | undefined>,
+): Timeline {
+  const coverage = generations.flatMap((generation, index) => {
+    const { id, end, snapshots } = generation
+    const from = starts.get(id)?.at
+    if (from === undefined) return []
+    let to = Math.max(from, end.at, snapshots.at(-1)?.at ?? 0)
+    // Its last state holds until any later moment at which the pair had no more frames.
+    if (generation.startFrames <= end.frames) to = Math.max(to, generation.startedAt)
+    for (const later of generations.slice(index + 1)) {
+      const start = starts.get(later.id)
+      if (start && start.frames <= end.frames) to = Math.max(to, start.at)
+      if (later.startFrames <= end.frames) to = Math.max(to, later.startedAt)
+      if (start && later.end.frames >= end.frames) break
+    }
+    return [{ generation, from, to }]
+  })
+  const [first = { id: '', startedAt: 0 }] = generations
+  const times = [...coverage.map(({ to }) => to), ...generations.map(({ end }) => end.at)]
+  const to = times.reduce((one, other) => Math.max(one, other), first.startedAt)
+  const spans = merged(coverage)
+  return { id: shortIdOf(first), from: first.startedAt, to, generations, coverage, spans }
+}
+
+function merged(spans: readonly Span[]): Span[] {
+  const result: { from: number; to: number }[] = []
+  for (const { from, to } of spans.toSorted((one, other) => one.from - other.from)) {
+    const last = result.at(-1)
+    if (last && from <= last.to) last.to = Math.max(last.to, to)
+    else result.push({ from, to })
+  }
+  return result
+}

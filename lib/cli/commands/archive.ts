@@ -1,0 +1,168 @@
+/** `hotpair archive`: lists the moments that an archive can restore, or the calls around one. */
+
+import { ConfigError, isPairError, reasonOf } from '../../api/errors.js'
+import { Damage } from '../../archive/format.js'
+import { type Archive, chooseTimeline, describeSpan, isoTime } from '../../archive/read/choice.js'
+import { readFrames } from '../../archive/read/frames.js'
+import { counted } from '../../operator/text/format.js'
+import { type Cause, FrameRecorder } from '../../replay/frame-recorder.js'
+import { printable } from '../../util/printable.js'
+import { integerFlag, parseFlags, parseOrExit } from '../args.js'
+import {
+  type ArchiveRequest,
+  momentFlags,
+  openArchiveAt,
+  parseArchiveRequest,
+} from '../backup/archive.js'
+import {
+  alignColumns,
+  exitOnClosedOutput,
+  print,
+  printError,
+  printJson,
+  printWarning,
+} from '../output.js'
+
+const usage = `usage: hotpair archive URL [--at TIME] [--name NAME] [--json]
+
+List the moments that the archive at URL can restore. With --at or --name, list the commands, timers
+and other inputs around a moment instead, to find a mistake. Then use 'hotpair backup --from'.
+
+options:
+  --at TIME      The moment, such as 2027-01-05T09:41:00Z (default: the latest)
+  --name NAME    Only the command, timer, topic or source of this name
+  --minutes N    How far to search on each side (default: 10)
+  --limit N      The most calls to list on each side (default: 20)
+  --timeline ID  The timeline, if several have that moment
+  --json         Print one line of JSON: { "url", "pair", "timelines" } or { "timeline", "calls" }
+
+example:
+  hotpair archive s3://bucket/line-4 --at 2027-01-05T09:41:00Z --name cancelAll
+
+exit codes:
+  0  listed, with or without a warning
+  1  the archive cannot be read, or several timelines have that moment
+  2  invalid arguments`
+
+const maxShownArgs = 200
+/** A busy pair has enough calls this close to the moment. */
+const firstWindowMs = 1_000
+
+interface Options extends ArchiveRequest {
+  readonly name: string | undefined
+  readonly windowMs: number
+  readonly limit: number
+  readonly listsCalls: boolean
+  readonly isJson: boolean
+}
+
+interface Call extends Cause {
+  /** Pair time, in Unix milliseconds. */
+  readonly at: number
+  /** Counted since `init()`. */
+  readonly frame: number
+  readonly caller?: string
+}
+
+export async function archiveCommand(args: readonly string[]): Promise<void> {
+  const options = parseOrExit(() => parseOptions(args), usage)
+  if (options === 'help') return console.log(usage)
+  exitOnClosedOutput()
+  try {
+    const archive = await openArchiveAt(options.url)
+    for (const { message } of archive.damaged) printWarning(message)
+    if (options.listsCalls) await printCalls(archive, options)
+    else printTimelines(archive, options)
+  } catch (error) {
+    printError(printable(`${reasonOf(error)}${isPairError(error) ? ` (${error.code})` : ''}`))
+    process.exitCode = 1
+  }
+}
+
+function printTimelines({ pair, timelines: all }: Archive, { url, isJson }: Options): void {
+  const timelines = all.map(({ id, from: startedAt, spans, generations, coverage }) => {
+    const frames = coverage.reduce(
+      (most, { generation }) => Math.max(most, generation.end.frames),
+      0,
+    )
+    return { id, startedAt, history: generations.at(-1)?.history, frames, spans }
+  })
+  if (isJson) return printJson({ url, pair, timelines })
+  print(`the archive of ${pair} at ${url}`)
+  for (const { id, startedAt, history, frames, spans } of timelines) {
+    print(
+      '',
+      `timeline ${id}, since ${isoTime(startedAt)}: ${counted(frames, 'frame')}, history ${history}`,
+    )
+    if (spans.length === 0) print('  its first snapshot is not complete')
+    for (const [index, span] of spans.entries()) {
+      const before = spans[index - 1]
+      if (before) print(`  gap         ${describeSpan({ from: before.to, to: span.from })}`)
+      print(`  restorable  ${describeSpan(span)}`)
+    }
+  }
+}
+
+async function printCalls(archive: Archive, options: Options): Promise<void> {
+  const timeline = chooseTimeline(archive, options)
+  const { at = timeline.to, windowMs, limit, name } = options
+  const recorder = new FrameRecorder()
+  async function* callsIn(from: number, to: number): AsyncGenerator<readonly Call[]> {
+    for await (const piece of readFrames(archive, timeline, { from, to })) {
+      if (piece instanceof Damage) printWarning(piece.message)
+      else
+        yield piece.frames.flatMap((frame) =>
+          recorder
+            .causesOf(frame, piece.isService)
+            .filter((cause) => name === undefined || cause.name === name)
+            .map((cause) => ({ at: frame.stamp, frame: frame.position, ...cause })),
+        )
+    }
+  }
+  let [before, after]: [Call[], Call[]] = [[], []]
+  for (let doneMs = 0; doneMs < windowMs && before.length < limit; ) {
+    const nextMs = Math.min(windowMs, Math.max(firstWindowMs, 8 * doneMs))
+    let earlier: Call[] = []
+    for await (const calls of callsIn(at - nextMs + 1, at - doneMs))
+      earlier = earlier.concat(calls).slice(-limit)
+    before = earlier.concat(before).slice(-limit)
+    doneMs = nextMs
+  }
+  for await (const calls of callsIn(at + 1, at + windowMs)) {
+    after = after.concat(calls).slice(0, limit)
+    if (after.length === limit) break
+  }
+  const calls = before.concat(after)
+  if (options.isJson) return printJson({ timeline: timeline.id, calls })
+  if (calls.length > 0) return print(...alignColumns(calls.map(cellsOf)))
+  const span = describeSpan({ from: at - windowMs, to: at + windowMs })
+  print(`timeline ${timeline.id} has no such call from ${span}; try another --at or more --minutes`)
+}
+
+function cellsOf({ at, frame, kind, name, args, caller }: Call): readonly string[] {
+  const shown = args.length > maxShownArgs ? `${args.slice(0, maxShownArgs)}…` : args
+  return [isoTime(at), `frame ${frame}`, `${kind} ${name}${caller ? ` by ${caller}` : ''}`, shown]
+}
+
+function parseOptions(args: readonly string[]): Options | 'help' {
+  const text = { type: 'string' } as const
+  const { values, positionals } = parseFlags(args, {
+    ...momentFlags,
+    name: text,
+    minutes: text,
+    limit: text,
+  })
+  if (values.help) return 'help'
+  if (positionals.length !== 1) {
+    throw new ConfigError('URL', `expected the URL of one archive, got ${positionals.length}`)
+  }
+  const { at, name, minutes, limit, timeline } = values
+  return {
+    ...parseArchiveRequest('URL', { url: positionals[0], at, timeline }),
+    name,
+    windowMs: 60_000 * integerFlag('--minutes', minutes, { default: 10, min: 1, max: 525_600 }),
+    limit: integerFlag('--limit', limit, { default: 20, min: 1, max: 10_000 }),
+    listsCalls: (at ?? name ?? minutes ?? limit ?? timeline) !== undefined,
+    isJson: values.json,
+  }
+}

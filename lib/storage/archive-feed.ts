@@ -1,0 +1,239 @@
+/**
+ * Tells the archiver which of a member's files hold committed frames, and makes a status of its
+ * reports (docs/PROTOCOL.md#archive-format). The member neither reads nor sends any data for it.
+ */
+
+import { PairError } from '../api/errors.js'
+import type { ProblemMessages } from '../api/problems.js'
+import type { ArchiveStatus } from '../api/status.js'
+import { waitForDisk } from '../files/timeout.js'
+import type {
+  ArchiveOptions,
+  ArchiverPort,
+  ArchiverReport,
+  StoredFile,
+  Term,
+  TermFiles,
+} from '../ports/archive.js'
+import type { ClockPort } from '../ports/clock.js'
+import type { Replica } from '../server/replica/replica.js'
+import { millis } from '../util/branded.js'
+import type { LogPosition } from '../wire/storage-entries.js'
+import type { StorageFile } from './folder.js'
+import type { StoredFiles } from './log-feed.js'
+
+/** Each update of a busy pair costs a request to the store. */
+const updateEveryMs = 1_000
+const maxLagMs = 30_000
+const closeTimeoutMs = millis(5_000)
+/** Later updates are merged, which overstates the lag until the archive has caught up. */
+const maxBacklog = 3_600
+
+interface FeedParts extends StoredFiles {
+  readonly clock: ClockPort
+  readonly replica: Replica<unknown>
+  fault(error: PairError): void
+  requestSnapshot(): void
+  verifyFiles(): void
+}
+
+interface OpenTerm {
+  readonly no: number
+  readonly logGeneration: number
+  start: Omit<Term, 'committed'>
+  epoch: number
+  committed: number
+  /** The member has become a follower. Its disk may still lack frames of the term. */
+  isOver: boolean
+  sent?: TermFiles
+}
+
+export class ArchiveFeed {
+  readonly #options: ArchiveOptions
+  readonly #parts: FeedParts
+  readonly #archiver: ArchiverPort
+  #term: OpenTerm | undefined
+  #termNo = 0
+  #sent = { updateNo: 0, at: Number.NEGATIVE_INFINITY, writes: 0, epoch: 0 }
+  #report: ArchiverReport = { doneUpdateNo: 0, failure: undefined, progress: undefined }
+  /** The committed frames that the archive lacks, oldest first. */
+  #backlog: { frames: number; readonly since: number }[] = []
+  #isBacklogSent = true
+  #onDone: (() => void) | undefined
+
+  constructor(options: ArchiveOptions, parts: FeedParts) {
+    this.#options = options
+    this.#parts = parts
+    this.#archiver = options.open((report) => this.#onReport(report))
+  }
+
+  /** Call on the primary when it has committed its history up to `frameNo`. */
+  onCommitted(frameNo: number): void {
+    const { replica, clock } = this.#parts
+    const term = this.#currentTerm()
+    if (term.epoch !== replica.epoch) {
+      term.epoch = replica.epoch
+      term.start = { ...term.start, epochs: replica.epochHistory.epochs }
+    }
+    const frames = replica.formerFrames + frameNo
+    if (frames <= term.committed) return
+    term.committed = frames
+    const last = this.#backlog.at(-1)
+    if (last && (!this.#isBacklogSent || this.#backlog.length >= maxBacklog)) last.frames = frames
+    else this.#backlog.push({ frames, since: clock.now() })
+    this.#isBacklogSent = false
+  }
+
+  #currentTerm(): OpenTerm {
+    const { replica, log, clock } = this.#parts
+    const open = this.#term
+    const continues = open?.logGeneration === log.generation && !open.isOver
+    if (continues && open.start.history === replica.history) return open
+    this.endTerm()
+    const { history, origin, formerFrames, frames: startFrames } = replica
+    const wall = clock.wall()
+    const pairTime = Math.floor(wall + replica.clock.offsetFrom(clock.now(), wall))
+    const startedAt = Math.max(pairTime, replica.clock.last)
+    const start = { startedAt, startFrames, history, origin, formerFrames, epochs: [] }
+    this.#backlog = this.#backlog.slice(0, 1).map(({ since }) => ({ frames: startFrames, since }))
+    this.#termNo += 1
+    this.#term = {
+      no: this.#termNo,
+      logGeneration: log.generation,
+      start,
+      epoch: -1,
+      committed: -1,
+      isOver: false,
+    }
+    return this.#term
+  }
+
+  onFollowing(): void {
+    if (this.#term) this.#term.isOver = true
+  }
+
+  /** Call before the log is replaced, and when the member closes. */
+  endTerm(): void {
+    if (this.#term) this.#send(this.#term, true)
+    this.#term = undefined
+    this.#trimBacklog()
+  }
+
+  /** Call at the interval of the writes. */
+  tick(): void {
+    const { log } = this.#parts
+    const term = this.#term
+    const isWritten = term?.isOver && log.durable.frames >= term.committed
+    if (term && (isWritten || term.logGeneration !== log.generation)) this.endTerm()
+    else if (term && this.#isDue(term)) this.#send(term, false)
+    if (log.failure !== undefined) this.#archiver.releaseFiles()
+  }
+
+  #isDue({ sent, committed }: OpenTerm): boolean {
+    const { log, clock, folder } = this.#parts
+    // A peer that has joined from a snapshot could not supply the frames before it.
+    if (sent === undefined || log.durable.epoch !== this.#sent.epoch) return true
+    if (clock.now() - this.#sent.at < updateEveryMs) return false
+    const hasSnapshot = folder.snapshot?.no !== sent.snapshot?.no
+    return hasSnapshot || log.writes !== this.#sent.writes || committed !== sent.term.committed
+  }
+
+  #send(term: OpenTerm, isLast: boolean): void {
+    const { log, clock } = this.#parts
+    const isOnDisk = term.logGeneration === log.generation && log.hasWritten
+    const files = isOnDisk ? filesOf(this.#parts) : term.sent
+    if (files === undefined) return
+    const updateNo = this.#sent.updateNo + 1
+    const { no: termNo, start, committed } = term
+    term.sent = { ...files, updateNo, termNo, term: { ...start, committed }, isLast }
+    this.#sent = { updateNo, at: clock.now(), writes: log.writes, epoch: log.durable.epoch }
+    this.#isBacklogSent = true
+    const last = this.#backlog.at(-1)
+    // The frames that are not on the disk yet are far younger than the rest of this update.
+    if (last && isOnDisk && log.failure === undefined && last.frames > log.durable.frames) {
+      last.frames = log.durable.frames
+      if (this.#backlog.length >= maxBacklog) this.#backlog.pop()
+      this.#backlog.push({ frames: committed, since: clock.now() })
+      this.#isBacklogSent = false
+    }
+    this.#archiver.update(term.sent)
+  }
+
+  #onReport(report: ArchiverReport): void {
+    const before = this.#report.progress
+    this.#report = report
+    this.#trimBacklog()
+    const progress = this.#progress
+    if (progress?.wantsSnapshot && this.#term) this.#parts.requestSnapshot()
+    if (progress?.suspectsDamage && !before?.suspectsDamage) this.#parts.verifyFiles()
+    if (this.#isDone || report.failure !== undefined) this.#onDone?.()
+  }
+
+  get #progress(): ArchiverReport['progress'] {
+    const { progress } = this.#report
+    return progress?.termNo === this.#termNo ? progress : undefined
+  }
+
+  get #isDone(): boolean {
+    return this.#report.doneUpdateNo === this.#sent.updateNo
+  }
+
+  #trimBacklog(): void {
+    const archived = this.#progress?.frames ?? -1
+    const isOver = this.#term === undefined && this.#isDone
+    this.#backlog = isOver ? [] : this.#backlog.filter(({ frames }) => frames > archived)
+  }
+
+  get status(): ArchiveStatus {
+    const now = this.#parts.clock.now()
+    const lagMs = Math.round(now - (this.#backlog[0]?.since ?? now))
+    const isActive = this.#term !== undefined || !this.#isDone
+    const { newestAt, oldestAt, gaps } = (isActive && this.#progress) || {}
+    const working = lagMs > maxLagMs ? 'behind' : isActive ? 'ok' : 'standby'
+    const state = this.#report.failure === undefined ? working : 'failing'
+    return { url: this.#options.url, state, lagMs, oldestAt, newestAt, gaps }
+  }
+
+  get problems(): ProblemMessages {
+    const { url, state } = this.status
+    if (state === 'failing') return { 'archive-failing': this.#report.failure }
+    if (state !== 'behind') return {}
+    const text = `the archive ${url} lacks frames that are more than ${maxLagMs / 1_000} s old`
+    return { 'archive-behind': text }
+  }
+
+  /** Gives the archiver a few seconds for the rest. The next primary can also archive it. */
+  async close(): Promise<void> {
+    if (!this.#isDone && this.#report.failure === undefined) {
+      const done = new Promise<void>((resolve) => {
+        this.#onDone = resolve
+      })
+      await waitForDisk(done, this.#parts.clock, closeTimeoutMs)
+    }
+    this.#archiver.close()
+    if (this.#backlog.length === 0) return
+    const text = `this member closes before the archive ${this.#options.url} has its last frames; keep its files until a primary has caught up`
+    this.#parts.fault(new PairError('ERR_HOTPAIR_ARCHIVE', text))
+  }
+}
+
+/** The intact logs that lead to the end without a break, and the snapshot if it is among them. */
+function filesOf({ folder, log }: StoredFiles): Pick<TermFiles, 'snapshot' | 'logs'> {
+  const fileOf = ({ no, path, id, bytes }: StorageFile, at: LogPosition): StoredFile => {
+    const { epoch, frameEpoch, frames } = at
+    return { no, path, id, bytes, position: { epoch, frameEpoch, frames } }
+  }
+  const { snapshot, chain, segments } = folder
+  const logs: StoredFile[] = []
+  for (const segment of chain.length === 0 ? [] : segments.toReversed()) {
+    const { no, link, isDamaged } = segment
+    if (!link || isDamaged || no + 1 !== (logs[0]?.no ?? no + 1)) break
+    logs.unshift(fileOf(segment, link))
+    if (link.previousBytes === 0) break
+  }
+  const at = chain.length === 0 ? log.durable : logs.find(({ no }) => no === snapshot?.no)?.position
+  return {
+    snapshot: snapshot && at && !snapshot.isDamaged ? fileOf(snapshot, at) : undefined,
+    logs,
+  }
+}
