@@ -93,12 +93,12 @@ export function padded(number: number): string {
 }
 
 export function generationId({ epochs, history }: Term, random: string): string {
-  return `${padded(epochs.at(-1)?.epoch ?? 0)}-${history}-${random}`
+  return `${String(epochs.at(-1)?.epoch ?? 0).padStart(15, '0')}-${history}-${random}`
 }
 
 /** Undefined if `name` is not that of a generation. */
 export function epochOfGeneration(name: string): number | undefined {
-  return /^\d{10,}-[0-9a-f]{32}-[0-9a-f]+$/.test(name) ? Number.parseInt(name, 10) : undefined
+  return /^\d{15}-[0-9a-f]{32}-[0-9a-f]+$/.test(name) ? Number.parseInt(name, 10) : undefined
 }
 
 export function manifestKey(id: string): string {

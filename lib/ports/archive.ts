@@ -61,6 +61,8 @@ export interface TermFiles {
   readonly logs: readonly StoredFile[]
   /** The term has ended. */
   readonly isLast: boolean
+  /** The files are being replaced, and only fill the gap before the snapshot of the next term. */
+  readonly isBridge: boolean
 }
 
 /** How far the latest term is archived. Times are in pair time. */

@@ -45,6 +45,8 @@ interface OpenTerm {
   committed: number
   /** The member has become a follower. Its disk may still lack frames of the term. */
   isOver: boolean
+  /** See `TermFiles`. Its frames are committed with the snapshot that replaces them. */
+  isBridge?: true
   sent?: TermFiles
 }
 
@@ -54,7 +56,9 @@ export class ArchiveFeed {
   readonly #archiver: ArchiverPort
   #term: OpenTerm | undefined
   #termNo = 0
-  #sent = { updateNo: 0, at: Number.NEGATIVE_INFINITY, writes: 0, epoch: 0 }
+  #sent = { updateNo: 0, at: Number.NEGATIVE_INFINITY, writes: 0 }
+  /** The next update is sent as soon as the disk has so many frames. */
+  #urgentFrames = Number.POSITIVE_INFINITY
   #report: ArchiverReport = { doneUpdateNo: 0, failure: undefined, progress: undefined }
   /** The committed frames that the archive lacks, oldest first. */
   #backlog: { frames: number; readonly since: number }[] = []
@@ -85,10 +89,16 @@ export class ArchiveFeed {
   }
 
   #currentTerm(): OpenTerm {
-    const { replica, log, clock } = this.#parts
+    const { replica, log } = this.#parts
     const open = this.#term
     const continues = open?.logGeneration === log.generation && !open.isOver
     if (continues && open.start.history === replica.history) return open
+    if (open?.isBridge && !open.isOver) open.committed = open.start.startFrames
+    return this.#beginTerm()
+  }
+
+  #beginTerm(): OpenTerm {
+    const { replica, log, clock } = this.#parts
     this.endTerm()
     const { history, origin, formerFrames, frames: startFrames } = replica
     const wall = clock.wall()
@@ -108,6 +118,19 @@ export class ArchiveFeed {
     return this.#term
   }
 
+  /** Call before a new primary replaces the log that it has recovered, whose end the archive may lack. */
+  bridgeRecoveredLog(): void {
+    const { replica, log } = this.#parts
+    const term = this.#beginTerm()
+    const epochs = replica.epochHistory.epochs.filter(({ epoch }) => epoch <= log.epoch)
+    this.#send(Object.assign(term, { isBridge: true, start: { ...term.start, epochs } }), false)
+  }
+
+  /** Call when a peer gets the state. After a failover, it could not supply the earlier frames. */
+  hurry(): void {
+    this.#urgentFrames = this.#parts.log.frames
+  }
+
   onFollowing(): void {
     if (this.#term) this.#term.isOver = true
   }
@@ -119,10 +142,10 @@ export class ArchiveFeed {
     this.#trimBacklog()
   }
 
-  /** Call at the interval of the writes. */
-  tick(): void {
+  /** Call after each write, and at the interval of the writes. */
+  update(): void {
     const { log } = this.#parts
-    const term = this.#term
+    const term = this.#term?.isBridge && !this.#term.isOver ? undefined : this.#term
     const isWritten = term?.isOver && log.durable.frames >= term.committed
     if (term && (isWritten || term.logGeneration !== log.generation)) this.endTerm()
     else if (term && this.#isDue(term)) this.#send(term, false)
@@ -131,8 +154,7 @@ export class ArchiveFeed {
 
   #isDue({ sent, committed }: OpenTerm): boolean {
     const { log, clock, folder } = this.#parts
-    // A peer that has joined from a snapshot could not supply the frames before it.
-    if (sent === undefined || log.durable.epoch !== this.#sent.epoch) return true
+    if (sent === undefined || log.durable.frames >= this.#urgentFrames) return true
     if (clock.now() - this.#sent.at < updateEveryMs) return false
     const hasSnapshot = folder.snapshot?.no !== sent.snapshot?.no
     return hasSnapshot || log.writes !== this.#sent.writes || committed !== sent.term.committed
@@ -140,13 +162,14 @@ export class ArchiveFeed {
 
   #send(term: OpenTerm, isLast: boolean): void {
     const { log, clock } = this.#parts
-    const isOnDisk = term.logGeneration === log.generation && log.hasWritten
+    const isOnDisk = term.logGeneration === log.generation && (log.hasWritten || term.isBridge)
     const files = isOnDisk ? filesOf(this.#parts) : term.sent
     if (files === undefined) return
     const updateNo = this.#sent.updateNo + 1
-    const { no: termNo, start, committed } = term
-    term.sent = { ...files, updateNo, termNo, term: { ...start, committed }, isLast }
-    this.#sent = { updateNo, at: clock.now(), writes: log.writes, epoch: log.durable.epoch }
+    const { no: termNo, start, committed, isBridge = false } = term
+    term.sent = { ...files, updateNo, termNo, term: { ...start, committed }, isLast, isBridge }
+    this.#sent = { updateNo, at: clock.now(), writes: log.writes }
+    if (log.durable.frames >= this.#urgentFrames) this.#urgentFrames = Number.POSITIVE_INFINITY
     this.#isBacklogSent = true
     const last = this.#backlog.at(-1)
     // The frames that are not on the disk yet are far younger than the rest of this update.

@@ -88,6 +88,8 @@ export class Storage<State> implements StoragePort<State> {
   readonly #isAlways: boolean
   /** The member has recovered from a crash, and has had no peer since. A frame may have caused it. */
   #isAfterCrash = false
+  /** The last recovery has given up no frame. */
+  #isRecoveredWhole = false
   #loss: StorageStatus['loss']
   /** The log does not reproduce the replica, or the replica may differ from the peer's. */
   #isAltered = false
@@ -250,6 +252,7 @@ export class Storage<State> implements StoragePort<State> {
 
   #onRecovered(recovery: Recovery<State>, player: LogPlayer<State>): void {
     this.#isAltered = player.isAltered || recovery.isSalvaged
+    this.#isRecoveredWhole = !recovery.isSalvaged
     this.#isAfterCrash = !recovery.flags.isClosed
     this.#forgetDeliveries()
     if (!this.#isAltered) this.#unloggedResults = player.results.unverified
@@ -371,6 +374,7 @@ export class Storage<State> implements StoragePort<State> {
   }
 
   replaceLog(): void {
+    this.#archive?.endTerm()
     this.#rebase()
   }
 
@@ -385,6 +389,7 @@ export class Storage<State> implements StoragePort<State> {
     this.#mode = mode
     this.#committed.reset()
     if (hasOrphans) this.log.keepFiles(true)
+    this.#archive?.endTerm()
     this.#rebase(received)
     this.#beginLogging()
   }
@@ -440,10 +445,10 @@ export class Storage<State> implements StoragePort<State> {
   #onChange(): void {
     if (this.#isClosing) return
     this.#owner.changed()
+    this.#archive?.update()
     const { hasWritten, durable } = this.log
     if (!hasWritten || durable.epoch === this.#storedEpoch) return
     this.#storedEpoch = durable.epoch
-    this.#archive?.tick()
     this.#events.stored(epochOf(durable.epoch))
   }
 
@@ -508,9 +513,7 @@ export class Storage<State> implements StoragePort<State> {
     this.#flags.beginEpoch(as === 'solo', mode)
     this.#startup.onEpoch()
     if (as === 'standby') this.#flags.setMatched(true)
-    if (as === 'follower' || as === 'standby') this.#archive?.onFollowing()
-    // The archive may lack deliveries that this log has before the frame at which it continues.
-    else if (this.#archive) this.#loggedSent = []
+    if (this.#archive) this.#prepareArchive(this.#archive, as === 'solo' || as === 'paired')
     this.#mode = mode
     this.#logRecoveredResults()
     if (this.#isLogCurrent) this.log.beginEpoch(this.#replica.epoch)
@@ -519,9 +522,20 @@ export class Storage<State> implements StoragePort<State> {
     this.log.flush()
   }
 
+  #prepareArchive(archive: ArchiveFeed, isPrimary: boolean): void {
+    // The archive may lack deliveries that this log has before the frame at which it continues.
+    if (isPrimary) this.#loggedSent = []
+    else archive.onFollowing()
+    if (this.#isLogCurrent) return
+    const isRecovered = !this.#isLogging && this.log.frames === this.#replica.frames
+    if (isPrimary && isRecovered && this.#isRecoveredWhole) archive.bridgeRecoveredLog()
+    else archive.endTerm()
+  }
+
   setSolo(isSolo: boolean): void {
     this.#flags.setSolo(isSolo)
     this.#isAfterCrash &&= isSolo
+    if (!isSolo) this.#archive?.hurry()
     this.#beginLogging()
     this.log.flush()
   }
@@ -582,7 +596,6 @@ export class Storage<State> implements StoragePort<State> {
 
   #rebase(received?: Uint8Array | ReceivedFiles): void {
     const { epoch, frameEpoch, frames } = this.#replica
-    this.#archive?.endTerm()
     void this.#compaction.cancel()
     this.#compaction.workMs = 0
     this.#isAltered = false
@@ -649,7 +662,7 @@ export class Storage<State> implements StoragePort<State> {
         this.#logState(false)
         this.#logNotes()
         this.log.tick()
-        this.#archive?.tick()
+        this.#archive?.update()
         if (this.#isClosing || this.#replica.isReleased) return
         if (this.log.hasGap) this.#tryToCloseGap()
         else this.#compaction.check()
@@ -686,6 +699,7 @@ export class Storage<State> implements StoragePort<State> {
   #onFilesLost(change: string): void {
     if (this.#replica.current === undefined) return
     void this.#compaction.cancel()
+    this.#archive?.endTerm()
     this.log.openGap(change)
     this.#gap.ticks = this.#gap.waitTicks
     const remedy = this.#startup.isIdle

@@ -146,7 +146,7 @@ export class GenerationWriter {
     if (this.#manifest.parent === undefined) await this.#uploadSnapshot()
     else await this.#inspect()
     if (this.#base === undefined) this.#finish('broken')
-    while (this.#outcome === undefined) {
+    while (this.#outcome === undefined && !source.latest.isBridge) {
       const isPastStart = this.#copiedUpdateNo > 0 && !this.#needsOwnSnapshot
       if (isPastStart) source.useSnapshot('none')
       if (source.parts.clock.now() >= this.#inspectAt) await this.#inspect()

@@ -7,6 +7,9 @@ import type { ArchivePlace } from '../format.js'
 import { HeldFiles } from './held-files.js'
 import { Tasks } from './tasks.js'
 
+const heldLogBytes = 16_777_216
+const maxHeldLogs = 64
+
 export interface ArchiverParts extends ArchivePlace, Pick<StoragePlace, 'head'> {
   readonly disk: Pick<StorageDisk, 'open'>
   readonly clock: ClockPort
@@ -67,7 +70,12 @@ export class TermSource implements ArchivePlace {
     this.#use = use
     const held = use !== 'none' && this.#snapshot ? [this.#snapshot] : []
     // A member that takes its peer's state removes its logs at once.
-    this.files.hold([...held, ...logs.slice(-2)])
+    let bytes = 0
+    for (const log of logs.slice(-maxHeldLogs).reverse()) {
+      if (bytes < heldLogBytes) held.push(log)
+      bytes += log.bytes
+    }
+    this.files.hold(held)
   }
 
   /** Repeats `run` while the term lasts and the member `hasFile`. Otherwise resolves with undefined. */

@@ -47,9 +47,11 @@ export class TermWriter {
     const { source } = this
     const { store, head } = source.parts
     await source.tasks.retry(() => claimArchive(store, head.pair))
+    const { isBridge } = source.latest
+    while (isBridge && !source.latest.isLast) await source.tasks.untilWoken()
     const continued = this.#mayContinue ? await this.#continue() : undefined
     this.#mayContinue = false
-    const generation = continued ?? (await this.#begin())
+    const generation = continued ?? (isBridge ? undefined : await this.#begin())
     if (generation === undefined) return true
     this.#generation = generation
     const files = source.latest
@@ -65,9 +67,11 @@ export class TermWriter {
     const parent = await source.tasks.retry(() => this.#findParent())
     if (parent === undefined) return undefined
     const { end } = parent
-    // Where handlers are replayed, another process's log only bridges the way to a snapshot.
-    const needsNoBridge = (source.snapshot?.position.frames ?? Number.NaN) <= end.frames
-    if (needsNoBridge && !hasTables(source.parts.head.settings)) return undefined
+    const { isBridge, term } = source.latest
+    // Where handlers are replayed, another process's log is continued only to avoid a gap.
+    const leavesNoGap = (source.snapshot?.position.frames ?? Number.NaN) <= end.frames
+    const prefersSnapshot = leavesNoGap && !hasTables(source.parts.head.settings)
+    if (isBridge ? end.frames >= term.committed : prefersSnapshot) return undefined
     const cursor = await LogCursor.after(source, source.latest.logs, end).catch(() => undefined)
     return cursor && new GenerationWriter(source, cursor, parent.id)
   }
