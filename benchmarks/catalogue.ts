@@ -21,6 +21,7 @@ import { service } from './service/service.js'
 import { storage } from './storage/storage.js'
 import type { Benchmark } from './support/findings.js'
 import { switchover } from './switchover/switchover.js'
+import { archive } from './tables/archive.js'
 import { reading } from './tables/reading.js'
 import { tables } from './tables/tables.js'
 import { backlog } from './takeover/backlog.js'
@@ -43,6 +44,7 @@ export const benchmarks: readonly Benchmark[] = [
   queries,
   tables,
   reading,
+  archive,
   storage,
   partitions,
   outbox,

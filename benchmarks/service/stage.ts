@@ -31,6 +31,8 @@ export class Stage {
   base: string = import.meta.url
   /** Whether `store.js` there is the `storage.module`. */
   hasModule = true
+  /** The URL of `storage.archive`. */
+  archive: string | undefined
   readonly #running: { end(): Promise<void> }[] = []
   readonly #nextFolder: () => string
   readonly #namespace: Namespace | undefined
@@ -95,6 +97,7 @@ export class Stage {
         folder: folderOf(member),
         ...(this.hasModule && { module: new URL('store.js', this.base).href }),
         ...(sync && { sync }),
+        ...(this.archive && { archive: { url: this.archive } }),
       },
     }))
     return { ...pair, folderOf }

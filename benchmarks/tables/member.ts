@@ -114,6 +114,7 @@ serve({
     const { serveOperator } = await import('hotpair/operator')
     return member && (await serveOperator(member, { listen: '127.0.0.1:0', rows: 'write' })).url
   },
+  archive: () => member?.status().storage?.archive,
   switchover: () => member?.switchover(),
   async rehearsed() {
     for (;;) {

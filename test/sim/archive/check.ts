@@ -150,6 +150,7 @@ export class ArchiveCheck {
     states.verify()
     const difference = player.difference?.text ?? player.mismatch ?? states.difference
     const { count, hash } = this.#world.stateOf({ server: replica })
+    replica.release()
     close()
     return { ...found, count, hash, frames: replica.frames, difference, settings }
   }
