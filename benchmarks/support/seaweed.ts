@@ -65,7 +65,7 @@ export async function startSeaweed(folder: string) {
     await client.send(new CreateBucketCommand({ Bucket: 'archive' })).catch(() => {})
     const probe = new PutObjectCommand({ Bucket: 'archive', Key: 'probe', Body: 'ready' })
     if (await client.send(probe).catch(() => sleep(100)))
-      return { port, env, end, requests: () => countRequests(port + 8) }
+      return { port, env, end, pid: child.pid, requests: () => countRequests(port + 8) }
   }
   await end()
   throw new Error('SeaweedFS did not start')

@@ -1,6 +1,6 @@
 /** `archive`: what an archive in a bucket costs a busy pair, and how fast it gives a backup. */
 
-import { execFile } from 'node:child_process'
+import { execFile, execFileSync } from 'node:child_process'
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -96,10 +96,12 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
   for (let round = 0; round < plan.rounds; round += 1) {
     await withFolders(async (next) => {
       const [folder, url] = [next(), 's3://archive/bench']
-      const { env, end, requests } = await startSeaweed(folder)
+      const { env, end, pid, requests } = await startSeaweed(folder)
       const trial = { ...plan, samples, requests, url }
       Object.assign(process.env, env)
       try {
+        // A real store has processors of its own, so this one gets only those that are idle.
+        execFileSync('chrt', ['--all-tasks', '--idle', '--pid', '0', `${pid}`])
         for (const each of round % 2 ? [url, undefined] : [undefined, url])
           await onStage((stage) => write(stage, { ...trial, url: each }))
         await restore(url, folder, trial)

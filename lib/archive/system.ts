@@ -19,6 +19,10 @@ const minKeptBytes = 16_777_216
 /** Starting a process pauses a large member, so the wait doubles while the archiver keeps ending. */
 const firstRestartMs = 1_000
 const maxRestartMs = 300_000
+/** Otherwise the buffers of each second cause a full garbage collection, on all cores. */
+const collectorFlags = ['--initial-old-space-size=64', '--single-threaded-gc']
+/** Node.js exits with this if its V8 lacks a flag. */
+const badFlagCode = 9
 
 export type ArchiverJob = ArchiveConfig & Pick<StoragePlace, 'folder' | 'head'>
 
@@ -43,6 +47,7 @@ class ArchiverProcess implements ArchiverPort {
   readonly #onReport: (report: ArchiverReport) => void
   #child: ChildProcess | undefined
   #restart: Timer | undefined
+  #flags = collectorFlags
   #restartMs = firstRestartMs
   /** The last update, until its term is archived. */
   #files: TermFiles | undefined
@@ -84,7 +89,10 @@ class ArchiverProcess implements ArchiverPort {
     this.#isSending = false
     try {
       const child = fork(fileURLToPath(new URL('./archiver-process.js', import.meta.url)), {
-        execArgv: process.execArgv.filter((flag) => /^--use-\w+-ca$/.test(flag)),
+        execArgv: [
+          ...this.#flags,
+          ...process.execArgv.filter((flag) => /^--use-\w+-ca$/.test(flag)),
+        ],
         serialization: 'advanced',
         stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
       })
@@ -95,7 +103,10 @@ class ArchiverProcess implements ArchiverPort {
         (report: ArchiverReport) => child === this.#child && this.#onMessage(report),
       )
       child.on('error', (error) => end(error.message))
-      child.on('exit', (code, signal) => end(signal ?? `exit code ${code}`))
+      child.on('exit', (code, signal) => {
+        if (code === badFlagCode) this.#flags = []
+        end(signal ?? `exit code ${code}`)
+      })
       this.#send('start', { type: 'start', job: this.#job })
       if (this.#files) this.update(this.#files)
     } catch (error) {

@@ -27,11 +27,23 @@ export async function s3Store(url: string): Promise<ObjectStore> {
   async function put(key: string, Body: Uint8Array): Promise<void> {
     const ContentMD5 = createHash('md5').update(Body).digest('base64')
     const condition = hasConditions && { IfNoneMatch: '*' }
+    const command = new PutObjectCommand({
+      Bucket,
+      Key: prefix + key,
+      Body,
+      ContentMD5,
+      ...condition,
+    })
+    // The signature covers the MD5. A second hash of the body would cost twice as much again.
+    command.middlewareStack.add(
+      (next) => (args) => {
+        Object(args.request).headers['x-amz-content-sha256'] = 'UNSIGNED-PAYLOAD'
+        return next(args)
+      },
+      { step: 'build' },
+    )
     try {
-      await client.send(
-        new PutObjectCommand({ Bucket, Key: prefix + key, Body, ContentMD5, ...condition }),
-        limit(),
-      )
+      await client.send(command, limit())
     } catch (error) {
       // An earlier attempt has succeeded. After a 409, the caller tries again.
       if (statusOf(error) === 412) return
