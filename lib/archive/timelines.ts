@@ -22,6 +22,8 @@ export interface Coverage extends Span {
 export interface Timeline extends Span {
   /** That of its first generation. */
   readonly id: string
+  /** Those of its last state, since `init()`. */
+  readonly frames: number
   readonly generations: readonly Generation[]
   /** Of the generations that have a snapshot to start from. */
   readonly coverage: readonly Coverage[]
@@ -107,7 +109,8 @@ function timelineOf(
   const times = [...coverage.map(({ to }) => to), ...generations.map(({ end }) => end.at)]
   const to = times.reduce((one, other) => Math.max(one, other), first.startedAt)
   const spans = merged(coverage)
-  return { id: shortIdOf(first), from: first.startedAt, to, generations, coverage, spans }
+  const frames = generations.reduce((most, { end }) => Math.max(most, end.frames), 0)
+  return { id: shortIdOf(first), frames, from: first.startedAt, to, generations, coverage, spans }
 }
 
 function merged(spans: readonly Span[]): Span[] {

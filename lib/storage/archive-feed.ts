@@ -43,8 +43,6 @@ interface OpenTerm {
   start: Omit<Term, 'committed'>
   epoch: number
   committed: number
-  /** The member has become a follower. Its disk may still lack frames of the term. */
-  isOver: boolean
   /** See `TermFiles`. Its frames are committed with the snapshot that replaces them. */
   isBridge?: true
   sent?: TermFiles
@@ -56,6 +54,8 @@ export class ArchiveFeed {
   readonly #archiver: ArchiverPort
   #term: OpenTerm | undefined
   #termNo = 0
+  /** A term lasts beyond this until the disk has all its frames. */
+  #isFollowing = true
   #sent = { updateNo: 0, at: Number.NEGATIVE_INFINITY, writes: 0 }
   /** The next update is sent as soon as the disk has so many frames. */
   #urgentFrames = Number.POSITIVE_INFINITY
@@ -91,9 +91,9 @@ export class ArchiveFeed {
   #currentTerm(): OpenTerm {
     const { replica, log } = this.#parts
     const open = this.#term
-    const continues = open?.logGeneration === log.generation && !open.isOver
+    const continues = open?.logGeneration === log.generation && !this.#isFollowing
     if (continues && open.start.history === replica.history) return open
-    if (open?.isBridge && !open.isOver) open.committed = open.start.startFrames
+    if (open?.isBridge && !this.#isFollowing) open.committed = open.start.startFrames
     return this.#beginTerm()
   }
 
@@ -107,13 +107,13 @@ export class ArchiveFeed {
     const start = { startedAt, startFrames, history, origin, formerFrames, epochs: [] }
     this.#backlog = this.#backlog.slice(0, 1).map(({ since }) => ({ frames: startFrames, since }))
     this.#termNo += 1
+    this.#isFollowing = false
     this.#term = {
       no: this.#termNo,
       logGeneration: log.generation,
       start,
       epoch: -1,
       committed: -1,
-      isOver: false,
     }
     return this.#term
   }
@@ -132,7 +132,8 @@ export class ArchiveFeed {
   }
 
   onFollowing(): void {
-    if (this.#term) this.#term.isOver = true
+    this.#isFollowing = true
+    this.#trimBacklog()
   }
 
   /** Call before the log is replaced, and when the member closes. */
@@ -145,8 +146,8 @@ export class ArchiveFeed {
   /** Call after each write, and at the interval of the writes. */
   update(): void {
     const { log } = this.#parts
-    const term = this.#term?.isBridge && !this.#term.isOver ? undefined : this.#term
-    const isWritten = term?.isOver && log.durable.frames >= term.committed
+    const term = this.#term?.isBridge && !this.#isFollowing ? undefined : this.#term
+    const isWritten = term && this.#isFollowing && log.durable.frames >= term.committed
     if (term && (isWritten || term.logGeneration !== log.generation)) this.endTerm()
     else if (term && this.#isDue(term)) this.#send(term, false)
     if (log.failure !== undefined) this.#archiver.releaseFiles()
@@ -189,7 +190,7 @@ export class ArchiveFeed {
     const progress = this.#progress
     if (progress?.wantsSnapshot && this.#term) this.#parts.requestSnapshot()
     if (progress?.suspectsDamage && !before?.suspectsDamage) this.#parts.verifyFiles()
-    if (this.#isDone || report.failure !== undefined) this.#onDone?.()
+    if (this.#isDone) this.#onDone?.()
   }
 
   get #progress(): ArchiverReport['progress'] {
@@ -201,16 +202,19 @@ export class ArchiveFeed {
     return this.#report.doneUpdateNo === this.#sent.updateNo
   }
 
+  get #isActive(): boolean {
+    return !this.#isFollowing || this.#term !== undefined || !this.#isDone
+  }
+
   #trimBacklog(): void {
     const archived = this.#progress?.frames ?? -1
-    const isOver = this.#term === undefined && this.#isDone
-    this.#backlog = isOver ? [] : this.#backlog.filter(({ frames }) => frames > archived)
+    this.#backlog = this.#isActive ? this.#backlog.filter(({ frames }) => frames > archived) : []
   }
 
   get status(): ArchiveStatus {
     const now = this.#parts.clock.now()
     const lagMs = Math.round(now - (this.#backlog[0]?.since ?? now))
-    const isActive = this.#term !== undefined || !this.#isDone
+    const isActive = this.#isActive
     const { newestAt, oldestAt, gaps } = (isActive && this.#progress) || {}
     const working = lagMs > maxLagMs ? 'behind' : isActive ? 'ok' : 'standby'
     const state = this.#report.failure === undefined ? working : 'failing'
@@ -227,7 +231,7 @@ export class ArchiveFeed {
 
   /** Gives the archiver a few seconds for the rest. The next primary can also archive it. */
   async close(): Promise<void> {
-    if (!this.#isDone && this.#report.failure === undefined) {
+    if (!this.#isDone) {
       const done = new Promise<void>((resolve) => {
         this.#onDone = resolve
       })

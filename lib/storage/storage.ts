@@ -389,6 +389,7 @@ export class Storage<State> implements StoragePort<State> {
     this.#mode = mode
     this.#committed.reset()
     if (hasOrphans) this.log.keepFiles(true)
+    this.#archive?.onFollowing()
     this.#archive?.endTerm()
     this.#rebase(received)
     this.#beginLogging()

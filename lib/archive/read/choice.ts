@@ -56,6 +56,13 @@ export function chooseTimeline({ timelines }: Archive, { at, timeline: id }: Mom
     (each) =>
       each === chosen || each.to >= moment || (each.from < chosen.from && each.to > chosen.from),
   )
+  // After the loss of both disks, a pair may have started empty before anyone restored it.
+  const originOf = ({ generations }: Timeline) => generations[0]?.origin
+  const larger = begun.filter(
+    (each) => originOf(each) !== originOf(chosen) && each.frames > chosen.frames,
+  )
+  if (at === undefined && larger.length > 0)
+    refuse('the pair has started again from an empty state', [...larger, chosen])
   if (rivals.length <= 1) return chosen
   return refuse(
     'several primaries have used this archive at once, as a copy of the pair or in a split brain',
@@ -64,7 +71,7 @@ export function chooseTimeline({ timelines }: Archive, { at, timeline: id }: Mom
 }
 
 export function describeTimeline(timeline: Timeline): string {
-  return `${timeline.id} (${describeSpan(timeline)})`
+  return `${timeline.id} (${describeSpan(timeline)}, up to frame ${timeline.frames})`
 }
 
 export function describeSpan({ from, to }: Span): string {

@@ -88,8 +88,7 @@ class PlanSearch {
 
   /** None if a generation that cannot be read may be later. */
   #latest(): readonly Generation[] {
-    const { generations } = this.#timeline
-    const frames = generations.reduce((most, { end }) => Math.max(most, end.frames), 0)
+    const { generations, frames } = this.#timeline
     const latest = generations.filter(({ end }) => end.frames === frames).reverse()
     const epoch = latest[0]?.epochs.at(-1)?.epoch ?? 0
     const isInDoubt = this.#archive.damaged.some(({ key }) => Number.parseInt(key, 10) >= epoch)

@@ -2,8 +2,10 @@
 
 import { ConfigError, isPairError, reasonOf } from '../../api/errors.js'
 import { Damage } from '../../archive/format.js'
+import { sectionsOf } from '../../archive/plan.js'
 import { type Archive, chooseTimeline, describeSpan, isoTime } from '../../archive/read/choice.js'
 import { readFrames } from '../../archive/read/frames.js'
+import type { Timeline } from '../../archive/timelines.js'
 import { counted } from '../../operator/text/format.js'
 import { type Cause, FrameRecorder } from '../../replay/frame-recorder.js'
 import { printable } from '../../util/printable.js'
@@ -79,13 +81,20 @@ export async function archiveCommand(args: readonly string[]): Promise<void> {
   }
 }
 
-function printTimelines({ pair, timelines: all }: Archive, { url, isJson }: Options): void {
-  const timelines = all.map(({ id, from: startedAt, spans, generations, coverage }) => {
-    const frames = coverage.reduce(
-      (most, { generation }) => Math.max(most, generation.end.frames),
-      0,
-    )
-    return { id, startedAt, history: generations.at(-1)?.history, frames, spans }
+/** Those that no other timeline continues, and that can therefore be deleted with this one. */
+function foldersOf(archive: Archive, timeline: Timeline): string[] {
+  const shared = archive.timelines
+    .flatMap((each) => (each === timeline ? [] : each.generations))
+    .flatMap((each) => sectionsOf(archive, each, { at: -1 }).map(({ generation }) => generation))
+  return timeline.generations.filter((each) => !shared.includes(each)).map(({ id }) => id)
+}
+
+function printTimelines(archive: Archive, { url, isJson }: Options): void {
+  const { pair } = archive
+  const timelines = archive.timelines.map((timeline) => {
+    const { id, from: startedAt, frames, spans, generations } = timeline
+    const folders = foldersOf(archive, timeline)
+    return { id, startedAt, history: generations.at(-1)?.history, frames, spans, folders }
   })
   if (isJson) return printJson({ url, pair, timelines })
   print(`the archive of ${pair} at ${url}`)

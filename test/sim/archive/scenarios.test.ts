@@ -286,3 +286,44 @@ t.test('a pair with little traffic archives a snapshot after a day', async (t) =
   await world.run(6_000)
   t.equal(snapshots(), 2)
 })
+
+t.test('a log of more than one listing is restored and expires', async (t) => {
+  const { world, archive, store, spans, settle } = await archived(
+    { sync: 'always', compactBytes: 256 },
+    { keepMs: 0 },
+  )
+  const firstGroup = () => [...store.objects.keys()].filter((key) => /log\/0+\//.test(key))
+  await world.until(() => firstGroup().length === 1_000, 120_000, 1_000)
+  await world.run(2_000)
+  await settle(t)
+  const [{ snapshots }] = (await archive.open()).generations.values()
+  for (const { key } of snapshots.slice(1, -1)) store.objects.delete(key)
+  const { frames } = await archive.restore({ at: snapshots.at(-1).at - 1 })
+  t.ok(frames > Number(firstGroup().at(-1).split('-')[5]))
+  store.objects.get(snapshots[0].key).modifiedAt += dayMs
+  await removeExpired(await archive.open(), { keepDays: 0, wall: Infinity })
+  t.same([firstGroup(), (await spans()).flat().length], [[], 1])
+  t.equal((await archive.restore()).hash, world.stateOf().hash)
+})
+
+t.test('the lag grows while the disk of the primary is broken', async (t) => {
+  const { world, primary, status, settle } = await archived({ maxQueuedBytes: 16_384 })
+  world.failDisk(primary(), 'broken', 5_000)
+  storageOf(world, primary()).log.openGap('broken')
+  await world.run(5_000)
+  t.ok(status().lagMs > 4_000)
+  world.failDisk(primary(), undefined)
+  await settle(t)
+})
+
+t.test('a pair that starts empty does not pass for the latest state', async (t) => {
+  const { world, archive } = await archived({ hasArbiter: false })
+  await world.run(3_000)
+  world.findings.makeVoid('S1', 'S2', 'S3', 'S4', 'S5')
+  await world.close(...ids)
+  for (const id of ids) world.disks[id].wipe()
+  world.isFeeding = false
+  await world.run(5_000)
+  await rejoin(world)
+  await t.rejects(archive.restore(), { code: 'ERR_HOTPAIR_ARCHIVE_MOMENT', message: /empty state/ })
+})

@@ -17,6 +17,7 @@ for (const [mode, count] of Object.entries({
   tables: 10,
   changes: 6,
   disks: 8,
+  archive: 3,
 })) {
   t.test(`the first seeds of --${mode} are clean and repeatable`, async (t) => {
     const results = []
@@ -25,6 +26,7 @@ for (const [mode, count] of Object.entries({
       t.same(results.at(-1).violations, [], commandOf(mode, seed))
     }
     const keys = {
+      archive: ['moments', 'continued'],
       changes: ['index reads', 'rollbacks'],
       disks: ['flips', 'short logs', 'old disks', 'old records', 'setbacks'],
     }[mode] ?? ['deadlines', 'replays']
