@@ -93,6 +93,18 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: 'Pair {{ $labels.pair }}: member {{ $labels.member }} cannot write its record'
+      - alert: HotpairArchiveBehind
+        expr: hotpair_archive_lag_seconds > 60
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: 'Pair {{ $labels.pair }}: the archive lacks recent calls of member {{ $labels.member }}'
+      - alert: HotpairArchiveGap
+        expr: max by (pair) (hotpair_archive_gaps) > min by (pair) (min_over_time(hotpair_archive_gaps[1h]))
+        for: 3m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Pair {{ $labels.pair }}: the archive has a new gap'
       - alert: HotpairCertificateEnds
         expr: hotpair_certificate_expiry_timestamp_seconds - time() < 7 * 86400
         labels: { severity: ticket }

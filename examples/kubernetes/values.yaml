@@ -18,12 +18,16 @@ secrets:
   tokens: ''
   # The service's certificate, with the keys `tls.crt` and `tls.key`. Default: RELEASE-tls.
   tls: ''
+  # Optional, and not mounted: its keys, such as AWS_ACCESS_KEY_ID, become the members' variables.
+  archive: ''
 
 # Merged over the members' settings file (templates/_helpers.tpl; docs/CLI.md#hotpair-run).
 settings:
   storage:
     # `interval` is faster, but a crash of both members can lose the last 100 ms.
     sync: always
+    # docs/ARCHIVE.md. It needs @aws-sdk/client-s3 in the image, and about 200Mi more memory.
+    # archive: { url: s3://bucket/booking, keepDays: 30 }
 
 # The three pods never share a value of this node label. Use topology.kubernetes.io/zone for three
 # zones, or '' on a development cluster with one node.

@@ -144,3 +144,15 @@ t.test('Prometheus is optional', { skip }, async (t) => {
   t.same(selector.matchLabels, pod.metadata.labels)
   t.ok(pod.spec.containers[0].ports.some(({ name }) => name === podMetricsEndpoints[0].port))
 })
+
+t.test('only the members get the credentials of the archive', { skip }, async (t) => {
+  const objects = render(
+    '--set',
+    'settings.storage.archive.url=s3://bucket/shop,secrets.archive=s3',
+  )
+  const { storage } = JSON.parse(objects['ConfigMap/shop-members'].data['member.json'])
+  t.same(storage, { folder: '/data/state', sync: 'always', archive: { url: 's3://bucket/shop' } })
+  const sourcesOf = (name) =>
+    objects[`StatefulSet/${name}`].spec.template.spec.containers[0].envFrom
+  t.same(['shop', 'shop-witness'].map(sourcesOf), [[{ secretRef: { name: 's3' } }], undefined])
+})

@@ -98,6 +98,10 @@ spec:
                     require('node:http').createServer((_, response) => response.end('stopping')).on('error', console.error).listen(7482)
                     setTimeout(process.exit, 1000 * (process.env.POD_NAME.endsWith('-0') ? {{ $stopDelayOfPod0 }} : {{ $stopDelay }}))
           {{- end }}
+          {{- with .Values.secrets.archive }}
+          envFrom:
+            - secretRef: { name: {{ quote . }} }
+          {{- end }}
           env:
             - name: POD_NAME
               valueFrom:
