@@ -174,6 +174,8 @@ export class ArchiveCheck {
     const line = judge.framesOf(this.#world.stateOf()).add('0:0')
     const kept = (await this.open()).generations
     const { replica } = pair.primary.server
+    // Later frames were lost in a crash, before they were archived.
+    this.#stamps.length = replica.frames + 1
     let hasLatest = false
     for (const { spans, coverage, generations: own } of timelines) {
       const timeline = own.findLast(({ id }) => kept.has(id))?.id.split('-')[2]
