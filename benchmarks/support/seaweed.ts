@@ -2,7 +2,7 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { CreateBucketCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3'
@@ -11,6 +11,8 @@ import { onePort } from './ports.js'
 /** Where `.ci/install-tools` puts it. */
 const weed = '/opt/hotpair-seaweedfs/bin/weed'
 const [accessKey, secretKey] = ['fake-key-for-tests-only', 'fake-secret-for-tests-only']
+
+const servers = ['s3', 'filer', 'master', 'volume']
 
 export const hasSeaweed: boolean = existsSync(weed)
 
@@ -29,15 +31,17 @@ export async function startSeaweed(folder: string) {
       '-ip=127.0.0.1',
       '-master.telemetry=false',
     ],
-    ...['-master.peers=none', '-master.volumeSizeLimitMB=1024', '-volume.max=64'],
+    ...['-master.peers=none', '-master.volumeSizeLimitMB=16384', '-volume.max=64'],
     ...['-s3', `-s3.config=${config}`, '-s3.port.iceberg=0', `-metricsPort=${port + 8}`],
     ...['s3', 'filer'].map((name) => `-${name}.localSocket=${join(folder, name)}.sock`),
-    ...['s3', 'filer', 'master', 'volume'].flatMap((name, at) => [
+    ...servers.flatMap((name, at) => [
       `-${name}.port=${port + 2 * at}`,
       `-${name}.port.grpc=${port + 2 * at + 1}`,
     ]),
   ]
-  const child = spawn(weed, args, { cwd: folder, stdio: 'ignore' })
+  // While it adds further volumes, a new server holds writes for 15 s.
+  const oneVolume = { WEED_MASTER_VOLUME_GROWTH_COPY_1: '1' }
+  const child = spawn(weed, args, { cwd: folder, env: oneVolume, stdio: 'ignore' })
   const kill = () => void child.kill('SIGKILL')
   const ended = once(child, 'exit')
   process.once('exit', kill)
@@ -55,6 +59,8 @@ export async function startSeaweed(folder: string) {
     process.off('exit', kill)
     kill()
     await ended
+    for (const [at, name] of servers.entries())
+      rmSync(`/tmp/seaweedfs-${name}-grpc-${port + 2 * at + 1}.sock`, { force: true })
   }
   const client = new S3Client({
     ...{ endpoint: env.AWS_ENDPOINT_URL_S3, region: 'us-east-1', forcePathStyle: true },

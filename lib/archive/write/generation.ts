@@ -28,7 +28,7 @@ import {
 } from '../format.js'
 import { bytesOf, planOf } from '../plan.js'
 import { timelinesOf } from '../timelines.js'
-import type { LogCursor } from './log-cursor.js'
+import { LogCursor } from './log-cursor.js'
 import { dayMs, removeExpired } from './retention.js'
 import type { TermSource } from './source.js'
 
@@ -193,6 +193,7 @@ export class GenerationWriter {
   /** Each part is an object, since a killed multipart upload would stay in a bucket unseen. */
   async #copySnapshot(file: StoredFile, seq: number): Promise<Snapshot> {
     const source = this.#source
+    const latestAt = await this.#latestTimeOf(file)
     const time = new DataTime()
     const bodies: Uint8Array[] = []
     let [parts, bytes] = [0, 0]
@@ -205,12 +206,23 @@ export class GenerationWriter {
       await writeObject(source, partsFolder(this.#id, seq) + padded(parts++), bodies.splice(0))
       bytes = 0
     }
-    // A state without frames has only the time of a wall clock, which may be ahead of pair time.
-    const latest =
-      file.position.frames <= this.#manifest.startFrames ? this.#manifest.startedAt : time.at
-    const snapshot = { ...file.position, seq, at: Math.min(time.at, latest), parts }
+    const snapshot = { ...file.position, seq, at: Math.min(time.at, latestAt), parts }
     await writeObject(source, snapshotKey(this.#id, snapshot), [])
     return snapshot
+  }
+
+  /** A state without frames has only the time of a wall clock, which may be ahead of pair time. */
+  async #latestTimeOf(file: StoredFile): Promise<number> {
+    const { startFrames, startedAt } = this.#manifest
+    const { frames } = file.position
+    if (frames > startFrames) return Number.POSITIVE_INFINITY
+    if (frames > 0 || startFrames === 0) return startedAt
+    const cursor = new LogCursor(this.#source, file)
+    for (;;) {
+      const piece = await cursor.next(this.#source.latest).catch(() => undefined)
+      if (typeof piece !== 'object') return startedAt
+      if (piece.frames > 0) return piece.firstAt
+    }
   }
 
   async #inspect(): Promise<void> {

@@ -327,3 +327,23 @@ t.test('a pair that starts empty does not pass for the latest state', async (t) 
   await rejoin(world)
   await t.rejects(archive.restore(), { code: 'ERR_HOTPAIR_ARCHIVE_MOMENT', message: /empty state/ })
 })
+
+t.test('the clock of a standby does not date its empty state after the first frame', async (t) => {
+  const world = stored({ compactBytes: 1e7 })
+  const archive = new ArchiveCheck(world)
+  world.workload.isIdle = true
+  archive.store.fault = 'down'
+  const { primary } = await started(world, 0)
+  if (primary === 'b') await world.close('b').then(() => world.pairUp())
+  world.workload.isIdle = false
+  await world.run(500)
+  world.kill('a')
+  archive.store.fault = undefined
+  await assertClean(t, world)
+  await archive.catchUp()
+  const [{ from }] = (await archive.open()).timelines[0].spans
+  const [first] = [...archive.store.objects.keys()].filter((key) =>
+    /-0-[1-9]\d*(-\d+){3}\.log/.test(key),
+  )
+  t.ok(from <= Number(first.split('-').at(-3)))
+})
