@@ -59,6 +59,7 @@ export type WorldOptions<State = unknown> = Partial<Settings> &
   Partial<Omit<SimOptions<State>, 'limits'>> & {
     readonly limits?: Partial<Limits>
     readonly wraps?: Wraps<State>
+    readonly segmentBytes?: number
     /** Replaces the workload that follows from the settings. */
     readonly Workload?: new (
       world: World<State>,
@@ -376,7 +377,7 @@ export class World<State = unknown> extends EventEmitter {
     }
     return {
       ...{ disk: this.disks[id], sync, compactBytes, maxQueuedBytes, onSuspect },
-      segmentBytes: compactBytes / 4,
+      segmentBytes: this.settings.segmentBytes ?? compactBytes / 4,
       inlineStateBytes: sendsFiles ? 0 : undefined,
       buildSnapshot: compactsByReplay && kind !== 'shared' ? build : undefined,
     }

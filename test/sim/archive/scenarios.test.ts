@@ -289,12 +289,12 @@ t.test('a pair with little traffic archives a snapshot after a day', async (t) =
 
 t.test('a log of more than one listing is restored and expires', async (t) => {
   const { world, archive, store, spans, settle } = await archived(
-    { sync: 'always', compactBytes: 256 },
-    { keepMs: 0 },
+    { sync: 'always', segmentBytes: 1 },
+    { keepMs: 0, minKeptBytes: 0 },
   )
   const firstGroup = () => [...store.objects.keys()].filter((key) => /log\/0+\//.test(key))
   await world.until(() => firstGroup().length === 1_000, 120_000, 1_000)
-  await world.run(2_000)
+  await world.run(4_000)
   await settle(t)
   const [{ snapshots }] = (await archive.open()).generations.values()
   for (const { key } of snapshots.slice(1, -1)) store.objects.delete(key)
@@ -329,12 +329,13 @@ t.test('a pair that starts empty does not pass for the latest state', async (t) 
 })
 
 t.test('the clock of a standby does not date its empty state after the first frame', async (t) => {
-  const world = stored({ compactBytes: 1e7 })
+  const world = stored({ compactBytes: 1e7, onLoss: 'go', sendsFiles: true })
   const archive = new ArchiveCheck(world)
   world.workload.isIdle = true
   archive.store.fault = 'down'
-  const { primary } = await started(world, 0)
-  if (primary === 'b') await world.close('b').then(() => world.pairUp())
+  world.start('a')
+  await world.until(() => world.pair.primary)
+  await world.pairUp()
   world.workload.isIdle = false
   await world.run(500)
   world.kill('a')
