@@ -12,7 +12,7 @@ import type { Timer } from '../ports/clock.js'
 import type { StorageOptions, StoragePlace } from '../ports/storage.js'
 import { systemClock } from '../runtime/clock.js'
 import { millis } from '../util/branded.js'
-import { checkInstalled } from './stores/open.js'
+import { checkInstalled } from './stores/installed.js'
 
 /** A small `compactBytes` must not remove a log within one update. */
 const minKeptBytes = 16_777_216

@@ -1,20 +1,8 @@
 /** Opens the store that a URL names. */
 
-import { createRequire } from 'node:module'
 import { PairError, reasonOf } from '../../api/errors.js'
 import type { ObjectStore } from '../../ports/archive.js'
-import { attempt } from '../../util/attempt.js'
-
-const sdk = '@aws-sdk/client-s3'
-
-/** Throws `ERR_HOTPAIR_ARCHIVE` if the store needs a package that is missing. Loads nothing. */
-export function checkInstalled(url: string): void {
-  if (!url.startsWith('s3:') || attempt(() => createRequire(import.meta.url).resolve(sdk))) return
-  throw new PairError(
-    'ERR_HOTPAIR_ARCHIVE',
-    `the archive ${url} needs a package; run npm install ${sdk}`,
-  )
-}
+import { checkInstalled } from './installed.js'
 
 /** Its methods reject with `ERR_HOTPAIR_ARCHIVE`. It leaves room on the disk of `storageFolder`. */
 export function openStore(url: string, storageFolder?: string): ObjectStore {
