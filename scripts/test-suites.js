@@ -185,9 +185,9 @@ export const suites = {
     background: [
       command('seeds 61 to 1,000', `${sim} --seed 61 --seeds 940`),
       command('canaries', `${sim} --canaries`),
-      command('storage seeds 9 to 500', `${sim} --storage --seed 9 --seeds 492`),
-      command('deployment seeds 9 to 500', `${sim} --deploy --seed 9 --seeds 492`),
-      command('seeds 11 to 300 with hidden input', `${sim} --hidden --seed 11 --seeds 290`),
+      command('storage seeds 5 to 500', `${sim} --storage --seed 5 --seeds 496`),
+      command('deployment seeds 5 to 500', `${sim} --deploy --seed 5 --seeds 496`),
+      command('seeds 5 to 300 with hidden input', `${sim} --hidden --seed 5 --seeds 296`),
       command('seeds 11 to 300 with strict queries', `${sim} --reads --seed 11 --seeds 290`),
       command('seeds 11 to 300 with tables', `${sim} --tables --seed 11 --seeds 290`),
       command('seeds 7 to 300 with changes of tables', `${sim} --changes --seed 7 --seeds 294`),

@@ -10,9 +10,9 @@ import { storageCanaries } from './canaries.js'
 Error.stackTraceLimit = 0
 
 for (const [mode, count] of Object.entries({
-  storage: 8,
-  deploy: 8,
-  hidden: 10,
+  storage: 4,
+  deploy: 4,
+  hidden: 4,
   reads: 10,
   tables: 10,
   changes: 6,
