@@ -257,12 +257,6 @@ function parseOptions(
   if (path === undefined || others.length > 0) {
     throw new ConfigError('backup', `expected one backup file, got ${positionals.length}`)
   }
-  if (/^(s3|file):\/\//.test(path)) {
-    throw new ConfigError(
-      'backup',
-      "BACKUP must be a file; build one from an archive with 'hotpair backup BACKUP --from URL'",
-    )
-  }
   if (values.from !== undefined && name === 'backup' && !requiresCurrent) {
     const archive = parseArchiveRequest('--from', { ...values, url: values.from })
     const pair = values.config && localMemberSettings(values.config, values).config.pair
