@@ -123,7 +123,7 @@ export interface ReadGuard {
 }
 
 /** Names a call in a message. Its arguments may be confidential. */
-export function labelOf({ kind, name }: Pick<NamedCall, 'kind' | 'name'>): string {
+export function labelOf({ kind, name }: Pick<NamedCall | HandlerRun, 'kind' | 'name'>): string {
   return `${kind} ${JSON.stringify(name)}`
 }
 

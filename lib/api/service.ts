@@ -299,7 +299,7 @@ export interface Service<
   restore?(data: never): NoInfer<State>
   /** As on `app`. */
   migrate?(state: unknown, fromVersion: string): NoInfer<State>
-  readonly limits?: Partial<ServiceLimits>
+  readonly limits?: Partial<DeclaredLimits>
 }
 
 /** Like `NoInfer`, which would stay in the type and keep a union from being distributed. */
@@ -333,7 +333,7 @@ export interface TableService<
   readonly tables: Tables
   /** Fills the tables from the state of a former version that had `init`. */
   migrate?(state: unknown, fromVersion: string, tables: NoInfer<TablesOf<Tables>>): void
-  readonly limits?: Partial<ServiceLimits & TableLimits>
+  readonly limits?: Partial<DeclaredLimits & TableLimits>
 }
 
 /**
@@ -393,6 +393,12 @@ export interface ServiceLimits {
   readonly effects: number
   /** The size of their arguments. Default 64 MiB. */
   readonly effectBytes: number
+}
+
+/** The `limits` of a definition. */
+export interface DeclaredLimits extends ServiceLimits {
+  /** Timers that are set at once. Default 10,000, up to 1,000,000. A higher limit of the member wins. */
+  readonly timers: number
 }
 
 /** Exported as `ServiceLimits`. A service without effects need not list their limits. */

@@ -89,7 +89,8 @@ export class MessagePack {
     if (types.isUint8Array(value)) return null
     if (types.isMap(value)) return this.#collection(extensionTypes.map, [...value].flat())
     if (types.isSet(value)) return this.#collection(extensionTypes.set, [...value])
-    if (!types.isDate(value)) throw unsupported(`an instance of ${prototype.constructor?.name}`)
+    if (!types.isDate(value))
+      throw unsupported(`an instance of ${prototype.constructor?.name}`, value)
     const time = Buffer.alloc(8)
     time.writeDoubleBE(value.getTime())
     return new ExtData(extensionTypes.date, time)
@@ -125,6 +126,20 @@ export class MessagePack {
   }
 }
 
-function unsupported(what: string): TypeError {
-  return new TypeError(`it holds ${what}; use plain data`)
+/** The messages are part of replicated replies, so better advice cannot replace them everywhere. */
+const refusedValues = new WeakMap<object, object>()
+
+function unsupported(what: string, value?: object): TypeError {
+  const error = new TypeError(`it holds ${what}; use plain data`)
+  if (value) refusedValues.set(error, value)
+  return error
+}
+
+/** Set if `encode` has thrown `error` at an iterator. */
+export function iteratorAdviceOf(error: unknown): string | undefined {
+  const value = refusedValues.get(Object(error)) ?? {}
+  if (Symbol.asyncIterator in value) return 'it holds an iterator; read it with for await'
+  return 'next' in value && Symbol.iterator in value
+    ? 'it holds an iterator; return [...range]'
+    : undefined
 }

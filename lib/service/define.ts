@@ -11,13 +11,13 @@ import type {
   CommandState,
   Declarations,
   DeclaredAsReceived,
+  DeclaredLimits,
   DefinedContext,
   FixedByTables,
   IfTables,
   QueryContext,
   QueryState,
   Service,
-  ServiceLimits,
   TableService,
   Testable,
   TestContext,
@@ -87,7 +87,7 @@ interface Definition<State, Tables, CommandMap, QueryMap, Of extends AnyDeclarat
     fromVersion: string,
     ...rest: IfTables<Tables, [tables: NoInfer<TablesOf<Tables>>], []>
   ): IfTables<Tables, void, NoInfer<State>>
-  readonly limits?: Partial<IfTables<Tables, ServiceLimits & TableLimits, ServiceLimits>>
+  readonly limits?: Partial<IfTables<Tables, DeclaredLimits & TableLimits, DeclaredLimits>>
 }
 
 interface WithClasses<Classes, Types> {

@@ -2,9 +2,11 @@
 
 import { CallError, ConfigError } from '../api/errors.js'
 import type { Unchecked } from '../api/omissible.js'
+import type { Limits } from '../api/options.js'
 import type {
   AnyDeclarations,
   Command,
+  DeclaredLimits,
   Query,
   SchemaIssue,
   Service,
@@ -21,6 +23,7 @@ import {
   invalidValue,
   rejectUnknownKeys,
 } from '../config/check.js'
+import { parseLimits } from '../config/index.js'
 import { parseSchema, type Schema } from '../tables/schema.js'
 import { isThenable } from '../util/thenable.js'
 import { parseClasses } from './class-definition.js'
@@ -52,6 +55,8 @@ export interface ParsedService<State> extends Safeguards {
   readonly classes: ClassRegistry | undefined
   /** Undefined for a service with `init`. */
   readonly tables: ParsedTables | undefined
+  /** Gets what a handler has thrown, unless that is declared or becomes a fault. For `hotpair dev`. */
+  readonly onThrown?: (handler: string, thrown: unknown) => void
 }
 
 export interface ParsedTables {
@@ -300,9 +305,19 @@ function parseHandlers<Handler>(
   return new Map(Object.entries(handlers))
 }
 
-function parseServiceLimits(option: Partial<ServiceLimits>, hasTables: boolean): ServiceLimits {
+/** The option `limits` with the service's `limits.timers`. If both have one, the higher applies. */
+export function memberLimitsOf<State>(
+  { hooks }: ParsedService<State>,
+  option?: Partial<Limits>,
+): Limits {
+  const limits = parseLimits(option)
+  return { ...limits, timers: Math.max(hooks.limits?.timers ?? limits.timers, option?.timers ?? 0) }
+}
+
+function parseServiceLimits(option: Partial<DeclaredLimits>, hasTables: boolean): ServiceLimits {
   const keys = Object.keys({ ...serviceLimitBounds, ...(hasTables && tableLimitBounds) })
-  const given = checkObject<ServiceLimits>('limits', option, keys)
+  const given = checkObject<ServiceLimits>('limits', option, [...keys, 'timers'])
+  if (option.timers !== undefined) parseLimits({ timers: option.timers })
   const limit = (key: keyof ServiceLimits) => {
     const [defaultValue, min, max] = serviceLimitBounds[key]
     return checkNumber(`limits.${key}`, given[key] ?? defaultValue, min, max, true)

@@ -43,6 +43,7 @@ import { certificateProblems, type ServiceCertificate } from './certificate.js'
 import {
   type AnyService,
   type Commands,
+  memberLimitsOf,
   type ParsedService,
   parseService,
   type Queries,
@@ -182,7 +183,8 @@ function parseOptions<State>(
     host: systemTableHost(options.memoryLimitBytes, membersOnHost),
   })
   const { appVersion = service.hooks.version ?? '', trap = service.trap } = memberOptions
-  const config = parseMemberOptions({ ...memberOptions, appVersion, trap, app })
+  const limits = memberLimitsOf(service, options.limits)
+  const config = parseMemberOptions({ ...memberOptions, limits, appVersion, trap, app })
   if (config.connector?.hasInput && service.hooks.onMessage === undefined) {
     throw new ConfigError('onMessage', 'a service needs onMessage to take inputs from a broker')
   }

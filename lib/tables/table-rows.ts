@@ -146,12 +146,22 @@ export class TableRows {
 
   /** Remembers the last key, unless that is an array or a date, which may change. */
   encodeKey(key: unknown): ByteString {
-    if (typeof key === 'object') return encodeKey(key)
+    if (typeof key === 'object') return this.#encodeNewKey(key)
     if (key !== this.#givenKey) {
-      this.#encodedKey = encodeKey(key)
+      this.#encodedKey = this.#encodeNewKey(key)
       this.#givenKey = key
     }
     return this.#encodedKey
+  }
+
+  #encodeNewKey(key: unknown): ByteString {
+    try {
+      return encodeKey(key)
+    } catch (error) {
+      throw error instanceof TableError
+        ? new TableError(error.code, `${this.label}: ${error.message}`)
+        : error
+    }
   }
 
   find(key: ByteString): ByteString | undefined {

@@ -3,6 +3,7 @@
 import { type CallOutcome, type ErrorCode, PairError, reasonOf } from '../../api/errors.js'
 import type { Codec } from '../../calls/codec.js'
 import { type Failure, failureReply, isFailure, pendingReply } from '../../calls/messages.js'
+import { iteratorAdviceOf } from '../../calls/msgpack.js'
 import { TableError } from '../../tables/table-error.js'
 import { isThenable } from '../../util/thenable.js'
 import type { ParsedService } from '../definition.js'
@@ -57,6 +58,11 @@ export function checkSize<State>(text: string, { limits }: ParsedService<State>)
   throw new RangeError(`${text.length} bytes exceed limits.resultBytes of the service`)
 }
 
+/** Without tables, each member computes this text, so it must stay that of earlier releases. */
+export function whyUnsendable<State>(cause: unknown, { tables }: ParsedService<State>): string {
+  return (tables && iteratorAdviceOf(cause)) ?? reasonOf(cause)
+}
+
 /** The result of `ctx.error`. */
 export function declaredError<State>(
   service: ParsedService<State>,
@@ -74,7 +80,9 @@ export function declaredError<State>(
   try {
     return new DeclaredError(message, { code, status, encodedData: scope.encode(data) })
   } catch (cause) {
-    throw new TypeError(`the data of the error ${code} cannot be sent: ${reasonOf(cause)}`)
+    throw new TypeError(
+      `the data of the error ${code} cannot be sent: ${whyUnsendable(cause, service)}`,
+    )
   }
 }
 
@@ -145,11 +153,7 @@ export class Replies<State> {
     try {
       return ticket === undefined ? this.#scope.encode(result) : pendingReply(ticket)
     } catch (cause) {
-      const isRange = this.#parts.service.tables && typeof Object(result).next === 'function'
-      const remedy =
-        Symbol.asyncIterator in Object(result) ? 'read it with for await' : 'return [...range]'
-      const reason = isRange ? `it is an iterator; ${remedy}` : reasonOf(cause)
-      const text = `the result of ${name} cannot be sent: ${reason}`
+      const text = `the result of ${name} cannot be sent: ${whyUnsendable(cause, this.#parts.service)}`
       return this.#bug('ERR_HOTPAIR_RESULT', messageOf(text))
     }
   }
@@ -166,8 +170,8 @@ export class Replies<State> {
     return this.#failure('ERR_HOTPAIR_ARGUMENTS', 'not-executed', text)
   }
 
-  #bug(code: ErrorCode, text: string): string {
-    this.#faults.push(new PairError(code, text))
+  #bug(code: ErrorCode, text: string, cause?: Error): string {
+    this.#faults.push(new PairError(code, text, cause && { cause }))
     return this.#failure(code, 'executed', text)
   }
 
@@ -183,7 +187,8 @@ export class Replies<State> {
       }
       if (cause instanceof StartError) return this.#notStarted(name, cause)
       if (cause instanceof TableError) return this.#refusedByTable(name, cause)
-      if (cause instanceof StoreError) return this.#bug(cause.code, `${name} failed: ${message}`)
+      if (cause instanceof StoreError)
+        return this.#bug(cause.code, `${name} failed: ${message}`, cause)
       const thrown = propertiesOf(cause)
       if (isEffectError(cause)) {
         const code = thrown['code'] === 'ERR_HOTPAIR_RESULT' ? thrown['code'] : 'ERR_HOTPAIR_EFFECT'
@@ -206,7 +211,7 @@ export class Replies<State> {
         this.#faults.push(
           new PairError('ERR_HOTPAIR_HANDLER', `${name} threw: ${message}`, { cause }),
         )
-      }
+      } else this.#parts.service.onThrown?.(name, cause)
       return failureReply(codec, { ...failure, thrown })
     } catch {
       // A getter of the thrown value threw.
@@ -214,18 +219,22 @@ export class Replies<State> {
     }
   }
 
-  #notStarted(name: string, { code, message }: StartError): string {
-    if (code !== 'ERR_HOTPAIR_EFFECTS_FULL') return this.#bug(code, `${name} failed: ${message}`)
+  #notStarted(name: string, cause: StartError): string {
+    const { code, message } = cause
+    if (code !== 'ERR_HOTPAIR_EFFECTS_FULL')
+      return this.#bug(code, `${name} failed: ${message}`, cause)
     return this.refusal(code, message)
   }
 
-  #refusedByTable(name: string, { code, message }: TableError): string {
+  #refusedByTable(name: string, cause: TableError): string {
+    const { code, message } = cause
     if (code === 'ERR_HOTPAIR_STATE' || code === 'ERR_HOTPAIR_MIGRATE') {
       const text = messageOf(`${name} failed: ${message}`)
-      const reply = this.#bug(code, text)
+      const reply = this.#bug(code, text, cause)
       // The same call can succeed under a corrected `migrate`, so it must not use up its key.
       return code === 'ERR_HOTPAIR_MIGRATE' ? this.refusal(code, text) : reply
     }
+    if (code !== 'ERR_HOTPAIR_INDEX_PENDING') this.#parts.service.onThrown?.(name, cause)
     const mayPass = code === 'ERR_HOTPAIR_TABLES_FULL' || code === 'ERR_HOTPAIR_TABLE_VERSION'
     return mayPass ? this.refusal(code, message) : this.#failure(code, 'executed', message)
   }

@@ -4,7 +4,7 @@
  * Each `HandlerRunner` extends this class.
  */
 
-import { PairError, reasonOf } from '../../../api/errors.js'
+import { PairError } from '../../../api/errors.js'
 import type { Frame } from '../../../api/options.js'
 import type { CommandContext, StartedEffect } from '../../../api/service.js'
 import type { Codec } from '../../../calls/codec.js'
@@ -22,7 +22,7 @@ import { EffectStarts, parseStartOptions, type Starts } from '../effects/starts.
 import { addFailure, forgetFailures, keptTimerAdvice, type TimerSetting } from '../failed-timers.js'
 import type { ServiceState } from '../handlers.js'
 import type { Action } from '../outcome.js'
-import { checkSize, declaredError, Replies, type ReplyScope } from '../replies.js'
+import { checkSize, declaredError, Replies, type ReplyScope, whyUnsendable } from '../replies.js'
 import { followsRelease03, handlerRulesAt, keyTableAt, rulesAt } from '../rules.js'
 import { StartError } from '../thrown.js'
 import type { ReplyingCall } from './runner.js'
@@ -272,7 +272,7 @@ export abstract class HandlerScope<State> implements ReplyScope {
     try {
       args = checkSize(this.#encodeWithInstances(value), this.parts.service)
     } catch (cause) {
-      const text = `the arguments of effect ${JSON.stringify(name)} cannot be stored: ${reasonOf(cause)}`
+      const text = `the arguments of effect ${JSON.stringify(name)} cannot be stored: ${whyUnsendable(cause, this.parts.service)}`
       throw new StartError('ERR_HOTPAIR_ARGUMENTS', text)
     }
     return this.addStart({ name, args, caller }, this.#keyOf(options))
@@ -316,7 +316,7 @@ export abstract class HandlerScope<State> implements ReplyScope {
     try {
       this.addEvent(topic, this.encode(value))
     } catch (cause) {
-      const text = `the event cannot be published: ${reasonOf(cause)}`
+      const text = `the event cannot be published: ${whyUnsendable(cause, this.parts.service)}`
       throw new PairError('ERR_HOTPAIR_OUTPUT', text, { cause })
     }
   }
