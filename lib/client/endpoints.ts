@@ -377,7 +377,7 @@ export class Endpoints {
     this.#restartTrials()
     const least = this.link === undefined ? 0 : redialBesideLinkMs
     const delay = millis(Math.max(least, endpoint.backoff.next(maxRedialMs)))
-    endpoint.redial = this.#options.clock.setTimer(delay, () => this.#dial(endpoint))
+    endpoint.redial = this.#options.clock.setTimer(delay, () => this.#dial(endpoint), 'routine')
     this.#owner.onChange()
   }
 
@@ -400,7 +400,7 @@ export class Endpoints {
 
   #scheduleCheck(): void {
     // Any other connection must get whole intervals.
-    const kind = this.#options.isReliable && this.isConnected ? 'periodic' : undefined
+    const kind = this.#options.isReliable && this.isConnected ? 'periodic' : 'routine'
     this.#check = this.#options.clock.setTimer(
       millis(statusIntervalMs),
       () => {

@@ -12,16 +12,19 @@ export interface Timer {
   clear(): void
 }
 
+/**
+ * A `routine` timer repeats even while nothing happens, so a simulation may skip it in idle time. So does
+ * a `periodic` one, which may also fire early, to share a wake-up of the process with others.
+ */
+export type TimerKind = 'routine' | 'periodic'
+
 export interface ClockPort {
   /** The monotonic clock. It never decreases and is unrelated to the time of day. */
   now(): Instant
   /** Unix time in milliseconds. Use it for timestamps and display, never for durations. */
   wall(): number
-  /**
-   * Calls `fire` once, never during this call, and not before `delay` has passed. A `periodic` timer
-   * may fire earlier, so that it shares a wake-up of the process with others.
-   */
-  setTimer(delay: Millis, fire: () => void, kind?: 'periodic'): Timer
+  /** Calls `fire` once, never during this call, and not before `delay` has passed. */
+  setTimer(delay: Millis, fire: () => void, kind?: TimerKind): Timer
   /** Calls `run` as a microtask: after the current code and before any I/O. For batching work. */
   defer(run: () => void): void
   /**

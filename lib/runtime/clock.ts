@@ -4,7 +4,7 @@
  * A pending timer keeps the process alive, so its owner must clear it on close.
  */
 
-import type { ClockPort, Timer } from '../ports/clock.js'
+import type { ClockPort, Timer, TimerKind } from '../ports/clock.js'
 import { type Instant, instant, type Millis } from '../util/branded.js'
 
 // About 24.8 days. Node.js fires a timer with a longer delay at once.
@@ -120,8 +120,8 @@ export const systemClock: ClockPort = {
   wall(): number {
     return Date.now()
   },
-  setTimer(delay: Millis, fire: () => void, kind?: 'periodic'): Timer {
-    return kind && delay > 0
+  setTimer(delay: Millis, fire: () => void, kind?: TimerKind): Timer {
+    return kind === 'periodic' && delay > 0
       ? setPeriodicTimer(timerDelay(delay), fire)
       : setPlainTimer(delay, fire)
   },

@@ -5,20 +5,22 @@
  * run depends only on its seed. Promises of the code under test settle between entries.
  */
 
-import type { ClockPort, Timer } from '../ports/clock.js'
+import type { ClockPort, Timer, TimerKind } from '../ports/clock.js'
 import { type Instant, instant, type Millis, millis } from '../util/branded.js'
 import { Heap } from '../util/heap.js'
 
+type EntryKind = TimerKind | 'quiet' | undefined
+
 class Entry implements Timer {
-  readonly at: number
+  at: number
   readonly order: number
-  readonly isQuiet: boolean
+  readonly kind: EntryKind
   run: (() => void) | undefined
 
-  constructor(at: number, order: number, isQuiet: boolean, run: () => void) {
+  constructor(at: number, order: number, kind: EntryKind, run: () => void) {
     this.at = at
     this.order = order
-    this.isQuiet = isQuiet
+    this.kind = kind
     this.run = run
   }
 
@@ -63,8 +65,8 @@ export class VirtualClock implements ClockPort {
     return this.wallAtStart + this.#now
   }
 
-  setTimer(delay: Millis, fire: () => void): Timer {
-    return this.#schedule(this.#now + Math.max(delay, 0), fire, false)
+  setTimer(delay: Millis, fire: () => void, kind?: TimerKind): Timer {
+    return this.#schedule(this.#now + Math.max(delay, 0), fire, kind)
   }
 
   /**
@@ -72,7 +74,7 @@ export class VirtualClock implements ClockPort {
    * thread. No microtask rounds follow it, which makes idle time cheap to simulate.
    */
   setQuietTimer(delay: Millis, fire: () => void): void {
-    this.#schedule(this.#now + Math.max(delay, 0), fire, true)
+    this.#schedule(this.#now + Math.max(delay, 0), fire, 'quiet')
   }
 
   /** Accounts for `ms` of computation by the caller. All entries due meanwhile run late. */
@@ -80,12 +82,32 @@ export class VirtualClock implements ClockPort {
     this.#now += ms
   }
 
+  /**
+   * Moves time to `leadMs` before `until`, or before the first entry without a kind. The entries with a
+   * kind are postponed by as much. Returns the skipped time.
+   */
+  skip(until: number, leadMs: Millis): number {
+    const postponed: Entry[] = []
+    for (let entry = this.#entries.first; entry; entry = this.#entries.first) {
+      if (entry.run && entry.kind === undefined) break
+      this.#entries.shift()
+      if (entry.run) postponed.push(entry)
+    }
+    const ms = Math.max(0, Math.floor(Math.min(until, this.nextAt) - leadMs - this.#now))
+    this.#now += ms
+    for (const entry of postponed) {
+      entry.at += ms
+      this.#entries.push(entry)
+    }
+    return ms
+  }
+
   defer(run: () => void): void {
     this.#deferred.push(run)
   }
 
   nextTurn(run: () => void): void {
-    this.#schedule(this.#now, run, false)
+    this.#schedule(this.#now, run, undefined)
   }
 
   /** Runs all entries up to the virtual time `until`, in milliseconds, or until `mustStop`. */
@@ -118,7 +140,7 @@ export class VirtualClock implements ClockPort {
       const { run } = entry
       if (run === undefined) continue
       run()
-      if (!entry.isQuiet) return true
+      if (entry.kind !== 'quiet') return true
     }
     this.#now = Math.max(this.#now, until)
     return false
@@ -130,8 +152,8 @@ export class VirtualClock implements ClockPort {
     for (const run of deferred) run()
   }
 
-  #schedule(at: number, run: () => void, isQuiet: boolean): Entry {
-    const entry = new Entry(at, this.#order, isQuiet, run)
+  #schedule(at: number, run: () => void, kind: EntryKind): Entry {
+    const entry = new Entry(at, this.#order, kind, run)
     this.#order += 1
     this.#entries.push(entry)
     return entry
@@ -184,8 +206,8 @@ export class SimTime {
     this.#wallOffsetMs += ms
   }
 
-  setTimer(delay: Millis, fire: () => void): Timer {
-    return this.#clock.setTimer(millis(delay / this.#rate), fire)
+  setTimer(delay: Millis, fire: () => void, kind?: TimerKind): Timer {
+    return this.#clock.setTimer(millis(delay / this.#rate), fire, kind)
   }
 
   /** See `VirtualClock.setQuietTimer`. */
@@ -211,10 +233,10 @@ export function processClock(
     // Code that follows a blocking call in the same turn sees the time at which that call returns.
     now: () => instant(Math.max(time.now(), callEndsAt())),
     wall: () => time.wall(),
-    setTimer: (delay, fire) => {
+    setTimer: (delay, fire, kind) => {
       // A timer can still be cleared after it has expired and is waiting for a blocked event loop.
       let isSet = true
-      const timer = time.setTimer(delay, () => act(() => isSet && fire()))
+      const timer = time.setTimer(delay, () => act(() => isSet && fire()), kind)
       return {
         clear: () => {
           isSet = false

@@ -256,6 +256,14 @@ export class SimHeartbeat implements Heartbeat {
     if (this.#refused !== undefined) this.onRefused(this.#refused)
   }
 
+  /** The clock has skipped `ms`, in which every heartbeat counts as punctual. */
+  onSkipped(ms: number): void {
+    this.#due += ms
+    this.#lastWork += ms
+    this.#gate.onSkipped(ms)
+    this.#detector.discountStall(ms)
+  }
+
   arrive(packet: SimPacket): void {
     this.#inbox.push(packet)
     if (this.#isStopped || this.#isClosed) return
@@ -431,6 +439,11 @@ class SimGate {
 
   close(): void {
     this.#until = 0
+  }
+
+  onSkipped(ms: number): void {
+    this.#renewedAt += ms
+    if (this.#until > 0) this.#until += ms
   }
 
   /** Call `renew` next. */

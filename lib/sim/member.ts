@@ -18,7 +18,7 @@ import type { HeartbeatPort } from '../ports/heartbeat.js'
 import type { PeerHello, PeerLink } from '../ports/peer.js'
 import type { RegionPort } from '../ports/region.js'
 import type { UntimedEvent } from '../ports/runtime.js'
-import type { ServerOptions } from '../ports/server.js'
+import type { ServerOptions, WatchdogPort } from '../ports/server.js'
 import type { StorageOptions } from '../ports/storage.js'
 import type { ArbiterClaims } from '../runtime/arbiter-claims.js'
 import type { Runtime } from '../runtime/runtime.js'
@@ -127,6 +127,10 @@ export class SimMember<App> implements SimEndOwner {
     this.#attachArbiter(program.arbiter)
     this.#assembly.attachHeartbeat(this.heartbeat)
     this.heartbeat.retime(program.configured)
+  }
+
+  watchCalls(watchdog: WatchdogPort): void {
+    this.#assembly.marks.watchdog = watchdog
   }
 
   /** The identity of the arbiter in use. */

@@ -5,7 +5,14 @@
  * threads, outbox and snapshot serializer are simulated. A run depends only on `options.random`.
  */
 
-import { type Incarnation, incarnationOf, type MemberId, millis, peerOf } from '../util/branded.js'
+import {
+  type Incarnation,
+  incarnationOf,
+  type MemberId,
+  type Millis,
+  millis,
+  peerOf,
+} from '../util/branded.js'
 import { SimTime } from './clock.js'
 import { type HostHeartbeatOptions, SimHost } from './host.js'
 import { SimMember, type SimOptions } from './member.js'
@@ -196,6 +203,17 @@ export class SimPair<State> {
       this.#isDialling = false
       this.#connect()
     })
+  }
+
+  /** `VirtualClock.skip`, unless a fault is going on or an output waits. The clocks must not drift. */
+  skipIdleTime(until: number, leadMs: Millis): void {
+    const isIdle = ({ isRunning, server }: SimMember<State>) =>
+      isRunning && server.counts.pending === 0
+    const isStable = this.isPaired || this.members.length < 2
+    if (!isStable || !this.net.isConnected || !this.members.every(isIdle)) return
+    const ms = this.options.clock.skip(until, leadMs)
+    for (const { id, incarnation } of this.members)
+      this.hosts[id].heartbeatOf(incarnation)?.onSkipped(ms)
   }
 
   random64(): bigint {

@@ -9,11 +9,12 @@ import { ServiceClient } from '../client/client.js'
 import { parseLimits } from '../config/index.js'
 import { setTrap } from '../runtime/determinism-guard.js'
 import { appOf } from '../service/app.js'
-import type { ParsedService } from '../service/definition.js'
+import { memberLimitsOf, type ParsedService } from '../service/definition.js'
 import { AccessHooks, type CanWatch } from '../service/gateway/access-hooks.js'
 import { parseExpose } from '../service/gateway/callers.js'
 import { Gateway } from '../service/gateway/gateway.js'
 import type { ServiceMember } from '../service/gateway/submissions.js'
+import { bookkeepingOf } from '../service/replicated/bookkeeping.js'
 import type { ServiceState } from '../service/replicated/handlers.js'
 import { heapTableHost, type TableHost } from '../service/table-app/program.js'
 import type { VirtualClock } from '../sim/clock.js'
@@ -54,6 +55,19 @@ export class ClientNetwork<State> implements MemberHooks<ServiceState<State>> {
     this.services = { a: service, b: service }
     this.#options = options
     this.#random = seededRandom((options.seed ?? 1) + 1)
+  }
+
+  get dueAt(): number {
+    const times = Array.from(this.#sites.values(), ({ member, gateway }) =>
+      bookkeepingOf(member.server.current?.state)?.effects?.pending.size
+        ? 0
+        : (gateway.rows?.dueAt ?? Infinity),
+    )
+    return Math.min(...times)
+  }
+
+  timersOf(id: MemberId): number {
+    return memberLimitsOf(this.services[id], this.#options.limits).timers
   }
 
   appOf(

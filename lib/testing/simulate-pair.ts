@@ -19,6 +19,7 @@ import type {
   SharedApp,
 } from '../api/options.js'
 import { program, type WithProgram } from '../api/program.js'
+import { statusIntervalMs } from '../calls/messages.js'
 import { checkString, invalidValue } from '../config/check.js'
 import { parseLimits } from '../config/index.js'
 import type { UntimedEvent } from '../ports/runtime.js'
@@ -47,6 +48,8 @@ const ids: readonly MemberId[] = ['a', 'b']
 const stepMs = 1
 /** Long enough to recover from any fault: several windows and a state transfer. */
 const defaultTimeoutMs = 10_000
+/** A skip draws no random numbers, so it changes the rest of a seed's run. */
+const maxUnskippedMs = 60_000
 
 /** A member's role, or `down` if its process is not running. */
 export type SimulatedRole = SimMember<unknown>['role'] | 'down'
@@ -119,6 +122,10 @@ export async function simulatePair<State>(
 
 /** Runs code of its own inside each simulated member, as a service does. */
 export interface MemberHooks<State> {
+  /** The virtual time of the first work that has no timer yet. */
+  readonly dueAt: number
+  /** Replaces `limits.timers` at the next start of `id`. */
+  timersOf(id: MemberId): number
   /** Replaces the program's application. */
   appOf(member: SimMember<State>): SimulatedApp<State>
   onEvent(member: SimMember<State>, event: UntimedEvent): void
@@ -158,6 +165,7 @@ export class PairSimulation<State> {
       app: (member) => this.#appOf(member, millis(latencyMs)),
       appVersion: (id) => this.programs[id].appVersion,
       onResultsDiffer: (id) => this.programs[id].onResultsDiffer ?? options.onResultsDiffer,
+      ...(hooks && { overrides: (id) => ({ timers: hooks.timersOf(id) }) }),
       onFault: ({ id }, error) => this.faults.push({ member: id, error }),
       onEvent: (member, event) => {
         this.events.push({ member: member.id, atMs: this.nowMs, event })
@@ -266,16 +274,26 @@ export class PairSimulation<State> {
     this.#pair.breakLink()
   }
 
-  /** Runs the simulation for `ms` of virtual time. */
+  /** Runs the simulation for `ms` of virtual time. Above a minute, it skips the idle parts. */
   async advance(ms: number): Promise<void> {
     keepDatesPlain()
     const end = this.nowMs + ms
     while (this.nowMs < end) {
-      // With no input to resend, run straight to the end: heartbeats alone are cheap.
-      const next = this.#isAllAccepted ? end : Math.min(end, this.nowMs + stepMs)
-      await this.clock.run(next)
+      if (!this.#isAllAccepted) await this.clock.run(Math.min(end, this.nowMs + stepMs))
+      else if (ms <= maxUnskippedMs) await this.clock.run(end)
+      else await this.#runAndSkip(end)
       this.sendInputs()
     }
+  }
+
+  /** Every periodic check runs before and after a skip, so that it notices what has become due. */
+  async #runAndSkip(end: number): Promise<void> {
+    const roundMs = millis(Math.max(1.1 * statusIntervalMs, 2 * this.#pair.options.windowMs))
+    const progress = () => [this.events.length, this.frameNo('a'), this.frameNo('b')].join()
+    const before = progress()
+    await this.clock.run(Math.min(end, this.nowMs + roundMs))
+    if (progress() === before && this.#isAllAccepted)
+      this.#pair.skipIdleTime(Math.min(end, this.#hooks?.dueAt ?? end), roundMs)
   }
 
   /**

@@ -542,18 +542,20 @@ class TimeoutIntervals {
   }
 
   #scheduleNext(): void {
-    this.#timer = this.#clock.setTimer(millis(this.#timeoutMs / intervalsPerTimeout), () => {
-      this.#scheduleNext()
-      this.number += 1
-      this.#begin()
-      const [oldest] = this.#recent
-      const expired =
-        oldest && oldest.number < this.firstUnexpired ? this.#recent.shift() : undefined
-      this.#onExpired()
-      // Do not abort if all have settled: a leftover listener might close a connection that is
-      // still in use.
-      if (expired && expired.running > 0) expired.abort.abort(this.reason)
-    })
+    const intervalMs = millis(this.#timeoutMs / intervalsPerTimeout)
+    this.#timer = this.#clock.setTimer(intervalMs, () => this.#onInterval(), 'routine')
+  }
+
+  #onInterval(): void {
+    this.#scheduleNext()
+    this.number += 1
+    this.#begin()
+    const [oldest] = this.#recent
+    const expired = oldest && oldest.number < this.firstUnexpired ? this.#recent.shift() : undefined
+    this.#onExpired()
+    // Do not abort if all have settled: a leftover listener might close a connection that is
+    // still in use.
+    if (expired && expired.running > 0) expired.abort.abort(this.reason)
   }
 }
 

@@ -65,6 +65,7 @@ export class ExpiryDriver {
   /** A batch is running, or the tables will be searched soon. */
   #isBusy = false
   #isClosed = false
+  #searchAt = 0
 
   constructor(parts: DriverParts) {
     this.#parts = parts
@@ -86,6 +87,12 @@ export class ExpiryDriver {
       return { 'expiry-overdue': text }
     }
     return {}
+  }
+
+  /** When the next row expires or is tried again. A simulation must not skip that time. */
+  get dueAt(): number {
+    const retries = this.#known.map(({ failure }) => failure?.retryAt ?? Infinity)
+    return this.#isActive ? Math.min(this.#searchAt, ...retries) : Infinity
   }
 
   /** Call after each change of the role or the rows, and periodically. It may be called in a frame. */
@@ -150,6 +157,7 @@ export class ExpiryDriver {
       if (table.failure?.retryAt === Infinity) table.failure = undefined
       waitMs = Math.min(waitMs, (expiry.next(1)[0]?.time ?? Infinity) + 1 - time)
     }
+    this.#searchAt = now + waitMs
     this.#schedule(waitMs)
   })
 

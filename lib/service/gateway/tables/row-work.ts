@@ -34,6 +34,11 @@ export class RowWork {
     return this.#expiry?.problems ?? {}
   }
 
+  /** See `ExpiryDriver.dueAt`. */
+  get dueAt(): number {
+    return this.#expiry?.dueAt ?? Infinity
+  }
+
   /** Call after each change of the role or the rows. It may be called in a frame. */
   update(): void {
     this.#readers.check()
