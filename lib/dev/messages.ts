@@ -51,5 +51,5 @@ export interface Answer {
 
 /** The application may send messages of its own, such as `'ready'` for a process manager. */
 export interface WorkerMessage {
-  readonly hotpair?: Answer | LogEntry
+  readonly hotpair?: Answer | LogEntry | { readonly hasPortConflict: true }
 }

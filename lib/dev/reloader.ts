@@ -5,17 +5,18 @@
  *     old worker          pause ► save           killed
  *
  * If a step fails, the old worker resumes. Clients wait from `pause` until one of them serves.
+ * A module that opens a port of its own is loaded a second time, once the old worker is gone.
  */
 
-import { renameSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { asPairError, PairError } from '../api/errors.js'
 import { systemClock } from '../runtime/clock.js'
-import { attempt } from '../util/attempt.js'
 import { millis } from '../util/branded.js'
 import type { Forwarder } from './forwarder.js'
 import type { WorkerPorts, WorkerSettings } from './messages.js'
 import type { DevStatus, LogEntry, PairView } from './page/view.js'
+import { replaceFile } from './state-folder.js'
 import { Watcher } from './watcher.js'
 import { WorkerProcess } from './worker-process.js'
 
@@ -25,11 +26,14 @@ const slowLoadMs = 10_000
 const drainMs = 1_000
 /** A worker that crashes again this soon stays down until the code changes. */
 const crashLoopMs = 10_000
+/** Between two attempts at a reload for which the state could not be saved. */
+const retryMs = millis(1_000)
 const maxLogEntries = 100
 
 const resetAdvice = "enter 'reset', or start with --reset, to discard the state"
 const remedies: Readonly<Record<string, string>> = {
   ERR_HOTPAIR_MIGRATE: `or ${resetAdvice}`,
+  ERR_HOTPAIR_STORAGE: 'the reload is repeated until the state is saved',
   ERR_HOTPAIR_LOAD: resetAdvice,
   ERR_HOTPAIR_STORAGE_DAMAGED: resetAdvice,
 }
@@ -44,6 +48,14 @@ function settles(promise: Promise<unknown>, withinMs: number): Promise<boolean> 
     }
     promise.then(onSettled, onSettled)
   })
+}
+
+/** A worker that is ready to serve. */
+interface Started {
+  readonly worker: WorkerProcess
+  readonly ports: WorkerPorts
+  readonly view: PairView
+  readonly isReset: boolean
 }
 
 export class Reloader {
@@ -62,6 +74,7 @@ export class Reloader {
   #files: readonly string[] = []
   #error: PairError | undefined
   #entries: readonly LogEntry[] = []
+  #calls: readonly LogEntry[] = []
   #view: PairView | undefined
   #viewing: Promise<unknown> | undefined
 
@@ -88,6 +101,7 @@ export class Reloader {
       condition: this.#candidate ? 'loading' : ofWorker,
       pair: this.#view,
       log: this.#entries,
+      calls: this.#calls,
     }
   }
 
@@ -128,7 +142,8 @@ export class Reloader {
   }
 
   readonly #log = (entry: LogEntry): void => {
-    this.#entries = [...this.#entries, entry].slice(-maxLogEntries)
+    if (entry.type === 'call') this.#calls = [...this.#calls, entry].slice(-maxLogEntries)
+    else this.#entries = [...this.#entries, entry].slice(-maxLogEntries)
     this.#print(entry)
   }
 
@@ -137,13 +152,17 @@ export class Reloader {
     return ++this.#requestCount
   }
 
-  async #reload(): Promise<void> {
+  async #reload(verb = this.#running ? 'reloaded' : 'started'): Promise<void> {
     const [count, readAt] = [this.#requestCount, systemClock.wall()]
     const worker = new WorkerProcess(this.#settings, this.#log)
     this.#candidate = worker
     try {
-      await this.#load(worker, readAt)
-      await this.#changeTo(worker)
+      const started = await this.#start(worker, readAt)
+      if (started) await this.#changeTo(started, verb)
+      else {
+        await Promise.all([worker.kill(), this.#stop()])
+        if (count === this.#requestCount) return await this.#reload(verb)
+      }
     } catch (error) {
       await worker.kill()
       // A blocked worker would not answer.
@@ -154,6 +173,24 @@ export class Reloader {
     this.#watch(Number.POSITIVE_INFINITY)
     const target = this.#running?.ports ?? this.#error
     if (target) this.#forwarder.release(target)
+  }
+
+  /** Resolves with undefined if the running worker may hold a port that `worker` needs. */
+  async #start(worker: WorkerProcess, readAt: number): Promise<Started | undefined> {
+    const isInTheWay = () => worker.hasPortConflict && this.#running !== undefined
+    try {
+      await this.#load(worker, readAt)
+      const isReset = this.#isResetDue
+      await this.#saveForNext()
+      const ports = await worker.ask(isReset ? 'startEmpty' : 'start')
+      const view = await worker.ask('view')
+      return isInTheWay() ? undefined : { worker, ports, view, isReset }
+    } catch (error) {
+      const hasFailedToLoad = ['ERR_HOTPAIR_CONFIG', 'ERR_HOTPAIR_DEV'].includes(Object(error).code)
+      if (!hasFailedToLoad || !isInTheWay()) throw error
+      await this.#saveForNext()
+      return undefined
+    }
   }
 
   /** Lists the files first too, because any of them may hang or end the worker. */
@@ -184,21 +221,22 @@ export class Reloader {
     this.#watcher.watch([...files, ...more], readAt)
   }
 
-  async #changeTo(worker: WorkerProcess): Promise<void> {
-    const { module, stateFile } = this.#settings
+  async #saveForNext(): Promise<void> {
     const isReset = this.#isResetDue
-    const verb = isReset ? 'reset' : this.#running ? 'reloaded' : 'started'
     await this.#pauseAndSave().catch((error: PairError) => {
       if (isReset) return
       if (error.code !== 'ERR_HOTPAIR_STATE') throw error
       const message = 'the state cannot be saved, so the new code starts from the last saved one'
       this.#log({ type: 'note', message })
     })
-    const ports = await worker.ask(isReset ? 'startEmpty' : 'start')
-    const view = await worker.ask('view')
+  }
+
+  async #changeTo({ worker, ports, view, isReset }: Started, verb: string): Promise<void> {
+    const { module, stateFile } = this.#settings
+    if (isReset && existsSync(stateFile))
+      replaceFile({ from: stateFile, to: `${stateFile}.before-reset` })
     this.#candidate = undefined
     await this.#stop()
-    if (isReset) attempt(() => renameSync(stateFile, `${stateFile}.before-reset`))
     this.#isResetDue &&= !isReset
     this.#running = { worker, ports }
     this.#error = undefined
@@ -207,7 +245,10 @@ export class Reloader {
     // An effect may block it at once.
     worker.ask('serve').catch(() => {})
     const { a, b } = view.roles
-    this.#log({ type: 'loaded', message: `${verb} ${module}: a is ${a}, b is ${b}` })
+    this.#log({
+      type: 'loaded',
+      message: `${isReset ? 'reset' : verb} ${module}: a is ${a}, b is ${b}`,
+    })
   }
 
   async #pauseAndSave(): Promise<void> {
@@ -245,7 +286,11 @@ export class Reloader {
     if (this.#running) this.#isResetDue = false
     const next = this.#running ? 'the last working version keeps running' : 'waiting for a change'
     const message = [reason, remedies[code] ?? [], next].flat().join('\n')
-    const isRepeated = message === this.#entries.at(-1)?.message
+    const isRetried = code === 'ERR_HOTPAIR_STORAGE'
+    const isRepeated = message === (isRetried ? this.#error : this.#entries.at(-1))?.message
+    const count = this.#requestCount
+    if (isRetried)
+      systemClock.setTimer(retryMs, () => count === this.#requestCount && void this.reload())
     this.#error = new PairError(code, message)
     if (!isRepeated) this.#log({ type: 'error', code, message })
   }

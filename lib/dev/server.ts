@@ -7,6 +7,7 @@ import {
   type ServerResponse,
 } from 'node:http'
 import { createServer } from 'node:net'
+import { text } from 'node:stream/consumers'
 import { asPairError, CallError } from '../api/errors.js'
 import { admitOrigin, unauthorized } from '../service/http/access.js'
 import { problemOf, Refusal, respond } from '../service/http/responses.js'
@@ -14,6 +15,7 @@ import { boundAddress, listen } from '../util/net.js'
 import type { Forwarder } from './forwarder.js'
 import { hasLocalHost, isOwnRequest, isRowsPath, localOriginOf } from './origins.js'
 import type { Reloader } from './reloader.js'
+import { sendTypedCall } from './typed-call.js'
 
 export interface DevParts {
   readonly reloader: Reloader
@@ -91,6 +93,13 @@ async function route(
     throw unauthorized(403, 'hotpair dev does not answer other sites or host names')
   if (origin !== undefined && admitOrigin(request, response, [origin])) return
   if (isOfService) return forwarder.forwardRequest(request, response)
+  const [, called] =
+    /^POST \/dev\/call(\/(?:commands|queries)\/[^/]+)$/.exec(`${request.method} ${path}`) ?? []
+  if (called !== undefined) {
+    const url = `http://127.0.0.1:${request.socket.localPort}${called}`
+    const { authorization } = request.headers
+    return respond(response, await sendTypedCall({ url, authorization, args: await text(request) }))
+  }
   const action = actions.get(`${request.method} ${path}`)
   if (action === undefined) throw new Refusal(404, `use ${[...actions.keys()].join(', ')}`)
   respond(response, { status: 200, text: JSON.stringify((await action(reloader)) ?? {}) })

@@ -1,6 +1,6 @@
 /** The folder `.hotpair` beside a module, in which `hotpair dev` keeps its state. */
 
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { PairError, reasonOf } from '../api/errors.js'
 import { attempt } from '../util/attempt.js'
@@ -30,4 +30,19 @@ export function lockState(stateFile: string): () => void {
     throw new PairError('ERR_HOTPAIR_STORAGE', `the state cannot be kept: ${reasonOf(cause)}`)
   }
   return () => void attempt(() => rmSync(path))
+}
+
+const renameAttempts = 10
+const renamePauseMs = 20
+
+/** On Windows, a rename fails while a virus scanner or an indexer has either file open. */
+export function replaceFile({ from, to }: { readonly from: string; readonly to: string }): void {
+  for (let left = renameAttempts - 1; ; left--) {
+    try {
+      return renameSync(from, to)
+    } catch (error) {
+      if (left === 0 || !['EPERM', 'EACCES', 'EBUSY'].includes(Object(error).code)) throw error
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, renamePauseMs)
+    }
+  }
 }

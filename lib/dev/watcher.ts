@@ -13,7 +13,7 @@ const pollMs = millis(100)
 
 function stampOf(path: string): string {
   const stats = attempt(() => statSync(path))
-  return `${stats?.ino} ${stats?.size} ${stats?.mtimeMs}`
+  return `${stats?.ino} ${stats?.size} ${stats?.mtimeMs} ${stats?.ctimeMs}`
 }
 
 export class Watcher {

@@ -13,6 +13,8 @@ import type { LogEntry } from './page/view.js'
 export class WorkerProcess {
   /** Resolves with an error that says how. */
   readonly ended: Promise<PairError>
+  /** The application has tried to open a port that is in use. */
+  hasPortConflict = false
   readonly #child: ChildProcess
   readonly #asked = new Map<number, (answer: Omit<Answer, 'id'>) => void>()
   #failure: PairError | undefined
@@ -31,6 +33,7 @@ export class WorkerProcess {
     child.on('message', (sent: WorkerMessage | null) => {
       const message = sent?.hotpair
       if (message && 'id' in message) this.#asked.get(message.id)?.(message)
+      else if (message && 'hasPortConflict' in message) this.hasPortConflict = true
       else if (message) log(message)
     })
     this.ended = new Promise((resolve) => {

@@ -50,6 +50,22 @@ export function resolveImport(
   }
 }
 
+/** A path with its symbolic links, which leads to another file once the import does. */
+export function linkedPathOf(
+  specifier: string,
+  { from }: { readonly from: string },
+): string | undefined {
+  const folder = dirname(from)
+  const path = specifier.startsWith('.') ? resolve(folder, specifier) : pathOfScript(specifier)
+  if (path !== undefined) return findFile(path)
+  const owner = findInstalled(packageNameOf(specifier), { folder })
+  return owner
+    ? join(owner.folder, 'package.json')
+    : findMapped(specifier, { folder, kind: 'import' })
+}
+
+const packageNameOf = (specifier: string): string => /^(@[^/]+\/)?[^/]+/.exec(specifier)?.[0] ?? ''
+
 /** The package that contains `folder`. */
 export function packageOf(folder: string): Package | undefined {
   if (basename(folder) === 'node_modules') return undefined
@@ -99,7 +115,7 @@ function findMapped(
     const target = lookUp(Object(own?.manifest.imports), specifier, kind)
     return own && target?.startsWith('.') ? join(own.folder, target) : target
   }
-  const [name = ''] = /^(@[^/]+\/)?[^/]+/.exec(specifier) ?? []
+  const name = packageNameOf(specifier)
   const isOwn = own?.manifest.name === name && own.manifest.exports !== undefined
   const owner = isOwn ? own : findInstalled(name, { folder })
   const exports = owner?.manifest.exports

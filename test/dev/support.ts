@@ -80,6 +80,10 @@ export class Dev {
     return eventually(() => this.errors.find((each) => each.code === `ERR_HOTPAIR_${code}`), code)
   }
 
+  line(pattern: RegExp) {
+    return eventually(() => this.log.find(({ message }) => pattern.test(message)), `${pattern}`)
+  }
+
   #outcomeAfter(count: number) {
     const isOutcome = ({ type, message }) =>
       type === 'loaded' || /(keeps running|for a change)$/.test(message)

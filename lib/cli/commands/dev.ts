@@ -1,16 +1,15 @@
 /** `hotpair dev`: its options, its output, and the commands that are typed into its terminal. */
 
 import { statSync } from 'node:fs'
-import { request } from 'node:http'
 import { resolve } from 'node:path'
 import { createInterface } from 'node:readline'
-import { json } from 'node:stream/consumers'
 import { asPairError, ConfigError, PairError } from '../../api/errors.js'
 import { Forwarder } from '../../dev/forwarder.js'
 import type { LogEntry } from '../../dev/page/view.js'
 import { Reloader } from '../../dev/reloader.js'
 import { serveDev } from '../../dev/server.js'
 import { lockState, stateFileOf } from '../../dev/state-folder.js'
+import { sendTypedCall } from '../../dev/typed-call.js'
 import { requireNode } from '../../native/load.js'
 import { attempt } from '../../util/attempt.js'
 import { integerFlag, parseFlags, parseOrExit } from '../args.js'
@@ -20,12 +19,13 @@ import { onStop } from '../signals.js'
 const typedCommands =
   'call NAME [JSON], query NAME [JSON], state, kill, switchover, reload or reset'
 
-const usage = `usage: hotpair dev MODULE [--port N] [--reset] [--auth] [--inspect] [--json]
+const usage = `usage: hotpair dev MODULE [--port N] [--reset] [--auth] [--inspect] [--json [--calls]]
 
 Run the service that MODULE exports as a pair for development, on loopback and without settings.
 It reloads when you save a file, and keeps its state in the folder .hotpair beside MODULE. Its page
 shows the state, makes calls and kills the primary. In the terminal, enter
 ${typedCommands}.
+The JSON may have bigints and dates, as 123n and Date("2027-01-31").
 
 options:
   --port N   The port for the page, HTTP and hotpair/client; 0 picks a free one (default: 7500)
@@ -34,6 +34,7 @@ options:
              its caller
   --inspect  Accept a debugger on 127.0.0.1:9229
   --json     Print each line as JSON
+  --calls    With --json, also print a line for each call
 
 examples:
   hotpair dev seats.mjs
@@ -52,7 +53,10 @@ interface Line extends Omit<LogEntry, 'type'> {
 export async function devCommand(args: readonly string[]): Promise<void> {
   const options = parseOrExit(() => parseOptions(args), usage)
   if (options === 'help') return console.log(usage)
-  const log: (line: Line) => void = options.isJson ? printJson : printLine
+  const log = (line: Line): void => {
+    if (!options.isJson) printLine(line)
+    else if (line.type !== 'call' || options.logsCalls) printJson(line)
+  }
   const logError = (error: unknown) => {
     const { code, message } = asPairError(error, 'ERR_HOTPAIR_DEV')
     log({ type: 'error', code, message })
@@ -126,15 +130,8 @@ async function runTyped(
   }
 }
 
-/** `fetch` refuses some ports, and would give up during a long stay at a breakpoint. */
-async function post(url: string, body: string): Promise<string> {
-  const answer = await new Promise((resolve, reject) => {
-    const options = { method: 'POST', agent: false }
-    request(url, options, (response) => resolve(json(response)))
-      .on('error', reject)
-      .end(body)
-  })
-  const { result, code, detail } = Object(answer)
+async function post(url: string, args: string): Promise<string> {
+  const { result, code, detail } = JSON.parse((await sendTypedCall({ url, args })).text)
   if (code !== undefined) throw new PairError(code, detail)
   return JSON.stringify(result)
 }
@@ -144,6 +141,7 @@ function parseOptions(args: readonly string[]) {
     port: { type: 'string' },
     reset: { type: 'boolean', default: false },
     auth: { type: 'boolean', default: false },
+    calls: { type: 'boolean', default: false },
     inspect: { type: 'boolean', default: false },
   })
   if (values.help) return 'help'
@@ -155,5 +153,14 @@ function parseOptions(args: readonly string[]) {
     throw new ConfigError('module', `there is no file ${module}`)
   const { reset: isReset, auth: usesAuth, inspect: isInspected, json: isJson } = values
   const stateFile = stateFileOf(resolve(module))
-  return { module, stateFile, port, isReset, usesAuth, isInspected, isJson }
+  return {
+    module,
+    stateFile,
+    port,
+    isReset,
+    usesAuth,
+    isInspected,
+    isJson,
+    logsCalls: values.calls,
+  }
 }

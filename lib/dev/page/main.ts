@@ -51,9 +51,10 @@ function enableFailovers(isEnabled: boolean): void {
   for (const id of ['kill', 'swap']) byId(id).toggleAttribute('disabled', !isEnabled)
 }
 
-function render({ module, condition, error = '', pair, log }: DevStatus): void {
+function render({ module, condition, error, pair, log, calls }: DevStatus): void {
   show('source', `${module} ${conditions[condition]}`)
-  show('problem', error)
+  show('problem', [error ?? [], pair?.problems ?? []].flat().join('\n\n'))
+  show('calls', calls, (entries) => entries.map(drawEntry).reverse())
   show('entries', log, (entries) => entries.map(drawEntry).reverse())
   enableFailovers(condition === 'running' && pair?.isPaired === true)
   if (pair === undefined) return
@@ -103,7 +104,7 @@ byId('call').addEventListener('submit', (event) => {
   const token = fieldValue('caller')
   const headers = token ? { authorization: `Bearer ${token}` } : {}
   showResult('Waiting for the result…')
-  void post(fieldValue('name'), { headers, body: fieldValue('args') })
+  void post(`/dev/call${fieldValue('name')}`, { headers, body: fieldValue('args') })
 })
 byId('kill').addEventListener('click', () => void post('/dev/kill'))
 byId('swap').addEventListener('click', () => void post('/dev/switchover'))

@@ -8,13 +8,15 @@ export interface PairView {
   readonly queries: readonly string[]
   /** Shortened, for people to read. */
   readonly state: string
+  /** A failed save, and what the status of a deployed primary would list. */
+  readonly problems: readonly string[]
   readonly hasTables: boolean
   readonly timers: number
   readonly effects: number
 }
 
 export interface LogEntry {
-  readonly type: 'listening' | 'loaded' | 'role' | 'note' | 'error'
+  readonly type: 'listening' | 'loaded' | 'role' | 'note' | 'error' | 'call'
   readonly message: string
   readonly code?: string | undefined
 }
@@ -27,4 +29,6 @@ export interface DevStatus {
   /** The last that is known. */
   readonly pair: PairView | undefined
   readonly log: readonly LogEntry[]
+  /** Apart from `log`, where they would soon displace an error. */
+  readonly calls: readonly LogEntry[]
 }

@@ -9,6 +9,7 @@ import type { ServiceState } from '../../service/replicated/handlers.js'
 import type { SimMember } from '../../sim/member.js'
 import { captureSnapshot } from '../../storage/player.js'
 import { addNewProperties, type Outline, outlineOf } from './new-properties.js'
+import { rehearse } from './rehearsal.js'
 import { type SavedState, writeState } from './state-file.js'
 
 export type DevMember = SimMember<ServiceState<unknown>>
@@ -29,6 +30,8 @@ export class KeptState {
   readonly service: ParsedService<unknown>
   /** The paths that `restore` has taken from `init()`. */
   added: readonly string[] = []
+  /** What a deployment of this code would find in the restored rows. */
+  findings: readonly string[] = []
   readonly #options: KeptOptions
   readonly #outline: Outline | undefined
   /** Set until the saved state has its new properties. */
@@ -59,6 +62,8 @@ export class KeptState {
     const from = { version: isMigrated ? saved.appVersion : undefined }
     replica.restore(saved.snapshot, saved, clock.now(), pages, from)
     this.#complete(replica.current?.state.state)
+    const database = pages && replica.current?.state.rows?.database
+    if (database) this.findings = rehearse(database)
     replica.clock.replayed(0)
     const { history, epoch, frames } = replica
     return { kind: 'recovered', history, epoch, frames, isSolo: true, isComplete: saved.isComplete }

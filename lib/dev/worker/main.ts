@@ -1,5 +1,6 @@
 /** The process in which `hotpair dev` runs one version of the code. `messages.ts` lists its requests. */
 
+import { subscribe } from 'node:diagnostics_channel'
 import { resolve } from 'node:path'
 import { Worker } from 'node:worker_threads'
 import { ConfigError, isPairError, PairError, reasonOf } from '../../api/errors.js'
@@ -12,14 +13,13 @@ import {
   type CanWatch,
 } from '../../service/gateway/access-hooks.js'
 import { RepeatFilter } from '../../util/repeat-filter.js'
-import type { Answer, Request, Results, WorkerPorts, WorkerSettings } from '../messages.js'
-import type { LogEntry } from '../page/view.js'
+import type { Request, Results, WorkerMessage, WorkerPorts, WorkerSettings } from '../messages.js'
 import { KeptState } from './kept-state.js'
 import { type Guards, openListeners } from './listeners.js'
 import { DevPair } from './pair.js'
 import { type LoadedService, loadService, missingFilesOf, sourcesOf } from './sources.js'
 import { readState, type SavedState } from './state-file.js'
-import { errorText } from './texts.js'
+import { callText, errorText } from './texts.js'
 
 type Handlers = { [Name in keyof Results]: () => Results[Name] | Promise<Results[Name]> }
 
@@ -27,9 +27,12 @@ const settings: WorkerSettings = JSON.parse(process.argv.pop() ?? '')
 /** The application may change the working directory. */
 const modulePath = resolve(settings.module)
 const reported = new RepeatFilter()
+const noted = new RepeatFilter()
+/** Until this worker serves, the former one may hold a port that the module opens. */
+let heldReports: unknown[] | undefined = []
 let missingFiles: readonly string[] = []
 
-function send(message: Answer | LogEntry): void {
+function send(message: WorkerMessage['hotpair']): void {
   // Without a callback, a closed channel would raise an error.
   process.send?.({ hotpair: message }, () => {})
 }
@@ -39,6 +42,20 @@ function report(error: unknown): void {
   const message = errorText(error)
   if (!reported.admits(message.replace(/frames? \d+/g, ''), systemClock.now())) return
   send({ type: 'error', message, code: isPairError(error) ? error.code : undefined })
+}
+
+function onThrown(handler: string, thrown: unknown): void {
+  const message = `${handler} threw: ${errorText(thrown)}`
+  // The text may differ for each argument, but the place does not.
+  const place = /\n {4}at .*/.exec(message)?.[0] ?? handler
+  if (noted.admits(place, systemClock.now())) send({ type: 'note', message })
+}
+
+/** Returns whether `error` is about a port that is in use. */
+function notePortConflict(error: unknown): boolean {
+  const isConflict = reasonOf(error).includes('EADDRINUSE')
+  if (isConflict) send({ hasPortConflict: true })
+  return isConflict
 }
 
 function guardsOf({ service, exports }: LoadedService): Guards {
@@ -59,7 +76,7 @@ function guardsOf({ service, exports }: LoadedService): Guards {
 function handlersOf(loaded: LoadedService): Omit<Handlers, 'load' | 'files'> {
   const guards = guardsOf(loaded)
   const kept = new KeptState({ ...loaded, path: settings.stateFile })
-  const pair = new DevPair({ ...loaded, ...guards, kept }, { log: send, report })
+  const pair = new DevPair({ ...loaded, ...guards, kept }, { log: send, report, onThrown })
   const start = async (saved: SavedState | undefined): Promise<WorkerPorts> => {
     await pair.start(saved)
     return await openListeners(pair, loaded.service, guards)
@@ -70,6 +87,9 @@ function handlersOf(loaded: LoadedService): Omit<Handlers, 'load' | 'files'> {
     async serve() {
       pair.serve()
       const note = (message: string) => send({ type: 'note', message })
+      for (const error of heldReports ?? []) report(error)
+      heldReports = undefined
+      for (const finding of kept.findings) note(finding)
       if (kept.added.length > 0)
         note(
           `added ${kept.added.join(', ')} from init(); a deployed pair needs version and migrate`,
@@ -101,6 +121,7 @@ const handlers: Partial<Handlers> = {
   async load() {
     const loaded = await loadService(settings.module).catch((error: unknown) => {
       missingFiles = missingFilesOf(error)
+      notePortConflict(error)
       throw error
     })
     ignoreSignals()
@@ -126,5 +147,12 @@ const watchdog = new URL('./watchdog.js', import.meta.url)
 new Worker(watchdog, { workerData: process.ppid, execArgv: [], env: {} }).unref()
 process.on('uncaughtException', (cause) => {
   const text = `an uncaught error, which can end a deployed member: ${reasonOf(cause)}`
-  report(new PairError('ERR_HOTPAIR_DEV', text, { cause }))
+  const error = new PairError('ERR_HOTPAIR_DEV', text, { cause })
+  if (heldReports && notePortConflict(cause)) heldReports.push(error)
+  else report(error)
 })
+// The module may catch the error itself.
+subscribe('tracing:net.server.listen:error', (event) => notePortConflict(Object(event).error))
+subscribe('hotpair:call', (trace) => send({ type: 'call', message: callText(Object(trace)) }))
+// An error from deep inside a table must still have the handler's line.
+Error.stackTraceLimit = 30

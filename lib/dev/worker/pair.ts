@@ -4,7 +4,7 @@
  */
 
 import { randomUUID } from 'node:crypto'
-import { PairError } from '../../api/errors.js'
+import { PairError, reasonOf } from '../../api/errors.js'
 import type { App } from '../../api/options.js'
 import type { RowsControl } from '../../api/rows.js'
 import type { Link, LinkHandler } from '../../calls/link.js'
@@ -13,8 +13,9 @@ import { systemClock } from '../../runtime/clock.js'
 import { guardRejections } from '../../runtime/stray-rejections.js'
 import { defaultSliceWork } from '../../server/inspect/state-digests.js'
 import { appOf } from '../../service/app.js'
-import type { ParsedService } from '../../service/definition.js'
+import { memberLimitsOf, type ParsedService } from '../../service/definition.js'
 import { Gateway, type GatewayOptions } from '../../service/gateway/gateway.js'
+import { CallTracer } from '../../service/gateway/tracing.js'
 import { bookkeepingOf } from '../../service/replicated/bookkeeping.js'
 import type { ServiceState } from '../../service/replicated/handlers.js'
 import { SimPair } from '../../sim/pair.js'
@@ -24,6 +25,7 @@ import { type MemberId, millis, peerOf } from '../../util/branded.js'
 import type { LogEntry, PairView } from '../page/view.js'
 import { PacedClock } from './clock.js'
 import { deferredLink } from './deferred-link.js'
+import { HandlerTimer } from './handler-timer.js'
 import type { DevMember, KeptState } from './kept-state.js'
 import type { SavedState } from './state-file.js'
 import { stateText } from './texts.js'
@@ -34,10 +36,15 @@ const restartMs = millis(1_000)
 const maxWallErrorMs = 300
 const maxStartMs = 30_000
 const saveRetryMs = millis(100)
+const problemsEveryMs = millis(500)
+const waitingText = 'replies, events and effects wait until the state can be saved'
+/** The first passes by itself, and `rehearse` reports the others. */
+const unlistedProblems = /^(index-pending|rehearsal-)/
 
 export interface PairOwner {
   log(entry: LogEntry): void
   report(error: unknown): void
+  onThrown(handler: string, thrown: unknown): void
 }
 
 interface PairOptions extends Pick<GatewayOptions, 'credentials' | 'canWatch'> {
@@ -59,7 +66,10 @@ export class DevPair {
   readonly #sites = new Map<MemberId, Site>()
   /** What waits for the next save, in order. */
   readonly #held: (() => void)[] = []
-  #isSaveFailing = false
+  #saveFailure: string | undefined
+  /** What the status of a deployed primary would list, by code. */
+  #problems: ReadonlyMap<string, string> = new Map()
+  readonly #timer = new HandlerTimer((message) => this.#owner.log({ type: 'note', message }))
   /** Until the first primary has restored it. */
   #saved: SavedState | undefined
   #isReload = false
@@ -77,13 +87,16 @@ export class DevPair {
     this.clock = new PacedClock({ onStep: () => this.#onStep(), onError: owner.report })
     const noDelay = () => millis(0)
     this.#pair = new SimPair({
-      ...settingsOf({ heartbeatMs: 100 }),
+      ...settingsOf({ heartbeatMs: 100, limits: memberLimitsOf(options.kept.service) }),
       ...{ clock: this.clock, random: Math.random, linkDelay: noDelay, heartbeatDelay: noDelay },
       digestEvery: 1,
       digestSliceWork: defaultSliceWork,
       app: (member) => this.#appOf(member),
       appVersion: () => options.appVersion,
-      recover: (member) => this.#saved && options.kept.restore(member, this.#saved),
+      recover: (member) => {
+        member.watchCalls(this.#timer)
+        return this.#saved && options.kept.restore(member, this.#saved)
+      },
       onFault: (_member, error) => this.#onFault(error),
       onEvent: (member, event) => this.#onEvent(member, event),
       onExit: (id) => this.#onExit(id),
@@ -107,6 +120,7 @@ export class DevPair {
       commands: [...commands.keys()],
       queries: [...queries.keys()],
       state: this.#shown.text,
+      problems: [this.#saveFailure ?? [], ...this.#problems.values()].flat(),
       hasTables: tables !== undefined,
       timers: timers?.list().entries.length ?? 0,
       effects: bookkeepingOf(current?.state)?.effects?.pending.size ?? 0,
@@ -133,6 +147,7 @@ export class DevPair {
     this.#isServing = true
     this.#beginServing()
     this.#onStep()
+    this.#watchProblems()
   }
 
   /** Resolves once nothing more is processed or answered. */
@@ -207,18 +222,26 @@ export class DevPair {
   #appOf(member: DevMember): App<ServiceState<unknown>> {
     const { kept, credentials, canWatch } = this.#options
     const { service } = kept
+    const { onThrown } = this.#owner
     const gateway = new Gateway(serviceMemberOf(member), {
       ...this.#pair.options.limits,
       ...{ credentials, canWatch, guardRejections, pair: devPairName },
       ...{ clock: member.clock, createId: randomUUID, random: Math.random },
-      service: { ...service, effects: this.#heldEffects(service) },
+      service: { ...service, onThrown, effects: this.#heldEffects(service) },
+      tracer: new CallTracer({ pair: devPairName, member: member.id }),
       maxClients: Number.POSITIVE_INFINITY,
     })
     this.#sites.set(member.id, { gateway, connections: new Set() })
-    const app = appOf(service, gateway)
+    const app = appOf({ ...service, onThrown, effects: this.#timedEffects(service) }, gateway)
     const trap = { mode: service.tables ? 'off' : 'report', isStrict: true } as const
+    const trapped = withTrap(app, member, trap)
     return {
-      ...withTrap(app, member, trap),
+      ...trapped,
+      process: (root, frame, ctx) => {
+        // With `init`, a member marks only calls.
+        if (frame.timer !== undefined) this.#timer.enter({ kind: 'onTimer', name: frame.timer })
+        return trapped.process(root, frame, ctx)
+      },
       deliver: (...args) => this.#mayActOutside().then(() => app.deliver?.(...args)),
     }
   }
@@ -255,6 +278,15 @@ export class DevPair {
     )
   }
 
+  #timedEffects({ effects }: ParsedService<unknown>): ParsedService<unknown>['effects'] {
+    return new Map(
+      Array.from(effects, ([name, { done, ...effect }]) => [
+        name,
+        { ...effect, done: done && this.#timer.wrap({ kind: 'done', name }, done) },
+      ]),
+    )
+  }
+
   #onStep(): void {
     const wallErrorMs = systemClock.wall() - this.#pair.timeOf('a').wall()
     if (Math.abs(wallErrorMs) > maxWallErrorMs) {
@@ -269,13 +301,25 @@ export class DevPair {
     const { primary } = this
     try {
       if (primary && this.#isServing) this.#options.kept[how](primary)
-      this.#isSaveFailing &&= !this.#isSaved
+      if (this.#isSaved) this.#saveFailure = undefined
     } catch (error) {
       this.#owner.report(error)
-      const message = 'replies, events and effects wait until the state can be saved'
-      if (!this.#isSaveFailing) this.#owner.log({ type: 'note', message })
-      this.#isSaveFailing = true
+      if (!this.#saveFailure) this.#owner.log({ type: 'note', message: waitingText })
+      this.#saveFailure = `${waitingText}\n${reasonOf(error)}`
     }
+  }
+
+  #watchProblems(): void {
+    this.clock.setTimer(problemsEveryMs, () => this.#watchProblems())
+    const site = this.primary && this.#sites.get(this.primary.id)
+    if (site === undefined) return
+    const found = new Map<string, string>()
+    for (const [code, message] of Object.entries(site.gateway.problems)) {
+      if (message === undefined || unlistedProblems.test(code)) continue
+      found.set(code, message)
+      if (!this.#problems.has(code)) this.#owner.log({ type: 'note', code, message })
+    }
+    this.#problems = found
   }
 
   #onFault(error: PairError): void {

@@ -5,6 +5,7 @@ import { realpathSync, statSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { ConfigError, reasonOf } from '../../api/errors.js'
 import { isInstalled, moduleGraphOf } from '../../files/module-graph.js'
+import { linkedPathOf } from '../../files/module-resolution.js'
 import { type AppModule, loadAppModule } from '../../service/app-module.js'
 import { type ParsedService, parseService } from '../../service/definition.js'
 import { attempt } from '../../util/attempt.js'
@@ -30,11 +31,18 @@ export async function loadService(module: string): Promise<LoadedService> {
   throw new ConfigError('module', text)
 }
 
-/** Without those of installed packages. */
+/** Of an installed package, only its manifest. */
 export function sourcesOf(module: string): readonly string[] {
-  const imported = attempt(() => moduleGraphOf([realpathSync(module)]).keys()) ?? []
+  const graph = attempt(() => moduleGraphOf([realpathSync(module)]))
   const required = Object.keys(createRequire(import.meta.url).cache)
-  return [...new Set([...imported, ...required])].filter((path) => !isInstalled(path))
+  const own = [...(graph?.keys() ?? []), ...required].filter((path) => !isInstalled(path))
+  const linked = own.flatMap(
+    (from) =>
+      graph
+        ?.get(from)
+        ?.imports.flatMap(({ specifier }) => linkedPathOf(specifier, { from }) ?? []) ?? [],
+  )
+  return [...new Set([...own, ...linked])]
 }
 
 /** The file whose absence has made `loadService` fail. Not every Node.js has it in the error's `url`. */

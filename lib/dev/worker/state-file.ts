@@ -1,11 +1,11 @@
 /** The file that carries the state from one worker to the next: a `SavedState` from `v8.serialize`. */
 
-import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { serialize } from 'node:v8'
 import { PairError, reasonOf } from '../../api/errors.js'
 import { deserializeState } from '../../server/replica/snapshot.js'
 import type { HistoryId, MemberId } from '../../util/branded.js'
-import { ensureStateFolder } from '../state-folder.js'
+import { ensureStateFolder, replaceFile } from '../state-folder.js'
 import type { Outline } from './new-properties.js'
 
 const format = 'hotpair dev 1'
@@ -42,7 +42,7 @@ export function writeState(path: string, state: SavedState): void {
   try {
     ensureStateFolder(path)
     writeFileSync(`${path}.new`, serialize({ format, ...state }), { mode: 0o600 })
-    renameSync(`${path}.new`, path)
+    replaceFile({ from: `${path}.new`, to: path })
   } catch (cause) {
     throw new PairError('ERR_HOTPAIR_STORAGE', `the state cannot be saved: ${reasonOf(cause)}`)
   }

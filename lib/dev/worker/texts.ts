@@ -1,11 +1,12 @@
-/** A state and an error as a developer wants to read them. */
+/** A state, a call and an error as a developer wants to read them. */
 
 import { fileURLToPath } from 'node:url'
-import { inspect } from 'node:util'
 import { reasonOf } from '../../api/errors.js'
+import { labelOf } from '../../api/program.js'
+import type { CallTrace } from '../../service/gateway/tracing.js'
 import type { ServiceState } from '../../service/replicated/handlers.js'
+import { maxEntries, objectText } from './object-text.js'
 
-const maxEntries = 100
 const maxCharacters = 200_000
 const ownUrl = new URL('../..', import.meta.url)
 const foreignPlaces = [ownUrl.href, fileURLToPath(ownUrl), 'node:', '<anonymous>)', '(index ']
@@ -15,13 +16,10 @@ interface Rows {
   range(options: { readonly limit: number }): Iterable<readonly [key: unknown, row: unknown]>
 }
 
-const show = (value: unknown): string =>
-  inspect(value, { depth: 8, maxArrayLength: maxEntries, maxStringLength: 1_000 })
-
 function showTable([name, rows]: readonly [string, Rows]): string {
   const lines = Array.from(
     rows.range({ limit: maxEntries }),
-    ([key, row]) => `${show(key)} => ${show(row)}`,
+    ([key, row]) => `${objectText(key)} => ${objectText(row)}`,
   )
   if (rows.size > maxEntries) lines.push(`... ${rows.size - maxEntries} more`)
   return [`${name} (${rows.size})`, ...lines].join('\n').replaceAll('\n', '\n  ')
@@ -30,7 +28,9 @@ function showTable([name, rows]: readonly [string, Rows]): string {
 /** Never throws, although a row's `migrate` or a class's own inspection may. */
 export function stateText({ state, rows }: ServiceState<unknown>): string {
   try {
-    const text = rows ? Object.entries<Rows>(Object(state)).map(showTable).join('\n') : show(state)
+    const text = rows
+      ? Object.entries<Rows>(Object(state)).map(showTable).join('\n')
+      : objectText(state)
     return text.length > maxCharacters ? `${text.slice(0, maxCharacters)}\n...` : text
   } catch (error) {
     return `The state cannot be shown: ${reasonOf(error)}`
@@ -48,4 +48,11 @@ export function errorText(error: unknown): string {
   return [...message.split('\n'), ...frames.filter((line) => !message.includes(line))]
     .filter((line) => !isFrame(line) || !foreignPlaces.some((place) => line.includes(place)))
     .join('\n')
+}
+
+export function callText({ kind, name, caller, startTime, durationMs, error }: CallTrace): string {
+  const time = new Date(startTime).toTimeString().slice(0, 8)
+  const by = caller === undefined ? '' : ` by ${JSON.stringify(caller)}`
+  const failure = error ? `, failed with ${error.declared ?? error.code}` : ''
+  return `${time} ${labelOf({ kind, name })}${by}: ${durationMs.toFixed(1)} ms${failure}`
 }

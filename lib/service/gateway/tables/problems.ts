@@ -132,7 +132,8 @@ function rehearsalProblems({ rehearsal }: Database, role: string): ProblemMessag
   if (status === undefined) return {}
   const { state, findings, isComplete } = status
   const [first] = findings
-  const found = first && describeFinding(first, findings.length)
+  const rest = findings.length > 1 ? `all ${findings.length} findings` : 'more'
+  const found = first && `${describeFinding(first)} ('hotpair rehearsal' shows ${rest})`
   if (isDue && state === 'failed') {
     const effect = role === 'primary' ? 'no rewrite begins' : 'it is not ready'
     return { 'rehearsal-failed': `the rehearsal has failed, so ${effect}: ${found}` }
@@ -144,10 +145,10 @@ function rehearsalProblems({ rehearsal }: Database, role: string): ProblemMessag
   return found && isShown ? { 'rehearsal-warning': `the rehearsal has found: ${found}` } : {}
 }
 
-function describeFinding({ table, rows, keys, message }: RehearsalFinding, count: number): string {
+export function describeFinding({ table, rows, keys, message }: RehearsalFinding): string {
   const place =
     table === undefined
       ? ''
       : `${rows} rows of ${labelOf({ name: table })}, first ${keys.slice(0, 3).join(', ')}: `
-  return `${rows === 1 ? place.replace(' rows ', ' row ') : place}${message} ('hotpair rehearsal' shows ${count > 1 ? `all ${count} findings` : 'more'})`
+  return `${rows === 1 ? place.replace(' rows ', ' row ') : place}${message}`
 }

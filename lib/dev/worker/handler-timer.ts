@@ -1,0 +1,63 @@
+/** Takes the place of a member's watchdog, and reports the handlers that would come near a hang. */
+
+import { type HandlerRun, labelOf, type NamedCall } from '../../api/program.js'
+import type { WatchdogPort } from '../../ports/server.js'
+import { systemClock } from '../../runtime/clock.js'
+import { attempt } from '../../util/attempt.js'
+import { RepeatFilter } from '../../util/repeat-filter.js'
+
+/** With the default settings. */
+const hangAfterMs = 500
+const slowMs = 0.75 * hangAfterMs
+
+type Handler = Pick<NamedCall | HandlerRun, 'kind' | 'name'>
+
+const inspector = attempt(() => process.getBuiltinModule('node:inspector'))
+const processorMs = (): number => process.cpuUsage().user / 1_000
+
+export class HandlerTimer implements WatchdogPort {
+  readonly #note: (message: string) => void
+  readonly #reported = new RepeatFilter()
+  #running: { readonly handler: Handler; readonly at: number; readonly usedMs: number } | undefined
+
+  constructor(note: (message: string) => void) {
+    this.#note = note
+  }
+
+  enter(handler: Handler): void {
+    this.leave()
+    this.#running = { handler, at: systemClock.now(), usedMs: processorMs() }
+  }
+
+  leave(): void {
+    if (this.#running === undefined) return
+    const { handler, at, usedMs } = this.#running
+    this.#running = undefined
+    const tookMs = systemClock.now() - at
+    if (tookMs < slowMs) return
+    const wasAtBreakpoint = inspector?.url() !== undefined && processorMs() - usedMs < tookMs / 2
+    if (wasAtBreakpoint || !this.#reported.admits(labelOf(handler), at)) return
+    const effect =
+      handler.kind === 'query'
+        ? `a query is interrupted after ${slowMs} ms, or causes a failover. Read less, use a longQuery on tables`
+        : `${hangAfterMs} ms cause a failover. Split the work into several calls`
+    this.#note(
+      `${labelOf(handler)} took ${Math.round(tookMs)} ms. In production, ${effect}, or raise hangAfterMs`,
+    )
+  }
+
+  /** For a handler that the member does not mark. Its time ends with the frame. */
+  wrap<Run extends (...args: never[]) => unknown>(handler: Handler, run: Run): Run {
+    return new Proxy(run, {
+      apply: (...call) => {
+        this.enter(handler)
+        return Reflect.apply(...call)
+      },
+    })
+  }
+
+  run(read: () => void): boolean {
+    read()
+    return true
+  }
+}
