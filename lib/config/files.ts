@@ -32,7 +32,10 @@ const pathMistakes: readonly (readonly [pattern: RegExp, problem: string])[] = [
   ],
   [/^["'“‘]/, 'is in quotation marks, which count as part of the path'],
   [/^\s|\s(\/|$)/, 'has white space at an end of a name, which counts as part of the path'],
-  [/^(file:|[A-Za-z]:[\\/])/, 'is a URL or a Windows path, which counts as a relative path'],
+  [
+    process.platform === 'win32' ? /^file:/ : /^(file:|[A-Za-z]:[\\/])/,
+    'is a URL or a Windows path, which counts as a relative path',
+  ],
   [/(?! )[\p{Cc}\p{Cf}\p{Z}]/u, 'contains invisible characters'],
 ]
 

@@ -33,6 +33,18 @@ export function requireNode(subject: string): void {
   throw new NativeError('ERR_HOTPAIR_NATIVE', message)
 }
 
+export const windowsAdvice = 'use WSL or a container, or develop with `hotpair dev`'
+
+/** As `requireNode`, and also throws on Windows, where no compiler helps. */
+export function requireServerPlatform(subject: string): void {
+  requireNode(subject)
+  if (process.platform !== 'win32') return
+  throw new NativeError(
+    'ERR_HOTPAIR_NATIVE',
+    `${subject} needs Linux, but this is Windows: ${windowsAdvice}`,
+  )
+}
+
 /**
  * Loads the addon on the first call and returns the same object afterwards.
  *
@@ -41,7 +53,7 @@ export function requireNode(subject: string): void {
  */
 export function loadBinding(): Binding {
   if (loaded !== undefined) return loaded
-  requireNode('a member, a unit or access to storage')
+  requireServerPlatform('a member, a unit or access to storage')
   try {
     loaded = checkBinding(loadFrom(packageRoot()))
     return loaded

@@ -33,15 +33,20 @@ async function openDev(t, project, commands) {
 
 const fromTarball = (commands, tarball) => commands.replace('install hotpair', `install ${tarball}`)
 
-export async function followReadme(t, project, tarball) {
+export function readReadme() {
   const text = readFileSync(`${root}README.md`, 'utf8')
   const [[commands], [service, client]] = [blocksOf(text, 'sh'), blocksOf(text, 'js')]
+  return { commands, service, client, session: blocksOf(text, 'console')[0] }
+}
+
+export async function followReadme(t, project, tarball) {
+  const { commands, service, client, session } = readReadme()
   t.equal(commands.split('\n').length, 3)
   rmSync(project.path('package.json'))
   project.write('seats.mjs', service)
   const { terminal, address } = await openDev(t, project, fromTarball(commands, tarball))
   terminal.err = ''
-  for (const line of blocksOf(text, 'console')[0].split('\n')) {
+  for (const line of session.split('\n')) {
     if (line.startsWith('> ')) {
       terminal.out = ''
       terminal.child.stdin.write(`${line.slice(2)}\n`)

@@ -84,8 +84,17 @@ export function initCommand(args: readonly string[]): void {
     ...paths.map((path) => `created ${path}`),
     '',
     'Next steps:',
-    ...plan.nextSteps(shellQuote(app), paths.map(shellQuote)),
+    ...(process.platform === 'win32'
+      ? stepsOnWindows(app)
+      : plan.nextSteps(shellQuote(app), paths.map(shellQuote))),
   )
+}
+
+function stepsOnWindows(app: string): readonly string[] {
+  return [
+    `1. Try the service: hotpair dev "${app}"`,
+    '2. Members need Linux. To deploy, run hotpair init there, or in WSL.',
+  ]
 }
 
 function pairPlan(newPair: NewPair): Plan {

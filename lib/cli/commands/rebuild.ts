@@ -6,7 +6,7 @@ import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { reasonOf } from '../../api/errors.js'
-import { checkBinding, packageRoot } from '../../native/load.js'
+import { checkBinding, packageRoot, windowsAdvice } from '../../native/load.js'
 import { parseFlags, parseOrExit } from '../args.js'
 import { print, printError } from '../output.js'
 
@@ -35,6 +35,7 @@ export function rebuildCommand(args: readonly string[]): void {
   const { values } = parseOrExit(() => parseFlags(args, {}, { allowPositionals: false }), usage)
   if (values.help) return console.log(usage)
   try {
+    if (process.platform === 'win32') throw new Error(`it needs Linux: ${windowsAdvice}`)
     const path = rebuild(packageRoot())
     print(values.json ? JSON.stringify({ path }) : `built ${path}`)
   } catch (error) {

@@ -4,6 +4,7 @@
  */
 
 import { ConfigError, isPairError, reasonOf } from '../../api/errors.js'
+import { requireServerPlatform } from '../../native/load.js'
 import { checkMember, serveChecks } from '../../operator/probes.js'
 import { type HostOptions, Supervisor } from '../../partitions/supervisor.js'
 import { loadAppModule } from '../../service/app-module.js'
@@ -54,6 +55,8 @@ export async function runCommand(args: readonly string[]): Promise<void> {
   const options = parseOrExit(() => parseOptions(args), usage)
   if (options === 'help') return console.log(usage)
   try {
+    // Otherwise each worker would fail, and be restarted.
+    if ('host' in options) requireServerPlatform('a host of partitions')
     await exitAfterClose(await ('host' in options ? runHost(options) : runMember(options)))
   } catch (error) {
     if (error instanceof ConfigError) exitWithUsage(error.message, usage)

@@ -10,7 +10,7 @@ import { blockingWitnessFiles, witnessFiles } from '../../arbiter/witness/files.
 import { lockFolder } from '../../arbiter/witness/folder.js'
 import { Witness } from '../../arbiter/witness/witness.js'
 import { commandAddressWaitMs, waitForOwnAddress } from '../../member/own-address.js'
-import { requireNode } from '../../native/load.js'
+import { requireServerPlatform } from '../../native/load.js'
 import { checkProcess, serveChecks } from '../../operator/probes.js'
 import { systemClock } from '../../runtime/clock.js'
 import { parseFlags, parseOrExit } from '../args.js'
@@ -43,7 +43,7 @@ export async function witnessCommand(args: readonly string[]): Promise<void> {
   const settings = parseOrExit(() => witnessSettings(args), usage)
   if (settings === 'help') return console.log(usage)
   try {
-    requireNode('a witness')
+    requireServerPlatform('a witness')
   } catch (error) {
     exitWithError(error)
   }
