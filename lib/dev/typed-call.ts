@@ -24,7 +24,7 @@ export async function sendTypedCall({
   authorization,
 }: TypedCall): Promise<{ readonly status: number; readonly text: string }> {
   const body = args.replace(literals, (match, digits?: string, date?: string) => {
-    if (date !== undefined) return JSON.stringify(toTagged(parseDate(date.trim())))
+    if (date !== undefined) return JSON.stringify(taggedDateOf(date.trim()))
     return digits === undefined ? match : JSON.stringify(toTagged(BigInt(digits)))
   })
   const isTagged = body !== args
@@ -48,10 +48,10 @@ export async function sendTypedCall({
 }
 
 /** `Date` itself would guess at "1/2/2027", and move February 30 into March. */
-function parseDate(argument: string): Date {
+function taggedDateOf(argument: string): unknown {
   const [, , iso = '', day = ''] = /^(["'])((\d{4}-\d\d-\d\d)(?:T.+)?)\1$/.exec(argument) ?? []
   const date = new Date(iso)
-  if (date.toJSON() && new Date(day).toJSON()?.startsWith(day)) return date
+  if (date.toJSON() && new Date(day).toJSON()?.startsWith(day)) return toTagged(date)
   const text = `Date(${argument.slice(0, 100)}) is no date; write Date("2027-01-31") or Date("2027-01-31T09:30Z")`
   throw new Refusal(400, text, 'ERR_HOTPAIR_ARGUMENTS')
 }

@@ -99,6 +99,7 @@ t.test('with tables', async (t) => {
       users("{ version: 2, migrate: (row) => row.email === 'same' ? row.no.field : row }"),
     )
     await dev.line(/would stop at this: 2 rows of table "users", first 7, 8: migrate/)
+    t.notMatch(dev.run.out, 'hotpair rehearsal', 'which does not work here')
   })
 })
 

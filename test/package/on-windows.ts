@@ -60,4 +60,4 @@ const report = {
   witness: hotpair('witness', '--config', 'witness.json'),
   rebuild: hotpair('rebuild'),
 }
-console.log(JSON.stringify(report))
+process.stdout.write(JSON.stringify(report))

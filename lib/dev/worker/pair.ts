@@ -97,7 +97,7 @@ export class DevPair {
         member.watchCalls(this.#timer)
         return this.#saved && options.kept.restore(member, this.#saved)
       },
-      onFault: (_member, error) => this.#onFault(error),
+      onFault: (member, error) => this.#onFault(member, error),
       onEvent: (member, event) => this.#onEvent(member, event),
       onExit: (id) => this.#onExit(id),
     })
@@ -322,7 +322,9 @@ export class DevPair {
     this.#problems = found
   }
 
-  #onFault(error: PairError): void {
+  #onFault({ id }: DevMember, error: PairError): void {
+    // `rehearse` has the same, without the advice for a deployed pair.
+    if (error.message === this.#sites.get(id)?.gateway.problems['rehearsal-failed']) return
     const isFatal = ['ERR_HOTPAIR_STATE', 'ERR_HOTPAIR_LOAD'].includes(error.code)
     if (isFatal && !this.#isServing) this.#startFault ??= error
     else this.#owner.report(error)
