@@ -29,11 +29,9 @@ The subclass says what the caller can do:
 
 - \`ConfigError\`: correct the option named in \`key\`.
 - \`InputError\`: the input may need resending; after a gap, from \`expectedSeq\`.
-- \`CallError\`: check its [\`outcome\`](SERVICES.md#errors) before repeating the call.
+- \`CallError\`: check its [\`outcome\`](SERVICE-REFERENCE.md#outcomes) before repeating the call.
 - \`NativeError\`: check the addon or operating system.
 - \`ClosedError\`: open a new member.
-
-## Codes
 `
 
 /**
@@ -54,7 +52,7 @@ const links = {
   RESULTS_DIFFER: 'RECOVERY.md#results-differ',
   REUNION: 'RECOVERY.md#split-brain',
   SETTING_OVERRIDDEN: 'UPGRADING.md#change-settings',
-  STATE: 'DETERMINISM.md#data-that-a-snapshot-loses',
+  STATE: 'DETERMINISM.md#what-the-state-may-hold',
   STORAGE: 'STORAGE.md#full-or-stalled-disks',
   STORAGE_DAMAGED: 'STORAGE.md#unusable-files',
   STORAGE_FOREIGN: 'STORAGE.md#refused-folders',
@@ -64,7 +62,43 @@ const links = {
   STORAGE_NEWER: 'STORAGE.md#a-primary-with-an-older-state',
   STORAGE_VERSION: 'STORAGE.md#versions',
   STORAGE_WAITING: 'STORAGE.md#when-a-member-waits',
+  SUSPECT: 'HANGS.md',
   STREAM: 'BROKERS.md#when-a-stream-changes',
+}
+
+/** The first words of each section's codes. The longest match decides. */
+const subjects = {
+  Calls:
+    'ABORTED ARGUMENTS EVENTS_LOST EVICTED HTTP KEY KEYS LIVE OVERLOADED QUEUE TIMEOUT UNKNOWN_COMMAND INPUT_TOO_LARGE CLOSED',
+  'Connecting and access':
+    'CLIENT OPEN_TOPICS TOO_MANY TRY_AGAIN UNAUTHORIZED UNREACHABLE WRONG_PAIR',
+  'Your code':
+    'DEV DIVERGED HANDLER MIGRATE NONDETERMINISM PRIMARY_TASK PROCESS RESULT RESULTS SEND STATE SUSPECT TIMER',
+  Tables: 'DUPLICATE IMPORT INDEX LONG_QUERY NO_ROW ROW TABLE TABLES TRANSACTION',
+  Effects: 'EFFECT EFFECTS UNKNOWN_EFFECT',
+  'Settings and hosts':
+    'ADDRESS CERTIFICATE CLOCK CONFIG MISSING NATIVE NOTIFY NO_MEMORY PARTITIONS SETTING SHARED UNIT',
+  'The peer and the arbiter': 'ARBITER INVARIANT LOAD PEER RESYNC REUNION STRANGERS',
+  'Operator requests': 'FORCE OPERATOR SWITCHOVER',
+  'Storage and backups':
+    'ARCHIVE BACKUP FOLDER JOURNAL LAST_COPY NOT_A_BACKUP ORPHANS STATE_LOST STORAGE',
+  Brokers: 'BROKER CONNECTOR INPUTS MESSAGE OUTPUTS OUTPUT_CONFLICT STREAM',
+  'Inputs and outputs':
+    'DELIVER DEMOTED ENVELOPE INPUT NOT_PRIMARY OUTBOX OUTPUT POSITIONS SEQ SOURCES',
+}
+
+/**
+ * @param {string} code
+ * @returns {string | undefined}
+ */
+function subjectOf(code) {
+  for (const words = code.split('_').slice(2); words.length > 0; words.pop()) {
+    const found = Object.entries(subjects).find(([, starts]) =>
+      starts.split(' ').includes(words.join('_')),
+    )
+    if (found) return found[0]
+  }
+  return undefined
 }
 
 /**
@@ -78,7 +112,13 @@ function itemOf([code, description]) {
 }
 
 const entries = Object.entries(errorCodes).sort(([one], [other]) => (one < other ? -1 : 1))
-const page = `${introduction}\n${entries.map(itemOf).join('')}`
+for (const [code] of entries)
+  if (subjectOf(code) === undefined) throw new Error(`add ${code} to the subjects`)
+const sections = Object.keys(subjects).map((title) => {
+  const items = entries.filter(([code]) => subjectOf(code) === title).map(itemOf)
+  return `\n## ${title}\n\n${items.join('')}`
+})
+const page = introduction + sections.join('')
 
 const { values } = parseArgs({ options: { print: { type: 'boolean' } } })
 if (values.print) process.stdout.write(page)

@@ -1,5 +1,5 @@
 /**
- * The values that both members use while their settings differ (docs/PROTOCOL.md#28). Each computes
+ * The values that both members use while their settings differ (docs/PROTOCOL.md#differing-settings). Each computes
  * them from the two hellos, with the same result. They last until the next handshake.
  */
 

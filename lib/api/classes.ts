@@ -1,4 +1,4 @@
-/** The types of a service's `classes` (docs/SERVICES.md#classes). */
+/** The types of a service's `classes` (docs/OBJECTS.md#classes). */
 
 /** A class, even one with a private constructor. */
 export interface ClassOf<Instance> extends NewableFunction {

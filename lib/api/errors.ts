@@ -59,7 +59,7 @@ export const errorCodes = {
   ERR_HOTPAIR_PROCESS_ASYNC:
     "`process` returned a promise but must be synchronous; the frame's outputs are dropped",
   ERR_HOTPAIR_SUSPECT:
-    'a call or frame has blocked or crashed a member, and was interrupted, skipped, refused, retried or halted at; fix the named handler, or raise `hangAfterMs`',
+    'a call or frame has blocked or crashed a member; fix the named handler, or raise `hangAfterMs`',
   ERR_HOTPAIR_NONDETERMINISM: 'a handler or `process` used a clock, randomness, a timer or I/O',
   ERR_HOTPAIR_SEND_OUTSIDE: '`send` was called outside its `process` call; the output was dropped',
   ERR_HOTPAIR_OUTPUT:
@@ -69,7 +69,7 @@ export const errorCodes = {
   /** @deprecated Never raised: a full outbox pauses intake or resynchronizes the standby. */
   ERR_HOTPAIR_OUTBOX_FULL: 'deprecated and never raised',
   ERR_HOTPAIR_STATE:
-    'the state, or a value that a strict handler stores, cannot be transferred whole, a query has tried to write, or init() has failed; any previous state is kept',
+    'the state or a row would hold something that cannot be copied, a query has tried to write, or `init()` has failed',
   ERR_HOTPAIR_STATE_LOST: 'the pair started with empty state although an earlier history is known',
   ERR_HOTPAIR_LAST_COPY: 'the only current copy of the state was closed',
   ERR_HOTPAIR_CLOCK: "`ctx.now` is far from the primary's wall clock",
@@ -128,7 +128,7 @@ export const errorCodes = {
   ERR_HOTPAIR_ARGUMENTS:
     'the arguments cannot be encoded, are malformed or nested too deeply, or fail their schema',
   ERR_HOTPAIR_HANDLER:
-    'the command or query threw; without `atomic`, its changes to the state remain',
+    'the command or query threw; with tables, `strict` or `atomic`, it has changed nothing',
   ERR_HOTPAIR_RESULT:
     'the command, query or effect ran, but its result cannot be encoded or is too large',
   ERR_HOTPAIR_UNKNOWN_EFFECT:

@@ -265,7 +265,7 @@ export interface ResyncEvent {
   readonly waitMs: number
 }
 
-/** The work that a member did during a split brain (docs/PROTOCOL.md, section 9). */
+/** The work that a member did during a split brain (docs/PROTOCOL.md#split-brain). */
 export interface SoloWork {
   /** Inputs that it accepted while solo. */
   readonly alone: number

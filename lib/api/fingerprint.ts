@@ -1,6 +1,6 @@
 /**
  * How the fingerprint of a service's code appears in the settings of a hello or a file, and when two
- * are equal (docs/PROTOCOL.md#27). It is not public.
+ * are equal (docs/PROTOCOL.md#comparing-results). It is not public.
  *
  * A fingerprint is `CODE`, or `CODE+VERSION.DIGEST` if the service's modules are known. Release 0.3.0
  * computes only `CODE`, so the rest is a setting of its own, which that release ignores.

@@ -24,7 +24,7 @@ export type WaitingWork =
   | 'timer'
   | { readonly source?: string | undefined; readonly data: Uint8Array }
 
-/** A service with tables, whose handlers run on the primary alone (docs/PROTOCOL.md#32). */
+/** A service with tables, whose handlers run on the primary alone (docs/PROTOCOL.md#tables). */
 export interface TableProgram<State = unknown> {
   /** The peer's `Program.names`, whose indexes a primary builds ahead. */
   peerNames: ReadonlySet<string> | undefined

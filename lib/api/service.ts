@@ -66,7 +66,7 @@ type ErrorParameters<Data> = undefined extends Data
 /** The third argument of a query. */
 export interface QueryContext<Of extends AnyDeclarations = Declarations>
   extends Pick<ProcessContext, 'now'> {
-  /** Who has made the call, as a member has established it (docs/SERVICES.md#callers). */
+  /** Who has made the call, as a member has established it (docs/ACCESS.md#callers). */
   readonly caller: string | undefined
   /** Returns one of the service's `errors`, to be thrown. */
   error<Name extends keyof Of['errors'] & string>(
@@ -245,7 +245,7 @@ export interface Service<
    */
   readonly version?: string
   /**
-   * Turns on the safe defaults (docs/SERVICES.md#strict-mode): `atomic` and read-only queries unless
+   * Turns on the safe defaults (docs/OBJECTS.md#strict-mode): `atomic` and read-only queries unless
    * there is a `snapshot`, `replicateGlobals`, `trap: 'report'`, and `ERR_HOTPAIR_STATE` for an atomic
    * handler that stores what cannot be transferred. An explicit option overrides it. Default `false`.
    */
@@ -261,7 +261,7 @@ export interface Service<
    */
   readonly atomic?: boolean | Transact<NoInfer<State>> | Atomic
   /**
-   * The classes whose instances the state may hold (docs/SERVICES.md#classes), each as itself or as
+   * The classes whose instances the state may hold (docs/OBJECTS.md#classes), each as itself or as
    * `{ type, encode, decode }`. Not with `snapshot`.
    */
   readonly classes?: ClassDeclarations

@@ -1,5 +1,5 @@
 /**
- * Prepares a planned change of the primary, by a switchover or a clean stop (docs/PROTOCOL.md#27).
+ * Prepares a planned change of the primary, by a switchover or a clean stop (docs/PROTOCOL.md#comparing-results).
  *
  * A peer with other code, or with a handler that is not deterministic, can differ at any frame. The
  * primary therefore holds its input until the peer is in sync and has matched every frame, by a state
@@ -7,7 +7,7 @@
  * service's state is compared before the input is held, because that takes long if it is large.
  *
  * A service's `deliver` may call the service, and so cannot end while input waits. Before that,
- * its primary therefore starts no further output and lets the running ones end (docs/PROTOCOL.md#17).
+ * its primary therefore starts no further output and lets the running ones end (docs/PROTOCOL.md#switchover).
  *
  * A standby whose event loop hangs still acknowledges frames, so every handover begins with a probe.
  */

@@ -1,5 +1,5 @@
 /**
- * Makes a member work with a peer whose settings differ (docs/PROTOCOL.md#28): it applies the agreed
+ * Makes a member work with a peer whose settings differ (docs/PROTOCOL.md#differing-settings): it applies the agreed
  * timing and policies, and lets a solo primary change to the witness of a joining peer.
  */
 

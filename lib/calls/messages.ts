@@ -43,7 +43,7 @@ export const placeholderName = '(hotpair: waiting for an index)'
 /** A member holds the arguments for as long as the live query lasts. */
 export const maxLiveArgsBytes = 8_192
 /**
- * Queries in this session bypass the log (docs/PROTOCOL.md#31). It needs no `open`, and has its
+ * Queries in this session bypass the log (docs/PROTOCOL.md#reads). It needs no `open`, and has its
  * own numbers. No opened session has this ID, so a member that cannot take them answers `evicted`.
  */
 export const readSession: number = 2 ** 48

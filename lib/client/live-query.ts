@@ -1,5 +1,5 @@
 /**
- * The results of one live query, as an async iterator (docs/PROTOCOL.md#34-live-queries). It asks for a
+ * The results of one live query, as an async iterator (docs/PROTOCOL.md#live-queries). It asks for a
  * result only while a reader waits, so a slow reader gets the latest and costs the pair nothing.
  */
 

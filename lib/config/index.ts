@@ -366,7 +366,7 @@ function checkSignal(signal: unknown): AbortSignal | undefined {
 
 /**
  * Everything that could make two members process frames or detect failures differently
- * (docs/PROTOCOL.md, section 11). Keys and value formats are part of the wire protocol.
+ * (docs/PROTOCOL.md#settings-that-must-match). Keys and value formats are part of the wire protocol.
  */
 function handshakeSettings<State>(config: Omit<Config<State>, 'settings'>): Record<string, string> {
   const { limits } = config

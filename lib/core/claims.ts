@@ -1,6 +1,6 @@
 /**
  * Arbitration: a member that is in sync according to the arbiter's record may replace that record
- * by compare-and-swap (docs/PROTOCOL.md#21).
+ * by compare-and-swap (docs/PROTOCOL.md#arbitration).
  *
  * A member has at most one claim pending and waits for its outcome, because an unanswered claim may
  * still be applied unless it certainly never arrived. Claims are based on the record last read. If

@@ -1,6 +1,6 @@
 /**
  * The rules by which members with `storage` choose the state to continue from when neither is
- * primary (docs/PROTOCOL.md#26). `roles/starting.ts` acts on them.
+ * primary (docs/PROTOCOL.md#storage). `roles/starting.ts` acts on them.
  *
  * A member needs proof that its state is the newest: the peer's own report, or a log which says
  * that the peer was not in sync. The history continues only if nothing that was accepted or sent can

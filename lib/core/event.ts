@@ -58,7 +58,7 @@ export type CoreInput =
     }
   /**
    * The peer's heartbeats report that its event loop has stalled for `hangAfterMs`. The peer keeps
-   * its role: this alone permits no takeover (docs/PROTOCOL.md#8).
+   * its role: this alone permits no takeover (docs/PROTOCOL.md#stalls-and-hangs).
    */
   | {
       readonly type: 'hung'

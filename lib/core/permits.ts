@@ -1,5 +1,5 @@
 /**
- * Decides which permit a member leaves on its disk for its next process (docs/PROTOCOL.md#30).
+ * Decides which permit a member leaves on its disk for its next process (docs/PROTOCOL.md#two-of-three).
  *
  * That process cannot know what this one did last, so each permit forbids something while it may be
  * on the disk. Under `claim`, the peer does not continue on a mere step-down. Under `consent`, this

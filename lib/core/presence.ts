@@ -32,7 +32,7 @@ export function assumesNewPair({ role, draw }: Presence): boolean {
 
 /**
  * The epoch from which the heartbeat thread may step down on its own, or 0. This is allowed only
- * while both members are in sync, so that the peer can continue (docs/PROTOCOL.md#8).
+ * while both members are in sync, so that the peer can continue (docs/PROTOCOL.md#stalls-and-hangs).
  */
 export function armedEpoch(state: State): Epoch {
   // A pending claim is given up along with the epoch: see `extendStepDownToClaim`.
@@ -92,7 +92,7 @@ function storedPresence(state: StartingState, config: CoreConfig): Partial<Prese
   }
 }
 
-/** What lets two of the three parties continue without the third (docs/PROTOCOL.md#30). */
+/** What lets two of the three parties continue without the third (docs/PROTOCOL.md#two-of-three). */
 function quorumPresence(state: State, config: CoreConfig): Partial<Presence> {
   const partner = config.hasArbiter ? partnerOf(state) : undefined
   // A pending claim may have been granted before the record was lost.

@@ -1,5 +1,5 @@
 /**
- * Back-off for a standby that repeatedly loses sync (docs/PROTOCOL.md#6).
+ * Back-off for a standby that repeatedly loses sync (docs/PROTOCOL.md#running-without-a-standby).
  *
  * Each transfer makes the primary walk its whole state, and a nondeterministic application or a
  * slow member would request transfers forever. The first two resyncs start at once. From the third,

@@ -62,7 +62,7 @@ export interface Presence {
   readonly consent?: Consent
 }
 
-/** A starting member lets its peer continue from `epoch` without a claim (docs/PROTOCOL.md#30). */
+/** A starting member lets its peer continue from `epoch` without a claim (docs/PROTOCOL.md#two-of-three). */
 export interface Consent {
   readonly epoch: Epoch
   /** No process of this member has claimed an epoch above this one. */
@@ -88,7 +88,7 @@ export interface Repair {
   readonly epoch: Epoch
 }
 
-/** What a starting member has on its disk (docs/PROTOCOL.md#26). */
+/** What a starting member has on its disk (docs/PROTOCOL.md#storage). */
 export type StoredState =
   /** `isStalled`: it has read nothing for some windows, although its event loop runs. */
   | { readonly kind: 'recovering'; readonly isStalled?: true }
@@ -151,7 +151,7 @@ export interface ResyncInfo {
   readonly wait: Millis
 }
 
-/** The pair's record (docs/PROTOCOL.md#3). It is stored before any action that depends on it. */
+/** The pair's record (docs/PROTOCOL.md#epochs-and-histories). It is stored before any action that depends on it. */
 export interface PairRecord {
   readonly history: HistoryId
   readonly epoch: Epoch
@@ -160,7 +160,7 @@ export interface PairRecord {
   readonly inSync: readonly InSyncMember[]
 }
 
-/** What a starting member reads from its folder (docs/PROTOCOL.md#22). */
+/** What a starting member reads from its folder (docs/PROTOCOL.md#persistent-member-record). */
 export interface PersistedState {
   readonly record: PairRecord | undefined
   /** This member has never used an epoch above this one. */
@@ -179,7 +179,7 @@ export interface ArbiterRecord extends PairRecord {
   readonly claim: bigint
 }
 
-/** An unanswered compare-and-swap at the arbiter (docs/PROTOCOL.md#21). */
+/** An unanswered compare-and-swap at the arbiter (docs/PROTOCOL.md#arbitration). */
 export interface Claim {
   readonly purpose: ClaimPurpose
   /** The record to store. */
@@ -361,7 +361,7 @@ export interface StandbyState extends ForceableState {
   readonly handover: Handover | undefined
 }
 
-/** A hand-over that the peer has not confirmed yet (docs/PROTOCOL.md#17). */
+/** A hand-over that the peer has not confirmed yet (docs/PROTOCOL.md#switchover). */
 interface Handover {
   /** The epoch in which this member was primary. */
   readonly former: Epoch

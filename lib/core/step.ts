@@ -198,7 +198,7 @@ function noteHung(
 }
 
 /**
- * Applies a heartbeat. A new incarnation proves that the former one is gone (docs/PROTOCOL.md#2),
+ * Applies a heartbeat. A new incarnation proves that the former one is gone (docs/PROTOCOL.md#startup-and-peer-identification),
  * so that verdict is processed first, as a step of its own.
  */
 function onHeartbeat(

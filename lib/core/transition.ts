@@ -102,7 +102,7 @@ export function commonFields(state: State): CommonState {
 /**
  * The next epoch of this member's parity, above all known ones. A member that is not primary skips
  * one: a hand-over that it has not seen may carry that number, and no two epochs may share one
- * (docs/PROTOCOL.md#17).
+ * (docs/PROTOCOL.md#switchover).
  */
 export function nextOwnEpoch(state: State, config: CoreConfig): Epoch {
   const next = nextEpoch(state.highest, config.self)

@@ -1,5 +1,5 @@
 /**
- * Keeps a member's permit in a file (docs/PROTOCOL.md#30). Inside the envelope of
+ * Keeps a member's permit in a file (docs/PROTOCOL.md#two-of-three). Inside the envelope of
  * `wire/record-file.ts`, it is empty or has, little-endian:
  *
  *     u8 kind (0 claim, 1 consent) │ u64 epoch

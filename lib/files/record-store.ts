@@ -1,5 +1,5 @@
 /**
- * Persists a member's record in its folder, for use after a restart (docs/PROTOCOL.md#22).
+ * Persists a member's record in its folder, for use after a restart (docs/PROTOCOL.md#persistent-member-record).
  *
  * Most changes do not wait for the disk. Epochs are reserved ahead, and a member may be removed
  * from the record late, which only makes a restarted member wait for one incarnation too many.

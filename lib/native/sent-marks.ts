@@ -1,5 +1,5 @@
 /**
- * Delivery marks (docs/PROTOCOL.md#18): per channel, the last output started and the last one
+ * Delivery marks (docs/PROTOCOL.md#the-unit-as-a-separate-process): per channel, the last output started and the last one
  * delivered. They are kept in memory that a unit can read after this process has died. The layout
  * is in native/heartbeat/sent_marks.hpp.
  *

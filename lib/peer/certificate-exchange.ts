@@ -4,7 +4,7 @@
  * The outer connection is already secured by the pair's secret. Inside it, both ends run a full TLS
  * 1.3 handshake with certificates, carried in packets. The inner session transports no data. Each
  * side derives a proof from the exporters of the inner and outer sessions (channel binding,
- * docs/PROTOCOL.md#10). A man in the middle who has the secret can relay the inner handshake, but
+ * docs/PROTOCOL.md#data-link-messages). A man in the middle who has the secret can relay the inner handshake, but
  * terminates the outer session, so the proofs do not match.
  *
  *     listener   ClientHello ─►                  ─► certificate, proof

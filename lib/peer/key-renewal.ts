@@ -1,5 +1,5 @@
 /**
- * Bounds the use of a stream link's TLS keys (docs/SECURITY.md#key-renewal). Node.js cannot update them,
+ * Bounds the use of a stream link's TLS keys (docs/PROTOCOL.md#key-renewal). Node.js cannot update them,
  * so member `b` opens a second connection, which replaces the first once it is authenticated.
  */
 

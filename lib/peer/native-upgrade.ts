@@ -1,5 +1,5 @@
 /**
- * Moves an authenticated connection from Node.js to the addon (docs/PROTOCOL.md#33).
+ * Moves an authenticated connection from Node.js to the addon (docs/PROTOCOL.md#the-native-link).
  *
  * A TLS session cannot be taken from Node.js, so the addon runs a second one on the same socket. Its
  * key is exported from the first, and so proves the secret and the certificates too.

@@ -1,6 +1,6 @@
 /**
  * Side connections carry the pages of a shared state transfer next to the link
- * (docs/PROTOCOL.md#19). Both members request one, one at a time, and the dialer opens it.
+ * (docs/PROTOCOL.md#shared-state-transfer). Both members request one, one at a time, and the dialer opens it.
  *
  * The connection may arrive before the local request, so one authenticated early connection is kept
  * for a short time. It is closed if no request follows, or if the request number or incarnation

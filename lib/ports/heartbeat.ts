@@ -52,7 +52,7 @@ export interface HeartbeatState {
   readonly steppedDownEpoch: bigint
 }
 
-/** The delivery marks of one channel (docs/PROTOCOL.md#18). */
+/** The delivery marks of one channel (docs/PROTOCOL.md#the-unit-as-a-separate-process). */
 export interface ChannelMarks {
   /** The last output that may have arrived: started in this epoch, or inherited in doubt. */
   readonly begun: number

@@ -51,7 +51,7 @@ export interface Acknowledged {
 
 /**
  * A thread that buffers a standby's packets, acknowledges them and answers `ask-index`, whatever the
- * event loop does (docs/PROTOCOL.md#33). It halts at a packet that is not one of `streamTypes`, and at
+ * event loop does (docs/PROTOCOL.md#the-native-link). It halts at a packet that is not one of `streamTypes`, and at
  * a frame or progress message that is out of order or malformed, until the first delegation after
  * that packet's delivery.
  */

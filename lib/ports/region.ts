@@ -1,6 +1,6 @@
 /**
  * The port to a region: the memory that holds a shared state, and its transfer to the peer while
- * the application keeps writing (docs/PROTOCOL.md#19). Types only.
+ * the application keeps writing (docs/PROTOCOL.md#shared-state-transfer). Types only.
  *
  * `lib/native` implements it with its own threads. `lib/sim` has a TypeScript version for the
  * simulator and as a test oracle. Pages travel over a side connection, never the data link.

@@ -24,7 +24,7 @@ export interface UnitPort {
   watch(isAwaitingAnswer: boolean): void
 }
 
-/** Persists what a member must know after a restart (docs/PROTOCOL.md#22). */
+/** Persists what a member must know after a restart (docs/PROTOCOL.md#persistent-member-record). */
 export interface StorePort {
   /**
    * Resolves once a restarted member would do nothing that `record` forbids. Returns undefined if
@@ -35,7 +35,7 @@ export interface StorePort {
   note(record: PairRecord | undefined, highest: Epoch, diskEpoch?: Epoch): void
 }
 
-/** Persists a member's permit (docs/PROTOCOL.md#30). */
+/** Persists a member's permit (docs/PROTOCOL.md#two-of-three). */
 export interface PermitPort {
   /** Stores `permit` in the background. */
   store(permit: Permit): void

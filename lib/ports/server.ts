@@ -81,7 +81,7 @@ export interface ServerOptions<State> {
   readonly digestEvery: number
   /** Values per slice of a large state's digest. Without it, every digest is computed whole. */
   readonly digestSliceWork?: number | undefined
-  /** Computes a state digest. Default: the canonical walk (docs/PROTOCOL.md#16). */
+  /** Computes a state digest. Default: the canonical walk (docs/PROTOCOL.md#state-digests). */
   readonly digestOf?: ((value: unknown) => bigint) | undefined
   readonly clock: ClockPort
   readonly openOutbox: () => OutboxPort

@@ -1,5 +1,5 @@
 /**
- * Shortens the head start of a primary that could not use it (docs/PROTOCOL.md#21).
+ * Shortens the head start of a primary that could not use it (docs/PROTOCOL.md#arbitration).
  *
  * When a heartbeat is late, the standby pings the primary by way of the arbiter. A primary that does
  * not answer could not claim either, so its silence counts towards the head start. This only affects

@@ -8,7 +8,7 @@
  *
  * The heartbeat thread must not step down while a decision is being made or executed. It is
  * disarmed before each input and rearmed after the last effect. If it has already stepped down,
- * that is handled first, so no decision contradicts it (docs/PROTOCOL.md#8).
+ * that is handled first, so no decision contradicts it (docs/PROTOCOL.md#stalls-and-hangs).
  */
 
 import { PairError } from '../api/errors.js'

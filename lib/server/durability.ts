@@ -1,5 +1,5 @@
 /**
- * What the roles know of a member's disk (docs/PROTOCOL.md#26). `lib/storage` implements it with a
+ * What the roles know of a member's disk (docs/PROTOCOL.md#storage). `lib/storage` implements it with a
  * log, and `memoryOnly` stands in for it in a member without `storage`.
  */
 

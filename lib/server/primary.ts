@@ -5,9 +5,9 @@
  * Work is done in *turns* of about `turnMs` at most, between which the event loop runs. A batch of
  * frames is written to the link before it is processed, so that the acknowledgement travels while
  * this member works. One number, `committed`, then determines which inputs are answered and which
- * outputs may leave (docs/PROTOCOL.md#5).
+ * outputs may leave (docs/PROTOCOL.md#output-commit).
  *
- * A frame that carries its outcome is processed first (docs/PROTOCOL.md#32).
+ * A frame that carries its outcome is processed first (docs/PROTOCOL.md#tables).
  */
 
 import type { ClockPort, Timer } from '../ports/clock.js'
@@ -521,7 +521,7 @@ export class Primary<State> {
 
   /**
    * Answers the inputs and releases the outputs of all committed frames. Behind a closed gate it
-   * does neither: this member may have been replaced, and would lose them (docs/PROTOCOL.md#8).
+   * does neither: this member may have been replaced, and would lose them (docs/PROTOCOL.md#stalls-and-hangs).
    */
   commit(): void {
     const epoch = this.#epoch

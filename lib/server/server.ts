@@ -403,7 +403,7 @@ export class Server<State> implements ServerPort {
     return this.peer.link !== undefined && !prevented.some((prevents) => prevents('resync'))
   }
 
-  /** The record of the configured arbiter, which a restart asks, outdates the disk (docs/PROTOCOL.md#26). */
+  /** The record of the configured arbiter, which a restart asks, outdates the disk (docs/PROTOCOL.md#storage). */
   get #mayAbandonDisk(): boolean {
     if (!this.storage?.isBlocked || !this.versions.peerSupports('staleSoloFlags')) return false
     if (this.storage.isClosedOnDisk) return false

@@ -236,7 +236,7 @@ export class Standby<State> implements StandbyPort {
     else if (this.verification.difference !== undefined) this.#processDiscarded(undefined)
   }
 
-  // Inputs (docs/PROTOCOL.md#12)
+  // Inputs (docs/PROTOCOL.md#inputs)
 
   /** Answers an identified input at once if the pair has it already, and buffers it otherwise. */
   receive(input: Input, source: string): void {
@@ -289,7 +289,7 @@ export class Standby<State> implements StandbyPort {
     }
   }
 
-  // Storage (docs/PROTOCOL.md#26)
+  // Storage (docs/PROTOCOL.md#storage)
 
   /** This member's disk has caught up, or failed. */
   onDurable(): void {
@@ -326,7 +326,7 @@ export class Standby<State> implements StandbyPort {
     return Math.min(this.#primaryDurable, this.verification.ackLimit, durableFrameNo)
   }
 
-  // The start and end of a stream (docs/PROTOCOL.md#4)
+  // The start and end of a stream (docs/PROTOCOL.md#state-transfer-and-pairing)
 
   requestTransfer(highest: Epoch): void {
     this.#endStream()

@@ -1,6 +1,6 @@
 /**
  * Makes a primary step down when its disk or its broker fails it, and its standby's works
- * (docs/PROTOCOL.md#7 and #26).
+ * (docs/PROTOCOL.md#takeover and docs/PROTOCOL.md#storage).
  */
 
 import type { ProblemMessages } from '../api/problems.js'

@@ -1,5 +1,5 @@
 /**
- * Both ends of a switchover (docs/PROTOCOL.md#17). The primary pauses input, drains the data path
+ * Both ends of a switchover (docs/PROTOCOL.md#switchover). The primary pauses input, drains the data path
  * and hands its role over; the standby verifies the offer and accepts it.
  *
  * No state is transferred, because both members hold the same and confirm that by their counts. The

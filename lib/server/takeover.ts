@@ -1,5 +1,5 @@
 /**
- * Makes a member the solo primary, by a takeover (docs/PROTOCOL.md#7) or by starting a history.
+ * Makes a member the solo primary, by a takeover (docs/PROTOCOL.md#takeover) or by starting a history.
  *
  * It completes the data path where the standby left off: it processes the backlog of frames, queues
  * every output that the former primary did not report as sent, and accepts the buffered inputs.
@@ -187,7 +187,7 @@ export class Takeover<State> {
 
   /**
    * Renumbers the pending outputs from 1 in a new series, because the numbers sent by a different
-   * version do not match those of this one (docs/PROTOCOL.md#24). An output is in doubt if the
+   * version do not match those of this one (docs/PROTOCOL.md#mixed-versions). An output is in doubt if the
    * former primary may have started its own outputs of the same frame and channel.
    */
   #beginSeries(epoch: Epoch, mixedOutputs: MixedOutputTracker, acked: number): LastStarted {
@@ -220,7 +220,7 @@ export class Takeover<State> {
   }
 }
 
-/** Narrows the outputs in doubt by the delivery marks of a dead primary (docs/PROTOCOL.md#18). */
+/** Narrows the outputs in doubt by the delivery marks of a dead primary (docs/PROTOCOL.md#the-unit-as-a-separate-process). */
 export class PeerDeliveryMarks {
   #marks: PeerMarks | undefined
 

@@ -91,7 +91,7 @@ interface Definition<State, Tables, CommandMap, QueryMap, Of extends AnyDeclarat
 }
 
 interface WithClasses<Classes, Types> {
-  /** The classes whose instances the state may hold (docs/SERVICES.md#classes). */
+  /** The classes whose instances the state may hold (docs/OBJECTS.md#classes). */
   readonly classes?: Classes & InferredClasses<Types>
 }
 

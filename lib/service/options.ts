@@ -26,7 +26,7 @@ export interface AccessOptions {
    * not the pair's `secret`. During a rotation, two of which either is accepted. Default: none.
    */
   readonly token?: string | readonly [string, string] | undefined
-  /** Names the caller of any token other than `token` (docs/SERVICES.md#callers). Default: none. */
+  /** Names the caller of any token other than `token` (docs/ACCESS.md#callers). Default: none. */
   readonly authenticate?: Authenticate | undefined
   /** The commands, queries and declared events that clients and HTTP may use. Default: all. */
   readonly expose?: readonly string[] | undefined

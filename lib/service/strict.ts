@@ -1,4 +1,4 @@
-/** What `strict: true` means (docs/SERVICES.md#strict-mode). An explicit option overrides it. */
+/** What `strict: true` means (docs/OBJECTS.md#strict-mode). An explicit option overrides it. */
 
 import { ConfigError } from '../api/errors.js'
 import type { Service } from '../api/service.js'

@@ -252,7 +252,7 @@ export class SimDetector {
 /**
  * Measures how long the member's own event loop has stalled, not counting announced blocks, and
  * steps down on its behalf. When the peer requests a step-down from the armed epoch, a follower
- * complies at once and a primary only if its loop hangs (docs/PROTOCOL.md, section 8).
+ * complies at once and a primary only if its loop hangs (docs/PROTOCOL.md#stalls-and-hangs).
  */
 export class SimLoopWatch {
   readonly #hangLimit: SimHangLimit

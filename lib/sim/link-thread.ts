@@ -1,5 +1,5 @@
 /**
- * The receiving side of a simulated native link (docs/PROTOCOL.md#33). During a delegation its thread
+ * The receiving side of a simulated native link (docs/PROTOCOL.md#the-native-link). During a delegation its thread
  * reads the socket, even if the event loop is blocked or slow. Otherwise the event loop does.
  */
 

@@ -1,6 +1,6 @@
 /**
  * Gives a follower a new state from the primary's snapshot file and log, so that the primary never
- * serializes its own (docs/PROTOCOL.md#26).
+ * serializes its own (docs/PROTOCOL.md#storage).
  *
  * That snapshot is old, perhaps older than the follower's state. The follower therefore builds a
  * second replica, and keeps its own files until that one has caught up. If only the end of

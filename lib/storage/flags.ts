@@ -1,6 +1,6 @@
 /**
  * The flags with which each write of the log ends, and from which a restart learns whether this member
- * may continue without its peer (docs/PROTOCOL.md#26). No I/O.
+ * may continue without its peer (docs/PROTOCOL.md#storage). No I/O.
  *
  * `current` is what holds now, and `stored` what the disk may say. A member relies on a flag being
  * false only once `stored` agrees.

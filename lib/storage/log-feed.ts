@@ -1,6 +1,6 @@
 /**
  * Sends the bytes of the primary's files to a follower, as they are and as fast as it applies them
- * (docs/PROTOCOL.md#26). The event loop only passes them on.
+ * (docs/PROTOCOL.md#storage). The event loop only passes them on.
  */
 
 import { reasonOf } from '../api/errors.js'

@@ -1,6 +1,6 @@
 /**
  * Brings a follower up to date from the primary's log instead of a snapshot, so that the primary does
- * not pause (docs/PROTOCOL.md#26).
+ * not pause (docs/PROTOCOL.md#storage).
  *
  * The primary sends the bytes of its files as they are, from the start of the log that holds the
  * follower's position. The follower verifies them, and skips what it has.

@@ -1,5 +1,5 @@
 /**
- * Digests of the live state, against which a replay is checked (docs/PROTOCOL.md#29). Results alone
+ * Digests of the live state, against which a replay is checked (docs/PROTOCOL.md#verifying-a-service). Results alone
  * would miss a handler that stores another value and gives the same reply.
  *
  * A follower logs frames before it processes them, so a slice can stand behind later frames in the

@@ -1,5 +1,5 @@
 /**
- * Keeps a member's replica on its disk (docs/PROTOCOL.md#26). The primary logs each frame when it
+ * Keeps a member's replica on its disk (docs/PROTOCOL.md#storage). The primary logs each frame when it
  * numbers it, and a follower when it arrives. Both log the epochs and deliveries in between.
  *
  * `Storage` tells the roles what is durable, and keeps the log whole when the disk fails or its files

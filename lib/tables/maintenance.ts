@@ -1,5 +1,5 @@
 /**
- * Brings the store to what the primary's code declares (docs/PROTOCOL.md#32): it updates the catalog, rewrites
+ * Brings the store to what the primary's code declares (docs/PROTOCOL.md#tables): it updates the catalog, rewrites
  * rows, and builds, checks and removes indexes. Each step is a frame of its own, with a batch of rows
  * and the new position in the catalog, so calls run in between and any primary can continue.
  */

@@ -1,5 +1,5 @@
 /**
- * The 128-bit ID of a claim (docs/PROTOCOL.md#20). A member with `storage` also says there what is on
+ * The 128-bit ID of a claim (docs/PROTOCOL.md#arbiter-record-and-messages). A member with `storage` also says there what is on
  * its disk, because that is the only field of a record that every release leaves free. The first word
  * names the layout:
  *

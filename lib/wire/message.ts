@@ -1,6 +1,6 @@
 /**
  * The messages of the data link and their writer. `read-message.ts` has the reader, and
- * docs/PROTOCOL.md#10 the layouts.
+ * docs/PROTOCOL.md#data-link-messages the layouts.
  *
  * A receiver drops messages from a lower epoch. Frame numbers, output numbers and epochs are u48,
  * and timestamps are f64 milliseconds. In message names, `load` is a state transfer, and the field
@@ -171,7 +171,7 @@ export type Message =
   | { readonly type: 'ask-load'; readonly ask: number; readonly highest: Epoch }
   /**
    * The transfer starts with the pages of a shared region, on a side connection
-   * (docs/PROTOCOL.md#19). `begin-load` follows once they have all arrived.
+   * (docs/PROTOCOL.md#shared-state-transfer). `begin-load` follows once they have all arrived.
    */
   | { readonly type: 'begin-pages'; readonly ask: number }
   | BeginLoadMessage
@@ -216,7 +216,7 @@ export type Message =
   | StorageMessage
   | UpgradeMessage
 
-/** Transfers the primary role in a switchover: the epoch's last message (docs/PROTOCOL.md#17). */
+/** Transfers the primary role in a switchover: the epoch's last message (docs/PROTOCOL.md#switchover). */
 export interface HandOverMessage {
   readonly type: 'hand-over'
   /** The epoch that ends. */

@@ -1,6 +1,6 @@
 /**
  * Messages from a primary to a follower that runs another application version
- * (docs/PROTOCOL.md#24).
+ * (docs/PROTOCOL.md#mixed-versions).
  *
  * The versions may produce different outputs for one frame, so their output numbers are unrelated.
  * Progress is therefore reported in frames: which ones have all their outputs delivered, and a

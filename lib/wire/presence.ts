@@ -21,7 +21,7 @@
  *      48 u48 lost epoch, if the disk is empty and flag 1 is set
  *      16 u48 epoch of the last frame, if the state is unusable
  *
- * Version 1 of the quorum fields (docs/PROTOCOL.md#30) uses bytes that 0.3.0 ignores in each role:
+ * Version 1 of the quorum fields (docs/PROTOCOL.md#two-of-three) uses bytes that 0.3.0 ignores in each role:
  *
  *     starting:  88 u48 epoch of the consent   96 u48 highest epoch   104 u8 version
  *                flag 32 at 55: claim permit

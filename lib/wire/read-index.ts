@@ -1,4 +1,4 @@
-/** The messages that confirm reads (docs/PROTOCOL.md#31). They need protocol version 4. */
+/** The messages that confirm reads (docs/PROTOCOL.md#reads). They need protocol version 4. */
 
 import { type Epoch, epochOf } from '../util/branded.js'
 import type { BodyReader } from './body.js'

@@ -1,5 +1,5 @@
 /**
- * The settings in a hello, and which of them may differ between members (docs/PROTOCOL.md#11). Keys
+ * The settings in a hello, and which of them may differ between members (docs/PROTOCOL.md#settings-that-must-match). Keys
  * and values are part of the wire protocol.
  */
 

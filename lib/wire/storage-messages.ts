@@ -1,4 +1,4 @@
-/** The data link's messages about `storage` (docs/PROTOCOL.md#26). All need protocol version 2, those about files 3, `turn` and `rows` 4, and `held` 5. */
+/** The data link's messages about `storage` (docs/PROTOCOL.md#storage). All need protocol version 2, those about files 3, `turn` and `rows` 4, and `held` 5. */
 
 import { type Epoch, epochOf, type HistoryId } from '../util/branded.js'
 import type { BodyReader } from './body.js'

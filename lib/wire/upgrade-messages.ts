@@ -1,5 +1,5 @@
 /**
- * The data link's messages between members whose code or settings differ (docs/PROTOCOL.md#27). All
+ * The data link's messages between members whose code or settings differ (docs/PROTOCOL.md#comparing-results). All
  * need protocol version 3.
  */
 

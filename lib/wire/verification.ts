@@ -1,6 +1,6 @@
 /**
  * The slices by which two states are compared by value, on the data link and in a log, and the
- * messages around them (docs/PROTOCOL.md#29). The messages need protocol version 4.
+ * messages around them (docs/PROTOCOL.md#verifying-a-service). The messages need protocol version 4.
  */
 
 import { type Epoch, epochOf } from '../util/branded.js'

@@ -1,5 +1,5 @@
 /**
- * The messages between a member and a witness (docs/PROTOCOL.md#20).
+ * The messages between a member and a witness (docs/PROTOCOL.md#arbiter-record-and-messages).
  *
  * Each response repeats the number of its request. Number 0 marks an unsolicited change
  * notification. Records are sent as canonical bytes (`record.ts`), and an absent record as zero

@@ -1,5 +1,5 @@
 // Decides what a standby's link thread acknowledges: `Acknowledger` in lib/ports/peer.ts, without
-// I/O. docs/PROTOCOL.md has the rules in section 33, and the packets in section 10.
+// I/O. See docs/PROTOCOL.md#the-native-link and docs/PROTOCOL.md#data-link-messages.
 //
 // A *position* counts the bytes of the link's packets, with their headers.
 #pragma once

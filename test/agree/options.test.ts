@@ -1,5 +1,5 @@
 /**
- * The options that docs/API.md lists are those that `openMember` takes, in the types and in the
+ * The options that docs/OPTIONS.md lists are those that `openMember` takes, in the types and in the
  * checks, with the same defaults and bounds.
  */
 
@@ -14,7 +14,7 @@ const read = (path: string) => readFileSync(new URL(path, root), 'utf8')
 
 /** The cells of each row below the table's head. */
 function rowsBelow(head: string): string[][] {
-  const [, after = ''] = read('docs/API.md').split(`\n${head}\n`)
+  const [, after = ''] = read('docs/OPTIONS.md').split(`\n${head}\n`)
   const [table = ''] = after.split('\n\n')
   const rows = table.split('\n').slice(1)
   // A bar inside of a cell has a backslash before it.
@@ -82,6 +82,10 @@ t.test('limits have the documented default and bounds', async (t) => {
 t.test("a service's limits have the documented default and maximum", async (t) => {
   for (const [name, [defaultValue, , max]] of Object.entries(serviceLimitBounds)) {
     const row = new RegExp(`^\\| \`${name}\` \\| ([\\d,]+) \\| ([\\d,]+)`, 'm')
-    t.same(row.exec(read('docs/SERVICES.md'))?.slice(1).map(numberOf), [defaultValue, max], name)
+    t.same(
+      row.exec(read('docs/SERVICE-REFERENCE.md'))?.slice(1).map(numberOf),
+      [defaultValue, max],
+      name,
+    )
   }
 })

@@ -1,4 +1,4 @@
-/** Any two of the members and the arbiter continue without the third (docs/PROTOCOL.md#30). */
+/** Any two of the members and the arbiter continue without the third (docs/PROTOCOL.md#two-of-three). */
 
 import t from 'tap'
 import type { CoreInput, TimerName } from '#lib/core/event.js'

@@ -1,6 +1,6 @@
 /**
  * The switchover: handing over, accepting, cancelling, and who steps down from which epoch when the
- * hand-over is lost (docs/PROTOCOL.md#17).
+ * hand-over is lost (docs/PROTOCOL.md#switchover).
  */
 
 import t from 'tap'

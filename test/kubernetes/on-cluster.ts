@@ -238,9 +238,9 @@ t.test('the chart', { timeout: 1_500_000 }, async (t) => {
     await sh(`${upgrade} --set witness.port=7501,members.minReadySeconds=0; ${rolledOut}`)
   })
 
-  scenario(t, 'a version that cannot join, and its rollback', async (t) => {
+  scenario(t, 'a version that fails its rehearsal, and its rollback', async (t) => {
     const kept = cluster.pod('booking-0')
-    editService("version: '1',", "version: '2',")
+    editService('table({', 'table({ version: 2, migrate: { 2: (row) => row.misspelled },')
     await deploy('3')
     await until('the new pod refuses the state', () =>
       fs.readFileSync(cluster.pod('booking-1').log, 'utf8').includes('migrate'),
@@ -255,7 +255,7 @@ t.test('the chart', { timeout: 1_500_000 }, async (t) => {
     const [drained, solo] = members.map((name) => cluster.pod(name))
     const { nodeName } = drained.manifest.spec
     await sh(`kubectl drain ${nodeName} --delete-emptydir-data`)
-    editService("version: '2',", "version: '2', migrate: (seats) => new Map(seats),")
+    editService('row.misspelled', 'row')
     await t.rejects(deploy('4'), /pod 0 is not ready/)
     await traffic.progress()
     await sh(`kubectl uncordon ${nodeName}`)

@@ -10,7 +10,7 @@ import { startProcess } from '../support/processes.js'
 import { eventually, soon, timing } from '../support/timing.js'
 import { root } from './consumer.js'
 
-function blocksOf(text, language) {
+export function blocksOf(text, language) {
   const found = text.matchAll(new RegExp(`^\`\`\`${language}\n([^]*?)\n\`\`\``, 'gm'))
   return [...found].map(([, code]) => code)
 }
@@ -140,7 +140,7 @@ export async function followTutorial(t, project, tarball) {
   const [before, after] = reader.next().split('# Restart b now.')
   await reader.run(before)
   await reader.restart('b')
-  t.match(await reader.run(after), /\{"result":\{"booked":true\}\}.*AT RISK/s)
+  t.match(await reader.run(after), /\{"result":\{"booked":true\}\}\nOK /)
   await reader.restart('a')
   t.match(await reader.run(), '{"result":{"booked":true,"taken":3}}')
   t.same(reader.blocks, [], 'every block was run')

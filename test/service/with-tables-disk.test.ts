@@ -1,4 +1,4 @@
-/** Which queries of a service with tables wait for a disk (docs/PROTOCOL.md#31). */
+/** Which queries of a service with tables wait for a disk (docs/PROTOCOL.md#reads). */
 
 import { join } from 'node:path'
 import { defineService, table } from 'hotpair/service'

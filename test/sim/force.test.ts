@@ -1,6 +1,6 @@
 /**
  * A standby that was stalled when its primary died may lack frames, so it waits. If it is forced,
- * it keeps everything that it holds, including unprocessed inputs (docs/PROTOCOL.md, section 23).
+ * it keeps everything that it holds, including unprocessed inputs (docs/PROTOCOL.md#operator-override).
  */
 
 import t from 'tap'

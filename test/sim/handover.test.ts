@@ -2,8 +2,7 @@
 /**
  * Switchovers in virtual time: back and forth under load, and with a fault at every step from the
  * request until shortly after the new epoch's first frame. There must never be two primaries, and
- * the deduplicated output must equal that of one uninterrupted process (docs/PROTOCOL.md, section
- * 17).
+ * the deduplicated output must equal that of one uninterrupted process (docs/PROTOCOL.md#switchover).
  */
 
 import t, { type Test } from 'tap'

@@ -1,7 +1,7 @@
 // suite: integration, computing
 /**
  * A standby's link thread acknowledges while its event loop is blocked, and whatever happens next
- * loses nothing that it has acknowledged (docs/PROTOCOL.md#33).
+ * loses nothing that it has acknowledged (docs/PROTOCOL.md#the-native-link).
  */
 
 import t from 'tap'

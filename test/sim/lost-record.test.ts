@@ -1,7 +1,7 @@
 /**
  * An arbiter that has lost its record, such as a witness whose disk was not mounted. A healthy pair
  * restores it. If a member fails first, no claim is granted, no state is lost, and an operator
- * recovers with `force` (docs/PROTOCOL.md, sections 21 and 30).
+ * recovers with `force` (docs/PROTOCOL.md#restoring-a-lost-record).
  */
 
 import t from 'tap'

@@ -1,7 +1,7 @@
 // suite: integration, computing
 /**
  * A pair whose members run different application versions, in virtual time: upgrade, rollback and
- * deaths during either (docs/PROTOCOL.md, section 24).
+ * deaths during either (docs/PROTOCOL.md#mixed-versions).
  */
 
 import './scripted.js'

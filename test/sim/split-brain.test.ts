@@ -1,6 +1,6 @@
 /**
  * Split brain in virtual time: partitioned members both become primary. When they reconnect, one
- * continues and its peer reports its orphans (docs/PROTOCOL.md, section 9).
+ * continues and its peer reports its orphans (docs/PROTOCOL.md#split-brain).
  *
  * The test knows which member accepted each input, so the report must list exactly what is missing.
  */

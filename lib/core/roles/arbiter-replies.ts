@@ -1,6 +1,6 @@
 /**
  * Handles the arbiter's replies in every role: acts on a granted claim, and otherwise repeats the
- * decision that was waiting for the reply (docs/PROTOCOL.md#21).
+ * decision that was waiting for the reply (docs/PROTOCOL.md#arbitration).
  */
 
 import { epochOf, type Incarnation } from '../../util/branded.js'

@@ -1,6 +1,6 @@
 /**
  * The `fenced` role: the member holds state but may not act on it, because it stepped down or
- * stalled while the peer may have been primary (docs/PROTOCOL.md#8).
+ * stalled while the peer may have been primary (docs/PROTOCOL.md#stalls-and-hangs).
  *
  * It loads as soon as there is a primary. If there is none, `onLoss` decides. A former primary
  * resumes if its standby has stepped down too.

@@ -1,6 +1,6 @@
 /**
  * `force()`: the operator asserts that no other member is or will become primary
- * (docs/PROTOCOL.md#23).
+ * (docs/PROTOCOL.md#operator-override).
  *
  * A starting or fenced member begins a new history, regardless of `onLoss` and the record. A
  * standby or primary that is blocked only because the arbiter lost its record and the peer is gone

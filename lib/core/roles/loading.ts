@@ -1,6 +1,6 @@
 /**
  * The `loading` role: the member receives a state transfer and cannot take over. Only the primary's
- * `in-sync` message, sent after pairing, makes it a standby (docs/PROTOCOL.md#4).
+ * `in-sync` message, sent after pairing, makes it a standby (docs/PROTOCOL.md#state-transfer-and-pairing).
  */
 
 import { epochOf, millis } from '../../util/branded.js'

@@ -1,5 +1,5 @@
 /**
- * A primary restores the record that its arbiter has lost (docs/PROTOCOL.md#30).
+ * A primary restores the record that its arbiter has lost (docs/PROTOCOL.md#two-of-three).
  *
  * The lost record may have made the standby primary. A paired primary therefore first needs a
  * heartbeat from after the loss, in which the standby is still in sync and has no claim pending.

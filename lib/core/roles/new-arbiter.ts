@@ -1,5 +1,5 @@
 /**
- * A solo primary has changed to another arbiter, or to none (docs/PROTOCOL.md#28). The new one may
+ * A solo primary has changed to another arbiter, or to none (docs/PROTOCOL.md#differing-settings). The new one may
  * have no record, or that of an unrelated history. The primary replaces it before it pairs.
  */
 

@@ -1,6 +1,6 @@
 /**
  * Recognizes an epoch that the peer has offered to this member in a switchover
- * (docs/PROTOCOL.md#17). Such an epoch has this member's parity. Used by every role that can
+ * (docs/PROTOCOL.md#switchover). Such an epoch has this member's parity. Used by every role that can
  * receive or miss a hand-over.
  */
 

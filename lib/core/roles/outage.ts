@@ -1,5 +1,5 @@
 /**
- * How two members continue while their arbiter cannot grant a claim (docs/PROTOCOL.md#30).
+ * How two members continue while their arbiter cannot grant a claim (docs/PROTOCOL.md#two-of-three).
  *
  * A claim proves that the peer has not continued alone. A restarted peer can prove the same from its
  * disk, and gives its consent in its heartbeats once it can no longer claim by itself.

@@ -1,6 +1,6 @@
 /**
  * How a primary gains a standby: it streams to the loading member, holds back unacknowledged
- * outputs, and pairs once everything is acknowledged (docs/PROTOCOL.md#4).
+ * outputs, and pairs once everything is acknowledged (docs/PROTOCOL.md#state-transfer-and-pairing).
  */
 
 import { type Incarnation, peerOf } from '../../util/branded.js'
@@ -56,7 +56,7 @@ export function dropFollower(state: PrimaryState): Transition<PrimaryState> {
   return state.mode === 'pairing' ? go(next, drop, { type: 'cancel-pairing' }) : go(next, drop)
 }
 
-/** Stops waiting for a follower that hangs or acknowledges too late (docs/PROTOCOL.md#6). */
+/** Stops waiting for a follower that hangs or acknowledges too late (docs/PROTOCOL.md#running-without-a-standby). */
 export function onFollowerLate(
   state: PrimaryState,
   event: Event,

@@ -1,5 +1,5 @@
 /**
- * The `primary` role (docs/PROTOCOL.md#6).
+ * The `primary` role (docs/PROTOCOL.md#running-without-a-standby).
  *
  * A primary never assumes that it may send unacknowledged outputs. A solo primary may because its
  * record names nobody else. A paired one goes solo, always in a new epoch, only after the standby
@@ -317,7 +317,7 @@ export function claimSolo(
 /**
  * Tells the arbiter what a solo primary did without a claim: that it continued after its peer
  * stepped down, and that its epoch is on its disk. Nothing waits for the reply. A later cold start
- * needs the record to recognize an outdated disk (docs/PROTOCOL.md#21).
+ * needs the record to recognize an outdated disk (docs/PROTOCOL.md#arbitration).
  */
 export function recordSolo(
   state: PrimaryState,

@@ -1,6 +1,6 @@
 /**
  * Split-brain resolution: two primaries reconnect, both stop, and one continues
- * (docs/PROTOCOL.md#9).
+ * (docs/PROTOCOL.md#split-brain).
  *
  * This happens only without an arbiter, after each reached a verdict on the other. Neither knows
  * what its peer has done since. Both therefore become fenced, count their work and announce it in

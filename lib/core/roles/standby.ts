@@ -5,7 +5,7 @@
  * verdict. After the standby's own heartbeat thread has stalled for a window, a verdict is not
  * enough: the primary may have gone solo, released outputs and died meanwhile, and a takeover would
  * lose that work. The standby first needs a reply to a later heartbeat that confirms it as in sync
- * (docs/PROTOCOL.md#8).
+ * (docs/PROTOCOL.md#stalls-and-hangs).
  */
 
 import type { ResyncReason, RoleCause, Verdict } from '../../api/events.js'

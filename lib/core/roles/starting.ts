@@ -1,6 +1,6 @@
 /**
  * The `starting` role: an empty member looks for its peer, and begins a history only if nobody else
- * can hold one (docs/PROTOCOL.md#2).
+ * can hold one (docs/PROTOCOL.md#startup-and-peer-identification).
  *
  * - If the peer is primary, the member loads from it.
  * - If the peer holds state, the member waits for it to become primary.
@@ -390,7 +390,7 @@ function isPeerGone({ role, peer }: State): boolean {
 
 /**
  * The record of a new history. Its first epoch comes from the wall clock, so that even without a
- * durable record, receivers see a higher epoch than in earlier histories (docs/PROTOCOL.md#3).
+ * durable record, receivers see a higher epoch than in earlier histories (docs/PROTOCOL.md#epochs-and-histories).
  */
 function newHistoryRecord(state: StartingState, event: Event, config: CoreConfig): PairRecord {
   const above = epochOf(Math.max(state.highest, Math.floor(event.wall)))

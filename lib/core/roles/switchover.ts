@@ -1,5 +1,5 @@
 /**
- * The planned switchover, on both members (docs/PROTOCOL.md#17).
+ * The planned switchover, on both members (docs/PROTOCOL.md#switchover).
  *
  * Until it sends `hand-over`, the primary cancels whenever the standby stops being ready. After
  * that, silence reverses nothing, because the peer may be primary. The former primary returns only

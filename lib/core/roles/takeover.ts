@@ -1,5 +1,5 @@
 /**
- * The promotion of a standby or a fenced former primary (docs/PROTOCOL.md#7). The callers decide
+ * The promotion of a standby or a fenced former primary (docs/PROTOCOL.md#takeover). The callers decide
  * whether it is allowed.
  */
 

@@ -1,7 +1,7 @@
 /**
  * Forced promotion over HTTP, for a pair that has no primary and will not get one by itself. The
  * named member starts a new history, or keeps its own if it was in sync
- * (docs/PROTOCOL.md#23).
+ * (docs/PROTOCOL.md#operator-override).
  *
  * The member itself refuses if the peer's heartbeats show that it is, or may become, primary.
  * Heartbeats can be cut off while HTTP still works, so the peer's HTTP status is checked as well.

@@ -4,7 +4,7 @@
  *
  * Timers go first but take at most half of a turn, so that a chain of timers cannot starve inputs.
  * A timer may be cleared between the numbering and the processing of its frame; the replica checks
- * for that (docs/PROTOCOL.md#15).
+ * for that (docs/PROTOCOL.md#timers).
  */
 
 import { InputError } from '../../api/errors.js'

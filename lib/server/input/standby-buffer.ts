@@ -1,6 +1,6 @@
 /**
  * The input stage of a member that is not primary: it buffers copies of inputs that the primary
- * should have received too (docs/PROTOCOL.md#12).
+ * should have received too (docs/PROTOCOL.md#inputs).
  *
  * A copy is answered when its frame arrives, forwarded if that takes longer than a window, and
  * accepted as new if this member becomes primary. The buffer is bounded in bytes.

@@ -1,5 +1,5 @@
 /**
- * Decides when the primary sends its follower a state digest (docs/PROTOCOL.md#16): every
+ * Decides when the primary sends its follower a state digest (docs/PROTOCOL.md#state-digests): every
  * `digestEvery` frames, and after `process` has thrown, since that may have left a change half done.
  * A service's state is also due some time after any frame, so that a quiet pair compares it too.
  *

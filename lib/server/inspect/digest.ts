@@ -7,7 +7,7 @@
  * are numbered when first reached and traversed in that order. Their own properties are hashed in
  * order, primitives by value and objects by number. Shared references and cycles therefore count,
  * and depth needs no stack. States that a program cannot tell apart have the same digest;
- * docs/DETERMINISM.md lists the exceptions, and docs/PROTOCOL.md#16 is the specification.
+ * docs/DETERMINISM.md lists the exceptions, and docs/PROTOCOL.md#state-digests is the specification.
  */
 
 import { types } from 'node:util'

@@ -1,5 +1,5 @@
 /**
- * Asks the standby's event loop for an answer (docs/PROTOCOL.md#33). Acknowledgements do not show
+ * Asks the standby's event loop for an answer (docs/PROTOCOL.md#the-native-link). Acknowledgements do not show
  * that it runs, because the link's thread sends them. Heartbeats show a stall only after a quarter of
  * `hangAfterMs`, and never during an announced block.
  *

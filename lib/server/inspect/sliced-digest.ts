@@ -1,6 +1,6 @@
 /**
  * The digest of a large state, computed in slices between which frames are processed
- * (docs/PROTOCOL.md#16). The result describes no single frame. It is equal on two members that
+ * (docs/PROTOCOL.md#state-digests). The result describes no single frame. It is equal on two members that
  * compute slices of the same size after the same frames, unless their states differ.
  *
  * The walk is depth-first and remembers few objects (`VisitedObjects`), so it needs little memory. A

@@ -1,4 +1,4 @@
-/** Computes the digests of a replica's state and timers, whole or in slices (docs/PROTOCOL.md#16). */
+/** Computes the digests of a replica's state and timers, whole or in slices (docs/PROTOCOL.md#state-digests). */
 
 import type { InstanceLookup } from '../../api/program.js'
 import type { JournalPort } from '../../ports/journal.js'

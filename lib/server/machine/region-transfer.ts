@@ -1,6 +1,6 @@
 /**
  * Transfers the pages of a shared state over a side connection, ahead of their snapshot
- * (docs/PROTOCOL.md#19).
+ * (docs/PROTOCOL.md#shared-state-transfer).
  */
 
 import { serialize } from 'node:v8'

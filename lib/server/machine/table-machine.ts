@@ -1,4 +1,4 @@
-/** The tables of a service (docs/PROTOCOL.md#32). Their snapshot has only a digest, and follows the rows. */
+/** The tables of a service (docs/PROTOCOL.md#tables). Their snapshot has only a digest, and follows the rows. */
 
 import { serialize } from 'node:v8'
 import type { PlainApp } from '../../api/options.js'

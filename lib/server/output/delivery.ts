@@ -1,7 +1,7 @@
 /**
  * Calls the application's `deliver` for each output, in order within its channel.
  *
- * An output starts when three conditions hold (docs/PROTOCOL.md#5):
+ * An output starts when three conditions hold (docs/PROTOCOL.md#output-commit):
  *
  * 1. Its frame is committed (`release`).
  * 2. The gate is open.

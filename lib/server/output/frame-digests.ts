@@ -1,6 +1,6 @@
 /**
  * Tracks a digest of each frame's outputs and, per channel, the frame of the last sent output. Used
- * only while the members run different application versions (docs/PROTOCOL.md#24).
+ * only while the members run different application versions (docs/PROTOCOL.md#mixed-versions).
  */
 
 import { Deque } from '../../util/deque.js'

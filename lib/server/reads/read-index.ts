@@ -1,5 +1,5 @@
 /**
- * Confirms that this member's state is current, without a clock or a frame (docs/PROTOCOL.md#31).
+ * Confirms that this member's state is current, without a clock or a frame (docs/PROTOCOL.md#reads).
  *
  * A *round* asks the peer whether it is still in this epoch. Only the peer could have begun another,
  * so every answer given before the round began is in this epoch's frames, up to the peer's *index*

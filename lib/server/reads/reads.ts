@@ -1,5 +1,5 @@
 /**
- * Runs reads of the state between frames, on this member alone (docs/PROTOCOL.md#31). A read waits
+ * Runs reads of the state between frames, on this member alone (docs/PROTOCOL.md#reads). A read waits
  *
  * 1. for a round of `ReadIndex` that began after it arrived, and that it shares with others;
  * 2. for its turn to run;

@@ -2,7 +2,7 @@
  * Runs the application's `process` function, one frame at a time and identically on both members.
  *
  * If `process` throws or returns a promise, the frame is a fault: its outputs are dropped and its
- * state changes are kept (docs/PROTOCOL.md#14). The application sees no clock, role or peer here.
+ * state changes are kept (docs/PROTOCOL.md#guarantees-for-process). The application sees no clock, role or peer here.
  * Its outputs are collected and returned to the caller.
  */
 

@@ -3,7 +3,7 @@
  *
  * The first primary starts from its wall clock. A new primary continues from the former one's
  * timestamps on its own monotonic clock, and then slews towards its wall clock. A takeover between
- * hosts with different clocks therefore shifts no timer (docs/PROTOCOL.md#14). The caller passes in
+ * hosts with different clocks therefore shifts no timer (docs/PROTOCOL.md#guarantees-for-process). The caller passes in
  * all clock readings.
  *
  * A follower takes each timestamp and its arrival as a *sample* of the offset. Any delay, such as a

@@ -1,5 +1,5 @@
 /**
- * Digests of what the current frame tells the outside (docs/PROTOCOL.md#27). They show whether other
+ * Digests of what the current frame tells the outside (docs/PROTOCOL.md#comparing-results). They show whether other
  * code, on the peer or in a replay, gives the answers that clients were given.
  *
  * A frame's *logged results* are always recorded: a service's replies to commands, its events, the external

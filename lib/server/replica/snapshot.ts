@@ -1,5 +1,5 @@
 /**
- * The snapshot format: the metadata that accompanies the application's state (docs/PROTOCOL.md#4).
+ * The snapshot format: the metadata that accompanies the application's state (docs/PROTOCOL.md#state-transfer-and-pairing).
  *
  * A new primary needs more than the state. Without the deduplication table it would accept retries
  * twice, without timers and pair time no timer would fire, and without the pending outputs those

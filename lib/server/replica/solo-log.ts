@@ -2,7 +2,7 @@
  * A bounded log of the most recent frames that only this primary has, with their outputs.
  *
  * A solo primary accepts inputs at once. If its state is later replaced by the peer's
- * (docs/PROTOCOL.md#9), these frames become orphans, and the log is all that can be reported of
+ * (docs/PROTOCOL.md#split-brain), these frames become orphans, and the log is all that can be reported of
  * them. A sender may reuse its buffer once the input is accepted, so the log copies the data. A
  * follower that is loading meanwhile is sent the same copy.
  */

@@ -1,5 +1,5 @@
 /**
- * The application's timers, which are part of the replicated state (docs/PROTOCOL.md#15).
+ * The application's timers, which are part of the replicated state (docs/PROTOCOL.md#timers).
  *
  * `process` sets and clears timers. The primary creates a frame for each one that is due in pair
  * time, and both members remove the timer when they process that frame. Every call of `set` gets a

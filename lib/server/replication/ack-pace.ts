@@ -1,5 +1,5 @@
 /**
- * Slows the primary to the pace of a standby that stays behind (docs/PROTOCOL.md#33). Otherwise the
+ * Slows the primary to the pace of a standby that stays behind (docs/PROTOCOL.md#the-native-link). Otherwise the
  * link's thread would let the lag, and so the next takeover, grow to `limits.lagFrames`.
  *
  * Once every turn of a *period* has left frames to process, acknowledgements may lead by the frames of

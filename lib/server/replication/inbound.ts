@@ -3,12 +3,12 @@
  * acknowledges frames, and holds them, their digests and their reports until `Standby` takes them.
  *
  * A frame is acknowledged once it is received in order. It is processed only after the primary has
- * processed it, so that a fatal input cannot kill both members at once (docs/PROTOCOL.md#13). A
+ * processed it, so that a fatal input cannot kill both members at once (docs/PROTOCOL.md#standby-lag-and-flow-control). A
  * notice is applied once the frames before it are processed. A large backlog delays
  * acknowledgements, which slows the primary; above `lagFrames` the follower has lost sync.
  *
  * A standby may *delegate* acknowledgements to its link's thread. Whatever stops the stream first
- * *recalls* them, which brings every acknowledged frame into the backlog (docs/PROTOCOL.md#33).
+ * *recalls* them, which brings every acknowledged frame into the backlog (docs/PROTOCOL.md#the-native-link).
  */
 
 import type { SyncLossReason } from '../../core/event.js'

@@ -1,5 +1,5 @@
 /**
- * The interface between a state transfer and its methods (docs/PROTOCOL.md#4). The `StateMachine` supplies
+ * The interface between a state transfer and its methods (docs/PROTOCOL.md#state-transfer-and-pairing). The `StateMachine` supplies
  * the method for the state in memory, and the storage those that read its files (`stored.ts`).
  */
 

@@ -1,5 +1,5 @@
 /**
- * The follower's side of a state transfer, which starts a replication stream (docs/PROTOCOL.md#4).
+ * The follower's side of a state transfer, which starts a replication stream (docs/PROTOCOL.md#state-transfer-and-pairing).
  * A snapshot, the primary's files and the pages of a shared state are assembled beside the current state. The
  * replica is not touched until they are complete, so a cancelled transfer leaves it intact, unless
  * both do not fit into memory (docs/MEMORY.md#joins).

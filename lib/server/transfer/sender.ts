@@ -1,5 +1,5 @@
 /**
- * The primary's side of a state transfer, which starts a replication stream (docs/PROTOCOL.md#4). The
+ * The primary's side of a state transfer, which starts a replication stream (docs/PROTOCOL.md#state-transfer-and-pairing). The
  * core decides whether a request is granted; this class picks the method and follows it to its end.
  * There is one transfer at a time, and a failed one is refused with its reason.
  */

@@ -1,4 +1,4 @@
-/** Slows the inputs of a solo primary so that a state transfer can finish (docs/PROTOCOL.md#13). */
+/** Slows the inputs of a solo primary so that a state transfer can finish (docs/PROTOCOL.md#standby-lag-and-flow-control). */
 
 import type { ClockPort } from '../../ports/clock.js'
 import type { OutboundStream } from '../replication/outbound.js'

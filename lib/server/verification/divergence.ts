@@ -1,7 +1,7 @@
 /**
  * The follower of a service whose state has come to differ although the code is equal. A service may
  * differ in every call, and would never have a standby if that resynchronized at once. It therefore
- * stays able to take over until a *repair* is due (docs/PROTOCOL.md#29).
+ * stays able to take over until a *repair* is due (docs/PROTOCOL.md#verifying-a-service).
  */
 
 import { PairError } from '../../api/errors.js'

@@ -1,5 +1,5 @@
 /**
- * Lets the primary of a service verify its follower now (docs/PROTOCOL.md#29): after a join by replay,
+ * Lets the primary of a service verify its follower now (docs/PROTOCOL.md#verifying-a-service): after a join by replay,
  * and before a handover. A *check* is a fast pass whose slices the follower confirms. A follower that
  * differs gives up its stream instead, which ends the check.
  */

@@ -1,5 +1,5 @@
 /**
- * How a follower is verified against its primary (docs/PROTOCOL.md#29). `VersionComparison` chooses the
+ * How a follower is verified against its primary (docs/PROTOCOL.md#verifying-a-service). `VersionComparison` chooses the
  * policy at the handshake, and a stream keeps the mode with which it began. `primary.ts` and
  * `follower.ts` are its two halves.
  */

@@ -1,6 +1,6 @@
 /**
  * A follower's comparison of its results with those of a primary that runs other code
- * (docs/PROTOCOL.md#27). It may acknowledge and answer a frame only once that has matched.
+ * (docs/PROTOCOL.md#comparing-results). It may acknowledge and answer a frame only once that has matched.
  *
  * After a difference the follower is out of sync. A state transfer would lead to the next one, so it
  * tells the primary, which sends the state only for a switchover.

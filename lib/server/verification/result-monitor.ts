@@ -1,6 +1,6 @@
 /**
  * A follower's comparison of its results with those of a primary that runs the same service
- * (docs/PROTOCOL.md#29). Unlike with `ResultCheck`, no acknowledgement waits for it, so a difference is
+ * (docs/PROTOCOL.md#verifying-a-service). Unlike with `ResultCheck`, no acknowledgement waits for it, so a difference is
  * found after the primary has answered.
  */
 

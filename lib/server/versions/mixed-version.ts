@@ -1,6 +1,6 @@
 /**
  * Replication between versions whose outputs may differ, as in the rolling upgrade of an `app`
- * (docs/PROTOCOL.md#24). It changes how the follower matches its outputs with the primary's.
+ * (docs/PROTOCOL.md#mixed-versions). It changes how the follower matches its outputs with the primary's.
  *
  * Two versions may produce different outputs for one frame, so output numbers cannot be matched.
  * The primary reports by frame instead, in `said` messages. The follower counts an output as sent

@@ -1,5 +1,5 @@
 /**
- * Runs the application's `authenticate`, `canWatch` and `caller` (docs/SERVICES.md#callers). Each
+ * Runs the application's `authenticate`, `canWatch` and `caller` (docs/ACCESS.md#callers). Each
  * allows, refuses, or stays undecided, in which case the client tries again.
  */
 

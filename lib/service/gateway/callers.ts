@@ -1,4 +1,4 @@
-/** Who makes a call, and what callers from outside may use (docs/SERVICES.md#callers). */
+/** Who makes a call, and what callers from outside may use (docs/ACCESS.md#callers). */
 
 import { createHash } from 'node:crypto'
 import { ConfigError } from '../../api/errors.js'

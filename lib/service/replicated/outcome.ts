@@ -1,5 +1,5 @@
 /**
- * What the handlers of a service with tables have done in one frame (docs/PROTOCOL.md#32). The primary
+ * What the handlers of a service with tables have done in one frame (docs/PROTOCOL.md#tables). The primary
  * records it, and every other copy of the state applies it and runs no handler.
  *
  *     u8 version │ u32 length │ the changes of the store │ the notes, as JSON

@@ -1,5 +1,5 @@
 /**
- * How the users of a bounded table share it (docs/SERVICES.md#limits). Below the limit, anybody may
+ * How the users of a bounded table share it (docs/SERVICE-REFERENCE.md#limits). Below the limit, anybody may
  * add to it. Beyond that is a reserve of half the limit, for those who hold little. Their share shrinks
  * with what is left of it, so that even several greedy ones leave room for the next.
  */

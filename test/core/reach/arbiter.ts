@@ -132,7 +132,7 @@ function claims(model: Model): Transition[] {
       },
     },
     {
-      // Even a claim that was applied is then refused (docs/PROTOCOL.md#20).
+      // Even a claim that was applied is then refused (docs/PROTOCOL.md#arbiter-record-and-messages).
       name: 'misses the answer to its claim, and finds another record',
       isOptional: true,
       when: (side, _, world) =>

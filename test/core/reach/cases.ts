@@ -39,7 +39,7 @@ const logged = { permitKind: 'claim' } as const
 const idle = { ...short, ...logged, frames: 0 }
 const outage = { outages: 2, startsInOutage: true }
 
-/** The rules of docs/PROTOCOL.md#30, and the deadlines. */
+/** The rules of docs/PROTOCOL.md#two-of-three, and the deadlines. */
 const twoOfThree: readonly (readonly [readonly Fault[], Bounds])[] = [
   [['deaths', 'partitions'], idle],
   [['deaths', 'partitions'], { ...short, ...outage, permitKind: 'consent' }],

@@ -188,7 +188,7 @@ function describe(data: MemberData, id: number): Member {
   const { state, life, isHung, steppedDown } = data
   const { role, kept, peer } = state
   const isLive = life !== 'dead' && role !== 'stopped'
-  // A primary's heartbeat thread steps down only while its event loop hangs (docs/PROTOCOL.md#8).
+  // A primary's heartbeat thread steps down only while its event loop hangs (docs/PROTOCOL.md#stalls-and-hangs).
   const isArmed = life !== 'stalled' && steppedDown === 0 && (role !== 'primary' || isHung)
   return {
     id,

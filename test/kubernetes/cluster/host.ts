@@ -27,7 +27,7 @@ export async function runInNamespaces(tests: URL): Promise<void> {
   const outer = new Project()
   const project = new Project()
   fs.symlinkSync(project.folder, outer.path('project'))
-  await project.run('npm', 'install', (await pack()).tarball)
+  await project.run('npm', 'install', (await pack()).tarball, 'zod')
   const flags = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc']
   const env = {
     ...outer.env,

@@ -1,5 +1,5 @@
 /**
- * The situations in which S9 does not hold. docs/FAILURE-MODEL.md#exceptions gives the reason for
+ * The situations in which S9 does not hold. docs/PROTOCOL.md#exceptions gives the reason for
  * each. They are consulted only once a call is late.
  */
 

@@ -1,6 +1,6 @@
 /**
  * S9: while an up-to-date member and one other party are healthy and connected, every call is
- * answered within a bound (docs/FAILURE-MODEL.md#availability). A solo primary needs no other party.
+ * answered within a bound (docs/PROTOCOL.md#availability-bound). A solo primary needs no other party.
  *
  * A window is a period in which no fault begins or ends. The bound counts from the call or from the
  * start of the window, whichever is later.

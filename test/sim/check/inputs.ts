@@ -55,8 +55,7 @@ export class InputCheck {
 
   /**
    * `by`, primary in `epoch`, refused an input and requests this one first. Returns false if `by`
-   * was replaced and does not know yet, so that nothing need be resent (docs/PROTOCOL.md, section
-   * 12).
+   * was replaced and does not know yet, so that nothing need be resent (docs/PROTOCOL.md#inputs).
    */
   askedFor(order: Order, by: string, epochNo: number | undefined): boolean {
     if (epochNo !== undefined && epochNo < this.#highest) return false

@@ -25,7 +25,7 @@ const passingMs = 2_000
 /**
  * A member that has asked its peer to step down, or has claimed an epoch without it, is the last
  * certain to hold everything. The record may already exclude the peer, which then cannot take over
- * (docs/PROTOCOL.md, section 21).
+ * (docs/PROTOCOL.md#arbitration).
  */
 export function hasAsked(state: State): boolean {
   const asked = state.claim?.purpose.type

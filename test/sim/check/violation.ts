@@ -50,7 +50,7 @@ export class Findings {
     for (const promise of promises) this.#void.add(promise)
   }
 
-  /** Two primaries break S1 to S4 by design (docs/PROTOCOL.md, section 9). */
+  /** Two primaries break S1 to S4 by design (docs/PROTOCOL.md#split-brain). */
   allowSplitBrain(): void {
     this.makeVoid('S1', 'S2', 'S3', 'S4')
   }

@@ -1,5 +1,5 @@
 // suite: integration, computing
-/** A solo primary whose disk fails, and the solo flag that stays on it (docs/PROTOCOL.md#26). */
+/** A solo primary whose disk fails, and the solo flag that stays on it (docs/PROTOCOL.md#storage). */
 
 import t from 'tap'
 import { assertNothingLost, roleOf, storageOf, storedPair } from '../scripted.js'

@@ -1,5 +1,5 @@
 // suite: integration, computing
-/** Strict queries with a disk, an arbiter and faults (docs/PROTOCOL.md#31). */
+/** Strict queries with a disk, an arbiter and faults (docs/PROTOCOL.md#reads). */
 
 import t from 'tap'
 import { peerOf } from '#lib/util/branded.js'

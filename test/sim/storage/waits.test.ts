@@ -1,5 +1,5 @@
 // suite: integration, computing
-/** A slow or failed party does not keep the others waiting (docs/TIMING.md#waits-and-deadlines). */
+/** A slow or failed party does not keep the others waiting (docs/PROTOCOL.md#waits-and-deadlines). */
 
 import t from 'tap'
 import { assertNothingLost, roleOf, storageOf, stored, storedPair } from '../scripted.js'

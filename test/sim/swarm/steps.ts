@@ -2,7 +2,7 @@
  * Applies the steps of a scenario to a pair, and tracks which guarantees still hold.
  *
  * With `arbiter: 'none'`, a partition of nearly a window between live members disables S1 to S4
- * (docs/PROTOCOL.md, section 9). A step marked `if spare` is skipped if it would remove the last
+ * (docs/PROTOCOL.md#split-brain). A step marked `if spare` is skipped if it would remove the last
  * complete copy of the state, which no pair survives.
  */
 

@@ -11,7 +11,7 @@ import { StepRunner } from './steps.js'
 const digestSliceWorks = [undefined, 4, undefined, 32]
 /** Longer than any timer of the program. */
 const timersMs = 1_200
-/** Longest pause before an output that was refused is tried again (docs/PROTOCOL.md#5). */
+/** Longest pause before an output that was refused is tried again (docs/PROTOCOL.md#output-commit). */
 const longestRetryMs = 1_000
 
 export async function runScript(script: Script, wraps: Wraps = {}): Promise<Outcome> {
@@ -120,7 +120,7 @@ class ScriptRunner {
   }
 
   /**
-   * Repeated transfer failures cause a growing backoff (docs/PROTOCOL.md, section 4), and a
+   * Repeated transfer failures cause a growing backoff (docs/PROTOCOL.md#state-transfer-and-pairing), and a
    * transfer in progress may still deliver a chunk that was corrupted earlier.
    */
   get #asksMs(): number {

@@ -1,5 +1,5 @@
 /**
- * Finds the effects that end or hang their process (docs/EFFECTS.md#crashes).
+ * Finds the effects that end or hang their process (docs/HANGS.md#effects).
  *
  * A dying process cannot say why, so a primary notes each attempt of an effect that it has inherited
  * before it begins. A note that the next primary still finds counts as a crash. Other effects cost

@@ -19,7 +19,7 @@ export interface InputOptions {
 
 /**
  * Whether no `done` can run on the tables. A result would wait in the member's queue, and every call
- * behind it (docs/PROTOCOL.md#32).
+ * behind it (docs/PROTOCOL.md#tables).
  */
 export function areEffectsHeld({ current }: ServiceMember): boolean {
   return current?.state.rows?.maintenance.isOutdated === true

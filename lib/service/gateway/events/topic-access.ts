@@ -1,4 +1,4 @@
-/** Decides which topics a client from outside may read, on either transport (docs/SERVICES.md#topics). */
+/** Decides which topics a client from outside may read, on either transport (docs/ACCESS.md#topics). */
 
 import { type TopicCheck, undecided } from '../access-hooks.js'
 import type { Exposed } from '../callers.js'

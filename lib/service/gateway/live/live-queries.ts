@@ -1,5 +1,5 @@
 /**
- * Repeats the live queries of one member after changes (docs/PROTOCOL.md#34-live-queries).
+ * Repeats the live queries of one member after changes (docs/PROTOCOL.md#live-queries).
  *
  * A follower gets a result only from a run that began after it asked, so no result is kept, and none can
  * be older than one from the peer. Equal queries of one caller form a group, which shares its runs.

@@ -1,6 +1,6 @@
 /**
  * What the frames that still wait for a disk have changed. A query that reads none of it would give the
- * same result without them, so its answer need not wait (docs/PROTOCOL.md#31).
+ * same result without them, so its answer need not wait (docs/PROTOCOL.md#reads).
  *
  * Commands only append to a list. It is indexed when a query needs it.
  */

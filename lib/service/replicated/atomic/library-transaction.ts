@@ -1,4 +1,4 @@
-/** Runs a handler inside the function `atomic` (docs/SERVICES.md#transactions-of-a-library). */
+/** Runs a handler inside the function `atomic` (docs/OBJECTS.md#transactions-of-a-library). */
 
 import { tolerate } from '../../../runtime/late-errors.js'
 import { isThenable } from '../../../util/thenable.js'

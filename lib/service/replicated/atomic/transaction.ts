@@ -1,5 +1,5 @@
 /**
- * One run of a handler of an `atomic` service (docs/SERVICES.md#atomic-commands).
+ * One run of a handler of an `atomic` service (docs/OBJECTS.md#atomic-commands).
  *
  * The handler sees each object of the state through a *draft*, made when it is first reached. Most
  * changes go straight to the state and into an undo log. Those that cannot be undone, such as a

@@ -1,4 +1,4 @@
-/** The classes whose instances a service's state may hold (docs/SERVICES.md#classes). */
+/** The classes whose instances a service's state may hold (docs/OBJECTS.md#classes). */
 
 export interface Converter {
   encode(instance: object): unknown

@@ -1,4 +1,4 @@
-/** Instances in the values that leave a handler (docs/SERVICES.md#instances-outside-the-state). */
+/** Instances in the values that leave a handler (docs/OBJECTS.md#instances-outside-the-state). */
 
 import { Codec, isJson } from '../../../calls/codec.js'
 import { malformed, maxDepth, tooDeep } from '../../../calls/structure.js'
