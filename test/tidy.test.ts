@@ -16,7 +16,7 @@ import {
   pureCore,
   timeAndChance,
 } from './tidy/calls.js'
-import { documentNames, fileSize, links, oneTitle } from './tidy/documents.js'
+import { citedHeadings, documentNames, fileSize, links, oneTitle } from './tidy/documents.js'
 import { deadFiles, importTable, includeTable, noCycles } from './tidy/imports.js'
 import { openEndsHaveAnIssue } from './tidy/open-ends.js'
 import { functionLength } from './tidy/shape.js'
@@ -41,6 +41,7 @@ const rules = [
   oneTitle,
   links,
   documentNames,
+  citedHeadings,
   fileSize,
 ]
 

@@ -119,6 +119,27 @@ export const documentNames: Rule = {
   },
 }
 
+export const citedHeadings: Rule = {
+  name: 'a heading that a comment cites exists',
+  refuses: [
+    { 'lib/core/step.ts': '// See docs/RULES.md#2.', 'docs/RULES.md': '# R\n\n## Roles\n' },
+  ],
+  accepts: [
+    { 'lib/core/step.ts': '// See docs/RULES.md#roles.', 'docs/RULES.md': '# R\n\n## Roles\n' },
+  ],
+  check: (sources) =>
+    sources
+      .filter(({ path }) => isNative(path) || isScript(path))
+      .flatMap((source) =>
+        [...source.text.matchAll(/\b[A-Z][A-Z-]+\.md#[\w-]+/g)]
+          .filter((found) => source.uncommented[found.index] === ' ')
+          .flatMap((found): Offence[] => {
+            const says = linkFault({ ...source, path: 'docs/comment' }, found[0], sources)
+            return says ? [{ path: source.path, line: lineAt(source.text, found.index), says }] : []
+          }),
+      ),
+}
+
 const largestBytes = 500_000
 
 export const fileSize: Rule = {
