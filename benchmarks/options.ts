@@ -45,6 +45,8 @@ export function parseOptions(
   if (positionals.length === 0) throw new Error('no benchmark was named')
   const unknown = positionals.find((name) => name !== 'all' && !known.includes(name))
   if (unknown !== undefined) throw new Error(`there is no benchmark '${unknown}'`)
+  // It is the second part of `tables`.
+  if (positionals.includes('tables')) positionals.push('rows')
   return {
     names: positionals.includes('all') ? known : [...new Set(positionals)],
     n: whole('n', values.n, 1_000_000),

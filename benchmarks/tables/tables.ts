@@ -20,7 +20,6 @@ import { installRelease, lastRelease } from '../support/release.js'
 import { median, percentile, summarize } from '../support/statistics.js'
 import { withFolders } from '../support/storage.js'
 import { onStage, type Plan, planOf, whileWriting } from './plan.js'
-import { reading } from './reading.js'
 import { openPair, openRedis, type Subject, timeOf } from './subjects.js'
 
 type Measured = Awaited<ReturnType<typeof measure>>
@@ -224,12 +223,10 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
     : undefined
   const [small, large] = [await withTables(1), await withTables(10)]
   const all = [own, ...(redis ? [redis] : []), small, large]
-  const read = await reading.run(scale, signal)
   const parts = [
     await onStage((stage) => deployments(stage, planFor(1))),
     await onStage((stage) => rehearsals(stage, planFor(1))),
     await withFolders((next) => onStage((stage) => transfers(stage, planFor(1), next()))),
-    read,
   ]
   return {
     rows: [...rowsOf(all), ...parts.flatMap(({ rows }) => rows)],
@@ -239,10 +236,7 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
       ...parts.flatMap(({ targets }) => targets),
       ...growth(small, large),
     ],
-    skipped: [
-      ...(redis ? [] : [{ subject: 'Redis', reason: 'redis-server is not installed' }]),
-      ...(read.skipped ?? []),
-    ],
+    skipped: redis ? [] : [{ subject: 'Redis', reason: 'redis-server is not installed' }],
     notes: [
       `Compactions per member during the writes, in the order above: ${all.map((each) => each.compactions).join(', ')}.`,
     ],
