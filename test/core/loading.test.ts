@@ -131,6 +131,24 @@ ignored(
   b,
 )
 
+const asking = primaryPresence({ askRenounce: baseEpoch })
+const steppedDown = loading({ failures: 8, peer: peer(asking), renounced: baseEpoch })
+transition('without a stream, it steps down when a primary that has paired with it asks', {
+  from: loading({ failures: 8 }),
+  event: heard(asking),
+  as: b,
+  to: steppedDown,
+  effects: [announce(steppedDown, b)],
+})
+ignored('it steps down only once', steppedDown, heard(asking), b)
+const askingAnother = { ...asking, inSync: newborn }
+ignored(
+  'it does not step down for another incarnation',
+  loading({ peer: peer(askingAnother) }),
+  heard(askingAnother),
+  b,
+)
+
 transition('after a stall it distrusts until its next heartbeat is answered', {
   from: following,
   event: { type: 'stalled', seq: 4n },

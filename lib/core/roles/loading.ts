@@ -7,7 +7,7 @@ import { epochOf, millis } from '../../util/branded.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event, RoleEvent } from '../event.js'
 import { steadyDelay } from '../resync.js'
-import type { CoreConfig, LoadingState, StandbyState, State } from '../state.js'
+import type { CoreConfig, LoadingState, Presence, StandbyState, State } from '../state.js'
 import {
   announce,
   assertNever,
@@ -140,9 +140,10 @@ function onHeard(state: LoadingState, event: Event, config: CoreConfig): Transit
     return isOfferAheadOfLink(state, config) ? stay(state) : onPrimaryLost(state, event, config)
   }
   if (livePrimary.presence.epoch === state.epoch) {
+    const next = steppedDownIfAsked(state, livePrimary.presence, config)
     const isTrusted = state.distrustsBefore !== undefined && isFresh(state)
-    if (!isTrusted) return stay(state)
-    const trusting: LoadingState = { ...state, distrustsBefore: undefined }
+    if (!isTrusted) return go(next)
+    const trusting: LoadingState = { ...next, distrustsBefore: undefined }
     const isHung = livePrimary.hungIn !== undefined
     return isHung ? wouldTakeOver(trusting, 'hung', config) : go(trusting)
   }
@@ -159,6 +160,20 @@ function onHeard(state: LoadingState, event: Event, config: CoreConfig): Transit
     ...restarted.effects,
   ]
   return { state: restarted.state, effects }
+}
+
+/**
+ * The primary may have paired just as this member lost its stream. It then holds all calls until
+ * the step-down, and the next transfer request can be a whole back-off away.
+ */
+function steppedDownIfAsked(
+  state: LoadingState,
+  { askRenounce, inSync }: Presence,
+  config: CoreConfig,
+): LoadingState {
+  const isAsked = askRenounce === state.epoch && inSync === config.incarnation
+  const isDue = isAsked && state.phase === 'asking' && state.renounced < state.epoch
+  return isDue ? { ...state, renounced: state.epoch } : state
 }
 
 /**

@@ -2,7 +2,7 @@
 /** Faults that the availability check (S9) has found. */
 
 import t from 'tap'
-import { assertNothingLost, storedPair } from '../scripted.js'
+import { assertClean, assertNothingLost, solo, storedPair, tapLink } from '../scripted.js'
 
 t.test('a closing primary does not wait for the inputs that it holds back', async (t) => {
   const options = { kind: 'service', sync: 'always', hasArbiter: true, paceMs: 2, deliverMs: 3 }
@@ -32,3 +32,24 @@ t.test('a power cut does not bring back the marker of a disk that was full', asy
     t.ok(await world.until(() => world.pair.primary, 2_000), 'the solo primary starts alone')
   }
 })
+
+t.test(
+  'a follower that loses its stream as it is paired does not hold up the primary',
+  async (t) => {
+    const world = await solo({ inputs: 2_000 })
+    tapLink(world, 'b', ({ type }) => {
+      if (type !== 'in-sync') return undefined
+      // As during a back-off, no request for a transfer reaches the primary.
+      tapLink(world, 'a', (message) => (message.type === 'ask-load' ? false : undefined))
+      world.pair.breakLink()
+      return false
+    })
+    world.start('b')
+    const mode = () => world.pair.member('a').state.mode
+    t.ok(await world.until(() => mode() === 'paired', 2_000, 1))
+    t.ok(await world.until(() => mode() === 'solo', 2_000), 'the primary continues alone')
+    tapLink(world, 'a')
+    world.pair.breakLink()
+    await assertClean(t, world)
+  },
+)
