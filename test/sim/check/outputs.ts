@@ -38,6 +38,9 @@ interface Repeat {
   readonly number: number
 }
 
+const attemptKey = (by: string, { history, channel, number }: Output) =>
+  `${by} ${history} ${channel} ${number}`
+
 export class OutputCheck {
   readonly #findings: Findings
   readonly #world: World
@@ -46,6 +49,8 @@ export class OutputCheck {
   /** The same, whoever takes over. */
   readonly #listed = new Set<string>()
   readonly #repeats: Repeat[] = []
+  /** The late outputs of a replaced primary, and whether its last attempt at each has failed. */
+  readonly #lateAttempts = new Map<string, boolean>()
   /** The histories that have had a primary. */
   readonly #histories = new Set<string>()
   /** Histories that may have begun: one, and one more for each time that all was lost. */
@@ -69,7 +74,10 @@ export class OutputCheck {
     const channel = this.#channel(output)
     const what = `${output.channel} ${output.number} of epoch ${output.epoch}`
     const highest = this.#highestEpochs.get(output.history) ?? 0
-    if (output.epoch < highest && this.#isLate(channel, output)) return
+    if (output.epoch < highest && this.#isLate(channel, output)) {
+      this.#lateAttempts.set(attemptKey(by, output), false)
+      return
+    }
     if (output.epoch < highest) {
       this.#findings.report('S1', `${what} was sent by ${by} after epoch ${highest} began`)
     }
@@ -77,6 +85,7 @@ export class OutputCheck {
     const before = channel.numbers.get(output.number)
     if (before === undefined) this.#first(channel, output, what)
     else this.#again(before, { by, output, what })
+    this.#lateAttempts.delete(attemptKey(by, output))
     this.#checkFirstOfEpoch(channel, output, what)
     const { digest, number } = output
     channel.numbers.set(number, { digest, by, atMs: this.#world.clock.now(), hasFailed: false })
@@ -93,7 +102,10 @@ export class OutputCheck {
     return known === undefined || known.digest === digest
   }
 
-  failed(by: string, { history, channel, number }: Output): void {
+  failed(by: string, output: Output): void {
+    const { history, channel, number } = output
+    const key = attemptKey(by, output)
+    if (this.#lateAttempts.has(key)) this.#lateAttempts.set(key, true)
     const known = this.#channels.get(`${history} ${channel}`)?.numbers.get(number)
     if (known?.by === by) known.hasFailed = true
   }
@@ -191,6 +203,7 @@ export class OutputCheck {
     // A host's clock may run slightly fast.
     const isOver = before.hasFailed || clock.now() - before.atMs >= 0.99 * settings.deliverTimeoutMs
     if ((before.by === by && isOver) || before.atMs < this.#coldStartAt) return
+    if (this.#lateAttempts.get(attemptKey(by, output))) return
     this.#repeats.push({ what, by, channel: output.channel, number: output.number })
   }
 
