@@ -132,6 +132,7 @@ export class Deployments {
     await world.until(() => faults.areOver, 60_000)
     world.start(...ids)
     if (await world.until(() => this.#isReady, 6_000)) return count
+    await world.until(() => world.availability.health.areReplaysOver, 60_000)
     if (!this.#isBlocked(id)) return count
     // The remedy that the error names.
     this.#configure(id, former)
