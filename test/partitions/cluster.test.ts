@@ -45,6 +45,14 @@ async function untilFlowing({ manager }, pace, records) {
   }
 }
 
+const logsOf = (site) => Array.from(site.hosts.values(), ({ log }) => log).join('')
+
+/** Whether member `a` has stepped down, as in a slow election of the brokers. It does not fail back then. */
+function hasLostBroker(site, index) {
+  const line = `partition ${index}: \\S+ \\S+ +a +role [^:]+: only its peer can use the broker`
+  return new RegExp(line).test(logsOf(site))
+}
+
 t.test('each partition has the output of one uninterrupted process', async (t) => {
   const records = Array.from({ length: count }, () => [])
   for (const text of loadRecords(flights())) {
@@ -84,8 +92,13 @@ t.test('each partition has the output of one uninterrupted process', async (t) =
   t.comment('the move of a primary')
   site.file = { ...site.file, placement: { 1: ['h4', 'h3'] } }
   site.reload('h4', 'h3', 'h2', 'h1')
-  await site.untilBalanced()
-  t.match((await site.command('status')).out, /primaries: h1 3, h2 2, h3 2, h4 1/)
+  const isSettled = ({ outlook }, index) =>
+    outlook?.ruler === 'a' || (index !== 1 && hasLostBroker(site, index))
+  await site.until(
+    'all partitions are paired, with a as primary unless it has lost the broker',
+    ({ state, partitions }) => state === 'ok' && partitions.every(isSettled),
+  )
+  t.match((await site.command('status')).out, /^1 +OK +a on h4 +b on h3, standby/m)
   await untilFlowing(nats, pace, records)
 
   await lost.start()
@@ -98,9 +111,8 @@ t.test('each partition has the output of one uninterrupted process', async (t) =
     t.strictSame([found.length, differs], [expected.length, -1], `partition ${index}`)
     t.comment(`partition ${index}: ${own.length} records, ${found.length} outputs`)
   }
-  const logs = Array.from(site.hosts.values(), ({ log }) => log).join('')
   t.notMatch(
-    logs,
+    logsOf(site),
     /ERR_HOTPAIR_(DIVERGED|OUTPUTS_REPEATED|MESSAGE|STATE_LOST|INPUTS_LOST|OUTPUT_CONF)/,
   )
 })
