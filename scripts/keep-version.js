@@ -21,7 +21,7 @@ import { join } from 'node:path'
 import { main, root, run } from './command.js'
 
 const addon = 'prebuilds/linux-x64/hotpair.glibc.node'
-const service = 'hotpair/dist/service'
+const service = ['service', 'tables', 'client', 'web'].map((name) => `hotpair/dist/${name}`)
 const bare = ['--removeComments', '--declarationMap', 'false', '--sourceMap', 'false']
 /** Equal contents make equal archives, whoever packs them and when. */
 const plain = ['--sort=name', '--owner=0', '--group=0', '--numeric-owner', '--mtime=2000-01-01']
@@ -48,9 +48,10 @@ function keep(commit, stage) {
   writeFileSync(join(folder, 'COMMIT'), run('git', ['rev-parse', `${commit}^{commit}`]))
 
   const { version } = JSON.parse(readFileSync(join(source, 'package.json'), 'utf8'))
+  const others = ['*.d.ts', 'prebuilds', ...service].map((name) => `--exclude=${name}`)
   return Object.entries({
-    [version]: ['--exclude=*.d.ts', '--exclude=prebuilds', `--exclude=${service}`, 'hotpair'],
-    [`${version}-service`]: ['--exclude=*.d.ts', service],
+    [version]: [...others, 'hotpair'],
+    [`${version}-service`]: ['--exclude=*.d.ts', ...service],
     [`${version}-linux-x64`]: ['hotpair/prebuilds'],
   }).map(([name, contents]) => {
     const archive = join(root, `test/kept/hotpair-${name}.tar.xz`)

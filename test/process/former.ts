@@ -16,9 +16,10 @@ export const releases = {
   '0.2.0': 'f4b3d43',
   '0.3.0': '9fc4d51',
   '0.4.0': '9a8e355',
+  '0.5.0': '765dc95',
 }
 /** What the releases import at run time. */
-const dependencies = ['node-gyp-build', '@msgpack', 'jsonc-parser', '@nats-io']
+const dependencies = ['node-gyp-build', '@msgpack', 'jsonc-parser', '@nats-io', 'papaparse']
 
 const report = process.report.getReport()
 const isGlibc = 'header' in report && 'glibcVersionRuntime' in Object(report.header)
