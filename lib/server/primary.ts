@@ -213,19 +213,34 @@ export class Primary<State> {
     if (mode === 'paired') this.#replica.endExpectedCollections()
     const { epochHistory, formerFrames } = this.#replica
     this.#soloLog.beginEpoch(epochHistory.frames, formerFrames, mode === 'solo')
-    this.beginDeliveries()
+    this.#replica.ledger.channels.beginEpoch()
+    this.#beginDeliveries()
   }
 
   /** Outputs carry the present series and epoch from now on. */
-  beginDeliveries(): void {
+  #beginDeliveries(): void {
     const { epoch, ledger } = this.#replica
-    ledger.channels.beginEpoch()
     this.delivery.beginEpoch(ledger.channels.series, epoch)
     this.#options.marks?.beginEpoch(
       epoch,
       Array.from(ledger.channels, (channel) => this.delivery.initialMarks(channel)),
     )
     this.schedule()
+  }
+
+  /** Delivers anew after `change` has reset the ledger. Outputs that have started stay in doubt. */
+  renumberOutputs(change: () => void): void {
+    const { ledger } = this.#replica
+    this.flushOutputs()
+    const inDoubt = new Map(
+      Array.from(ledger.channels, (each) => [each.name, this.delivery.countInDoubt(each)]),
+    )
+    this.delivery.clear()
+    change()
+    for (const channel of ledger.channels)
+      this.delivery.inherit(channel, inDoubt.get(channel.name) ?? 0)
+    this.#beginDeliveries()
+    if (this.#options.isGateOpen()) this.delivery.open()
   }
 
   /** Stops being primary. Returns the unanswered inputs, which the caller must handle. */

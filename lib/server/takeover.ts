@@ -13,13 +13,15 @@ import type { PeerMarks } from '../ports/heartbeat.js'
 import type { TakeoverTimes } from '../ports/server.js'
 import { type Epoch, elapsed, type HistoryId } from '../util/branded.js'
 import { renumber, type ServerContext } from './context.js'
+import { deriveSeries } from './output/channels.js'
 import type { Delivery } from './output/delivery.js'
 import type { Ledger } from './output/ledger.js'
 import { SeriesChange } from './output/series-change.js'
+import { numberInSeries } from './output/series-spans.js'
 import type { Primary } from './primary.js'
 import type { EpochCause } from './replica/epoch-history.js'
 import type { Standby } from './standby.js'
-import { deriveSeries, type MixedOutputTracker } from './versions/mixed-version.js'
+import type { MixedOutputTracker } from './versions/mixed-version.js'
 
 /** Channels for which a unit keeps delivery marks (native/heartbeat/sent_marks.hpp). */
 export const maxMarkedChannels = 256
@@ -140,20 +142,20 @@ export class Takeover<State> {
 
   #changeSeries(epoch: Epoch): SeriesChange {
     const { replica, durability, options } = this.#context
+    const { ledger, frameNo } = replica
     const { delivery } = this.#primary
+    const id = deriveSeries(replica.history, epoch)
     return new SeriesChange({
-      ...{ clock: options.clock, ledger: replica.ledger, frameNo: replica.frameNo },
+      ...{ clock: options.clock, ledger, frameNo },
       patienceMs: options.windowMs,
-      renumber: (acked) => {
+      renumber: () =>
+        this.#primary.renumberOutputs(() =>
+          renumber(this.#context, { kind: 'series', id, channels: [] }),
+        ),
+      split: (channels) => {
         this.#primary.flushOutputs()
-        delivery.clear()
-        const id = deriveSeries(replica.history, epoch)
-        renumber(this.#context, { kind: 'series', id, channels: [] })
-        // The policies have been applied under the former numbers, which alone a receiver could know.
-        const inherited = { inFlight: Number.POSITIVE_INFINITY, acked, policies: {} }
-        queuePending(replica.ledger, delivery, { ...inherited, lastStarted: () => undefined })
-        this.#primary.beginDeliveries()
-        if (options.isGateOpen()) delivery.open()
+        renumber(this.#context, { kind: 'split', id, channels })
+        delivery.beginEpoch(id, replica.epoch)
       },
       store: () => durability.checkpoint(),
       changed: () => this.#primary.schedule(),
@@ -263,7 +265,7 @@ export function queuePending(
     const { sent, pending } = channel
     const count = Math.max(0, Math.min(inFlight, started - sent, pending.countUpTo(acked)))
     for (let number = sent + 1; number <= sent + count; number += 1) {
-      inDoubt.push({ channel: name, number, policy })
+      inDoubt.push({ channel: name, number: numberInSeries(channel, number), policy })
     }
     if (policy === 'drop' && count > 0) ledger.markSent(channel, sent + count)
     delivery.inherit(channel, policy === 'drop' ? 0 : count)

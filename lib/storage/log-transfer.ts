@@ -36,7 +36,7 @@ export function logStartFor<State>(
 ): LogStart | undefined {
   const { epochHistory, history, ledger } = replica
   const start = epochHistory.epochs.find(({ epoch }) => epoch === follower.epoch)
-  const isSameLine = follower.history === history && follower.series === ledger.channels.series
+  const isSameLine = follower.history === history && follower.series === ledger.channels.numbering
   if (!isSameLine || start === undefined || follower.processed < start.at) return undefined
   if (!files.log.hasWritten || files.log.failure !== undefined) return undefined
   if (files.folder.hasDamage) return undefined

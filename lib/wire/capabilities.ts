@@ -29,6 +29,8 @@ const firstVersions = {
   /** A diverged standby answers a probe, instead of stepping down as for a check. */
   loopProbes: 5,
   rulesV3: 5,
+  /** A channel's unsent outputs may belong to several series. */
+  splitSeries: 6,
 } as const
 
 export type Capability = keyof typeof firstVersions

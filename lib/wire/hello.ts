@@ -37,7 +37,7 @@ import { PacketWriter } from './packet.js'
 import { describeDifferences, laterKeys, quote } from './settings.js'
 
 /** The newest and the oldest protocol version that this library supports. */
-export const protocolVersion = 5
+export const protocolVersion = 6
 export const oldestProtocolVersion = 1
 
 const helloType = 1

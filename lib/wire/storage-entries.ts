@@ -91,6 +91,7 @@ export interface SentMark {
 /**
  * Output numbers change. With `history` and `series`, the pending outputs are numbered from 1 under
  * a new history or only a new series. With `adopt`, each channel continues after the given number.
+ * With `split`, a series begins in each channel after the given number, and earlier outputs keep theirs.
  */
 export interface RenumberEntry {
   readonly type: 'renumber'
@@ -112,7 +113,7 @@ export type StorageEntry =
   /** A page of a service's tables. */
   | { readonly type: 'rows'; readonly bytes: Uint8Array }
 
-const renumberKinds = ['history', 'series', 'adopt'] as const
+const renumberKinds = ['history', 'series', 'adopt', 'split'] as const
 
 /** Type bytes, clear of the journal's. Append only. */
 const entryType = {

@@ -42,7 +42,7 @@ export interface PositionMessage {
   readonly type: 'position'
   readonly ask: number
   readonly history: HistoryId
-  /** The series of its output numbers. */
+  /** The series of its output numbers, as `Channels.numbering` gives it. */
   readonly series: HistoryId
   readonly epoch: Epoch
   /** How many frames since `init()` it has processed, and how many are in its log. */

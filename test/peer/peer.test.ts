@@ -20,7 +20,7 @@ for (const [name, both] of [
     async (t) => {
       const { a, b } = await openPair(t, { both: { ...both, settings: { tz: 'UTC' } } })
       const [atA, atB] = await Promise.all([a.untilUp(), b.untilUp()])
-      const same = { protocol: 5, pair: 'line-4', settings: { tz: 'UTC' } }
+      const same = { protocol: 6, pair: 'line-4', settings: { tz: 'UTC' } }
       t.strictSame(atA.hello, { ...same, member: 'b', incarnation: 2n })
       t.strictSame(atB.hello, { ...same, member: 'a', incarnation: 1n })
       t.equal(atB.address, `127.0.0.1:${a.port}`)

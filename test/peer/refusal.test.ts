@@ -93,7 +93,7 @@ for (const [name, both] of [
 
   t.test(`${name}: a later version that still understands ours is let in`, async (t) => {
     const { a } = await openPair(t, { both, b: { protocol: { newest: 9, oldest: 1 } } })
-    t.equal((await a.untilUp()).hello.protocol, 5)
+    t.equal((await a.untilUp()).hello.protocol, 6)
   })
 
   t.test(`${name}: a second member of the same name is refused on both sides`, async (t) => {

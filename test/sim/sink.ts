@@ -21,6 +21,8 @@ export class Sink {
   /** Channels whose receiver refuses, and whose receiver never answers. */
   readonly down = new Set<string>()
   readonly stuck = new Set<string>()
+  /** Channels whose receiver takes outputs, but whose confirmations are lost. */
+  readonly unconfirmed = new Set<string>()
   /** Members that reach no receiver, and get no answer. */
   readonly cutOff = new Set<string>()
   /** Outputs that a receiver has said it has. None may be sent again. */
@@ -119,6 +121,7 @@ export class Sink {
       if (stream) stream.push(output.data)
       else this.streams.set(key, [output.data])
     }
+    if (this.unconfirmed.has(output.channel)) return false
     return verdict.type === 'new' || verdict.type === 'known'
   }
 }

@@ -17,7 +17,6 @@ export class Fence {
   /** The channels that have had an output in `#epoch`. */
   readonly #channels = new Set<string>()
   #epoch = 0
-  #history = ''
   #isDone = false
   #link: MqttLink | undefined
 
@@ -27,10 +26,9 @@ export class Fence {
   }
 
   /** Only a channel's first output shows a former primary's attempt. A later repeat may be our own. */
-  note({ history, epoch, channel, isRepeat }: Output): void {
-    if (epoch !== this.#epoch || history !== this.#history) {
+  note({ epoch, channel, isRepeat }: Output): void {
+    if (epoch !== this.#epoch) {
       this.#epoch = epoch
-      this.#history = history
       this.#channels.clear()
       this.#isDone = false
     }

@@ -228,7 +228,7 @@ export class HeapMachine<State> extends StateMachine<State> {
     }
     const packed = packMeta({ ...meta, digest, repairs }, maxVersion)
     if (isObject(state) && this.#classes?.hasInstances(state, meta.timers.entries))
-      Object.assign(packed, { version: versionWithInstances })
+      packed.version = Math.max(packed.version, versionWithInstances)
     try {
       return withoutCauses(repairs, () => serialize([packed, state]))
     } catch (error) {

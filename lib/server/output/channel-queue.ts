@@ -11,6 +11,7 @@ import { Deque } from '../../util/deque.js'
 import { RepeatFilter } from '../../util/repeat-filter.js'
 import type { Channel, OutputItem, PendingOutput } from './channels.js'
 import type { ReceiverQuery } from './receiver-query.js'
+import { numberInSeries, spanOf } from './series-spans.js'
 
 const noData = new Uint8Array(0)
 
@@ -97,13 +98,15 @@ export function outputOf(
   item: OutputItem,
   epochContext: EpochContext,
 ): Output {
+  const span = spanOf(queue.channel, item.number)
+  const base = span?.base ?? 0
   return {
     pair: epochContext.pair,
-    history: epochContext.history,
+    history: span?.series ?? epochContext.history,
     epoch: epochContext.epoch,
-    firstOfEpoch: queue.channel.firstOfEpoch,
+    firstOfEpoch: Math.max(1, queue.channel.firstOfEpoch - base),
     channel: queue.channel.name,
-    number: item.number,
+    number: item.number - base,
     digest: item.digest,
     data: item.data,
     frameNo: item.frameNo,
@@ -135,7 +138,7 @@ export function deliverFault(
   if (!queue.faults.admits(reason, now)) return undefined
   return new PairError(
     'ERR_HOTPAIR_DELIVER',
-    `output ${item.number} of channel ${JSON.stringify(queue.channel.name)} could not be delivered: ${reason}. It will be retried, and later outputs of the channel wait.`,
+    `output ${numberInSeries(queue.channel, item.number)} of channel ${JSON.stringify(queue.channel.name)} could not be delivered: ${reason}. It will be retried, and later outputs of the channel wait.`,
     { cause },
   )
 }

@@ -9,8 +9,10 @@
 import type { ChannelNumber } from '../../ports/journal.js'
 import type { OutboxRecord } from '../../ports/outbox.js'
 import { type HistoryId, historyId } from '../../util/branded.js'
+import { Hash64 } from '../../util/hash64.js'
 import type { SentNotice } from '../../wire/message.js'
 import { PendingIndex } from './pending-index.js'
+import { baseOfUnsent, endOfUnsent, type Span, withSpan } from './series-spans.js'
 
 /** An output that has not been confirmed as sent. */
 export interface PendingOutput {
@@ -52,6 +54,7 @@ export interface Channel {
   waiting: number
   /** The outputs in (sent, produced]. */
   readonly pending: PendingIndex
+  spans: readonly Span[]
 }
 
 /** Serialized in snapshots. */
@@ -60,14 +63,29 @@ export interface ChannelEntry {
   readonly produced: number
   readonly sent: number
   readonly firstOfEpoch: number
+  /** Present only after a split. */
+  readonly spans?: readonly Span[]
 }
 
 const noSeries = historyId('0'.repeat(32))
 
+/** The ID of a series that begins in `epoch`. */
+export function deriveSeries(history: HistoryId, epoch: number): HistoryId {
+  const halves = [0, 1].map((half) => {
+    const hash = new Hash64()
+    hash.text(history)
+    hash.double(epoch)
+    hash.word(half)
+    return hash.digest().toString(16).padStart(16, '0')
+  })
+  return historyId(halves.join(''))
+}
+
 export class Channels {
   /**
    * The ID within which output numbers are unique, which receivers see as `Output.history`. It
-   * equals the history until a member with a different application version takes over.
+   * equals the history until a member with a different application version takes over, or one starts
+   * without comparing the disks.
    */
   series: HistoryId = noSeries
   maxChannels: number
@@ -98,9 +116,49 @@ export class Channels {
     return this.maxChannels - this.#list.length
   }
 
-  /** The number of outputs known to be sent, over all channels. */
+  /** The number of outputs known to be sent, over all channels. Finished series do not count. */
   get sentCount(): number {
-    return this.#list.reduce((sum, { sent }) => sum + sent, 0)
+    return this.#list.reduce((sum, channel) => sum + channel.sent - baseOfUnsent(channel), 0)
+  }
+
+  /** Whether receivers see other numbers than some channel counts. */
+  get isSplit(): boolean {
+    return this.#list.some(({ spans }) => spans.length > 0)
+  }
+
+  /** The first channel that has unsent outputs of an earlier series. */
+  get behind(): Channel | undefined {
+    return this.#list.find((channel) => Number.isFinite(endOfUnsent(channel)))
+  }
+
+  /** Members with equal values give the same meaning to the numbers in a log. */
+  get numbering(): HistoryId {
+    return this.isSplit ? deriveSeries(this.series, 0) : this.series
+  }
+
+  /** Begins `series`. Each of `kept` names the last output of a channel that keeps its identity. */
+  split(series: HistoryId, kept: readonly Pick<ChannelEntry, 'name' | 'sent'>[]): void {
+    for (const { name, sent: base } of kept) {
+      const channel = this.#byName.get(name)
+      if (channel && base > 0) channel.spans = withSpan(channel, this.series, { series, base })
+    }
+    this.series = series
+  }
+
+  /** How many outputs of a channel precede the series of its next delivery. */
+  baseOf(name: string): number {
+    const channel = this.#byName.get(name)
+    return channel ? baseOfUnsent(channel) : 0
+  }
+
+  /** The entries with the numbers that receivers see. No channel may be `behind`. */
+  listInSeries(): ChannelEntry[] {
+    return this.#list.map((channel) => {
+      const { name, produced, sent, firstOfEpoch } = channel
+      const base = baseOfUnsent(channel)
+      const numbers = { produced: produced - base, sent: sent - base }
+      return { name, ...numbers, firstOfEpoch: Math.max(1, firstOfEpoch - base) }
+    })
   }
 
   /** The distance between `produced` and `sent`, summed over all channels. */
@@ -137,11 +195,12 @@ export class Channels {
   }
 
   list(): ChannelEntry[] {
-    return this.#list.map(({ name, produced, sent, firstOfEpoch }) => ({
+    return this.#list.map(({ name, produced, sent, firstOfEpoch, spans }) => ({
       name,
       produced,
       sent,
       firstOfEpoch,
+      ...(spans.length > 0 && { spans }),
     }))
   }
 
@@ -162,7 +221,7 @@ export class Channels {
     for (const entry of entries) this.#add({ ...entry, produced: entry.sent })
   }
 
-  #add({ name, produced, sent, firstOfEpoch }: ChannelEntry): Channel {
+  #add({ name, produced, sent, firstOfEpoch, spans = [] }: ChannelEntry): Channel {
     const index = this.#list.length
     const pending = new PendingIndex()
     const channel = {
@@ -174,6 +233,7 @@ export class Channels {
       firstOfEpoch,
       waiting: 0,
       pending,
+      spans,
     }
     this.#list.push(channel)
     this.#byName.set(name, channel)

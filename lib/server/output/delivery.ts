@@ -1,12 +1,13 @@
 /**
  * Calls the application's `deliver` for each output, in order within its channel.
  *
- * An output starts when three conditions hold (docs/PROTOCOL.md#output-commit):
+ * An output starts when these conditions hold (docs/PROTOCOL.md#output-commit):
  *
  * 1. Its frame is committed (`release`).
  * 2. The gate is open.
  * 3. It is at most `inFlight` past the last notice that the standby has acknowledged, so that the
  *    standby knows which outputs are in doubt after a takeover.
+ * 4. Its channel has sent all outputs of an earlier series, since a receiver cannot order two series.
  *
  * An output is *sent* once `deliver` has resolved. A failure pauses only its own channel: the
  * output is retried with backoff, followed by later ones in order. No output is ever dropped.
@@ -33,6 +34,7 @@ import {
 } from './channel-queue.js'
 import type { Channel, OutputItem } from './channels.js'
 import { type QueryResult, ReceiverQuery, type ReceiverQueryOptions } from './receiver-query.js'
+import { endOfUnsent, numberInSeries } from './series-spans.js'
 
 /** The backoff for failed deliveries doubles from the minimum to the maximum. */
 const minRetryMs = 10
@@ -126,16 +128,21 @@ export class Delivery {
     if (first === undefined) return undefined
     const { name, sent } = first.channel
     const more = others.length > 0 ? `, like those of ${others.length} more channels` : ''
-    return `output ${sent + 1} of channel ${JSON.stringify(name)} is undelivered after ${this.#options.timeoutMs} ms${more}`
+    return `output ${numberInSeries(first.channel, sent + 1)} of channel ${JSON.stringify(name)} is undelivered after ${this.#options.timeoutMs} ms${more}`
   }
 
   /** The most unconfirmed outputs that any channel may have sent, here or on a former primary. */
   get maxInDoubt(): number {
     let count = 0
-    for (const { begun, lastInDoubt, channel } of this.#queues.values()) {
-      count = Math.max(count, begun, lastInDoubt - channel.sent)
-    }
+    for (const { channel } of this.#queues.values())
+      count = Math.max(count, this.countInDoubt(channel))
     return count
+  }
+
+  /** The same for one channel. */
+  countInDoubt({ index, sent }: Channel): number {
+    const { begun = 0, lastInDoubt = 0 } = this.#queues.get(index) ?? {}
+    return Math.max(begun, lastInDoubt - sent)
   }
 
   /**
@@ -266,14 +273,12 @@ export class Delivery {
       const frameNo = channel.pending.frameAt(queue.begun)
       if (frameNo === undefined || frameNo > this.#releasedFrame) return
       const base = this.isBoundByNotices ? queue.ackedNotice : channel.sent
-      if (channel.sent + queue.begun >= base + inFlight) return
+      const last = Math.min(base + inFlight, endOfUnsent(channel))
+      if (channel.sent + queue.begun >= last) return
       if (this.#options.isHeld?.() && channel.sent + queue.begun >= queue.lastInDoubt) return
       const items = [this.#itemAt(queue, queue.begun++)]
       if (this.#options.deliverBatch) {
-        const end = Math.min(
-          base + inFlight - channel.sent,
-          channel.pending.countUpTo(this.#releasedFrame),
-        )
+        const end = Math.min(last - channel.sent, channel.pending.countUpTo(this.#releasedFrame))
         while (queue.begun < end) items.push(this.#itemAt(queue, queue.begun++))
       }
       if (this.#begin(queue, items)) continue
@@ -301,10 +306,12 @@ export class Delivery {
   #queryReceiver(queue: ChannelQueue): void {
     const { wasReceived, clock, askTimeoutMs, isGateOpen } = this.#options
     const epochContext = this.#epochContext
-    const isReleased = queue.channel.pending.countUpTo(this.#releasedFrame) >= queue.queryCount
-    if (queue.query || epochContext === undefined || !isReleased) return
+    const { channel, queryCount, begun } = queue
+    const length = Math.min(queryCount, endOfUnsent(channel) - channel.sent)
+    const isReleased = channel.pending.countUpTo(this.#releasedFrame) >= length
+    if (queue.query || begun > 0 || epochContext === undefined || !isReleased) return
     if (this.#intervals.current === undefined || !isGateOpen()) return
-    const items = Array.from({ length: queue.queryCount }, (_, at) => this.#itemAt(queue, at))
+    const items = Array.from({ length }, (_, at) => this.#itemAt(queue, at))
     const outputs = items.map((item) => this.#outputOf(queue, item, epochContext))
     const options = { wasReceived, clock, timeoutMs: askTimeoutMs }
     queue.query = new ReceiverQuery(outputs, options, (result) =>
@@ -319,9 +326,10 @@ export class Delivery {
     { received, failure }: QueryResult,
   ): void {
     queue.query = undefined
-    queue.queryCount = 0
+    queue.queryCount -= items.length
     queue.begun = items.length
-    for (const item of items) item.state = received.has(item.number) ? 'sent' : 'failed'
+    for (const item of items)
+      item.state = received.has(numberInSeries(queue.channel, item.number)) ? 'sent' : 'failed'
     const first = firstFailed(queue)
     if (first && failure !== undefined) this.#report(queue, first, `wasReceived failed: ${failure}`)
     this.#reportSent(queue)

@@ -155,6 +155,15 @@ export class Ledger {
     return this.#waiting
   }
 
+  /** The number of the last output of `channel` that is sent, or belongs to a frame up to `frameNo`. */
+  lastNumberAt(channel: Channel, frameNo: number): number {
+    let last = channel.sent + channel.pending.countUpTo(frameNo)
+    if (channel.waiting === 0 || last < channel.produced) return last
+    for (const item of this.#waiting)
+      if (item.owner === channel && item.frameNo <= frameNo) last = item.number
+    return last
+  }
+
   /**
    * Marks the outputs of `channel` up to `number` as sent. The outbox is updated lazily, which only
    * delays freeing some memory.

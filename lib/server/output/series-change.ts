@@ -3,11 +3,14 @@
  * (docs/PROTOCOL.md#one-member-and-the-arbiter). Its disk may be an old copy, so later numbers may be
  * taken. The outputs that it has inherited are right in any case, and keep theirs.
  *
- * So new outputs wait until the inherited ones are sent, and then begin a new series.
+ * So new outputs begin a new series. They wait a little for the inherited ones, after which the series
+ * need not be split.
  */
 
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import { millis } from '../../util/branded.js'
+import type { RenumberEntry } from '../../wire/storage-entries.js'
+import type { Channel } from './channels.js'
 import type { Ledger } from './ledger.js'
 
 interface SeriesChangeOptions {
@@ -15,10 +18,12 @@ interface SeriesChangeOptions {
   readonly ledger: Ledger
   /** The last frame whose outputs are inherited. */
   readonly frameNo: number
-  /** How long a channel waits for the inherited outputs of others, which are then renumbered too. */
+  /** How long a channel waits for the inherited outputs of others. */
   readonly patienceMs: number
-  /** Renumbers the pending outputs. Those of the frames up to `frameNo` may have been sent. */
-  readonly renumber: (frameNo: number) => void
+  /** Numbers the pending outputs from 1. None of them is inherited. */
+  readonly renumber: () => void
+  /** The same for the outputs after the given number of each channel. */
+  readonly split: (kept: RenumberEntry['channels']) => void
   /** Resolves with whether the log has the renumbering. */
   readonly store: () => Promise<boolean>
   /** `released` would now return another result. */
@@ -62,23 +67,30 @@ export class SeriesChange {
 
   #check(): void {
     const { ledger, frameNo, clock, patienceMs, changed } = this.#options
-    const counts = Array.from(ledger.channels, ({ pending }) => ({
-      inherited: pending.countUpTo(frameNo),
-      all: pending.length,
-    }))
-    if (!counts.some(({ inherited, all }) => inherited === 0 && all > 0)) return
-    if (this.#phase === 'overdue' || counts.every(({ inherited }) => inherited === 0))
-      return this.#begin()
+    const isWaiting = ({ pending }: Channel) => (pending.frameAt(0) ?? 0) > frameNo
+    if (![...ledger.channels].some(isWaiting)) return
+    if (this.#phase === 'overdue' || !this.#hasInherited) return this.#begin()
     this.#timer ??= clock.setTimer(millis(patienceMs), () => {
       this.#phase = 'overdue'
       changed()
     })
   }
 
+  get #hasInherited(): boolean {
+    const { ledger, frameNo } = this.#options
+    return [...ledger.channels].some((each) => ledger.lastNumberAt(each, frameNo) > each.sent)
+  }
+
   #begin(): void {
+    const { ledger, frameNo, renumber, split } = this.#options
     this.#phase = 'storing'
     this.#timer?.clear()
-    this.#options.renumber(this.#options.frameNo)
+    const keptOf = (each: Channel) => ({
+      name: each.name,
+      sent: ledger.lastNumberAt(each, frameNo),
+    })
+    if (this.#hasInherited) split(Array.from(ledger.channels, keptOf))
+    else renumber()
     this.#store()
   }
 

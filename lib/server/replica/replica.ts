@@ -20,8 +20,9 @@ import type { RenumberEntry } from '../../wire/storage-entries.js'
 import type { DigestScope } from '../../wire/verification.js'
 import { StateDigests } from '../inspect/state-digests.js'
 import type { OtherProgram, RestoredSnapshot, StateMachine } from '../machine/state-machine.js'
-import type { Channel } from '../output/channels.js'
+import type { Channel, ChannelEntry } from '../output/channels.js'
 import { Ledger, type ProducedOutput } from '../output/ledger.js'
+import { baseOfUnsent } from '../output/series-spans.js'
 import type { ReceivedPages } from '../transfer/method.js'
 import { Application, type FrameResult } from './application.js'
 import { DedupTable } from './dedup.js'
@@ -267,7 +268,7 @@ export class Replica<State> {
 
   /** Added to an output's number, this gives a number that continues across histories. */
   formerOutputs(channel: string): number {
-    return this.#formerOutputs.get(channel) ?? 0
+    return (this.#formerOutputs.get(channel) ?? 0) + this.ledger.channels.baseOf(channel)
   }
 
   /** The data of an input that the application needs before any further frame, if there is one. */
@@ -330,6 +331,7 @@ export class Replica<State> {
     ledger.store()
     if (kind === 'history') this.switchHistory(id)
     else if (kind === 'series') this.#beginSeries(id)
+    else if (kind === 'split') ledger.channels.split(id, channels)
     else {
       const adopted = channels.map(({ name, sent }) => ({
         name,
@@ -337,6 +339,7 @@ export class Replica<State> {
         sent,
         firstOfEpoch: 1,
       }))
+      this.#countFormerOutputs(baseOfUnsent)
       ledger.reset(adopted, id)
       this.#journal?.rename(this.history, ledger.channels.numbers())
     }
@@ -356,11 +359,32 @@ export class Replica<State> {
 
   /** Numbers the outputs from 1 in a new `series`, starting with the pending ones. */
   #beginSeries(series: HistoryId): void {
-    const pending = [...this.#pendingOutputs((channel) => this.ledger.pending(channel))]
-    for (const { name, sent } of this.ledger.channels) {
-      if (sent > 0) this.#formerOutputs.set(name, this.formerOutputs(name) + sent)
+    this.#countFormerOutputs(({ sent }) => sent)
+    this.#resetChannels([], series)
+  }
+
+  /**
+   * Makes the channels count as receivers do, which changes no output's identity. No channel may be
+   * `behind`. This is not logged, so the log must be replaced.
+   */
+  endSplit(): void {
+    const { channels } = this.ledger
+    this.#countFormerOutputs(baseOfUnsent)
+    this.#resetChannels(channels.listInSeries(), channels.series)
+    this.ledger.store()
+  }
+
+  #countFormerOutputs(countOf: (channel: Channel) => number): void {
+    for (const channel of this.ledger.channels) {
+      const count = (this.#formerOutputs.get(channel.name) ?? 0) + countOf(channel)
+      if (count > 0) this.#formerOutputs.set(channel.name, count)
     }
-    this.ledger.reset([], series)
+  }
+
+  /** The pending outputs continue after the numbers in `entries`. */
+  #resetChannels(entries: readonly ChannelEntry[], series: HistoryId): void {
+    const pending = [...this.#pendingOutputs((channel) => this.ledger.pending(channel))]
+    this.ledger.reset(entries, series)
     for (const entry of pending) this.ledger.add(Math.min(entry.frameNo, this.#frameNo), [entry])
     this.#journal?.rename(this.history, this.ledger.channels.numbers())
   }

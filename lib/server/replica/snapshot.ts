@@ -15,6 +15,7 @@ import { isObject } from '../inspect/clone-check.js'
 import type { Repairs } from '../inspect/clone-repairs.js'
 import { requireHeap } from '../inspect/heap-guard.js'
 import type { ChannelEntry } from '../output/channels.js'
+import type { Span } from '../output/series-spans.js'
 import type { SourceEntry } from './dedup.js'
 import type { EpochStart } from './epoch-history.js'
 import type { TimerEntry, TimerTable } from './timers.js'
@@ -27,6 +28,9 @@ export type SnapshotVersion = 5 | 6
 
 /** Version 6 with instances of `classes`. Releases before 0.4.0 would take them for plain data. */
 export const versionWithInstances = 7
+
+/** Version 7 with `spans` in a channel. Releases before 0.6.0 would send other output numbers. */
+const versionWithSpans = 8
 
 /** Pending outputs per batch of a backlog. Only one batch at a time is on the heap. */
 const batchLength = 4_096
@@ -83,7 +87,7 @@ export interface SnapshotMeta {
 }
 
 /** Converts the metadata to the value that is serialized. */
-export function packMeta(meta: SnapshotMeta, maxVersion: SnapshotVersion = 6): object {
+export function packMeta(meta: SnapshotMeta, maxVersion: SnapshotVersion = 6): { version: number } {
   const backlog: Uint8Array[] = []
   const pending: PendingEntry[] = []
   for (const entry of meta.pending) {
@@ -92,16 +96,21 @@ export function packMeta(meta: SnapshotMeta, maxVersion: SnapshotVersion = 6): o
     else requireHeap(batchLength * pendingHeapBytes, 'the undelivered outputs')
   }
   const isExtended = backlog.length > 0 || meta.digest === undefined || meta.repairs?.causes.length
-  return { version: 5, ...meta, pending, ...(isExtended ? { version: 6, backlog } : {}) }
+  const packed = { version: 5, ...meta, pending, ...(isExtended ? { version: 6, backlog } : {}) }
+  return meta.channels.some(({ spans }) => spans)
+    ? { ...packed, version: versionWithSpans }
+    : packed
 }
 
 /** Validates deserialized metadata. Throws `ERR_HOTPAIR_LOAD`. */
 export function unpackMeta(value: unknown): SnapshotMeta {
   const meta = asObject(value, 'meta')
-  const isExtended = meta['version'] === 6 || meta['version'] === versionWithInstances
+  const isExtended = [6, versionWithInstances, versionWithSpans].some(
+    (each) => each === meta['version'],
+  )
   if (meta['version'] !== 5 && !isExtended) {
     throw snapshotRejected(
-      `it has version ${String(meta['version'])}, but this member reads 5 to 7`,
+      `it has version ${String(meta['version'])}, but this member reads 5 to 8`,
     )
   }
   return {
@@ -216,7 +225,13 @@ function unpackChannel(value: unknown): ChannelEntry {
     produced: asCount(entry['produced'], 'produced'),
     sent: asCount(entry['sent'], 'sent'),
     firstOfEpoch: asCount(entry['firstOfEpoch'], 'firstOfEpoch'),
+    ...('spans' in entry && { spans: asArray(entry['spans'], 'spans').map(unpackSpan) }),
   }
+}
+
+function unpackSpan(value: unknown): Span {
+  const { series, base } = asObject(value, 'span')
+  return { series: asHistoryId(series, 'series'), base: asCount(base, 'base') }
 }
 
 function unpackSkipped(value: unknown): SkippedFrame {

@@ -135,7 +135,7 @@ export class TransferReceiver<State> {
     if (after === 'other-results') peer.send({ type: 'differs', ask })
     else if (logged !== undefined && replica.hasLimits(agreed.current) && versions.hasPeerStorage) {
       const { history, epoch, frames: processed, ledger } = replica
-      const { series } = ledger.channels
+      const series = ledger.channels.numbering
       peer.send({ type: 'position', ask, history, series, epoch, processed, logged })
     }
     const takesFiles =

@@ -4,7 +4,7 @@
  * There is one transfer at a time, and a failed one is refused with its reason.
  */
 
-import { asPairError, type PairError } from '../../api/errors.js'
+import { asPairError, PairError } from '../../api/errors.js'
 import type { RegionProgress } from '../../api/status.js'
 import type { SenderPort } from '../../ports/server.js'
 import type { Incarnation } from '../../util/branded.js'
@@ -142,6 +142,8 @@ export class TransferSender<State> implements SenderPort {
     if (versions.migrationError) return this.#fail(requestNo, versions.migrationError)
     if (options.sharesArbiter?.() === false) return this.#refuse(requestNo, postponedReason)
     primary.seriesChange?.settle(this.#findFork(requestNo) !== undefined)
+    const conflict = versions.peerSupports('splitSeries') ? undefined : this.#endSplit()
+    if (conflict) return this.#fail(requestNo, conflict)
     if (versions.peerRules < this.#context.replica.newestRules) primary.announceToOlderPeer()
     if (primary.applyLimits()) this.#storage?.replaceLog()
     const method = this.#chooseMethod(requestNo, preface?.type === 'position' ? preface : undefined)
@@ -150,6 +152,20 @@ export class TransferSender<State> implements SenderPort {
     if (lack) return this.#fail(requestNo, lack)
     this.#current = { type: 'running', requestNo, method }
     method.start(this.#transferFor({ requestNo, link }))
+  }
+
+  /** Returns to what a release before 0.6.0 can follow, or returns why that must wait. */
+  #endSplit(): PairError | undefined {
+    const { replica } = this.#context
+    const { isSplit, behind } = replica.ledger.channels
+    if (behind) {
+      const text = `the peer's release cannot take over the outputs of channel ${JSON.stringify(behind.name)} that are undelivered since this member started alone; bring back their receiver, or upgrade the peer`
+      return new PairError('ERR_HOTPAIR_LOAD', text)
+    }
+    if (!isSplit) return undefined
+    this.#primary.renumberOutputs(() => replica.endSplit())
+    this.#storage?.replaceLog()
+    return undefined
   }
 
   /** Without an estimate, the state may be a tiny part of the heap, and a refusal would last. */

@@ -9,8 +9,7 @@
  */
 
 import type { Compared } from '../../api/status.js'
-import { type Epoch, type HistoryId, historyId } from '../../util/branded.js'
-import { Hash64 } from '../../util/hash64.js'
+import type { Epoch } from '../../util/branded.js'
 import {
   anyFrame,
   type ChannelProgress,
@@ -77,7 +76,7 @@ function channelProgress(
 
 /** Lists each channel's last number, from which the new primary continues after a switchover. */
 export function numbersMessages({ channels }: Ledger, epoch: Epoch): readonly NumbersMessage[] {
-  const all = channels.list().map(({ name, sent }) => ({ name, sent }))
+  const all = channels.listInSeries().map(({ name, sent }) => ({ name, sent }))
   const { series } = channels
   const messages: NumbersMessage[] = []
   do {
@@ -87,18 +86,6 @@ export function numbersMessages({ channels }: Ledger, epoch: Epoch): readonly Nu
 }
 
 // On the follower
-
-/** The series in which outputs are numbered after a takeover from a different version. */
-export function deriveSeries(history: HistoryId, epoch: Epoch): HistoryId {
-  const halves = [0, 1].map((half) => {
-    const hash = new Hash64()
-    hash.text(history)
-    hash.double(epoch)
-    hash.word(half)
-    return hash.digest().toString(16).padStart(16, '0')
-  })
-  return historyId(halves.join(''))
-}
 
 /**
  * Maps a timer frame to the local timer of the same name, because each version numbers its own

@@ -154,6 +154,33 @@ export async function startFromRecentCopy(parts: Parts): Promise<void> {
   await operator.restore()
 }
 
+/** A member starts alone with outputs in doubt, whose receiver stays away through further faults. */
+export async function startWithoutReceiver(parts: Parts): Promise<void> {
+  const { world, dice, operator } = parts
+  const { sink } = world
+  const [id, away] = [dice.oneOf(...ids), dice.oneOf('channel 0', 'channel 1')]
+  world.workload.isIdle = false
+  sink.unconfirmed.add(away)
+  await world.run(dice.upTo(400, 1_000))
+  for (const each of ids) world.cutPower(each)
+  sink.unconfirmed.delete(away)
+  sink.down.add(away)
+  await world.run(20)
+  world.start(id)
+  await world.until(() => world.pair.primary, 2_000)
+  await world.run(dice.upTo(5, 1_000, 2_000))
+  if (dice.oneOf(false, true)) {
+    await operator.restore()
+    await stop(parts, dice.oneOf(...ids))
+  } else if (dice.oneOf(false, true)) {
+    world.cutPower(id)
+    world.start(id)
+  }
+  await world.run(dice.upTo(5, 1_000))
+  sink.down.delete(away)
+  await operator.restore()
+}
+
 /** Both disks are intact, but the arbiter has forgotten that one member has run alone. */
 export async function setBackArbiter(parts: Parts): Promise<void> {
   const { world, dice, harm, operator } = parts

@@ -103,7 +103,7 @@ function chooseRound({ world, dice }: rounds.Parts, isLast: boolean) {
   const choices = [cutPower, flipWhileRunning, flipWhileStopped, flipWhileStopped]
   if (world.arbiter) choices.push(setBackArbiter, setBackArbiter, rounds.restartWithoutGrant)
   if (world.arbiter && world.settings.sync === 'always')
-    choices.push(...Array(3).fill(rounds.startFromRecentCopy))
+    choices.push(...Array(3).fill(rounds.startFromRecentCopy), rounds.startWithoutReceiver)
   // It suspends other properties for the rest of the run.
   if (world.arbiter && isLast) choices.push(...Array(3).fill(rounds.replaceInPartition))
   return dice.oneOf(...choices, ...Array(5).fill(setBack))

@@ -59,6 +59,8 @@ export class Judge {
   readonly #lastSent = new Map<string, number>()
   /** Per replaced incarnation, the outputs that its successor listed as in doubt. */
   readonly #inDoubt = new Map<string, ReadonlySet<string>>()
+  /** The series and number under which each output has started, by history and content. */
+  readonly #identities = new Map<string, string>()
   #primary: string | undefined
   #history: string | undefined
 
@@ -67,6 +69,10 @@ export class Judge {
     this.#findings = world.findings
     this.excuses = new Excuses(world.clock, world.settings)
     world.on('takeover', (_, report) => this.#onTakeover(report))
+    world.on('takeover', () => {
+      // A member with another version cannot continue its peer's numbers.
+      if (world.versions.a !== world.versions.b || world.settings.deploys) this.#identities.clear()
+    })
     world.on('fault', (_, { code }) => {
       if (code === 'ERR_HOTPAIR_STORAGE_LOSS') this.#isLossReported = true
     })
@@ -118,6 +124,14 @@ export class Judge {
   sent({ history, data }: Output): void {
     const count = Number.parseInt(`${Buffer.from(data)}`, 10)
     this.#lastSent.set(history, Math.max(count, this.#lastSent.get(history) ?? 0))
+  }
+
+  /** A receiver recognizes a repeat only under the same series and number. */
+  sentIn(pairHistory: string, { history, channel, number, data }: Output): void {
+    const [key, identity] = [`${pairHistory} ${Buffer.from(data)}`, `${history} ${number}`]
+    if ((this.#identities.get(key) ?? identity) !== identity)
+      this.report('S3', `${channel} ${number} has been sent under another series or number`)
+    this.#identities.set(key, identity)
   }
 
   sentByReplaced(by: string, { channel, number }: Output): void {

@@ -224,6 +224,7 @@ export class ChainWorkload implements Workload<State> {
     const isReplaced = output.epoch < this.#epoch && member.name !== this.#primary
     this.#hasPrimarySent ||= member.name === this.#primary
     this.#world.judge.sent(output)
+    if (!isReplaced) this.#world.judge.sentIn(member.state.history, output)
     this.#world.emit('output', output)
     if (isReplaced) this.#world.judge.sentByReplaced(member.name, output)
     return this.#world.sink.deliver(output, member)
