@@ -15,6 +15,8 @@ export interface ServiceParts extends Checks {
   readonly seed: number
   readonly model: Model
   readonly releases: Releases
+  /** The messages that have failed by a `migrate`. */
+  readonly unreadable: Set<string>
   /** That of the member which has handed these tables to a handler. */
   databaseOf(tables: object): Database
 }
@@ -83,7 +85,7 @@ export function serviceOf(release: Release, parts: ServiceParts) {
     commands,
     queries: { look: handler('query', 'look'), audit: handler('query', 'audit') },
     effects: { charge: { run() {}, done: (tables, job, _, ctx) => hook(tables, { job }, ctx) } },
-    onMessage: (tables, { topic }, ctx) => void hook(tables, { job: topic }, ctx),
+    onMessage: (tables, { data }, ctx) => void hook(tables, { job: `${Buffer.from(data)}` }, ctx),
     onTimer: (tables, { name }, ctx) => void hook(tables, { job: name }, ctx),
     deliver: () => {},
     limits: { tableBytes: release.tableBytes },
@@ -134,6 +136,8 @@ class Run {
       try {
         this.#use(this.#someTable())[writes ? dice.oneOf('read', 'write', 'write') : 'read']()
       } catch (error) {
+        if (error.code === 'ERR_HOTPAIR_MIGRATE' && job.startsWith('broker ') && !ignoresErrors)
+          parts.unreadable.add(job)
         if (ignoresErrors || ownCodes.includes(error.code)) continue
         if (kind === 'hook') parts.count(`kept ${job.split(' ')[0]}`)
         throw error

@@ -5,8 +5,7 @@ import type { SimMember } from '#lib/sim/member.js'
 import { ClientNetwork } from '#lib/testing/client-network.js'
 import { type MemberId, millis } from '#lib/util/branded.js'
 import { streamOf } from '../random.js'
-import { BrokerMessages, BrokerStream } from '../storage/broker.js'
-import type { Load } from '../storage/clients.js'
+import { BrokerMessages, BrokerStream, packInTopics, topicOf } from '../storage/broker.js'
 import { Dice } from '../storage/dice.js'
 import { TableCheck, withSlowMaintenance } from '../tables/check.js'
 import type { Workload } from '../workload.js'
@@ -61,7 +60,7 @@ export class ChangesWorkload implements Workload<unknown> {
   readonly #world: World
   readonly #dice: Dice
   readonly #parts: ServiceParts
-  readonly #broker: Load
+  readonly #broker: BrokerStream | BrokerMessages
   readonly #idle = []
   readonly #slowed = new WeakSet()
   /** The state that each answered command has made, or undefined if it has failed. */
@@ -77,10 +76,10 @@ export class ChangesWorkload implements Workload<unknown> {
     const effects = { charge: (job, context) => this.#charge(job, context) }
     this.#world = world
     this.#dice = new Dice(streamOf(seed, 'load'))
-    this.#broker = new Broker(world, streamOf(seed, 'broker'))
+    this.#broker = new Broker(world, streamOf(seed, 'broker'), packInTopics)
     this.#parts = {
       ...{ seed, releases, model: new Model(releases) },
-      ...{ stored: new Stored(), everUnique: new Set() },
+      ...{ stored: new Stored(), everUnique: new Set(), unreadable: new Set() },
       count: (name) => this.count(name),
       report: (promise, text) => world.findings.report(promise, text),
       databaseOf: (tables) =>
@@ -128,7 +127,13 @@ export class ChangesWorkload implements Workload<unknown> {
       kept.resultsAfter(undefined, 1),
     ]
     const { rehearsal, store } = database
-    return JSON.stringify([store.bytes, tables, rehearsal.status, results, kept.message?.obstacle])
+    return JSON.stringify([
+      store.bytes,
+      tables,
+      rehearsal.status,
+      results,
+      (kept.firstQueued ?? kept.message)?.obstacle,
+    ])
   }
 
   /** Takes effect at the member's next start. */
@@ -204,7 +209,10 @@ export class ChangesWorkload implements Workload<unknown> {
     for (const job of this.#missingJobs) report(`the ${job} has disappeared`)
     for (const [job, number] of this.#answers)
       if (done.get(job) !== number) report(`${job} has another effect than its answer says`)
-    for (const text of this.#broker.check([...done.keys()])) report(text)
+    const lagging = new Set(Array.from(this.#parts.unreadable, topicOf))
+    const mayLag = (job: string) => lagging.has(topicOf(job))
+    if (this.#broker instanceof BrokerStream)
+      for (const text of this.#broker.checkOrder([...done.keys()], mayLag)) report(text)
     const messages = [...done.keys()].filter((job) => job.startsWith('broker '))
     if (messages.length !== world.judge.acceptedCount)
       report(`${messages.length} of ${world.judge.acceptedCount} messages have taken effect`)

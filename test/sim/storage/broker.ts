@@ -14,6 +14,14 @@ const messageInput = (id: number) => `broker message ${id}`
 const pack = (topic: string, metadata?) =>
   packMessage({ topic, payload: Buffer.alloc(8) }, 1_024, metadata)
 
+type Pack = typeof pack
+
+const topicCount = 3
+export const topicOf = (input: string) => `topic ${Number(/\d+/.exec(input)) % topicCount}`
+/** The inputs share a few topics, and are the payloads. */
+export const packInTopics: Pack = (input, metadata) =>
+  packMessage({ topic: topicOf(input), payload: Buffer.from(input) }, 1_024, metadata)
+
 export const withoutBroker = (inputs: readonly string[]) =>
   inputs.filter((input) => !input.startsWith('broker '))
 
@@ -27,9 +35,12 @@ export class BrokerStream implements Load {
   /** The member that cannot reach the broker. */
   #cutOff: string | undefined
 
-  constructor(world: World, random: () => number) {
+  readonly #pack: Pack
+
+  constructor(world: World, random: () => number, packInput: Pack = pack) {
     this.#world = world
     this.#random = random
+    this.#pack = packInput
   }
 
   get isDone(): boolean {
@@ -50,13 +61,22 @@ export class BrokerStream implements Load {
   }
 
   check(inputs: readonly string[]): readonly string[] {
+    return this.checkOrder(inputs, () => false)
+  }
+
+  /** Later inputs of other topics may overtake those that `mayLag`. */
+  checkOrder(inputs: readonly string[], mayLag: (input: string) => boolean): readonly string[] {
     const expected = Array.from({ length: this.#last }, (_, at) => at + 1).filter(
       (seq) => !isLost(seq),
     )
     const own = inputs.filter((input) => input.startsWith('broker stream '))
-    return own.join() === expected.map(streamInput).join()
-      ? []
-      : ['the stream was not processed once and in order']
+    const inOrder = expected.map(streamInput)
+    const agree = (isPart: (input: string) => boolean) =>
+      own.filter(isPart).join() === inOrder.filter(isPart).join()
+    const isRight =
+      agree((input) => !mayLag(input)) &&
+      inOrder.slice(0, topicCount).every((one) => agree((each) => topicOf(each) === topicOf(one)))
+    return isRight ? [] : ['the stream was not processed once and in order']
   }
 
   #read(member): void {
@@ -68,7 +88,7 @@ export class BrokerStream implements Load {
       this.#world.judge.offered(streamInput(seq))
       if (seq > this.#lastReused + 4 && !isLost(seq - 1)) this.#offerLost(member, source, seq)
       member
-        .receive(pack(streamInput(seq), { time: seq, previousTime: seq - 1 }), source, seq)
+        .receive(this.#pack(streamInput(seq), { time: seq, previousTime: seq - 1 }), source, seq)
         .then(
           () => this.#accept(seq),
           () => this.#readers.delete(member),
@@ -79,7 +99,10 @@ export class BrokerStream implements Load {
   /** A message from a lost end of the stream, which has the number of a new one. */
   #offerLost(member, source: string, seq: number): void {
     this.#lastReused = seq
-    const data = pack(`${streamInput(seq)} lost`, { time: seq - 0.5, previousTime: seq - 1.5 })
+    const data = this.#pack(`${streamInput(seq)} lost`, {
+      time: seq - 0.5,
+      previousTime: seq - 1.5,
+    })
     member.receive(data, source, seq).catch(() => {})
   }
 
@@ -112,10 +135,12 @@ export class BrokerMessages implements Load {
   /** Acknowledged messages that were lost, and that another disk has brought back. */
   #returned: string[] = []
   #count = 0
+  readonly #pack: Pack
 
-  constructor(world: World, random: () => number) {
+  constructor(world: World, random: () => number, packInput: Pack = pack) {
     this.#world = world
     this.#random = random
+    this.#pack = packInput
   }
 
   get isDone(): boolean {
@@ -144,7 +169,7 @@ export class BrokerMessages implements Load {
         if (asked.has(member)) continue
         asked.add(member)
         judge.offered(messageInput(id))
-        member.receive(pack(messageInput(id)), messageSourcePrefix + id, 1).then(
+        member.receive(this.#pack(messageInput(id)), messageSourcePrefix + id, 1).then(
           () => {
             judge.accepted(messageInput(id))
             this.#acknowledged.add(messageInput(id))
