@@ -169,10 +169,11 @@ export async function startWithoutReceiver(parts: Parts): Promise<void> {
   world.start(id)
   await world.until(() => world.pair.primary, 2_000)
   await world.run(dice.upTo(5, 1_000, 2_000))
-  if (dice.oneOf(false, true)) {
+  const sequel = dice.oneOf('join', 'join', 'power cut', 'nothing')
+  if (sequel === 'join') {
     await operator.restore()
     await stop(parts, dice.oneOf(...ids))
-  } else if (dice.oneOf(false, true)) {
+  } else if (sequel === 'power cut') {
     world.cutPower(id)
     world.start(id)
   }
