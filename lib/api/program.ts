@@ -42,6 +42,8 @@ export interface TableProgram<State = unknown> {
   admits(state: State, input: WaitingWork): boolean
   /** Whether an index is being built. */
   isBuilding(state: State): boolean
+  /** False while the state is being converted to what the peer's release can maintain. */
+  fitsPeer(state: State): boolean
   memoryBytes(state: State): number
   /** A small value that stands for the state in digests. */
   summary(state: State): unknown

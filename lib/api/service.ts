@@ -254,7 +254,7 @@ export interface Service<
    * Behaves like release 0.3.0 where 0.4.0 contradicts it (docs/UPGRADING.md#programs-written-for-030): a
    * failed atomic `onTimer` ends its timer, and no effect is held or parked. Not with `strict`.
    */
-  readonly compatibility?: '0.3'
+  readonly compatibility?: '0.3' | '0.4'
   /**
    * Undoes what a handler has changed if it fails. Default `true` with `classes`; otherwise see `strict`.
    * With `snapshot` it must be a function, which calls `run` once inside a library's own transaction.

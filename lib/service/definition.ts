@@ -229,15 +229,21 @@ export function parseService<State>(hooks: AnyService<State>): ParsedService<Sta
     classes: hooks.classes === undefined ? undefined : parseClasses(hooks.classes),
     renamed,
     limits: parseServiceLimits(hooks.limits ?? {}, hasTables),
-    tables: hasTables ? parseTables(declared, Object(hooks.limits), hooks.renamed) : undefined,
+    tables: hasTables ? parseTables(declared, Object(hooks), [...renamed.values()]) : undefined,
   }
 }
 
 function parseTables(
   declared: unknown,
-  given: Partial<TableLimits>,
-  renamed: Readonly<Record<string, string>> | undefined,
+  hooks: {
+    readonly limits?: Partial<TableLimits>
+    readonly renamed?: Readonly<Record<string, string>>
+    readonly compatibility?: string
+  },
+  handlers: readonly string[],
 ): ParsedTables {
+  const { renamed, compatibility } = hooks
+  const given = hooks.limits ?? {}
   const limit = (key: keyof TableLimits) => {
     const [defaultValue, min, max] = tableLimitBounds[key]
     return checkNumber(`limits.${key}`, given[key] ?? defaultValue, min, max, true)
@@ -248,7 +254,7 @@ function parseTables(
     transactionBytes: limit('transactionBytes'),
     tableBytes,
   }
-  const schema = parseSchema(declared, renamed)
+  const schema = parseSchema(declared, renamed, { handlers, compatibility })
   for (const { name, expires } of schema.values())
     if (expires?.onExpire) checkHandler(`tables.${name}.expires.onExpire`, expires.onExpire)
   return { schema, limits }

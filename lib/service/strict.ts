@@ -17,6 +17,7 @@ export interface Safeguards {
   readonly replicatesGlobals: boolean
   /** The default of the member's option `trap`. */
   readonly trap: 'off' | 'report'
+  /** `'0.4'` changes only tables, and is no replicated rule. */
   readonly compatibility: '0.3' | undefined
 }
 
@@ -49,9 +50,13 @@ export function parseSafeguards(given: Given): Safeguards {
 }
 
 function parseCompatibility({ compatibility, strict }: Given): Safeguards['compatibility'] {
-  if (compatibility === undefined) return undefined
+  if (compatibility === undefined || compatibility === '0.4') return undefined
   if (compatibility !== '0.3')
-    throw invalidValue('compatibility', "must be the string '0.3', or left out", compatibility)
+    throw invalidValue(
+      'compatibility',
+      "must be the string '0.3' or '0.4', or left out",
+      compatibility,
+    )
   if (!strict) return compatibility
   const text = 'compatibility cannot be combined with strict, which 0.3.0 lacks; remove one of them'
   throw new ConfigError('compatibility', text)
@@ -81,7 +86,7 @@ const fixedByTables = {
   init: undefined,
   snapshot: undefined,
   classes: undefined,
-  compatibility: undefined,
+  compatibility: '0.4',
   strict: true,
   atomic: true,
   queryMode: 'read-only',
@@ -91,6 +96,8 @@ const fixedByTables = {
 export function safeguardsOfTables(given: Given): Safeguards {
   for (const [key, fixed] of Object.entries(fixedByTables)) {
     if ((Reflect.get(given, key) ?? fixed) === fixed) continue
+    if (key === 'compatibility')
+      throw invalidValue(key, "must be the string '0.4' with tables, or left out", given[key])
     const text = `${key} cannot be combined with tables, which hold the whole state and are always strict and atomic`
     throw new ConfigError(key, text)
   }

@@ -35,6 +35,8 @@ export interface StoredIndex {
   readonly hasDuplicate?: boolean | undefined
   /** The entries from here on may have another `Writer.format`. */
   readonly repairFrom?: ByteString | undefined
+  /** Release 0.4.0 has begun the build, which may therefore use the reserve. */
+  readonly isInherited?: boolean | undefined
 }
 
 export interface Rewrite {
@@ -52,12 +54,16 @@ export interface Rewrite {
   readonly by?: string | undefined
   /** An earlier rewrite has left rows behind, so the table has rows of several earlier versions. */
   readonly isMixed?: boolean | undefined
+  /** Release 0.4.0 has begun it, so it may use the reserve. */
+  readonly isInherited?: boolean | undefined
 }
 
 export interface StoredTable {
   readonly name: string
   /** Code that has one of these and not `name` uses this table, as after a rollback. */
   readonly formerNames?: readonly string[] | undefined
+  /** It has had rows beside a table of its former name, and never takes that one's. */
+  readonly isSeparate?: boolean | undefined
   readonly space: number
   /** No row has a later one. */
   readonly version: number
@@ -116,14 +122,21 @@ export function awaitsRewrite(
   return rewrite !== undefined && rewrite.by !== code
 }
 
+/** Whether `declared` may find rows of several earlier versions, because a rewrite has left some behind. */
+export function hasMixedRows({ version, rewrite }: StoredTable, declared: DeclaredTable): boolean {
+  return rewrite !== undefined && (version < declared.version || rewrite.isMixed === true)
+}
+
 /** The stored table of each declared name. */
 export type Bindings = ReadonlyMap<string, StoredTable>
 
-/** A renamed table takes the rows of its former name, unless it has rows of its own. */
+/** A renamed table takes the rows of its former name, unless it has had rows of its own. */
 export function bindTables(store: RowStore, { tables }: Catalog, schema: Schema): Bindings {
   const bound = new Map<string, StoredTable>()
-  for (const { name, formerNames } of schema.values()) {
-    const known = [name, ...formerNames].flatMap((each) => tables.get(each) ?? [])
+  for (const { name, formerNames, sharesName } of schema.values()) {
+    const own = tables.get(name)
+    const names = own && (own.isSeparate || sharesName) ? [name] : [name, ...formerNames]
+    const known = names.flatMap((each) => tables.get(each) ?? [])
     const filled = known.length > 1 ? known.find(({ space }) => store.count(space) > 0) : undefined
     const table = filled ?? known[0]
     if (table) bound.set(name, table)

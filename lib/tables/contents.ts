@@ -1,9 +1,9 @@
 import type { HandlerGuard } from '../api/program.js'
 import type { TableLimits } from '../api/tables.js'
 import type { RowStore } from '../ports/rows.js'
-import type { Bindings, Catalog, Writer } from './catalog.js'
+import type { Bindings, Catalog, StoredTable, Writer } from './catalog.js'
 import type { Room } from './room.js'
-import type { Schema } from './schema.js'
+import type { DeclaredTable, Schema } from './schema.js'
 
 /** What the parts of a `Database` that never write need of it. */
 export interface Contents {
@@ -24,4 +24,5 @@ export interface Contents {
   readonly openStore: () => RowStore
   /** See `HandlerGuard.run`. */
   readonly runGuarded: HandlerGuard['run']
+  declarationOf(table: StoredTable): DeclaredTable | undefined
 }

@@ -69,6 +69,8 @@ export class Database implements Contents {
   /** Set while a live query runs. */
   reads: ReadSet | undefined
   guard: HandlerGuard | undefined
+  /** Counts what the running handler has sent, started or set outside the tables. */
+  handler: { readonly actionCount: number } | undefined
   transaction: RowTransaction | undefined
   lastRefusal: { readonly storeBytes: number } | undefined
   /** Their bindings depend on which of their names has rows. */
@@ -102,6 +104,11 @@ export class Database implements Contents {
 
   get format(): Writer['format'] {
     return this.catalog.writer?.format ?? 1
+  }
+
+  /** Changes with whatever a handler does that lasts. */
+  get activity(): number {
+    return this.revision + (this.handler?.actionCount ?? 0)
   }
 
   declarationOf({ space }: StoredTable): DeclaredTable | undefined {
@@ -171,6 +178,7 @@ export class Database implements Contents {
   end(hasSucceeded: boolean): ByteString {
     const { transaction } = this
     this.transaction = undefined
+    this.handler = undefined
     transaction?.end(hasSucceeded)
     this.revision += 1
     if (this.wasRefused) this.lastRefusal = { storeBytes: this.store.bytes }

@@ -43,7 +43,8 @@ export class Headroom {
   /** A build begins only if it can end. */
   stallOfBuild(table: StoredTable, index: StoredIndex): TableError | undefined {
     const share = this.#database.room.share(this.#missingBytes(table, index))
-    if (share <= (this.#isFull ? reserveShare : 1)) return undefined
+    const mayUseReserve = index.isInherited || (index.isAdopted && this.#behavesAs04(table))
+    if (share <= (mayUseReserve || this.#isFull ? reserveShare : 1)) return undefined
     const text = `${labelOfIndex(table, index)} does not fit into the tables; ${remedy}`
     return new TableError('ERR_HOTPAIR_TABLES_FULL', text)
   }
@@ -65,9 +66,15 @@ export class Headroom {
   }
 
   /** Full tables have no writes left to protect, and the command that empties them may need an index. */
-  #fitsRewrite({ indexes }: StoredTable, growth: number): boolean {
+  #fitsRewrite(table: StoredTable, growth: number): boolean {
+    const { indexes, rewrite } = table
     const isNeeded = this.#isFull && indexes.some(({ isStale, isAdopted }) => isStale && isAdopted)
-    return this.#database.room.share(growth) <= (isNeeded ? reserveShare : maintenanceShare)
+    const mayUseReserve = isNeeded || rewrite?.isInherited || this.#behavesAs04(table)
+    return this.#database.room.share(growth) <= (mayUseReserve ? reserveShare : maintenanceShare)
+  }
+
+  #behavesAs04(table: StoredTable): boolean {
+    return this.#database.declarationOf(table)?.behavesAs04 === true
   }
 
   get #isFull(): boolean {

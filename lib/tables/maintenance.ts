@@ -27,7 +27,7 @@ import { encodeRow } from './rows.js'
 import { type DeclaredTable, hasFields, indexesInNames, indexesOf } from './schema.js'
 import type { TableError } from './table-error.js'
 import { isCurrent } from './table-rows.js'
-import { findOutdatedTable } from './versions.js'
+import { findOutdatedTable, isLeftBy } from './versions.js'
 
 export interface MaintenanceOptions extends Pick<Writer, 'version' | 'migrate'> {
   readonly limits: ServiceLimits
@@ -106,6 +106,14 @@ export class Maintenance {
   /** An index is being built, perhaps only for the peer. */
   get isBuilding(): boolean {
     return this.#plan.jobs.some((job) => job.isBuild && canRun(job))
+  }
+
+  /** The peer runs release 0.4.0, and some index still has entries that it could not remove. */
+  get isRepairingForPeer(): boolean {
+    const { writer, changed, catalog } = this.#plan
+    const hasRepair = ({ indexes }: StoredTable) =>
+      indexes.some(({ repairFrom }) => repairFrom !== undefined)
+    return writer.format === 1 && [...changed, ...catalog.tables.values()].some(hasRepair)
   }
 
   /** The first index for which a handler may have to wait. */
@@ -190,11 +198,13 @@ export class Maintenance {
     const { limits, version, migrate } = this.#options
     const format = this.#options.hasOlderPeer?.() ? 1 : 2
     const writer: Writer = { format, code: database.code, version, migrate }
+    const tables = [...catalog.tables.values()]
+    const left = tables.filter((each) => peerNames && isLeftBy(peerNames, each, catalog))
     const peerIndexes = (peerNames && indexesInNames(peerNames))?.filter(
       (index) =>
+        !left.some(({ name }) => name === index.table) &&
         !this.#declined.some((each) => each.names.includes(index.table) && hasFields(each, index)),
     )
-    const tables = [...catalog.tables.values()]
     return {
       ...{ ...given, writer },
       ...planTables(database, { writer, permit, peerIndexes }),

@@ -68,8 +68,13 @@ export function planTables(database: Database, wanted: Wanted): CatalogChanges {
 }
 
 /** Release 0.4.0 finds a table only by its stored name. */
-function planName(table: StoredTable, { declared, writer }: TableParts): StoredTable {
-  if (declared === undefined || declared.name === table.name || writer.format < 2) return table
+function planName(table: StoredTable, parts: TableParts): StoredTable {
+  const { database, declared, start, writer } = parts
+  if (declared?.name === table.name) {
+    const hasFormer = declared.formerNames.some((name) => database.catalog.tables.has(name))
+    return hasFormer && start !== undefined ? { ...table, isSeparate: true } : table
+  }
+  if (declared === undefined || writer.format < 2) return table
   const isRolledBack = table.formerNames?.includes(declared.name)
   if (isRolledBack && !declared.formerNames.includes(table.name)) return table
   const earlier = (table.formerNames ?? []).filter((name) => name !== declared.name)
@@ -86,8 +91,10 @@ function planVersion(table: StoredTable, parts: TableParts): StoredTable {
   if (version < table.version) return empty()
   if (!awaitsRewrite(table, declared, writer.code)) return table
   // Release 0.4.0 marks an index only once it has changed an entry.
-  if (version === table.version && rewrite?.from !== undefined && rewrite.by === undefined)
-    return { ...withStale(table, () => true), rewrite: { ...rewrite, by: writer.code } }
+  if (version === table.version && rewrite?.from !== undefined && rewrite.by === undefined) {
+    const continued = { ...rewrite, by: writer.code, isInherited: true }
+    return { ...withStale(table, () => true), rewrite: continued }
+  }
   const isWritten = version > table.version && database.rehearsal.isAwaited(declared)
   if (permit === 'nothing' || (permit === 'writes' && !isWritten)) return table
   if (start === undefined) return empty()
@@ -112,8 +119,11 @@ function planIndexes(table: StoredTable, parts: TableParts): StoredTable {
     wanted.some((each) => hasFields(each, index)) ||
     (index.isAdopted ? !declared?.indexes.has(index.name) : ofPeer === undefined)
   const hasOtherFormat = (database.catalog.writer?.format ?? 1) !== writer.format
+  const isInherited = ({ isAdopted, buildFrom }: StoredIndex) =>
+    database.catalog.writer === undefined && isAdopted && buildFrom !== undefined
   const indexes = table.indexes
     .filter(isKept)
+    .map((each) => (isInherited(each) ? { ...each, isInherited: true } : each))
     .map((each) =>
       hasOtherFormat && each.fields.length > 1 ? { ...each, repairFrom: start } : each,
     )

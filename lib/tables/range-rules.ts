@@ -59,15 +59,23 @@ export class RangeRules implements BoundCodec {
     )
   }
 
-  /** Whether `get` looks for a null. Rows without the field are exempt from `unique`, so none is the one. */
-  findsNull(): boolean {
-    const { row } = this.#rows.declared
+  /** Whether a null in `get` finds a row without the field. Those are exempt from `unique`, so none is the one. */
+  findsMissingField(): boolean {
+    const { row, behavesAs04 } = this.#rows.declared
+    if (behavesAs04) return true
     if (this.#index?.isUnique && !row) return false
     this.#onMistake(
       'null',
       'get() has a null, which finds a row that lacks the field; use range() for those',
     )
     return true
+  }
+
+  onEndlessNull(count: number): void {
+    this.#onMistake(
+      'null',
+      `get() has a null, and has given up after ${count} rows that lack the field; use range() to go on`,
+    )
   }
 
   #checkTypes(bound: ByteString, value: unknown): ByteString {

@@ -216,7 +216,7 @@ export class Rehearsal {
     if (this.#acceptance === 'everything') return true
     const hasFailed = this.#some((trial) => trial.hasFailed)
     if (this.#acceptance) return !hasFailed || this.#some((trial) => trial.hasConvertedRow)
-    return !hasFailed && this.#sizeFindings().length === 0
+    return !hasFailed && !this.#sizeFindings().some(({ isFailure }) => isFailure)
   }
 
   /** The first written row stops the former code, which is the better code if most rows fail. */
@@ -237,7 +237,8 @@ export class Rehearsal {
     const share = growth > 0 ? this.#database.room.share(growth) : 0
     if (share <= maintenanceShare) return []
     const message = `the change would fill ${Math.floor(100 * share)} % of the tables, and may fill ${100 * maintenanceShare} %; delete rows, or raise limits.tableBytes and the memory limit`
-    return [{ kind: 'size', isFailure: true, rows: 0, keys: [], message }]
+    const isFailure = !this.#changes.every(({ declared }) => declared.behavesAs04)
+    return [{ kind: 'size', isFailure, rows: 0, keys: [], message }]
   }
 }
 

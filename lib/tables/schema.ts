@@ -35,6 +35,10 @@ export interface DeclaredTable {
   readonly name: string
   /** From the service's `renamed`. */
   readonly formerNames: readonly string[]
+  /** Those entries also rename a handler, and may be meant for that alone. */
+  readonly sharesName: boolean
+  /** The service has `compatibility: '0.4'`, and the table is not checked. */
+  readonly behavesAs04: boolean
   readonly version: number
   readonly migrate: TableOptions['migrate']
   /** `migrate` takes a row, but not its version. */
@@ -59,10 +63,17 @@ const maxIndexNameBytes = 800
 const indexPrefix = 'index '
 const expiryIndexName = '(expires)'
 
+interface ServiceParts {
+  /** The present names of the renamed commands, queries and effects. */
+  readonly handlers?: readonly string[]
+  readonly compatibility?: string | undefined
+}
+
 /** `renamed` has the present name by the former one. Throws ConfigError. */
 export function parseSchema(
   option: unknown,
   renamed: Readonly<Record<string, string>> = {},
+  { handlers = [], compatibility }: ServiceParts = {},
 ): Schema {
   const entries = namedEntries('tables', option, maxTables)
   const formerNamesOf = (name: string) =>
@@ -70,10 +81,13 @@ export function parseSchema(
       (former) => renamed[former] === name && !entries.some(([each]) => each === former),
     )
   return new Map(
-    entries.map(([name, given]) => [
-      name,
-      { ...parseTable(name, given), formerNames: formerNamesOf(name) },
-    ]),
+    entries.map(([name, given]) => {
+      const table = parseTable(name, given)
+      const sharesName = handlers.includes(name)
+      const formerNames = sharesName && compatibility === '0.4' ? [] : formerNamesOf(name)
+      const behavesAs04 = compatibility === '0.4' && table.row === undefined
+      return [name, { ...table, formerNames, sharesName, behavesAs04 }]
+    }),
   )
 }
 
@@ -88,7 +102,10 @@ export function labelOfIndex(
   return `index ${JSON.stringify(name)} of ${labelOfTable(table)}`
 }
 
-function parseTable(name: string, given: unknown): Omit<DeclaredTable, 'formerNames'> {
+function parseTable(
+  name: string,
+  given: unknown,
+): Omit<DeclaredTable, 'formerNames' | 'sharesName' | 'behavesAs04'> {
   const key = `tables.${name}`
   if (isRecord(given) && '~standard' in given)
     throw new ConfigError(key, `${key} is a schema; write table({ row: schema })`)

@@ -7,6 +7,7 @@ import { attempt } from '../util/attempt.js'
 import {
   awaitsRewrite,
   type Bindings,
+  hasMixedRows,
   isReady,
   type StoredIndex,
   type StoredTable,
@@ -201,10 +202,10 @@ export class TableRows {
   /** Among rows of two earlier versions, one function is wrong for some, unless an operator accepts it. */
   #ambiguityOf(value: ByteString): string | undefined {
     const ambiguity = this.conversion.ambiguityOf(value)
-    const stored = ambiguity === undefined ? undefined : this.stored
-    if (!stored?.rewrite || !awaitsRewrite(stored, this.declared, this.database.code))
-      return undefined
-    return stored.version < this.declared.version || stored.rewrite.isMixed ? ambiguity : undefined
+    const { declared, database } = this
+    const stored = ambiguity === undefined || declared.behavesAs04 ? undefined : this.stored
+    const isDue = stored !== undefined && awaitsRewrite(stored, declared, database.code)
+    return isDue && hasMixedRows(stored, declared) ? ambiguity : undefined
   }
 
   /** Stores a row, and returns it as the schema has given it. */

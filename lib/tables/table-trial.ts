@@ -7,7 +7,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { reasonOf } from '../api/errors.js'
 import type { RehearsalFinding } from '../api/service-status.js'
 import type { ByteString, RowStore } from '../ports/rows.js'
-import type { StoredIndex, StoredTable } from './catalog.js'
+import { hasMixedRows, type StoredIndex, type StoredTable } from './catalog.js'
 import { describeKey } from './checks.js'
 import type { Contents } from './contents.js'
 import { RowConversion } from './conversion.js'
@@ -79,6 +79,8 @@ export class TableTrial {
   readonly #readsAll: boolean
   /** Rows that the last rewrite has left behind cannot be read now either. */
   readonly #isRetry: boolean
+  /** A `migrate` without `fromVersion` may be right for the rows of one version, but hardly for several. */
+  readonly #isMixed: boolean
   /** Those of `#indexes` in which the conversion changes an entry. */
   readonly #changed = new Set<Fields>()
   #pass: Pass
@@ -107,6 +109,7 @@ export class TableTrial {
       added.length > 0 ||
       (isConverted && unique.length > 0)
     this.#isRetry = stored.version === declared.version && stored.rewrite?.from === undefined
+    this.#isMixed = hasMixedRows(stored, declared)
     this.#pass = new Pass(
       this.#indexes.length,
       database.store.count(stored.space) > 0 ? '' : undefined,
@@ -149,7 +152,7 @@ export class TableTrial {
   get convertsMostRows(): boolean | undefined {
     const { converted, unconverted, spoiled, rows } = this.#result
     const failed = unconverted + spoiled
-    if (this.#isRetry) return true
+    if (this.#isRetry || this.#declared.behavesAs04) return true
     return rows === 0 && !this.isComplete ? undefined : failed === 0 || converted - spoiled > failed
   }
 
@@ -254,7 +257,7 @@ export class TableTrial {
       const after = this.#conversion.migrate(key, value, (field) => this.#noteField(row, field))
       const message = this.#conversion.ambiguityOf(value)
       if (message)
-        this.#note(row, { kind: 'migrate', subject: 'version', isFailure: true, message })
+        this.#note(row, { kind: 'migrate', subject: 'version', isFailure: this.#isMixed, message })
       if (hasNaN(after) && !hasNaN(value)) this.#noteNaN(row)
       if (!isRepeat) this.#pass.rowGrowth += after.length - value.length
       if (!isRepeat || !this.hasConvertedRow) this.#pass.converted += 1
@@ -361,7 +364,11 @@ export class TableTrial {
   }
 
   /** A changed row counts only if it is known not to have failed before. Another pass makes that exact. */
-  #note({ key, isRepeat }: TriedRow, { subject, message, ...note }: Note): void {
+  #note({ key, isRepeat }: TriedRow, { subject, message, ...found }: Note): void {
+    const note =
+      this.#declared.behavesAs04 && found.kind === 'migrate'
+        ? { ...found, isFailure: false }
+        : found
     const name = `${note.kind} ${subject}`
     for (const pass of new Set([this.#pass, ...(isRepeat ? [this.#result] : [])])) {
       if (isRepeat && !pass.hasReached(key)) continue

@@ -2,15 +2,16 @@
 
 import type * as Api from '../api/tables.js'
 import type { ByteString } from '../ports/rows.js'
-import { attempt } from '../util/attempt.js'
 import { isThenable } from '../util/thenable.js'
+import { fieldOf } from './checks.js'
 import { afterCursor, cursorAt } from './cursors.js'
 import type { Database } from './database.js'
 import { endOfValues } from './index-entries.js'
+import { changeInitial, copyOfRow } from './initial-row.js'
 import { decodeKey, keyError } from './keys.js'
 import { RangeRules } from './range-rules.js'
 import { countOf, iterate, type Selection } from './ranges.js'
-import { decodeRow, encodeRow, freeze } from './rows.js'
+import { freeze } from './rows.js'
 import type { DeclaredIndex } from './schema.js'
 import { TableError } from './table-error.js'
 import { TableRows } from './table-rows.js'
@@ -19,6 +20,8 @@ type Options = Api.RangeOptions<unknown>
 type Entry = [Api.TableKey, unknown]
 
 const defaultPageRows = 100
+/** A caller's null must not make `get` read a whole table. These take about 20 ms. */
+const maxSkippedRows = 10_000
 
 export function tablesOf(database: Database): Readonly<Record<string, Api.Table>> {
   const entries = Array.from(database.schema, ([name, declared]) => [
@@ -158,17 +161,18 @@ class Table extends OrderedRows implements Api.Table {
     if (found === undefined && initial === undefined) {
       throw new TableError('ERR_HOTPAIR_NO_ROW', `${rows.label} has no row with this key`)
     }
-    const row = change(found === undefined ? this.#copyOf(initial) : found)
+    const row = found === undefined ? this.#changeInitial(initial, change) : change(found)
     // An unhandled rejection would end the process.
     if (isThenable(row)) row.then(undefined, () => {})
     return rows.set(encoded, row)
   }
 
-  /** A change to `initial` must not reach the next key. What is no row is left for `set` to refuse. */
-  #copyOf(initial: unknown): unknown {
-    if (typeof initial !== 'object') return initial
-    const copy = attempt(() => decodeRow(encodeRow(initial, 1))) ?? initial
-    return copy !== initial && this.#rows.declared.row ? freeze(copy) : copy
+  #changeInitial(initial: unknown, change: (row: unknown) => unknown): unknown {
+    const { declared, database } = this.#rows
+    if (declared.behavesAs04) return change(initial)
+    if (!declared.row) return changeInitial(initial, change, () => database.activity)
+    const copy = copyOfRow(initial)
+    return change(copy === initial ? copy : freeze(copy))
   }
 
   delete(key: unknown): boolean {
@@ -187,9 +191,11 @@ class Table extends OrderedRows implements Api.Table {
 
 class TableIndex extends OrderedRows implements Api.TableIndex {
   readonly #rules: RangeRules
+  readonly #fields: readonly string[]
 
   constructor(rows: TableRows, declared: DeclaredIndex, rules: RangeRules) {
     super(rows, rules, declared)
+    this.#fields = declared.fields
     this.#rules = rules
   }
 
@@ -197,7 +203,19 @@ class TableIndex extends OrderedRows implements Api.TableIndex {
     const prefix = Array.isArray(value) ? value : [value]
     // A caller's empty array would otherwise find somebody else's row.
     if (prefix.length === 0) throw keyError('get() of an index needs a value')
-    if (prefix.includes(null) && !this.#rules.findsNull()) return undefined
+    if (prefix.includes(null) && !this.#rules.findsMissingField()) return this.#withNulls(prefix)
     return this.values({ prefix, limit: 1 }).next().value
+  }
+
+  /** The first row that stores the nulls of `prefix`. The index has it among those that lack the field. */
+  #withNulls(prefix: readonly unknown[]): unknown {
+    const fields = this.#fields.filter((_, at) => prefix[at] === null)
+    let count = 0
+    for (const row of this.values({ prefix, limit: maxSkippedRows })) {
+      if (fields.every((field) => fieldOf(row, field) === null)) return row
+      count += 1
+    }
+    if (count === maxSkippedRows) this.#rules.onEndlessNull(count)
+    return undefined
   }
 }

@@ -1,11 +1,14 @@
 /** What a member tells its peer about its tables, and which tables a member's code cannot read. */
 
-import type { StoredTable } from './catalog.js'
+import type { Catalog, StoredTable } from './catalog.js'
 import type { Database } from './database.js'
 import { type DeclaredTable, indexesOf, nameOfIndex, type Schema } from './schema.js'
 
 /** Release 0.4.0 lacks this name. */
 const formatName = 'tables format 2'
+/** Releases before 0.6.0 lack this one. */
+const queueName = 'kept work 2'
+const renamePrefix = 'renamed '
 /** What the peer accepts as one of `Program.names`. */
 const maxNameBytes = 800
 
@@ -21,7 +24,32 @@ export function namesOfSchema(schema: Schema): readonly string[] {
   const names = [...schema.values()].flatMap((table) =>
     [table.name, ...table.formerNames].flatMap((name) => namesOf(table, name)),
   )
-  return [...names.filter((name) => Buffer.byteLength(name) <= maxNameBytes), formatName]
+  const renames = [...schema.values()].flatMap(({ name, formerNames, sharesName }) =>
+    formerNames.map((former) => nameOfRename({ former, name, sharesName })),
+  )
+  const fitting = [...names, ...renames].filter((name) => Buffer.byteLength(name) <= maxNameBytes)
+  return [...fitting, formatName, queueName]
+}
+
+function nameOfRename(rename: { former: string; name: string; sharesName: boolean }): string {
+  return renamePrefix + JSON.stringify([rename.former, rename.name, rename.sharesName])
+}
+
+/** Whether the peer has the name of `table` only as a former one, and keeps to a table of the present one. */
+export function isLeftBy(
+  names: ReadonlySet<string>,
+  table: StoredTable,
+  { tables }: Catalog,
+): boolean {
+  const renames = (name: string, sharesName: boolean) =>
+    names.has(nameOfRename({ former: table.name, name, sharesName }))
+  return [...tables.values()].some(
+    ({ name, isSeparate }) => renames(name, true) || (isSeparate && renames(name, false)),
+  )
+}
+
+export function readsMessageQueue(names: ReadonlySet<string>): boolean {
+  return names.has(queueName)
 }
 
 export function isOlderRelease(names: ReadonlySet<string>): boolean {
@@ -38,6 +66,7 @@ export function findNewerTable(
   names: ReadonlySet<string>,
 ): StoredTable | undefined {
   for (const table of catalog.tables.values()) {
+    if (table.version === 1 || isLeftBy(names, table, catalog)) continue
     if (store.count(table.space) === 0 && !isOlderRelease(names)) continue
     const formerNames = table.formerNames?.filter((name) => !catalog.tables.has(name)) ?? []
     for (let version = 1; version < table.version; version += 1) {

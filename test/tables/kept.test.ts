@@ -162,3 +162,66 @@ t.test('an effect that needs no index does not wait for one', async (t) => {
   t.equal(await write((_, ctx) => ctx.start('pay', 1)), 'paid')
   t.throws(() => pair.state(pair.primary).rows.by('n').get(0), codeOf('INDEX_PENDING'))
 })
+
+/** Each message names a row, and the row 'bad' cannot be read after the deployment. */
+async function withUnreadableRow(more = {}) {
+  const parts = (migrate) => ({
+    tables: { rows: table(migrate && { version: 2, migrate }), order: table() },
+    onMessage({ rows, order }, { topic, data }) {
+      order.set(order.size, `${topic} ${rows.get(`${Buffer.from(data)}`.trim())}`)
+    },
+    ...more,
+  })
+  const simulation = await simulate(parts())
+  const { pair, write, read, install, switchover } = simulation
+  await write(({ rows }) => ['bad', 'good', 'fine'].map((name) => rows.set(name, name)).length)
+  const deploy = async (migrate) => {
+    await install(parts(migrate))
+    await switchover()
+    await install(parts(migrate))
+  }
+  await deploy((row) => (row === 'bad' ? undefined : row))
+  const publish = (...messages) => messages.map((each) => pair.publish(each[0], each.slice(2)))
+  const order = async () => {
+    await pair.advance(1_000)
+    return read(({ order }) => [...order.values()])
+  }
+  return { ...simulation, parts, deploy, publish, order }
+}
+
+t.test('an unreadable row holds only its topics, whose messages then run in order', async (t) => {
+  const { pair, parts, install, switchover, failover, publish, order } = await withUnreadableRow()
+  publish('b bad', 'c good', 'a bad', 'b good', 'c fine')
+  t.same(await order(), ['c good', 'c fine'])
+  await failover()
+  publish(...Array(40).fill('a good'), 'd good')
+  t.same((await order()).slice(2), ['d good'])
+  await install(parts((row) => row))
+  await switchover()
+  publish('e bad')
+  const held = ['b bad', 'a bad', 'b good', ...Array(40).fill('a good')]
+  t.same((await order()).slice(3), [...held, 'e bad'])
+  await pair.assertWhole()
+  t.same(new Set(faultsOf(pair)), new Set(['MIGRATE']))
+})
+
+t.test('held messages run once their row is replaced, and free their room', async (t) => {
+  const { pair, write, publish, order } = await withUnreadableRow({
+    limits: { tableBytes: 100_000 },
+  })
+  const held = Array(20).fill(`a good${' '.repeat(500)}`)
+  publish('a bad', ...held, 'b good')
+  t.same(await order(), [], 'all topics wait once the held messages are large')
+  await write(({ rows }) => rows.set('bad', 'repaired'))
+  t.same(await order(), ['a repaired', ...held.map(() => 'a good'), 'b good'])
+  t.ok(pair.wholeState(pair.primary).rows.kept.isEmpty)
+})
+
+t.test("with compatibility '0.4', only the messages of an unreadable row fail", async (t) => {
+  const { pair, deploy, publish, order } = await withUnreadableRow({ compatibility: '0.4' })
+  publish('a bad', 'a good')
+  t.same(await order(), ['a good'])
+  t.ok(faultsOf(pair).includes('PROCESS_THREW'))
+  await deploy((row) => row)
+  t.same(await order(), ['a good'])
+})

@@ -57,10 +57,10 @@ export function faultsOf({ faults }) {
 export const withRows = (options, more = {}) => ({ tables: { rows: table(options), ...more } })
 
 /** A primary without a pair, after its first step. `options` are those of the table `rows`. */
-export function open(store, options, { tables: all, renamed, peer = {}, ...given } = {}) {
+export function open(store, options, { tables: all, renamed, service, peer = {}, ...given } = {}) {
   const limits = { rowBytes: 1e6, transactionBytes: 1e6, tableBytes: Infinity, code: 'code' }
   const warnings = []
-  const database = new Database(store, parseSchema(all ?? { rows: options }, renamed), {
+  const database = new Database(store, parseSchema(all ?? { rows: options }, renamed, service), {
     ...{ ...limits, ...given },
     warn: ({ message }) => warnings.push(message),
   })

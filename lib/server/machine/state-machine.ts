@@ -152,6 +152,11 @@ export abstract class StateMachine<State> {
     return false
   }
 
+  /** False while the peer must not get the state, because its release would damage it as primary. */
+  fitsPeer(_state: State): boolean {
+    return true
+  }
+
   /** With this, even equal programs exchange their names. They are undefined while unknown. */
   onPeerNames?(names: ReadonlySet<string> | undefined): void
 

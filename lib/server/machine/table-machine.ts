@@ -90,6 +90,10 @@ export class TableMachine<State> extends StateMachine<State> {
     return this.#tables.isBuilding(state)
   }
 
+  override fitsPeer(state: State): boolean {
+    return this.#tables.fitsPeer(state)
+  }
+
   override onPeerNames(names: ReadonlySet<string> | undefined): void {
     this.#tables.peerNames = names
   }

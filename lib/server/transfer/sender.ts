@@ -140,7 +140,9 @@ export class TransferSender<State> implements SenderPort {
     }
     this.#requestNo = undefined
     if (versions.migrationError) return this.#fail(requestNo, versions.migrationError)
-    if (options.sharesArbiter?.() === false) return this.#refuse(requestNo, postponedReason)
+    const { machine, current } = this.#context.replica
+    if (options.sharesArbiter?.() === false || (current && !machine.fitsPeer(current.state)))
+      return this.#refuse(requestNo, postponedReason)
     primary.seriesChange?.settle(this.#findFork(requestNo) !== undefined)
     const conflict = versions.peerSupports('splitSeries') ? undefined : this.#endSplit()
     if (conflict) return this.#fail(requestNo, conflict)

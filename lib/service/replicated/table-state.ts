@@ -7,7 +7,7 @@ import { messageSourcePrefix } from '../../wire/broker-input.js'
 import { type AccessMonitor, allKeys } from './atomic/draft.js'
 import type { Outcome } from './outcome.js'
 
-/** The frames of such a source retry the kept message. */
+/** The frames of such a source retry the kept message or, if they have a payload, the first queued one. */
 export const keptSourcePrefix: string = `${messageSourcePrefix}hotpair-kept-`
 
 export interface TableState {
@@ -18,6 +18,8 @@ export interface TableState {
   readonly keptTimers: Map<string, Obstacle>
   /** The service's `migrate` has changed with its `version`, and will not run. */
   ignoresMigrate(): boolean
+  /** The last known peer would run the messages in `KeptWork`'s queue after a failover. */
+  mayQueue(): boolean
   /** Set during a frame. */
   outcome: Outcome | undefined
 }

@@ -11,7 +11,7 @@ import { KeptWork } from '../../tables/kept.js'
 import { Maintenance } from '../../tables/maintenance.js'
 import type { RoomLimits } from '../../tables/room.js'
 import { tablesOf } from '../../tables/table.js'
-import { isOlderRelease } from '../../tables/versions.js'
+import { isOlderRelease, readsMessageQueue } from '../../tables/versions.js'
 import { attempt } from '../../util/attempt.js'
 import { isThenable } from '../../util/thenable.js'
 import { sourceKindOf } from '../../wire/broker-input.js'
@@ -70,6 +70,7 @@ export class ServiceTables implements TableProgram<Root> {
   #peerNames: ReadonlySet<string> | undefined
   /** It outlasts the peer's names, so that a restart of that peer changes no format. */
   #hasOlderPeer = false
+  #peerReadsQueue = true
 
   constructor(parts: ProgramParts) {
     this.#parts = parts
@@ -81,7 +82,9 @@ export class ServiceTables implements TableProgram<Root> {
 
   set peerNames(names: ReadonlySet<string> | undefined) {
     this.#peerNames = names
-    if (names) this.#hasOlderPeer = isOlderRelease(names)
+    if (names === undefined) return
+    this.#hasOlderPeer = isOlderRelease(names)
+    this.#peerReadsQueue = readsMessageQueue(names)
   }
 
   init(): Root {
@@ -115,6 +118,7 @@ export class ServiceTables implements TableProgram<Root> {
       kept,
       keptTimers: new Map(),
       ignoresMigrate,
+      mayQueue: () => this.#peerReadsQueue,
       outcome: undefined,
     }
     return { state: tablesOf(database), tables: bookkeeping, rows }
@@ -190,11 +194,15 @@ export class ServiceTables implements TableProgram<Root> {
     if (sourceKindOf(source) === 'sender')
       return !isOutdated || attempt(() => readRequest(codec, data))?.type !== 'result'
     if (source.startsWith(keptSourcePrefix)) return true
-    return !isOutdated && !maintenance.hasPendingIndex && !kept.hasMessage
+    return !isOutdated && !maintenance.hasPendingIndex && !kept.holdsAllMessages
   }
 
   isBuilding({ rows }: Root): boolean {
     return rows.maintenance.isBuilding
+  }
+
+  fitsPeer({ rows }: Root): boolean {
+    return !rows.maintenance.isRepairingForPeer
   }
 
   // Copies

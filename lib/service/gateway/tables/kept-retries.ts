@@ -1,12 +1,12 @@
 /**
- * Submits the kept results and the kept message again, until their handlers run
+ * Submits the kept results and the kept messages again, until their handlers run
  * (docs/PROTOCOL.md#kept-work). A kept timer fires by itself. Only the primary does this.
  */
 
 import { isErrorCode, PairError } from '../../../api/errors.js'
 import type { ProblemMessages } from '../../../api/problems.js'
 import type { Timer } from '../../../ports/clock.js'
-import type { Obstacle } from '../../../tables/kept.js'
+import type { KeptWork, Obstacle } from '../../../tables/kept.js'
 import { millis } from '../../../util/branded.js'
 import { RepeatFilter } from '../../../util/repeat-filter.js'
 import { packMessage } from '../../../wire/broker-input.js'
@@ -19,9 +19,13 @@ const batchSize = 32
 /** An obstacle seldom ends while the store stays the same, so it is then tried only this often. */
 const unchangedRestMs = 5_000
 
-/** The primary reads the message from the store. */
-const emptyMessage =
-  packMessage({ topic: '', payload: new Uint8Array(0) }, Infinity) ?? new Uint8Array(0)
+/** The primary reads the message from the store. See `keptSourcePrefix`. */
+const retryWith = (payloadBytes: number): Uint8Array =>
+  packMessage({ topic: '', payload: new Uint8Array(payloadBytes) }, Infinity) ?? new Uint8Array(0)
+const [ofKept, ofQueued] = [retryWith(0), retryWith(1)]
+
+const countOf = (kept: KeptWork): number =>
+  kept.resultCount + kept.queueLength + Number(kept.hasMessage)
 
 interface RetryOptions extends InputOptions {
   readonly createId: () => string
@@ -93,7 +97,7 @@ export class KeptRetries {
       former?.isOver === false ? former : { digest, startedAt: now, last: undefined, isOver: false }
     const results = kept.resultsAfter(round.last, batchSize)
     const pending = bookkeepingOf(this.#options.member.current?.state)?.effects?.pending
-    const countBefore = kept.resultCount + Number(kept.hasMessage)
+    const countBefore = countOf(kept)
     this.#round = {
       ...round,
       last: results.at(-1)?.key,
@@ -101,14 +105,16 @@ export class KeptRetries {
     }
     // A primary of release 0.4.0 may have ended the effect. Its result must not reach one with the same key.
     const due = results.filter(({ key, at }) => (pending?.get(key)?.at ?? at) === at)
+    const queued = Math.min(kept.queueLength, kept.isQueueDue ? batchSize : 1)
     await Promise.allSettled([
       ...due.map((result) => submitResult(this.#options, result)),
-      kept.hasMessage && this.#submitMessage(),
+      ...Array.from({ length: queued }, () => this.#submitMessage(ofQueued)),
+      kept.hasMessage && this.#submitMessage(ofKept),
     ])
-    return this.#rows?.kept === kept && kept.resultCount + Number(kept.hasMessage) < countBefore
+    return this.#rows?.kept === kept && countOf(kept) < countBefore
   }
 
-  #submitMessage(): Promise<unknown> {
+  #submitMessage(data: Uint8Array): Promise<unknown> {
     const { member, createId } = this.#options
     this.#source ??= { name: keptSourcePrefix + createId(), seq: 0 }
     const [source, seq] = [this.#source.name, ++this.#source.seq]
@@ -118,7 +124,7 @@ export class KeptRetries {
         this.#source = undefined
         resolve(undefined)
       }
-      member.submit({ data: emptyMessage, source, seq, answer: { resolve, reject } })
+      member.submit({ data, source, seq, answer: { resolve, reject } })
     })
   }
 
@@ -137,15 +143,20 @@ export class KeptRetries {
     const { kept, keptTimers } = rows
     const { failedTimers } = bookkeepingOf(this.#options.member.current?.state) ?? {}
     for (const name of keptTimers.keys()) if (!failedTimers?.has(name)) keptTimers.delete(name)
-    const { message, resultCount } = kept
+    const { message, resultCount, queueLength } = kept
     const [ofTimer] = keptTimers.values()
     const obstacle: Obstacle | undefined =
-      kept.resultsAfter(undefined, 1)[0]?.obstacle ?? message?.obstacle ?? ofTimer
+      kept.resultsAfter(undefined, 1)[0]?.obstacle ??
+      (kept.firstQueued ?? message)?.obstacle ??
+      ofTimer
     if (obstacle === undefined) return undefined
     const parts = [
       resultCount > 0 && `results of effects (${resultCount})`,
       keptTimers.size > 0 && `timers (${keptTimers.size})`,
-      message && "a message and the broker's later ones",
+      queueLength > 0 && `messages (${queueLength})`,
+      message
+        ? "a message and the broker's later ones"
+        : kept.holdsAllMessages && "the broker's later ones",
     ]
     const held = kept.isFull ? ', and no effect starts' : ''
     const text = `${parts.filter(Boolean).join(', ')} are kept until their handlers can run${held}: ${obstacle.message}`

@@ -102,6 +102,10 @@ function maintenanceProblems({ database, maintenance }: TableState): ProblemMess
   const failed = tables.find(({ rewrite }) => rewrite?.failures)
   return {
     ...(stall && { 'tables-full': stall.message }),
+    ...(maintenance.isRepairingForPeer && {
+      'index-pending':
+        'the indexes are returning to the format of release 0.4.0; the peer joins afterwards',
+    }),
     ...(pending && {
       'index-pending': `${pending} is being built; timers, messages and the calls that need it wait until it is ready`,
     }),

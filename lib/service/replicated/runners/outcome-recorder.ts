@@ -20,6 +20,13 @@ import { keptSourcePrefix, type TableState } from '../table-state.js'
 import { HandlerScope, type ScopeParts } from './handler-scope.js'
 import type { Admitted, DueResult, HandlerRunner, Hook, QueryRun, ReplyingCall } from './runner.js'
 
+type HookOfMessage<State> = (message: BrokerMessage | undefined) => Hook<State>
+
+const behindTopic: Obstacle = {
+  code: 'ERR_HOTPAIR_MIGRATE',
+  message: 'an earlier message of this topic is kept',
+}
+
 export class OutcomeRecorder<State> extends HandlerScope<State> implements HandlerRunner<State> {
   readonly #rows: TableState
   readonly #outcome: Outcome
@@ -99,34 +106,61 @@ export class OutcomeRecorder<State> extends HandlerScope<State> implements Handl
     })
   }
 
-  /** A frame from `keptSourcePrefix` runs the kept message in place of its own, if there still is one. */
-  message(
-    given: BrokerMessage,
-    hookFor: (message: BrokerMessage | undefined) => Hook<State>,
-  ): unknown {
+  /** A frame from `keptSourcePrefix` runs a kept message in place of its own, if there still is one. */
+  message(given: BrokerMessage, hookFor: HookOfMessage<State>): unknown {
     const { kept } = this.#rows
     const isRetry = this.parts.input.source?.startsWith(keptSourcePrefix) === true
-    const message = isRetry ? kept.message?.message : given
+    const isQueued = isRetry && given.data.length > 0
+    const message = isRetry ? (isQueued ? kept.firstQueued : kept.message)?.message : given
+    const isBehind = !isQueued && message !== undefined && kept.hasQueued(message.topic)
     const { topic: name, data: input } = message ?? given
-    let next: KeptMessage | undefined
+    // The kept message is later than the queued ones, so it waits while those can run.
+    const isEarly = isRetry && !isQueued && !isBehind && kept.isQueueDue
+    const run = isBehind || isEarly ? undefined : message
+    let obstacle: Obstacle | undefined = isBehind ? behindTopic : undefined
     try {
       return this.#runHook(
         { kind: 'onMessage', name, input },
-        (state, ctx) => hookFor(message && { ...message, data: Buffer.from(input) })(state, ctx),
-        (obstacle) => {
-          next = message && { message, obstacle }
+        (state, ctx) => hookFor(run && { ...run, data: Buffer.from(input) })(state, ctx),
+        (found, error) => {
+          if (!isRetry && this.#dropsMessage(found)) throw error
+          obstacle = found
         },
       )
     } finally {
-      if (next || isRetry) this.#outcome.addChanges(kept.setMessage(next))
+      if (isQueued) this.#outcome.addChanges(kept.onQueueTried(obstacle))
+      else if (obstacle || (isRetry && !isEarly))
+        this.#keepMessage(message && obstacle && { message, obstacle })
     }
+  }
+
+  /** In release 0.4.0, such a message fails like any other. */
+  #dropsMessage({ code }: Obstacle): boolean {
+    const { compatibility } = this.parts.service.hooks
+    const isLasting = code === 'ERR_HOTPAIR_MIGRATE' || code === 'ERR_HOTPAIR_TABLES_FULL'
+    return isLasting && compatibility === '0.4'
+  }
+
+  /** Takes the place of the kept message, if there is one. */
+  #keepMessage(next: KeptMessage | undefined): void {
+    const { kept, mayQueue } = this.#rows
+    const isQueued =
+      next?.obstacle === behindTopic ||
+      (next?.obstacle.code === 'ERR_HOTPAIR_MIGRATE' && mayQueue())
+    this.#outcome.addChanges(kept.setMessage(isQueued ? undefined : next))
+    if (isQueued) this.#outcome.addChanges(kept.enqueue(next))
   }
 
   // One handler
 
+  get actionCount(): number {
+    return this.actions?.length ?? 0
+  }
+
   protected override begin(origin: Origin, room: 'command' | 'hook' = 'hook'): void {
     super.begin(origin)
     this.#rows.database.begin(room)
+    this.#rows.database.handler = this
     this.actions = []
   }
 
@@ -166,7 +200,11 @@ export class OutcomeRecorder<State> extends HandlerScope<State> implements Handl
   }
 
   /** If the tables have obstructed the handler, `keep` is called in place of a failure. */
-  #runHook(identity: HandlerRun, hook: Hook<State>, keep: (obstacle: Obstacle) => void): unknown {
+  #runHook(
+    identity: HandlerRun,
+    hook: Hook<State>,
+    keep: (obstacle: Obstacle, error: unknown) => void,
+  ): unknown {
     const { database } = this.#rows
     const call = () => hook(this.parts.root.state, this.commandContext(undefined))
     const run = () => {
@@ -184,7 +222,7 @@ export class OutcomeRecorder<State> extends HandlerScope<State> implements Handl
         return undefined
       const obstacle = this.#obstacle
       if (obstacle === undefined) throw error
-      return keep(obstacle)
+      return keep(obstacle, error)
     } finally {
       this.#record('', false)
       this.end()
@@ -208,6 +246,7 @@ export class OutcomeRecorder<State> extends HandlerScope<State> implements Handl
     this.restart()
     this.actions = []
     database.begin(this.isCommand ? 'command' : 'hook', true)
+    database.handler = this
     attempt(run)
     if (this.hasSucceeded) return true
     Object.assign(database, { obstacle, wasRefused: true, lacksIndex: false })
