@@ -2,6 +2,7 @@
 
 import type * as Api from '../api/tables.js'
 import type { ByteString } from '../ports/rows.js'
+import { attempt } from '../util/attempt.js'
 import { isThenable } from '../util/thenable.js'
 import { fieldOf } from './checks.js'
 import { afterCursor, cursorAt } from './cursors.js'
@@ -10,7 +11,7 @@ import { endOfValues } from './index-entries.js'
 import { changeInitial, copyOfRow } from './initial-row.js'
 import { decodeKey, keyError } from './keys.js'
 import { RangeRules } from './range-rules.js'
-import { countOf, iterate, type Selection } from './ranges.js'
+import { countOf, encodeBound, iterate, type Selection } from './ranges.js'
 import { freeze } from './rows.js'
 import type { DeclaredIndex } from './schema.js'
 import { TableError } from './table-error.js'
@@ -191,11 +192,11 @@ class Table extends OrderedRows implements Api.Table {
 
 class TableIndex extends OrderedRows implements Api.TableIndex {
   readonly #rules: RangeRules
-  readonly #fields: readonly string[]
+  readonly #declared: DeclaredIndex
 
   constructor(rows: TableRows, declared: DeclaredIndex, rules: RangeRules) {
     super(rows, rules, declared)
-    this.#fields = declared.fields
+    this.#declared = declared
     this.#rules = rules
   }
 
@@ -209,7 +210,8 @@ class TableIndex extends OrderedRows implements Api.TableIndex {
 
   /** The first row that stores the nulls of `prefix`. The index has it among those that lack the field. */
   #withNulls(prefix: readonly unknown[]): unknown {
-    const fields = this.#fields.filter((_, at) => prefix[at] === null)
+    if (attempt(() => encodeBound(prefix, this.#declared)) === undefined) return undefined
+    const fields = this.#declared.fields.filter((_, at) => prefix[at] === null)
     let count = 0
     for (const row of this.values({ prefix, limit: maxSkippedRows })) {
       if (fields.every((field) => fieldOf(row, field) === null)) return row
