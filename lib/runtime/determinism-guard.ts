@@ -13,12 +13,7 @@ import nodeModule from 'node:module'
 import timers from 'node:timers'
 import { PairError } from '../api/errors.js'
 import { isClockScheduling } from './clock.js'
-import {
-  isReplicatedCall,
-  replaceDate,
-  replicatedReadCount,
-  withGlobals,
-} from './replicated-globals.js'
+import { isReplicatedCall, replaceDate, withGlobals } from './replicated-globals.js'
 
 /** A function to wrap, `holder[name]`, with its name in messages and the advice to give. */
 interface TrapTarget {
@@ -96,14 +91,21 @@ const strictCalls: readonly (readonly [module: string, advice: string, names: st
   ['crypto', randomAdvice, 'randomFill randomUUIDv7 generateKeySync generateKeyPairSync'],
 ]
 
-/** Loads only the modules that `level` needs. */
-function strictTargets(level: number): readonly TrapTarget[] {
-  return strictCalls
-    .filter(([, advice]) => levelOf({ advice, isStrictOnly: true }) <= level)
+function strictTargets(calls = strictCalls): readonly TrapTarget[] {
+  return calls
     .flatMap(([name, advice, names]) =>
       targetsIn(process.getBuiltinModule(name), `${name}.`, advice, names),
     )
     .map((target) => ({ ...target, isStrictOnly: true }))
+}
+
+/** The clocks and sources of random values, as the globals are now. */
+export function volatileTargets(): readonly Pick<TrapTarget, 'holder' | 'name'>[] {
+  const isVolatile = (advice: string) => advice === timeAdvice || advice === randomAdvice
+  return [
+    ...trapTargets().filter(({ advice }) => isVolatile(advice)),
+    ...strictTargets(strictCalls.filter(([, advice]) => isVolatile(advice))),
+  ]
 }
 
 /** Enough to reach `console` from a stream that a test runner has put in place of stdout. */
@@ -139,24 +141,6 @@ export function setTrap(options: TrapOptions): TrapHandle {
   return trap.join(options)
 }
 
-/** Makes `volatileReadCount` cover the globals that are not replicated, until the result is called. */
-export function countVolatileReads(): () => void {
-  return trap.use(levels.volatile)
-}
-
-/** Grows whenever the time or a random value is read. For `new Date()`, that needs replicated globals. */
-export function volatileReadCount(): number {
-  return trap.volatileCount + replicatedReadCount()
-}
-
-/** Which targets are wrapped. Each level includes the lower ones. */
-const levels = { none: 0, volatile: 1, usual: 2, strict: 3 } as const
-
-function levelOf({ advice, isStrictOnly }: Omit<Call, 'label'>): number {
-  if (advice === timeAdvice || advice === randomAdvice) return levels.volatile
-  return isStrictOnly ? levels.strict : levels.usual
-}
-
 /** Lifts the trap during `change`, and sets it on the globals as they are then. */
 export function renewTrap(change: () => void): void {
   trap.renew(change)
@@ -170,54 +154,52 @@ interface MemberContext {
 }
 
 class Trap {
-  volatileCount = 0
   #userCount = 0
-  #level: number = levels.none
+  #hasStrictTargets = false
   readonly #undo: (() => void)[] = []
   #current: MemberContext | undefined
 
   join(options: TrapOptions): TrapHandle {
     const frame: MemberContext = { options, sites: new Set(), frameNo: 0 }
-    return {
+    let isOpen = true
+    const user: TrapHandle = {
       markFrame: (frameNo) => {
         frame.frameNo = frameNo
         this.#current = frameNo > 0 ? frame : undefined
       },
-      close: this.use(options.isStrict ? levels.strict : levels.usual),
+      close: () => {
+        if (isOpen && --this.#userCount === 0) this.#remove()
+        isOpen = false
+      },
     }
-  }
-
-  /** Returns the function that ends this use, which is idempotent. */
-  use(level: number): () => void {
-    let isOpen = true
-    this.#userCount += 1
-    this.#install(level)
-    return () => {
-      if (isOpen && --this.#userCount === 0) this.#remove()
-      isOpen = false
-    }
+    if (this.#userCount++ === 0) this.#install()
+    if (options.isStrict && !this.#hasStrictTargets) this.#installStrict()
+    return user
   }
 
   renew(change: () => void): void {
     if (this.#userCount === 0) return change()
-    const level = this.#level
+    const wasStrict = this.#hasStrictTargets
     this.#remove()
     change()
-    this.#install(level)
+    this.#install()
+    if (wasStrict) this.#installStrict()
   }
 
-  #install(level: number): void {
-    const isNew = (each: number) => each > this.#level && each <= level
-    if (!isNew(level)) return
-    for (const target of [...trapTargets(), ...strictTargets(level)])
-      if (isNew(levelOf(target))) this.#replace(target)
-    if (isNew(levels.usual)) this.#replaceDate()
-    this.#level = level
+  #install(): void {
+    for (const target of trapTargets()) this.#replace(target)
+    this.#replaceDate()
+    nodeModule.syncBuiltinESMExports()
+  }
+
+  #installStrict(): void {
+    this.#hasStrictTargets = true
+    for (const target of strictTargets()) this.#replace(target)
     nodeModule.syncBuiltinESMExports()
   }
 
   #remove(): void {
-    this.#level = levels.none
+    this.#hasStrictTargets = false
     this.#current = undefined
     for (const undo of this.#undo.splice(0).reverse()) undo()
     nodeModule.syncBuiltinESMExports()
@@ -228,9 +210,7 @@ class Trap {
     if (!isObject(holder)) return
     const original: unknown = Reflect.get(holder, name)
     if (typeof original !== 'function') return
-    const isVolatile = levelOf(call) === levels.volatile
     const apply = (target: typeof original, self: unknown, args: unknown[]): unknown => {
-      if (isVolatile) this.volatileCount += 1
       this.#check(call, apply)
       return Reflect.apply(target, self, args)
     }
@@ -251,8 +231,6 @@ class Trap {
       return target()
     }
     const replaced = new Proxy(original, { construct, apply })
-    // `date-uses.ts` may have put a getter there, which `#patch` would leave alone.
-    Reflect.defineProperty(globalThis, 'Date', { value: original, writable: true })
     this.#patch(globalThis, 'Date', replaced)
     this.#patch(original.prototype, 'constructor', replaced)
   }

@@ -1,6 +1,8 @@
 /** Which changes repeat a live query on tables. `live-model.test.ts` checks that none is missed. */
 
-import { randomBytes } from 'node:crypto'
+import crypto, { randomBytes } from 'node:crypto'
+import { mock } from 'node:test'
+import timersPromises, { setTimeout as sleep } from 'node:timers/promises'
 import { table } from 'hotpair/service'
 import t from 'tap'
 import { z } from 'zod'
@@ -58,7 +60,9 @@ t.test('time, randomness or no read of a table repeat a query after any change',
     bytes: beside(() => randomBytes(1)),
     copy: beside((ctx) => ({ ...ctx })),
     date: beside(() => new Date()),
+    dateCall: beside(() => Date()),
     dateNow: beside(() => Date.now()),
+    format: beside(() => new Intl.DateTimeFormat().format(new Date())),
     hrtime: beside(() => process.hrtime.bigint()),
     nothing: () => 0,
     now: beside((ctx) => ctx.now),
@@ -73,6 +77,55 @@ t.test('time, randomness or no read of a table repeat a query after any change',
       t.strictSame([...ran], Object.keys(volatile))
     }
   }
+})
+
+t.test('a read of the time is noticed if only a later run makes it', async (t) => {
+  const later =
+    (read) =>
+    ({ rows }) =>
+      rows.has(50) && typeof read()
+  const after = await follow({
+    compared: later(() => new Date() > new Date(5)),
+    dateNow: later(() => Date.now()),
+    returned: ({ rows }) => rows.has(50) && new Date(),
+    steady: later(() => new Date(5).toISOString()),
+  })
+  t.equal(await after(() => {}), '')
+  await after(({ rows }) => rows.set(50, { group: 0 }))
+  const ran = new Set((await after(() => {})).split(','))
+  t.strictSame([...ran], ['compared', 'dateNow', 'returned'])
+})
+
+t.test('live queries leave the globals alone between their runs', async (t) => {
+  const holders = [globalThis, Date, Date.prototype, Math, crypto, process, process.hrtime]
+  const describe = () => [
+    ...[...holders, performance, Object.getPrototypeOf(performance)].flatMap((holder) =>
+      Object.values(Object.getOwnPropertyDescriptors(holder))
+        .map(({ value }) => value)
+        .filter((value) => typeof value === 'function'),
+    ),
+    randomBytes,
+  ]
+  const queries = { dated: ({ rows }) => [rows.size, new Date() > new Date(0)] }
+  const { pair, write } = await simulate({ ...withRows({}), queries })
+  await write(() => {})
+  const before = describe()
+  const seen = collect(pair.connect().live('dated'))
+  await pair.until(() => seen.length > 0)
+  t.ok(before.every((each) => describe().includes(each)))
+
+  mock.timers.enable({ apis: ['Date', 'setTimeout'], now: 5 })
+  const random = mock.method(Math, 'random', () => 0.5)
+  const mocked = describe()
+  const more = collect(pair.connect().live('dated', 'new'))
+  await write(fill(1, Number))
+  await pair.until(() => seen.length > 1 && more.length > 0)
+  const during = [Date.now(), mocked.every((each) => describe().includes(each))]
+  random.mock.restore()
+  mock.timers.reset()
+  t.strictSame(during, [5, true])
+  t.ok(before.every((each) => describe().includes(each)))
+  t.equal(sleep, timersPromises.setTimeout, 'no named import has kept a mock')
 })
 
 t.test('a recheck finds the queries that read a variable, and only those', async (t) => {

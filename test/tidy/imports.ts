@@ -48,10 +48,12 @@ const table: Readonly<Record<string, Allowed>> = {
     packages: /^(jsonc-parser|node:(crypto|fs|net|path|tls|url))$/,
   },
   // The determinism guard replaces exports of `crypto`, `module` and `timers`.
+  // `volatile-reads` looks for mocks in the others.
   runtime: {
     values: ['core'],
     types: ['ports'],
-    packages: /^node:(async_hooks|diagnostics_channel|crypto|module|timers)$/,
+    packages:
+      /^node:(async_hooks|diagnostics_channel|crypto|module|child_process|https?|net|os|process|(fs|timers)(\/promises)?)$/,
   },
   server: inServer('health/table'),
   'server/input': inServer('server/replication', 'server/replica', 'server/output'),
@@ -200,11 +202,10 @@ const table: Readonly<Record<string, Allowed>> = {
       'member/own-address',
       'runtime/async-context',
       'runtime/clock',
-      'runtime/date-uses',
-      'runtime/determinism-guard',
       'runtime/late-errors',
       'runtime/replicated-globals',
       'runtime/stray-rejections',
+      'runtime/volatile-reads',
       'server/inspect/clone-check',
       'server/replica/application',
       policy,

@@ -1,7 +1,6 @@
 /** Says when the last result of a live query may have become stale. */
 
 import type { ClockPort } from '../../../ports/clock.js'
-import { countVolatileReads } from '../../../runtime/determinism-guard.js'
 import type { Dependents } from '../../../tables/dependents.js'
 import type { ReadSet } from '../../../tables/read-set.js'
 import { Rechecks } from './rechecks.js'
@@ -24,7 +23,6 @@ export class Staleness<Query extends LiveQuery> {
   readonly #tracked = new Set<Query>()
   /** A stale query keeps its read set until its next run, so that no write waits for the removal. */
   readonly #removals = new Map<Query, () => void>()
-  #stopCounting: (() => void) | undefined
   #isClosed = false
 
   /** `onStale` may be called inside a frame. */
@@ -45,7 +43,6 @@ export class Staleness<Query extends LiveQuery> {
 
   /** Calls `run`, and returns its reply. */
   track(query: Query, dependents: Dependents, run: (reads: ReadSet) => string): string {
-    if (!this.#isClosed) this.#stopCounting ??= countVolatileReads()
     this.delete(query)
     const reads = dependents.createReadSet()
     const reply = run(reads)
@@ -96,7 +93,6 @@ export class Staleness<Query extends LiveQuery> {
   close(): void {
     this.#isClosed = true
     this.#rechecks.close()
-    this.#stopCounting?.()
   }
 
   #expire(queries: Set<Query>): void {

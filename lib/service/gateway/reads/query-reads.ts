@@ -24,7 +24,7 @@ import type { ReplyParts } from '../../replicated/replies.js'
 import { Progress } from '../request-order.js'
 import type { ServiceMember, Submissions, Submitter } from '../submissions.js'
 import { RecentChanges } from './recent-changes.js'
-import { runTrackedQuery } from './tracked-query.js'
+import { TrackedQueries } from './tracked-query.js'
 
 /** The queries of one request were cheap until now. If they take longer, the rest are made again. */
 const maxRequestMs = 20
@@ -64,9 +64,11 @@ export class QueryReads {
   readonly #parts: ReadParts
   /** By state, since a join may build a second one. */
   readonly #changes = new WeakMap<Bookkeeping, RecentChanges>()
+  readonly #tracked: TrackedQueries<unknown>
 
   constructor(parts: ReadParts) {
     this.#parts = parts
+    this.#tracked = new TrackedQueries(parts)
   }
 
   get areAllowed(): boolean {
@@ -142,7 +144,8 @@ export class QueryReads {
       if (request.calls.some(isRefused)) {
         return { answer: refused, frameNo: 0, answerBytes: 0 }
       }
-      const read = () => this.#read(request, current, now)
+      const readAll = () => this.#read(request, current, now)
+      const read = request.tracker ? () => this.#tracked.batch(request.calls, readAll) : readAll
       if (!service.replicatesGlobals) return read()
       const uuid = () => withGlobals(undefined, randomUUID)
       return withGlobals({ now, uuid, random: () => withGlobals(undefined, random) }, read)
@@ -171,7 +174,7 @@ export class QueryReads {
       const reply =
         tracker && rows
           ? tracker(replies.length, rows.database.dependents, (reads) =>
-              runTrackedQuery(this.#parts, call, { ...given, reads }),
+              this.#tracked.run(call, { ...given, reads }),
             )
           : runQuery(this.#parts, call, given)
       isPostponed ||= reply === retryReply
