@@ -21,6 +21,9 @@ function add({ rows }, { id, bytes = 0, fails = false }) {
   return [id, rows.get(id), 'x'.repeat(bytes)]
 }
 
+const sizesOf = ([id, runs, text]) => [id, runs, text.length]
+const codeOf = ({ code }) => code
+
 async function start(t, kind, { limits = {}, ...options } = {}) {
   // Whether a call counts as cheap depends on this machine's speed.
   const { onReplies } = Session.prototype
@@ -36,7 +39,7 @@ async function start(t, kind, { limits = {}, ...options } = {}) {
     const sent = request(`http://${httpAddress}/commands/add`, { method: 'POST', agent })
     const [response] = await once(sent.end(JSON.stringify(args)), 'response')
     const { result, code } = JSON.parse(Buffer.concat(await response.toArray()).toString())
-    return code ?? [result[0], result[1], result[2].length]
+    return code ?? sizesOf(result)
   }
   const burst = (server, argsOf = (_id) => ({})) =>
     Promise.all(Array.from({ length: count }, (_, id) => post(server, { id, ...argsOf(id) })))
@@ -107,4 +110,35 @@ t.test('results beyond replyBytes evict no small reply of their frame', async (t
   await burst(primary)
   const results = await burst(primary, (id) => ({ bytes: (id % 2) * 3_000_000 }))
   for (let id = 0; id < count; id += 2) t.strictSame(results[id], [id, 2, 0])
+})
+
+for (const [kind, role, way, bytes] of [
+  ['strict', 'primary', 'HTTP', 2_500_000],
+  ['strict', 'standby', 'server.call', 2_500_000],
+  ['tables', 'standby', 'HTTP', 600_000],
+]) {
+  t.test(`${kind}, ${role}: results beyond replyBytes all arrive by ${way}`, async (t) => {
+    const { burst, [role]: server } = await start(t, kind, { limits: { replyBytes: 200_000 } })
+    const ids = Array.from({ length: count }, (_, id) => id)
+    const sizeOf = (id) => (id % 2 ? bytes : 100_000)
+    const argsOf = (id) => ({ id, bytes: sizeOf(id), fails: id === 2 })
+    const call = (id) => server.call('add', argsOf(id)).then(sizesOf, codeOf)
+    await burst(server)
+    t.strictSame(
+      await (way === 'HTTP' ? burst(server, argsOf) : Promise.all(ids.map(call))),
+      ids.map((id) => (id === 2 ? 'ERR_HOTPAIR_HANDLER' : [id, 2, sizeOf(id)])),
+    )
+  })
+}
+
+t.test('a client gets its smaller results from beside its large ones', async (t) => {
+  const { primary } = await start(t, 'strict')
+  const client = await openClient(t, [primary])
+  await client.call('add', { id: -1 })
+  const sizes = [6_000_000, 6_000_000, 5_000_000, 100_000, 2_200_000, 1_000_000]
+  const calls = sizes.map((bytes, id) => client.call('add', { id, bytes }).then(sizesOf, codeOf))
+  t.strictSame(
+    await Promise.all(calls),
+    sizes.map((bytes, id) => (id === 4 ? 'ERR_HOTPAIR_EVICTED' : [id, 1, bytes])),
+  )
 })

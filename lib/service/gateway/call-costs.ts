@@ -56,6 +56,7 @@ export class CallCosts {
     this.#budget.spend(cost)
     this.#pendingCost += cost
     return {
+      isLocal: submitter.isLocal,
       onAnswer: (...answered) => {
         submitter.onAnswer(...answered)
         this.#release(cost)

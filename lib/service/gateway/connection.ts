@@ -32,7 +32,7 @@ import {
 } from '../../calls/messages.js'
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import { millis } from '../../util/branded.js'
-import type { Answer } from '../replicated/machine.js'
+import type { Answer, Replied } from '../replicated/machine.js'
 import { hookDeadlineMs } from './access-hooks.js'
 import type { CallCosts } from './call-costs.js'
 import {
@@ -148,9 +148,9 @@ export interface Shared extends ConnectionOptions, LiveShared {
 }
 
 export class Connection implements LinkHandler, Subscriber, Waiter {
+  readonly isLocal: boolean
   readonly #shared: Shared
   readonly #link: Link
-  readonly #isLocal: boolean
   /** A member's own calls are traced where they are made. */
   readonly #tracer: CallTracer | undefined
   readonly #inbox: Inbox
@@ -185,7 +185,7 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
   constructor(shared: Shared, link: Link, isLocal: boolean) {
     this.#shared = shared
     this.#link = link
-    this.#isLocal = isLocal
+    this.isLocal = isLocal
     this.#tracer = isLocal ? undefined : shared.tracer
     this.#exposed = isLocal ? undefined : shared.exposed
     this.#inbox = new Inbox(shared, this)
@@ -220,7 +220,7 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
     }
     if (request.type === 'hello' ? this.#hasHello : !this.#isAccepted) {
       this.#refuse('ERR_HOTPAIR_CLIENT_PROTOCOL', 'the first message, and only that, must be hello')
-    } else if (request.type === 'result' || (!this.#isLocal && hasCaller(request))) {
+    } else if (request.type === 'result' || (!this.isLocal && hasCaller(request))) {
       this.#refuse(
         'ERR_HOTPAIR_CLIENT_PROTOCOL',
         'only a member may send a result or name a caller',
@@ -231,7 +231,7 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
       polls.remove(this, request.id)
       this.#live?.remove(request.id)
     } else if (request.type === 'live') {
-      const access = { caller: this.#caller, exposed: this.#exposed, isLocal: this.#isLocal }
+      const access = { caller: this.#caller, exposed: this.#exposed, isLocal: this.isLocal }
       this.#live ??= new LiveRequests(this.#shared, this, access)
       this.#live.add(request)
     } else if (request.type === 'poll' && this.#pollFilter) this.#pollFilter.add(request)
@@ -274,8 +274,20 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
     if (!isPostponed && measured.answerBytes <= smallBytes && this.#replies.isEmpty)
       return this.#sendAnswer(answer, request, measured)
     const send = () => this.#sendAnswer(answer, request, measured)
-    if (isPostponed) this.#shared.clock.setTimer(postponeMs, send)
+    const isDivided = this.isLocal && measured.answerBytes > maxRepliesBytes
+    if (isDivided && !isPostponed && request.type === 'calls' && answer.type === 'replies')
+      this.#queueEach(request, answer, measured)
+    else if (isPostponed) this.#shared.clock.setTimer(postponeMs, send)
     else this.#queueReply(measured.answerBytes, send)
+  }
+
+  /** A member's own client decodes its replies at once, and a whole answer may take it seconds. */
+  #queueEach(request: CallsRequest, { replies, ...rest }: Replied, measured: Waited): void {
+    for (const [at, reply] of replies.entries()) {
+      const part = { ...rest, replies: [reply], faults: at === 0 ? rest.faults : [] }
+      this.#queueReply(reply.length, () => this.#reply(callAt(request, at), part, measured))
+    }
+    this.#queueReply(0, () => this.#onSettled())
   }
 
   /** Without tables, a query is postponed only as a suspect. */
@@ -293,33 +305,31 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
   }
 
   #sendAnswer(answer: Answer, request: Request, measured: Waited): void {
-    if (request.type === 'calls' && answer.type === 'gap') this.#onGap(request, answer)
-    else if (request.type === 'open' && answer.type === 'opened') {
+    if (request.type === 'calls' && answer.type === 'gap') {
+      // The session may have evicted these by the time the client asks again.
+      if (answer.before && this.#canPark) this.#reply(request, answer.before, measured)
+      this.#onGap(request, answer)
+    } else if (request.type === 'open' && answer.type === 'opened') {
       this.send([responseTypes.opened, request.client, answer.session])
     } else if (request.type === 'calls' && answer.type === 'evicted') {
       this.send([responseTypes.evicted, request.session, request.first])
     } else if (request.type === 'calls' && answer.type === 'replies') {
-      const replies = measured.hasFailure ? this.#explain(request, answer.replies) : answer.replies
-      if (answer.isPostponed && this.#parksQueries) {
-        for (const [at, reply] of replies.entries())
-          if (reply === retryReply) this.#sendBlocked(request, at)
-      }
-      if (this.#isLocal && answer.omitted) {
-        for (const [at, reply] of replies.entries())
-          if (!answer.omitted.includes(at)) this.#reply(callAt(request, at), [reply], measured)
-        // The others may be of different callers. Sent again one by one, each gets its kept reply.
-        this.drop()
-      } else this.#reply(request, replies, measured)
-      this.#tracer?.onReplies(request, replies)
-      for (const fault of answer.faults) this.#shared.member.report(fault)
+      this.#reply(request, answer, measured)
     }
     this.#onSettled()
   }
 
-  #reply(request: CallsRequest, replies: readonly string[], measured: Waited): void {
-    const { statistics, clock } = this.#shared
+  #reply(request: CallsRequest, answer: Replied, measured: Waited): void {
+    const { statistics, clock, member } = this.#shared
+    const replies = measured.hasFailure ? this.#explain(request, answer.replies) : answer.replies
+    if (answer.isPostponed && this.#parksQueries) {
+      for (const [at, reply] of replies.entries())
+        if (reply === retryReply) this.#sendBlocked(request, at)
+    }
     if (!this.#isClosed && !this.#resendTimer) this.#sendReplies(request, replies, measured)
     statistics.add(request.calls, replies, clock.now() - measured.submittedAt)
+    this.#tracer?.onReplies(request, replies)
+    for (const fault of answer.faults) member.report(fault)
   }
 
   #explain(request: CallsRequest, replies: readonly string[]): readonly string[] {
@@ -381,7 +391,7 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
     const { member, isClosing, inputBytes, pair = '' } = this.#shared
     const { role, epoch } = member
     // It may have been replaced, and a client behind one address looks further only beside a lower rank.
-    const isCutOff = role === 'primary' && this.#shared.isOverdue && !this.#isLocal
+    const isCutOff = role === 'primary' && this.#shared.isOverdue && !this.isLocal
     const isServing = !isClosing && !isCutOff
     const rank = isServing && (role === 'primary' || role === 'standby') ? role : 'unavailable'
     const maxBytes = inputBytes - callerBytes(this.#caller)
@@ -430,14 +440,14 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
   #onHello({ protocol, token, pair, features }: Extract<Request, { type: 'hello' }>): void {
     this.#hasHello = true
     this.#canWait = (features & waitsFeature) !== 0
-    this.#canPark = this.#isLocal && (features & parksFeature) !== 0
+    this.#canPark = this.isLocal && (features & parksFeature) !== 0
     this.#inbox.knowsShedding = (features & shedsFeature) !== 0
     if (protocol !== clientProtocol) {
       const text = `this member speaks protocol ${clientProtocol}, not ${protocol}`
       return this.#refuse('ERR_HOTPAIR_CLIENT_PROTOCOL', text)
     }
     const given = { token, address: this.#link.remoteAddress ?? '', timeoutMs: hookDeadlineMs }
-    const found = this.#isLocal ? { caller: undefined } : identify(given, this.#shared.credentials)
+    const found = this.isLocal ? { caller: undefined } : identify(given, this.#shared.credentials)
     if (found instanceof Promise)
       void found.then((identity) => this.#admit(identity, { pair, token }))
     else this.#admit(found, { pair, token })
@@ -455,7 +465,7 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
       const text = `it is ${this.#shared.pair}, not ${pair}; give the client the hosts' partitions file`
       return this.#refuse('ERR_HOTPAIR_PARTITIONS', text)
     }
-    if (!this.#isLocal) {
+    if (!this.isLocal) {
       if (!clients.take(this, identity.caller)) return this.refuseAsSurplus()
       this.#pollFilter = new PollFilter(this.#shared, this, identity.caller)
     }
@@ -482,6 +492,8 @@ export class Connection implements LinkHandler, Subscriber, Waiter {
     const { waiting, isClosing } = this.#shared
     for (let next = this.#inbox.first; next && !isClosing; next = this.#inbox.first) {
       if (this.#submittedCount >= maxSubmittedPerClient || this.isCongested) break
+      // A local link is never congested, so its replies wait here instead.
+      if (this.isLocal && !this.#replies.isEmpty && !this.#shared.submissions.hasRoom) break
       if (this.#mustWait()) {
         waiting.add(this)
         break

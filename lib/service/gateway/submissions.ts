@@ -69,12 +69,20 @@ export interface Measured {
 
 /** Exactly one of the two methods is called. */
 export interface Submitter {
+  /** The request comes from a member's own client. */
+  readonly isLocal?: boolean | undefined
   onAnswer(answer: Answer, request: Request, measured: Measured): void
   onLost(): void
 }
 
 /** Of the answers that wait to be accepted or sent. */
 const maxAnswerBytes = 32 * 1_048_576
+/**
+ * The same with the replies of a member's own client. Its callers share frames and one session without
+ * asking for it, so `limits.replyBytes` may evict a reply in its own frame, and only the answer has it.
+ * This holds a full frame of results at the default of `limits.resultBytes`.
+ */
+const maxLocalAnswerBytes = 768 * 1_048_576
 
 const barrierData = new Codec().messages.encode([requestTypes.barrier]).slice()
 
@@ -96,6 +104,7 @@ class Submission implements Awaited, Measured, InputResolver {
   startedAt = 0
   answerBytes = 0
   hasRoom = true
+  spareBytes = 0
   tookMs = 0
   /** Set once this member has processed the frame, with the bookkeeping that it did so on. */
   result: Answer | undefined
@@ -187,6 +196,7 @@ export class Submissions {
     if (submission === undefined || submission.source !== source) return undefined
     submission.startedAt = this.#clock.now()
     submission.hasRoom = this.hasRoom
+    if (submission.submitter.isLocal) submission.spareBytes = maxLocalAnswerBytes - this.answerBytes
     return submission
   }
 
@@ -202,14 +212,15 @@ export class Submissions {
   #onProcessed(submission: Submission): void {
     submission.tookMs = this.#clock.now() - submission.startedAt
     const { result } = submission
-    if (result?.type === 'replies') {
+    const replied = result?.type === 'gap' ? result.before : result
+    if (replied?.type === 'replies') {
       let bytes = 0
-      for (const reply of result.replies) bytes += reply.length
+      for (const reply of replied.replies) bytes += reply.length
       submission.answerBytes += bytes
       this.answerBytes += bytes
-      // After any other answer, the client must learn first that its calls have not run.
-      submission.progress.markRun()
     }
+    // After any other answer, the client must learn first that its calls have not run.
+    if (result?.type === 'replies') submission.progress.markRun()
     if (submission.isAccepted) this.#checkSoon(submission)
   }
 

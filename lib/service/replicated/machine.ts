@@ -47,25 +47,33 @@ import { type TableState, writesTo } from './table-state.js'
  */
 export const maxBytesBeforeQuery = 1_048_576
 const maxBytesBeforeCommand = 16 * 1_048_576
-/** A command's reply up to this size always has room. */
+/** Beyond that, a command's reply has room if it is small, or takes this share of what is left spare. */
 const smallReplyBytes = 65_536
+const shareOfSpare = 1 / 8
+const minSpareBytes = 16 * 1_048_576
+
+export interface Replied {
+  readonly type: 'replies'
+  readonly replies: readonly string[]
+  readonly faults: readonly PairError[]
+  /** A query must be made again, but not at once. */
+  readonly isPostponed?: boolean
+}
 
 /** The result of a request. It may leave this member only once the pair has accepted the frame. */
 export type Answer =
-  | {
-      readonly type: 'replies'
-      readonly replies: readonly string[]
-      readonly faults: readonly PairError[]
-      /** A query must be made again, but not at once. */
-      readonly isPostponed?: boolean
-      /** The indexes of the commands whose replies had no room here, and are errors instead. */
-      readonly omitted?: readonly number[] | undefined
-    }
+  | Replied
   | { readonly type: 'opened'; readonly session: number }
   /** The session is unknown, and nothing has run. */
   | { readonly type: 'evicted' }
   /** The call `seq` is missing, exceeds the frame or needs an index. The client must resend from there. */
-  | { readonly type: 'gap'; readonly seq: number; readonly cause: 'missing' | 'full' | 'index' }
+  | {
+      readonly type: 'gap'
+      readonly seq: number
+      readonly cause: 'missing' | 'full' | 'index'
+      /** Of the request's calls before `seq`, if any. Their faults have gone to `Observer.onDone`. */
+      readonly before?: Replied | undefined
+    }
   | { readonly type: 'done'; readonly eventsEnd: number }
 
 /** A request that this member submitted. */
@@ -75,6 +83,8 @@ export interface Awaited {
   readonly bytes?: number
   /** False while the member holds too many answers. Queries are then made again later. */
   readonly hasRoom?: boolean
+  /** What the answer may hold beyond `maxBytesBeforeCommand`, if that is more than usual. */
+  readonly spareBytes?: number
   answer(answer: Answer, bookkeeping: Bookkeeping): void
 }
 
@@ -231,7 +241,7 @@ export class Machine<State> {
     let seq = request.first
     let bytes = 0
     let isPostponed = false
-    let omitted: number[] | undefined
+    let spareBytes = Math.max(minSpareBytes, awaited?.spareBytes ?? 0)
     for (const call of request.calls) {
       const isNew = seq === nextSeq(session)
       const kept = isNew ? undefined : session.replies[seq - session.first]
@@ -244,8 +254,11 @@ export class Machine<State> {
       if (mayRun && hasHandler && !this.#handlers.service.tables)
         scope.ctx.markCall(namedCall(call), index)
       const reply = kept ?? (mayRun ? this.#run(scope, call, isAwaited && hasRoom) : undefined)
-      if (reply === retryReply && !isQuery)
-        return { type: 'gap', seq, cause: scope.run.isBlocked ? 'index' : 'full' }
+      if (reply === retryReply && !isQuery) {
+        const before: Replied | undefined =
+          replies.length > 0 ? { type: 'replies', replies, faults: [], isPostponed } : undefined
+        return { type: 'gap', seq, cause: scope.run.isBlocked ? 'index' : 'full', before }
+      }
       // A query can be run again, unless it was skipped.
       if (isNew)
         addReply(bookkeeping, session, isQuery && !scope.isSkipped ? null : (reply ?? null))
@@ -254,14 +267,16 @@ export class Machine<State> {
       if (!isAwaited) continue
       const explained = reply && explainSuspect(reply, sent[index] ?? call, call)
       isPostponed ||= explained === retryReply
-      const fits = hasRoom || (!isQuery && (reply?.length ?? 0) <= smallReplyBytes)
+      const length = reply?.length ?? 0
+      const fits =
+        hasRoom || (!isQuery && length <= Math.max(smallReplyBytes, spareBytes * shareOfSpare))
       replies.push((fits ? explained : undefined) ?? (isQuery ? retryReply : this.#evicted()))
       // The rest may be endless too, so they wait for a later turn.
       if (isQuery && scope.run.faults.at(-1)?.code === 'ERR_HOTPAIR_SUSPECT') queryBytes = -1
-      if (fits) bytes += reply?.length ?? 0
-      else if (!isQuery) omitted = [...(omitted ?? []), index]
+      if (hasRoom) bytes += length
+      else if (fits) spareBytes -= length
     }
-    return { type: 'replies', replies, faults: scope.run.faults, isPostponed, omitted }
+    return { type: 'replies', replies, faults: scope.run.faults, isPostponed }
   }
 
   #run(

@@ -13,7 +13,7 @@ import {
 import { type ShedReason, shedReasons } from '../../../calls/queueing.js'
 import type { ClockPort } from '../../../ports/clock.js'
 import { Deque } from '../../../util/deque.js'
-import type { Answer } from '../../replicated/machine.js'
+import type { Answer, Replied } from '../../replicated/machine.js'
 import type { CallCosts } from '../call-costs.js'
 import type { Measured, Submitter } from '../submissions.js'
 import type { Load } from './load.js'
@@ -177,6 +177,10 @@ export class Entry implements Submitter {
     this.deadline = now + timeoutMs
   }
 
+  get isLocal(): boolean | undefined {
+    return this.#inbox.owner.isLocal
+  }
+
   hasCalls(): this is CallsEntry {
     return this.request.type === 'calls'
   }
@@ -201,7 +205,8 @@ export class Entry implements Submitter {
     if (!this.reason && this.hasCalls())
       load.resent.end(this, answer.type === 'replies' ? answer.replies : [], tookMs)
     const { waitedMs, kept = '' } = this
-    const hasFailure = answer.type === 'replies' && answer.replies.some(isFailure)
+    const replied = answer.type === 'gap' ? answer.before : answer
+    const hasFailure = replied?.type === 'replies' && replied.replies.some(isFailure)
     this.#inbox.owner.onAnswer(hasFailure ? this.#explain(answer) : answer, this.#settled, {
       hasFailure,
       submittedAt,
@@ -219,8 +224,14 @@ export class Entry implements Submitter {
 
   /** Replaces the replies of placeholders, including those that the peer submitted for these calls. */
   #explain(answer: Answer): Answer {
-    if (answer.type !== 'replies' || !this.hasCalls() || !answer.replies.some(shedReasonOf))
-      return answer
+    if (answer.type === 'gap' && answer.before)
+      return { ...answer, before: this.#explainReplies(answer.before) }
+    return answer.type === 'replies' ? this.#explainReplies(answer) : answer
+  }
+
+  /** Replaces the replies of placeholders, including those that the peer submitted for these calls. */
+  #explainReplies(answer: Replied): Replied {
+    if (!this.hasCalls() || !answer.replies.some(shedReasonOf)) return answer
     const { parts, knowsShedding } = this.#inbox
     const { calls } = this.request
     const replies = answer.replies.map((reply, at) => {
