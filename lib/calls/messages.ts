@@ -181,8 +181,8 @@ export type QueueRequest =
     }
   /** It has sent all its unanswered calls to another member. */
   | { readonly type: 'leave' }
-  /** How many calls it has shed without sending them. */
-  | ({ readonly type: 'shed' } & Readonly<Record<ShedReason, number>>)
+  /** How many calls it has shed without sending them, and how many were aborted after `maxPromptWaitMs`. */
+  | ({ readonly type: 'shed' } & Readonly<Record<ShedReason | 'abandoned', number>>)
 
 export type Request =
   | QueueRequest
@@ -344,8 +344,10 @@ function readOtherRequest(type: number, fields: FieldReader): Request {
     }
     case requestTypes.leave:
       return { type: 'leave' }
-    case requestTypes.shed:
-      return { type: 'shed', refused: fields.count(), dropped: fields.count() }
+    case requestTypes.shed: {
+      const [refused, dropped] = [fields.count(), fields.count()]
+      return { type: 'shed', refused, dropped, abandoned: fields.countOrZero() }
+    }
     case requestTypes.unsubscribe:
       return { type: 'unsubscribe', id: fields.count() }
     default:

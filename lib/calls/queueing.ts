@@ -19,6 +19,11 @@ export const shedErrors: Readonly<Record<ShedReason, { code: ErrorCode; text: st
 
 /** The most that the time between two answers counts. */
 const maxGapMs = 250
+/**
+ * A caller that aborts after a longer wait behind other calls has probably timed out. One that aborts
+ * sooner has lost interest, as a search box does at each key. One slow call counts less than this.
+ */
+export const maxPromptWaitMs: number = maxGapMs + 50
 /** Covers jitter and the answer's way back. */
 const minMarginMs = 30
 export const maxMarginMs = 1_000

@@ -352,6 +352,7 @@ export class ServiceClient implements Client {
           seq: 0,
           waitsSince: now,
           queuedAt: 0,
+          waitedMs: 0,
           batch: 0,
           inFlight: 0,
           isWithdrawn: false,

@@ -5,7 +5,13 @@
 
 import type { Codec } from '../calls/codec.js'
 import { callKinds, maxPendingCalls, requestTypes, statusIntervalMs } from '../calls/messages.js'
-import { OverloadDetector, QueueClock, type ShedReason, shedReasons } from '../calls/queueing.js'
+import {
+  maxPromptWaitMs,
+  OverloadDetector,
+  QueueClock,
+  type ShedReason,
+  shedReasons,
+} from '../calls/queueing.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
 import type { CallWindow } from './call-window.js'
@@ -44,7 +50,7 @@ export class Pacer {
   /** How long the last answered call waited at the member. */
   #memberWaitMs = 0
   #sweptAt = 0
-  #unreported = { refused: 0, dropped: 0 }
+  #unreported = { refused: 0, dropped: 0, abandoned: 0 }
   #report: Timer | undefined
   #resends = 0
   #bestScore = 0
@@ -64,6 +70,7 @@ export class Pacer {
   onQueued(call: PendingCall): void {
     call.batch = call.http ? Number.NaN : this.#batch
     call.queuedAt = this.#queueClock.read(call.waitsSince)
+    call.waitedMs = 0
   }
 
   endBatch(): void {
@@ -84,6 +91,7 @@ export class Pacer {
   onNumbered(call: PendingCall, inFlight: number, now: number): void {
     if (!call.http) this.#begunBatch = call.batch
     call.inFlight = inFlight
+    call.waitedMs += this.#waitOf(call, now)
     call.waitsSince = now
     call.queuedAt = this.#queueClock.read(now)
   }
@@ -127,9 +135,15 @@ export class Pacer {
   }
 
   /** The member's status includes the calls that are shed here. */
-  onShed(reason: ShedReason): void {
+  onShed(reason: ShedReason | 'abandoned'): void {
     this.#unreported[reason] += 1
     this.#report ??= this.#options.clock.setTimer(millis(statusIntervalMs), this.#sendReport)
+  }
+
+  /** The member cannot see the part of the wait that was spent here. */
+  onAborted(call: PendingCall): void {
+    const waitedMs = call.waitedMs + this.#waitOf(call, this.#options.clock.now())
+    if (waitedMs > maxPromptWaitMs) this.onShed('abandoned')
   }
 
   /** Calls go over another connection. A failover, which raises the score, is never delayed. */
@@ -168,9 +182,9 @@ export class Pacer {
   }
 
   readonly #sendReport = (): void => {
-    const { refused, dropped } = this.#unreported
-    if (this.#tell([requestTypes.shed, refused, dropped]))
-      this.#unreported = { refused: 0, dropped: 0 }
+    const { refused, dropped, abandoned } = this.#unreported
+    if (this.#tell([requestTypes.shed, refused, dropped, abandoned]))
+      this.#unreported = { refused: 0, dropped: 0, abandoned: 0 }
     this.#report = undefined
   }
 

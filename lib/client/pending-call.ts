@@ -72,6 +72,8 @@ export interface PendingCall extends EncodedCall {
   /** When it was made or, later, numbered: on the monotonic clock, and on the `QueueClock`. */
   waitsSince: number
   queuedAt: number
+  /** How long it had waited behind others before `waitsSince`. */
+  waitedMs: number
   /** Equal for calls that were made together. */
   batch: number
   /** The calls that were unanswered when it was numbered. */

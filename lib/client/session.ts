@@ -415,6 +415,7 @@ export class Session {
 
   #abort(call: PendingCall): void {
     const window = [this.#logged, this.#reads].find((each) => each.hasSent(call))
+    if (call.ticket === undefined && !this.#parking.calls.has(call)) this.#pacer.onAborted(call)
     if (window) this.#pacer.withdraw(window, call, 'dropped')
     if (window && call.http?.outlivesAbort) return
     this.#fail(call, givenUp(call, 'ERR_HOTPAIR_ABORTED', 'was aborted', call.signal?.reason))
@@ -475,7 +476,7 @@ export class Session {
       ...{ signal: undefined, resolve: ignore, reject: ignore },
       ...{ sends: 0, isSettled: false, isAnswered: false, ticket: undefined, joint: undefined },
       ...{ http: undefined, seq: 0, waitsSince: 0, queuedAt: 0, batch: 0, inFlight: 0 },
-      ...{ stage: undefined, callNo: 0, isWithdrawn: false },
+      ...{ stage: undefined, callNo: 0, waitedMs: 0, isWithdrawn: false },
     })
   }
 

@@ -4,15 +4,16 @@
 import { defineService } from 'hotpair/service'
 import { simulateService } from 'hotpair/testing'
 import t from 'tap'
+import { Gateway } from '#lib/service/gateway/gateway.js'
 import { failureOf } from './support.js'
 
 const workMs = 25
 
 /** A call takes its time only at its first run, because both members share one virtual clock. */
-async function start(strict: boolean) {
+async function start(strict: boolean, ms = workMs) {
   const runs: number[] = []
   const work = (id: number) => {
-    if (!runs.includes(id)) pair.clock.spend(workMs)
+    if (!runs.includes(id)) pair.clock.spend(ms)
     runs.push(id)
   }
   const service = defineService({
@@ -155,5 +156,85 @@ for (const strict of [true, false]) {
     await pair.call('call', 2)
     t.equal(await pair.run(client.query('query', 1)), 1)
     t.same([...runs], [1, 2, 1])
+  })
+}
+
+/** `advance` also notes whether a member shows the problem `overloaded`. */
+function watchStatus(t, pair) {
+  const gateways = new Set<Gateway>()
+  const { accept } = Gateway.prototype
+  t.capture(Gateway.prototype, 'accept', function (...args) {
+    gateways.add(this)
+    return accept.apply(this, args)
+  })
+  const seen = {
+    isOverloaded: false,
+    dropped: () => [...gateways].reduce((sum, { status }) => sum + status.shed.dropped, 0),
+    async advance(ms: number) {
+      await pair.advance(ms)
+      seen.isOverloaded ||= [...gateways].some(({ problems }) => problems.overloaded)
+    },
+  }
+  return seen
+}
+
+/** Makes queries at three times the capacity for 3 s, and aborts each after half a second. */
+async function abortLate(pair, seen, clientCount: number) {
+  const clients = Array.from({ length: clientCount }, () => pair.connect())
+  const [controllers, startedAt, everyMs] = [[], pair.nowMs, workMs / 3]
+  for (let abortedCount = 0; pair.nowMs < startedAt + 3_000; await seen.advance(5)) {
+    while (controllers.length * everyMs < pair.nowMs - startedAt) {
+      const id = controllers.push(new AbortController()) - 1
+      const { signal } = controllers[id]
+      void failureOf(clients[id % clientCount].query('query', id, { signal }))
+    }
+    while (abortedCount * everyMs + 500 < pair.nowMs - startedAt)
+      controllers[abortedCount++].abort()
+  }
+}
+
+for (const ms of [workMs, 400]) {
+  t.test(`a search box with a query of ${ms} ms is no overload`, async (t) => {
+    const { pair, runs } = await start(true, ms)
+    const seen = watchStatus(t, pair)
+    const client = pair.connect()
+    // Each round stands for the keys that are typed while one query runs.
+    for (let round = 0; round < 12; round += 1) {
+      const [controller, runCount] = [new AbortController(), runs.length]
+      const { signal } = controller
+      for (let key = 0; key < 8; key += 1)
+        void failureOf(client.query('query', 8 * round + key, { signal }))
+      await pair.until(() => runs.length > runCount)
+      controller.abort()
+      await seen.advance(100)
+    }
+    t.ok(seen.dropped() >= 10, 'its calls count as dropped')
+    t.notOk(seen.isOverloaded)
+  })
+}
+
+t.test('a batch that is aborted after a long wait is no overload', async (t) => {
+  const { pair } = await start(true)
+  const seen = watchStatus(t, pair)
+  const [client, controller] = [pair.connect(), new AbortController()]
+  const { signal } = controller
+  for (let id = 0; id < 100; id += 1) void failureOf(client.query('query', id, { signal }))
+  await seen.advance(800)
+  controller.abort()
+  for (let step = 0; step < 20; step += 1) await seen.advance(100)
+  t.ok(seen.dropped() >= 10)
+  t.notOk(seen.isOverloaded)
+})
+
+for (const clientCount of [1, 150]) {
+  t.test(`${clientCount} clients that time out by their signals are an overload`, async (t) => {
+    const { pair } = await start(false)
+    const seen = watchStatus(t, pair)
+    await abortLate(pair, seen, clientCount)
+    t.ok(seen.isOverloaded)
+    await pair.advance(10_000)
+    seen.isOverloaded = false
+    await seen.advance(1)
+    t.notOk(seen.isOverloaded, 'it ends')
   })
 }

@@ -10,7 +10,7 @@ import {
   type QueueRequest,
   type Request,
 } from '../../../calls/messages.js'
-import { type ShedReason, shedReasons } from '../../../calls/queueing.js'
+import { maxPromptWaitMs, type ShedReason, shedReasons } from '../../../calls/queueing.js'
 import type { ClockPort } from '../../../ports/clock.js'
 import { Deque } from '../../../util/deque.js'
 import type { Answer, Replied } from '../../replicated/machine.js'
@@ -79,6 +79,7 @@ export class Inbox {
     else if (request.type === 'shed') {
       for (const reason of shedReasons)
         this.parts.load.count(reason, Math.min(request[reason], maxReported))
+      this.parts.load.onAbandoned(request.abandoned)
     } else {
       this.#entries.push(new Entry(this, { request, data }, this.#timeoutMs))
       this.parts.load.backlog += 1
@@ -137,9 +138,18 @@ export class Inbox {
       if (!entry?.hasCalls() || entry.request.session !== session) continue
       const { first, calls } = entry.request
       if (seq < first || seq >= first + calls.length) continue
+      // A client withdraws a call as dropped only if its caller has aborted it.
+      if (reason === 'dropped') this.#onAborted(entry, seq)
       if (++entry.withdrawnCount === calls.length) entry.reason = reason
       return
     }
+  }
+
+  #onAborted(entry: Entry, seq: number): void {
+    const { load } = this.parts
+    entry.aborted ??= new Set()
+    entry.aborted.add(seq)
+    if (load.queueClock.since(entry.queuedAt) > maxPromptWaitMs) load.onAbandoned(1)
   }
 }
 
@@ -157,6 +167,8 @@ export class Entry implements Submitter {
   readonly deadline: number
   waitedMs = 0
   withdrawnCount = 0
+  /** The numbers of the calls that their callers have aborted. */
+  aborted: Set<number> | undefined
   /** Set if its calls do not run. */
   reason: ShedReason | undefined
   /** The reply of an earlier run of its query. */
@@ -222,7 +234,6 @@ export class Entry implements Submitter {
     this.#inbox.owner.onLost()
   }
 
-  /** Replaces the replies of placeholders, including those that the peer submitted for these calls. */
   #explain(answer: Answer): Answer {
     if (answer.type === 'gap' && answer.before)
       return { ...answer, before: this.#explainReplies(answer.before) }
@@ -233,11 +244,14 @@ export class Entry implements Submitter {
   #explainReplies(answer: Replied): Replied {
     if (!this.hasCalls() || !answer.replies.some(shedReasonOf)) return answer
     const { parts, knowsShedding } = this.#inbox
-    const { calls } = this.request
+    const { calls, first } = this.request
     const replies = answer.replies.map((reply, at) => {
       const reason = shedReasonOf(reply)
       if (reason === undefined || this.kept !== undefined) return this.kept ?? reply
-      parts.load.count(reason, 1)
+      // A client resends a call that it has given up as `cancel`.
+      const isUnwanted = this.aborted?.has(first + at) || calls[at]?.kind === callKinds.cancel
+      if (isUnwanted) parts.load.countAborted()
+      else parts.load.count(reason, 1)
       return shedReply(calls[at]?.name ?? '', reason, knowsShedding)
     })
     return { ...answer, replies }

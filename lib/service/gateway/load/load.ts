@@ -12,6 +12,8 @@ const strictQueueMs = 1_000
 const quietMs = 5_000
 /** A few callers may give up for reasons of their own. */
 const minDropped = 10
+/** One signal may abort a whole batch, which the client and the member both note within this time. */
+const minAbandoningMs = 1_000
 /** An answer this recent shows that the member reaches the pair. */
 const progressMs = 250
 
@@ -38,6 +40,8 @@ export class Load {
   /** In the current overload. */
   #recent = { refused: 0, dropped: 0 }
   #endsAt = 0
+  /** The calls that were aborted after a long wait, with less than `quietMs` between them. */
+  #abandoned = { count: 0, firstAt: 0, lastAt: Number.NEGATIVE_INFINITY }
 
   constructor({ clock, maxQueueMs, service }: LoadOptions) {
     const isStrict = 'isStrict' in service && service.isStrict
@@ -58,8 +62,14 @@ export class Load {
 
   get problems(): ProblemMessages {
     const { refused, dropped } = this.#recent
-    if (this.#clock.now() >= this.#endsAt || (refused === 0 && dropped < minDropped)) return {}
-    const fate = refused > 0 ? 'are refused (maxQueueMs)' : 'are given up before they start'
+    const { count, firstAt, lastAt } = this.#abandoned
+    const now = this.#clock.now()
+    const isShedding = now < this.#endsAt && (refused > 0 || dropped >= minDropped)
+    const isAbandoned =
+      now < lastAt + quietMs && count >= minDropped && lastAt - firstAt >= minAbandoningMs
+    if (!isShedding && !isAbandoned) return {}
+    const isRefusing = isShedding && refused > 0
+    const fate = isRefusing ? 'are refused (maxQueueMs)' : 'are given up before they start'
     return { overloaded: `calls arrive faster than they are answered, and some ${fate}` }
   }
 
@@ -80,5 +90,21 @@ export class Load {
     this.#endsAt = now + quietMs
     this.#recent[reason] += calls
     this.shed[reason] += calls
+  }
+
+  /** A call has not run because its caller has aborted it. That alone is no sign of overload. */
+  countAborted(): void {
+    this.shed.dropped += 1
+  }
+
+  /** Callers have aborted `calls` after `maxPromptWaitMs` behind others. */
+  onAbandoned(calls: number): void {
+    if (calls === 0) return
+    const now = this.#clock.now()
+    const { count, firstAt, lastAt } = this.#abandoned
+    this.#abandoned =
+      now < lastAt + quietMs
+        ? { count: count + calls, firstAt, lastAt: now }
+        : { count: calls, firstAt: now, lastAt: now }
   }
 }
