@@ -6,8 +6,9 @@ import { hotpair } from '../../support/processes.js'
 import { eventually } from '../../support/timing.js'
 import { plain } from '../0.2.0/support.js'
 import { outcomeOf, tokenOf } from '../0.3.0/support.js'
+import { foldersOf, type Site, tablesOf } from '../site.js'
 import { linesOf } from '../support.js'
-import { clientOf, expected, faultsOf, foldersOf, openSite, type Site, tablesOf } from './site.js'
+import { clientOf, expected, faultsOf, openSite } from './site.js'
 
 /** The stored keys of every kind, in their order. */
 const keys = [

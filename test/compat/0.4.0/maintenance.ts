@@ -2,8 +2,9 @@
 
 import type { Test } from 'tap'
 import { eventually } from '../../support/timing.js'
+import { tablesOf } from '../site.js'
 import { linesOf } from '../support.js'
-import { clientOf, expected, faultsOf, openSite, tablesOf } from './site.js'
+import { clientOf, expected, faultsOf, openSite } from './site.js'
 
 const keys = Array.from({ length: 600 }, (_, key) => key)
 const prices = keys.map((key) => [key, { price: 100 * (600 - key), note: 'from version 1' }])

@@ -93,7 +93,7 @@ export async function settingsFiles(t: Test): Promise<void> {
   await recordCommand(t, 'dev without its module', 'dev none.mjs')
 }
 
-async function openDev(t: Test, module: string, ...flags: string[]) {
+export async function openDev(t: Test, module: string, ...flags: string[]) {
   const run = start(t, ['dev', module, '--json', '--port', '0', ...flags])
   /** Resolves with the next line of this type after `act`. */
   const answerTo = (act: () => unknown, type: string) => {

@@ -6,13 +6,14 @@ import { join } from 'node:path'
 import t from 'tap'
 import { ids } from '../../support/process-pair.js'
 import { hotpair } from '../../support/processes.js'
+import { enterData, foldersOf } from '../site.js'
 import { jsonLines, outputOf } from '../support.js'
 import { assertContent, assertWholeSite } from './content.js'
 import { assertMaintenanceEnds } from './maintenance.js'
-import { clientOf, enterData, expected, foldersOf, openDev, prepareSite } from './site.js'
+import { clientOf, expected, openDev, prepareSite } from './site.js'
 import { release } from './support.js'
 
-enterData()
+enterData(release)
 
 t.test('a rewrite and an index build continue from a snapshot', (t) =>
   assertMaintenanceEnds(t, { STORAGE_B: 'works/closed' }),
