@@ -9,6 +9,7 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { freePort } from '../free-port.js'
 import { hotpair } from '../support/processes.js'
@@ -57,3 +58,12 @@ export const jsonLines = (text) => (text.match(/^\{.*\n/gm) ?? []).map((line) =>
 /** The JSON lines of this type that these processes have printed so far. */
 export const linesOf = (runs, type) =>
   runs.flatMap(({ out }) => jsonLines(out)).filter((line) => line.type === type)
+
+/** An ISO time after each call that has been answered, and before any later call. */
+export async function nextMoment(): Promise<string> {
+  // A member's clock has its own origin, and may differ from this one by a few milliseconds.
+  await sleep(100)
+  const at = new Date().toISOString()
+  await sleep(100)
+  return at
+}

@@ -75,25 +75,12 @@ t.test('all facts of the chart of 0.3.0 hold', { skip }, async (t) => {
   t.same(missingFacts('0.3.0'), [])
 })
 
-t.test('all facts of the chart of 0.4.0 hold', { skip }, async (t) => {
+const monitored = { image: 'image:1', module: 'module.mjs', prometheus: { enabled: true } }
+
+/** Replaces the facts with the objects that these values give, and the alerts of `least`. */
+function recordVariants(variants: Record<string, object>): void {
   facts.clear()
-  const least = { image: 'image:1', module: 'module.mjs', prometheus: { enabled: true } }
-  const all = {
-    ...least,
-    serviceAccountName: 'own-account',
-    automountServiceAccountToken: true,
-    podLabels: { team: 'own-team' },
-    members: { stopDelaySeconds: 77 },
-    service: { ipFamilyPolicy: 'RequireDualStack' },
-    settings: { memoryLimitBytes: 770_000_000, service: { maxQueueMs: 770 } },
-  }
-  const ipv4 = {
-    ...least,
-    ipv6: false,
-    members: { stopDelaySeconds: 0 },
-    service: { ipFamilyPolicy: 'SingleStack' },
-  }
-  for (const [label, values] of Object.entries({ least, all, ipv4 })) {
+  for (const [label, values] of Object.entries(variants)) {
     const file = writeJson('values.json', values)
     const args = ['--namespace', 'shop', '--kube-version', '1.34.0', '--values', file]
     for (const object of Object.values(objectsOf('bank', args))) {
@@ -103,5 +90,35 @@ t.test('all facts of the chart of 0.4.0 hold', { skip }, async (t) => {
         facts.add(`alert ${alert}: ${labels?.severity}`)
     }
   }
+}
+
+t.test('all facts of the chart of 0.4.0 hold', { skip }, async (t) => {
+  const all = {
+    ...monitored,
+    serviceAccountName: 'own-account',
+    automountServiceAccountToken: true,
+    podLabels: { team: 'own-team' },
+    members: { stopDelaySeconds: 77 },
+    service: { ipFamilyPolicy: 'RequireDualStack' },
+    settings: { memoryLimitBytes: 770_000_000, service: { maxQueueMs: 770 } },
+  }
+  const ipv4 = {
+    ...monitored,
+    ipv6: false,
+    members: { stopDelaySeconds: 0 },
+    service: { ipFamilyPolicy: 'SingleStack' },
+  }
+  recordVariants({ least: monitored, all, ipv4 })
   t.same(missingFacts('0.4.0'), [])
+})
+
+t.test('all facts of the chart of 0.5.0 hold', { skip }, async (t) => {
+  const archive = { url: 's3://bucket/bank', keepDays: 7 }
+  const all = {
+    ...monitored,
+    secrets: { archive: 'own-archive' },
+    settings: { storage: { archive }, operator: { rows: 'read' } },
+  }
+  recordVariants({ least: monitored, all })
+  t.same(missingFacts('0.5.0'), [])
 })
