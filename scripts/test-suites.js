@@ -165,9 +165,16 @@ export const suites = {
         .map(jobOf),
       command('checkout with 30 kills', 'build-dev/test/examples/checkout.test.js 30'),
       command('a service with 30 faults', 'build-dev/test/process/service.test.js 30'),
+      ...['0.4.0', '0.5.0'].map((release) =>
+        command(
+          `a rolling upgrade from ${release}`,
+          `build-dev/test/process/former-service.test.js ${release}`,
+        ),
+      ),
+      command('tables beside 0.5.0', 'build-dev/test/process/former-tables.test.js 0.5.0'),
       command(
-        'a rolling upgrade from 0.4.0',
-        'build-dev/test/process/former-service.test.js 0.4.0',
+        'crashes and exports beside 0.5.0',
+        'build-dev/test/process/former-changes.test.js all',
       ),
       command('1,000 viewers over HTTP', 'build-dev/test/process/viewers.test.js 1'),
       command('Firefox behind nginx', 'build-dev/test/examples/nginx.test.js firefox'),

@@ -1,6 +1,6 @@
 // suite: integration, alone
 /**
- * Release 0.4.0 (member a) and this build (member b) serve one service with tables. For another
+ * A release (member a) and this build (member b) serve one service with tables. For another
  * service, put its module in `programs`, and add a test that opens a `MixedPair` with it.
  */
 
@@ -13,6 +13,9 @@ import { ids, peerOf } from '../support/process-pair.js'
 import { eventually } from '../support/timing.js'
 import { skip } from './former.js'
 import { MixedPair } from './mixed-pair.js'
+
+/** The full suite names a further release as the argument. */
+const release = process.argv[2] ?? '0.4.0'
 
 const byId = (one, other) => (one.id < other.id ? -1 : 1)
 /** The order of each index. Equal rows stay in the order of their keys. */
@@ -109,8 +112,8 @@ const grouped = { INDEXES: 'id,group' }
 const second = { INDEXES: 'id,group,at', VERSION: '2' }
 const third = { ...second, VERSION: '3' }
 
-t.test('0.4.0 and this build share a service with tables', { skip }, async (t) => {
-  const pair = await MixedPair.open(t, { release: '0.4.0', module: 'entries.js' })
+t.test(`${release} and this build share a service with tables`, { skip }, async (t) => {
+  const pair = await MixedPair.open(t, { release, module: 'entries.js' })
   const model = new Model(pair, [await pair.connect('a', ids), await pair.connect('b', ids)])
   const untilIndexed = (name: string) =>
     pair.untilTable('entries', ({ indexes }) =>
@@ -125,11 +128,11 @@ t.test('0.4.0 and this build share a service with tables', { skip }, async (t) =
   const emptyDisk = (id: MemberId) =>
     rmSync(join(pair.processes.diskOf(id), 'storage'), { recursive: true })
   const steps = {
-    async '0.4.0 serves'(t: Test) {
+    async 'the release serves'(t: Test) {
       await model.trade(t, firstRows)
       await model.assertHolds(t, 'a', first)
     },
-    async 'this build takes over, fills the disk of 0.4.0 and builds its index'(t: Test) {
+    async 'this build takes over, fills the disk of the release and builds its index'(t: Test) {
       await model.failOver(t, 'a')
       emptyDisk('a')
       pair.start('a', { env: grouped })
@@ -137,7 +140,7 @@ t.test('0.4.0 and this build share a service with tables', { skip }, async (t) =
       await model.trade(t)
       await model.assertHolds(t, 'b', first)
     },
-    async '0.4.0 takes over, fills the disk of this build and builds its index'(t: Test) {
+    async 'the release takes over, fills the disk of this build and builds its index'(t: Test) {
       await model.failOver(t, 'b')
       emptyDisk('b')
       pair.start('b', { env: second })
@@ -151,7 +154,7 @@ t.test('0.4.0 and this build share a service with tables', { skip }, async (t) =
       await model.trade(t)
       await model.assertHolds(t, 'b', second)
     },
-    async '0.4.0 restarts on that rewrite, and rewrites the rows again'(t: Test) {
+    async 'the release restarts on that rewrite, and rewrites the rows again'(t: Test) {
       await pair.deploy('a', { env: third })
       await pair.switchTo('a')
       await untilRewritten(third)
@@ -167,8 +170,8 @@ t.test('0.4.0 and this build share a service with tables', { skip }, async (t) =
   for (const [name, step] of Object.entries(steps)) if (t.passing()) await t.test(name, step)
 })
 
-t.test('0.4.0 follows a primary that keeps work, and takes it over', { skip }, async (t) => {
-  const pair = await MixedPair.open(t, { release: '0.4.0', module: 'full-tables.js' })
+t.test(`${release} follows a primary that keeps work, and takes it over`, { skip }, async (t) => {
+  const pair = await MixedPair.open(t, { release, module: 'full-tables.js' })
   const client = await pair.connect('b', ids)
   await pair.switchTo('b')
   await client.call('fill')

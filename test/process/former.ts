@@ -36,7 +36,7 @@ export function installFormer(version: keyof typeof releases): string {
   return join(folder, 'node_modules/hotpair/dist')
 }
 
-/** A file of `programs`, by default that of a `Driver`, importing this release. */
+/** A file of `programs` or a kept module of this release, importing it. By default that of a `Driver`. */
 export const formerProgram = (version: keyof typeof releases, name = 'member.js'): string =>
   join(installFormer(version), '../../../programs', name)
 
@@ -51,4 +51,7 @@ function unpack(version: keyof typeof releases, folder: string): void {
   for (const name of dependencies)
     symlinkSync(join(root, 'node_modules', name), join(modules, name))
   cpSync(dirname(program), join(folder, 'programs'), { recursive: true })
+  const own = join(kept, version)
+  for (const name of existsSync(own) ? readdirSync(own) : [])
+    if (name.endsWith('.mjs')) cpSync(join(own, name), join(folder, 'programs', name))
 }

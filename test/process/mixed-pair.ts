@@ -1,6 +1,6 @@
 /** A service with storage and a witness, whose member a runs a kept release, and b this build. */
 
-import { join } from 'node:path'
+import { basename, join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import type { MemberId } from 'hotpair'
 import { connect } from 'hotpair/client'
@@ -13,7 +13,10 @@ import { formerProgram, installFormer, type releases } from './former.js'
 
 interface Options {
   readonly release: keyof typeof releases
-  /** The service's file in `programs`. It may import hotpair, and the files beside it. */
+  /**
+   * The service's file in `programs`, or the path of a module that is kept with the release. It may
+   * import hotpair, and the files beside it.
+   */
   readonly module: string
   /** Replace those of the pair's settings. */
   readonly settings?: Record<string, unknown>
@@ -57,10 +60,14 @@ export class MixedPair {
     const { module, env } = Object.assign(this.#deployed[id], changes)
     const isFormer = id === 'a'
     this.processes.module = isFormer
-      ? formerProgram(this.#release, module)
-      : fileURLToPath(new URL(`programs/${module}`, import.meta.url))
-    const program = isFormer ? join(installFormer(this.#release), 'cli/main.js') : cli
-    this.processes.start(id, { program, env })
+      ? formerProgram(this.#release, basename(module))
+      : resolve(fileURLToPath(new URL('programs', import.meta.url)), module)
+    this.processes.start(id, { program: this.commandLineOf(id), env })
+  }
+
+  /** The `hotpair` program of the same build as member `id`. */
+  commandLineOf(id: MemberId): string {
+    return id === 'a' ? join(installFormer(this.#release), 'cli/main.js') : cli
   }
 
   /** Stops a member cleanly, and starts it with these changes. */
