@@ -27,6 +27,7 @@ const baseOptions = async () => ({
   warmup: false,
   keeper: false,
 })
+const aloneOptions = async () => ({ ...(await baseOptions()), ...aloneTiming, onLoss: 'go' })
 
 export function packageFile(): void {
   const { peerDependenciesMeta } = createRequire(import.meta.url)('hotpair/package.json')
@@ -80,7 +81,7 @@ async function definitions(released: readonly string[]): Promise<void> {
 }
 
 export async function problems(t: Test): Promise<void> {
-  const base = { ...(await baseOptions()), ...aloneTiming, onLoss: 'go' }
+  const base = await aloneOptions()
   const indexes = { id: { fields: ['id'], unique: true } }
   const first = await openService(
     { ...anything, tables: { former: table(), rows: table({ indexes }) } },
@@ -92,26 +93,32 @@ export async function problems(t: Test): Promise<void> {
   })
   await first.close()
 
-  // The archive's folder cannot be created below a file.
-  const archive = { url: pathToFileURL(`${writeText('blocked', '')}/archive`) }
   const expires = { field: 'until', onExpire: () => JSON.parse('') }
   const server = await openService(
     { commands: {}, tables: { rows: table({ expires }) } },
-    { ...base, storage: { folder: 'warned', archive } },
+    { ...base, storage: { folder: 'warned' } },
   )
   t.teardown(() => server.close())
   const member = recordFaults(server.member)
-  for (const kind of [
-    'table-undeclared',
-    'index-undeclared',
-    'expiry-overdue',
-    'archive-failing',
-  ]) {
-    await eventually(() => member.status().problems.some((each) => each.kind === kind), kind)
-    facts.add(`problem ${kind}`)
-  }
-  await untilFact('fault ERR_HOTPAIR_ARCHIVE')
+  for (const kind of ['table-undeclared', 'index-undeclared', 'expiry-overdue'])
+    await recordProblem(member, kind)
   await operatorOptions(member)
+}
+
+/** Too slow for the quick suite, because `close` waits 5 s for such an archive. */
+export async function failingArchive(t: Test): Promise<void> {
+  // The archive's folder cannot be created below a file.
+  const archive = { url: pathToFileURL(`${writeText('blocked', '')}/archive`) }
+  const storage = { folder: 'unarchived', archive }
+  const server = await openService(empty, { ...(await aloneOptions()), storage })
+  t.teardown(() => server.close())
+  await recordProblem(recordFaults(server.member), 'archive-failing')
+  await untilFact('fault ERR_HOTPAIR_ARCHIVE')
+}
+
+async function recordProblem(member, kind: string): Promise<void> {
+  await eventually(() => member.status().problems.some((each) => each.kind === kind), kind)
+  facts.add(`problem ${kind}`)
 }
 
 async function operatorOptions(member): Promise<void> {

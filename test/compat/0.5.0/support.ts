@@ -12,12 +12,12 @@ export const desk = `${release}desk.mjs`
 /** Small Standard Schemas. */
 export const schemas = await import(pathToFileURL(`${release}schema.mjs`).href)
 
-/** These facts of surface.json need processes of the command line. */
-export function isOfCommands(fact: string): boolean {
+/** These facts of surface.json need processes of the command line, or a failing archive. */
+export function isSlow(fact: string): boolean {
   const starts = [
-    /^(hotpair|HTTP|POST|event|metric|the) |^\/|^GET \/rows\?|^OperatorClient/,
+    /^(hotpair|HTTP|POST|event|fault|metric|the) |^\/|^GET \/rows\?|^OperatorClient/,
     /^an? (failed|accepted|live|switchover) /,
-    /^problem (clients-refused|migrate-failed|rehearsal-failed|work-kept)/,
+    /^problem (archive-failing|clients-refused|migrate-failed|rehearsal-failed|work-kept)/,
   ]
   return starts.some((start) => start.test(fact))
 }

@@ -4,9 +4,9 @@
 import t from 'tap'
 import { assertFacts } from '../facts.js'
 import { entryPoints } from '../probe-library.js'
-import * as library from './probe-library.js'
+import { options, packageFile, problems } from './probe-library.js'
 import * as tables from './probe-tables.js'
-import { isOfCommands } from './support.js'
+import { isSlow } from './support.js'
 
-const probes = { entryPoints, ...library, ...tables }
-assertFacts(t, '0.5.0', [probes], (fact) => !isOfCommands(fact))
+const probes = { entryPoints, packageFile, options, problems, ...tables }
+assertFacts(t, '0.5.0', [probes], (fact) => !isSlow(fact))
