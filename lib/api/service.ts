@@ -56,8 +56,11 @@ export interface StartOptions {
   readonly key?: string | undefined
 }
 
-/** What a bound `ctx.start` gets as the callback of `map` or `forEach`. */
-type IgnoredIndex = number & { readonly key?: never }
+/**
+ * What a bound `ctx.start` gets as the callback of `map` or `forEach`. It describes a number as an
+ * object, so that a wrapper can spread its options.
+ */
+type IgnoredIndex = { readonly key?: never; toFixed(): string }
 
 type ErrorParameters<Data> = undefined extends Data
   ? [data?: Data, message?: string]
@@ -228,6 +231,18 @@ export interface BrokerMessage {
 /** As a method, it leaves the variance of `State` as it is for the other hooks. */
 type Transact<State> = { atomic(state: State, run: () => void): unknown }['atomic']
 
+/** Its parameters restrict nothing. */
+type Types<_Of, _Context> = { readonly isOnlyType?: true }
+
+/**
+ * Lets the compiler infer these from an intersection with a `Service`. A spread copies no method of a
+ * class, so a variant of a service may have other declarations.
+ */
+declare class WithTypes<Of, Context> {
+  /** Only a type. */
+  types?(): Types<Of, Context>
+}
+
 /** A replicated state with the functions that clients may call (docs/SERVICES.md). */
 export interface Service<
   State,
@@ -236,7 +251,11 @@ export interface Service<
   Of extends AnyDeclarations = Declarations,
   Context = CommandContext,
   Atomic = boolean,
-> extends Partial<Omit<AppHooks<NoInfer<State>>, 'process'>> {
+  // A program may read `compatibility` as one of the values that its release had. So only the functions
+  // that take a service give it a type.
+  Release = Unchecked,
+> extends Partial<Omit<AppHooks<NoInfer<State>>, 'process'>>,
+    WithTypes<Of, Context> {
   /** Returns the initial state of a new history. Changed code also calls it to check a state. */
   readonly init: () => State
   /**
@@ -251,10 +270,13 @@ export interface Service<
    */
   readonly strict?: boolean
   /**
-   * Behaves like release 0.3.0 where 0.4.0 contradicts it (docs/UPGRADING.md#programs-written-for-030): a
-   * failed atomic `onTimer` ends its timer, and no effect is held or parked. Not with `strict`.
+   * - `'0.3'` behaves like release 0.3.0 where 0.4.0 contradicts it
+   *   (docs/UPGRADING.md#programs-written-for-030): a failed atomic `onTimer` ends its timer, and no
+   *   effect is held or parked. Not with `strict` or tables.
+   * - `'0.4'` selects the behaviour of release 0.4.0 in tables where 0.5.0 contradicts it; see
+   *   docs/UPGRADING.md.
    */
-  readonly compatibility?: '0.3' | '0.4'
+  readonly compatibility?: Release
   /**
    * Undoes what a handler has changed if it fails. Default `true` with `classes`; otherwise see `strict`.
    * With `snapshot` it must be a function, which calls `run` once inside a library's own transaction.
@@ -312,7 +334,6 @@ export interface FixedByTables {
   readonly restore?: never
   readonly atomic?: never
   readonly classes?: never
-  readonly compatibility?: never
   readonly queryMode?: never
   readonly strict?: true
 }
@@ -324,10 +345,11 @@ export interface TableService<
   Queries,
   Of extends AnyDeclarations = Declarations,
   Context = CommandContext,
+  Release = Unchecked,
 > extends FixedByTables,
     Omit<
-      Service<TablesOf<Tables>, Commands, Queries, Of, Context>,
-      keyof FixedByTables | 'migrate'
+      Service<TablesOf<Tables>, Commands, Queries, Of, Context, boolean, Release>,
+      keyof FixedByTables | 'migrate' | 'types'
     > {
   /** Each the result of `table()`. */
   readonly tables: Tables
@@ -368,8 +390,8 @@ export type AlsoInferring<Tables, Shape> = Tables extends unknown ? unknown : Sh
 
 /** A service of either kind as a parameter. */
 export type EitherService<State, Tables, Commands, Queries, Of extends AnyDeclarations> =
-  | Service<State, Commands, Queries, Of>
-  | IfTables<Tables, TableService<Tables, Commands, Queries, Of>, never>
+  | Service<State, Commands, Queries, Of, CommandContext, boolean, '0.3' | '0.4'>
+  | IfTables<Tables, TableService<Tables, Commands, Queries, Of, CommandContext, '0.4'>, never>
 
 /** The bounds of a service's replicated bookkeeping. They are part of its code. */
 export interface ServiceLimits {
@@ -545,10 +567,11 @@ export type Watched<State = unknown, Event = unknown> =
   | { readonly state: State; readonly event?: never }
   | { readonly event: Event; readonly state?: never }
 
-/** Its parameter restricts nothing, and lets the compiler infer the service from any kind of caller. */
-export interface SubscribeOptions<_Of> {
-  readonly signal?: AbortSignal | undefined
-}
+/**
+ * Its parameter restricts nothing, and lets the compiler infer the service from any kind of caller.
+ * A user's declaration file spells out a private alias, but could not name an interface.
+ */
+type SubscribeOptions<_Of> = { readonly signal?: AbortSignal | undefined }
 
 interface BasicCalls<Of extends ServiceShape, MoreOptions> {
   /**

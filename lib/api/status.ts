@@ -238,11 +238,14 @@ export interface StorageStatus {
     | { readonly at: number; readonly formerHistory: string; readonly frameNo: number }
     | undefined
   /** Set with `storage.archive`. */
-  readonly archive?: ArchiveStatus
+  readonly archive?: Archive
 }
 
 /** What a member knows of the archive (docs/ARCHIVE.md). */
-export interface ArchiveStatus {
+export type ArchiveStatus = NonNullable<StorageStatus['archive']>
+
+/** A private alias, so that a user's declaration file spells it out whichever entry point it uses. */
+type Archive = {
   readonly url: string
   /**
    * - `standby`: the member is not primary, and has nothing left to archive.

@@ -49,7 +49,7 @@ export interface TableDeclaration<Row = unknown, Key extends TableKey = TableKey
 }
 
 /** One function for each version from 2 on, which converts a row of the version before. */
-export type MigrationSteps<Key> = {
+type MigrationSteps<Key> = {
   readonly [version: number]: { step(row: unknown, key: Key): unknown }['step']
 } & { readonly call?: never }
 
@@ -307,17 +307,6 @@ type StreamedIndexes<Rows> = Rows extends {
 export type SnapshotOf<Tables> = {
   readonly [Name in keyof Tables]: Streamed<Tables[Name]> & StreamedIndexes<Tables[Name]>
 }
-
-/** The names of the fields that hold a date or milliseconds. */
-export type TimeFieldOf<Row> = unknown extends Row
-  ? string
-  : Row extends unknown
-    ? {
-        [Field in keyof Row & string]-?: NonNullable<Row[Field]> extends Date | number
-          ? Field
-          : never
-      }[keyof Row & string]
-    : never
 
 interface Checked {
   readonly checked: { readonly indexes: unknown; readonly input: unknown }

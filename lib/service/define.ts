@@ -33,7 +33,6 @@ import type {
   TableLimits,
   TableOptions,
   TablesOf,
-  TimeFieldOf,
 } from '../api/tables.js'
 import { type AnyService, type Commands, parseService, type Queries } from './definition.js'
 import type { Effects } from './effect-definition.js'
@@ -74,8 +73,16 @@ type EffectsOrDefault<EffectMap> = string extends keyof EffectMap
 /** The options of both kinds of service. */
 interface Definition<State, Tables, CommandMap, QueryMap, Of extends AnyDeclarations, Context>
   extends Omit<
-    Service<CommandState<State, Tables>, CommandMap, QueryMap, Of, Context>,
-    'init' | 'classes' | 'migrate' | 'limits'
+    Service<
+      CommandState<State, Tables>,
+      CommandMap,
+      QueryMap,
+      Of,
+      Context,
+      boolean,
+      '0.4' | IfTables<Tables, never, '0.3'>
+    >,
+    'init' | 'classes' | 'migrate' | 'limits' | 'types'
   > {
   /** Returns the initial state of a new history. Changed code also calls it to check a state. */
   readonly init?: () => State
@@ -110,15 +117,10 @@ type Defined<State, Tables, CommandMap, QueryMap, Of extends AnyDeclarations, At
   Tables,
   // The index keeps an expected `Service` from being matched against this branch.
   [TableService<Tables, CommandMap, QueryMap, Of, TestContext>][Tables extends unknown ? 0 : never],
-  // Unless `atomic` is a function, it can be read as a boolean.
-  Service<
-    State,
-    CommandMap,
-    QueryMap,
-    Of,
-    DefinedContext,
-    [Atomic] extends [boolean | undefined] ? Unchecked : boolean
-  >
+  // Unless `atomic` is a function, it can be read as a boolean. As a second member of an intersection,
+  // `any` leaves a variant's function its parameter types.
+  Service<State, CommandMap, QueryMap, Of, DefinedContext> &
+    ([Atomic] extends [boolean | undefined] ? { readonly atomic?: Unchecked } : unknown)
 >
 
 /**
@@ -215,7 +217,18 @@ export function defineService(service: object): object {
   return service
 }
 
-interface Expiring<Row, Key> {
+/** The names of the fields that hold a date or milliseconds. */
+type TimeFieldOf<Row> = unknown extends Row
+  ? string
+  : Row extends unknown
+    ? {
+        [Field in keyof Row & string]-?: NonNullable<Row[Field]> extends Date | number
+          ? Field
+          : never
+      }[keyof Row & string]
+    : never
+
+type Expiring<Row, Key> = {
   /** Deletes each row once the time in its `field` has passed (docs/TABLES.md#expiry). */
   readonly expires?: NoInfer<{
     readonly field: TimeFieldOf<Row>
@@ -224,26 +237,91 @@ interface Expiring<Row, Key> {
   }>
 }
 
+// A function can have the type `typeof table` without annotating its parameter only if all overloads
+// have type parameters with the same constraints. Their defaults may differ, so the last one, `Kind`,
+// tells `<Row, Key>` from `<Input, Row, Key, Indexes>`. No caller passes it.
+
+type IndexesOf<Row> = Readonly<Record<string, IndexDeclaration<NoInfer<Row>>>>
+type KeyUnlessChecked<Kind> = [Kind] extends ['checked'] ? Unchecked : TableKey
+/** As the type of `this`, it refuses each call of an overload that takes no schema. */
+type UnlessChecked<Kind> = [Kind] extends ['checked'] ? never : unknown
+/** Only a checked table takes a third type argument. */
+type KindBy<Third> = [Third] extends [never] ? 'unchecked' : 'checked'
+
+/**
+ * The compiler compares a function with overloads by setting their type parameters to `any`. This
+ * then admits a function that knows only unchecked tables.
+ */
+type OrErased<Type, Kind> = Type | (0 extends 1 & Kind ? Unchecked : never)
+
+/** The index keeps an expected type from being matched against the first branch. */
+type Declared<First, Second extends TableKey, Third extends TableKey, Fourth, Kind> = OrErased<
+  [Kind] extends ['checked']
+    ? [CheckedDeclaration<Second, Third, Fourth, First>][Kind extends unknown ? 0 : never]
+    : TableDeclaration<First, Second>,
+  Kind
+>
+
+/**
+ * Only `any` has `isAny`. The other members are needed because the compiler infers the result of a
+ * nested function or call once, from the first overload that it tries.
+ */
+type OnlyAny<First, Second extends TableKey, Third extends TableKey, Fourth> = {
+  readonly isAny: never
+  readonly indexes?: [Third] extends [never] ? IndexesOf<First> : Fourth
+  readonly migrate?: TableOptions<First, Second>['migrate']
+} & Pick<CheckedOptions<First, Second, Third, Fourth>, 'key' | 'row'>
+
+/** Declares an unchecked table from options of type `any`. */
+export function table<
+  Row = unknown,
+  Key extends KeyUnlessChecked<Kind> = TableKey,
+  Third extends TableKey = never,
+  Fourth extends IndexesOf<Key> = Record<never, never>,
+  Kind = KindBy<Third>,
+>(
+  options: OrErased<OnlyAny<Row, Key, Third, Fourth>, Kind>,
+): Declared<Row, Key, Third, Fourth, Kind>
 /** Declares one of a service's `tables`, whose types come from its schemas (docs/TABLES.md). */
 export function table<
   Input,
-  Row,
+  Row extends KeyUnlessChecked<Kind>,
   Key extends TableKey = TableKey,
-  const Indexes extends Readonly<Record<string, IndexDeclaration<NoInfer<Row>>>> = Record<
-    never,
-    never
-  >,
+  const Indexes extends IndexesOf<Row> = Record<never, never>,
+  Kind = 'checked',
 >(
-  options: CheckedOptions<Input, Row, Key, Indexes> & Expiring<Row, Key>,
-): CheckedDeclaration<Row, Key, Indexes, Input>
+  options: OrErased<CheckedOptions<Input, Row, Key, Indexes> & Expiring<Row, Key>, Kind>,
+): OrErased<CheckedDeclaration<Row, Key, Indexes, Input>, Kind>
 /** Declares a table without a `row` schema, and with one `migrate` for each version. */
-export function table<Row = unknown, Key extends TableKey = TableKey>(
-  options: SteppedOptions<Row, Key> & Expiring<Row, Key>,
-): TableDeclaration<Row, Key>
+export function table<
+  Row = unknown,
+  Key extends KeyUnlessChecked<Kind> = TableKey,
+  Third extends TableKey = never,
+  Fourth extends IndexesOf<Key> = Record<never, never>,
+  Kind = KindBy<Third>,
+>(
+  this: UnlessChecked<Kind>,
+  options: OrErased<SteppedOptions<Row, Key> & Expiring<Row, Key>, Kind>,
+): Declared<Row, Key, Third, Fourth, Kind>
+/** Not for calls. It lets a function of type `typeof table` read and pass on its options. */
+export function table<
+  Row = unknown,
+  Key extends KeyUnlessChecked<Kind> = TableKey,
+  Third extends TableKey = never,
+  Fourth extends IndexesOf<Key> = Record<never, never>,
+  Kind = KindBy<Third>,
+>(this: never, options: Unchecked): Declared<Row, Key, Third, Fourth, Kind>
 /** Declares a table without a `row` schema. `defineService` validates the options. */
-export function table<Row = unknown, Key extends TableKey = TableKey>(
+export function table<
+  Row = unknown,
+  Key extends KeyUnlessChecked<Kind> = TableKey,
+  Third extends TableKey = never,
+  Fourth extends IndexesOf<Key> = Record<never, never>,
+  Kind = KindBy<Third>,
+>(
+  this: UnlessChecked<Kind>,
   options?: TableOptions<Row, Key> & Expiring<Row, Key>,
-): TableDeclaration<Row, Key>
+): Declared<Row, Key, Third, Fourth, Kind>
 export function table(options: object = {}): object {
   return options
 }

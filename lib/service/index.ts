@@ -12,6 +12,7 @@ export type {
   CommandContext,
   Declarations,
   DeclaredCallError,
+  DeclaredLimits,
   DefinedContext,
   Effect,
   EffectContext,
@@ -48,6 +49,7 @@ export type {
 export type {
   CheckedDeclaration,
   CheckedIndex,
+  CheckedOptions,
   CheckedTable,
   Frozen,
   IndexDeclaration,
@@ -59,6 +61,7 @@ export type {
   ReadonlyTable,
   ReadonlyTablesOf,
   SnapshotOf,
+  SteppedOptions,
   Table,
   TableDeclaration,
   TableIndex,

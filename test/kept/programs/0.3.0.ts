@@ -68,3 +68,4 @@ export const rollsBack: boolean = shop.atomic ?? false
 export const numbers: Record<keyof ServiceLimits, number> = limits
 export const required: { effects: number } = limits
 export const keys = ['ann'].map(ctx.start.bind(ctx, 'mail')).map(({ key }) => key)
+export const shopLimits = shop.limits
