@@ -10,6 +10,7 @@ import { Duplex, Writable } from 'node:stream'
 import timers from 'node:timers'
 import { createScope } from '../runtime/async-context.js'
 import { renewTrap } from '../runtime/determinism-guard.js'
+import { hasMockedModule } from '../runtime/volatile-reads.js'
 import { attempt } from '../util/attempt.js'
 
 /** As `WatchdogHandle` of the addon. */
@@ -37,14 +38,15 @@ let isPrepared = false
 export function prepareInterrupts(): void {
   if (isPrepared) return
   isPrepared = true
+  const updatesImports = !hasMockedModule()
   // The trap must stay outermost, to see who calls.
   renewTrap(() => {
     for (const { prototype } of [Writable, Duplex])
       for (const name of ['write', 'end', 'uncork']) wrap(prototype, name, uninterrupted)
-    for (const holder of [globalThis, timers])
+    for (const holder of updatesImports ? [globalThis, timers] : [globalThis])
       for (const name of timerNames) wrap(holder, name, uninterrupted)
     wrap(AsyncLocalStorage.prototype, 'run', withStoreReset)
-    nodeModule.syncBuiltinESMExports()
+    if (updatesImports) nodeModule.syncBuiltinESMExports()
   })
 }
 

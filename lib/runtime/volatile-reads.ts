@@ -57,7 +57,7 @@ export function countingCalls<Result>(
   run: () => Result,
   { withImports }: { readonly withImports: boolean },
 ): Result {
-  const updatesImports = withImports && !mockable.some(isMocked)
+  const updatesImports = withImports && !hasMockedModule()
   const undos: (() => void)[] = []
   try {
     for (const { holder, name } of volatileTargets()) {
@@ -75,6 +75,10 @@ export function countingCalls<Result>(
 }
 
 /** An update of the named imports would give them the mock, and they would keep it after its removal. */
+export function hasMockedModule(): boolean {
+  return mockable.some(isMocked)
+}
+
 function isMocked(namespace: object): boolean {
   const exports: object = Reflect.get(namespace, 'default')
   return Object.entries(namespace).some(([name, imported]) => {
