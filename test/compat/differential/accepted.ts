@@ -1,0 +1,140 @@
+/**
+ * The only differences from a release that are accepted. `0.4.0+` is 0.4.0 against this build with
+ * `compatibility: '0.4'`, so an entry that lacks it is a default of 0.5.0 which that option undoes.
+ */
+
+import { copyOfRow } from '#lib/tables/initial-row.js'
+import { encodeField } from '#lib/tables/keys.js'
+import { attempt } from '#lib/util/attempt.js'
+import { show } from './service.js'
+
+const unreadable = 'ERR_HOTPAIR_MIGRATE'
+const outdated = 'ERR_HOTPAIR_TABLE_VERSION'
+const invalidKey = 'throws ERR_HOTPAIR_TABLE_KEY'
+const isUnreadable = (run) => run?.result === `throws ${unreadable}`
+
+const valuesOf = (run) => (run?.method === 'get' && run.index?.unique ? [run.args[0]].flat() : [])
+const seeksNull = (run) => valuesOf(run).includes(null)
+const findsNulls = (run) =>
+  run.value !== undefined &&
+  run.index.fields.every((field, at) => valuesOf(run)[at] !== null || run.value?.[field] === null)
+
+/** Whether `table` is the target of an entry of `renamed`, in any code so far. */
+const renames = ({ history }, table, holds) =>
+  history.some((each) => Object.values(each.definition.renamed).includes(table) && holds(each))
+
+const rowsOf = ({ shown, ours }) =>
+  [shown.rowsBefore?.[ours?.table], shown.rows[ours?.table]].flat().filter(Array.isArray)
+
+/** Whether the handler of one of these steps has failed by a `migrate`. */
+const hasKept = ({ history }, types) =>
+  history.some(
+    ({ step, runs }) => types.includes(step.type) && [...runs.values()].some(isUnreadable),
+  )
+
+export const accepted = [
+  // What 0.5.0 got wrong. The comparison with 0.4.0 checks the new result.
+  {
+    against: ['0.5.0'],
+    reason: 'a unique index looks for a row that stores null',
+    matches: ({ theirs, ours }) =>
+      seeksNull(ours) &&
+      theirs?.result === 'undefined' &&
+      (findsNulls(ours) || isUnreadable(ours) || ours.result === `throws ${outdated}`),
+  },
+  {
+    against: ['0.5.0'],
+    reason: 'update() passes its initial row itself',
+    matches: ({ theirs, ours }) =>
+      ours?.method === 'update' &&
+      !ours.changesArguments &&
+      [ours.result, show(copyOfRow(ours.value))].includes(theirs?.result),
+  },
+  {
+    against: ['0.5.0'],
+    reason: 'an abandoned table never replaces one that exists',
+    matches: (facts) => renames(facts, facts.table, ({ known }) => known.has(facts.table)),
+  },
+  {
+    against: ['0.5.0'],
+    reason: 'an unreadable row holds only the messages of its topic',
+    matches: (facts) =>
+      facts.step.type === 'message' &&
+      facts.part === 'operation' &&
+      !facts.theirs &&
+      hasKept(facts, ['message']),
+  },
+
+  // Where 0.5.0 contradicts 0.4.0.
+  {
+    against: ['0.4.0'],
+    reason: 'for a null, a unique index gives no row that lacks the field, and no error',
+    matches: ({ theirs }) =>
+      seeksNull(theirs) && theirs.result !== 'undefined' && !findsNulls(theirs),
+  },
+  {
+    against: ['0.4.0'],
+    reason: 'a change to the initial row of update() reaches no other key',
+    matches: ({ theirs, ours }) =>
+      ours?.method === 'update' &&
+      (theirs?.changesArguments || Object.isFrozen(Object(ours.args[2]))) &&
+      !ours.changesArguments &&
+      ours.aliases !== '[ -1, -1 ]',
+  },
+  {
+    against: ['0.4.0'],
+    reason: 'an entry of renamed also renames a table',
+    matches: ({ step, shown, table }) =>
+      ['deploy', 'open'].includes(step.type) &&
+      renames({ history: [shown] }, table, ({ known }) => !known.has(table)),
+  },
+  {
+    against: ['0.4.0'],
+    reason: 'a message that fails by a migrate is kept, with the later ones of its topic',
+    matches: (facts) =>
+      facts.part === 'operation' && !(facts.theirs && facts.ours) && hasKept(facts, ['message']),
+  },
+
+  // What 0.4.0 got wrong.
+  {
+    against: ['0.4.0', '0.4.0+'],
+    reason: 'a timer or a result that fails by a migrate was lost',
+    matches: (facts) =>
+      facts.part === 'operation' && !facts.theirs && hasKept(facts, ['timer', 'effect']),
+  },
+  {
+    against: ['0.4.0', '0.4.0+'],
+    reason:
+      'a table of a later version refuses former code only if it has rows, and then before any range',
+    matches: ({ theirs, ours }) =>
+      (theirs === outdated && ours?.length === 0) ||
+      (theirs?.result === invalidKey && ours?.result === `throws ${outdated}`),
+  },
+  {
+    against: ['0.4.0', '0.4.0+'],
+    reason: 'a call that fails by a migrate has not been executed',
+    matches: ({ part, theirs, ours }) =>
+      part === 'answer' &&
+      ours === theirs.replace(`${unreadable} executed`, `${unreadable} not-executed`),
+  },
+  {
+    against: ['0.4.0', '0.4.0+'],
+    reason: 'an index gave the key of an unreadable row, in a place that may be wrong',
+    matches: (facts) =>
+      facts.ours?.index &&
+      isUnreadable(facts.ours) &&
+      rowsOf(facts).some(([, row]) => row === unreadable),
+  },
+  {
+    against: ['0.4.0', '0.4.0+'],
+    reason:
+      'a row with one unfit indexed field could not be found by the others, or be written again',
+    matches: (facts) =>
+      (facts.ours?.index?.fields.length > 1 || facts.theirs?.result === invalidKey) &&
+      rowsOf(facts).some(([, row]) =>
+        ['x', 'y'].some(
+          (field) => Object.hasOwn(Object(row), field) && !attempt(() => encodeField(row[field])),
+        ),
+      ),
+  },
+]
