@@ -273,8 +273,8 @@ export interface Service<
    * - `'0.3'` behaves like release 0.3.0 where 0.4.0 contradicts it
    *   (docs/UPGRADING.md#programs-written-for-030): a failed atomic `onTimer` ends its timer, and no
    *   effect is held or parked. Not with `strict` or tables.
-   * - `'0.4'` selects the behaviour of release 0.4.0 in tables where 0.5.0 contradicts it; see
-   *   docs/UPGRADING.md.
+   * - `'0.4'` selects the behaviour of release 0.4.0 in tables where 0.5.0 contradicts it
+   *   (docs/UPGRADING.md#programs-written-for-040).
    */
   readonly compatibility?: Release
   /**
@@ -303,7 +303,7 @@ export interface Service<
   readonly errors?: Of['errors']
   /** The topics of `ctx.publish`: each the result of `event()`. */
   readonly events?: Of['events']
-  /** The present names of renamed commands, queries and effects by their former ones. */
+  /** The present names of renamed commands, queries, effects and tables by their former ones. */
   readonly renamed?: Readonly<Record<string, string>>
   readonly queries?: Queries
   /** Takes the place of `deliver` on a member with `batchOutputs`. */
