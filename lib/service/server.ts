@@ -225,7 +225,7 @@ class ServiceHost<State> {
   constructor(service: ParsedService<State>, options: ServiceOptions, membersOnHost: number) {
     const observer: Observer = {
       claim: (frame) => this.#gateway.claim(frame),
-      monitorFrame: (tables, frameNo) => this.#gateway.monitorFrame(tables, frameNo),
+      monitorFrame: (root, frameNo) => this.#gateway.monitorFrame(root, frameNo),
       onChange: () => this.#gateway.onChange(),
       onMaintenance: () => this.#gateway.onMaintenance(),
       afterStep: () => this.#gateway.afterStep(),

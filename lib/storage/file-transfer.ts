@@ -159,6 +159,8 @@ export class FileReceiver<State> implements IncomingFiles<State> {
     if (entry.type === 'begin' && entry.snapshotBytes > maxStateBytes) {
       throw rejected(`its snapshot exceeds limits.stateBytes (${maxStateBytes})`)
     }
+    // The follower's own files may have left a state, and the heap need not hold a third.
+    if (entry.type === 'begin') this.#replica.release()
     const own =
       entry.type === 'input' && !expectsEqualState(mode) ? { ...entry, isMixed: true } : entry
     this.#player.apply(own)

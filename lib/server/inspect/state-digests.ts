@@ -24,8 +24,6 @@ interface DigestSource {
   readonly isConverted: boolean
   readonly instances?: InstanceLookup | undefined
   frameNo(): number
-  /** Another value once the state has been replaced. */
-  current(): unknown
   whole(): bigint
   /** What a pass walks. */
   root(scope: DigestScope): unknown
@@ -38,8 +36,13 @@ export interface SliceResult extends PassSlice {
   readonly mostKeys: number
 }
 
+/** The passes over the present state, each with its walk once that has begun. */
+type Walks = WeakMap<StatePass, SlicedDigest | undefined>
+
 export class StateDigests {
   readonly #source: DigestSource
+  /** Only these refer to the state, so whoever still has a pass keeps no dropped state in memory. */
+  #walks: Walks = new WeakMap()
   #expectedMs = 0
   /** The periodic pass in progress. */
   #pass: StatePass | undefined
@@ -58,9 +61,10 @@ export class StateDigests {
     this.#expectedMs = ms
   }
 
-  /** Call when the state is replaced. */
-  cancelPass(): void {
+  /** Call when the state is dropped or replaced. */
+  cancelPasses(): void {
     this.#pass = undefined
+    this.#walks = new WeakMap()
   }
 
   whole(): bigint {
@@ -77,7 +81,7 @@ export class StateDigests {
 
   /** Begins a pass beside the periodic one. The journal does not get it. */
   createPass(scope: DigestScope): StatePass {
-    return new StatePass(this.#source, scope)
+    return new StatePass(this.#source, scope, () => this.#walks)
   }
 
   /**
@@ -103,31 +107,32 @@ export class StateDigests {
   }
 }
 
-/** One walk over a state. Its methods throw if `app.snapshot` fails or the heap is short. */
+/** One walk over a state. Its methods throw if it is stale, `app.snapshot` fails or the heap is short. */
 export class StatePass {
   nextIndex = 0
   readonly #source: DigestSource
   readonly #scope: DigestScope
-  readonly #current: unknown
-  #walk: SlicedDigest | undefined
+  readonly #walks: () => Walks
 
-  constructor(source: DigestSource, scope: DigestScope) {
+  constructor(source: DigestSource, scope: DigestScope, walks: () => Walks) {
     this.#source = source
     this.#scope = scope
-    this.#current = source.current()
+    this.#walks = walks
+    walks().set(this, undefined)
   }
 
-  /** The state has been replaced, so the pass would walk one that frames no longer change. */
+  /** The state has been dropped or replaced since the pass began. */
   get isStale(): boolean {
-    return this.#source.current() !== this.#current
+    return !this.#walks().has(this)
   }
 
   advance(work: number, guide?: readonly number[]): SliceResult {
-    const source = this.#source
+    if (this.isStale) throw new Error('the state was replaced')
+    const [source, walks] = [this.#source, this.#walks()]
     const index = this.nextIndex++
     return source.runBlocking(() => {
-      this.#walk ??= new SlicedDigest(source.root(this.#scope), source.instances)
-      const walk = this.#walk
+      const walk = walks.get(this) ?? new SlicedDigest(source.root(this.#scope), source.instances)
+      walks.set(this, walk)
       const digest = walk.advance(work, guide)
       const { isComplete: isLast, repeats } = walk
       if (repeats.length > maxRepeats) throw new RangeError('the state is nested too deeply')

@@ -149,7 +149,6 @@ export class Replica<State> {
       journal,
       isConverted: machine.isConverted,
       frameNo: () => this.#frameNo,
-      current: () => this.current?.state,
       whole: () => machine.digest(this.current?.state, timers.list()),
       root: (scope) => this.#rootOf(scope),
       runBlocking: (run) => this.runBlocking(run),
@@ -315,7 +314,7 @@ export class Replica<State> {
     const { machine, current } = this
     if (machine.release && current) this.runBlocking(() => machine.release?.(current.state))
     this.#application.release()
-    this.digests.cancelPass()
+    this.digests.cancelPasses()
   }
 
   /** After `release`, this makes the replica an empty one. */
@@ -531,10 +530,11 @@ export class Replica<State> {
    */
   discard(other: Replica<State>): PairError | undefined {
     const [own, built, machine] = [this.current, other.current, this.machine]
-    if (!machine.isConverted || !own || !built || own.state === built.state) return undefined
+    const isDiscarded = built ? built.state !== own?.state : other.isReleased
+    if (!machine.isConverted || !own || !isDiscarded) return undefined
     try {
       this.runBlocking(() => this.#application.begin(this.history, machine.reload(own.state)))
-      this.digests.cancelPass()
+      this.digests.cancelPasses()
       return undefined
     } catch (cause) {
       return asPairError(cause, 'ERR_HOTPAIR_STATE')

@@ -17,7 +17,6 @@ import { statusOfDatabase } from '../../tables/status.js'
 import { millis } from '../../util/branded.js'
 import type { ParsedService } from '../definition.js'
 import type { AccessMonitor } from '../replicated/atomic/draft.js'
-import type { Bookkeeping } from '../replicated/bookkeeping.js'
 import { bookkeepingOf } from '../replicated/bookkeeping.js'
 import { InstanceCodec } from '../replicated/classes/values.js'
 import type { Starts } from '../replicated/effects/starts.js'
@@ -199,8 +198,8 @@ export class Gateway implements Observer {
     return this.#shared.submissions.claim(frame)
   }
 
-  monitorFrame(bookkeeping: Bookkeeping, frameNo: number): AccessMonitor | undefined {
-    return this.#shared.reads?.monitorFrame(bookkeeping, frameNo)
+  monitorFrame(root: object, frameNo: number): AccessMonitor | undefined {
+    return this.#shared.reads?.monitorFrame(root, frameNo)
   }
 
   onChange(): void {

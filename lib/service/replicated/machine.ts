@@ -93,7 +93,7 @@ export interface Observer {
   /** Returns undefined unless this member submitted `frame`. */
   claim(frame: Frame): Awaited | undefined
   /** Called before each frame. The monitor learns what its atomic handlers change. */
-  monitorFrame?(bookkeeping: Bookkeeping, frameNo: number): AccessMonitor | undefined
+  monitorFrame?(root: object, frameNo: number): AccessMonitor | undefined
   /** A handler of the current frame may change the state. */
   onChange?(): void
   /** The current frame may change the catalog of the tables, and so any result. */
@@ -118,9 +118,18 @@ export class Machine<State> {
   }
 
   process(root: ServiceState<State>, frame: Frame, ctx: FrameContext): unknown {
+    this.#handlers.monitor = this.#observer?.monitorFrame?.(root, frame.frameNo)
+    try {
+      return this.#process(root, frame, ctx)
+    } finally {
+      // It refers to the state, which a join may have to free.
+      this.#handlers.monitor = undefined
+    }
+  }
+
+  #process(root: ServiceState<State>, frame: Frame, ctx: FrameContext): unknown {
     const bookkeeping = bookkeepingOf(root)
     const eventsEnd = endOf(bookkeeping.events)
-    this.#handlers.monitor = this.#observer?.monitorFrame?.(bookkeeping, frame.frameNo)
     if (root.rows) this.#prepareTables(root.rows, frame, ctx)
     const run = new FrameRun(this.#handlers, root, frame, ctx)
     if (bookkeeping.history !== ctx.history) enterHistory(bookkeeping, ctx.history)

@@ -1,7 +1,9 @@
 // suite: integration, computing
 /** A joining member that has no memory for two states. */
 
+import { setImmediate } from 'node:timers/promises'
 import t from 'tap'
+import { SystemMemory } from '#lib/memory/system.js'
 import {
   assertClean,
   assertNothingLost,
@@ -73,6 +75,36 @@ for (const sync of ['interval', 'always']) {
       )
     }
   }
+}
+
+/** Its recovery checks the state against the digests in the log. */
+const afterCrash = {
+  async 'a crashed member with new code'(world) {
+    world.kill('b')
+    world.install('b', 'refactored')
+    world.start('b')
+    return ['b', 'a']
+  },
+}
+
+for (const [name, join] of Object.entries({ ...joins, ...afterCrash })) {
+  t.test(`nothing keeps the dropped state of ${name} in memory`, async (t) => {
+    // Such a service tracks what its frames change.
+    const world = await storedPair({ ...base, sync: 'always', isStrict: true }, 400)
+    const [joiner] = await join(world)
+    const { replica } = world.pair.member(joiner).server
+    let dropped: WeakRef<object> | undefined
+    const { release } = replica
+    replica.release = () => {
+      if (replica.current) dropped = new WeakRef(replica.current.state.state)
+      release.call(replica)
+    }
+    t.ok(await untilReleased(world, joiner))
+    // A new `WeakRef` keeps its target until the next turn.
+    await setImmediate()
+    new SystemMemory(undefined).collect()
+    t.same([dropped !== undefined, dropped?.deref() === undefined], [true, true])
+  })
 }
 
 t.test('a member whose disk fails keeps its state', async (t) => {

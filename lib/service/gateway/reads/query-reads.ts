@@ -62,8 +62,11 @@ interface Outcome {
 
 export class QueryReads {
   readonly #parts: ReadParts
-  /** By state, since a join may build a second one. */
-  readonly #changes = new WeakMap<Bookkeeping, RecentChanges>()
+  /**
+   * By state, since a join may build a second one. A waiting request holds the bookkeeping, which as
+   * the key would keep a dropped state in memory.
+   */
+  readonly #changes = new WeakMap<object, RecentChanges>()
   readonly #tracked: TrackedQueries<unknown>
 
   constructor(parts: ReadParts) {
@@ -80,15 +83,15 @@ export class QueryReads {
   }
 
   /** See `Observer.monitorFrame`. */
-  monitorFrame(bookkeeping: Bookkeeping, frameNo: number): AccessMonitor | undefined {
+  monitorFrame(root: object, frameNo: number): AccessMonitor | undefined {
     const { service, member } = this.#parts
     const { reads } = member.server
     if (!service.isAtomic || service.queryMode !== 'read-only' || !reads?.awaitsDisk)
       return undefined
-    let changes = this.#changes.get(bookkeeping)
+    let changes = this.#changes.get(root)
     if (changes?.frameNo !== frameNo - 1) {
       changes = new RecentChanges(frameNo - 1)
-      this.#changes.set(bookkeeping, changes)
+      this.#changes.set(root, changes)
     }
     changes.forget(reads.accepted)
     changes.beginFrame(frameNo)
@@ -155,7 +158,7 @@ export class QueryReads {
   #read({ calls, tracker }: ReadRequest, current: Current, now: number): Outcome {
     const { codec, clock, member, submissions } = this.#parts
     const { state, tables: bookkeeping, rows } = current.state
-    const changes = this.#changes.get(bookkeeping)
+    const changes = this.#changes.get(current.state)
     const deadline = clock.now() + maxRequestMs
     const guard = member.server.suspects
     const faults: PairError[] = []
