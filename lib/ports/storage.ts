@@ -93,7 +93,8 @@ export interface StorageOptions extends StoragePlace {
   readonly inlineStateBytes?: number | undefined
   /**
    * Builds a snapshot by replay, without using the event loop. Rejects with
-   * `ERR_HOTPAIR_RESULTS_DIFFER` if that is not the live state. Without it, the member serializes its own.
+   * `ERR_HOTPAIR_RESULTS_DIFFER` if that is not the live state, and with `ERR_HOTPAIR_NO_MEMORY` if its
+   * process was killed. Without it, the member serializes its own.
    */
   readonly buildSnapshot?: ((job: SnapshotJob, signal: AbortSignal) => Promise<void>) | undefined
   readonly archive?: ArchiveOptions | undefined

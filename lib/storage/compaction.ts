@@ -190,6 +190,7 @@ export class Compaction {
         // The log must not grow without limit, so the next attempt accepts the pause.
         this.#hasReplayFailed = attempt.way === 'replay'
         if (this.#hasReplayFailed) this.#options.onReplayFailed()
+        if (this.#hasReplayFailed) this.#options.room.mayHaveHiddenLimit = wasReplayKilled(reason)
         this.#isUrgent = hasReplayDiffered(reason)
         this.#retryAt = {
           bytes: sizeOf(this.#folder.chain) + this.#limitBytes / 4,
@@ -284,6 +285,7 @@ export class Compaction {
       attempt.deadline = clock.now() + minDeadlineMs + deadlineFactor * this.#expectedMs
       await this.#options.buildSnapshot?.({ no: start.no, path, slices, endNo: end.no }, signal)
       attempt.deadline = undefined
+      this.#options.room.mayHaveHiddenLimit = false
     })
     this.workMs = Math.max(0, this.workMs - workMs)
     if (!signal.aborted) await this.#folder.prune(this.#keptBytes)
@@ -303,6 +305,14 @@ export function replayDiffers(reason: string): PairError {
 
 export function hasReplayDiffered(error: unknown): boolean {
   return isPairError(error) && error.code === 'ERR_HOTPAIR_RESULTS_DIFFER'
+}
+
+export function replayKilled(reason: string): PairError {
+  return new PairError('ERR_HOTPAIR_NO_MEMORY', `${reason}, probably for lack of memory`)
+}
+
+function wasReplayKilled(error: unknown): boolean {
+  return isPairError(error) && error.code === 'ERR_HOTPAIR_NO_MEMORY'
 }
 
 /** Does the job on the empty `replica`. The replay continues past the snapshot until it is verified. */

@@ -325,6 +325,7 @@ export class Storage<State> implements StoragePort<State> {
       log: this.log,
       clock: this.#server.clock,
       replica: this.#replica,
+      room: this.#owner.room,
       compaction: this.#compaction,
       scrubber: this.#upkeep.scrubber,
       inlineStateBytes: this.#options.inlineStateBytes,

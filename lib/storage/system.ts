@@ -13,7 +13,7 @@ import { systemClock } from '../runtime/clock.js'
 import { type Incarnation, millis } from '../util/branded.js'
 import { rulesSetting } from '../wire/settings.js'
 import { type CodeOrigin, codeOriginOf } from './code-changes.js'
-import { replayDiffers } from './compaction.js'
+import { replayDiffers, replayKilled } from './compaction.js'
 import { SystemStorageLock } from './lock.js'
 
 const MiB = 1_048_576
@@ -127,6 +127,7 @@ function compact(job: CompactionJob, signal: AbortSignal, memory?: SystemMemory)
       const ending = `its process ended with ${killedBy ?? `exit code ${code}`}`
       const { failure, hasDiffered }: CompactionResult = result ?? { failure: ending }
       if (failure === undefined) resolve()
+      else if (!result && killedBy === 'SIGKILL' && !signal.aborted) reject(replayKilled(failure))
       else reject(hasDiffered ? replayDiffers(failure) : new Error(failure))
     })
     child.send(job)

@@ -1,6 +1,6 @@
 /** A large state reaches a joining member from the primary's real files and compaction process. */
 
-import { rmSync } from 'node:fs'
+import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { collect, portsOfPair } from '../member/support.js'
@@ -75,3 +75,28 @@ t.test(
     await a.close()
   },
 )
+
+t.test('a primary whose compaction process is killed sends the snapshot that it has', async (t) => {
+  const [root, ports] = [t.testdir(), await portsOfPair()]
+  const killed = join(root, 'killed.mjs')
+  writeFileSync(killed, "process.kill(process.pid, 'SIGKILL')")
+  const start = (member: string, changes = {}) =>
+    openServer(t, { ...service, ...changes }, [member, ports], {
+      storage: { folder: join(root, member), module: killed },
+    })
+  const [a, b] = [await start('a'), await start('b')]
+  await Promise.all([a.member.until('paired'), b.member.until('paired')])
+  await b.close()
+  await a.member.until('primary')
+  await a.call('add')
+  const restoredCounts = new Set()
+  const restore = (state) => {
+    restoredCounts.add(state.count)
+    return state
+  }
+  const next = await start('b', { restore, commands: { ...service.commands, added() {} } })
+  await next.member.until('paired')
+  t.same([[...restoredCounts], await next.call('add')], [[0], 2])
+  await next.close()
+  await a.close()
+})

@@ -52,6 +52,8 @@ export class TransferSender<State> implements SenderPort {
   #filesRequestNo: number | undefined
   /** The last transfer used them. If it has failed, only a snapshot is left. */
   #hasSentFiles = false
+  /** It has also made other code repeat old frames. If that code differs in them, it gets a snapshot. */
+  #hasSentOldFiles = false
 
   constructor(
     context: ServerContext<State>,
@@ -129,12 +131,12 @@ export class TransferSender<State> implements SenderPort {
   // Starting
 
   startTransfer(to: Incarnation): void {
-    const { peer, versions, options } = this.#context
+    const { peer, versions, room, options } = this.#context
     const [link, requestNo, primary] = [peer.link, this.#requestNo, this.#primary]
     if (link?.hello.incarnation !== to || !primary.isActive || requestNo === undefined) return
     const preface = this.#preface?.ask === requestNo ? this.#preface : undefined
     this.cancel()
-    if (preface?.type === 'differs' && !primary.isHeld) {
+    if (preface?.type === 'differs' && !primary.isHeld && !this.#hasSentOldFiles) {
       this.#current = { type: 'deferred', requestNo, to }
       return
     }
@@ -150,7 +152,8 @@ export class TransferSender<State> implements SenderPort {
     if (primary.applyLimits()) this.#storage?.replaceLog()
     const method = this.#chooseMethod(requestNo, preface?.type === 'position' ? preface : undefined)
     if (method === undefined) return this.#refuse(requestNo, postponedReason)
-    const lack = method.copiesState ? this.#prepareSnapshot() : undefined
+    const { stateBytes } = primary.verification.digests
+    const lack = method.copiesState ? room.prepareTransfer(stateBytes) : undefined
     if (lack) return this.#fail(requestNo, lack)
     this.#current = { type: 'running', requestNo, method }
     method.start(this.#transferFor({ requestNo, link }))
@@ -168,12 +171,6 @@ export class TransferSender<State> implements SenderPort {
     this.#primary.renumberOutputs(() => replica.endSplit())
     this.#storage?.replaceLog()
     return undefined
-  }
-
-  /** Without an estimate, the state may be a tiny part of the heap, and a refusal would last. */
-  #prepareSnapshot(): PairError | undefined {
-    const { stateBytes } = this.#primary.verification.digests
-    return Number.isFinite(stateBytes) ? this.#context.room.prepareSnapshot(stateBytes) : undefined
   }
 
   /** Call once input is held: no result can differ now. */
@@ -203,6 +200,7 @@ export class TransferSender<State> implements SenderPort {
     const canReplay = isReadable && versions.peerRules >= replica.newestRules
     const mayUseLog =
       canReplay && position && this.failureCount === 0 && expectsEqualState(versions.policy.mode)
+    this.#hasSentOldFiles = false
     const log = mayUseLog ? this.#storage?.sendLog(position) : undefined
     const files =
       log || !canReplay ? undefined : this.#files(requestNo, mayUseLog ? position : undefined)
@@ -227,10 +225,14 @@ export class TransferSender<State> implements SenderPort {
     if (!replica.machine.traits.isInSnapshot || versions.policy.mode === 'transfer-only')
       return undefined
     if (this.#hasSentFiles && this.failureCount > 0) return undefined
+    const onOldFiles = () => {
+      this.#hasSentOldFiles = true
+    }
     return this.#storage?.sendFiles({
       position,
       mode: versions.policy.mode,
       stateBytes: verification.digests.stateBytes,
+      onOldFiles: verification.canCompareOtherCode ? onOldFiles : undefined,
       knowsUncompared: versions.peerSupports('heldFrames'),
     })
   }
@@ -267,7 +269,9 @@ export class TransferSender<State> implements SenderPort {
     const { clock } = options
     if (snapshot === undefined) {
       outbound.beginAfterLog(link, replica.clock.stamp(clock.now(), clock.wall()))
-      return this.#primary.verification.afterReplay(outbound)
+      const { verification } = this.#primary
+      if (this.#hasSentOldFiles) return verification.afterOldFrames(outbound)
+      return verification.afterReplay(outbound)
     }
     this.#primary.verification.check.verifiedAt = outbound.acked
     this.#throttle?.beginSnapshot(outbound, this.#snapshots.lastMs)
@@ -327,6 +331,7 @@ export class TransferSender<State> implements SenderPort {
   forgetFailures(): void {
     this.failure = undefined
     this.failureCount = 0
+    this.#hasSentOldFiles = false
     this.#snapshots = new Snapshots(this.#context.replica, this.#context.options.clock)
     this.#primary.throttle.reset()
   }

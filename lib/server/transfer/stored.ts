@@ -51,8 +51,13 @@ export interface FilesRequest {
   /** What the follower has stored, if it has said so. */
   readonly position: PositionMessage | undefined
   readonly mode: VerificationMode
-  /** An estimate. Infinite if there is none. */
+  /** An estimate, since which the state may have grown. Infinite if there is none. */
   readonly stateBytes: number
+  /**
+   * Called if other code is sent an old snapshot and the log, because memory is short. Undefined if
+   * the state that it builds from them could not be compared with the primary's.
+   */
+  readonly onOldFiles: (() => void) | undefined
   /** Whether the follower can read `isUncompared` in the epoch history. */
   readonly knowsUncompared: boolean
 }

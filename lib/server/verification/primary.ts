@@ -60,6 +60,20 @@ export class PrimaryVerification<State> {
     this.check.start(outbound, 'all')
   }
 
+  /** Whether `afterOldFrames` can compare the states. Another version has another format. */
+  get canCompareOtherCode(): boolean {
+    const { versions, replica, options } = this.#context
+    const isSupported = versions.policy.handover === 'verified'
+    const hasSameFormat = versions.peerProgram.version === undefined
+    return isSupported && hasSameFormat && replica.digests.allowsPass(options.digestEvery)
+  }
+
+  /** Other code has repeated calls of the past. Equal replies do not show that it stored the same. */
+  afterOldFrames(outbound: OutboundStream): void {
+    outbound.awaitsVerification = true
+    this.check.start(outbound, 'state')
+  }
+
   #compareOnce(outbound: OutboundStream): void {
     if (!comparesBeforeAck(outbound.mode)) this.digests.verifyTransfer(outbound)
   }

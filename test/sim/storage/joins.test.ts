@@ -2,8 +2,17 @@
 /** A standby that joins from the primary's files, so that the primary takes no snapshot. */
 
 import t from 'tap'
+import { replayKilled } from '#lib/storage/compaction.js'
 import { storageBlocks } from '#lib/wire/storage-entries.js'
-import { assertNothingLost, codesOf, storageOf, storedPair, tapLink } from '../scripted.js'
+import {
+  assertNothingLost,
+  codesOf,
+  started,
+  storageOf,
+  stored,
+  storedPair,
+  tapLink,
+} from '../scripted.js'
 import { over } from '../swarm/over.js'
 import { ids } from '../world.js'
 
@@ -203,6 +212,100 @@ t.test(
     await assertNothingLost(t, world)
   },
 )
+
+t.test('a state that has grown since it was measured is sent from the files', async (t) => {
+  const world = stored(deployed)
+  const { storage } = world.pair.options
+  world.pair.options.storage = (id) => ({ ...storage(id), inlineStateBytes: 100 })
+  const { standby } = await started(world, 600)
+  world.snapshotsSent = 0
+  world.pair.primary.server.setStateBytes(100)
+  await emptyDisk(world, standby)
+  t.ok(await world.until(() => world.pair.isPaired))
+  t.same([world.snapshotsSent, codesOf(world)], [0, []])
+})
+
+t.test('the second replica drops the state of its own files before it loads another', async (t) => {
+  const world = await running({ sync: 'always' })
+  await divergedTail(world)
+  world.start('a')
+  const { server } = world.pair.member('a')
+  const hadState = []
+  const { createSpare } = server
+  server.createSpare = () => {
+    const spare = createSpare.call(server)
+    const { restore } = spare.replica
+    spare.replica.restore = (...args) => {
+      hadState.push(spare.replica.hasState)
+      restore.apply(spare.replica, args)
+    }
+    return spare
+  }
+  // The own files end before this frame.
+  tapLink(world, 'a', (each) => (each.type === 'begin-files' ? { ...each, cut: 1e6 } : undefined))
+  t.ok(await world.until(() => world.pair.isPaired))
+  t.same([hadState, world.snapshotsSent], [[false, false], 0])
+  await assertNothingLost(t, world)
+})
+
+/** An idle pair whose standby is down, and whose compaction processes end with `error`. */
+async function withFailingReplays(error, settings = {}) {
+  const world = stored({ ...deployed, compactBytes: 50e6, ...settings })
+  const { storage } = world.pair.options
+  const buildSnapshot = () => Promise.reject(error)
+  world.pair.options.storage = (id) => ({ ...storage(id), buildSnapshot })
+  const { standby } = await started(world, 600)
+  world.isFeeding = false
+  await world.until(() => world.isSettled)
+  await world.close(standby)
+  world.snapshotsSent = 0
+  const join = async (release) => {
+    world.install(standby, release)
+    world.start(standby)
+    await world.until(() => world.pair.isPaired)
+    return [world.pair.isPaired, world.snapshotsSent]
+  }
+  const stateOf = (id) => world.stateOf(world.pair.member(id))
+  return { world, standby, join, stateOf }
+}
+
+const killed = replayKilled('its process ended with SIGKILL')
+
+t.test('after its compaction process was killed, the primary sends its old files', async (t) => {
+  const { world, standby, join } = await withFailingReplays(killed)
+  t.same(await join('refactored'), [true, 0])
+  await world.close(standby)
+  t.same(await join('renamed'), [true, 0], 'also to the next joiner')
+  await assertNothingLost(t, world)
+})
+
+t.test('so does a primary whose compaction fails, if it has no room for a snapshot', async (t) => {
+  const room = { freeBytes: 1e9, freeHeapBytes: 1e9, heapBytes: 0, dataBytes: 1e8 }
+  const memory = () => ({ room: () => room, collect() {} })
+  const { world, standby, join } = await withFailingReplays(new Error('it hangs'), { memory })
+  t.same(await join('refactored'), [true, 1])
+  await world.close(standby)
+  room.freeBytes = 1e6
+  world.pair.primary.server.setStateBytes(5e7)
+  t.same(await join('renamed'), [true, 1])
+})
+
+for (const [what, release] of [
+  ['answers an old frame differently', 'fee-always'],
+  ['has another version', 'migrated'],
+]) {
+  t.test(`code that ${what} gets a snapshot in place of old files`, async (t) => {
+    const { world, join } = await withFailingReplays(killed)
+    t.same(await join(release), [true, 1])
+    await assertNothingLost(t, world)
+  })
+}
+
+t.test('code that builds another state from old files gets a snapshot', async (t) => {
+  const { world, standby, join, stateOf } = await withFailingReplays(killed)
+  world.pair.primary.server.current.state.state.price = 1
+  t.same([await join('refactored'), stateOf(standby).price], [[true, 1], 1])
+})
 
 t.test(
   'a standby that has diverged gets a snapshot, which a replay could not give it',
