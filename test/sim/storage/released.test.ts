@@ -1,9 +1,9 @@
 // suite: integration, computing
 /** A joining member that has no memory for two states. */
 
-import { setImmediate } from 'node:timers/promises'
 import t from 'tap'
 import { SystemMemory } from '#lib/memory/system.js'
+import { eventually } from '../../support/timing.js'
 import {
   assertClean,
   assertNothingLost,
@@ -100,10 +100,12 @@ for (const [name, join] of Object.entries({ ...joins, ...afterCrash })) {
       release.call(replica)
     }
     t.ok(await untilReleased(world, joiner))
-    // A new `WeakRef` keeps its target until the next turn.
-    await setImmediate()
-    new SystemMemory(undefined).collect()
-    t.same([dropped !== undefined, dropped?.deref() === undefined], [true, true])
+    t.ok(dropped)
+    // The simulation stands still, but V8's background compiler may hold the state for a moment.
+    await eventually(() => {
+      new SystemMemory(undefined).collect()
+      return dropped?.deref() === undefined
+    }, 'the state is collected')
   })
 }
 
