@@ -36,6 +36,7 @@ const withCompileCache = { NODE_COMPILE_CACHE: join(root, '.cache/compiled') }
 /** With extra certificates, Node.js parses its whole trust store at each start: 0.1 s a process. */
 const offline = { NODE_EXTRA_CA_CERTS: undefined }
 const withoutAsyncHooks = ['--require', './scripts/no-async-hooks.cjs']
+const simulations = /^(sim\/|compat\/differential\/simulated)/
 const needsRegistry = /^package\//
 
 /** @type {(name: string, commandLine: string) => Job} */
@@ -52,7 +53,7 @@ const pathOf = ({ name }) => `build-dev/test/${name}`
 /** @type {(file: TestFile) => Job} */
 const jobOf = (file) => ({
   name: file.name,
-  args: [...(file.name.startsWith('sim/') ? withoutAsyncHooks : []), pathOf(file)],
+  args: [...(simulations.test(file.name) ? withoutAsyncHooks : []), pathOf(file)],
   env: needsRegistry.test(file.name) ? {} : offline,
   needsSummary: true,
 })
@@ -115,6 +116,8 @@ const quickOnEachNode = ['26', '24', '20'].map((major) => {
 const sim = 'build-dev/test/sim/swarm/main.js'
 const demo = 'build-dev/examples/demo/main.js'
 
+const differential = 'build-dev/test/compat/differential'
+
 const integration = {
   jobs: sharingProcesses(filesOf('integration').filter((file) => !file.isComputing)),
   background: [
@@ -176,6 +179,8 @@ export const suites = {
         'crashes and exports beside 0.5.0',
         'build-dev/test/process/former-changes.test.js all',
       ),
+      command('200 generated programs', `${differential}/simulated.test.js 200`),
+      command('50 generated stores', `${differential}/stored.test.js 25`),
       command('1,000 viewers over HTTP', 'build-dev/test/process/viewers.test.js 1'),
       command('Firefox behind nginx', 'build-dev/test/examples/nginx.test.js firefox'),
       ...withNewerNats,

@@ -19,9 +19,13 @@ const findsNulls = (run) =>
   run.value !== undefined &&
   run.index.fields.every((field, at) => valuesOf(run)[at] !== null || run.value?.[field] === null)
 
-/** Whether `table` is the target of an entry of `renamed`, in any code so far. */
-const renames = ({ history }, table, holds) =>
-  history.some((each) => Object.values(each.definition.renamed).includes(table) && holds(each))
+const resultAsStored = (run) =>
+  run?.value === undefined ? run?.result : show(copyOfRow(run.value))
+
+const renamesToNewTable = ({ definition: { renamed }, known }) =>
+  Object.entries(renamed).some(([former, name]) => known.has(former) && !known.has(name))
+const renamesToKnown = ({ definition: { renamed }, known }, table) =>
+  Object.entries(renamed).some((names) => names.includes(table) && known.has(names[1]))
 
 const rowsOf = ({ shown, ours }) =>
   [shown.rowsBefore?.[ours?.table], shown.rows[ours?.table]].flat().filter(Array.isArray)
@@ -47,13 +51,14 @@ export const accepted = [
     reason: 'update() passes its initial row itself',
     matches: ({ theirs, ours }) =>
       ours?.method === 'update' &&
-      !ours.changesArguments &&
-      [ours.result, show(copyOfRow(ours.value))].includes(theirs?.result),
+      // A named property of bytes is no data, and is not undone.
+      (!ours.changesArguments || ArrayBuffer.isView(ours.args[2])) &&
+      resultAsStored(ours) === resultAsStored(theirs),
   },
   {
     against: ['0.5.0'],
     reason: 'an abandoned table never replaces one that exists',
-    matches: (facts) => renames(facts, facts.table, ({ known }) => known.has(facts.table)),
+    matches: ({ table, history }) => history.some((each) => renamesToKnown(each, table)),
   },
   {
     against: ['0.5.0'],
@@ -84,9 +89,10 @@ export const accepted = [
   {
     against: ['0.4.0'],
     reason: 'an entry of renamed also renames a table',
-    matches: ({ step, shown, table }) =>
-      ['deploy', 'open'].includes(step.type) &&
-      renames({ history: [shown] }, table, ({ known }) => !known.has(table)),
+    matches: ({ step, part, history }) =>
+      part === 'rows' &&
+      ['deploy', 'rollback', 'open'].includes(step.type) &&
+      history.some(renamesToNewTable),
   },
   {
     against: ['0.4.0'],

@@ -5,7 +5,8 @@
 
 import { fc } from '../../support/fast-check.js'
 
-const { constantFrom, record, tuple, boolean, nat } = fc
+const { constantFrom, tuple, boolean, nat } = fc
+const record = (fields) => fc.record(fields, { noNullPrototype: true })
 
 /** Each choice follows its weight. A choice shrinks towards the first. */
 const weighted = (...choices) =>
@@ -141,17 +142,14 @@ const declaration = record({
   migrate: weighted([2, 'defaults'], [1, 'by version'], [1, 'swap'], [2, 'failing']),
   isChecked: seldom(3),
 })
+const tablesOf = (count) =>
+  fc.uniqueArray(declaration, { minLength: count, maxLength: count, selector: (each) => each.name })
 const code = record({
-  tables: fc.uniqueArray(declaration, {
-    minLength: 2,
-    size: 'max',
-    maxLength: 3,
-    selector: (each) => each.name,
-  }),
-  /** Queries have the same names as tables. */
-  queries: fc.subarray(names, { minLength: 1, maxLength: 2 }),
-  /** Each chooses a name that this code has, and a former name that it may take. */
-  renamed: list(tuple(nat(2), nat(2)), 0, 3),
+  tables: weighted([3, tablesOf(2)], [1, tablesOf(3)]),
+  /** The tables, by their places, that have a query of the same name. */
+  queries: fc.subarray([0, 1], { minLength: 1 }),
+  /** The handlers or tables, by their places, that have had one of the unused names. */
+  renamed: list(nat(3), 0, 2),
 })
 
 const step = weighted(
@@ -176,13 +174,15 @@ const turn = weighted(
 
 /** Steps come in phases, each of which begins with a deployment or a failover. */
 export const program = record({
+  /** Seldom a limit. It shrinks first, which drops the steps after a difference in a few runs. */
+  maxSteps: fc.noBias(nat(5_000)),
   state: weighted([9, 'tables'], [1, constantFrom('plain', 'atomic', 'strict')]),
   /** It may use what 0.5.0 has added, and then does not run on 0.4.0. */
   isRecent: seldom(6),
   code,
   steps: list(step, 0, 20),
   phases: list(record({ turn, steps: list(step, 0, 10) }), 0, 6),
-}).map(({ steps, phases, ...rest }) => ({
+}).map(({ maxSteps, steps, phases, ...rest }) => ({
   ...rest,
-  steps: [...steps, ...phases.flatMap((each) => [each.turn, ...each.steps])],
+  steps: [...steps, ...phases.flatMap((each) => [each.turn, ...each.steps])].slice(0, maxSteps),
 }))

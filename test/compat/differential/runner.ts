@@ -64,6 +64,8 @@ export class Runner {
       case 'failover':
         return host.failover()
       default:
+        // The first call stores the tables of the present code.
+        await host.call('run', { ops: [] })
         deployed.push(
           step.code ? this.services.define(step.code) : (deployed.at(-2) ?? deployed[0]),
         )

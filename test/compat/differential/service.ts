@@ -37,17 +37,18 @@ export class Services {
   }
 
   /** The definition of the next code. */
-  define({ tables, queries, renamed: pairs }) {
+  define({ tables, queries: queried, renamed: places }) {
     const { state, isRecent } = this.#program
     const declaredNames = tables.map(({ name }) => name)
+    const queries = queried.map((at) => declaredNames[at])
     const targets = [...queries, ...(isRecent && state === 'tables' ? declaredNames : [])]
     const renamed = {}
-    for (const [from, to] of pairs) {
-      const target = targets[to % targets.length]
-      const isTaken = (name) =>
-        queries.includes(name) || (!queries.includes(target) && declaredNames.includes(name))
-      const free = names.filter((name) => !isTaken(name) && !(name in renamed))
-      if (target && free.length > 0) renamed[free[from % free.length]] = target
+    for (const target of places.map((at) => targets[at % targets.length])) {
+      // A query may also have had the name of a present table.
+      const free = names.filter((name) => !queries.includes(name) && !(name in renamed))
+      const former =
+        free.find((name) => !declaredNames.includes(name)) ?? (queries.includes(target) && free[0])
+      if (former) renamed[former] = target
     }
     this.earlierTables = new Set(this.#versions.keys())
     const declared = Object.fromEntries(

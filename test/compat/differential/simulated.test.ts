@@ -11,7 +11,7 @@ import { program as anyProgram } from './programs.js'
 import { load, Runner } from './runner.js'
 import { runEffect } from './service.js'
 
-const numRuns = Number(process.argv[2] ?? 40)
+const numRuns = Number(process.argv[2] ?? 24)
 /** Virtual time. After a change of the primary, it covers the first retry of kept work. */
 const settleMs = { command: 0, 'query by name': 0, timer: 10, effect: 10, message: 10, other: 300 }
 

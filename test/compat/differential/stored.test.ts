@@ -17,7 +17,7 @@ import { assertNoDifference, Comparison } from './compare.js'
 import { program as anyProgram } from './programs.js'
 import { load, Runner, releases } from './runner.js'
 
-const numRuns = Number(process.argv[2] ?? 6)
+const numRuns = Number(process.argv[2] ?? 4)
 
 /** One member with storage, which deploys by a restart. */
 class Host {
