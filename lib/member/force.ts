@@ -34,6 +34,10 @@ export async function force<State>(
     const message = 'this member only observes (`observe: true`) and never becomes primary'
     throw new PairError('ERR_HOTPAIR_FORCE', message)
   }
+  // Right after `openMember`, the recovery has yet to begin, and the files may well be empty.
+  if (host.server.storage && host.state.role === 'starting' && !host.state.stored) {
+    if (await untilRecovered(host, signal)) return
+  }
   const { arbitration } = host
   // Programs for 0.3.0 force the primary after a lost record, which it now restores by itself.
   const isRestoring =
@@ -71,6 +75,19 @@ export async function force<State>(
     unwatch()
     signal?.removeEventListener('abort', abort)
   }
+}
+
+/** Resolves with whether the member has then become primary by itself. */
+async function untilRecovered<State>(
+  host: Host<State>,
+  signal: AbortSignal | undefined,
+): Promise<boolean> {
+  for (let { state } = host; state.role === 'starting'; { state } = host) {
+    if (state.stored && state.stored.kind !== 'recovering') break
+    signal?.throwIfAborted()
+    await new Promise<void>((resolve) => systemClock.setTimer(pollMs, resolve))
+  }
+  return host.state.role === 'primary'
 }
 
 async function untilRestored<State>(

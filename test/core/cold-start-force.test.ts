@@ -23,6 +23,11 @@ const asA = withStorage('a')
 const solo = recovered({ isSolo: true })
 const salvaged = recovered({ frames: 20, isComplete: false })
 
+t.test('a member cannot be forced before it has begun to read its files', async (t) => {
+  const a = new Core(asA).apply(force)
+  t.same([a.state.role, a.last('begin-history')], ['starting', undefined])
+})
+
 t.test('a member that waits for its peer can be forced, into a new history', async (t) => {
   const a = new Core(asA).start(recovered()).apply(windowEnd, force)
   t.match(a.last('emit-role'), { role: 'primary', cause: 'forced' })

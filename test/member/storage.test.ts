@@ -286,3 +286,16 @@ test("with 'always', a switchover away from a failed disk does not wait for it",
     3,
   )
 })
+
+test('force() directly after opening continues from the files', async (t) => {
+  const { options } = await site(t)
+  for (const count of [1, 2]) {
+    const member = await openMember(options('a'))
+    t.teardown(() => member.close())
+    member.on('fault', () => {})
+    await member.force()
+    await member.receive(Buffer.from('input'))
+    t.equal(member.current.state.count, count)
+    await member.close()
+  }
+})

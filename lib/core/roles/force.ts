@@ -36,6 +36,8 @@ type InSync = StandbyState | PrimaryState
 export function onForceAsked(state: State, event: Event, config: CoreConfig): Transition<State> {
   if (awaitsConsent(state)) return continueUnclaimed(state, config)
   if (!mayBeForced(state) || isPeerWinning(state, config)) return stay(state)
+  // Before `opened`, nothing says yet that the files are unread.
+  if (config.hasStorage && state.role === 'starting' && !state.stored) return stay(state)
   if (state.role === 'starting' && state.stored?.kind === 'unusable') {
     const next: StartingState = { ...state, stored: recovering, isForced: true }
     return go(next, { type: 'recover', isSalvaging: true })
