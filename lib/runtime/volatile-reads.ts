@@ -76,14 +76,24 @@ export function countingCalls<Result>(
 
 /** An update of the named imports would give them the mock, and they would keep it after its removal. */
 export function hasMockedModule(): boolean {
-  return mockable.some(isMocked)
+  // The list is not documented, but nothing else says which modules a test may have loaded.
+  const loaded: unknown = Reflect.get(process, 'moduleLoadList')
+  const hasMarkedMock = (name: string) =>
+    Array.isArray(loaded) &&
+    loaded.includes(`NativeModule ${name}`) &&
+    Object.values(Object.getOwnPropertyDescriptors(process.getBuiltinModule(name))).some(
+      ({ value }) => typeof value === 'function' && (value.mock || value.isSinonProxy),
+    )
+  return mockable.some(isMocked) || nodeModule.builtinModules.some(hasMarkedMock)
 }
 
 function isMocked(namespace: object): boolean {
   const exports: object = Reflect.get(namespace, 'default')
   return Object.entries(namespace).some(([name, imported]) => {
     const value: unknown = Reflect.getOwnPropertyDescriptor(exports, name)?.value
-    return typeof value === 'function' && value !== imported && !patchedNames.includes(name)
+    // Tracing agents mark their lasting wrappers.
+    const isLasting = patchedNames.includes(name) || Object(value).__wrapped === true
+    return typeof value === 'function' && value !== imported && !isLasting
   })
 }
 

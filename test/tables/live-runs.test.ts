@@ -3,6 +3,7 @@
 import crypto, { randomBytes } from 'node:crypto'
 import { mock } from 'node:test'
 import timersPromises, { setTimeout as sleep } from 'node:timers/promises'
+import zlib, { gzipSync } from 'node:zlib'
 import { table } from 'hotpair/service'
 import t from 'tap'
 import { z } from 'zod'
@@ -126,6 +127,15 @@ t.test('live queries leave the globals alone between their runs', async (t) => {
   t.strictSame(during, [5, true])
   t.ok(before.every((each) => describe().includes(each)))
   t.equal(sleep, timersPromises.setTimeout, 'no named import has kept a mock')
+})
+
+t.test('a live query gives no named import the mock of another built-in module', async (t) => {
+  const { pair } = await simulate({ ...withRows({}), queries: { size: ({ rows }) => rows.size } })
+  const mocked = mock.method(zlib, 'gzipSync')
+  const seen = collect(pair.connect().live('size'))
+  await pair.until(() => seen.length > 0)
+  mocked.mock.restore()
+  t.equal(gzipSync, zlib.gzipSync)
 })
 
 t.test('a recheck finds the queries that read a variable, and only those', async (t) => {
