@@ -140,6 +140,7 @@ export class Server<State> implements ServerPort {
   readonly switchover: Switchover<State>
   readonly takeover: Takeover<State>
   readonly reads: Reads<State>
+  readonly room: Room
   readonly storage: StoragePort<State> | undefined
   readonly versions: VersionComparison
   relayListener: RelayListener | undefined
@@ -177,6 +178,7 @@ export class Server<State> implements ServerPort {
     const machine = createMachine(app, { ...options, onDataLoss: events.fault })
     const replica = new Replica(machine, outbox, limits, loop, events, journal)
     const room = new Room(replica, options)
+    this.room = room
     const soloLog = new SoloLog(limits.orphanBytes)
     const versions = new VersionComparison(options.settings ?? {}, machine.canMigrate)
     const agreed = { current: options.configured }

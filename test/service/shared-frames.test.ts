@@ -142,3 +142,14 @@ t.test('a client gets its smaller results from beside its large ones', async (t)
     sizes.map((bytes, id) => (id === 4 ? 'ERR_HOTPAIR_EVICTED' : [id, 1, bytes])),
   )
 })
+
+t.test('a member without free memory keeps no more large results than for a client', async (t) => {
+  const { burst, primary } = await start(t, 'strict', {
+    limits: { replyBytes: 200_000 },
+    memoryLimitBytes: 64 * 2 ** 20,
+  })
+  await burst(primary)
+  const results = await burst(primary, (id) => ({ bytes: (id % 2) * 3_000_000 }))
+  t.ok(results.includes('ERR_HOTPAIR_EVICTED'))
+  for (let id = 0; id < count; id += 2) t.strictSame(results[id], [id, 2, 0])
+})

@@ -49,9 +49,14 @@ export class Room {
     return this.#now.freeBytes < 0
   }
 
-  get isHeapOrMemoryShort(): boolean {
+  /** What may still be put on the heap. It takes a few system calls. */
+  get spareBytes(): number {
     const { freeBytes, freeHeapBytes } = this.#now
-    return Math.min(freeBytes, freeHeapBytes) < 0
+    return Math.min(freeBytes, freeHeapBytes)
+  }
+
+  get isHeapOrMemoryShort(): boolean {
+    return this.spareBytes < 0
   }
 
   /** Whether another process can load a snapshot of `storedBytes`, reach this state and serialize it. */

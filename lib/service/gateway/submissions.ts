@@ -47,6 +47,7 @@ export interface ServiceMember {
     readonly maySend: boolean
     readonly suspects?: ReadGuard & { readonly hasPeerFailedBetweenCalls: boolean }
     readonly hasDiverged?: boolean
+    readonly room?: { readonly spareBytes: number }
     readonly reads?: Pick<
       Reads<unknown>,
       'add' | 'areAllowed' | 'accepted' | 'awaitsDisk' | 'pairTime'
@@ -83,6 +84,8 @@ const maxAnswerBytes = 32 * 1_048_576
  * This holds a full frame of results at the default of `limits.resultBytes`.
  */
 const maxLocalAnswerBytes = 768 * 1_048_576
+/** Of the free memory. A reply is copied on its way out, and its result may still be on the heap. */
+const maxLocalShare = 1 / 4
 
 const barrierData = new Codec().messages.encode([requestTypes.barrier]).slice()
 
@@ -104,7 +107,7 @@ class Submission implements Awaited, Measured, InputResolver {
   startedAt = 0
   answerBytes = 0
   hasRoom = true
-  spareBytes = 0
+  spareBytes: (() => number) | undefined
   tookMs = 0
   /** Set once this member has processed the frame, with the bookkeeping that it did so on. */
   result: Answer | undefined
@@ -191,12 +194,17 @@ export class Submissions {
     this.submit({ type: 'barrier' }, barrierData, submitter)
   }
 
+  readonly #localSpareBytes = (): number => {
+    const freeBytes = this.#member.server.room?.spareBytes ?? Infinity
+    return Math.min(maxLocalAnswerBytes, maxLocalShare * freeBytes) - this.answerBytes
+  }
+
   claim({ source, seq }: Frame): Awaited | undefined {
     const submission = seq === undefined ? undefined : this.#pending.at(this.#indexOf(seq))
     if (submission === undefined || submission.source !== source) return undefined
     submission.startedAt = this.#clock.now()
     submission.hasRoom = this.hasRoom
-    if (submission.submitter.isLocal) submission.spareBytes = maxLocalAnswerBytes - this.answerBytes
+    if (submission.submitter.isLocal) submission.spareBytes = this.#localSpareBytes
     return submission
   }
 

@@ -84,7 +84,7 @@ export interface Awaited {
   /** False while the member holds too many answers. Queries are then made again later. */
   readonly hasRoom?: boolean
   /** What the answer may hold beyond `maxBytesBeforeCommand`, if that is more than usual. */
-  readonly spareBytes?: number
+  readonly spareBytes?: (() => number) | undefined
   answer(answer: Answer, bookkeeping: Bookkeeping): void
 }
 
@@ -250,7 +250,8 @@ export class Machine<State> {
     let seq = request.first
     let bytes = 0
     let isPostponed = false
-    let spareBytes = Math.max(minSpareBytes, awaited?.spareBytes ?? 0)
+    let spareBytes: number | undefined
+    let omitted: number[] | undefined
     for (const call of request.calls) {
       const isNew = seq === nextSeq(session)
       const kept = isNew ? undefined : session.replies[seq - session.first]
@@ -277,14 +278,20 @@ export class Machine<State> {
       const explained = reply && explainSuspect(reply, sent[index] ?? call, call)
       isPostponed ||= explained === retryReply
       const length = reply?.length ?? 0
-      const fits =
-        hasRoom || (!isQuery && length <= Math.max(smallReplyBytes, spareBytes * shareOfSpare))
+      if (!hasRoom && !isQuery) spareBytes ??= Math.max(minSpareBytes, awaited?.spareBytes?.() ?? 0)
+      const maxBytes = Math.max(smallReplyBytes, (spareBytes ?? 0) * shareOfSpare)
+      const fits = hasRoom || (!isQuery && length <= maxBytes)
       replies.push((fits ? explained : undefined) ?? (isQuery ? retryReply : this.#evicted()))
       // The rest may be endless too, so they wait for a later turn.
       if (isQuery && scope.run.faults.at(-1)?.code === 'ERR_HOTPAIR_SUSPECT') queryBytes = -1
       if (hasRoom) bytes += length
-      else if (fits) spareBytes -= length
+      else if (fits && spareBytes !== undefined) spareBytes -= length
+      if (!fits && !isQuery && awaited?.spareBytes && awaited.hasRoom)
+        omitted = [...(omitted ?? []), index]
     }
+    // What the session still holds takes no further memory.
+    for (const index of omitted ?? [])
+      replies[index] = session.replies[request.first + index - session.first] ?? this.#evicted()
     return { type: 'replies', replies, faults: scope.run.faults, isPostponed }
   }
 
