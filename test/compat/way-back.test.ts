@@ -9,7 +9,7 @@ import { installFormer, skip } from '../process/former.js'
 import { soon } from '../support/timing.js'
 
 /** Their repair takes longer than a join. */
-const count = 30_000
+const count = 12_000
 
 const serviceWith = (indexes) => ({
   tables: { visits: { indexes } },

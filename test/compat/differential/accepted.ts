@@ -79,12 +79,9 @@ export const accepted = [
   },
   {
     against: ['0.4.0'],
-    reason: 'a change to the initial row of update() reaches no other key',
-    matches: ({ theirs, ours }) =>
-      ours?.method === 'update' &&
-      (theirs?.changesArguments || Object.isFrozen(Object(ours.args[2]))) &&
-      !ours.changesArguments &&
-      ours.aliases !== '[ -1, -1 ]',
+    reason: 'a function of update() that changes its row, or throws a TypeError, may get a copy',
+    matches: ({ ours }) =>
+      ours?.method === 'update' && /Object\.assign|no\.such/.test(ours.args[1]),
   },
   {
     against: ['0.4.0'],

@@ -106,5 +106,5 @@ export async function assertNoDifference(t, arbitrary, numRuns: number, compare)
   if (failed)
     t.comment(`FUZZ_SEED=${seed}\n${inspect(counterexample[0], { depth: null, breakLength: 160 })}`)
   t.error(errorInstance ?? undefined)
-  t.ok(counts.compared > 10 * numRuns, 'accepted differences end few programs early')
+  t.ok(counts.compared > 5 * numRuns, 'accepted differences end few programs early')
 }

@@ -182,7 +182,11 @@ function use(run, target, method, args) {
     aliases.push(objects.indexOf(value))
     return value
   }
-  const given = args.map((each) => (typeof each === 'function' ? (row) => each(noted(row)) : each))
+  // Each function keeps a text of its own.
+  const noting = (each) => new Function('noted', `return (row) => (${each})(noted(row))`)(noted)
+  const given = args.map((each, at) =>
+    typeof each === 'function' && method === 'update' && at === 1 ? noting(each) : each,
+  )
   Object.assign(run, { method, args })
   try {
     const result = noted(target[method](...given))

@@ -47,7 +47,10 @@ class Host {
     this.#service = service
     this.#server = await this.#build.openService(service, { ...options, storage })
     this.#server.member.on('fault', () => {})
-    await startAlone(this.#server.member)
+    // Before its recovery has begun, a release would be forced into an empty state.
+    await setImmediate()
+    const isPrimary = () => startAlone(this.#server.member).then(() => true)
+    await eventually(isPrimary, 'the member is primary', { retryErrors: true })
   }
 
   async settle(): Promise<void> {
@@ -97,55 +100,57 @@ const indexScans = [0, 1, 2].flatMap((table) =>
 /** The copy is made so many turns of the event loop after a step that has left work to do. */
 const moment = fc.record({ step: fc.nat(100), turns: fc.nat(12) })
 
+/** Runs `program` up to the moment, and returns its remaining steps. The readers get its code and a copy. */
+async function write(program, { step, turns }, [writer, ...readers]: Runner[]) {
+  // A rewrite of these rows takes several frames.
+  const fill = { type: 'command', ops: [{ source: 'fill(table(0))', isCaught: true }] }
+  const steps = [fill, ...program.steps]
+  const placesOf = (...types) => [...steps.keys()].filter((at) => types.includes(steps[at].type))
+  const deploys = step % 3 > 0 ? placesOf('deploy') : []
+  const places = deploys.length > 0 ? deploys : placesOf('failover', 'command', 'timer', 'effect')
+  const last = places[step % places.length]
+  await writer.host.deploy(writer.deployed[0])
+  for (const [at, each] of steps.slice(0, last + 1).entries()) {
+    for (const { deployed, services } of each.code ? readers : [])
+      deployed.push(services.define(each.code))
+    if (at === last)
+      writer.host.interrupt = () =>
+        copyLater(
+          [writer, ...readers].map(({ host }) => host),
+          turns,
+        )
+    await writer.step(each, at)
+  }
+  await writer.host.close()
+  return steps.slice(last + 1)
+}
+
 t.setTimeout(3_600_000)
 for (const release of releases) {
   t.test(`what ${release} has stored at any moment opens as it does there`, { skip }, async (t) => {
     const [former, now, home] = [await load(release), await load(), temporaryFolder(t)]
-    let folders = 0
-    await assertNoDifference(
-      t,
-      fc.tuple(anyProgram, moment),
-      numRuns,
-      async ([given, { step, turns }], count) => {
-        const program = withoutBrokerOrFaults(given, release)
-        const hosts = [former, former, now].map(
-          (build) => new Host(build, join(home, `${++folders}`)),
-        )
-        const runners = hosts.map((host) => Object.assign(new Runner(program), { host }))
-        const [writer, ...readers] = runners
-        const steps = [{ type: 'failover' }, ...program.steps]
-        const placesOf = (...types) =>
-          [...steps.keys()].filter((at) => types.includes(steps[at].type))
-        const places =
-          step % 3 > 0 && placesOf('deploy').length > 0
-            ? placesOf('deploy')
-            : placesOf('failover', 'command', 'timer', 'effect')
-        const last = places[step % places.length]
-        try {
-          await writer.host.deploy(writer.deployed[0])
-          for (const [at, each] of steps.slice(0, last + 1).entries()) {
-            if (each.code)
-              for (const { deployed, services } of readers)
-                deployed.push(services.define(each.code))
-            if (at === last) writer.host.interrupt = () => copyLater(hosts, turns)
-            if (at > 0 || at === last) await writer.step(each, at)
-          }
-          await writer.host.close()
-          const comparison = new Comparison(release)
-          for (const [at, each] of [
-            { type: 'open' },
-            ...indexScans,
-            ...steps.slice(last + 1),
-          ].entries()) {
-            if (comparison.isOver) break
-            const shown = await Promise.all(readers.map((reader) => reader.step(each, last + at)))
-            count(comparison.check(each, ...shown))
-          }
-        } finally {
-          for (const host of hosts) await host.close()
+    let [folders, openedRows] = [0, 0]
+    async function compare([given, moment], count): Promise<void> {
+      const program = withoutBrokerOrFaults(given, release)
+      const runners = [former, former, now].map((build) =>
+        Object.assign(new Runner(program), { host: new Host(build, join(home, `${++folders}`)) }),
+      )
+      try {
+        const steps = [{ type: 'open' }, ...indexScans, ...(await write(program, moment, runners))]
+        const comparison = new Comparison(release)
+        for (let at = 0; at < steps.length && !comparison.isOver; at += 1) {
+          const shown = await Promise.all(
+            runners.slice(1).map((each) => each.step(steps[at], `later ${at}`)),
+          )
+          if (at === 0) openedRows += Object.values(shown[1].rows).flat().length
+          count(comparison.check(steps[at], ...shown))
         }
-      },
-    )
+      } finally {
+        for (const { host } of runners) await host.close()
+      }
+    }
+    await assertNoDifference(t, fc.tuple(anyProgram, moment), numRuns, compare)
+    t.ok(openedRows > numRuns, `the copies had ${openedRows} rows`)
   })
 }
 
