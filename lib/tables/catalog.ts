@@ -52,10 +52,11 @@ export interface Rewrite {
    * first. Empty if no code may yet, and absent if release 0.4.0 has run it.
    */
   readonly by?: string | undefined
-  /** An earlier rewrite has left rows behind, so the table has rows of several earlier versions. */
+  /**
+   * An earlier rewrite has left rows behind, so the table has rows of several earlier versions. Absent
+   * if release 0.4.0 has raised the version.
+   */
   readonly isMixed?: boolean | undefined
-  /** Release 0.4.0 has begun it, so it may use the reserve. */
-  readonly isInherited?: boolean | undefined
 }
 
 export interface StoredTable {
@@ -125,6 +126,11 @@ export function awaitsRewrite(
 /** Whether `declared` may find rows of several earlier versions, because a rewrite has left some behind. */
 export function hasMixedRows({ version, rewrite }: StoredTable, declared: DeclaredTable): boolean {
   return rewrite !== undefined && (version < declared.version || rewrite.isMixed === true)
+}
+
+/** Release 0.4.0 has begun the rewrite to the stored version, so it may use the reserve, as it could there. */
+export function hasInheritedRewrite({ rewrite }: StoredTable): boolean {
+  return rewrite !== undefined && rewrite.isMixed === undefined
 }
 
 /** The stored table of each declared name. */

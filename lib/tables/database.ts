@@ -17,6 +17,7 @@ import type { Contents } from './contents.js'
 import { Dependents } from './dependents.js'
 import { Headroom } from './headroom.js'
 import { HeapRowStore } from './heap-store.js'
+import { InitialRows } from './initial-row.js'
 import type { ReadSet } from './read-set.js'
 import { parseRecords } from './records.js'
 import { Rehearsal } from './rehearsal.js'
@@ -53,6 +54,7 @@ export class Database implements Contents {
   readonly headroom: Headroom
   readonly rehearsal: Rehearsal
   readonly dependents: Dependents
+  readonly initialRows: InitialRows = new InitialRows()
   readonly openStore: () => RowStore
   readonly warn: (error: TableError) => void
   /** Changes with the store, so that what was read ahead can be dropped. */
@@ -69,8 +71,6 @@ export class Database implements Contents {
   /** Set while a live query runs. */
   reads: ReadSet | undefined
   guard: HandlerGuard | undefined
-  /** Counts what the running handler has sent, started or set outside the tables. */
-  handler: { readonly actionCount: number } | undefined
   transaction: RowTransaction | undefined
   lastRefusal: { readonly storeBytes: number } | undefined
   /** Their bindings depend on which of their names has rows. */
@@ -106,11 +106,6 @@ export class Database implements Contents {
     return this.catalog.writer?.format ?? 1
   }
 
-  /** Changes with whatever a handler does that lasts. */
-  get activity(): number {
-    return this.revision + (this.handler?.actionCount ?? 0)
-  }
-
   declarationOf({ space }: StoredTable): DeclaredTable | undefined {
     for (const [name, table] of this.bindings)
       if (table.space === space) return this.schema.get(name)
@@ -139,6 +134,7 @@ export class Database implements Contents {
     const undo = kind === 'migration' ? undefined : new UndoLog(this.openStore)
     this.lacksIndex = false
     this.obstacle = undefined
+    this.initialRows.mustRepeat = false
     this.transaction = new RowTransaction(this.store, limits, undo)
   }
 
@@ -161,6 +157,11 @@ export class Database implements Contents {
   checkCommit(moreBytes: number): void {
     // The handler has caught the error, and gone on without the index.
     if (this.lacksIndex) throw this.awaitStep()
+    if (this.initialRows.mustRepeat)
+      throw new TableError(
+        'ERR_HOTPAIR_STATE',
+        'the handler has changed the initial row of update()',
+      )
     try {
       this.transaction?.checkCommit(moreBytes)
     } catch (error) {
@@ -178,7 +179,6 @@ export class Database implements Contents {
   end(hasSucceeded: boolean): ByteString {
     const { transaction } = this
     this.transaction = undefined
-    this.handler = undefined
     transaction?.end(hasSucceeded)
     this.revision += 1
     if (this.wasRefused) this.lastRefusal = { storeBytes: this.store.bytes }

@@ -1,6 +1,6 @@
 /** Decides whether a build or a rewrite fits into the tables without harming the application's writes. */
 
-import type { StoredIndex, StoredTable } from './catalog.js'
+import { hasInheritedRewrite, type StoredIndex, type StoredTable } from './catalog.js'
 import type { Contents } from './contents.js'
 import { valuesOf } from './index-entries.js'
 import { afterAll } from './keys.js'
@@ -67,9 +67,9 @@ export class Headroom {
 
   /** Full tables have no writes left to protect, and the command that empties them may need an index. */
   #fitsRewrite(table: StoredTable, growth: number): boolean {
-    const { indexes, rewrite } = table
+    const { indexes } = table
     const isNeeded = this.#isFull && indexes.some(({ isStale, isAdopted }) => isStale && isAdopted)
-    const mayUseReserve = isNeeded || rewrite?.isInherited || this.#behavesAs04(table)
+    const mayUseReserve = isNeeded || hasInheritedRewrite(table) || this.#behavesAs04(table)
     return this.#database.room.share(growth) <= (mayUseReserve ? reserveShare : maintenanceShare)
   }
 

@@ -1,9 +1,13 @@
 /**
  * Lends the `initial` of `update` to its function in a table without a schema. The function gets the
- * object itself, so it can recognize it, but a change to it must not reach the next key.
+ * object itself, so that it can recognize it.
+ *
+ * A change to it must not reach the next key, and cannot just be undone, because the handler may still
+ * hold the object. So that handler is rolled back and repeated, and the function gets copies from then on.
  */
 
 import { types } from 'node:util'
+import type { ByteString } from '../ports/rows.js'
 import { attempt } from '../util/attempt.js'
 import { isThenable } from '../util/thenable.js'
 import { decodeRow, encodeRow } from './rows.js'
@@ -21,31 +25,47 @@ export function copyOfRow(row: unknown): unknown {
   return attempt(() => decodeRow(encodeRow(row, 1))) ?? row
 }
 
-/**
- * Returns `change(initial)`, and leaves `initial` as it was. `activity` changes whenever the handler
- * writes, starts or sends something.
- */
-export function changeInitial(
-  initial: unknown,
-  change: (row: unknown) => unknown,
-  activity: () => number,
-): unknown {
-  const encoded = typeof initial === 'object' ? attempt(() => encodeRow(initial, 1)) : undefined
-  if (encoded === undefined) return change(initial)
-  const parts = [...collect(initial, new Map())]
-  const changed = () => parts.filter(([part, former]) => !areEqual(contentsOf(part), former))
-  const activityBefore = activity()
-  try {
-    const row = change(initial)
-    return changed().length === 0 || isThenable(row) ? row : decodeRow(encodeRow(row, 1))
-  } catch (error) {
-    // A function that changes a frozen row needs a copy, if running it again repeats nothing.
-    const mayBeFrozen = error instanceof TypeError && parts.some(([part]) => Object.isFrozen(part))
-    if (mayBeFrozen && activity() === activityBefore) return change(decodeRow(encoded))
-    throw error
-  } finally {
-    for (const [part, former] of changed()) restore(part, former)
+export class InitialRows {
+  /** A function of the running handler has turned out to need a copy. */
+  mustRepeat = false
+  /** The texts of those functions. */
+  readonly #changing = new Set<string>()
+  /** The former contents of rows that a function has frozen after changing them. */
+  readonly #unrestored = new WeakMap<object, ByteString>()
+
+  /** Returns the result of `change`, and leaves `initial` as it was. */
+  pass(initial: unknown, change: (row: unknown) => unknown): unknown {
+    if (typeof initial !== 'object' || initial === null) return change(initial)
+    const former = this.#unrestored.get(initial)
+    const encoded = former ?? attempt(() => encodeRow(initial, 1))
+    if (encoded === undefined) return change(initial)
+    if (former || (this.#changing.size > 0 && this.#changing.has(textOf(change))))
+      return change(decodeRow(encoded))
+    const parts = [...collect(initial, new Map())]
+    const changed = () => parts.filter(([part, before]) => !areEqual(contentsOf(part), before))
+    try {
+      const row = change(initial)
+      return changed().length === 0 || isThenable(row) ? row : decodeRow(encodeRow(row, 1))
+    } catch (error) {
+      const isLocked = parts.some(([part]) => !Object.isExtensible(part))
+      if (isLocked && error instanceof TypeError) this.#needsCopy(change)
+      throw error
+    } finally {
+      const undone = changed()
+      for (const [part, before] of undone) restore(part, before)
+      if (undone.length > 0) this.#needsCopy(change)
+      if (undone.length > 0 && changed().length > 0) this.#unrestored.set(initial, encoded)
+    }
   }
+
+  #needsCopy(change: CallableFunction): void {
+    this.#changing.add(textOf(change))
+    this.mustRepeat = true
+  }
+}
+
+function textOf(change: CallableFunction): string {
+  return Function.prototype.toString.call(change)
 }
 
 function collect(value: unknown, parts: Map<object, Contents>): Map<object, Contents> {

@@ -49,7 +49,7 @@ export interface KeptMessage {
 
 /** The methods that change an entry return their changes, and must not run within a handler. */
 export class KeptWork {
-  /** The first queued message has failed at this member's last attempt. Not replicated. */
+  /** The first queued message has failed by a `migrate` at this member's last attempt. Not replicated. */
   #isStuck = false
   readonly #database: Database
 
@@ -141,7 +141,7 @@ export class KeptWork {
   onQueueTried(obstacle: Obstacle | undefined): ByteString {
     const { message } = this.firstQueued ?? {}
     if (message === undefined) return ''
-    this.#isStuck = obstacle !== undefined
+    this.#isStuck = obstacle?.code === 'ERR_HOTPAIR_MIGRATE'
     const key = queuePrefix + encodeKey(this.#placeAt('first'))
     const changes = this.#write(key, obstacle && { message, obstacle }, queueVersion)
     return obstacle ? changes : changes + this.#count(message, -1)

@@ -91,10 +91,8 @@ function planVersion(table: StoredTable, parts: TableParts): StoredTable {
   if (version < table.version) return empty()
   if (!awaitsRewrite(table, declared, writer.code)) return table
   // Release 0.4.0 marks an index only once it has changed an entry.
-  if (version === table.version && rewrite?.from !== undefined && rewrite.by === undefined) {
-    const continued = { ...rewrite, by: writer.code, isInherited: true }
-    return { ...withStale(table, () => true), rewrite: continued }
-  }
+  if (version === table.version && rewrite?.from !== undefined && rewrite.by === undefined)
+    return { ...withStale(table, () => true), rewrite: { ...rewrite, by: writer.code } }
   const isWritten = version > table.version && database.rehearsal.isAwaited(declared)
   if (permit === 'nothing' || (permit === 'writes' && !isWritten)) return table
   if (start === undefined) return empty()

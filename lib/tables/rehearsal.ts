@@ -7,7 +7,13 @@
 
 import type { RehearsalFinding, RehearsalStatus } from '../api/service-status.js'
 import type { ByteString } from '../ports/rows.js'
-import { awaitsRewrite, type Bindings, type StoredIndex, type StoredTable } from './catalog.js'
+import {
+  awaitsRewrite,
+  type Bindings,
+  hasInheritedRewrite,
+  type StoredIndex,
+  type StoredTable,
+} from './catalog.js'
 import type { Contents } from './contents.js'
 import { parseRecords } from './records.js'
 import { maintenanceShare } from './room.js'
@@ -237,9 +243,15 @@ export class Rehearsal {
     const share = growth > 0 ? this.#database.room.share(growth) : 0
     if (share <= maintenanceShare) return []
     const message = `the change would fill ${Math.floor(100 * share)} % of the tables, and may fill ${100 * maintenanceShare} %; delete rows, or raise limits.tableBytes and the memory limit`
-    const isFailure = !this.#changes.every(({ declared }) => declared.behavesAs04)
+    const isFailure = !this.#changes.every(mayUseReserve)
     return [{ kind: 'size', isFailure, rows: 0, keys: [], message }]
   }
+}
+
+function mayUseReserve({ declared, stored }: Change): boolean {
+  return (
+    declared.behavesAs04 || (stored.version === declared.version && hasInheritedRewrite(stored))
+  )
 }
 
 /** A rewrite that release 0.4.0 has begun. */

@@ -67,8 +67,14 @@ export function undeclaredProblems(database: Database): ProblemMessages {
     const declared = database.declarationOf(table)
     const rows = database.store.count(table.space)
     if (declared === undefined && rows > 0) {
+      const successor = [...database.schema.values()].find(({ formerNames }) =>
+        formerNames.includes(table.name),
+      )
+      const advice = successor
+        ? `renamed does not apply, because ${labelOfTable(successor)} exists already and has had rows or has the name of a handler, so`
+        : `if it has a new name, add renamed: { ${JSON.stringify(table.name)}: NAME }, and otherwise`
       problems['table-undeclared'] ??=
-        `${labelOfTable(table)} has rows (${rows}), but this code does not declare it; if it has a new name, add renamed: { ${JSON.stringify(table.name)}: NAME }, and otherwise declare it and delete or move its rows`
+        `${labelOfTable(table)} has rows (${rows}), but this code does not declare it; ${advice} declare it and delete or move its rows`
     }
     const isKnown = (index: StoredIndex) =>
       declared?.indexes.has(index.name) || indexesOf(declared).some((own) => hasFields(own, index))

@@ -7,7 +7,7 @@ import { HeapRowStore } from '#lib/tables/heap-store.js'
 import { encodeRow, freeze } from '#lib/tables/rows.js'
 import { parseSchema } from '#lib/tables/schema.js'
 import { findNewerTable, namesOfSchema } from '#lib/tables/versions.js'
-import { codeOf, fill, filled, open, simulate } from './support.js'
+import { codeOf, faultsOf, fill, filled, open, simulate } from './support.js'
 
 const former = { service: { compatibility: '0.4' } }
 
@@ -99,20 +99,39 @@ t.test('update() undoes each kind of change to its initial row', async (t) => {
   t.same(initial, expected)
 })
 
-t.test(
-  'update() changes a copy of a frozen initial row, unless that would repeat something',
-  async (t) => {
-    const { write } = await simulate({ deliver() {} })
-    const initial = freeze({ list: [] })
-    const add =
-      (before) =>
-      ({ rows }, ctx) =>
-        rows.update(rows.size, (row) => before(rows, ctx) ?? (row.list.push(1) && row), initial)
-    t.same(await write(add(() => {})), { list: [1] })
-    await t.rejects(write(add((rows) => rows.set('other', 1))), codeOf('HANDLER'))
-    await t.rejects(write(add((_, ctx) => void ctx.send(Uint8Array.of(1)))), codeOf('HANDLER'))
-  },
-)
+t.test('a function that changes its initial row sees what it would with a copy', async (t) => {
+  const { pair, write, read } = await simulate({
+    deliver() {},
+    onTimer: ({ rows }) => void rows.update('timer', (row) => ++row.n && row, zero),
+  })
+  const [zero, frozen, sealed] = [{ n: 0 }, freeze({ n: 0 }), Object.seal({ n: 0 })]
+  const scripts = {
+    held({ rows }) {
+      const held = []
+      rows.update(rows.size, (row) => held.push(Object.assign(row, { n: 1 })), { n: 0 })
+      return held[0].n
+    },
+    nested({ rows }) {
+      const inner = () => rows.update(`inner ${rows.size}`, (row) => (row.n += 1), zero)
+      return rows.update(rows.size, (row) => --row.n && inner(), zero)
+    },
+    frozen({ rows }, ctx) {
+      const queue = [1, 2]
+      ctx.send(Uint8Array.of(1))
+      return rows.update(rows.size, (row) => (row.n += queue.shift()), frozen)
+    },
+    sealed: ({ rows }) => rows.update(rows.size, (row) => (row.more = 1), sealed),
+    freezing: ({ rows }) =>
+      rows.update(rows.size, (row) => ++row.n && Object.freeze(row), shared).n,
+  }
+  const shared = { n: 0 }
+  for (const [name, script] of Object.entries(scripts))
+    t.same([await write(script), await write(script)], [1, 1], name)
+  await write((_, ctx) => ctx.setTimer('t', 0))
+  await pair.assertWhole()
+  t.same([await read(({ rows }) => rows.get('timer')), zero], [{ n: 1 }, { n: 0 }])
+  t.same([pair.delivered.length, faultsOf(pair)], [2, []])
+})
 
 const renamed = { renamed: { rows: 'queue' }, tables: { queue: {} } }
 const withQuery = { ...renamed, service: { handlers: ['queue'] } }
@@ -194,7 +213,7 @@ for (const [work, before, after] of [
       const store = asWrittenBy04(begun)
       // The second primary finds what the first has written.
       open(store, after, { tableBytes })
-      assertEnds(t, open(store, after, { tableBytes }))
+      assertEnds(t, open(store, after, { tableBytes, code: share > 1 ? 'next' : 'code' }))
     })
 
     t.test(`with compatibility, so may any ${work}`, async (t) => {

@@ -1,7 +1,7 @@
 /** Querying the receiver about in-doubt outputs after a takeover (`inDoubt: 'ask'`). */
 
 import t from 'tap'
-import { Bench } from './delivery-fixture.js'
+import { Bench, history } from './delivery-fixture.js'
 
 /** Five outputs of x that a former primary may have begun, three of them to be asked about. */
 function inDoubt(): Bench {
@@ -87,4 +87,22 @@ t.test('answers are ignored after clear()', async (t) => {
   bench.delivery.clear()
   await bench.clock.run(2_000)
   t.strictSame([bench.begun, bench.sent, bench.faults], [[], [], []])
+})
+
+t.test('in a split series, each part is queried and sent after the one before', async (t) => {
+  const bench = inDoubt()
+  const next = 'b'.repeat(32)
+  const identityOf = ({ history, number }) => `${history === next ? 'next' : 'former'} ${number}`
+  const queried: string[] = []
+  bench.channels.series = history
+  bench.channels.split(next, [{ name: 'x', sent: 2 }])
+  bench.wasReceived = (output) => Promise.resolve(queried.push(identityOf(output)) !== 2)
+  bench.delivery.open()
+  bench.delivery.release(5)
+  await bench.clock.run(1)
+  const begun = () => bench.calls.map(({ output }) => identityOf(output))
+  t.strictSame([queried, begun()], [['former 1', 'former 2'], ['former 2']])
+  bench.calls[0]?.resolve()
+  await bench.clock.run(2)
+  t.strictSame([queried.slice(2), begun().slice(1)], [['next 1'], ['next 2', 'next 3']])
 })

@@ -153,14 +153,9 @@ export class OutcomeRecorder<State> extends HandlerScope<State> implements Handl
 
   // One handler
 
-  get actionCount(): number {
-    return this.actions?.length ?? 0
-  }
-
   protected override begin(origin: Origin, room: 'command' | 'hook' = 'hook'): void {
     super.begin(origin)
     this.#rows.database.begin(room)
-    this.#rows.database.handler = this
     this.actions = []
   }
 
@@ -175,15 +170,17 @@ export class OutcomeRecorder<State> extends HandlerScope<State> implements Handl
     const { root, codec } = this.parts
     const { replies } = this
     const refusal = database.guard?.refusalOf(identity)
-    let reply = refusal
-      ? replies.refusal('ERR_HOTPAIR_SUSPECT', refusal)
-      : database.runGuarded(identity, () => this.reply(call, root.state))
+    let isFirst = true
+    const run = () => {
+      const args = isFirst ? call.args : codec.decode(call.encodedArgs)
+      isFirst = false
+      return database.runGuarded(identity, () => this.reply(call, root.state, args))
+    }
+    let reply = refusal ? replies.refusal('ERR_HOTPAIR_SUSPECT', refusal) : this.#repeating(run)
     if (this.#wasFull && readFailure(codec, reply).code === 'ERR_HOTPAIR_TABLES_FULL') {
       const { wasRefused } = replies
-      const args = codec.decode(call.encodedArgs)
-      const run = () => this.reply(call, root.state, args)
       let second = ''
-      if (this.#runForNetGrowth(() => (second = database.runGuarded(identity, run)))) reply = second
+      if (this.#runForNetGrowth(() => (second = run()))) reply = second
       else replies.wasRefused = wasRefused
     }
     if (database.lacksIndex && this.isCommand) {
@@ -216,7 +213,7 @@ export class OutcomeRecorder<State> extends HandlerScope<State> implements Handl
       this.begin('hook')
       const refusal = database.guard?.refusalOf(identity)
       if (refusal) throw new PairError('ERR_HOTPAIR_SUSPECT', refusal)
-      return run()
+      return this.#repeating(run)
     } catch (error) {
       if (this.#wasFull && error === database.obstacle && this.#runForNetGrowth(run))
         return undefined
@@ -227,6 +224,31 @@ export class OutcomeRecorder<State> extends HandlerScope<State> implements Handl
       this.#record('', false)
       this.end()
     }
+  }
+
+  /** Calls `run` again for as long as `InitialRows` asks for that, which is once for each function. */
+  #repeating<Result>(run: () => Result, isNet = false): Result {
+    const { initialRows } = this.#rows.database
+    const { faults } = this.parts
+    for (const { length } = faults; ; faults.length = length) {
+      try {
+        const result = run()
+        if (!initialRows.mustRepeat) return result
+      } catch (error) {
+        if (!initialRows.mustRepeat) throw error
+      }
+      this.#rollBack(isNet)
+    }
+  }
+
+  /** Undoes a handler that has not succeeded, and prepares its next run. */
+  #rollBack(isNet: boolean): void {
+    const { database } = this.#rows
+    database.wasRefused = false
+    database.end(false)
+    this.restart()
+    this.actions = []
+    database.begin(this.isCommand ? 'command' : 'hook', isNet)
   }
 
   /** The handler has failed, and one of its writes did not fit into the tables. */
@@ -241,13 +263,8 @@ export class OutcomeRecorder<State> extends HandlerScope<State> implements Handl
   #runForNetGrowth(run: () => unknown): boolean {
     const { database } = this.#rows
     const { obstacle } = database
-    database.wasRefused = false
-    database.end(false)
-    this.restart()
-    this.actions = []
-    database.begin(this.isCommand ? 'command' : 'hook', true)
-    database.handler = this
-    attempt(run)
+    this.#rollBack(true)
+    attempt(() => this.#repeating(run, true))
     if (this.hasSucceeded) return true
     Object.assign(database, { obstacle, wasRefused: true, lacksIndex: false })
     return false
