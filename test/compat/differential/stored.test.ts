@@ -74,12 +74,14 @@ class Host {
 
 /** A single member has no broker, and nobody who could accept a failed rehearsal. */
 function withoutBrokerOrFaults({ code, steps, ...rest }, release) {
+  // Release 0.5.0 also fails a migrate without fromVersion that skips a version.
+  const unfit = release === '0.5.0' ? /failing|defaults/ : /failing/
   const harmless = (each) => ({
     ...each,
     tables: each.tables.map((table) => ({
       ...table,
       isChecked: false,
-      migrate: table.migrate.replace('failing', 'swap'),
+      migrate: table.migrate.replace(unfit, 'swap'),
     })),
   })
   return {
