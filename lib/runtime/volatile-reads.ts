@@ -7,18 +7,9 @@
  * named imports visits every built-in module.
  */
 
-import * as childProcess from 'node:child_process'
-import * as crypto from 'node:crypto'
-import * as fs from 'node:fs'
-import * as fsPromises from 'node:fs/promises'
-import * as http from 'node:http'
-import * as https from 'node:https'
+import crypto from 'node:crypto'
 import nodeModule from 'node:module'
-import * as net from 'node:net'
-import * as os from 'node:os'
-import * as nodeProcess from 'node:process'
-import * as timers from 'node:timers'
-import * as timersPromises from 'node:timers/promises'
+import timers, { setImmediate, setInterval, setTimeout } from 'node:timers'
 import { volatileTargets } from './determinism-guard.js'
 import { replicatedReadCount } from './replicated-globals.js'
 
@@ -40,14 +31,6 @@ const counts = { reads: 0, exports: 0, dateMethods: 0 }
 const wrappers = new WeakMap<object, unknown>()
 let dateMethods: readonly Place[] | undefined
 
-/** The namespaces of the modules that tests usually mock. */
-const mockable: readonly object[] = [
-  ...[childProcess, crypto, fs, fsPromises, http, https],
-  ...[net, nodeProcess, os, timers, timersPromises],
-]
-/** The packages graceful-fs and signal-exit, which test runners load, replace these for good. */
-const patchedNames: readonly string[] = ['chdir', 'cwd', 'close', 'closeSync', 'reallyExit']
-
 export function callCounts(): CallCounts {
   return { ...counts, reads: counts.reads + counts.exports + replicatedReadCount() }
 }
@@ -61,7 +44,7 @@ export function countingCalls<Result>(
   const undos: (() => void)[] = []
   try {
     for (const { holder, name } of volatileTargets()) {
-      const isExport = holder === process || holder === Reflect.get(crypto, 'default')
+      const isExport = holder === process || holder === crypto
       wrap([ownerOf(holder, name), name], isExport ? 'exports' : 'reads', undos)
     }
     dateMethods ??= listDateMethods()
@@ -84,17 +67,10 @@ export function hasMockedModule(): boolean {
     Object.values(Object.getOwnPropertyDescriptors(process.getBuiltinModule(name))).some(
       ({ value }) => typeof value === 'function' && (value.mock || value.isSinonProxy),
     )
-  return mockable.some(isMocked) || nodeModule.builtinModules.some(hasMarkedMock)
-}
-
-function isMocked(namespace: object): boolean {
-  const exports: object = Reflect.get(namespace, 'default')
-  return Object.entries(namespace).some(([name, imported]) => {
-    const value: unknown = Reflect.getOwnPropertyDescriptor(exports, name)?.value
-    // Tracing agents mark their lasting wrappers.
-    const isLasting = patchedNames.includes(name) || Object(value).__wrapped === true
-    return typeof value === 'function' && value !== imported && !isLasting
-  })
+  // Fake timers have no mark.
+  const imported = Object.entries({ setImmediate, setInterval, setTimeout })
+  const hasFakeTimer = imported.some(([name, value]) => Reflect.get(timers, name) !== value)
+  return hasFakeTimer || nodeModule.builtinModules.some(hasMarkedMock)
 }
 
 function listDateMethods(): Place[] {

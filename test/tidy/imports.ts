@@ -48,12 +48,10 @@ const table: Readonly<Record<string, Allowed>> = {
     packages: /^(jsonc-parser|node:(crypto|fs|net|path|tls|url))$/,
   },
   // The determinism guard replaces exports of `crypto`, `module` and `timers`.
-  // `volatile-reads` looks for mocks in the others.
   runtime: {
     values: ['core'],
     types: ['ports'],
-    packages:
-      /^node:(async_hooks|diagnostics_channel|crypto|module|child_process|https?|net|os|process|(fs|timers)(\/promises)?)$/,
+    packages: /^node:(async_hooks|diagnostics_channel|crypto|module|timers)$/,
   },
   server: inServer('health/table'),
   'server/input': inServer('server/replication', 'server/replica', 'server/output'),
