@@ -186,7 +186,7 @@ t.test('a member from the future is refused by versions', async (t) => {
   )
   const { code, message } = await reported
   t.equal(code, 'ERR_HOTPAIR_PEER_VERSION')
-  t.match(message, 'member "a" supports 1 to 5, member "b" supports 8 to 9')
+  t.match(message, 'member "a" supports 1 to 6, member "b" supports 8 to 9')
   await soon(new Promise((closed) => socket.once('close', closed)), 'its connection is closed')
   t.match(Buffer.concat(heard).toString('latin1'), 'ERR_HOTPAIR_PEER_VERSION', 'and it is told why')
   await goesOn(t, first, optionsOf('b', ports, echo([])))

@@ -83,7 +83,7 @@ for (const [name, both] of [
     const { a, b } = await openPair(t, { both, b: { protocol: { newest: 9, oldest: 8 } } })
     const wanted = {
       code: 'ERR_HOTPAIR_PEER_VERSION',
-      message: /"a" supports 1 to 5.*"b" supports 8 to 9/,
+      message: /"a" supports 1 to 6.*"b" supports 8 to 9/,
     }
     t.match(await a.untilRefused(), wanted)
     t.match(await b.untilRefused(), wanted)

@@ -317,7 +317,8 @@ t.test('only a snapshot with instances has the version that former releases refu
   const versionOf = (state, timerValue: string) => {
     const store = createMachine(appWith({ init: () => state }))
     const timers = { entries: [{ name: 't', data: Buffer.from(timerValue) }] }
-    return deserialize(store.snapshot({ timers, pending: [] }, store.init()))[0].version
+    return deserialize(store.snapshot({ timers, pending: [], channels: [] }, store.init()))[0]
+      .version
   }
   t.same([versionOf({}, '1'), versionOf(new Account(), '1'), versionOf({}, '$1 {}')], [5, 7, 7])
 })

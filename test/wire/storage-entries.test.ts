@@ -126,7 +126,7 @@ t.test('an entry of the wrong length is invalid, even under a right checksum', a
 t.test('an entry with an unknown value is invalid', async (t) => {
   t.equal(readBody(fromHex('7f 650000000000')), undefined, 'type')
   t.equal(readBody(bodyOf(input).fill(frameKinds.length, 15, 16)), undefined, 'kind of frame')
-  t.equal(readBody(bodyOf(renumber).fill(3, 1, 2)), undefined, 'kind of renumbering')
+  t.equal(readBody(bodyOf(renumber).fill(4, 1, 2)), undefined, 'kind of renumbering')
   t.equal(readBody(bodyOf(renumber).fill(0, 2, 18)), undefined, 'history')
   const source = 'x'.repeat(maxSourceNameBytes + 1)
   t.ok(readAll(blockOf({ ...input, source })).isDamaged, 'source name')
