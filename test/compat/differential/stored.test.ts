@@ -4,7 +4,7 @@
  * build and that release then open a copy each, and must continue alike. See also simulated.test.ts.
  */
 
-import { cpSync } from 'node:fs'
+import { cpSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import t from 'tap'
@@ -67,7 +67,10 @@ class Host {
       const { resources, service } = this.#server.member.status()
       return { work: resources.timers.used + service.tables.effects.used, ...service.database }
     }
-    const accept = ({ work, tables = [] }) => work === 0 && tables.every(isDone)
+    // A name may lead back to a later table. Timers and effects then wait for other code.
+    const isOutdated = ({ rows, version, declaredVersion }) => rows > 0 && version > declaredVersion
+    const accept = ({ work, tables = [] }) =>
+      (work === 0 || tables.some(isOutdated)) && tables.every(isDone)
     await eventually(probe, 'the maintenance, timers and effects have ended', { accept })
   }
 }
@@ -158,6 +161,19 @@ for (const release of releases) {
 
 async function copyLater([from, ...others]: Host[], turns: number): Promise<void> {
   for (let turn = 0; turn < turns; turn += 1) await setImmediate()
-  cpSync(from.folder, others[0].folder, { recursive: true })
+  copyRunning(from.folder, others[0].folder)
   cpSync(others[0].folder, others[1].folder, { recursive: true })
+}
+
+/** Copies the folder of a running member, again if it renamed or removed a listed file. */
+function copyRunning(from: string, to: string): void {
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      cpSync(from, to, { recursive: true })
+      return
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT' || attempt === 10) throw error
+      rmSync(to, { recursive: true, force: true })
+    }
+  }
 }
