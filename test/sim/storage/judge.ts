@@ -175,7 +175,7 @@ export class Judge {
     if (isNew && this.#accepted.size > 0 && !this.excuses.isInDoubt) {
       this.report('S2', 'a new history began without cause')
     }
-    if (this.maySetBack) this.#lastSent.delete(history)
+    if (this.maySetBack) this.#forgetLaterOutputs(history, state)
     if (state.count < this.#lastSent.get(history)) this.report('S1', `${name} lacks a sent output`)
     this.newHistories += Number(isNew)
     this.lostInputs += lost.length
@@ -184,6 +184,14 @@ export class Judge {
     this.#isLossReported = false
     this.setbacks += Number(isSetBack)
     return isNew || isSetBack
+  }
+
+  /** A timer that an old copy lacks fires again. That is another frame, although its output is equal. */
+  #forgetLaterOutputs(history: string, state: Link): void {
+    this.#lastSent.delete(history)
+    const frames = this.framesOf(state)
+    for (const key of this.#identities.keys())
+      if (!frames.has(key.split(' ')[1])) this.#identities.delete(key)
   }
 
   /** `states` are those of both members. With `mayFail`, a processed input may stay unanswered. */
