@@ -16,6 +16,10 @@ export interface Durability {
   readonly mayCommit: boolean
   /** The disk says that this member may start alone after a stop, so pairing must wait. */
   readonly isSoloOnDisk: boolean
+  /** See `LogFlags.isWithholding`. A recovery restores it. */
+  readonly isWithholding: boolean
+  /** A recovery would still renumber the withheld outputs, so they must not start. */
+  readonly isWithholdingOnDisk: boolean
   /** Whether inputs must wait for the disk. */
   readonly isCongested: boolean
   /** The disk has failed, and no frame can be accepted without it. */
@@ -37,6 +41,8 @@ export interface Durability {
   beginEpoch(as: 'solo' | 'paired' | 'follower' | 'standby', mode?: VerificationMode): void
   /** Whether this member may start alone after a stop. Only a solo primary may set it. */
   setSolo(isSolo: boolean): void
+  /** Takes effect with the next write. */
+  setWithholding(isWithholding: boolean): void
   /**
    * - `in-sync`: the member has become the standby.
    * - `differing`: the replica has results that the primary does not give.
@@ -60,6 +66,8 @@ export const memoryOnly: Durability = {
   durableFrameNo: Number.POSITIVE_INFINITY,
   mayCommit: true,
   isSoloOnDisk: false,
+  isWithholding: false,
+  isWithholdingOnDisk: false,
   isCongested: false,
   isBlocked: false,
   append() {},
@@ -71,6 +79,7 @@ export const memoryOnly: Durability = {
   addWork() {},
   beginEpoch() {},
   setSolo() {},
+  setWithholding() {},
   mark() {},
   logRenumbering() {},
   checkpoint: () => Promise.resolve(true),

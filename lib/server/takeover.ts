@@ -16,7 +16,7 @@ import { renumber, type ServerContext } from './context.js'
 import { deriveSeries } from './output/channels.js'
 import type { Delivery } from './output/delivery.js'
 import type { Ledger } from './output/ledger.js'
-import { SeriesChange } from './output/series-change.js'
+import { hasOutputsAfter, SeriesChange, seriesAfter } from './output/series-change.js'
 import { numberInSeries } from './output/series-spans.js'
 import type { Primary } from './primary.js'
 import type { EpochCause } from './replica/epoch-history.js'
@@ -115,19 +115,24 @@ export class Takeover<State> {
     const { replica, durability } = this.#context
     const isSameHistory = over === 'stored' && history === replica.history
     const isUncompared = start.isUncompared ?? (isSameHistory && this.#isStillUncompared)
+    const released = isSameHistory ? this.#lastFrameNotWithheld : undefined
+    const hasNewSeries = released !== undefined && this.#renumberWithheld(released, epoch)
+    durability.setWithholding(false)
     if (over === 'nothing') replica.init(history)
-    else if (over === 'state') this.#carryStateInto(history, this.#inFlight, skip)
+    else if (over === 'state') this.#carryStateInto(history, this.#inFlight, { skip })
     else {
       const hasAllDeliveries = durability.resume(!isSameHistory)
       // Deliveries reach the log late, so after a crash any pending output may have been sent.
-      const isExact = wasLastPrimary && hasAllDeliveries
-      this.#carryStateInto(history, isExact ? this.#inFlight : Number.POSITIVE_INFINITY)
+      const isExact = wasLastPrimary && hasAllDeliveries && released === undefined
+      const inFlight = isExact ? this.#inFlight : Number.POSITIVE_INFINITY
+      this.#carryStateInto(history, inFlight, { released })
     }
     this.#standby.verification.onPromotion()
     this.#primary.applyLimits()
     // Only a snapshot keeps the epoch's cause, which the peer needs however late it returns.
     if (isUncompared) durability.mark('altered')
-    if (isUncompared && isSameHistory) this.#primary.seriesChange = this.#changeSeries(epoch)
+    if (isUncompared && isSameHistory && !hasNewSeries)
+      this.#primary.seriesChange = this.#changeSeries(epoch)
     const isChosen = over === 'state' || start.isOverriding
     this.#becomePrimary(epoch, isChosen ? 'override' : isUncompared ? 'uncompared' : undefined)
   }
@@ -136,8 +141,25 @@ export class Takeover<State> {
   get #isStillUncompared(): boolean {
     const { replica, durability } = this.#context
     const { epochHistory, epoch, ledger } = replica
+    if (durability.isWithholding) return true
     if (!durability.isSoloOnDisk || !epochHistory.epochs.at(-1)?.isUncompared) return false
     return ledger.channels.series !== deriveSeries(replica.history, epoch)
+  }
+
+  /** Undefined unless this member was awaiting a new series when it was last primary. */
+  get #lastFrameNotWithheld(): number | undefined {
+    const { replica, durability } = this.#context
+    const start = replica.epochHistory.epochs.findLast(({ isUncompared }) => isUncompared)
+    return durability.isWithholding && start ? start.at - replica.formerFrames : undefined
+  }
+
+  /** Outputs after `frameNo` cannot wait again, because the new epoch will hide where they begin. */
+  #renumberWithheld(frameNo: number, epoch: Epoch): boolean {
+    const { ledger, history } = this.#context.replica
+    ledger.store()
+    if (!hasOutputsAfter(ledger, frameNo)) return false
+    renumber(this.#context, { ...seriesAfter(ledger, frameNo), id: deriveSeries(history, epoch) })
+    return true
   }
 
   #changeSeries(epoch: Epoch): SeriesChange {
@@ -146,29 +168,30 @@ export class Takeover<State> {
     const { delivery } = this.#primary
     const id = deriveSeries(replica.history, epoch)
     return new SeriesChange({
-      ...{ clock: options.clock, ledger, frameNo },
+      ...{ clock: options.clock, ledger, frameNo, durability },
       patienceMs: options.windowMs,
-      renumber: () =>
-        this.#primary.renumberOutputs(() =>
-          renumber(this.#context, { kind: 'series', id, channels: [] }),
-        ),
-      split: (channels) => {
+      renumber: (start) => {
+        const change = () => renumber(this.#context, { ...start, id })
+        if (start.kind === 'series') return this.#primary.renumberOutputs(change)
         this.#primary.flushOutputs()
-        renumber(this.#context, { kind: 'split', id, channels })
+        change()
         delivery.beginEpoch(id, replica.epoch)
       },
-      store: () => durability.checkpoint(),
       changed: () => this.#primary.schedule(),
     })
   }
 
   /**
    * Outputs in doubt stay in doubt, up to `inFlight` per channel. In a new history they get its
-   * numbers, marked as repeats.
+   * numbers, marked as repeats. No output of a frame after `released` has been sent.
    */
-  #carryStateInto(history: HistoryId, inFlight: number, skip?: number): void {
+  #carryStateInto(
+    history: HistoryId,
+    inFlight: number,
+    { skip, released }: { skip?: number | undefined; released?: number | undefined },
+  ): void {
     const { replica, options } = this.#context
-    const acked = this.#lastReleasedFrame()
+    const acked = released ?? this.#lastReleasedFrame()
     // The inputs in the backlog were accepted, so they belong to the state that is carried over.
     this.#standby.finish(skip === undefined ? {} : { skip })
     const { ledger } = replica

@@ -14,7 +14,11 @@ export const noFlags: LogFlags = { isSolo: false, isComplete: false, isClosed: f
 /** An empty file can withdraw these when no mark can be written. */
 export type RevocableFlag = 'isSolo' | 'isComplete'
 
+/** A change of one of these is worth a write. */
+const urgentFlags = ['isSolo', 'isComplete', 'areAccepted', 'isUnmatched', 'isWithholding'] as const
+
 export class Flags {
+  isWithholding = false
   readonly #isAlways: boolean
   readonly #isCommitted: () => boolean
   #stored: LogFlags = noFlags
@@ -44,6 +48,7 @@ export class Flags {
       isClosed: this.#isClosing && (!this.#isDormant || this.#wasClosed),
       areAccepted: this.#isInSync || this.#isCommitted(),
       isUnmatched: this.#isUnmatched,
+      ...(this.isWithholding && { isWithholding: true }),
     }
   }
 
@@ -75,6 +80,7 @@ export class Flags {
     this.#wasClosed = isClosed
     this.#isInSync = rest.areAccepted === true
     this.#isUnmatched = rest.isUnmatched === true
+    this.isWithholding = rest.isWithholding === true
     this.#isDormant = true
     this.#stored = {
       isSolo: isSolo || proven?.isSolo === true,
@@ -122,9 +128,7 @@ export class Flags {
   /** Whether a write is due even without entries. */
   get hasChanged(): boolean {
     const { current } = this
-    return (['isSolo', 'isComplete', 'areAccepted', 'isUnmatched'] as const).some(
-      (key) => current[key] !== this.#written?.[key],
-    )
+    return urgentFlags.some((key) => current[key] !== this.#written?.[key])
   }
 
   /** A flag that the disk may have although it no longer holds. */

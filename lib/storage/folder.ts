@@ -247,7 +247,8 @@ export class StorageFolder {
   }
 
   /** Removes the revoked flags from those of a mark. */
-  validFlags({ isSolo, isComplete, isClosed, areAccepted, isUnmatched }: LogFlags): LogFlags {
+  validFlags(mark: LogFlags): LogFlags {
+    const { isSolo, isComplete, isClosed, areAccepted, isUnmatched, isWithholding } = mark
     const isWhole = !this.#revoked.has(revocations.isComplete)
     return {
       isSolo: isSolo && !this.#revoked.has(revocations.isSolo),
@@ -255,6 +256,7 @@ export class StorageFolder {
       isClosed: isClosed && isWhole,
       ...(areAccepted && { areAccepted }),
       ...(isUnmatched && { isUnmatched }),
+      ...(isWithholding && { isWithholding }),
     }
   }
 

@@ -357,6 +357,7 @@ export class Storage<State> implements StoragePort<State> {
     const receiver = new LogReceiver(this, this.#replica)
     this.#archive?.onFollowing()
     this.#flags.beginCatchUp()
+    this.#flags.isWithholding = false
     this.#soloLog.markReplicated()
     this.#logRecoveredResults()
     this.setSolo(false)
@@ -386,6 +387,7 @@ export class Storage<State> implements StoragePort<State> {
   ): void {
     this.#startup.cancel()
     this.#flags.beginEpoch(false, mode)
+    this.#flags.isWithholding = false
     this.#isAfterCrash = false
     this.#mode = mode
     this.#committed.reset()
@@ -430,6 +432,16 @@ export class Storage<State> implements StoragePort<State> {
 
   get isSoloOnDisk(): boolean {
     return this.#flags.stored.isSolo
+  }
+
+  get isWithholding(): boolean {
+    return this.#flags.isWithholding
+  }
+
+  /** A recovery from an incomplete log begins a new history, so its flag binds nobody. */
+  get isWithholdingOnDisk(): boolean {
+    const { isWithholding = false, isComplete } = this.#flags.stored
+    return isWithholding && isComplete
   }
 
   get isClosedOnDisk(): boolean {
@@ -540,6 +552,10 @@ export class Storage<State> implements StoragePort<State> {
     if (!isSolo) this.#archive?.hurry()
     this.#beginLogging()
     this.log.flush()
+  }
+
+  setWithholding(isWithholding: boolean): void {
+    this.#flags.isWithholding = isWithholding
   }
 
   mark(condition: 'in-sync' | 'differing' | 'altered'): void {

@@ -53,6 +53,8 @@ export interface LogFlags {
   readonly areAccepted?: boolean
   /** The member followed other code and was not in sync, so its last results may differ. */
   readonly isUnmatched?: boolean
+  /** No output of a frame since the last uncompared start has begun, because it awaits a new series. */
+  readonly isWithholding?: boolean
 }
 
 /** Ends each write, in a block of its own. */
@@ -211,7 +213,8 @@ export function decodeResults(bytes: Uint8Array): { first: number; frames: numbe
 
 function flagBitsOf(mark: MarkEntry): number {
   const { isSolo, isComplete, isClosed, areAccepted, isProcessed, isUnmatched } = mark
-  return bitsOf([isSolo, isComplete, isClosed, areAccepted, isProcessed, isUnmatched])
+  const flags = [isSolo, isComplete, isClosed, areAccepted, isProcessed, isUnmatched]
+  return bitsOf([...flags, mark.isWithholding])
 }
 
 function writePosition(writer: PacketWriter, position: LogPosition): PacketWriter {
@@ -290,6 +293,7 @@ function readMark(reader: BodyReader): MarkEntry {
     ...claims,
     ...(has(8) && { areAccepted: true }),
     ...(has(32) && { isUnmatched: true }),
+    ...(has(64) && { isWithholding: true }),
     ...(has(16) && { isProcessed: true }),
   }
 }

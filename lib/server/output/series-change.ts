@@ -4,14 +4,17 @@
  * taken. The outputs that it has inherited are right in any case, and keep theirs.
  *
  * So new outputs begin a new series. They wait a little for the inherited ones, after which the series
- * need not be split.
+ * need not be split. The log notes that they wait, so a later process does not take them for inherited.
  */
 
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import { millis } from '../../util/branded.js'
 import type { RenumberEntry } from '../../wire/storage-entries.js'
+import type { Durability } from '../durability.js'
 import type { Channel } from './channels.js'
 import type { Ledger } from './ledger.js'
+
+export type SeriesStart = Pick<RenumberEntry, 'kind' | 'channels'>
 
 interface SeriesChangeOptions {
   readonly clock: ClockPort
@@ -20,17 +23,31 @@ interface SeriesChangeOptions {
   readonly frameNo: number
   /** How long a channel waits for the inherited outputs of others. */
   readonly patienceMs: number
-  /** Numbers the pending outputs from 1. None of them is inherited. */
-  readonly renumber: () => void
-  /** The same for the outputs after the given number of each channel. */
-  readonly split: (kept: RenumberEntry['channels']) => void
-  /** Resolves with whether the log has the renumbering. */
-  readonly store: () => Promise<boolean>
+  readonly durability: Durability
+  /** Logs and applies the change. */
+  readonly renumber: (change: SeriesStart) => void
   /** `released` would now return another result. */
   readonly changed: () => void
 }
 
 const retryMs = millis(100)
+
+/** The change after which only the outputs of frames after `frameNo` count from 1. */
+export function seriesAfter(ledger: Ledger, frameNo: number): SeriesStart {
+  if (!hasOutputsUpTo(ledger, frameNo)) return { kind: 'series', channels: [] }
+  const keptOf = (each: Channel) => ({ name: each.name, sent: ledger.lastNumberAt(each, frameNo) })
+  return { kind: 'split', channels: Array.from(ledger.channels, keptOf) }
+}
+
+export function hasOutputsAfter(ledger: Ledger, frameNo: number): boolean {
+  return [...ledger.channels].some(
+    (each) => ledger.lastNumberAt(each, frameNo) < each.produced + each.waiting,
+  )
+}
+
+function hasOutputsUpTo(ledger: Ledger, frameNo: number): boolean {
+  return [...ledger.channels].some((each) => ledger.lastNumberAt(each, frameNo) > each.sent)
+}
 
 export class SeriesChange {
   readonly #options: SeriesChangeOptions
@@ -40,13 +57,15 @@ export class SeriesChange {
 
   constructor(options: SeriesChangeOptions) {
     this.#options = options
+    options.durability.setWithholding(true)
   }
 
   /** The last frame whose outputs may start. Call between frames. */
   released(committed: number): number {
     if (this.#phase === 'waiting' || this.#phase === 'overdue') this.#check()
-    if (this.#phase === 'over') return committed
-    return this.#phase === 'storing' ? -1 : Math.min(committed, this.#options.frameNo)
+    const { durability, frameNo } = this.#options
+    if (this.#phase === 'over' && !durability.isWithholdingOnDisk) return committed
+    return this.#phase === 'storing' ? -1 : Math.min(committed, frameNo)
   }
 
   /**
@@ -56,8 +75,11 @@ export class SeriesChange {
   settle(isNeeded: boolean): void {
     if (this.#phase === 'storing' || this.#phase === 'over') return
     if (isNeeded) return this.#begin()
+    const { durability, changed } = this.#options
     this.close()
-    this.#options.changed()
+    durability.setWithholding(false)
+    durability.flush()
+    changed()
   }
 
   close(): void {
@@ -69,34 +91,25 @@ export class SeriesChange {
     const { ledger, frameNo, clock, patienceMs, changed } = this.#options
     const isWaiting = ({ pending }: Channel) => (pending.frameAt(0) ?? 0) > frameNo
     if (![...ledger.channels].some(isWaiting)) return
-    if (this.#phase === 'overdue' || !this.#hasInherited) return this.#begin()
+    if (this.#phase === 'overdue' || !hasOutputsUpTo(ledger, frameNo)) return this.#begin()
     this.#timer ??= clock.setTimer(millis(patienceMs), () => {
       this.#phase = 'overdue'
       changed()
     })
   }
 
-  get #hasInherited(): boolean {
-    const { ledger, frameNo } = this.#options
-    return [...ledger.channels].some((each) => ledger.lastNumberAt(each, frameNo) > each.sent)
-  }
-
   #begin(): void {
-    const { ledger, frameNo, renumber, split } = this.#options
+    const { ledger, frameNo, renumber, durability } = this.#options
     this.#phase = 'storing'
     this.#timer?.clear()
-    const keptOf = (each: Channel) => ({
-      name: each.name,
-      sent: ledger.lastNumberAt(each, frameNo),
-    })
-    if (this.#hasInherited) split(Array.from(ledger.channels, keptOf))
-    else renumber()
+    renumber(seriesAfter(ledger, frameNo))
+    durability.setWithholding(false)
     this.#store()
   }
 
   #store(): void {
-    const { clock, store, changed } = this.#options
-    void store().then((isStored) =>
+    const { clock, durability, changed } = this.#options
+    void durability.checkpoint().then((isStored) =>
       clock.defer(() => {
         if (this.#phase !== 'storing') return
         if (isStored) this.#phase = 'over'

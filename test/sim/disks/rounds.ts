@@ -140,17 +140,27 @@ export async function setBack(parts: Parts): Promise<void> {
 export async function startFromRecentCopy(parts: Parts): Promise<void> {
   const { world, dice, harm, operator } = parts
   const id = dice.oneOf(...ids)
+  // Its inherited outputs then keep the new ones waiting, through another stop.
+  const isReceiverAway = dice.upTo(3) < 1
   world.workload.isIdle = false
+  world.sink.isDown = isReceiverAway
+  await world.run(isReceiverAway ? 200 : 0)
   harm.takeCopy()
+  world.sink.isDown = false
   await world.run(dice.upTo(50, 400, 400))
   world.workload.isIdle = dice.oneOf(false, true)
   await world.run(dice.upTo(0, 20, 150))
   for (const each of ids) world.cutPower(each)
   harm.revert(id, 'latest')
-  await world.run(20)
-  world.start(id)
-  await world.until(() => world.pair.primary, 2_000)
-  await world.run(dice.upTo(5, 100, 1_000))
+  world.sink.isDown = isReceiverAway
+  for (let starts = isReceiverAway ? 2 : 1; starts > 0; starts -= 1) {
+    await world.run(20)
+    world.start(id)
+    await world.until(() => world.pair.primary, 2_000)
+    await world.run(dice.upTo(5, 100, 1_000))
+    if (starts > 1) await stop(parts, id)
+  }
+  world.sink.isDown = false
   await operator.restore()
 }
 

@@ -6,18 +6,26 @@ import { peerOf } from '#lib/util/branded.js'
 import { assertNothingLost, codesOf, roleOf, storedPair } from '../scripted.js'
 import { ids } from '../world.js'
 
+async function leaveOutputsPending(world) {
+  world.sink.isDown = true
+  await world.run(200)
+}
+
 /** Returns once `id` is primary, with the clients paused and its peer down. */
-async function startFromCopy(id) {
+async function startFromCopy(id, { isReceiverAway = false } = {}) {
   const world = await storedPair({ kind: 'plain', sync: 'always', hasArbiter: true }, 600)
+  if (isReceiverAway) await leaveOutputsPending(world)
   // A timer that is pending in the copy would fire at the start, which counts as work.
   world.workload.isIdle = true
   await world.run(1_000)
   const [image, record] = [world.disks[id].image(), world.arbiter.copy()]
   world.workload.isIdle = false
+  world.sink.isDown = false
   await world.run(400)
   world.workload.isIdle = true
-  await world.run(300)
+  await world.run(isReceiverAway ? 3_000 : 300)
   for (const each of ids) world.cutPower(each)
+  world.sink.isDown = isReceiverAway
   world.disks[id].revert(image)
   record()
   world.judge.maySetBack = true
@@ -51,5 +59,30 @@ for (const id of ids) {
       [...before.values()],
     )
     t.same(world.findings.violations, [])
+  })
+}
+
+for (const stop of ['cutPower', 'close']) {
+  t.test(`outputs that wait at the ${stop} of an old copy use no number again`, async (t) => {
+    const world = await startFromCopy('a', { isReceiverAway: true })
+    const { judge, sink, workload } = world
+    const sent = new Set([...sink.streams.values()].flat().map((data) => `${Buffer.from(data)}`))
+    const inherited = judge.framesOf(world.stateOf(world.pair.primary))
+    for (const each of [stop, 'cutPower']) {
+      workload.isIdle = false
+      await world.run(300)
+      await world[each]('a')
+      world.start('a')
+      t.ok(await world.until(() => roleOf(world, 'a') === 'primary', 5_000))
+    }
+    workload.isIdle = true
+    sink.isDown = false
+    await world.run(5_000)
+    const applied = [...sink.streams.values()].flat().map((data) => `${Buffer.from(data)}`)
+    const added = [...judge.framesOf(world.stateOf(world.pair.primary)).keys()].filter(
+      (frame) => !inherited.has(frame),
+    )
+    t.ok(added.length > 0)
+    t.same(applied.filter((frame) => !sent.has(frame)).sort(), added.sort())
   })
 }

@@ -2,7 +2,7 @@
 /** A member starts alone with outputs in doubt, and their receiver is away while others get new ones. */
 
 import t from 'tap'
-import { assertNothingLost, codesOf, roleOf, storedPair } from '../scripted.js'
+import { assertNothingLost, codesOf, roleOf, storedPair, tapLink } from '../scripted.js'
 import { over } from '../swarm/over.js'
 import { ids } from '../world.js'
 
@@ -107,6 +107,33 @@ t.test('a peer that has further frames joins at once, and no output is renumbere
   t.ok(await world.pairUp())
   world.workload.isIdle = false
   await world.run(200)
+  await assertAppliedOnce(t, world)
+})
+
+t.test('outputs keep the numbers that a failed join has confirmed', async (t) => {
+  const world = await storedPair({ kind: 'plain', sync: 'always', hasArbiter: true }, 600)
+  const { sink, workload } = world
+  sink.isDown = true
+  await world.run(300)
+  workload.isIdle = true
+  await world.run(1_000)
+  for (const id of ids) world.cutPower(id)
+  world.start('a')
+  t.ok(await world.until(() => roleOf(world, 'a') === 'primary', 5_000))
+  workload.isIdle = false
+  await world.run(300)
+  const messages = tapLink(world, 'a')
+  world.start('b')
+  t.ok(await world.until(() => messages.some(({ type }) => type === 'ask-load'), 5_000, 0.1))
+  world.kill('b')
+  sink.isDown = false
+  for (const channel of [away, present]) sink.unconfirmed.add(channel)
+  await world.run(3_000)
+  t.equal(sink.streams.size, 2, 'the series has stayed')
+  world.cutPower('a')
+  sink.unconfirmed.clear()
+  world.start('a')
+  await world.run(3_000)
   await assertAppliedOnce(t, world)
 })
 
