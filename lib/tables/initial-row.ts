@@ -4,6 +4,9 @@
  *
  * A change to it must not reach the next key, and cannot just be undone, because the handler may still
  * hold the object. So that handler is rolled back and repeated, and the function gets copies from then on.
+ *
+ * Non-strict code assigns to a frozen object without any trace. A function therefore gets a copy of
+ * one from the start, unless it compares its row.
  */
 
 import { types } from 'node:util'
@@ -42,12 +45,17 @@ export class InitialRows {
     if (former || (this.#changing.size > 0 && this.#changing.has(textOf(change))))
       return change(decodeRow(encoded))
     const parts = [...collect(initial, new Map())]
+    const isLocked = parts.some(resistsChange)
+    if (isLocked && !comparesParameter(textOf(change))) {
+      const copy = decodeRow(encoded)
+      const row = change(copy)
+      return row === copy && attempt(() => encodeRow(row, 1)) === encoded ? initial : row
+    }
     const changed = () => parts.filter(([part, before]) => !areEqual(contentsOf(part), before))
     try {
       const row = change(initial)
       return changed().length === 0 || isThenable(row) ? row : decodeRow(encodeRow(row, 1))
     } catch (error) {
-      const isLocked = parts.some(([part]) => !Object.isExtensible(part))
       if (isLocked && error instanceof TypeError) this.#needsCopy(change)
       throw error
     } finally {
@@ -66,6 +74,25 @@ export class InitialRows {
 
 function textOf(change: CallableFunction): string {
   return Function.prototype.toString.call(change)
+}
+
+/** Whether a function compares its first parameter itself with a value other than null or undefined. */
+function comparesParameter(text: string): boolean {
+  const tokens: readonly string[] = text.match(/[\w$]+|[!=]==?|=>|\?\.|\S/g) ?? []
+  const name = tokens[tokens[1] === '=>' ? 0 : tokens.indexOf('(') + 1]
+  const isAt = (at: number, pattern: RegExp) => pattern.test(tokens[at] ?? '')
+  return tokens.some((token, at) => {
+    if (token !== name || isAt(at - 1, /^(\??\.|typeof)$/) || isAt(at + 1, /^(\??\.|\[)$/))
+      return false
+    return [-1, 1].some(
+      (side) => isAt(at + side, /^[!=]=/) && !isAt(at + 2 * side, /^(null|undefined|void)$/),
+    )
+  })
+}
+
+function resistsChange([part, { fields }]: [object, Contents]): boolean {
+  const isReadonly = (name: string) => !Object.getOwnPropertyDescriptor(part, name)?.writable
+  return !Object.isExtensible(part) || fields.some(([name]) => isReadonly(name))
 }
 
 function collect(value: unknown, parts: Map<object, Contents>): Map<object, Contents> {

@@ -1,5 +1,6 @@
 /** Programs and data of release 0.4.0 beside those of 0.5.0, and what `compatibility: '0.4'` changes. */
 
+import { runInThisContext } from 'node:vm'
 import { defineService, table } from 'hotpair/service'
 import t from 'tap'
 import { catalogSpace, keyOfTable, limitsKey } from '#lib/tables/catalog.js'
@@ -51,6 +52,44 @@ t.test('update() passes and returns its initial row itself', async (t) => {
       initial,
     )
   }
+})
+
+t.test('update() stores what non-strict code assigns to a frozen initial row', async (t) => {
+  const { rows, write } = open(new HeapRowStore(), {})
+  const initials = [
+    Object.freeze({ inner: Object.freeze({ n: 0 }) }),
+    { inner: Object.freeze({ n: 0 }) },
+    { inner: Object.defineProperty({ n: 0 }, 'n', { writable: false }) },
+  ]
+  const bump = '{ row.inner.n += 1; return row }'
+  const texts = [
+    `row => ${bump}`,
+    `function (row) ${bump}`,
+    `(row) => { if (row.inner.n === 0 && row !== null && typeof row === 'object') ${bump} }`,
+    `(row) => { if (undefined !== row && 0 === row['inner'].n) ${bump} }`,
+  ]
+  for (const initial of initials) {
+    for (const text of texts) {
+      const [key, change] = [rows.size, runInThisContext(`(${text})`)]
+      write(() => rows.update(key, change, initial))
+      t.same([rows.get(key), initial], [{ inner: { n: 1 } }, { inner: { n: 0 } }], text)
+    }
+  }
+})
+
+t.test('a frozen initial row is recognized in the function and in the result', async (t) => {
+  const { rows, write } = open(new HeapRowStore(), {})
+  const initial = Object.freeze({ n: 0 })
+  const update = (change) => write(() => rows.update(rows.size, change, initial))
+  t.equal(
+    update((row) => row),
+    initial,
+  )
+  const texts = [
+    '(initial) => (row$ => initial === row$)',
+    '(one) => function (row) { return !(row != one) }',
+  ]
+  for (const text of texts) t.equal(update(runInThisContext(text)(initial)), true, text)
 })
 
 t.test('update() undoes each kind of change to its initial row', async (t) => {
