@@ -128,6 +128,14 @@ export class TransferSender<State> implements SenderPort {
     return findOlderPrimary({ ...this.#held, member }, own)
   }
 
+  /** Only a follower with a state of this history can show that no later output has been sent. */
+  #mayHaveUsedLaterNumbers(requestNo: number): boolean {
+    const { replica, versions } = this.#context
+    const hasState = this.#held?.ask === requestNo && this.#held.history === replica.history
+    if (!hasState && versions.peerSupports('heldFrames')) return true
+    return this.#findFork(requestNo) !== undefined
+  }
+
   // Starting
 
   startTransfer(to: Incarnation): void {
@@ -145,7 +153,7 @@ export class TransferSender<State> implements SenderPort {
     const { machine, current } = this.#context.replica
     if (options.sharesArbiter?.() === false || (current && !machine.fitsPeer(current.state)))
       return this.#refuse(requestNo, postponedReason)
-    primary.seriesChange?.settle(this.#findFork(requestNo) !== undefined)
+    primary.seriesChange?.settle(this.#mayHaveUsedLaterNumbers(requestNo))
     const conflict = versions.peerSupports('splitSeries') ? undefined : this.#endSplit()
     if (conflict) return this.#fail(requestNo, conflict)
     if (versions.peerRules < this.#context.replica.newestRules) primary.announceToOlderPeer()

@@ -62,6 +62,17 @@ for (const id of ids) {
   })
 }
 
+t.test('an empty peer does not confirm the output numbers of an old copy', async (t) => {
+  const world = await startFromCopy('a')
+  const { size } = world.sink.streams
+  world.disks.b.wipe()
+  world.pair.diskOf('b')?.wipe()
+  t.ok(await world.pairUp())
+  world.workload.isIdle = false
+  await world.run(1_000)
+  t.ok(world.sink.streams.size > size, 'new outputs have another history')
+})
+
 for (const stop of ['cutPower', 'close']) {
   t.test(`outputs that wait at the ${stop} of an old copy use no number again`, async (t) => {
     const world = await startFromCopy('a', { isReceiverAway: true })
