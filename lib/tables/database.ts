@@ -134,7 +134,6 @@ export class Database implements Contents {
     const undo = kind === 'migration' ? undefined : new UndoLog(this.openStore)
     this.lacksIndex = false
     this.obstacle = undefined
-    this.initialRows.mustRepeat = false
     this.transaction = new RowTransaction(this.store, limits, undo)
   }
 

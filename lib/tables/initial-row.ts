@@ -1,12 +1,9 @@
 /**
- * Lends the `initial` of `update` to its function in a table without a schema. The function gets the
- * object itself, so that it can recognize it.
+ * Decides whether the function of `update` gets `initial` or a copy, in a table without a schema.
  *
- * A change to it must not reach the next key, and cannot just be undone, because the handler may still
- * hold the object. So that handler is rolled back and repeated, and the function gets copies from then on.
- *
- * Non-strict code assigns to a frozen object without any trace. A function therefore gets a copy of
- * one from the start, unless it compares its row.
+ * Only the object itself can be recognized. But a change to it must not reach the next key, and cannot
+ * just be undone, because the handler may still hold the object. So a function that changes its row
+ * gets a copy, and any other the object. If the first guess is wrong, the handler runs again.
  */
 
 import { types } from 'node:util'
@@ -28,62 +25,121 @@ export function copyOfRow(row: unknown): unknown {
   return attempt(() => decodeRow(encodeRow(row, 1))) ?? row
 }
 
+type Change = (row: unknown) => unknown
+type Choice = 'copy' | 'itself'
+
 export class InitialRows {
-  /** A function of the running handler has turned out to need a copy. */
+  /** A function of the running handler has got the wrong one. */
   mustRepeat = false
-  /** The texts of those functions. */
+  /** The corrected choices of a handler that can be repeated, by the number of its call. */
+  #choices: Map<number, Choice> | undefined
+  #calls = 0
+  /** The texts of functions that have changed their last row. This only saves repeats. */
   readonly #changing = new Set<string>()
   /** The former contents of rows that a function has frozen after changing them. */
   readonly #unrestored = new WeakMap<object, ByteString>()
 
+  /** Runs a handler until each function has got the right one. A choice changes at most twice. */
+  repeat<Result>(run: () => Result, rollBack: () => void): Result {
+    this.#choices = new Map()
+    try {
+      for (; ; rollBack()) {
+        this.#calls = 0
+        this.mustRepeat = false
+        try {
+          const result = run()
+          if (!this.mustRepeat) return result
+        } catch (error) {
+          if (!this.mustRepeat) throw error
+        }
+      }
+    } finally {
+      this.#choices = undefined
+      this.mustRepeat = false
+    }
+  }
+
   /** Returns the result of `change`, and leaves `initial` as it was. */
-  pass(initial: unknown, change: (row: unknown) => unknown): unknown {
+  pass(initial: unknown, change: Change): unknown {
     if (typeof initial !== 'object' || initial === null) return change(initial)
     const former = this.#unrestored.get(initial)
-    const encoded = former ?? attempt(() => encodeRow(initial, 1))
+    if (former) return change(decodeRow(former))
+    const encoded = attempt(() => encodeRow(initial, 1))
     if (encoded === undefined) return change(initial)
-    if (former || (this.#changing.size > 0 && this.#changing.has(textOf(change))))
-      return change(decodeRow(encoded))
     const parts = [...collect(initial, new Map())]
+    const loan = { initial, encoded, parts, change }
+    // Non-strict code assigns to a frozen object without any trace, so only a copy shows a change.
     const isLocked = parts.some(resistsChange)
-    if (isLocked && !comparesParameter(textOf(change))) {
-      const copy = decodeRow(encoded)
-      const row = change(copy)
-      return row === copy && attempt(() => encodeRow(row, 1)) === encoded ? initial : row
+    const choices = this.#choices
+    if (choices === undefined)
+      return !isLocked && comparesParameter(change) ? this.#lend(loan) : passCopy(loan)
+    const call = this.#calls++
+    const correct = (choice: Choice) => {
+      choices.set(call, choice)
+      if (choice === 'copy') this.#changing.add(textOf(change))
+      else this.#changing.delete(textOf(change))
+      this.mustRepeat = true
     }
+    const choice = choices.get(call)
+    if (choice === 'itself') return this.#lend(loan)
+    const isChanging = this.#changing.size > 0 && this.#changing.has(textOf(change))
+    if (!choice && !isLocked && !isChanging) return this.#lend(loan, () => correct('copy'))
+    return passCopy(loan, () => {
+      if (!isLocked || comparesParameter(change)) correct('itself')
+    })
+  }
+
+  #lend({ initial, encoded, parts, change }: Loan, onChanged?: () => void): unknown {
     const changed = () => parts.filter(([part, before]) => !areEqual(contentsOf(part), before))
     try {
       const row = change(initial)
       return changed().length === 0 || isThenable(row) ? row : decodeRow(encodeRow(row, 1))
-    } catch (error) {
-      if (isLocked && error instanceof TypeError) this.#needsCopy(change)
-      throw error
     } finally {
       const undone = changed()
       for (const [part, before] of undone) restore(part, before)
-      if (undone.length > 0) this.#needsCopy(change)
+      if (undone.length > 0) onChanged?.()
       if (undone.length > 0 && changed().length > 0) this.#unrestored.set(initial, encoded)
     }
   }
+}
 
-  #needsCopy(change: CallableFunction): void {
-    this.#changing.add(textOf(change))
-    this.mustRepeat = true
+interface Loan {
+  readonly initial: object
+  readonly encoded: ByteString
+  readonly parts: readonly [object, Contents][]
+  readonly change: Change
+}
+
+/** A function that returns its copy unchanged has `initial` as its result. */
+function passCopy({ initial, encoded, change }: Loan, onUnchanged?: () => void): unknown {
+  const copy = decodeRow(encoded)
+  const parts = [...collect(copy, new Map())]
+  const isUnchanged = () => parts.every(([part, before]) => areEqual(contentsOf(part), before))
+  try {
+    const row = change(copy)
+    return row === copy && isUnchanged() ? initial : row
+  } finally {
+    if (isUnchanged()) onUnchanged?.()
   }
 }
 
-function textOf(change: CallableFunction): string {
+function textOf(change: Change): string {
   return Function.prototype.toString.call(change)
 }
 
-/** Whether a function compares its first parameter itself with a value other than null or undefined. */
-function comparesParameter(text: string): boolean {
-  const tokens: readonly string[] = text.match(/[\w$]+|[!=]==?|=>|\?\.|\S/g) ?? []
+/**
+ * Whether a function's source seems to compare its first parameter with a value other than null or
+ * undefined. If not, a repeat just for the identity of a frozen row is not worth its cost.
+ */
+function comparesParameter(change: Change): boolean {
+  const code = textOf(change).replace(/\/\*.*?\*\/|\/\/[^\n]*/gs, '')
+  const tokens: readonly string[] = code.match(/[\w$]+|[!=]==?|=>|\?\.|\S/g) ?? []
   const name = tokens[tokens[1] === '=>' ? 0 : tokens.indexOf('(') + 1]
   const isAt = (at: number, pattern: RegExp) => pattern.test(tokens[at] ?? '')
   return tokens.some((token, at) => {
     if (token !== name || isAt(at - 1, /^(\??\.|typeof)$/) || isAt(at + 1, /^(\??\.|\[)$/))
       return false
+    if (isAt(at - 2, /^(is|switch)$/)) return true
     return [-1, 1].some(
       (side) => isAt(at + side, /^[!=]=/) && !isAt(at + 2 * side, /^(null|undefined|void)$/),
     )

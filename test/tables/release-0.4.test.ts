@@ -66,6 +66,7 @@ t.test('update() stores what non-strict code assigns to a frozen initial row', a
     `row => ${bump}`,
     `function (row) ${bump}`,
     `(row) => { if (row.inner.n === 0 && row !== null && typeof row === 'object') ${bump} }`,
+    `(row) => { if (![1].some((row) => row === 2)) ${bump} }`,
     `(row) => { if (undefined !== row && 0 === row['inner'].n) ${bump} }`,
   ]
   for (const initial of initials) {
@@ -87,6 +88,7 @@ t.test('a frozen initial row is recognized in the function and in the result', a
   )
   const texts = [
     '(initial) => (row$ => initial === row$)',
+    '(initial) => (/** @type {Row} */ row) => Object.is(row, initial)',
     '(one) => function (row) { return !(row != one) }',
   ]
   for (const text of texts) t.equal(update(runInThisContext(text)(initial)), true, text)
@@ -170,6 +172,43 @@ t.test('a function that changes its initial row sees what it would with a copy',
   await pair.assertWhole()
   t.same([await read(({ rows }) => rows.get('timer')), zero], [{ n: 1 }, { n: 0 }])
   t.same([pair.delivered.length, faultsOf(pair)], [2, []])
+})
+
+t.test('what update() passes does not depend on earlier calls', async (t) => {
+  const { write } = await simulate({})
+  const credit = (isChanging, fresh, row) => {
+    if (isChanging) row.n += 1
+    return row === fresh ? { n: 500 } : row
+  }
+  const bound = (isChanging) => (tables) => {
+    const fresh = { n: 0 }
+    return tables.rows.update(tables.rows.size, credit.bind(null, isChanging, fresh), fresh).n
+  }
+  const changesIfNew = ({ rows }) => {
+    const fresh = { n: 0 }
+    const change = (row) => (row === fresh ? Object.assign(row, { n: 500 }) : row)
+    return rows.update(rows.size, change, fresh).n
+  }
+  const results = []
+  for (const script of [bound(false), bound(true), bound(false), changesIfNew, changesIfNew])
+    results.push(await write(script))
+  t.same(results, [500, 1, 500, 500, 500])
+})
+
+t.test('update() shares no initial row in a migration, which cannot be repeated', async (t) => {
+  const { rows, database } = open(new HeapRowStore(), {})
+  const zero = { n: 0 }
+  const add = (row, n) => Object.assign(row, { n: row.n + n })
+  const transfer = (from) => {
+    add(from, -50)
+    rows.update('to', (to) => add(to, 50), zero)
+    return from
+  }
+  database.begin('migration')
+  rows.update('from', transfer, zero)
+  rows.update('new', (row) => row === zero, zero)
+  database.end(true)
+  t.same(Object.fromEntries(rows), { from: { n: -50 }, to: { n: 50 }, new: true })
 })
 
 const renamed = { renamed: { rows: 'queue' }, tables: { queue: {} } }

@@ -85,7 +85,13 @@ export function open(store, options, { tables: all, renamed, service, peer = {},
     write(script, isKept = true) {
       database.begin('command')
       try {
-        const result = script(tables)
+        const result = database.initialRows.repeat(
+          () => script(tables),
+          () => {
+            database.end(false)
+            database.begin('command')
+          },
+        )
         database.end(isKept)
         return result
       } catch (error) {

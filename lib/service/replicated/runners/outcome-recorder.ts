@@ -226,19 +226,14 @@ export class OutcomeRecorder<State> extends HandlerScope<State> implements Handl
     }
   }
 
-  /** Calls `run` again for as long as `InitialRows` asks for that, which is once for each function. */
+  /** See `InitialRows.repeat`. */
   #repeating<Result>(run: () => Result, isNet = false): Result {
-    const { initialRows } = this.#rows.database
     const { faults } = this.parts
-    for (const { length } = faults; ; faults.length = length) {
-      try {
-        const result = run()
-        if (!initialRows.mustRepeat) return result
-      } catch (error) {
-        if (!initialRows.mustRepeat) throw error
-      }
+    const { length } = faults
+    return this.#rows.database.initialRows.repeat(run, () => {
       this.#rollBack(isNet)
-    }
+      faults.length = length
+    })
   }
 
   /** Undoes a handler that has not succeeded, and prepares its next run. */
