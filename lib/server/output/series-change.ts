@@ -10,11 +10,18 @@
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import { millis } from '../../util/branded.js'
 import type { RenumberEntry } from '../../wire/storage-entries.js'
-import type { Durability } from '../durability.js'
 import type { Channel } from './channels.js'
 import type { Ledger } from './ledger.js'
 
 export type SeriesStart = Pick<RenumberEntry, 'kind' | 'channels'>
+
+/** The part of `Durability` that is needed here. */
+interface SeriesLog {
+  readonly isWithholdingOnDisk: boolean
+  setWithholding(isWithholding: boolean): void
+  flush(): void
+  checkpoint(): Promise<boolean>
+}
 
 interface SeriesChangeOptions {
   readonly clock: ClockPort
@@ -23,7 +30,7 @@ interface SeriesChangeOptions {
   readonly frameNo: number
   /** How long a channel waits for the inherited outputs of others. */
   readonly patienceMs: number
-  readonly durability: Durability
+  readonly durability: SeriesLog
   /** Logs and applies the change. */
   readonly renumber: (change: SeriesStart) => void
   /** `released` would now return another result. */
