@@ -89,6 +89,8 @@ t.test('a primary is closed: the standby takes over at once, without a window', 
   t.equal(standby.last('takeover')?.verdict, 'renounced')
   t.same(standby.last('takeover')?.inDoubt, [], 'running deliveries were allowed to finish')
   t.equal(await primary.ended, 'code 0', 'the closed process ends by itself')
+  // The exit may be seen before the last report and the end of the output.
+  await primary.running.ended
   t.ok(primary.isClosed)
   t.equal(primary.running.err, '')
 })
