@@ -28,35 +28,61 @@ export function copyOfRow(row: unknown): unknown {
 type Change = (row: unknown) => unknown
 type Choice = 'copy' | 'itself'
 
+interface Correction {
+  /** The calls of one run count from 0. */
+  readonly call: number
+  readonly change: Change
+  readonly choice: Choice
+}
+
+/** A handler that makes other calls in each run might never end. Its last run is like a migration. */
+const maxRuns = 16
+
 export class InitialRows {
-  /** A function of the running handler has got the wrong one. */
-  mustRepeat = false
-  /** The corrected choices of a handler that can be repeated, by the number of its call. */
-  #choices: Map<number, Choice> | undefined
+  /** The corrected choices of a handler that can be repeated, by `keyOf`. */
+  #choices: Map<string, Choice> | undefined
+  #corrections: Correction[] = []
   #calls = 0
   /** The texts of functions that have changed their last row. This only saves repeats. */
   readonly #changing = new Set<string>()
   /** The former contents of rows that a function has frozen after changing them. */
   readonly #unrestored = new WeakMap<object, ByteString>()
 
+  /** A function of the running handler has got the wrong one. */
+  get mustRepeat(): boolean {
+    return this.#corrections.length > 0
+  }
+
   /** Runs a handler until each function has got the right one. A choice changes at most twice. */
   repeat<Result>(run: () => Result, rollBack: () => void): Result {
-    this.#choices = new Map()
+    const choices = new Map<string, Choice>()
+    this.#choices = choices
     try {
-      for (; ; rollBack()) {
+      for (let runs = 1; ; runs += 1) {
+        if (runs === maxRuns) this.#choices = undefined
         this.#calls = 0
-        this.mustRepeat = false
         try {
           const result = run()
           if (!this.mustRepeat) return result
         } catch (error) {
           if (!this.mustRepeat) throw error
         }
+        this.#applyCorrections(choices)
+        rollBack()
       }
     } finally {
       this.#choices = undefined
-      this.mustRepeat = false
     }
+  }
+
+  /** After a call that needed a copy, the run has seen wrong values. Only a copy is a safe choice there. */
+  #applyCorrections(choices: Map<string, Choice>): void {
+    let isReliable = true
+    for (const { call, change, choice } of this.#corrections.sort((a, b) => a.call - b.call)) {
+      if (choice === 'copy') isReliable = false
+      if (choice === 'copy' || isReliable) choices.set(keyOf(call, change), choice)
+    }
+    this.#corrections = []
   }
 
   /** Returns the result of `change`, and leaves `initial` as it was. */
@@ -75,12 +101,11 @@ export class InitialRows {
       return !isLocked && comparesParameter(change) ? this.#lend(loan) : passCopy(loan)
     const call = this.#calls++
     const correct = (choice: Choice) => {
-      choices.set(call, choice)
+      this.#corrections.push({ call, change, choice })
       if (choice === 'copy') this.#changing.add(textOf(change))
       else this.#changing.delete(textOf(change))
-      this.mustRepeat = true
     }
-    const choice = choices.get(call)
+    const choice = choices.size > 0 ? choices.get(keyOf(call, change)) : undefined
     if (choice === 'itself') return this.#lend(loan)
     const isChanging = this.#changing.size > 0 && this.#changing.has(textOf(change))
     if (!choice && !isLocked && !isChanging) return this.#lend(loan, () => correct('copy'))
@@ -121,6 +146,11 @@ function passCopy({ initial, encoded, change }: Loan, onUnchanged?: () => void):
   } finally {
     if (isUnchanged()) onUnchanged?.()
   }
+}
+
+/** A repeated handler may take another branch, so the number of a call is not enough. */
+function keyOf(call: number, change: Change): string {
+  return `${call} ${textOf(change)}`
 }
 
 function textOf(change: Change): string {

@@ -195,6 +195,39 @@ t.test('what update() passes does not depend on earlier calls', async (t) => {
   t.same(results, [500, 1, 500, 500, 500])
 })
 
+t.test('a discarded run does not decide what another call of update() gets', async (t) => {
+  const frozen = Object.freeze({ n: 0 })
+  const add = runInThisContext('(n) => (row) => { if (n && row !== n) row.n += n; return row }')
+  let runs = 0
+  const scripts = {
+    'another function': (rows) => {
+      runs += 1
+      rows.update('sum', runs === 1 ? (row) => row === frozen : add(1), frozen)
+    },
+    'another value': (rows) => {
+      const held = []
+      rows.update('held', (row) => held.push(Object.assign(row, { n: 1 })), { n: 0 })
+      rows.update('sum', add(held[0].n), frozen)
+    },
+  }
+  for (const [name, script] of Object.entries(scripts)) {
+    const { rows, write } = open(new HeapRowStore(), {})
+    write(() => script(rows))
+    t.same(rows.get('sum'), { n: 1 }, name)
+  }
+})
+
+t.test('a handler ends although each of its runs calls update() more often', async (t) => {
+  const { rows, write } = open(new HeapRowStore(), {})
+  const frozen = Object.freeze({ n: 0 })
+  let runs = 0
+  write(() => {
+    if (++runs > 100) throw new Error('repeated without end')
+    for (let key = 0; key < runs; key += 1) rows.update(key, (row) => row === frozen, frozen)
+  })
+  t.equal(rows.size, runs)
+})
+
 t.test('update() shares no initial row in a migration, which cannot be repeated', async (t) => {
   const { rows, database } = open(new HeapRowStore(), {})
   const zero = { n: 0 }
