@@ -156,11 +156,6 @@ export class Database implements Contents {
   checkCommit(moreBytes: number): void {
     // The handler has caught the error, and gone on without the index.
     if (this.lacksIndex) throw this.awaitStep()
-    if (this.initialRows.mustRepeat)
-      throw new TableError(
-        'ERR_HOTPAIR_STATE',
-        'the handler has changed the initial row of update()',
-      )
     try {
       this.transaction?.checkCommit(moreBytes)
     } catch (error) {
@@ -179,6 +174,7 @@ export class Database implements Contents {
     const { transaction } = this
     this.transaction = undefined
     transaction?.end(hasSucceeded)
+    this.initialRows.onHandlerEnd()
     this.revision += 1
     if (this.wasRefused) this.lastRefusal = { storeBytes: this.store.bytes }
     this.wasRefused = false

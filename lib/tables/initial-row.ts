@@ -1,23 +1,33 @@
 /**
- * Decides whether the function of `update` gets `initial` or a copy, in a table without a schema.
+ * Decides whether `update` hands out `initial` or a copy, in a table without a schema.
  *
- * Only the object itself can be recognized. But a change to it must not reach the next key, and cannot
- * just be undone, because the handler may still hold the object. So a function that changes its row
- * gets a copy, and any other the object. If the first guess is wrong, the handler runs again.
+ * Only the object itself can be recognized, but a change to it must not reach the next key. So a
+ * function gets a copy unless it needs the object, and a change to the object is undone when the
+ * handler ends. It cannot be undone sooner, because the handler may still use it.
  */
 
-import { types } from 'node:util'
 import type { ByteString } from '../ports/rows.js'
 import { attempt } from '../util/attempt.js'
-import { isThenable } from '../util/thenable.js'
+import { RecordedContents } from './object-contents.js'
+import { rowUseOf } from './row-use.js'
 import { decodeRow, encodeRow } from './rows.js'
+import { TableError } from './table-error.js'
 
-/** What one object holds directly. */
-interface Contents {
-  /** The keys and values of a map or set in turn, the time of a date, an array's length, or bytes as text. */
-  readonly inner: readonly unknown[]
-  readonly fields: readonly (readonly [string, unknown])[]
+/** An initial row that the running handler has got back. */
+interface Loan {
+  readonly first: ByteString
+  readonly contents: RecordedContents
+  /** Its contents when it was last handed out. */
+  last: ByteString
+  /** How often it has been handed out since `set` last stored it. */
+  uses: number
+  /** Its contents when it was last stored as a row. Any others are meant for the next `initial`. */
+  stored?: ByteString | undefined
+  isInFunction?: boolean
 }
+
+/** A migration is one handler, and may create an object for each row. A shared one stays recent. */
+const maxLoans = 1_024
 
 /** What is no row is returned as it is, for `set` to refuse. */
 export function copyOfRow(row: unknown): unknown {
@@ -25,205 +35,91 @@ export function copyOfRow(row: unknown): unknown {
   return attempt(() => decodeRow(encodeRow(row, 1))) ?? row
 }
 
-type Change = (row: unknown) => unknown
-type Choice = 'copy' | 'itself'
-
-interface Correction {
-  /** The calls of one run count from 0. */
-  readonly call: number
-  readonly change: Change
-  readonly choice: Choice
-}
-
-/** A handler that makes other calls in each run might never end. Its last run is like a migration. */
-const maxRuns = 16
-
 export class InitialRows {
-  /** The corrected choices of a handler that can be repeated, by `keyOf`. */
-  #choices: Map<string, Choice> | undefined
-  #corrections: Correction[] = []
-  #calls = 0
-  /** The texts of functions that have changed their last row. This only saves repeats. */
-  readonly #changing = new Set<string>()
-  /** The former contents of rows that a function has frozen after changing them. */
+  /** The least recently used comes first. */
+  readonly #loans = new Map<unknown, Loan>()
+  /** The former contents of rows that a handler has frozen after changing them. */
   readonly #unrestored = new WeakMap<object, ByteString>()
 
-  /** A function of the running handler has got the wrong one. */
-  get mustRepeat(): boolean {
-    return this.#corrections.length > 0
-  }
-
-  /** Runs a handler until each function has got the right one. A choice changes at most twice. */
-  repeat<Result>(run: () => Result, rollBack: () => void): Result {
-    const choices = new Map<string, Choice>()
-    this.#choices = choices
-    try {
-      for (let runs = 1; ; runs += 1) {
-        if (runs === maxRuns) this.#choices = undefined
-        this.#calls = 0
-        try {
-          const result = run()
-          if (!this.mustRepeat) return result
-        } catch (error) {
-          if (!this.mustRepeat) throw error
-        }
-        this.#applyCorrections(choices)
-        rollBack()
-      }
-    } finally {
-      this.#choices = undefined
-    }
-  }
-
-  /** After a call that needed a copy, the run has seen wrong values. Only a copy is a safe choice there. */
-  #applyCorrections(choices: Map<string, Choice>): void {
-    let isReliable = true
-    for (const { call, change, choice } of this.#corrections.sort((a, b) => a.call - b.call)) {
-      if (choice === 'copy') isReliable = false
-      if (choice === 'copy' || isReliable) choices.set(keyOf(call, change), choice)
-    }
-    this.#corrections = []
-  }
-
-  /** Returns the result of `change`, and leaves `initial` as it was. */
-  pass(initial: unknown, change: Change): unknown {
+  /** Calls `change` once, and returns its result. */
+  pass(initial: unknown, change: (row: unknown) => unknown): unknown {
     if (typeof initial !== 'object' || initial === null) return change(initial)
-    const former = this.#unrestored.get(initial)
-    if (former) return change(decodeRow(former))
-    const encoded = attempt(() => encodeRow(initial, 1))
+    const encoded = encodingOf(initial)
+    const former = this.#formerEncodingOf(initial, encoded)
+    if (former !== undefined) return change(decodeRow(former))
     if (encoded === undefined) return change(initial)
-    const parts = [...collect(initial, new Map())]
-    const loan = { initial, encoded, parts, change }
-    // Non-strict code assigns to a frozen object without any trace, so only a copy shows a change.
-    const isLocked = parts.some(resistsChange)
-    const choices = this.#choices
-    if (choices === undefined)
-      return !isLocked && comparesParameter(change) ? this.#lend(loan) : passCopy(loan)
-    const call = this.#calls++
-    const correct = (choice: Choice) => {
-      this.#corrections.push({ call, change, choice })
-      if (choice === 'copy') this.#changing.add(textOf(change))
-      else this.#changing.delete(textOf(change))
-    }
-    const choice = choices.size > 0 ? choices.get(keyOf(call, change)) : undefined
-    if (choice === 'itself') return this.#lend(loan)
-    const isChanging = this.#changing.size > 0 && this.#changing.has(textOf(change))
-    if (!choice && !isLocked && !isChanging) return this.#lend(loan, () => correct('copy'))
-    return passCopy(loan, () => {
-      if (!isLocked || comparesParameter(change)) correct('itself')
-    })
+    const { needsIdentity, assigns } = rowUseOf(change)
+    if (needsIdentity) return this.#passItself(initial, encoded, change)
+    const copy = decodeRow(encoded)
+    const row = change(copy)
+    if (row !== copy || assigns || encodingOf(row) !== encoded) return row
+    this.#lend(initial, encoded)
+    return initial
   }
 
-  #lend({ initial, encoded, parts, change }: Loan, onChanged?: () => void): unknown {
-    const changed = () => parts.filter(([part, before]) => !areEqual(contentsOf(part), before))
+  /** Throws if the handler takes one object for the rows of several keys. */
+  checkSet(row: unknown): void {
+    const loan = this.#loans.size > 0 ? this.#loans.get(row) : undefined
+    if (loan === undefined) return
+    const encoded = encodingOf(row)
+    if (loan.uses > 1 && encoded !== loan.last) {
+      const text =
+        'update() has returned the same initial row for several keys, and the handler has changed it. Pass a new object each time'
+      throw new TableError('ERR_HOTPAIR_STATE', text)
+    }
+    loan.uses = 0
+    loan.stored = encoded
+  }
+
+  onHandlerEnd(): void {
+    if (this.#loans.size === 0) return
+    for (const [initial, { contents, first }] of this.#loans)
+      if (!contents.restore()) this.#unrestored.set(Object(initial), first)
+    this.#loans.clear()
+  }
+
+  #passItself(initial: object, encoded: ByteString, change: (row: unknown) => unknown): unknown {
+    const loan = this.#lend(initial, encoded)
+    const { isInFunction = false } = loan
+    loan.isInFunction = true
     try {
       const row = change(initial)
-      return changed().length === 0 || isThenable(row) ? row : decodeRow(encodeRow(row, 1))
+      if (row !== initial) loan.uses -= 1
+      return row
     } finally {
-      const undone = changed()
-      for (const [part, before] of undone) restore(part, before)
-      if (undone.length > 0) onChanged?.()
-      if (undone.length > 0 && changed().length > 0) this.#unrestored.set(initial, encoded)
+      loan.isInFunction = isInFunction
+      loan.stored = encodingOf(initial)
     }
   }
-}
 
-interface Loan {
-  readonly initial: object
-  readonly encoded: ByteString
-  readonly parts: readonly [object, Contents][]
-  readonly change: Change
-}
-
-/** A function that returns its copy unchanged has `initial` as its result. */
-function passCopy({ initial, encoded, change }: Loan, onUnchanged?: () => void): unknown {
-  const copy = decodeRow(encoded)
-  const parts = [...collect(copy, new Map())]
-  const isUnchanged = () => parts.every(([part, before]) => areEqual(contentsOf(part), before))
-  try {
-    const row = change(copy)
-    return row === copy && isUnchanged() ? initial : row
-  } finally {
-    if (isUnchanged()) onUnchanged?.()
+  /** Set if `initial` now holds the row of another key. */
+  #formerEncodingOf(initial: object, encoded: ByteString | undefined): ByteString | undefined {
+    const loan = this.#loans.get(initial)
+    const isRow = loan && encoded !== loan.last && (loan.isInFunction || encoded === loan.stored)
+    if (!isRow) return this.#unrestored.get(initial)
+    this.#keep(initial, loan)
+    return loan.last
   }
-}
 
-/** A repeated handler may take another branch, so the number of a call is not enough. */
-function keyOf(call: number, change: Change): string {
-  return `${call} ${textOf(change)}`
-}
-
-function textOf(change: Change): string {
-  return Function.prototype.toString.call(change)
-}
-
-/**
- * Whether a function's source seems to compare its first parameter with a value other than null or
- * undefined. If not, a repeat just for the identity of a frozen row is not worth its cost.
- */
-function comparesParameter(change: Change): boolean {
-  const code = textOf(change).replace(/\/\*.*?\*\/|\/\/[^\n]*/gs, '')
-  const tokens: readonly string[] = code.match(/[\w$]+|[!=]==?|=>|\?\.|\S/g) ?? []
-  const name = tokens[tokens[1] === '=>' ? 0 : tokens.indexOf('(') + 1]
-  const isAt = (at: number, pattern: RegExp) => pattern.test(tokens[at] ?? '')
-  return tokens.some((token, at) => {
-    if (token !== name || isAt(at - 1, /^(\??\.|typeof)$/) || isAt(at + 1, /^(\??\.|\[)$/))
-      return false
-    if (isAt(at - 2, /^(is|switch)$/)) return true
-    return [-1, 1].some(
-      (side) => isAt(at + side, /^[!=]=/) && !isAt(at + 2 * side, /^(null|undefined|void)$/),
-    )
-  })
-}
-
-function resistsChange([part, { fields }]: [object, Contents]): boolean {
-  const isReadonly = (name: string) => !Object.getOwnPropertyDescriptor(part, name)?.writable
-  return !Object.isExtensible(part) || fields.some(([name]) => isReadonly(name))
-}
-
-function collect(value: unknown, parts: Map<object, Contents>): Map<object, Contents> {
-  if (typeof value !== 'object' || value === null || parts.has(value)) return parts
-  const contents = contentsOf(value)
-  parts.set(value, contents)
-  for (const item of contents.inner) collect(item, parts)
-  for (const [, item] of contents.fields) collect(item, parts)
-  return parts
-}
-
-function contentsOf(part: object): Contents {
-  if (ArrayBuffer.isView(part)) return { inner: [bytesOf(part).toString('latin1')], fields: [] }
-  const fields = Object.entries(part)
-  if (types.isMap(part) || types.isSet(part)) return { inner: [...part.entries()].flat(), fields }
-  if (types.isDate(part)) return { inner: [part.getTime()], fields }
-  return { inner: Array.isArray(part) ? [part.length] : [], fields }
-}
-
-function areEqual(one: Contents, other: Contents): boolean {
-  const agree = (own: readonly unknown[], given: readonly unknown[] = []) =>
-    own.length === given.length && own.every((item, at) => Object.is(item, given[at]))
-  if (one.fields.length !== other.fields.length) return false
-  return (
-    agree(one.inner, other.inner) && one.fields.every((each, at) => agree(each, other.fields[at]))
-  )
-}
-
-function restore(part: object, { inner, fields }: Contents): void {
-  if (ArrayBuffer.isView(part)) return void bytesOf(part).write(String(inner[0]), 'latin1')
-  // All fields go first, so that their order returns too.
-  if (Object.isExtensible(part))
-    for (const name of Object.keys(part)) Reflect.deleteProperty(part, name)
-  for (const [name, value] of fields) Reflect.set(part, name, value)
-  if (Array.isArray(part)) Reflect.set(part, 'length', inner[0])
-  else if (types.isDate(part)) part.setTime(Number(inner[0]))
-  else if (types.isMap(part) || types.isSet(part)) {
-    part.clear()
-    for (let at = 0; at < inner.length; at += 2) {
-      if (types.isMap(part)) part.set(inner[at], inner[at + 1])
-      else part.add(inner[at])
+  #lend(initial: object, last: ByteString): Loan {
+    const loan = this.#loans.get(initial) ?? {
+      ...{ first: last, last, uses: 0 },
+      contents: new RecordedContents(initial),
     }
+    loan.last = last
+    loan.uses += 1
+    this.#keep(initial, loan)
+    return loan
+  }
+
+  #keep(initial: object, loan: Loan): void {
+    const loans = this.#loans
+    loans.delete(initial)
+    loans.set(initial, loan)
+    if (loans.size > maxLoans) loans.delete(loans.keys().next().value)
   }
 }
 
-function bytesOf({ buffer, byteOffset, byteLength }: ArrayBufferView): Buffer {
-  return Buffer.from(buffer, byteOffset, byteLength)
+function encodingOf(row: unknown): ByteString | undefined {
+  return attempt(() => encodeRow(row, 1))
 }

@@ -147,6 +147,7 @@ class Table extends OrderedRows implements Api.Table {
 
   set(key: unknown, row: unknown): void {
     const rows = this.#rows
+    rows.database.initialRows.checkSet(row)
     rows.set(rows.encodeKey(rows.conversion.checkKey(key)), row)
   }
 

@@ -85,13 +85,7 @@ export function open(store, options, { tables: all, renamed, service, peer = {},
     write(script, isKept = true) {
       database.begin('command')
       try {
-        const result = database.initialRows.repeat(
-          () => script(tables),
-          () => {
-            database.end(false)
-            database.begin('command')
-          },
-        )
+        const result = script(tables)
         database.end(isKept)
         return result
       } catch (error) {

@@ -19,6 +19,7 @@ const findsNulls = (run) =>
   run.value !== undefined &&
   run.index.fields.every((field, at) => valuesOf(run)[at] !== null || run.value?.[field] === null)
 
+const modifiesRow = (run) => run?.method === 'update' && /Object\.assign/.test(run.args[1])
 const resultAsStored = (run) =>
   run?.value === undefined ? run?.result : show(copyOfRow(run.value))
 
@@ -51,9 +52,8 @@ export const accepted = [
     reason: 'update() passes its initial row itself',
     matches: ({ theirs, ours }) =>
       ours?.method === 'update' &&
-      // A named property of bytes is no data, and is not undone.
-      (!ours.changesArguments || ArrayBuffer.isView(ours.args[2])) &&
-      resultAsStored(ours) === resultAsStored(theirs),
+      ((modifiesRow(ours) && ours.args[1].isComparing) ||
+        (!ours.changesArguments && resultAsStored(ours) === resultAsStored(theirs))),
   },
   {
     against: ['0.5.0'],
@@ -79,18 +79,8 @@ export const accepted = [
   },
   {
     against: ['0.4.0'],
-    reason: 'a function of update() that changes its row, or throws a TypeError, may get a copy',
-    matches: ({ ours }) =>
-      ours?.method === 'update' && /Object\.assign|no\.such/.test(ours.args[1]),
-  },
-  {
-    against: ['0.4.0'],
-    reason: 'update() copies a frozen row, because non-strict code may assign to it',
-    matches: ({ theirs, ours }) =>
-      ours?.method === 'update' &&
-      ours.args[2] instanceof Object &&
-      Object.isFrozen(ours.args[2]) &&
-      ours.result === theirs?.result,
+    reason: 'a function of update() that changes its row, and does not compare it, gets a copy',
+    matches: ({ ours }) => modifiesRow(ours) && !ours.args[1].isComparing,
   },
   {
     against: ['0.4.0'],

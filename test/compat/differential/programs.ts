@@ -78,7 +78,7 @@ const row = weighted([6, objectOf({ x: field, y: field })], [1, oddRow])
 const change = constantFrom(
   ...['(row) => row', '(row) => ({ ...row, y: 2 })', '(row) => Object.assign(row, { y: 1 })'],
   ...['() => undefined', '(row) => row.no.such', 'async (row) => row', "'no function'"],
-)
+).chain((text) => constantFrom(text, `comparing(${text})`))
 const values = weighted([2, value], [3, list(value, 1, 2).map((each) => `[${each.join(', ')}]`)])
 const rangeOf = (bound) =>
   objectOf({

@@ -154,6 +154,8 @@ export class Services {
           throw error
         },
       },
+      comparing: (change) =>
+        typeof change === 'function' ? Object.assign(change, { isComparing: true }) : change,
       clear: (rows) => [...rows.keys()].filter((key) => rows.delete(key)).length,
       fill(rows) {
         for (let key = 100; key < 100 + manyRows; key += 1) rows.set(key, { x: key, y: -key })
@@ -182,11 +184,11 @@ function use(run, target, method, args) {
     aliases.push(objects.indexOf(value))
     return value
   }
-  // Each function keeps a text of its own.
-  const noting = (each) => new Function('noted', `return (row) => (${each})(noted(row))`)(noted)
-  const given = args.map((each, at) =>
-    typeof each === 'function' && method === 'update' && at === 1 ? noting(each) : each,
-  )
+  const comparing = (change) => (row) => {
+    aliases.push(objects.length > 0 && row === objects.at(-1))
+    return change(row)
+  }
+  const given = args.map((each) => (each?.isComparing ? comparing(each) : each))
   Object.assign(run, { method, args })
   try {
     const result = noted(target[method](...given))

@@ -170,17 +170,15 @@ export class OutcomeRecorder<State> extends HandlerScope<State> implements Handl
     const { root, codec } = this.parts
     const { replies } = this
     const refusal = database.guard?.refusalOf(identity)
-    let isFirst = true
-    const run = () => {
-      const args = isFirst ? call.args : codec.decode(call.encodedArgs)
-      isFirst = false
-      return database.runGuarded(identity, () => this.reply(call, root.state, args))
-    }
-    let reply = refusal ? replies.refusal('ERR_HOTPAIR_SUSPECT', refusal) : this.#repeating(run)
+    let reply = refusal
+      ? replies.refusal('ERR_HOTPAIR_SUSPECT', refusal)
+      : database.runGuarded(identity, () => this.reply(call, root.state))
     if (this.#wasFull && readFailure(codec, reply).code === 'ERR_HOTPAIR_TABLES_FULL') {
       const { wasRefused } = replies
+      const args = codec.decode(call.encodedArgs)
+      const run = () => this.reply(call, root.state, args)
       let second = ''
-      if (this.#runForNetGrowth(() => (second = run()))) reply = second
+      if (this.#runForNetGrowth(() => (second = database.runGuarded(identity, run)))) reply = second
       else replies.wasRefused = wasRefused
     }
     if (database.lacksIndex && this.isCommand) {
@@ -213,7 +211,7 @@ export class OutcomeRecorder<State> extends HandlerScope<State> implements Handl
       this.begin('hook')
       const refusal = database.guard?.refusalOf(identity)
       if (refusal) throw new PairError('ERR_HOTPAIR_SUSPECT', refusal)
-      return this.#repeating(run)
+      return run()
     } catch (error) {
       if (this.#wasFull && error === database.obstacle && this.#runForNetGrowth(run))
         return undefined
@@ -224,26 +222,6 @@ export class OutcomeRecorder<State> extends HandlerScope<State> implements Handl
       this.#record('', false)
       this.end()
     }
-  }
-
-  /** See `InitialRows.repeat`. */
-  #repeating<Result>(run: () => Result, isNet = false): Result {
-    const { faults } = this.parts
-    const { length } = faults
-    return this.#rows.database.initialRows.repeat(run, () => {
-      this.#rollBack(isNet)
-      faults.length = length
-    })
-  }
-
-  /** Undoes a handler that has not succeeded, and prepares its next run. */
-  #rollBack(isNet: boolean): void {
-    const { database } = this.#rows
-    database.wasRefused = false
-    database.end(false)
-    this.restart()
-    this.actions = []
-    database.begin(this.isCommand ? 'command' : 'hook', isNet)
   }
 
   /** The handler has failed, and one of its writes did not fit into the tables. */
@@ -258,8 +236,12 @@ export class OutcomeRecorder<State> extends HandlerScope<State> implements Handl
   #runForNetGrowth(run: () => unknown): boolean {
     const { database } = this.#rows
     const { obstacle } = database
-    this.#rollBack(true)
-    attempt(() => this.#repeating(run, true))
+    database.wasRefused = false
+    database.end(false)
+    this.restart()
+    this.actions = []
+    database.begin(this.isCommand ? 'command' : 'hook', true)
+    attempt(run)
     if (this.hasSucceeded) return true
     Object.assign(database, { obstacle, wasRefused: true, lacksIndex: false })
     return false

@@ -1,0 +1,251 @@
+/** What `update` does with its `initial`, for programs of 0.4.0 and 0.5.0. */
+
+import { runInThisContext } from 'node:vm'
+import t from 'tap'
+import { HeapRowStore } from '#lib/tables/heap-store.js'
+import { rowUseOf } from '#lib/tables/row-use.js'
+import { freeze } from '#lib/tables/rows.js'
+import { codeOf, faultsOf, open, simulate } from './support.js'
+
+const former = { service: { compatibility: '0.4' } }
+
+t.test('update() passes and returns its initial row itself', async (t) => {
+  const { rows, write } = open(new HeapRowStore(), {})
+  for (const [key, initial] of [{ n: 1 }, Object.freeze({ n: 1 }), [], new Map()].entries()) {
+    const pass = (row) => (row === initial ? row : 'a copy')
+    t.equal(
+      write(() => rows.update(key, pass, initial)),
+      initial,
+    )
+  }
+})
+
+t.test('update() stores what non-strict code assigns to a frozen initial row', async (t) => {
+  const { rows, write } = open(new HeapRowStore(), {})
+  const initials = [
+    Object.freeze({ inner: Object.freeze({ n: 0 }) }),
+    { inner: Object.freeze({ n: 0 }) },
+    { inner: Object.defineProperty({ n: 0 }, 'n', { writable: false }) },
+  ]
+  const bump = '{ row.inner.n += 1; return row }'
+  const texts = [
+    `row => ${bump}`,
+    `function (row) ${bump}`,
+    `(row) => { if (row.inner.n === 0 && row !== null && typeof row === 'object') ${bump} }`,
+    `(row) => { if (![1].some((row) => row === 2)) ${bump} }`,
+    `(row) => { if (row !== 'closed' && 'row === other') ${bump} }`,
+    `(row) => { if (undefined !== row && 0 === row['inner'].n) ${bump} }`,
+  ]
+  for (const initial of initials) {
+    for (const text of texts) {
+      const [key, change] = [rows.size, runInThisContext(`(${text})`)]
+      write(() => rows.update(key, change, initial))
+      t.same([rows.get(key), initial], [{ inner: { n: 1 } }, { inner: { n: 0 } }], text)
+    }
+  }
+})
+
+t.test('a frozen initial row is recognized in the function and in the result', async (t) => {
+  const { rows, write } = open(new HeapRowStore(), {})
+  const initial = Object.freeze({ n: 0 })
+  const update = (change) => write(() => rows.update(rows.size, change, initial))
+  t.equal(
+    update((row) => row),
+    initial,
+  )
+  const texts = [
+    '(initial) => (row$ => initial === row$)',
+    '(initial) => (/** @type {Row} */ row) => Object.is(row, initial)',
+    '(one) => function (row) { return !(row != one) }',
+  ]
+  for (const text of texts) t.equal(update(runInThisContext(text)(initial)), true, text)
+})
+
+t.test('update() undoes each kind of change to its initial row', async (t) => {
+  const create = () => ({
+    a: 1,
+    list: [1],
+    map: new Map([[1, { n: 1 }]]),
+    set: new Set([1]),
+    at: new Date(1),
+    bytes: Uint8Array.of(1),
+  })
+  const change = (row) => {
+    const { a, ...rest } = row
+    row.list.push(2)
+    row.map.get(1).n = 2
+    row.map.set(2, 2)
+    row.set.clear()
+    row.at.setTime(2)
+    row.bytes[0] = 2
+    Reflect.deleteProperty(row, 'a')
+    return Object.assign(row, { added: a, ...rest })
+  }
+  const { rows, write } = open(new HeapRowStore(), {})
+  const initial = create()
+  const { list } = initial
+  const expected = change(create())
+  const update = (key, own) => rows.update(key, (row) => row === initial && own(row), initial)
+  write(() => t.same(update(1, change), expected))
+  write(() => void change(rows.update(3, (row) => row, initial)), false)
+  t.throws(() => write(() => update(2, (row) => change(row).no.such)), TypeError)
+  t.throws(
+    () => write(() => update(2, (row) => Object.assign(change(row), { change }))),
+    codeOf('STATE'),
+  )
+  t.same(
+    [initial, Object.keys(initial), [...rows.values()]],
+    [create(), Object.keys(create()), [expected]],
+  )
+  t.equal(initial.list, list)
+  const old = open(new HeapRowStore(), {}, former)
+  t.equal(
+    old.write(() => old.rows.update(1, change, initial)),
+    initial,
+  )
+  t.same(initial, expected)
+})
+
+t.test('a function that changes its initial row sees what it would with a copy', async (t) => {
+  const { pair, write, read } = await simulate({
+    deliver() {},
+    onTimer: ({ rows }) => void rows.update('timer', (row) => ++row.n && row, zero),
+  })
+  const [zero, frozen, sealed] = [{ n: 0 }, freeze({ n: 0 }), Object.seal({ n: 0 })]
+  const scripts = {
+    held({ rows }) {
+      const held = []
+      rows.update(rows.size, (row) => held.push(Object.assign(row, { n: 1 })), { n: 0 })
+      return held[0].n
+    },
+    nested({ rows }) {
+      const inner = () => rows.update(`inner ${rows.size}`, (row) => (row.n += 1), zero)
+      return rows.update(rows.size, (row) => --row.n && inner(), zero)
+    },
+    frozen({ rows }, ctx) {
+      const queue = [1, 2]
+      ctx.send(Uint8Array.of(1))
+      return rows.update(rows.size, (row) => (row.n += queue.shift()), frozen)
+    },
+    sealed: ({ rows }) => rows.update(rows.size, (row) => (row.more = 1), sealed),
+    freezing: ({ rows }) =>
+      rows.update(rows.size, (row) => row !== zero && ++row.n && Object.freeze(row), shared).n,
+  }
+  const shared = { n: 0 }
+  for (const [name, script] of Object.entries(scripts))
+    t.same([await write(script), await write(script)], [1, 1], name)
+  await write((_, ctx) => ctx.setTimer('t', 0))
+  await pair.assertWhole()
+  t.same([await read(({ rows }) => rows.get('timer')), zero], [{ n: 1 }, { n: 0 }])
+  t.same([pair.delivered.length, faultsOf(pair)], [2, []])
+})
+
+t.test('update() shares no initial row in a migration', async (t) => {
+  const { rows, database } = open(new HeapRowStore(), {})
+  const zero = { n: 0 }
+  const add = (row, n) => Object.assign(row, { n: row.n + n })
+  const transfer = (from) => {
+    add(from, -50)
+    rows.update('to', (to) => add(to, 50), zero)
+    return from
+  }
+  database.begin('migration')
+  rows.update('from', transfer, zero)
+  rows.update('new', (row) => row === zero, zero)
+  database.end(true)
+  t.same(Object.fromEntries(rows), { from: { n: -50 }, to: { n: 50 }, new: true })
+})
+
+t.test('the source of a function tells whether it needs the object itself', async (t) => {
+  const needs = (text) => rowUseOf(runInThisContext(`(${text})`)).needsIdentity
+  const itself = [
+    'row => row === fresh ? create() : bump(row)',
+    'function (row) { if (this.fresh !== row) row.n++; return row }',
+    'Object({ change(row) { switch (row) { case fresh: return 1 } } }).change',
+    'row => Object.is(fresh, row)',
+    'row => created.has(row)',
+    'row => (seen = row)',
+    'row => { seen = row\n return { ...row, n: row.n + 1 } }',
+    'row => { if (row.n <= 1) seen.push(row); return row }',
+  ]
+  const copy = [
+    'row => row',
+    '() => fresh === other',
+    '({ n }) => n === limit',
+    'row => row.n === limit || other.row === limit || row?.n === limit',
+    'row => row == null || row === -1 || row === `closed` || typeof row === type',
+    'row => { /* row === fresh */ return "row === fresh" } ',
+    'row => list.some((row, at) => row === at)',
+    'row => list.some(function (row) { return row === id })',
+    'row => { for (const [, row] of list) if (row === id) return 1 }',
+    'row => { seen = row; row.n += 1 }',
+    'row => { seen = row; --seen.n }',
+    'row => { seen = row; seen[0] ??= 1 }',
+    'row => { seen = row; delete row.n }',
+    'row => { seen = row; bump(row) }',
+    'row => { seen.push(row); row.list.push(1) }',
+    'row => { seen = row; row.total.add(1) }',
+    'row => { const { list } = row; list.push(1); return row }',
+    'row => { seen = row; const list = row.list; list.push(1) }',
+    'row => has(row, "n")',
+    '(row => row === fresh).bind(null)',
+  ]
+  t.same([itself.filter((text) => !needs(text)), copy.filter(needs)], [[], []])
+})
+
+t.test('a handler runs once, whatever its function does with the initial row', async (t) => {
+  const { write } = await simulate({})
+  const texts = [
+    '(row) => { if (won && ![2].some((row) => row === won)) row.n = 100; return row }',
+    '(row) => won ? Object.assign(row, { n: 100 }) : row',
+    '(row) => row === initial && won ? { n: 100 } : row',
+  ]
+  for (const initial of [{ n: 0 }, Object.freeze({ n: 0 })]) {
+    for (const text of texts) {
+      const create = runInThisContext(`(won, initial) => ${text}`)
+      let runs = 0
+      const draw = ({ rows }) => rows.update(rows.size, create(++runs % 2, initial), initial).n
+      t.same([await write(draw), await write(draw), runs, initial], [100, 0, 2, { n: 0 }], text)
+    }
+  }
+})
+
+t.test('a handler may change the initial row that update() has returned', async (t) => {
+  const zero = { n: 0 }
+  const same = (row) => row
+  const scripts = {
+    'as the row': (rows, key) => {
+      const row = rows.update(key, same, zero)
+      row.n += key
+      rows.set(key, row)
+    },
+    'in a function that compares it': (rows, key) =>
+      rows.update(key, (row) => Object.assign(row, { n: row.n + key * (row !== key) }), zero),
+    'for the next key': (rows, key) => rows.update(key, same, Object.assign(zero, { n: key })),
+    'for the next key, which it stores twice': (rows, key) => {
+      rows.update(key, same, Object.assign(zero, { n: key }))
+      rows.set(key, zero)
+    },
+  }
+  for (const [name, script] of Object.entries(scripts)) {
+    const { rows, write } = open(new HeapRowStore(), {})
+    write(() => [0, 1, 2, 3].map((key) => script(rows, key)))
+    t.same([[...rows.values()].map(({ n }) => n), zero], [[0, 1, 2, 3], { n: 0 }], name)
+  }
+})
+
+t.test('one initial row that is changed as the row of two keys is refused', async (t) => {
+  const { rows, write } = open(new HeapRowStore(), {})
+  const zero = { n: 0 }
+  const transfer = (initial) => () => {
+    const [from, to] = ['from', 'to'].map((key) => rows.update(key, (row) => row, initial()))
+    from.n -= 5
+    to.n += 3
+    rows.set('from', from)
+    rows.set('to', to)
+  }
+  t.throws(() => write(transfer(() => zero)), codeOf('STATE'))
+  t.same([rows.size, zero], [0, { n: 0 }])
+  write(transfer(() => ({ ...zero })))
+  t.same([...rows.values()], [{ n: -5 }, { n: 3 }])
+})
