@@ -8,7 +8,7 @@
 
 import type { ByteString } from '../ports/rows.js'
 import { attempt } from '../util/attempt.js'
-import { RecordedContents } from './object-contents.js'
+import { RecordedContents, resistsChange } from './object-contents.js'
 import { rowUseOf } from './row-use.js'
 import { decodeRow, encodeRow } from './rows.js'
 import { TableError } from './table-error.js'
@@ -36,6 +36,8 @@ export function copyOfRow(row: unknown): unknown {
 }
 
 export class InitialRows {
+  /** The running handler, if it is a command. */
+  command: ((...args: never[]) => unknown) | undefined
   /** The least recently used comes first. */
   readonly #loans = new Map<unknown, Loan>()
   /** The former contents of rows that a handler has frozen after changing them. */
@@ -48,11 +50,14 @@ export class InitialRows {
     const former = this.#formerEncodingOf(initial, encoded)
     if (former !== undefined) return change(decodeRow(former))
     if (encoded === undefined) return change(initial)
-    const { needsIdentity, assigns } = rowUseOf(change)
-    if (needsIdentity) return this.#passItself(initial, encoded, change)
+    const { needsIdentity, assigns, mayChangeNew } = rowUseOf(change)
+    // An assignment to a frozen object fails, and in non-strict code leaves no trace.
+    if (needsIdentity && !(mayChangeNew && resistsChange(initial)))
+      return this.#passItself(initial, encoded, change)
     const copy = decodeRow(encoded)
     const row = change(copy)
     if (row !== copy || assigns || encodingOf(row) !== encoded) return row
+    if (resistsChange(initial) && !(this.command && rowUseOf(this.command).onlyCompares)) return row
     this.#lend(initial, encoded)
     return initial
   }
@@ -72,6 +77,7 @@ export class InitialRows {
   }
 
   onHandlerEnd(): void {
+    this.command = undefined
     if (this.#loans.size === 0) return
     for (const [initial, { contents, first }] of this.#loans)
       if (!contents.restore()) this.#unrestored.set(Object(initial), first)

@@ -25,6 +25,15 @@ export class RecordedContents {
   }
 }
 
+/** Whether some part of `value` is frozen, sealed or read-only. */
+export function resistsChange(value: object): boolean {
+  return [...collect(value, new Map())].some(
+    ([part, { fields }]) =>
+      !Object.isExtensible(part) ||
+      fields.some(([name]) => !Object.getOwnPropertyDescriptor(part, name)?.writable),
+  )
+}
+
 function collect(value: unknown, parts: Map<object, Contents>): Map<object, Contents> {
   if (typeof value !== 'object' || value === null || parts.has(value)) return parts
   const contents = contentsOf(value)

@@ -8,6 +8,10 @@ export interface RowUse {
   readonly needsIdentity: boolean
   /** It assigns to a property, perhaps of another object. */
   readonly assigns: boolean
+  /** It may change the row, or let another function do so, although a comparison has found it new. */
+  readonly mayChangeNew: boolean
+  /** It compares some values, and assigns to no property. */
+  readonly onlyCompares: boolean
 }
 
 const commentOrText = /\/\*.*?\*\/|\/\/[^\n]*|(["'`])(?:\\.|(?!\1)[^\\])*\1/gs
@@ -15,10 +19,14 @@ const token = /[\w$]+|[!=]==?|[<>]=|=>|\?\.|\.{3}|\+\+|--|(?:\*\*|&&|\|\||\?\?|[
 const literal = /^(null|undefined|void|true|false|-|\d.*)$/
 const assignment = /(\. \S+|\]) [^\s!=<>]*=( |$)|(\. \S+|\]) (\+\+|--)|(\+\+|--) \S+ [.[]|delete /
 const call = /(?<!\b(?:if|return|while|for))(?<=[\w$)\].]) \(/
+const identityCall = /(has|includes|indexOf|switch) \( # \)|Object \. is \( (# ,|[\w$ .]+, # \))/g
+const argument = /((?<!\bif )\(|,) #( \. \S+)* [,)]/
+/** The end of the branch that a new row takes. */
+const exit = /(# ===? [\w$. ]+|===? # )(\) (\{ )?(return|throw)|\?)/
 const maxKnown = 1_000
 const known = new Map<string, RowUse>()
 
-export function rowUseOf(change: (row: unknown) => unknown): RowUse {
+export function rowUseOf(change: (...args: never[]) => unknown): RowUse {
   const source = Function.prototype.toString.call(change)
   let use = known.get(source)
   if (use === undefined) {
@@ -41,12 +49,17 @@ function read(source: string): RowUse {
   const assigns = assignment.test(text)
   const plain = text.replace(/\. (push|add) \( # \)/g, '= #')
   const keeps = /\S = # [;,)}\w]/.test(plain) && !assigns && !call.test(plain)
-  return { needsIdentity: (keeps || compares(body, text)) && !isShadowed(text), assigns }
+  const isCompared = compares(body) || text.search(identityCall) >= 0
+  const whileNew = plain.split(exit, 1).join('').replace(identityCall, '')
+  return {
+    needsIdentity: (keeps || isCompared) && !isShadowed(text),
+    assigns,
+    mayChangeNew: assignment.test(whileNew) || argument.test(whileNew),
+    onlyCompares: !assigns && /[!=]=|Object \. is/.test(text),
+  }
 }
 
-function compares(tokens: readonly string[], text: string): boolean {
-  if (/(has|includes|indexOf|switch) \( # \)|Object \. is \( (# ,|[\w$ .]+, # \))/.test(text))
-    return true
+function compares(tokens: readonly string[]): boolean {
   const isAt = (at: number, pattern: RegExp) => pattern.test(tokens[at] ?? '')
   return tokens.some((each, at) => {
     if (each !== '#' || isAt(at - 1, /^typeof$/) || isAt(at + 1, /^(\??\.|\[|\()$/)) return false

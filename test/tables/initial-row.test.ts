@@ -1,6 +1,8 @@
 /** What `update` does with its `initial`, for programs of 0.4.0 and 0.5.0. */
 
 import { runInThisContext } from 'node:vm'
+import { defineService, table } from 'hotpair/service'
+import { simulateService } from 'hotpair/testing'
 import t from 'tap'
 import { HeapRowStore } from '#lib/tables/heap-store.js'
 import { rowUseOf } from '#lib/tables/row-use.js'
@@ -33,6 +35,8 @@ t.test('update() stores what non-strict code assigns to a frozen initial row', a
     `function (row) ${bump}`,
     `(row) => { if (row.inner.n === 0 && row !== null && typeof row === 'object') ${bump} }`,
     `(row) => { if (![1].some((row) => row === 2)) ${bump} }`,
+    `(row) => { if (row === globalThis) row.isNew = true; ${bump} }`,
+    `(row) => row !== globalThis && ((other) => { other.n += 1; return row })(row.inner)`,
     `(row) => { if (row !== 'closed' && 'row === other') ${bump} }`,
     `(row) => { if (undefined !== row && 0 === row['inner'].n) ${bump} }`,
   ]
@@ -45,18 +49,16 @@ t.test('update() stores what non-strict code assigns to a frozen initial row', a
   }
 })
 
-t.test('a frozen initial row is recognized in the function and in the result', async (t) => {
+t.test('a frozen initial row is recognized by a function that cannot change it', async (t) => {
   const { rows, write } = open(new HeapRowStore(), {})
   const initial = Object.freeze({ n: 0 })
   const update = (change) => write(() => rows.update(rows.size, change, initial))
-  t.equal(
-    update((row) => row),
-    initial,
-  )
   const texts = [
     '(initial) => (row$ => initial === row$)',
     '(initial) => (/** @type {Row} */ row) => Object.is(row, initial)',
     '(one) => function (row) { return !(row != one) }',
+    '(one) => (row) => { if (row === one) return true; row.n += 1 }',
+    '(one) => (row) => one === row ? true : Object.assign(row, { n: 1 })',
   ]
   for (const text of texts) t.equal(update(runInThisContext(text)(initial)), true, text)
 })
@@ -248,4 +250,22 @@ t.test('one initial row that is changed as the row of two keys is refused', asyn
   t.same([rows.size, zero], [0, { n: 0 }])
   write(transfer(() => ({ ...zero })))
   t.same([...rows.values()], [{ n: -5 }, { n: 3 }])
+})
+
+t.test('a frozen initial row is returned only to a command that cannot change it', async (t) => {
+  const source = `(empty, bump) => ({
+    isNew: ({ rows }) => rows.update(rows.size, (row) => row, empty) === empty,
+    assigns({ rows }, key) {
+      const row = rows.update(key, (row) => row, empty)
+      if (key !== empty) row.n += 1
+      rows.set(key, row)
+      return rows.get(key).n
+    },
+    delegates: ({ rows }, key) => bump(rows.update(key, (row) => row, empty)),
+  })`
+  const commands = runInThisContext(source)(Object.freeze({ n: 0 }), (row) => ++row.n)
+  const pair = await simulateService(defineService({ tables: { rows: table() }, commands }))
+  const results = []
+  for (const name of Object.keys(commands)) results.push(await pair.call(name, name))
+  t.same(results, [true, 1, 1])
 })

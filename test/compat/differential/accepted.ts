@@ -84,6 +84,15 @@ export const accepted = [
   },
   {
     against: ['0.4.0'],
+    reason: 'update() copies a frozen row, because non-strict code may assign to it',
+    matches: ({ theirs, ours }) =>
+      ours?.method === 'update' &&
+      ours.args[2] instanceof Object &&
+      Object.isFrozen(ours.args[2]) &&
+      (ours.result === theirs?.result || modifiesRow(ours)),
+  },
+  {
+    against: ['0.4.0'],
     reason: 'an entry of renamed also renames a table',
     matches: ({ step, part, history }) =>
       part === 'rows' &&

@@ -170,15 +170,16 @@ export class OutcomeRecorder<State> extends HandlerScope<State> implements Handl
     const { root, codec } = this.parts
     const { replies } = this
     const refusal = database.guard?.refusalOf(identity)
-    let reply = refusal
-      ? replies.refusal('ERR_HOTPAIR_SUSPECT', refusal)
-      : database.runGuarded(identity, () => this.reply(call, root.state))
+    const run = (args: unknown) => {
+      database.initialRows.command = call.handler
+      return database.runGuarded(identity, () => this.reply(call, root.state, args))
+    }
+    let reply = refusal ? replies.refusal('ERR_HOTPAIR_SUSPECT', refusal) : run(call.args)
     if (this.#wasFull && readFailure(codec, reply).code === 'ERR_HOTPAIR_TABLES_FULL') {
       const { wasRefused } = replies
       const args = codec.decode(call.encodedArgs)
-      const run = () => this.reply(call, root.state, args)
       let second = ''
-      if (this.#runForNetGrowth(() => (second = database.runGuarded(identity, run)))) reply = second
+      if (this.#runForNetGrowth(() => (second = run(args)))) reply = second
       else replies.wasRefused = wasRefused
     }
     if (database.lacksIndex && this.isCommand) {
