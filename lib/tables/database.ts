@@ -17,13 +17,13 @@ import type { Contents } from './contents.js'
 import { Dependents } from './dependents.js'
 import { Headroom } from './headroom.js'
 import { HeapRowStore } from './heap-store.js'
-import { InitialRows } from './initial-row.js'
 import type { ReadSet } from './read-set.js'
 import { parseRecords } from './records.js'
 import { Rehearsal } from './rehearsal.js'
 import { Room, type RoomLimits, reserveShare } from './room.js'
 import { resetRowEncoder } from './rows.js'
 import type { DeclaredTable, Schema } from './schema.js'
+import type { AnyFunction } from './source-scan.js'
 import { TableError } from './table-error.js'
 import { RowTransaction } from './transaction.js'
 import { type Change, UndoLog } from './undo-log.js'
@@ -54,7 +54,6 @@ export class Database implements Contents {
   readonly headroom: Headroom
   readonly rehearsal: Rehearsal
   readonly dependents: Dependents
-  readonly initialRows: InitialRows = new InitialRows()
   readonly openStore: () => RowStore
   readonly warn: (error: TableError) => void
   /** Changes with the store, so that what was read ahead can be dropped. */
@@ -71,6 +70,8 @@ export class Database implements Contents {
   /** Set while a live query runs. */
   reads: ReadSet | undefined
   guard: HandlerGuard | undefined
+  /** The user's function that is writing. `update` reads its source. */
+  handler: AnyFunction | undefined
   transaction: RowTransaction | undefined
   lastRefusal: { readonly storeBytes: number } | undefined
   /** Their bindings depend on which of their names has rows. */
@@ -174,7 +175,7 @@ export class Database implements Contents {
     const { transaction } = this
     this.transaction = undefined
     transaction?.end(hasSucceeded)
-    this.initialRows.onHandlerEnd()
+    this.handler = undefined
     this.revision += 1
     if (this.wasRefused) this.lastRefusal = { storeBytes: this.store.bytes }
     this.wasRefused = false

@@ -81,6 +81,7 @@ export class Expiry {
     if (time > ctx.now) return undefined
     rows.put(key, undefined)
     if (onExpire === undefined) return undefined
+    rows.database.handler = onExpire
     const returned = onExpire(tables, [decodeKey(key), row], ctx)
     // A promise fails the handler.
     if (isThenable(returned)) return returned

@@ -8,7 +8,7 @@ import { fieldOf } from './checks.js'
 import { afterCursor, cursorAt } from './cursors.js'
 import type { Database } from './database.js'
 import { endOfValues } from './index-entries.js'
-import { copyOfRow } from './initial-row.js'
+import { changeInitial, copyOfRow } from './initial-row.js'
 import { decodeKey, keyError } from './keys.js'
 import { RangeRules } from './range-rules.js'
 import { countOf, encodeBound, iterate, type Selection } from './ranges.js'
@@ -147,7 +147,6 @@ class Table extends OrderedRows implements Api.Table {
 
   set(key: unknown, row: unknown): void {
     const rows = this.#rows
-    rows.database.initialRows.checkSet(row)
     rows.set(rows.encodeKey(rows.conversion.checkKey(key)), row)
   }
 
@@ -172,7 +171,7 @@ class Table extends OrderedRows implements Api.Table {
   #changeInitial(initial: unknown, change: (row: unknown) => unknown): unknown {
     const { declared, database } = this.#rows
     if (declared.behavesAs04) return change(initial)
-    if (!declared.row) return database.initialRows.pass(initial, change)
+    if (!declared.row) return changeInitial(initial, change, database.handler)
     const copy = copyOfRow(initial)
     return change(copy === initial ? copy : freeze(copy))
   }

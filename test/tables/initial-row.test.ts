@@ -5,8 +5,8 @@ import { defineService, table } from 'hotpair/service'
 import { simulateService } from 'hotpair/testing'
 import t from 'tap'
 import { HeapRowStore } from '#lib/tables/heap-store.js'
-import { rowUseOf } from '#lib/tables/row-use.js'
 import { freeze } from '#lib/tables/rows.js'
+import { scanSource } from '#lib/tables/source-scan.js'
 import { codeOf, faultsOf, open, simulate } from './support.js'
 
 const former = { service: { compatibility: '0.4' } }
@@ -89,7 +89,6 @@ t.test('update() undoes each kind of change to its initial row', async (t) => {
   const expected = change(create())
   const update = (key, own) => rows.update(key, (row) => row === initial && own(row), initial)
   write(() => t.same(update(1, change), expected))
-  write(() => void change(rows.update(3, (row) => row, initial)), false)
   t.throws(() => write(() => update(2, (row) => change(row).no.such)), TypeError)
   t.throws(
     () => write(() => update(2, (row) => Object.assign(change(row), { change }))),
@@ -100,6 +99,9 @@ t.test('update() undoes each kind of change to its initial row', async (t) => {
     [create(), Object.keys(create()), [expected]],
   )
   t.equal(initial.list, list)
+  const other = [5]
+  write(() => update(3, (row) => Object.assign(row, { list: other })))
+  t.same([other, initial], [[5], create()], 'an object that was put into it stays as it is')
   const old = open(new HeapRowStore(), {}, former)
   t.equal(
     old.write(() => old.rows.update(1, change, initial)),
@@ -131,7 +133,7 @@ t.test('a function that changes its initial row sees what it would with a copy',
     },
     sealed: ({ rows }) => rows.update(rows.size, (row) => (row.more = 1), sealed),
     freezing: ({ rows }) =>
-      rows.update(rows.size, (row) => row !== zero && ++row.n && Object.freeze(row), shared).n,
+      rows.update(rows.size, (row) => ++row.n && Object.freeze(row), shared).n,
   }
   const shared = { n: 0 }
   for (const [name, script] of Object.entries(scripts))
@@ -142,57 +144,62 @@ t.test('a function that changes its initial row sees what it would with a copy',
   t.same([pair.delivered.length, faultsOf(pair)], [2, []])
 })
 
-t.test('update() shares no initial row in a migration', async (t) => {
-  const { rows, database } = open(new HeapRowStore(), {})
-  const zero = { n: 0 }
-  const add = (row, n) => Object.assign(row, { n: row.n + n })
-  const transfer = (from) => {
-    add(from, -50)
-    rows.update('to', (to) => add(to, 50), zero)
-    return from
+t.test('the source of a function tells whether it compares or modifies its row', async (t) => {
+  const cases = {
+    comparesParameter: [
+      [
+        'row => row === fresh ? create() : bump(row)',
+        'function (row) { if (this.fresh !== row) row.n++; return row }',
+        'Object({ change(row) { switch (row) { case fresh: return 1 } } }).change',
+        'row => Object.is(fresh, row)',
+        'row => created.has(row)',
+        'row => { for (const [, n] of row.list) if (row === fresh) return n }',
+        `row => text.replace(/'/g, '') && row === fresh && 'new'`,
+        'row => /^https?:\\/\\//.test(text) || row !== fresh',
+        ['row => `$', '{row === fresh}`'].join(''),
+      ],
+      [
+        '({ n }) => n === limit',
+        'row => row.n === limit || other.row === limit || row?.n === limit',
+        'row => row == null || row === -1 || row === `closed` || typeof row === type',
+        'row => { /* row === fresh */ return "row === fresh" } ',
+        'row => list.some((row, at) => row === at)',
+        'row => list.some(function (row) { return row === id })',
+        'row => { for (const [, row] of list) if (row === id) return 1 }',
+        'row => has(row, "n")',
+        '(row => row === fresh).bind(null)',
+      ],
+    ],
+    modifies: [
+      [
+        ...['r => r.n += 1', 'r => --r.n', 'r => r.n++', 'r => r[0] ??= 1', 'r => delete r.n'],
+        ...['r => r.list.push(1)', 'r => Object.assign(r, more)'],
+      ],
+      ['r => (seen = r)', 'r => ({ ...r, n: r.n + 1 })', 'r => r.n <= 1', 'r => rows.delete(r.id)'],
+    ],
+    comparesVariables: [
+      ['() => update() === fresh', '() => fresh !== rows.update()', '() => row === fresh'],
+      ['() => a.plan === plan', '() => plan === "pro"', '() => get() === undefined'],
+    ],
   }
-  database.begin('migration')
-  rows.update('from', transfer, zero)
-  rows.update('new', (row) => row === zero, zero)
-  database.end(true)
-  t.same(Object.fromEntries(rows), { from: { n: -50 }, to: { n: 50 }, new: true })
+  for (const [name, [matching, others]] of Object.entries(cases)) {
+    const holds = (text) => scanSource(runInThisContext(`(${text})`))[name]
+    t.same([matching.filter((text) => !holds(text)), others.filter(holds)], [[], []], name)
+  }
 })
 
-t.test('the source of a function tells whether it needs the object itself', async (t) => {
-  const needs = (text) => rowUseOf(runInThisContext(`(${text})`)).needsIdentity
-  const itself = [
-    'row => row === fresh ? create() : bump(row)',
-    'function (row) { if (this.fresh !== row) row.n++; return row }',
-    'Object({ change(row) { switch (row) { case fresh: return 1 } } }).change',
-    'row => Object.is(fresh, row)',
-    'row => created.has(row)',
-    'row => (seen = row)',
-    'row => { seen = row\n return { ...row, n: row.n + 1 } }',
-    'row => { if (row.n <= 1) seen.push(row); return row }',
-  ]
-  const copy = [
-    'row => row',
-    '() => fresh === other',
-    '({ n }) => n === limit',
-    'row => row.n === limit || other.row === limit || row?.n === limit',
-    'row => row == null || row === -1 || row === `closed` || typeof row === type',
-    'row => { /* row === fresh */ return "row === fresh" } ',
-    'row => list.some((row, at) => row === at)',
-    'row => list.some(function (row) { return row === id })',
-    'row => { for (const [, row] of list) if (row === id) return 1 }',
-    'row => { seen = row; row.n += 1 }',
-    'row => { seen = row; --seen.n }',
-    'row => { seen = row; seen[0] ??= 1 }',
-    'row => { seen = row; delete row.n }',
-    'row => { seen = row; bump(row) }',
-    'row => { seen.push(row); row.list.push(1) }',
-    'row => { seen = row; row.total.add(1) }',
-    'row => { const { list } = row; list.push(1); return row }',
-    'row => { seen = row; const list = row.list; list.push(1) }',
-    'row => has(row, "n")',
-    '(row => row === fresh).bind(null)',
-  ]
-  t.same([itself.filter((text) => !needs(text)), copy.filter(needs)], [[], []])
+t.test('a helper recognizes an initial row that is not frozen', async (t) => {
+  const { rows, write } = open(new HeapRowStore(), {})
+  const fresh = { n: 0 }
+  const isFresh = (row) => row === fresh
+  const ensure = (key) => isFresh(rows.update(key, (row) => row, fresh))
+  const results = write(() => [
+    rows.update(1, (row) => isFresh(row), fresh),
+    rows.update(2, isFresh.bind(null), fresh),
+    ensure(3),
+    ensure(3),
+  ])
+  t.same(results, [true, true, true, false])
 })
 
 t.test('a handler runs once, whatever its function does with the initial row', async (t) => {
@@ -212,44 +219,41 @@ t.test('a handler runs once, whatever its function does with the initial row', a
   }
 })
 
-t.test('a handler may change the initial row that update() has returned', async (t) => {
-  const zero = { n: 0 }
-  const same = (row) => row
-  const scripts = {
-    'as the row': (rows, key) => {
-      const row = rows.update(key, same, zero)
-      row.n += key
-      rows.set(key, row)
-    },
-    'in a function that compares it': (rows, key) =>
-      rows.update(key, (row) => Object.assign(row, { n: row.n + key * (row !== key) }), zero),
-    'for the next key': (rows, key) => rows.update(key, same, Object.assign(zero, { n: key })),
-    'for the next key, which it stores twice': (rows, key) => {
-      rows.update(key, same, Object.assign(zero, { n: key }))
-      rows.set(key, zero)
-    },
+t.test('update() takes the current contents of an object that the handler changes', async (t) => {
+  const { rows, write } = open(new HeapRowStore(), {})
+  const total = { n: 0 }
+  const isNew = (key) => rows.update(key, (row) => row, total) === total
+  const add = (key) => {
+    total.n += key
+    rows.set('total', total)
+    return isNew(key)
   }
-  for (const [name, script] of Object.entries(scripts)) {
-    const { rows, write } = open(new HeapRowStore(), {})
-    write(() => [0, 1, 2, 3].map((key) => script(rows, key)))
-    t.same([[...rows.values()].map(({ n }) => n), zero], [[0, 1, 2, 3], { n: 0 }], name)
-  }
+  write(() => [1, 2].map(add))
+  write(() => add(4))
+  t.same([[...rows.values()].map(({ n }) => n), total], [[1, 3, 7, 7], { n: 7 }])
 })
 
-t.test('one initial row that is changed as the row of two keys is refused', async (t) => {
-  const { rows, write } = open(new HeapRowStore(), {})
+t.test('a handler of any kind that modifies the new rows gets a copy for each', async (t) => {
   const zero = { n: 0 }
-  const transfer = (initial) => () => {
-    const [from, to] = ['from', 'to'].map((key) => rows.update(key, (row) => row, initial()))
-    from.n -= 5
-    to.n += 3
-    rows.set('from', from)
-    rows.set('to', to)
+  const transfer = ({ rows }) => {
+    const [from, to] = [rows.size, rows.size + 1]
+    const [one, other] = [from, to].map((key) => rows.update(key, (row) => row, zero))
+    one.n -= 5
+    other.n += 3
+    rows.set(from, one)
+    rows.set(to, { ...other })
   }
-  t.throws(() => write(transfer(() => zero)), codeOf('STATE'))
-  t.same([rows.size, zero], [0, { n: 0 }])
-  write(transfer(() => ({ ...zero })))
-  t.same([...rows.values()], [{ n: -5 }, { n: 3 }])
+  const service = defineService({
+    tables: { rows: table() },
+    commands: { transfer, later: (_tables, _args, ctx) => ctx.setTimer('t', 0) },
+    queries: { all: ({ rows }) => [...rows.values()].map(({ n }) => n) },
+    onTimer: transfer,
+  })
+  const pair = await simulateService(service)
+  await pair.call('transfer')
+  await pair.call('later')
+  await pair.assertWhole()
+  t.same([await pair.query('all'), zero], [[-5, 3, -5, 3], { n: 0 }])
 })
 
 t.test('a frozen initial row is returned only to a command that cannot change it', async (t) => {
@@ -261,7 +265,7 @@ t.test('a frozen initial row is returned only to a command that cannot change it
       rows.set(key, row)
       return rows.get(key).n
     },
-    delegates: ({ rows }, key) => bump(rows.update(key, (row) => row, empty)),
+    delegates: ({ rows }, key) => key !== 'free' && bump(rows.update(key, (row) => row, empty)),
   })`
   const commands = runInThisContext(source)(Object.freeze({ n: 0 }), (row) => ++row.n)
   const pair = await simulateService(defineService({ tables: { rows: table() }, commands }))

@@ -84,6 +84,7 @@ export function open(store, options, { tables: all, renamed, service, peer = {},
     },
     write(script, isKept = true) {
       database.begin('command')
+      database.handler = script
       try {
         const result = script(tables)
         database.end(isKept)

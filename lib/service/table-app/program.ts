@@ -135,6 +135,7 @@ export class ServiceTables implements TableProgram<Root> {
       if (typeof migrate !== 'function') throw new Error('define migrate(state, version, tables)')
       maintenance.step()
       database.begin('migration')
+      database.handler = Object(migrate)
       const returned: unknown = new StateClasses(undefined).migrate(Object(data), (state) =>
         migrate.call(service.hooks, state, fromVersion, root.state),
       )

@@ -52,8 +52,9 @@ export const accepted = [
     reason: 'update() passes its initial row itself',
     matches: ({ theirs, ours }) =>
       ours?.method === 'update' &&
-      ((modifiesRow(ours) && ours.args[1].isComparing) ||
-        (!ours.changesArguments && resultAsStored(ours) === resultAsStored(theirs))),
+      // A named property of bytes is no data, and is not undone.
+      (!ours.changesArguments || ArrayBuffer.isView(ours.args[2])) &&
+      resultAsStored(ours) === resultAsStored(theirs),
   },
   {
     against: ['0.5.0'],
@@ -79,8 +80,8 @@ export const accepted = [
   },
   {
     against: ['0.4.0'],
-    reason: 'a function of update() that changes its row, and does not compare it, gets a copy',
-    matches: ({ ours }) => modifiesRow(ours) && !ours.args[1].isComparing,
+    reason: 'a function of update() that changes its row leaves the initial row as it was',
+    matches: ({ ours }) => modifiesRow(ours),
   },
   {
     against: ['0.4.0'],
@@ -89,7 +90,7 @@ export const accepted = [
       ours?.method === 'update' &&
       ours.args[2] instanceof Object &&
       Object.isFrozen(ours.args[2]) &&
-      (ours.result === theirs?.result || modifiesRow(ours)),
+      ours.result === theirs?.result,
   },
   {
     against: ['0.4.0'],

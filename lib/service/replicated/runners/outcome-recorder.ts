@@ -171,7 +171,7 @@ export class OutcomeRecorder<State> extends HandlerScope<State> implements Handl
     const { replies } = this
     const refusal = database.guard?.refusalOf(identity)
     const run = (args: unknown) => {
-      database.initialRows.command = call.handler
+      database.handler = call.handler
       return database.runGuarded(identity, () => this.reply(call, root.state, args))
     }
     let reply = refusal ? replies.refusal('ERR_HOTPAIR_SUSPECT', refusal) : run(call.args)
@@ -203,7 +203,9 @@ export class OutcomeRecorder<State> extends HandlerScope<State> implements Handl
   ): unknown {
     const { database } = this.#rows
     const call = () => hook(this.parts.root.state, this.commandContext(undefined))
+    const { onTimer, onMessage } = this.parts.service.hooks
     const run = () => {
+      database.handler = identity.kind === 'onTimer' ? onTimer : onMessage
       const returned = database.runGuarded(identity, call)
       if (!isThenable(returned)) this.succeed()
       return returned
