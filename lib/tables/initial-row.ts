@@ -14,6 +14,9 @@ import { type AnyFunction, scanSource } from './source-scan.js'
 
 type Change = (row: unknown) => unknown
 
+/** The former contents of the objects that running functions have got, for a nested `update`. */
+const inUse = new Map<object, ByteString>()
+
 /** What is no row is returned as it is, for `set` to refuse. */
 export function copyOfRow(row: unknown): unknown {
   const encoded = typeof row === 'object' ? encodingOf(row) : undefined
@@ -23,7 +26,9 @@ export function copyOfRow(row: unknown): unknown {
 /** Calls `change` once, and returns its result. */
 export function changeInitial(initial: unknown, change: Change, handler?: AnyFunction): unknown {
   if (typeof initial !== 'object' || initial === null) return change(initial)
+  const former = inUse.get(initial)
   const encoded = encodingOf(initial)
+  if (former !== undefined && former !== encoded) return change(decodeRow(former))
   if (encoded === undefined) return change(initial)
   const inner = scanSource(change)
   const outer = scanSource(handler ?? change)
@@ -34,7 +39,7 @@ export function changeInitial(initial: unknown, change: Change, handler?: AnyFun
     ? outer.comparesVariables && !outer.modifies
     : outer.comparesVariables || !outer.modifies
   const mayPass = inner.comparesParameter
-    ? !(isFrozen && inner.mayModifyParameter)
+    ? !(isFrozen && inner.modifiesParameter)
     : mayReturn && !isFrozen && !inner.modifies
   if (mayPass) return passItself(parts, encoded, change)
   const copy = decodeRow(encoded)
@@ -45,12 +50,15 @@ export function changeInitial(initial: unknown, change: Change, handler?: AnyFun
 
 function passItself(parts: ObjectParts, encoded: ByteString, change: Change): unknown {
   const initial = parts.root
+  const isNested = inUse.has(initial)
   let isChanged = true
+  inUse.set(initial, encoded)
   try {
     const row = change(initial)
     isChanged = encodingOf(initial) !== encoded
     return isChanged && !isThenable(row) ? decodeRow(encodeRow(row, 1)) : row
   } finally {
+    if (!isNested) inUse.delete(initial)
     if (isChanged && encodingOf(initial) !== encoded) parts.restore(decodeRow(encoded))
   }
 }

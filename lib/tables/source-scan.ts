@@ -11,8 +11,7 @@ export interface SourceScan {
   /** It compares a variable with another, or with the result of a call. */
   readonly comparesVariables: boolean
   readonly comparesParameter: boolean
-  /** It may modify its first parameter, or let another function do so, even if that comparison holds. */
-  readonly mayModifyParameter: boolean
+  readonly modifiesParameter: boolean
 }
 
 const string = /(["'])(?:\\.|(?!\1)[^\\\n])*\1|`[^`$]*`/
@@ -24,10 +23,8 @@ const variable = /^(?!(null|undefined|void|true|false|typeof)$)[a-z_$#]/i
 // These patterns match tokens with one space between them. The first parameter is `#`.
 const assignment = /(\. \S+|\]) ([^\s!=<>]*=|\+\+|--) |(\+\+|--) \S+ [.[]|(?<!\. )\bdelete /
 const mutator = /\. (assign|push|pop|shift|unshift|splice|sort|reverse|fill|add|clear) \(/
-const identityCall = /(has|includes|indexOf|switch) \( # \)|Object \. is \( (# ,|[\w$ .]+, # \))/g
-const argument = /((?<!\bif )\(|,) #( \. \S+)* [,)]/
-/** From here on, the parameter is known to be another object. */
-const earlyExit = /(# ===? [\w$. ]+|===? # )(\) (\{ )?(return|throw)|\?)/
+const identityCall = /(has|includes|indexOf|switch) \( # \)|Object \. is \( (# ,|[\w$ .]+, # \))/
+const parameterPath = /(\+\+ |-- |delete |\. assign \( )?#( \??\. \S+| \[ [^\]]* \])* \S+ /g
 const redeclaration = /# =>|#[^()]*\) =>|function [^()]*\([^()]*#|\b(const|let|var) ([[{][^\]}]*)?#/
 
 const maxScans = 1_000
@@ -64,15 +61,14 @@ function scan(tokens: readonly string[]): SourceScan {
     /^[!=]=/.test(each) ? [[at - 1, at + 1] as const, [at + 1, at - 1] as const] : [],
   )
   const isCompared =
-    text.search(identityCall) >= 0 ||
+    identityCall.test(text) ||
     operands.some(([one, other]) => isAt(one, /#/) && isVariable(one) && isAt(other, variable))
-  const beforeExit = text.split(earlyExit, 1).join('').replace(identityCall, '')
   return {
     modifies: modifies(text),
     comparesVariables:
       /Object \. is \(|[!=]=+ [\w$. ]+ update \(/.test(text) ||
       operands.some(([one, other]) => isVariable(one) && (isVariable(other) || isAt(other, /\)/))),
     comparesParameter: isCompared && !redeclaration.test(text),
-    mayModifyParameter: modifies(beforeExit) || argument.test(beforeExit),
+    modifiesParameter: (text.match(parameterPath) ?? []).some(modifies),
   }
 }

@@ -36,7 +36,7 @@ t.test('update() stores what non-strict code assigns to a frozen initial row', a
     `(row) => { if (row.inner.n === 0 && row !== null && typeof row === 'object') ${bump} }`,
     `(row) => { if (![1].some((row) => row === 2)) ${bump} }`,
     `(row) => { if (row === globalThis) row.isNew = true; ${bump} }`,
-    `(row) => row !== globalThis && ((other) => { other.n += 1; return row })(row.inner)`,
+    `(row) => { if (row === globalThis) return row; ${bump} }`,
     `(row) => { if (row !== 'closed' && 'row === other') ${bump} }`,
     `(row) => { if (undefined !== row && 0 === row['inner'].n) ${bump} }`,
   ]
@@ -57,8 +57,7 @@ t.test('a frozen initial row is recognized by a function that cannot change it',
     '(initial) => (row$ => initial === row$)',
     '(initial) => (/** @type {Row} */ row) => Object.is(row, initial)',
     '(one) => function (row) { return !(row != one) }',
-    '(one) => (row) => { if (row === one) return true; row.n += 1 }',
-    '(one) => (row) => one === row ? true : Object.assign(row, { n: 1 })',
+    '(one) => (row) => { const next = { ...row }; next.n = Math.max(row.n, 1); return row === one }',
   ]
   for (const text of texts) t.equal(update(runInThisContext(text)(initial)), true, text)
 })
@@ -144,6 +143,22 @@ t.test('a function that changes its initial row sees what it would with a copy',
   t.same([pair.delivered.length, faultsOf(pair)], [2, []])
 })
 
+t.test('a nested update() does not see what a helper has done to the initial row', async (t) => {
+  const { rows, database } = open(new HeapRowStore(), {})
+  const zero = { n: 0 }
+  const add = (row, n) => Object.assign(row, { n: row.n + n })
+  const transfer = (from) => {
+    add(from, -50)
+    rows.update('to', (to) => add(to, 50), zero)
+    return from
+  }
+  database.begin('migration')
+  rows.update('from', transfer, zero)
+  rows.update('new', (row) => row === zero, zero)
+  database.end(true)
+  t.same(Object.fromEntries(rows), { from: { n: -50 }, to: { n: 50 }, new: true })
+})
+
 t.test('the source of a function tells whether it compares or modifies its row', async (t) => {
   const cases = {
     comparesParameter: [
@@ -176,6 +191,18 @@ t.test('the source of a function tells whether it compares or modifies its row',
         ...['r => r.list.push(1)', 'r => Object.assign(r, more)'],
       ],
       ['r => (seen = r)', 'r => ({ ...r, n: r.n + 1 })', 'r => r.n <= 1', 'r => rows.delete(r.id)'],
+    ],
+    modifiesParameter: [
+      [
+        ...['r => r.a.n += 1', 'r => --r.n', 'r => r[key]++', 'r => delete r.n'],
+        ...['r => r.list.push(1)', 'r => Object.assign(r, more)'],
+      ],
+      [
+        'r => (next.n = r.n)',
+        'r => seen.push(r)',
+        'r => Object.assign({}, r)',
+        'r => (r = { ...r })',
+      ],
     ],
     comparesVariables: [
       ['() => update() === fresh', '() => fresh !== rows.update()', '() => row === fresh'],
