@@ -23,8 +23,10 @@ const modifiesRow = (run) => run?.method === 'update' && /Object\.assign/.test(r
 const resultAsStored = (run) =>
   run?.value === undefined ? run?.result : show(copyOfRow(run.value))
 
-const renamesToNewTable = ({ definition: { renamed }, known }) =>
-  Object.entries(renamed).some(([former, name]) => known.has(former) && !known.has(name))
+const renamesToNewTable = ({ definition: { renamed }, known }, table?) =>
+  Object.entries(renamed).some(
+    ([former, name]) => known.has(former) && !known.has(name) && name === (table ?? name),
+  )
 const renamesToKnown = ({ definition: { renamed }, known }, table) =>
   Object.entries(renamed).some((names) => names.includes(table) && known.has(names[1]))
 
@@ -95,10 +97,13 @@ export const accepted = [
   {
     against: ['0.4.0'],
     reason: 'an entry of renamed also renames a table',
-    matches: ({ step, part, history }) =>
-      part === 'rows' &&
-      ['deploy', 'rollback', 'open'].includes(step.type) &&
-      history.some(renamesToNewTable),
+    matches: ({ step, part, ours, history }) =>
+      part === 'rows'
+        ? ['deploy', 'rollback', 'open'].includes(step.type) &&
+          history.some((each) => renamesToNewTable(each))
+        : // An empty table shows it only by the unique index that it has brought along.
+          ours?.result === 'throws ERR_HOTPAIR_DUPLICATE' &&
+          history.some((each) => renamesToNewTable(each, ours.table)),
   },
   {
     against: ['0.4.0'],
