@@ -59,7 +59,7 @@ function passItself(parts: ObjectParts, encoded: ByteString, change: Change): un
     return isChanged && !isThenable(row) ? decodeRow(encodeRow(row, 1)) : row
   } finally {
     if (!isNested) inUse.delete(initial)
-    if (isChanged && encodingOf(initial) !== encoded) parts.restore(decodeRow(encoded))
+    if (isChanged && encodingOf(initial) !== encoded) parts.restore()
   }
 }
 

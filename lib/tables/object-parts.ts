@@ -1,66 +1,73 @@
 import { types } from 'node:util'
 
-/** The objects of which a row consists, so that a change to them can be undone in place. */
+/** Records the objects of which a row consists, so that a change to them can be undone in place. */
 export class ObjectParts {
   readonly root: object
   /** Some part is frozen, sealed or read-only. */
   isFrozen = false
-  readonly #parts = new Set<unknown>()
+  readonly #undo = new Map<object, () => void>()
 
   constructor(root: object) {
     this.root = root
     this.#add(root)
   }
 
-  /** Gives the row the contents of `former`. Objects that have been put into it stay as they are. */
-  restore(former: unknown): void {
-    this.#restore(this.root, former)
+  restore(): void {
+    for (const undo of this.#undo.values()) undo()
   }
 
-  #add(value: unknown): void {
-    if (typeof value !== 'object' || value === null || this.#parts.has(value)) return
-    this.#parts.add(value)
-    if (ArrayBuffer.isView(value)) return
-    this.isFrozen ||= !Object.isExtensible(value)
-    if (Array.isArray(value) || types.isMap(value) || types.isSet(value)) {
-      for (const item of value.values()) this.#add(item)
+  #add(part: unknown): void {
+    if (typeof part !== 'object' || part === null || this.#undo.has(part)) return
+    if (types.isUint8Array(part)) {
+      const bytes = new Uint8Array(part)
+      this.#undo.set(part, () => part.set(bytes))
       return
     }
-    for (const name of Object.keys(value)) {
-      const field = Object.getOwnPropertyDescriptor(value, name)
-      this.isFrozen ||= !field?.writable
-      this.#add(field?.value)
+    this.isFrozen ||= !Object.isExtensible(part)
+    const [items, undo] = this.#record(part)
+    this.#undo.set(part, undo)
+    for (const item of items) this.#add(item)
+  }
+
+  #record(part: object): [items: readonly unknown[], undo: () => void] {
+    if (Array.isArray(part)) {
+      const items = [...part]
+      const undo = () => {
+        if (!Object.isExtensible(part)) return
+        part.length = 0
+        Object.assign(part, items)
+      }
+      return [items, undo]
     }
-  }
-
-  #restore(value: unknown, former: unknown): unknown {
-    if (kindOf(value) !== kindOf(former) || !this.#parts.delete(value)) return former
-    if (types.isDate(value)) value.setTime(Number(former))
-    else if (types.isUint8Array(value) && types.isUint8Array(former)) {
-      if (value.length !== former.length) return former
-      value.set(former)
-    } else if (types.isMap(value) && types.isMap(former)) {
-      const changed = new Map(value)
-      value.clear()
-      for (const [key, item] of former) value.set(key, this.#restore(changed.get(key), item))
-    } else if (types.isSet(value) && types.isSet(former)) {
-      value.clear()
-      for (const item of former) value.add(item)
-    } else this.#restoreFields(Object(value), Object(former))
-    return value
-  }
-
-  #restoreFields(value: object, former: object): void {
-    const changed = new Map(Object.entries(value))
-    // All fields go first, so that their order returns too.
-    if (Object.isExtensible(value))
-      for (const name of changed.keys()) Reflect.deleteProperty(value, name)
-    for (const [name, item] of Object.entries(former))
-      Reflect.set(value, name, this.#restore(changed.get(name), item))
-    if (Array.isArray(former)) Reflect.set(value, 'length', former.length)
+    if (types.isDate(part)) return [[], part.setTime.bind(part, part.getTime())]
+    if (types.isMap(part) || types.isSet(part)) {
+      const entries = [...part.entries()]
+      return [entries.flat(), () => refill(part, entries)]
+    }
+    const fields = Object.entries(part)
+    this.isFrozen ||= fields.some(
+      ([name]) => !Object.getOwnPropertyDescriptor(part, name)?.writable,
+    )
+    return [fields.map(([, value]) => value), () => restoreFields(part, fields)]
   }
 }
 
-function kindOf(value: unknown): string {
-  return Object.prototype.toString.call(value)
+function refill(
+  part: Map<unknown, unknown> | Set<unknown>,
+  entries: readonly [unknown, unknown][],
+): void {
+  // The methods of a frozen one throw.
+  if (Object.isFrozen(part)) return
+  part.clear()
+  for (const [key, value] of entries) {
+    if ('add' in part) part.add(key)
+    else part.set(key, value)
+  }
+}
+
+function restoreFields(part: object, fields: readonly [string, unknown][]): void {
+  // All fields go first, so that their order returns too.
+  if (Object.isExtensible(part))
+    for (const name of Object.keys(part)) Reflect.deleteProperty(part, name)
+  for (const [name, value] of fields) Reflect.set(part, name, value)
 }

@@ -65,6 +65,7 @@ t.test('a frozen initial row is recognized by a function that cannot change it',
 t.test('update() undoes each kind of change to its initial row', async (t) => {
   const create = () => ({
     a: 1,
+    zero: -0,
     list: [1],
     map: new Map([[1, { n: 1 }]]),
     set: new Set([1]),
@@ -97,7 +98,7 @@ t.test('update() undoes each kind of change to its initial row', async (t) => {
     [initial, Object.keys(initial), [...rows.values()]],
     [create(), Object.keys(create()), [expected]],
   )
-  t.equal(initial.list, list)
+  t.ok(initial.list === list && Object.is(initial.zero, -0))
   const other = [5]
   write(() => update(3, (row) => Object.assign(row, { list: other })))
   t.same([other, initial], [[5], create()], 'an object that was put into it stays as it is')
