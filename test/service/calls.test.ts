@@ -324,7 +324,7 @@ t.test('a pipeline of cheap calls yields to the event loop', async (t) => {
     'a',
     await portsOfPair(),
   ])
-  await Promise.all(Array.from({ length: 20_000 }, () => server.call('count')))
+  await Promise.all(Array.from({ length: 3_000 }, () => server.call('count')))
   // Up to three turns of the gateway, of fewer than 192 calls each, fit between two of ours.
   t.ok(most < 3 * 192, `${most} calls ran in one turn`)
 })

@@ -1,3 +1,4 @@
+// suite: integration
 /** A large state reaches a joining member from the primary's real files and compaction process. */
 
 import { rmSync, writeFileSync } from 'node:fs'

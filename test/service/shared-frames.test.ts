@@ -1,3 +1,4 @@
+// suite: integration
 /** Calls that arrive in one poll travel together, and do not affect each other. */
 
 import { once } from 'node:events'
