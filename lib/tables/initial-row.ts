@@ -1,8 +1,8 @@
 /**
- * Decides whether the function of `update` gets `initial` or a copy, in a table without a schema.
+ * Decides whether `update` hands out `initial` or a copy, in a table without a schema.
  *
- * Only the object itself can be recognized, but a change to it must not reach the next key. Stored
- * rows are frozen, so little code modifies a row. Code that seems to do so gets a copy.
+ * Only the object itself can be recognized, but a change to it must not reach the next key. So code
+ * gets a copy unless it compares the object, or may leave that to a helper and modifies nothing.
  */
 
 import type { ByteString } from '../ports/rows.js'
@@ -10,42 +10,70 @@ import { attempt } from '../util/attempt.js'
 import { isThenable } from '../util/thenable.js'
 import { ObjectParts } from './object-parts.js'
 import { decodeRow, encodeRow } from './rows.js'
-import { type AnyFunction, scanSource } from './source-scan.js'
+import { scanSource } from './source-scan.js'
+import { TableError } from './table-error.js'
+import type { TableRows } from './table-rows.js'
 
 type Change = (row: unknown) => unknown
 
-/** The former contents of the objects that running functions have got, for a nested `update`. */
-const inUse = new Map<object, ByteString>()
-
-/** What is no row is returned as it is, for `set` to refuse. */
+/** Returns a value that cannot be encoded as it is, for `set` to refuse. */
 export function copyOfRow(row: unknown): unknown {
   const encoded = typeof row === 'object' ? encodingOf(row) : undefined
   return encoded === undefined ? row : decodeRow(encoded)
 }
 
-/** Calls `change` once, and returns its result. */
-export function changeInitial(initial: unknown, change: Change, handler?: AnyFunction): unknown {
-  if (typeof initial !== 'object' || initial === null) return change(initial)
-  const former = inUse.get(initial)
-  const encoded = encodingOf(initial)
-  if (former !== undefined && former !== encoded) return change(decodeRow(former))
-  if (encoded === undefined) return change(initial)
-  const inner = scanSource(change)
-  const outer = scanSource(handler ?? change)
-  const parts = new ObjectParts(initial)
-  // An assignment to a frozen object fails, and in non-strict code leaves no trace.
-  const { isFrozen } = parts
-  const mayReturn = isFrozen
-    ? outer.comparesVariables && !outer.modifies
-    : outer.comparesVariables || !outer.modifies
-  const mayPass = inner.comparesParameter
-    ? !(isFrozen && inner.modifiesParameter)
-    : mayReturn && !isFrozen && !inner.modifies
-  if (mayPass) return passItself(parts, encoded, change)
-  const copy = decodeRow(encoded)
-  const row = change(copy)
-  const isCompared = mayReturn && outer.comparesVariables
-  return isCompared && row === copy && encodingOf(row) === encoded ? initial : row
+/** The former contents of the objects passed to running functions, for a nested `update`. */
+const inUse = new Map<object, ByteString>()
+
+export class InitialRows {
+  readonly #rows: TableRows
+  /** The contents of the objects that `update` has returned. Unset after the one warning. */
+  #returned: WeakMap<object, ByteString> | undefined = new WeakMap()
+
+  constructor(rows: TableRows) {
+    this.#rows = rows
+  }
+
+  /** Calls `change` once, and returns its result. */
+  change(initial: unknown, change: Change): unknown {
+    if (typeof initial !== 'object' || initial === null) return change(initial)
+    const former = inUse.get(initial)
+    const encoded = encodingOf(initial)
+    if (former !== undefined && former !== encoded) return change(decodeRow(former))
+    if (encoded === undefined) return change(initial)
+    if ((this.#returned?.get(initial) ?? encoded) !== encoded) this.#warnOfChange()
+    const row = this.#run(initial, encoded, change)
+    if (row === initial) this.#returned?.set(initial, encoded)
+    return row
+  }
+
+  #run(initial: object, encoded: ByteString, change: Change): unknown {
+    const inner = scanSource(change)
+    const outer = scanSource(this.#rows.database.handler ?? change)
+    if (inner.comparesParameter || (outer.comparesInitial && !inner.modifiesParameter)) {
+      const parts = new ObjectParts(initial)
+      // An assignment to a frozen object fails, and in non-strict code leaves no trace.
+      if (!(parts.isFrozen && inner.modifiesParameter)) return passItself(parts, encoded, change)
+    }
+    const isReading = !inner.modifies && !outer.modifies
+    if (isReading && inner.delegates) {
+      const parts = new ObjectParts(initial)
+      if (parts.isLikeCopy) return passItself(parts, encoded, change)
+    }
+    const copy = decodeRow(encoded)
+    const row = change(copy)
+    const mayBeCompared = isReading && !outer.callsUpdate && row === copy
+    return mayBeCompared && encodingOf(row) === encoded && new ObjectParts(initial).isLikeCopy
+      ? initial
+      : row
+  }
+
+  #warnOfChange(): void {
+    this.#returned = undefined
+    const { database, label } = this.#rows
+    const text = `in ${label}, update() has returned its initial row, which has changed since and is used again. Unless that is intended, pass structuredClone(initial)`
+    database.warn(new TableError('ERR_HOTPAIR_STATE', text))
+  }
 }
 
 function passItself(parts: ObjectParts, encoded: ByteString, change: Change): unknown {

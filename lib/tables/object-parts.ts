@@ -5,11 +5,18 @@ export class ObjectParts {
   readonly root: object
   /** Some part is frozen, sealed or read-only. */
   isFrozen = false
-  readonly #undo = new Map<object, () => void>()
+  /** Encoding keeps all of it: it has no `undefined`, no instance of a class and no part twice. */
+  #isPlain = true
+  readonly #undo = new Map<unknown, () => void>()
 
   constructor(root: object) {
     this.root = root
     this.#add(root)
+  }
+
+  /** Only its identity tells it from a decoded copy. */
+  get isLikeCopy(): boolean {
+    return this.#isPlain && !this.isFrozen
   }
 
   restore(): void {
@@ -17,7 +24,9 @@ export class ObjectParts {
   }
 
   #add(part: unknown): void {
-    if (typeof part !== 'object' || part === null || this.#undo.has(part)) return
+    const isKnown = this.#undo.has(part)
+    if (part === undefined || isKnown) this.#isPlain = false
+    if (typeof part !== 'object' || part === null || isKnown) return
     if (types.isUint8Array(part)) {
       const bytes = new Uint8Array(part)
       this.#undo.set(part, () => part.set(bytes))
@@ -42,9 +51,10 @@ export class ObjectParts {
     if (types.isDate(part)) return [[], part.setTime.bind(part, part.getTime())]
     if (types.isMap(part) || types.isSet(part)) {
       const entries = [...part.entries()]
-      return [entries.flat(), () => refill(part, entries)]
+      return [types.isSet(part) ? [...part] : entries.flat(), () => refill(part, entries)]
     }
     const fields = Object.entries(part)
+    this.#isPlain &&= Object.getPrototypeOf(part) === Object.prototype
     this.isFrozen ||= fields.some(
       ([name]) => !Object.getOwnPropertyDescriptor(part, name)?.writable,
     )

@@ -1,5 +1,5 @@
 /**
- * Guesses from the source of a function whether it compares or modifies objects. Running it cannot
+ * Guesses from the source of a function whether it compares or modifies a row. Running it cannot
  * show that in time: it runs once, and must get either an object or its copy beforehand.
  */
 
@@ -8,67 +8,112 @@ export type AnyFunction = (...args: never[]) => unknown
 export interface SourceScan {
   /** It assigns to a property, or calls a method such as `push`. */
   readonly modifies: boolean
-  /** It compares a variable with another, or with the result of a call. */
-  readonly comparesVariables: boolean
-  readonly comparesParameter: boolean
   readonly modifiesParameter: boolean
+  readonly comparesParameter: boolean
+  /** It passes its parameter to another function and assigns nothing, or it is bound. */
+  readonly delegates: boolean
+  readonly callsUpdate: boolean
+  /** It compares the third argument of one of its calls of `update`. */
+  readonly comparesInitial: boolean
 }
 
-const string = /(["'])(?:\\.|(?!\1)[^\\\n])*\1|`[^`$]*`/
+const comment = /\/\*[\s\S]*?\*\/|\/\/.*/
+const string = /"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'/
 const regExp = /\/(?<=[(,=:!&|?>]\s{0,8}\/)(?:\\.|[^\\/\n])+\//
-const noCode = new RegExp(`/\\*[^]*?\\*/|//.*|${string.source}|${regExp.source}`, 'g')
-const token = /[\w$]+|[!=]==?|[<>]=|=>|\?\.|\.{3}|\+\+|--|(?:\*\*|&&|\|\||\?\?|[-+*/%&|^])?=|\S/g
-const variable = /^(?!(null|undefined|void|true|false|typeof)$)[a-z_$#]/i
+const plain = /[\w$]+|[!=]==?|[<>]=|=>|\?\.|\.{3}|\+\+|--|(?:\*\*|&&|\|\||\?\?|[-+*/%&|^])?=|\S/
+const token = new RegExp(
+  `(${comment.source})|(${string.source}|${regExp.source})|${plain.source}`,
+  'g',
+)
+const templateText = /(?:\\[\s\S]|\$(?!\{)|[^`\\$])*(`|\$\{|$)/y
 
 // These patterns match tokens with one space between them. The first parameter is `#`.
 const assignment = /(\. \S+|\]) ([^\s!=<>]*=|\+\+|--) |(\+\+|--) \S+ [.[]|(?<!\. )\bdelete /
-const mutator = /\. (assign|push|pop|shift|unshift|splice|sort|reverse|fill|add|clear) \(/
-const identityCall = /(has|includes|indexOf|switch) \( # \)|Object \. is \( (# ,|[\w$ .]+, # \))/
+const mutator =
+  /\. (assign|push|pop|shift|unshift|splice|sort|reverse|fill|add|clear|set(?!Timer)[A-Z]\w*|write\w*) \(/
 const parameterPath = /(\+\+ |-- |delete |\. assign \( )?#( \??\. \S+| \[ [^\]]* \])* \S+ /g
 const redeclaration = /# =>|#[^()]*\) =>|function [^()]*\([^()]*#|\b(const|let|var) ([[{][^\]}]*)?#/
+const notLiteral = String.raw`(?!(null|undefined|true|false|void|-|\d\w*) )`
 
+/** A longer source is not scanned, so its function gets a copy. */
+const maxSourceLength = 65_536
 const maxScans = 1_000
 const scans = new Map<string, SourceScan>()
 
 export function scanSource(target: AnyFunction): SourceScan {
   const source = Function.prototype.toString.call(target)
+  if (source.length > maxSourceLength) return { ...scan([]), modifies: true }
   let result = scans.get(source)
   if (result === undefined) {
     if (scans.size === maxScans) scans.clear()
-    result = scan(tokensOf(source))
+    result = scan(markParameter(tokensOf(source)))
     scans.set(source, result)
   }
   return result
 }
 
-/** The tokens after the first parameter. Each literal text becomes `0`. */
+/** A string, a regular expression and each text of a template become `0`. */
 function tokensOf(source: string): string[] {
-  const code = source.replace(noCode, (text) => (/^\/[/*]/.test(text) ? ' ' : ' 0 '))
-  const tokens: readonly string[] = code.match(token) ?? []
+  const tokens: string[] = []
+  const isInTemplate: boolean[] = []
+  token.lastIndex = 0
+  for (let match = token.exec(source); match; match = token.exec(source)) {
+    const [text, comment, literal] = match
+    if (text === '`' || (text === '}' && isInTemplate.pop())) {
+      templateText.lastIndex = token.lastIndex
+      if (templateText.exec(source)?.[1] === '${') isInTemplate.push(true)
+      token.lastIndex = Math.max(token.lastIndex, templateText.lastIndex)
+      tokens.push('0')
+    } else if (!comment) tokens.push(literal ? '0' : text)
+    if (text === '{') isInTemplate.push(false)
+  }
+  return tokens
+}
+
+/** Returns the tokens after the first parameter. */
+function markParameter(tokens: readonly string[]): string[] {
   const start = tokens[1] === '=>' ? 0 : tokens.indexOf('(') + 1
-  const name = variable.test(tokens[start] ?? '') ? tokens[start] : undefined
+  const name = /^[\w$]+$/.test(tokens[start] ?? '') ? tokens[start] : undefined
   const isParameter = (at: number) => tokens[at] === name && !/^\??\.$/.test(tokens[at - 1] ?? '')
   return tokens.map((each, at) => (isParameter(at) ? '#' : each)).slice(start + 1)
 }
 
 function scan(tokens: readonly string[]): SourceScan {
-  const text = `${tokens.join(' ')} `
+  const text = ` ${tokens.join(' ')} `
   const modifies = (part: string) => assignment.test(part) || mutator.test(part)
-  const isAt = (at: number, pattern: RegExp) => pattern.test(tokens[at] ?? '')
-  const isVariable = (at: number) =>
-    isAt(at, variable) && !isAt(at - 1, /^(\??\.|typeof)$/) && !isAt(at + 1, /^(\??\.|\[)$/)
-  const operands = tokens.flatMap((each, at) =>
-    /^[!=]=/.test(each) ? [[at - 1, at + 1] as const, [at + 1, at - 1] as const] : [],
+  const initials = tokens.flatMap((each, at) =>
+    each === 'update' && tokens[at + 1] === '(' ? [thirdArgument(tokens, at + 2)] : [],
   )
-  const isCompared =
-    identityCall.test(text) ||
-    operands.some(([one, other]) => isAt(one, /#/) && isVariable(one) && isAt(other, variable))
   return {
     modifies: modifies(text),
-    comparesVariables:
-      /Object \. is \(|[!=]=+ [\w$. ]+ update \(/.test(text) ||
-      operands.some(([one, other]) => isVariable(one) && (isVariable(other) || isAt(other, /\)/))),
-    comparesParameter: isCompared && !redeclaration.test(text),
     modifiesParameter: (text.match(parameterPath) ?? []).some(modifies),
+    comparesParameter: compares(text, '#') && !redeclaration.test(text),
+    delegates: /[(,] # [,)]|\[ native code \]/.test(text) && !text.includes(' = '),
+    callsUpdate: initials.length > 0,
+    comparesInitial: initials.some((name) => /^[\w$#][\w$. ]*$/.test(name) && compares(text, name)),
   }
+}
+
+function thirdArgument(tokens: readonly string[], start: number): string {
+  const found: string[] = []
+  for (let at = start, depth = 0, commas = 0; at < tokens.length; at += 1) {
+    const each = tokens[at] ?? ''
+    if ('([{'.includes(each)) depth += 1
+    else if (')]}'.includes(each) && --depth < 0) break
+    if (each === ',' && depth === 0) commas += 1
+    else if (commas === 2) found.push(each)
+  }
+  return found.join(' ')
+}
+
+/** Whether the variable or path `name` is compared with something that could be the same object. */
+function compares(text: string, name: string): boolean {
+  const it = name.replace(/[$.]/g, '\\$&')
+  const patterns = [
+    String.raw`(?<!\.|typeof) ${it} [!=]==? ${notLiteral}`,
+    String.raw` ${notLiteral}\S+ [!=]==? ${it} (?!\??\.|[[(])`,
+    String.raw`(has|includes|indexOf|switch) \( ${it} \)`,
+    String.raw`Object \. is \( (${it} ,|[^;]*?, ${it} \))`,
+  ]
+  return patterns.some((pattern) => new RegExp(pattern).test(text))
 }

@@ -8,7 +8,7 @@ import { fieldOf } from './checks.js'
 import { afterCursor, cursorAt } from './cursors.js'
 import type { Database } from './database.js'
 import { endOfValues } from './index-entries.js'
-import { changeInitial, copyOfRow } from './initial-row.js'
+import { copyOfRow, InitialRows } from './initial-row.js'
 import { decodeKey, keyError } from './keys.js'
 import { RangeRules } from './range-rules.js'
 import { countOf, encodeBound, iterate, type Selection } from './ranges.js'
@@ -124,6 +124,7 @@ class OrderedRows {
 class Table extends OrderedRows implements Api.Table {
   readonly #rows: TableRows
   readonly #rules: RangeRules
+  readonly #initialRows: InitialRows
   readonly #indexRules = new Map<DeclaredIndex, RangeRules>()
 
   constructor(rows: TableRows) {
@@ -131,6 +132,7 @@ class Table extends OrderedRows implements Api.Table {
     super(rows, rules)
     this.#rows = rows
     this.#rules = rules
+    this.#initialRows = new InitialRows(rows)
   }
 
   get size(): number {
@@ -169,9 +171,9 @@ class Table extends OrderedRows implements Api.Table {
   }
 
   #changeInitial(initial: unknown, change: (row: unknown) => unknown): unknown {
-    const { declared, database } = this.#rows
+    const { declared } = this.#rows
     if (declared.behavesAs04) return change(initial)
-    if (!declared.row) return changeInitial(initial, change, database.handler)
+    if (!declared.row) return this.#initialRows.change(initial, change)
     const copy = copyOfRow(initial)
     return change(copy === initial ? copy : freeze(copy))
   }

@@ -172,7 +172,7 @@ t.test('the source of a function tells whether it compares or modifies its row',
         'row => { for (const [, n] of row.list) if (row === fresh) return n }',
         `row => text.replace(/'/g, '') && row === fresh && 'new'`,
         'row => /^https?:\\/\\//.test(text) || row !== fresh',
-        ['row => `$', '{row === fresh}`'].join(''),
+        'row => `§{row === fresh}`'.replace('§', '$'),
       ],
       [
         '({ n }) => n === limit',
@@ -189,7 +189,7 @@ t.test('the source of a function tells whether it compares or modifies its row',
     modifies: [
       [
         ...['r => r.n += 1', 'r => --r.n', 'r => r.n++', 'r => r[0] ??= 1', 'r => delete r.n'],
-        ...['r => r.list.push(1)', 'r => Object.assign(r, more)'],
+        ...['r => r.list.push(1)', 'r => Object.assign(r, more)', 'r => at.setUTCDate(1)'],
       ],
       ['r => (seen = r)', 'r => ({ ...r, n: r.n + 1 })', 'r => r.n <= 1', 'r => rows.delete(r.id)'],
     ],
@@ -205,9 +205,18 @@ t.test('the source of a function tells whether it compares or modifies its row',
         'r => (r = { ...r })',
       ],
     ],
-    comparesVariables: [
-      ['() => update() === fresh', '() => fresh !== rows.update()', '() => row === fresh'],
-      ['() => a.plan === plan', '() => plan === "pro"', '() => get() === undefined'],
+    comparesInitial: [
+      [
+        '({ t }) => t.update([a, b], (row) => row, fresh) === fresh',
+        '({ t }) => { t.update(1, (row) => (seen = row), rows.$new); return rows.$new !== seen }',
+        '({ t }) => Object.is(t.update(1, keep, fresh), fresh)',
+        '({ t }) => t.update(`a§{{ a }.a}`, keep, fresh) === fresh && `§{a}`'.replaceAll('§', '$'),
+      ],
+      [
+        '({ t }) => from === to || t.update(from, keep, fresh)',
+        '({ t }) => fresh !== undefined && n === fresh.n && t.update(1, keep, fresh)',
+        '({ t }) => t.update(1, keep, fresh) && `§{a} === fresh`'.replace('§', '$'),
+      ],
     ],
   }
   for (const [name, [matching, others]] of Object.entries(cases)) {
@@ -224,10 +233,14 @@ t.test('a helper recognizes an initial row that is not frozen', async (t) => {
   const results = write(() => [
     rows.update(1, (row) => isFresh(row), fresh),
     rows.update(2, isFresh.bind(null), fresh),
-    ensure(3),
-    ensure(3),
   ])
-  t.same(results, [true, true, true, false])
+  t.same(
+    [results, write(() => [ensure(3), ensure(3)])],
+    [
+      [true, true],
+      [true, false],
+    ],
+  )
 })
 
 t.test('a handler runs once, whatever its function does with the initial row', async (t) => {
@@ -284,12 +297,12 @@ t.test('a handler of any kind that modifies the new rows gets a copy for each', 
   t.same([await pair.query('all'), zero], [[-5, 3, -5, 3], { n: 0 }])
 })
 
-t.test('a frozen initial row is returned only to a command that cannot change it', async (t) => {
+t.test('a frozen initial row is returned only to a command that compares it', async (t) => {
   const source = `(empty, bump) => ({
     isNew: ({ rows }) => rows.update(rows.size, (row) => row, empty) === empty,
     assigns({ rows }, key) {
       const row = rows.update(key, (row) => row, empty)
-      if (key !== empty) row.n += 1
+      if (key !== bump) row.n += 1
       rows.set(key, row)
       return rows.get(key).n
     },
@@ -301,3 +314,30 @@ t.test('a frozen initial row is returned only to a command that cannot change it
   for (const name of Object.keys(commands)) results.push(await pair.call(name, name))
   t.same(results, [true, 1, 1])
 })
+
+t.test(
+  'a function that is not seen to compare its row gets it as it would be stored',
+  async (t) => {
+    const { rows, write } = open(new HeapRowStore(), {})
+    const withNote = (row) => ({ note: 'none', ...row })
+    const stamp = (row) => Object.assign(row, { isStamped: true })
+    let saved: unknown
+    const save = (row) => (saved = stamp(row))
+    write(() => rows.update(1, (row) => withNote(row), { note: undefined }))
+    write(() => rows.update(2, save, {}))
+    t.same([rows.get(1), saved], [{ note: 'none' }, { isStamped: true }])
+  },
+)
+
+t.test(
+  'update() warns once if an initial row that it has returned comes back changed',
+  async (t) => {
+    const { rows, write, warnings } = open(new HeapRowStore(), {})
+    const zero = { n: 0 }
+    const count = (initial) => (rows.update(rows.size, (row) => row, initial).n += 1)
+    write(() => [1, 2].map(() => count(structuredClone(zero))))
+    t.same(warnings, [])
+    write(() => [1, 2, 3].map(() => count(zero)))
+    t.match([warnings.length, warnings[0]], [1, /table "rows".*structuredClone/])
+  },
+)
