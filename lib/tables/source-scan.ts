@@ -32,7 +32,8 @@ const assignment = /(\. \S+|\]) ([^\s!=<>]*=|\+\+|--) |(\+\+|--) \S+ [.[]|(?<!\.
 const mutator =
   /\. (assign|push|pop|shift|unshift|splice|sort|reverse|fill|add|clear|set(?!Timer)[A-Z]\w*|write\w*) \(/
 const parameterPath = /(\+\+ |-- |delete |\. assign \( )?#( \??\. \S+| \[ [^\]]* \])* \S+ /g
-const redeclaration = /# =>|#[^()]*\) =>|function [^()]*\([^()]*#|\b(const|let|var) ([[{][^\]}]*)?#/
+const redeclaration =
+  /# =>|#[^()#]*\) =>|function [^()]*\([^()]*#|\b(const|let|var) ([[{][^\]}]*)?#/
 const notLiteral = String.raw`(?!(null|undefined|true|false|void|-|\d\w*) )`
 
 /** A longer source is not scanned, so its function gets a copy. */
