@@ -13,7 +13,7 @@ const former = { service: { compatibility: '0.4' } }
 
 t.test('update() passes and returns its initial row itself', async (t) => {
   const { rows, write } = open(new HeapRowStore(), {})
-  for (const [key, initial] of [{ n: 1 }, Object.freeze({ n: 1 }), [], new Map()].entries()) {
+  for (const [key, initial] of [{ n: 1 }, [], new Map()].entries()) {
     const pass = (row) => (row === initial ? row : 'a copy')
     t.equal(
       write(() => rows.update(key, pass, initial)),
@@ -37,6 +37,17 @@ t.test('update() stores what non-strict code assigns to a frozen initial row', a
     `(row) => { if (![1].some((row) => row === 2)) ${bump} }`,
     `(row) => { if (row === globalThis) row.isNew = true; ${bump} }`,
     `(row) => { if (row === globalThis) return row; ${bump} }`,
+    ...[
+      'const { inner } = row; add(inner)',
+      'add(row.inner)',
+      'add?.(row.inner)',
+      'add({ ...row }.inner)',
+      'let other\n other = row === add ? 0 : row\n add(other.inner)',
+      'for (const part of [row.inner]) add(part)',
+      'row.inner.valueOf().n++',
+    ].map(
+      (code) => `(add => (row) => { if (row !== add) { ${code} } return row })((part) => part.n++)`,
+    ),
     `(row) => { if (row !== 'closed' && 'row === other') ${bump} }`,
     `(row) => { if (undefined !== row && 0 === row['inner'].n) ${bump} }`,
   ]
@@ -57,7 +68,7 @@ t.test('a frozen initial row is recognized by a function that cannot change it',
     '(initial) => (row$ => initial === row$)',
     '(initial) => (/** @type {Row} */ row) => Object.is(row, initial)',
     '(one) => function (row) { return !(row != one) }',
-    '(one) => (row) => { const next = { ...row }; next.n = Math.max(row.n, 1); return row === one }',
+    '(one) => (row) => { const isNew = row === one\n if (isNew) String(1)\n return isNew && row.n === 0 }',
   ]
   for (const text of texts) t.equal(update(runInThisContext(text)(initial)), true, text)
 })
@@ -297,22 +308,33 @@ t.test('a handler of any kind that modifies the new rows gets a copy for each', 
   t.same([await pair.query('all'), zero], [[-5, 3, -5, 3], { n: 0 }])
 })
 
-t.test('a frozen initial row is returned only to a command that compares it', async (t) => {
+t.test('update() stores what a non-strict handler assigns to a frozen new row', async (t) => {
   const source = `(empty, bump) => ({
-    isNew: ({ rows }) => rows.update(rows.size, (row) => row, empty) === empty,
     assigns({ rows }, key) {
       const row = rows.update(key, (row) => row, empty)
-      if (key !== bump) row.n += 1
+      const isNew = row === empty
+      row.n += 1
       rows.set(key, row)
-      return rows.get(key).n
     },
-    delegates: ({ rows }, key) => key !== 'free' && bump(rows.update(key, (row) => row, empty)),
+    delegates({ rows }, key) {
+      const row = rows.update(key, (row) => row, empty)
+      const isNew = row === empty
+      rows.set(key, bump(row))
+    },
+    comparesInFunction({ rows }, key) {
+      rows.set(key, bump(rows.update(key, (row) => (row === empty ? row : null), empty)))
+    },
   })`
-  const commands = runInThisContext(source)(Object.freeze({ n: 0 }), (row) => ++row.n)
-  const pair = await simulateService(defineService({ tables: { rows: table() }, commands }))
-  const results = []
-  for (const name of Object.keys(commands)) results.push(await pair.call(name, name))
-  t.same(results, [true, 1, 1])
+  const bump = runInThisContext('(row) => (row.n++, row)')
+  const commands = runInThisContext(source)(Object.freeze({ n: 0 }), bump)
+  const queries = { count: ({ rows }, key) => rows.get(key).n }
+  const pair = await simulateService(
+    defineService({ tables: { rows: table() }, commands, queries }),
+  )
+  for (const name of Object.keys(commands)) {
+    await pair.call(name, name)
+    t.equal(await pair.query('count', name), 1, name)
+  }
 })
 
 t.test(
