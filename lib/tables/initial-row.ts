@@ -52,10 +52,8 @@ export class InitialRows {
     const outer = scanSource(this.#rows.database.handler ?? change)
     if (inner.comparesParameter || (outer.comparesInitial && !inner.modifiesParameter)) {
       const parts = new ObjectParts(initial)
+      // Non-strict code assigns to a frozen object without any error, and no scan can rule that out.
       if (!parts.isFrozen) return passItself(parts, encoded, change)
-      // Non-strict code assigns to a frozen object without any error, so none may get hold of it.
-      if (inner.comparesParameter && inner.confinesParameter && !inner.modifies)
-        return copyOfResult(change(initial))
     }
     const isReading = !inner.modifies && !outer.modifies
     if (isReading && inner.delegates) {
@@ -86,15 +84,11 @@ function passItself(parts: ObjectParts, encoded: ByteString, change: Change): un
   try {
     const row = change(initial)
     isChanged = encodingOf(initial) !== encoded
-    return isChanged ? copyOfResult(row) : row
+    return isChanged && !isThenable(row) ? decodeRow(encodeRow(row, 1)) : row
   } finally {
     if (!isNested) inUse.delete(initial)
     if (isChanged && encodingOf(initial) !== encoded) parts.restore()
   }
-}
-
-function copyOfResult(row: unknown): unknown {
-  return isThenable(row) ? row : decodeRow(encodeRow(row, 1))
 }
 
 function encodingOf(row: unknown): ByteString | undefined {

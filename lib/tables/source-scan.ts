@@ -10,8 +10,6 @@ export interface SourceScan {
   readonly modifies: boolean
   readonly modifiesParameter: boolean
   readonly comparesParameter: boolean
-  /** No part of its parameter reaches a variable or another function, except through its result. */
-  readonly confinesParameter: boolean
   /** It passes its parameter to another function and assigns nothing, or it is bound. */
   readonly delegates: boolean
   readonly callsUpdate: boolean
@@ -22,7 +20,8 @@ export interface SourceScan {
 const comment = /\/\*[\s\S]*?\*\/|\/\/.*/
 const string = /"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'/
 const regExp = /\/(?<=[(,=:!&|?>]\s{0,8}\/)(?:\\.|[^\\/\n])+\//
-const plain = /[\w$]+|[!=]==?|[<>]=|=>|\?\.|\.{3}|\+\+|--|(?:\*\*|&&|\|\||\?\?|[-+*/%&|^])?=|\S/
+const plain =
+  /[\w$\u00aa-\uffff]+|[!=]==?|[<>]=|=>|\?\.|\.{3}|\+\+|--|(?:\*\*|&&|\|\||\?\?|[-+*/%&|^])?=|\S/
 const token = new RegExp(
   `(${comment.source})|(${string.source}|${regExp.source})|${plain.source}`,
   'g',
@@ -36,9 +35,6 @@ const mutator =
 const parameterPath = /(\+\+ |-- |delete |\. assign \( )?#( \??\. \S+| \[ [^\]]* \])* \S+ /g
 const redeclaration =
   /# =>|#[^()#]*\) =>|function [^()]*\([^()]*#|\b(const|let|var) ([[{][^\]}]*)?#/
-const comparison = /#(?= [!=]==? )|(?<=[!=]= )#|(?<=Object \. is \( ([\w$. ]+, )?)#/g
-const callsPart = /#( \??\. \S+| \[ [^\]]* \])+ (\?\. )?\(/
-const callee = /^(?!(if|return|switch)$)([\w$#]+|[)\]}]|\?\.)$/
 const notLiteral = String.raw`(?!(null|undefined|true|false|void|-|\d\w*) )`
 
 /** A longer source is not scanned, so its function gets a copy. */
@@ -94,30 +90,10 @@ function scan(tokens: readonly string[]): SourceScan {
     modifies: modifies(text),
     modifiesParameter: (text.match(parameterPath) ?? []).some(modifies),
     comparesParameter: compares(text, '#') && !redeclaration.test(text),
-    confinesParameter: isConfined(text) && !callsPart.test(text),
     delegates: /[(,] # [,)]|\[ native code \]/.test(text) && !text.includes(' = '),
     callsUpdate: initials.length > 0,
     comparesInitial: initials.some((name) => /^[\w$#][\w$. ]*$/.test(name) && compares(text, name)),
   }
-}
-
-/** In doubt, such as where a statement has no semicolon, the answer is no. */
-function isConfined(text: string): boolean {
-  if (/ (function|class|arguments|eval|with|throw|yield) /.test(text)) return false
-  const outermost = { isCall: false, isAssigned: false }
-  const levels = [outermost]
-  let previous = ''
-  for (const each of text.replace(comparison, '0').split(' ')) {
-    const level = levels.at(-1) ?? outermost
-    if (each === '#' && levels.some(({ isCall, isAssigned }) => isCall || isAssigned)) return false
-    if (/^[([{]$/.test(each))
-      levels.push({ isCall: each === '(' && callee.test(previous), isAssigned: false })
-    else if (/^[)\]}]$/.test(each) && levels.length > 1) levels.pop()
-    else if (/^[^!=<>]*=$/.test(each)) level.isAssigned = true
-    else if (/^(;|return|if)$/.test(each)) level.isAssigned = false
-    previous = each
-  }
-  return true
 }
 
 function thirdArgument(tokens: readonly string[], start: number): string {

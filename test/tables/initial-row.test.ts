@@ -40,6 +40,8 @@ t.test('update() stores what non-strict code assigns to a frozen initial row', a
     ...[
       'const { inner } = row; add(inner)',
       'add(row.inner)',
+      ';[row.inner].forEach(add)',
+      ';({ n: row.inner.n } = { n: 1 })',
       'add?.(row.inner)',
       'add({ ...row }.inner)',
       'let other\n other = row === add ? 0 : row\n add(other.inner)',
@@ -60,17 +62,20 @@ t.test('update() stores what non-strict code assigns to a frozen initial row', a
   }
 })
 
-t.test('a frozen initial row is recognized by a function that cannot change it', async (t) => {
-  const { rows, write } = open(new HeapRowStore(), {})
+t.test('only with compatibility is a frozen initial row passed itself', async (t) => {
   const initial = Object.freeze({ n: 0 })
-  const update = (change) => write(() => rows.update(rows.size, change, initial))
-  const texts = [
-    '(initial) => (row$ => initial === row$)',
-    '(initial) => (/** @type {Row} */ row) => Object.is(row, initial)',
-    '(one) => function (row) { return !(row != one) }',
-    '(one) => (row) => { const isNew = row === one\n if (isNew) String(1)\n return isNew && row.n === 0 }',
-  ]
-  for (const text of texts) t.equal(update(runInThisContext(text)(initial)), true, text)
+  const mine = { n: 1 }
+  const results = [{}, former].map((options) => {
+    const { rows, write } = open(new HeapRowStore(), {}, options)
+    return write(() => [
+      rows.update(1, (row) => row === initial, initial),
+      rows.update(2, (row) => (row === initial || row.n === 0 ? mine : row), initial) === mine,
+    ])
+  })
+  t.same(results, [
+    [false, true],
+    [true, true],
+  ])
 })
 
 t.test('update() undoes each kind of change to its initial row', async (t) => {
@@ -199,7 +204,7 @@ t.test('the source of a function tells whether it compares or modifies its row',
     ],
     modifies: [
       [
-        ...['r => r.n += 1', 'r => --r.n', 'r => r.n++', 'r => r[0] ??= 1', 'r => delete r.n'],
+        ...['r => r.größe += 1', 'r => --r.n', 'r => r.n++', 'r => r[0] ??= 1', 'r => delete r.n'],
         ...['r => r.list.push(1)', 'r => Object.assign(r, more)', 'r => at.setUTCDate(1)'],
       ],
       ['r => (seen = r)', 'r => ({ ...r, n: r.n + 1 })', 'r => r.n <= 1', 'r => rows.delete(r.id)'],
@@ -259,7 +264,7 @@ t.test('a handler runs once, whatever its function does with the initial row', a
   const texts = [
     '(row) => { if (won && ![2].some((row) => row === won)) row.n = 100; return row }',
     '(row) => won ? Object.assign(row, { n: 100 }) : row',
-    '(row) => row === initial && won ? { n: 100 } : row',
+    '(row) => (row === initial || row.n === 0) && won ? { n: 100 } : row',
   ]
   for (const initial of [{ n: 0 }, Object.freeze({ n: 0 })]) {
     for (const text of texts) {
@@ -322,7 +327,7 @@ t.test('update() stores what a non-strict handler assigns to a frozen new row', 
       rows.set(key, bump(row))
     },
     comparesInFunction({ rows }, key) {
-      rows.set(key, bump(rows.update(key, (row) => (row === empty ? row : null), empty)))
+      rows.set(key, bump(rows.update(key, (row) => (row === empty || row.n === 0 ? row : null), empty)))
     },
   })`
   const bump = runInThisContext('(row) => (row.n++, row)')
