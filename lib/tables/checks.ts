@@ -1,34 +1,61 @@
 /** Applies the `row` and `key` schemas of a table. */
 
-import { inspect, isDeepStrictEqual } from 'node:util'
-import type { StandardSchema } from '../api/service.js'
+import { inspect } from 'node:util'
+import type { SchemaIssue, StandardSchema } from '../api/service.js'
 import { isThenable } from '../util/thenable.js'
 
 const maxIssues = 3
 const maxTextLength = 200
 const maxShownLength = 80
 
-export type Checked =
-  | { readonly value: unknown; readonly problem?: undefined }
-  | { readonly problem: string; readonly fields: readonly string[] }
+export interface Issue {
+  readonly path: readonly unknown[]
+  readonly message: string
+  /** Why each branch of a union has failed. Some libraries give each issue a list of its own. */
+  readonly branches: readonly (readonly Issue[])[]
+}
 
-/** A `problem` names the first fields that do not fit. */
+export interface Refusal {
+  /** Names the first fields that do not fit. */
+  readonly problem: string
+  readonly fields: readonly string[]
+  readonly issues: readonly Issue[]
+}
+
+export type Checked = { readonly value: unknown; readonly problem?: undefined } | Refusal
+
 export function check(schema: StandardSchema, value: unknown): Checked {
   const result = schema['~standard'].validate(value)
   if (isThenable(result)) {
     // An unhandled rejection would end the process.
     result.then(undefined, () => {})
-    return { problem: 'the schema is asynchronous, or has thrown', fields: [] }
+    return { problem: 'the schema is asynchronous, or has thrown', fields: [], issues: [] }
   }
   if (!('issues' in result && result.issues)) return { value: Object(result).value }
-  const paths = result.issues.map(({ path = [] }) =>
-    path.map((step) => String(typeof step === 'object' ? step.key : step)),
+  return refusalOf(Array.from(result.issues, (issue) => issueOf(issue, [])))
+}
+
+/** The standard has no issues of a union's branches, so these are those of Zod, Valibot and ArkType. */
+function issueOf(issue: SchemaIssue, outer: readonly unknown[]): Issue {
+  const steps = Array.from(issue.path ?? [], (step) =>
+    typeof step === 'object' ? step?.key : step,
   )
-  const texts = result.issues.slice(0, maxIssues).map(({ message }, at) => {
-    const field = paths[at]?.length ? `field ${JSON.stringify(paths[at].join('.'))}: ` : ''
+  const path = [...outer, ...steps]
+  const { errors, issues, propString } = Object(issue)
+  const nested: unknown = errors ?? issues
+  const branches = (Array.isArray(nested) ? nested : []).map((branch) =>
+    [branch].flat().map((each) => issueOf(Object(each), propString === undefined ? path : [])),
+  )
+  return { path, message: String(issue.message), branches }
+}
+
+export function refusalOf(issues: readonly Issue[]): Refusal {
+  const texts = issues.slice(0, maxIssues).map(({ path, message }) => {
+    const field = path.length > 0 ? `field ${JSON.stringify(path.map(String).join('.'))}: ` : ''
     return `${field}${message}`.slice(0, maxTextLength)
   })
-  return { problem: texts.join('; '), fields: paths.map(([field = '']) => field) }
+  const fields = issues.map(({ path: [field = ''] }) => String(field))
+  return { problem: texts.join('; '), fields, issues }
 }
 
 export function describeKey(key: unknown): string {
@@ -38,69 +65,6 @@ export function describeKey(key: unknown): string {
 
 export function fieldOf(row: unknown, field: string): unknown {
   return isContainer(row) && Object.hasOwn(row, field) ? row[field] : undefined
-}
-
-interface Versions {
-  /** What the schema was given. */
-  readonly input: unknown
-  /** The row that is replaced. It is called only if the schema has removed a field. */
-  stored(): unknown
-  onRestored?: ((path: string) => void) | undefined
-}
-
-/**
- * Puts back the stored fields that a handler has passed on unchanged, and the schema has removed. A
- * schema that lacks a field, as after a rollback, would otherwise erase it from each row that is written.
- */
-export function withStoredFields(output: unknown, versions: Versions): unknown {
-  return lacksField(output, versions.input)
-    ? restore(output, { ...versions, former: versions.stored(), path: '' })
-    : output
-}
-
-function lacksField(output: unknown, input: unknown): boolean {
-  if (output === input || !areAlike(output, input) || !isContainer(input)) return false
-  for (const field in input) {
-    if (input[field] === undefined) continue
-    if (!Object.hasOwn(output, field) || lacksField(output[field], input[field])) return true
-  }
-  return false
-}
-
-function restore(
-  output: unknown,
-  place: Omit<Versions, 'stored'> & { readonly former: unknown; readonly path: string },
-): unknown {
-  const { input, former, path, onRestored } = place
-  if (!areAlike(output, input) || !isContainer(input) || !isContainer(former)) return output
-  if (Array.isArray(output) && Array.isArray(input) && Array.isArray(former)) {
-    const formerOf = (item: unknown, at: number) =>
-      isDeepStrictEqual(former[at], item)
-        ? item
-        : (former.find((each) => isDeepStrictEqual(each, item)) ?? former[at])
-    return output.map((item, at) =>
-      lacksField(item, input[at])
-        ? restore(item, { ...place, input: input[at], former: formerOf(input[at], at) })
-        : item,
-    )
-  }
-  const entries = Object.entries(output).map(([field, value]) => {
-    const inner = { input: fieldOf(input, field), former: fieldOf(former, field) }
-    return [field, restore(value, { ...inner, path: `${path}${field}.`, onRestored })]
-  })
-  for (const [field, value] of Object.entries(input)) {
-    if (value === undefined || Object.hasOwn(output, field)) continue
-    if (!isDeepStrictEqual(value, fieldOf(former, field))) continue
-    entries.push([field, value])
-    onRestored?.(path + field)
-  }
-  return Object.fromEntries(entries)
-}
-
-/** Two plain objects, or two arrays of one length. */
-function areAlike(output: unknown, input: unknown): output is Record<string, unknown> {
-  if (!Array.isArray(output)) return isContainer(output) && !Array.isArray(input)
-  return Array.isArray(input) && input.length === output.length
 }
 
 /** Whether a row has fields. */

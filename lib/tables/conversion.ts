@@ -3,18 +3,28 @@
 import { isDeepStrictEqual, types } from 'node:util'
 import { reasonOf } from '../api/errors.js'
 import type { ByteString } from '../ports/rows.js'
+import { attempt } from '../util/attempt.js'
 import { isThenable } from '../util/thenable.js'
-import { check, describeKey, fieldOf, withStoredFields } from './checks.js'
+import { check, describeKey, fieldOf } from './checks.js'
 import { decodeKey, keyError } from './keys.js'
+import { MigrationOrigin } from './migration-origin.js'
+import { type Difference, differencesOf, isEqual, labelOfPlace } from './places.js'
 import { decodeRow, encodeRow, versionOfRow } from './rows.js'
 import { type DeclaredTable, labelOfTable } from './schema.js'
+import { applySchema, type Origin, storedOrigin } from './stored-values.js'
 import { TableError } from './table-error.js'
 
 interface Target {
   readonly key: ByteString
   /** The row that is replaced. */
   readonly before: ByteString | undefined
-  readonly onRestored?: ((field: string) => void) | undefined
+}
+
+interface Source {
+  readonly key: ByteString
+  readonly origin: Origin
+  /** Gets each stored value that the schema would have changed or removed. */
+  readonly onKept?: ((difference: Difference) => void) | undefined
 }
 
 export class RowConversion {
@@ -36,17 +46,44 @@ export class RowConversion {
     throw keyError(`the key ${describeKey(key)} does not fit ${this.#label}: ${checked.problem}`)
   }
 
-  /** The output of the `row` schema. Throws `ERR_HOTPAIR_ROW_INVALID`. */
-  checkRow(input: unknown, { key, before, onRestored }: Target): unknown {
+  /** Whether a stored key can be an output of the `key` schema. */
+  fitsKey(key: unknown): boolean {
+    const schema = this.#declared.key
+    if (schema === undefined) return true
+    const checked = attempt(() => applySchema(schema, key, storedOrigin('stored or reformed')))
+    return checked !== undefined && 'value' in checked && isEqual(checked.value, key)
+  }
+
+  /** The output of the `row` schema, with the stored values of `input`. Throws `ERR_HOTPAIR_ROW_INVALID`. */
+  checkRow(input: unknown, { key, origin, onKept }: Source): unknown {
     const schema = this.#declared.row
     if (schema === undefined) return input
-    const checked = check(schema, input)
-    if (checked.problem !== undefined) {
+    const checked = applySchema(schema, input, origin)
+    if (!('value' in checked)) {
       const text = `the row ${describeKey(decodeKey(key))} does not fit ${this.#label}: ${checked.problem}`
       throw new TableError('ERR_HOTPAIR_ROW_INVALID', text)
     }
-    const stored = () => before && decodeRow(before)
-    return withStoredFields(checked.value, { input, stored, onRestored })
+    if (onKept) for (const difference of checked.kept) onKept(difference)
+    return checked.value
+  }
+
+  /** Describes the first value of a stored row or key that its schema would refuse or change. */
+  repeatedChangeOf(key: ByteString, value: ByteString): string | undefined {
+    const parts = [
+      ['key', decodeKey(key)],
+      ['row', decodeRow(value)],
+    ] as const
+    for (const [name, stored] of parts) {
+      const schema = this.#declared[name]
+      const checked = schema && attempt(() => check(schema, stored))
+      if (checked === undefined) continue
+      const found = checked.problem === undefined ? differencesOf(stored, checked.value) : []
+      const changed = found.find(({ output }) => output !== undefined)
+      const detail = checked.problem ?? (changed && labelOfPlace(changed.place))
+      if (detail === undefined) continue
+      return `the ${name} schema of ${this.#label} ${changed ? 'changes' : 'refuses'} its own output (${detail}). Stored values stay as they are, but a value that you compute from one counts as input again. Convert values in the handler instead`
+    }
+    return undefined
   }
 
   /** A time of another type, such as a date that HTTP has turned into a string, would never expire. */
@@ -77,16 +114,23 @@ export class RowConversion {
   }
 
   /** A row of an earlier version in the declared one. Throws `ERR_HOTPAIR_MIGRATE`. */
-  migrate(key: ByteString, before: ByteString, onRestored?: Target['onRestored']): ByteString {
+  migrate(key: ByteString, before: ByteString, onKept?: Source['onKept']): ByteString {
     const { migrate, row: schema } = this.#declared
     const from = versionOfRow(before)
     const ambiguity = schema && this.ambiguityOf(before)
     if (ambiguity) throw new TableError('ERR_HOTPAIR_MIGRATE', ambiguity)
-    try {
-      const row = migrate?.(decodeRow(before), from, decodeKey(key))
+    const stored = () => decodeRow(before)
+    const convert = (row: unknown) => {
+      const result = migrate?.(row, from, decodeKey(key))
       // An unhandled rejection would end the process.
-      if (isThenable(row)) row.then(undefined, () => {})
-      return this.encode(this.checkRow(row, { key, before, onRestored }))
+      if (isThenable(result)) result.then(undefined, () => {})
+      return result
+    }
+    try {
+      const result = convert(stored())
+      if (schema === undefined) return this.encode(result)
+      const origin = new MigrationOrigin({ schema, result, stored, migrate: convert })
+      return this.encode(this.checkRow(result, { key, origin, onKept }))
     } catch (cause) {
       const text = `migrate() of ${this.#label} failed for a row of version ${from}: ${reasonOf(cause)}`
       throw new TableError('ERR_HOTPAIR_MIGRATE', text, { cause })

@@ -4,6 +4,7 @@ import type { HandlerGuard, HandlerRun } from '../api/program.js'
 import type { TableLimits } from '../api/tables.js'
 import type { ByteString, RowStore } from '../ports/rows.js'
 import { tolerate } from '../runtime/late-errors.js'
+import { CallValues } from './call-values.js'
 import {
   type Bindings,
   bindTables,
@@ -23,6 +24,7 @@ import { Rehearsal } from './rehearsal.js'
 import { Room, type RoomLimits, reserveShare } from './room.js'
 import { resetRowEncoder } from './rows.js'
 import type { DeclaredTable, Schema } from './schema.js'
+import { SeenRows } from './seen-rows.js'
 import type { AnyFunction } from './source-scan.js'
 import { TableError } from './table-error.js'
 import { RowTransaction } from './transaction.js'
@@ -34,12 +36,21 @@ export interface RowMonitor {
   onWrite?(table: object, key?: ByteString): void
 }
 
+export interface KnownKeys {
+  /** It has got some from a range, or as the key of an expired row. */
+  readonly isListed?: boolean
+  /** The last one that it has found without a conversion. */
+  readonly lastKey?: ByteString
+}
+
 export interface DatabaseOptions extends TableLimits, RoomLimits {
   /** The fingerprint of the code. */
   readonly code?: string
   readonly openStore?: () => RowStore
   /** Reports a call that only a checked table refuses. */
   readonly warn?: (error: TableError) => void
+  /** Each write is followed by checks that only give warnings. */
+  readonly isDevelopment?: boolean | undefined
 }
 
 /** Maintenance bounds its own steps, and a migration fills a store that is discarded if it fails. */
@@ -56,6 +67,7 @@ export class Database implements Contents {
   readonly dependents: Dependents
   readonly openStore: () => RowStore
   readonly warn: (error: TableError) => void
+  readonly isDevelopment: boolean
   /** Changes with the store, so that what was read ahead can be dropped. */
   revision = 0
   /** How often the store has taken another member's changes. */
@@ -72,12 +84,18 @@ export class Database implements Contents {
   guard: HandlerGuard | undefined
   /** The user's function that is writing. `update` reads its source. */
   handler: AnyFunction | undefined
+  /** Its arguments. */
+  args: unknown
+  /** For the tables with a `key` schema, what the running handler or query knows of their stored keys. */
+  knownKeys: Map<DeclaredTable, KnownKeys> | undefined
   transaction: RowTransaction | undefined
   lastRefusal: { readonly storeBytes: number } | undefined
   /** Their bindings depend on which of their names has rows. */
   readonly #hasRenamedTables: boolean
   #catalog: Catalog | undefined
   #bindings: Bindings | undefined
+  #seen: SeenRows | undefined
+  #callValues: CallValues | undefined
 
   constructor(store: RowStore, schema: Schema, options: DatabaseOptions) {
     this.store = store
@@ -86,6 +104,7 @@ export class Database implements Contents {
     this.code = options.code ?? ''
     this.openStore = options.openStore ?? (() => new HeapRowStore())
     this.warn = options.warn ?? (() => {})
+    this.isDevelopment = options.isDevelopment ?? false
     this.room = new Room(store, options)
     this.headroom = new Headroom(this)
     this.dependents = new Dependents(store)
@@ -101,6 +120,22 @@ export class Database implements Contents {
   get bindings(): Bindings {
     this.#bindings ??= bindTables(this.store, this.catalog, this.schema)
     return this.#bindings
+  }
+
+  /** What the running handler has read, and what its call brings along. */
+  get seen(): SeenRows {
+    this.#seen ??= new SeenRows()
+    return this.#seen
+  }
+
+  get callValues(): CallValues {
+    this.#callValues ??= new CallValues(this.args)
+    return this.#callValues
+  }
+
+  onKeys(table: DeclaredTable, known: KnownKeys): void {
+    this.knownKeys ??= new Map()
+    this.knownKeys.set(table, { ...this.knownKeys.get(table), ...known })
   }
 
   get format(): Writer['format'] {
@@ -133,6 +168,7 @@ export class Database implements Contents {
     const transactionBytes = kind === 'maintenance' ? Infinity : this.limits.transactionBytes
     const limits = { transactionBytes, room: this.room, maxShare: maxShares[kind], isNet }
     const undo = kind === 'migration' ? undefined : new UndoLog(this.openStore)
+    this.knownKeys = undefined
     this.lacksIndex = false
     this.obstacle = undefined
     this.transaction = new RowTransaction(this.store, limits, undo)
@@ -176,6 +212,9 @@ export class Database implements Contents {
     this.transaction = undefined
     transaction?.end(hasSucceeded)
     this.handler = undefined
+    this.args = undefined
+    this.#seen = undefined
+    this.#callValues = undefined
     this.revision += 1
     if (this.wasRefused) this.lastRefusal = { storeBytes: this.store.bytes }
     this.wasRefused = false

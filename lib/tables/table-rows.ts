@@ -15,6 +15,7 @@ import {
 import { fieldOf } from './checks.js'
 import { RowConversion } from './conversion.js'
 import type { Database } from './database.js'
+import { HandlerOrigin } from './handler-origin.js'
 import {
   checkedValuesOf,
   endOfValues,
@@ -33,6 +34,8 @@ import {
   labelOfTable,
   migrationOf,
 } from './schema.js'
+import type { AnyFunction } from './source-scan.js'
+import type { Origin } from './stored-values.js'
 import { TableError } from './table-error.js'
 import type { Change } from './undo-log.js'
 
@@ -54,6 +57,8 @@ export class TableRows {
   /** Names the table in a message. */
   readonly label: string
   readonly migration: HandlerRun
+  /** Until a schema has been seen to change its own output. Only in development. */
+  #isWatched: boolean
   /** The last lookup, since a write usually follows a read of its row. */
   #lastKey = ''
   #lastValue: ByteString | undefined
@@ -70,6 +75,7 @@ export class TableRows {
     this.conversion = new RowConversion(declared, database.limits.rowBytes)
     this.label = labelOfTable(declared)
     this.migration = migrationOf(declared)
+    this.#isWatched = database.isDevelopment && Boolean(declared.row ?? declared.key)
   }
 
   /** Undefined until a primary has declared the table. Throws if this code is too old for its rows. */
@@ -183,7 +189,9 @@ export class TableRows {
   }
 
   decode(key: ByteString, value: ByteString): unknown {
-    return freeze(decodeRow(this.upgrade(key, value)))
+    const current = this.upgrade(key, value)
+    this.onSeen(key, current)
+    return freeze(decodeRow(current))
   }
 
   /** The row in the declared version. Throws `ERR_HOTPAIR_MIGRATE`. */
@@ -209,12 +217,36 @@ export class TableRows {
   }
 
   /** Stores a row, and returns it as the schema has given it. */
-  set(key: ByteString, given: unknown): unknown {
+  set(key: ByteString, given: unknown, change?: AnyFunction): unknown {
     const { conversion, declared } = this
-    const row = declared.row ? conversion.checkRow(given, { key, before: this.find(key) }) : given
+    const row = declared.row
+      ? conversion.checkRow(given, { key, origin: this.originOf(key, change) })
+      : given
     if (declared.expires) conversion.checkExpiry(row, { key, before: this.find(key) })
-    this.put(key, conversion.encode(row))
+    const value = conversion.encode(row)
+    this.put(key, value)
+    if (change) this.onSeen(key, value)
+    if (this.#isWatched) this.#watchSchemas(key, value)
     return row
+  }
+
+  /** Where the values of a row may come from that the running handler, or its `change`, writes. */
+  originOf(key: ByteString, change?: AnyFunction): Origin {
+    return new HandlerOrigin(this, key, change)
+  }
+
+  /** The running handler has got this row. */
+  onSeen(key: ByteString, value: ByteString): void {
+    const { declared: table, database } = this
+    if (table.row && database.transaction)
+      database.seen.add({ table, schema: table.row, key, value })
+  }
+
+  #watchSchemas(key: ByteString, value: ByteString): void {
+    const change = this.conversion.repeatedChangeOf(key, value)
+    if (change === undefined) return
+    this.#isWatched = false
+    this.database.warn(new TableError('ERR_HOTPAIR_ROW_INVALID', change))
   }
 
   /** Stores or deletes a row. Returns whether there was one. */

@@ -12,7 +12,8 @@ import { describeKey } from './checks.js'
 import type { Contents } from './contents.js'
 import { RowConversion } from './conversion.js'
 import { checkedValuesOf, fitValuesOf, hasNull, valuesOf } from './index-entries.js'
-import { afterAll, decodeKey, encodeKey, successorOf } from './keys.js'
+import { afterAll, decodeKey, successorOf } from './keys.js'
+import { type Difference, pathOf } from './places.js'
 import { recordHeaderBytes } from './records.js'
 import { decodeRow, hasNaN, versionOfRow } from './rows.js'
 import {
@@ -23,6 +24,7 @@ import {
   labelOfTable,
   migrationOf,
 } from './schema.js'
+import { storedOrigin } from './stored-values.js'
 
 const maxShownKeys = 5
 const maxMessageLength = 400
@@ -254,7 +256,7 @@ export class TableTrial {
   #convert(row: TriedRow): ByteString | undefined {
     const { key, value, isRepeat } = row
     try {
-      const after = this.#conversion.migrate(key, value, (field) => this.#noteField(row, field))
+      const after = this.#conversion.migrate(key, value, (kept) => this.#noteKept(row, kept))
       const message = this.#conversion.ambiguityOf(value)
       if (message)
         this.#note(row, { kind: 'migrate', subject: 'version', isFailure: this.#isMixed, message })
@@ -285,9 +287,11 @@ export class TableTrial {
   #checkRow(row: TriedRow): void {
     const { key, value: before } = row
     try {
-      const onRestored = (field: string) => this.#noteField(row, field)
-      const output = this.#conversion.checkRow(decodeRow(before), { key, before, onRestored })
-      const after = this.#conversion.encode(output)
+      const onKept = (kept: Difference) => this.#noteKept(row, kept)
+      const origin = storedOrigin('stored or reformed')
+      const after = this.#conversion.encode(
+        this.#conversion.checkRow(decodeRow(before), { key, origin, onKept }),
+      )
       if (after === before || isDeepStrictEqual(decodeRow(after), decodeRow(before))) return
       const message =
         "the schema's output differs from the stored row, which handlers get as it is; to store the output, raise the version"
@@ -299,16 +303,23 @@ export class TableTrial {
   }
 
   #checkKey(row: TriedRow): void {
+    const key = decodeKey(row.key)
     try {
-      if (encodeKey(this.#conversion.checkKey(decodeKey(row.key))) === row.key) return
+      if (this.#conversion.fitsKey(key)) return
+      this.#conversion.checkKey(key)
       throw new Error('the schema changes the stored key, so a write would add another row')
     } catch (error) {
       this.#note(row, { kind: 'schema', subject: 'key', isFailure: true, message: reasonOf(error) })
     }
   }
 
-  #noteField(row: TriedRow, field: string): void {
-    const message = `the schema lacks the stored field ${JSON.stringify(field)}, which is kept; declare it, or remove it in migrate`
+  #noteKept(row: TriedRow, { place, output }: Difference): void {
+    const path = pathOf(place)
+    const field = JSON.stringify(path)
+    const message =
+      output === undefined
+        ? `the schema lacks the stored field ${field}, which is kept; declare it, or remove it in migrate`
+        : `the schema would change the stored values of ${path.length > 0 ? `field ${field}` : 'the rows'}, which stay as they are; if they need that, convert them in migrate`
     this.#note(row, { kind: 'schema', subject: `field ${field}`, isFailure: false, message })
   }
 

@@ -9,6 +9,7 @@ import { afterCursor, cursorAt } from './cursors.js'
 import type { Database } from './database.js'
 import { endOfValues } from './index-entries.js'
 import { copyOfRow, InitialRows } from './initial-row.js'
+import { KeyRules } from './key-rules.js'
 import { decodeKey, keyError } from './keys.js'
 import { RangeRules } from './range-rules.js'
 import { countOf, encodeBound, iterate, type Selection } from './ranges.js'
@@ -45,6 +46,7 @@ class OrderedRows {
   }
 
   range(options: Options = {}): IterableIterator<Entry> {
+    this.#onListed()
     return this.#scan(
       options,
       (key, value, row): Entry => [decodeKey(key), this.#rowOf(key, value, row)],
@@ -52,6 +54,7 @@ class OrderedRows {
   }
 
   keys(options: Options = {}): IterableIterator<Api.TableKey> {
+    this.#onListed()
     return this.#scan(options, decodeKey, false)
   }
 
@@ -68,6 +71,7 @@ class OrderedRows {
   }
 
   page(options: Options & Api.PageStart = {}): Api.Page<Api.TableKey, unknown> {
+    this.#onListed()
     const { cursor, ...others } = Object(options)
     const range = this.#select('cursor' in Object(options) ? others : options)
     const { limit = defaultPageRows } = options
@@ -85,6 +89,11 @@ class OrderedRows {
       last = entry
     }
     return { rows }
+  }
+
+  #onListed(): void {
+    const { declared, database } = this.#rows
+    if (declared.key) database.onKeys(declared, { isListed: true })
   }
 
   #select(options: Options, decodesAhead = false): Selection {
@@ -116,6 +125,7 @@ class OrderedRows {
   }
 
   #rowOf(key: ByteString, value: ByteString | undefined, row?: unknown): unknown {
+    if (row && value !== undefined) this.#rows.onSeen(key, value)
     if (row) return freeze(row)
     return value === undefined ? this.#rows.get(key) : this.#rows.decode(key, value)
   }
@@ -124,6 +134,7 @@ class OrderedRows {
 class Table extends OrderedRows implements Api.Table {
   readonly #rows: TableRows
   readonly #rules: RangeRules
+  readonly #keys: KeyRules
   readonly #initialRows: InitialRows
   readonly #indexRules = new Map<DeclaredIndex, RangeRules>()
 
@@ -132,6 +143,7 @@ class Table extends OrderedRows implements Api.Table {
     super(rows, rules)
     this.#rows = rows
     this.#rules = rules
+    this.#keys = new KeyRules(rows)
     this.#initialRows = new InitialRows(rows)
   }
 
@@ -140,23 +152,22 @@ class Table extends OrderedRows implements Api.Table {
   }
 
   get(key: unknown): unknown {
-    return this.#rows.get(this.#rows.encodeKey(key))
+    return this.#rows.get(this.#keys.forRead(key))
   }
 
   has(key: unknown): boolean {
-    return this.#rows.find(this.#rows.encodeKey(key)) !== undefined
+    return this.#rows.find(this.#keys.forRead(key)) !== undefined
   }
 
   set(key: unknown, row: unknown): void {
-    const rows = this.#rows
-    rows.set(rows.encodeKey(rows.conversion.checkKey(key)), row)
+    this.#rows.set(this.#keys.forWrite(key), row)
   }
 
   update(key: unknown, change: (row: unknown) => unknown, initial?: unknown): unknown {
     const rows = this.#rows
     // Any other error would end the process if this is a late callback.
     rows.database.checkWritable()
-    const encoded = rows.encodeKey(rows.conversion.checkKey(key))
+    const encoded = this.#keys.forWrite(key)
     if (typeof change !== 'function') {
       throw new TypeError('update() takes a function, such as (row) => ({ ...row, isPaid: true })')
     }
@@ -167,7 +178,7 @@ class Table extends OrderedRows implements Api.Table {
     const row = found === undefined ? this.#changeInitial(initial, change) : change(found)
     // An unhandled rejection would end the process.
     if (isThenable(row)) row.then(undefined, () => {})
-    return rows.set(encoded, row)
+    return rows.set(encoded, row, change)
   }
 
   #changeInitial(initial: unknown, change: (row: unknown) => unknown): unknown {
@@ -179,7 +190,7 @@ class Table extends OrderedRows implements Api.Table {
   }
 
   delete(key: unknown): boolean {
-    return this.#rows.put(this.#rows.encodeKey(key), undefined)
+    return this.#rows.put(this.#keys.forRead(key), undefined)
   }
 
   by(name: string): Api.TableIndex {

@@ -1,5 +1,7 @@
 import { defineService, table } from 'hotpair/service'
 import { simulateService } from 'hotpair/testing'
+import { exportRows } from '#lib/service/rows/export.js'
+import { RowImport } from '#lib/service/rows/import.js'
 import { Database } from '#lib/tables/database.js'
 import { HeapRowStore } from '#lib/tables/heap-store.js'
 import { Maintenance } from '#lib/tables/maintenance.js'
@@ -82,11 +84,11 @@ export function open(store, options, { tables: all, renamed, service, peer = {},
     finish() {
       while (maintenance.hasWork) maintenance.step()
     },
-    write(script, isKept = true) {
+    write(script, isKept = true, args?) {
       database.begin('command')
-      database.handler = script
+      Object.assign(database, { handler: script, args })
       try {
-        const result = script(tables)
+        const result = script(tables, args)
         database.end(isKept)
         return result
       } catch (error) {
@@ -94,6 +96,25 @@ export function open(store, options, { tables: all, renamed, service, peer = {},
         throw error
       }
     },
+  }
+}
+
+/** The lines of `hotpair rows` for the table `rows`. */
+export async function exportOf({ database }): Promise<string[]> {
+  let text = ''
+  await exportRows({ database, pace: { pause() {} } }, { table: 'rows' }, (lines) => {
+    text += lines
+  })
+  return text.trim().split('\n').slice(1, -1)
+}
+
+/** Imports lines into the table `rows`. Throws for a bad one. */
+export function importTo({ database, write }, records: readonly string[]): void {
+  const batch = new RowImport(database, { table: 'rows', keys: [], records })
+  for (let first = 0; first < records.length; ) {
+    const { count, failure } = write(() => batch.write(first, () => true))
+    if (failure) throw Object.assign(new Error(failure.message), failure)
+    first += count
   }
 }
 

@@ -48,6 +48,7 @@ export function runQuery<State>(
   if (input.rows === undefined) return runHandler(parts, call, input)
   const { database } = input.rows
   const outer = database.monitor
+  database.knownKeys = undefined
   database.lacksIndex = false
   database.guard = input.guard?.handlers
   database.monitor = input.monitor && readsTo(input.monitor, database)

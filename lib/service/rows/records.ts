@@ -7,6 +7,7 @@ import { BoundTypes } from '../../tables/bound-types.js'
 import { check, describeKey, fieldOf, isRecord } from '../../tables/checks.js'
 import { encodeKey, keyError } from '../../tables/keys.js'
 import { decodeRow, encodeRow } from '../../tables/rows.js'
+import { storedOrigin } from '../../tables/stored-values.js'
 import { TableError } from '../../tables/table-error.js'
 import type { TableRows } from '../../tables/table-rows.js'
 import { fromTagged, tagKey } from '../../web/values.js'
@@ -85,10 +86,16 @@ export class RecordReader {
         'it is not of the form {"key": …, "row": …}; if it is a plain row, name the key\'s field with --key',
       )
     const { version = declared.version } = json
-    const key = encodeKey(conversion.checkKey(untag(json['key'])))
-    const input = untag(json['row'])
-    if (version === declared.version)
-      return { key, input, row: conversion.checkRow(input, { key, before: this.#rows.find(key) }) }
+    // Only an export states a version, and its values have been through the schemas.
+    const isExported = 'version' in json
+    const [given, input] = [untag(json['key']), untag(json['row'])]
+    const key = encodeKey(
+      isExported && conversion.fitsKey(given) ? given : conversion.checkKey(given),
+    )
+    if (version === declared.version) {
+      const origin = isExported ? storedOrigin('stored or reformed') : this.#rows.originOf(key)
+      return { key, input, row: conversion.checkRow(input, { key, origin }) }
+    }
     if (
       typeof version !== 'number' ||
       !Number.isInteger(version) ||

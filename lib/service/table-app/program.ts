@@ -27,11 +27,14 @@ export interface TableHost {
   openStore(): RowStore
   /** What the process may use. */
   memoryBytes(): number
+  /** See `DatabaseOptions`. */
+  readonly isDevelopment?: boolean
 }
 
 export const heapTableHost: TableHost = {
   openStore: () => new HeapRowStore(),
   memoryBytes: () => Infinity,
+  isDevelopment: true,
 }
 
 /** The rest is for the store's overhead and reserve, what a snapshot keeps, and the heap. */
@@ -97,6 +100,7 @@ export class ServiceTables implements TableProgram<Root> {
     const database = new Database(store, schema, {
       ...{ ...limits, ...roomOf(limits.tableBytes, host.memoryBytes()), code },
       openStore: () => host.openStore(),
+      isDevelopment: host.isDevelopment,
       // Not a fault, because a released program may treat each fault as fatal.
       warn: (error) => process.emitWarning(Object.assign(error, { name: 'HotpairWarning' })),
     })

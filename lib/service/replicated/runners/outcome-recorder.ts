@@ -172,6 +172,7 @@ export class OutcomeRecorder<State> extends HandlerScope<State> implements Handl
     const refusal = database.guard?.refusalOf(identity)
     const run = (args: unknown) => {
       database.handler = call.handler
+      database.args = args
       return database.runGuarded(identity, () => this.reply(call, root.state, args))
     }
     let reply = refusal ? replies.refusal('ERR_HOTPAIR_SUSPECT', refusal) : run(call.args)

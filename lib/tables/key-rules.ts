@@ -1,0 +1,103 @@
+/** Finds the stored key for a method's argument, in a table with a `key` schema (docs/TABLES.md#checked-tables). */
+
+import type { ByteString } from '../ports/rows.js'
+import { attempt } from '../util/attempt.js'
+import { check, describeKey } from './checks.js'
+import type { KnownKeys } from './database.js'
+import { encodeKey, keyError } from './keys.js'
+import { isEqual } from './places.js'
+import type { TableRows } from './table-rows.js'
+
+export class KeyRules {
+  readonly #rows: TableRows
+  /** The last key that the schema has left alone, since a write usually follows a read of its row. */
+  #plainKey: unknown = Number.NaN
+
+  constructor(rows: TableRows) {
+    this.#rows = rows
+  }
+
+  /** A key that the schema refuses finds only a row that is stored under it. */
+  forRead(key: unknown): ByteString {
+    const rows = this.#rows
+    const schema = rows.declared.key
+    if (schema === undefined || key === this.#plainKey) return rows.encodeKey(key)
+    const checked = attempt(() => check(schema, key))
+    if (checked === undefined || checked.problem !== undefined)
+      return this.#asStored(rows.encodeKey(key))
+    if (this.#isPlain(key, checked.value)) return rows.encodeKey(key)
+    const converted = attempt(() => encodeKey(checked.value)) ?? rows.encodeKey(key)
+    const given = this.#storedKey(key)
+    if (given === undefined) return converted
+    if (rows.find(converted) === undefined) return this.#asStored(given)
+    if (this.#isListed && !this.#staysAs(checked.value)) throw this.#ambiguityOf(key)
+    return this.#isListed ? given : converted
+  }
+
+  /** Throws `ERR_HOTPAIR_TABLE_KEY`. */
+  forWrite(key: unknown): ByteString {
+    const rows = this.#rows
+    if (rows.declared.key === undefined || key === this.#plainKey) return rows.encodeKey(key)
+    let output: unknown
+    try {
+      output = rows.conversion.checkKey(key)
+    } catch (error) {
+      const given = this.#storedKey(key)
+      if (given !== undefined && rows.conversion.fitsKey(key)) return given
+      throw error
+    }
+    if (this.#isPlain(key, output)) return rows.encodeKey(key)
+    const converted = rows.encodeKey(output)
+    const given = this.#isListed || this.#foundKey !== undefined ? this.#storedKey(key) : undefined
+    if (given === undefined || this.#staysAs(output)) return converted
+    // A new number often equals a stored one.
+    const isPassedOn = this.#isListed && typeof key !== 'number' && typeof key !== 'bigint'
+    if (isPassedOn && rows.find(converted) === undefined) return given
+    if (this.#isListed || given === this.#foundKey) throw this.#ambiguityOf(key)
+    return converted
+  }
+
+  get #isListed(): boolean {
+    return this.#known?.isListed === true
+  }
+
+  get #foundKey(): ByteString | undefined {
+    return this.#known?.lastKey
+  }
+
+  get #known(): KnownKeys | undefined {
+    return this.#rows.database.knownKeys?.get(this.#rows.declared)
+  }
+
+  #isPlain(key: unknown, output: unknown): boolean {
+    if (!isEqual(key, output)) return false
+    if (typeof key !== 'object') this.#plainKey = key
+    return true
+  }
+
+  /** Set if a row has `key` as it is, or had it when the handler last found one so. */
+  #storedKey(key: unknown): ByteString | undefined {
+    const given = attempt(() => encodeKey(key))
+    if (given === undefined || given === this.#foundKey) return given
+    return this.#rows.find(given) === undefined ? undefined : given
+  }
+
+  #asStored(key: ByteString): ByteString {
+    const { database, declared } = this.#rows
+    if (this.#rows.find(key) !== undefined) database.onKeys(declared, { lastKey: key })
+    return key
+  }
+
+  #staysAs(output: unknown): boolean {
+    return isEqual(
+      output,
+      attempt(() => this.#rows.conversion.checkKey(output)),
+    )
+  }
+
+  #ambiguityOf(key: unknown): Error {
+    return keyError(
+      `the key ${describeKey(key)} is stored in ${this.#rows.label}, but its schema would change it, so it may mean either row; convert keys in the handler, and give the table a schema that only checks`,
+    )
+  }
+}

@@ -1,0 +1,202 @@
+/** Walks the values in a row, compares them with a schema's output, and replaces them. */
+
+import { isDeepStrictEqual, types } from 'node:util'
+import { attempt } from '../util/attempt.js'
+import { fieldOf, isRecord } from './checks.js'
+import { encodeRow } from './rows.js'
+
+/** A field's name, or a position among `itemsOf`. */
+type Step = string | number
+
+/** A value, and where it is in a row. */
+export interface Place {
+  readonly value: unknown
+  /** The nearest field's name, which the items of a list share. Empty for the row itself. */
+  readonly field: string
+  readonly step: Step
+  readonly parent: Place | undefined
+}
+
+export interface Difference {
+  readonly place: Place
+  /** Undefined if the schema has removed the value. */
+  readonly output: unknown
+}
+
+export function rootOf(value: unknown): Place {
+  return { value, field: '', step: '', parent: undefined }
+}
+
+export function childOf(parent: Place, step: Step, value: unknown): Place {
+  return { value, field: typeof step === 'string' ? step : parent.field, step, parent }
+}
+
+export function stepsOf({ parent, step }: Place): Step[] {
+  return parent ? [...stepsOf(parent), step] : []
+}
+
+/** The fields that lead to a place. It is the same for all items of a list. */
+export function pathOf(place: Place): string {
+  return stepsOf(place)
+    .filter((step) => typeof step === 'string')
+    .join('.')
+}
+
+/** Names a place in a message. */
+export function labelOfPlace(place: Place): string {
+  return place.parent ? `field ${JSON.stringify(stepsOf(place).join('.'))}` : 'its value'
+}
+
+export function typeOf(value: unknown): string {
+  if (typeof value !== 'object') return typeof value
+  return types.isUint8Array(value) ? 'bytes' : Object.prototype.toString.call(value)
+}
+
+/** Equal for equal values. */
+export function digestOf(value: unknown): string {
+  return typeof value === 'string' ? `s${value}` : (attempt(() => encodeRow(value, 0)) ?? '')
+}
+
+/** Equal for equal values in fields of one name. */
+export function signatureOf(field: string, value: unknown): string {
+  return `${field.length} ${field}${digestOf(value)}`
+}
+
+/** The keys and values of a map alternate. */
+export function itemsOf(value: unknown): readonly unknown[] | undefined {
+  if (Array.isArray(value)) return value
+  if (value instanceof Set) return [...value]
+  return value instanceof Map ? [...value].flat() : undefined
+}
+
+export function childrenOf(place: Place): Place[] {
+  const { value } = place
+  const entries = isRecord(value) ? Object.entries(value) : [...(itemsOf(value)?.entries() ?? [])]
+  return entries.flatMap(([step, item]) => (item === undefined ? [] : childOf(place, step, item)))
+}
+
+/** The place itself comes first. */
+export function descendantsOf(place: Place, found: Place[] = []): Place[] {
+  found.push(place)
+  if (typeof place.value === 'object')
+    for (const child of childrenOf(place)) descendantsOf(child, found)
+  return found
+}
+
+/** The values that hold no others. Throws a RangeError for a cycle. */
+export function leavesOf(place: Place, found: Place[] = []): Place[] {
+  const children = typeof place.value === 'object' ? childrenOf(place) : []
+  if (children.length === 0) found.push(place)
+  for (const child of children) leavesOf(child, found)
+  return found
+}
+
+/** What `row` has at the place of another row. */
+export function valueAt(row: unknown, { parent, step }: Place): unknown {
+  if (parent === undefined) return row
+  const outer = valueAt(row, parent)
+  return typeof step === 'string' ? fieldOf(outer, step) : itemsOf(outer)?.[step]
+}
+
+/**
+ * The values of `input` that `output` does not have. A container counts as one value if `isWhole` says
+ * so, or if the schema has moved, renamed, added or dropped its items.
+ */
+export function differencesOf(
+  input: unknown,
+  output: unknown,
+  isWhole?: (place: Place) => boolean,
+): Difference[] {
+  const found: Difference[] = []
+  const compare = (place: Place, other: unknown): void => {
+    const { value } = place
+    const start = found.length
+    if (typeof value === 'object' && !isWhole?.(place) && compareParts(place, other, start)) return
+    found.length = start
+    if (!isEqual(value, other)) found.push({ place, output: other })
+  }
+  const compareParts = (place: Place, other: unknown, start: number): boolean => {
+    const { value } = place
+    if (isRecord(value) && isRecord(other)) {
+      for (const field in value) {
+        const [one, two] = [value[field], Object.hasOwn(other, field) ? other[field] : undefined]
+        if (one !== two && one !== undefined) compare(childOf(place, field, one), two)
+      }
+      return found.length === start || !hasRenamedField(value, other)
+    }
+    const [items, others] = [itemsOf(value), itemsOf(other)]
+    if (!items || !others || items.length !== others.length || typeOf(value) !== typeOf(other))
+      return false
+    for (const [at, item] of items.entries())
+      if (item !== others[at] && item !== undefined) compare(childOf(place, at, item), others[at])
+    return found.length < start + 2 || !isReordering(found.slice(start))
+  }
+  if (input !== output) compare(rootOf(input), output)
+  return found
+}
+
+export function isEqual(one: unknown, other: unknown): boolean {
+  if (typeof one !== 'object' || typeof other !== 'object') return Object.is(one, other)
+  if (one instanceof Date && other instanceof Date) return Object.is(+one, +other)
+  return isDeepStrictEqual(one, other)
+}
+
+/** As by a schema that adds a prefix to the keys of a dictionary, or changes their case. */
+function hasRenamedField(input: object, output: object): boolean {
+  const others = Object.keys(output)
+  return Object.keys(input).some((field, at) => {
+    const other = others[at]
+    if (other === undefined || Object.hasOwn(output, field) || Object.hasOwn(input, other))
+      return false
+    return other.toLowerCase().includes(field.trim().toLowerCase())
+  })
+}
+
+/** Whether the values of some field have only changed places. */
+function isReordering(differences: readonly Difference[]): boolean {
+  const balances = new Map<string, Map<string, number>>()
+  for (const { place, output } of differences) {
+    if (output === undefined) continue
+    const balance = balances.get(place.field) ?? new Map<string, number>()
+    const [given, returned] = [digestOf(place.value), digestOf(output)]
+    balance.set(given, (balance.get(given) ?? 0) + 1)
+    balances.set(place.field, balance.set(returned, (balance.get(returned) ?? 0) - 1))
+  }
+  return [...balances.values()].some((balance) => [...balance.values()].every((sum) => sum === 0))
+}
+
+interface Edit {
+  value?: unknown
+  readonly inner: Map<Step, Edit>
+}
+
+/** A copy of `row` with other values at some places. It shares the parts that stay. */
+export function withValues(row: unknown, values: Iterable<readonly [Place, unknown]>): unknown {
+  const root: Edit = { inner: new Map() }
+  const editAt = ({ parent, step }: Place): Edit => {
+    if (parent === undefined) return root
+    const { inner } = editAt(parent)
+    const edit = inner.get(step) ?? { inner: new Map() }
+    inner.set(step, edit)
+    return edit
+  }
+  for (const [place, value] of values) editAt(place).value = value
+  return applyEdit(row, root)
+}
+
+function applyEdit(former: unknown, edit: Edit): unknown {
+  const value = 'value' in edit ? edit.value : former
+  if (edit.inner.size === 0) return value
+  const items = itemsOf(value)?.map((item, at) => {
+    const inner = edit.inner.get(at)
+    return inner ? applyEdit(item, inner) : item
+  })
+  if (items && value instanceof Map)
+    return new Map(items.flatMap((key, at) => (at % 2 === 0 ? [[key, items[at + 1]]] : [])))
+  if (items) return value instanceof Set ? new Set(items) : items
+  const changed = Array.from(edit.inner, ([field, inner]) => [
+    field,
+    applyEdit(fieldOf(value, String(field)), inner),
+  ])
+  return { ...Object(value), ...Object.fromEntries(changed) }
+}
