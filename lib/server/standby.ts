@@ -70,8 +70,8 @@ export class Standby<State> implements StandbyPort {
   #discarded: readonly LoggedFrame[] = []
   /** What the primary's disk has, if answers wait for it. */
   #primaryDurable = Number.POSITIVE_INFINITY
-  /** When the first frame since the last turn arrived. The others share this clock read. */
-  #arrivedAt: Instant | undefined
+  /** Of the last frame. Further frames with this timestamp say nothing new about pair time. */
+  #observedStamp: number | undefined
 
   constructor(context: ServerContext<State>, storage?: TransferStorage<State>) {
     const { options, replica, peer } = context
@@ -401,8 +401,9 @@ export class Standby<State> implements StandbyPort {
 
   #onFrame(frame: LoggedFrame, epoch: Epoch): void {
     const { kind, source, seq, frameNo, stamp } = frame
-    this.#arrivedAt ??= this.#options.clock.now()
-    this.#replica.clock.observe(stamp, this.#arrivedAt)
+    // A clock read from before the primary took the timestamp would set pair time ahead.
+    if (stamp !== this.#observedStamp) this.#replica.clock.observe(stamp, this.#options.clock.now())
+    this.#observedStamp = stamp
     this.#durability.append(frame)
     if (kind === 'timer' || source === '') return
     this.#replica.sources.record(source, seq, frameNo, frame.data)
@@ -425,7 +426,7 @@ export class Standby<State> implements StandbyPort {
 
   /** Acknowledges before processing, so that the primary does not wait for the application. */
   #turn(): void {
-    this.#arrivedAt = undefined
+    this.#observedStamp = undefined
     this.#durability.flush()
     this.#turnBudget.begin()
     this.#isScheduled = false

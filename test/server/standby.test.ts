@@ -1,7 +1,4 @@
-/**
- * A standby that takes over with a backlog does not resend what the primary has sent, even if that
- * is more than the outbox holds.
- */
+/** A standby that receives many frames before its next turn. */
 
 import t from 'tap'
 import type { PairError } from '#lib/api/errors.js'
@@ -35,8 +32,7 @@ const app: App<null> = {
   deliver: () => {},
 }
 
-t.test('notices are applied while a takeover processes the backlog', (t) => {
-  const clock = new VirtualClock()
+function openStandby(clock) {
   const faults: string[] = []
   const events = {
     ...coreInputsFromServer(incarnationOf(1n), () => {}),
@@ -71,7 +67,27 @@ t.test('notices are applied while a takeover processes the backlog', (t) => {
   const parts = { soloLog: new SoloLog(0), durability: memoryOnly, peer: new PeerConnection() }
   const standby = new Standby({ updateReads() {}, options, events, replica, versions, ...parts })
   standby.followFrom(epoch, 0)
-  const data = new Uint8Array(1)
+  return { standby, replica, faults }
+}
+
+const data = new Uint8Array(1)
+
+t.test('pair time does not run ahead while frames arrive without a turn', (t) => {
+  let now = 0
+  const clock = Object.assign(new VirtualClock(), { now: () => now })
+  const { standby, replica } = openStandby(clock)
+  for (let frameNo = 1; frameNo <= 40; frameNo += 1) {
+    now = frameNo
+    const origin = { kind: 'input', source: 's', seq: frameNo, stamp: 1_000 + now, data } as const
+    standby.onMessage({ type: 'frame', epoch, frameNo, ...origin })
+  }
+  t.equal(replica.clock.offsetFrom(now, 1_000 + now), 0)
+  t.end()
+})
+
+// Otherwise it would resend what the primary has sent, if that is more than the outbox holds.
+t.test('notices are applied while a takeover processes the backlog', (t) => {
+  const { standby, replica, faults } = openStandby(new VirtualClock())
   for (let frameNo = 1; frameNo <= lag; frameNo += 1) {
     const origin = { kind: 'input', source: 's', seq: frameNo, stamp: 1, data } as const
     standby.onMessage({ type: 'frame', epoch, frameNo, ...origin })
