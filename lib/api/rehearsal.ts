@@ -12,6 +12,6 @@ export interface AcceptAnswer {
 }
 
 export interface RehearsalControl {
-  /** Returns false unless this member's rehearsal is complete, has failed, and holds its change. */
+  /** Returns false unless this member's rehearsal has failed and holds its change, or has left a warning. */
   accept(): boolean
 }

@@ -37,6 +37,8 @@ export interface StoredIndex {
   readonly repairFrom?: ByteString | undefined
   /** Release 0.4.0 has begun the build, which may therefore use the reserve. */
   readonly isInherited?: boolean | undefined
+  /** The version of the rows that has last given it other entries. Earlier cursors are refused. */
+  readonly changedIn?: number | undefined
 }
 
 export interface Rewrite {
@@ -83,6 +85,8 @@ export interface Writer {
   /** The service's `version`, and the digest of its `migrate`. */
   readonly version?: string | undefined
   readonly migrate?: string | undefined
+  /** The `expires` field of each table that has one. Absent before release 0.6.0. */
+  readonly expires?: Readonly<Record<string, string>> | undefined
 }
 
 export interface Catalog {

@@ -1,11 +1,11 @@
 /** Turns what a handler or `migrate` gives into the stored bytes of a row. It reads no store. */
 
-import { isDeepStrictEqual, types } from 'node:util'
 import { reasonOf } from '../api/errors.js'
 import type { ByteString } from '../ports/rows.js'
 import { attempt } from '../util/attempt.js'
 import { isThenable } from '../util/thenable.js'
 import { check, describeKey, fieldOf } from './checks.js'
+import { inventionIn, mistakeIn } from './expiry-time.js'
 import { decodeKey, keyError } from './keys.js'
 import { MigrationOrigin } from './migration-origin.js'
 import { type Difference, differencesOf, isEqual, labelOfPlace } from './places.js'
@@ -18,6 +18,8 @@ interface Target {
   readonly key: ByteString
   /** The row that is replaced. */
   readonly before: ByteString | undefined
+  /** What the schema was given. */
+  readonly input: unknown
 }
 
 interface Source {
@@ -86,15 +88,27 @@ export class RowConversion {
     return undefined
   }
 
-  /** A time of another type, such as a date that HTTP has turned into a string, would never expire. */
-  checkExpiry(row: unknown, { key, before }: Target): void {
+  /** Refuses a time that can only be a mistake, unless the row has had it. Throws `ERR_HOTPAIR_TABLE_KEY`. */
+  checkExpiry(row: unknown, { key, before, input }: Target): void {
     const field = this.#declared.expires?.field
     if (field === undefined) return
-    const time = fieldOf(row, field) ?? 0
-    if (typeof time === 'number' || types.isDate(time)) return
-    if (before && isDeepStrictEqual(time, fieldOf(decodeRow(before), field))) return
-    throw keyError(
-      `the row ${describeKey(decodeKey(key))} of ${this.#label} could never expire: its field ${JSON.stringify(field)} must be a date, milliseconds or null, but has the type ${typeof time}`,
+    const time = fieldOf(row, field)
+    const mistake = mistakeIn(time)
+    if (mistake && !(before && isEqual(time, fieldOf(decodeRow(before), field))))
+      throw this.#expiryError(key, mistake)
+    this.#checkInvention(row, { key, input })
+  }
+
+  #checkInvention(row: unknown, { key, input }: Omit<Target, 'before'>): void {
+    const field = this.#declared.expires?.field
+    const invention = field && inventionIn(fieldOf(input, field), fieldOf(row, field))
+    if (invention) throw this.#expiryError(key, invention)
+  }
+
+  #expiryError(key: ByteString, mistake: string): TableError {
+    const field = JSON.stringify(this.#declared.expires?.field)
+    return keyError(
+      `the row ${describeKey(decodeKey(key))} of ${this.#label} has no valid expiry: its field ${field} ${mistake}`,
     )
   }
 
@@ -130,7 +144,9 @@ export class RowConversion {
       const result = convert(stored())
       if (schema === undefined) return this.encode(result)
       const origin = new MigrationOrigin({ schema, result, stored, migrate: convert })
-      return this.encode(this.checkRow(result, { key, origin, onKept }))
+      const row = this.checkRow(result, { key, origin, onKept })
+      this.#checkInvention(row, { key, input: result })
+      return this.encode(row)
     } catch (cause) {
       const text = `migrate() of ${this.#label} failed for a row of version ${from}: ${reasonOf(cause)}`
       throw new TableError('ERR_HOTPAIR_MIGRATE', text, { cause })

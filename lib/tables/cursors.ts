@@ -18,11 +18,14 @@ export interface Order {
   readonly space: number | undefined
   readonly fields: readonly string[] | undefined
   readonly reverse: boolean
+  /** See `StoredIndex`. */
+  readonly changedIn: number | undefined
 }
 
-export function cursorAt(entry: ByteString, { space, fields, reverse }: Order): string {
+export function cursorAt(entry: ByteString, { space, fields, reverse, changedIn }: Order): string {
+  const order = [space, fields, reverse, ...(changedIn === undefined ? [] : [changedIn])]
   const bytes = Buffer.alloc(headBytes + entry.length, cursorVersion)
-  bytes.writeUInt32LE(crc32(JSON.stringify([space, fields, reverse]) + entry), 1)
+  bytes.writeUInt32LE(crc32(JSON.stringify(order) + entry), 1)
   bytes.write(entry, headBytes, 'latin1')
   return bytes.toString('base64url')
 }
@@ -37,7 +40,9 @@ export function afterCursor<Range extends ScanRange>(
   const text = typeof cursor === 'string' ? cursor.slice(0, 2 * maxKeyBytes) : ''
   const entry = Buffer.from(text, 'base64url').toString('latin1', headBytes)
   if (cursorAt(entry, order) !== cursor)
-    throw keyError('the cursor is damaged, or belongs to another table, index or direction')
+    throw keyError(
+      'the cursor is damaged, belongs to another table, index or direction, or is from before a rewrite of the index; start again without it',
+    )
   if (order.reverse) return entry < range.to ? { ...range, to: entry } : range
   return entry >= range.from ? { ...range, from: successorOf(entry) } : range
 }

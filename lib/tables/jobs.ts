@@ -93,7 +93,13 @@ export class Jobs {
     const indexes = table.indexes.map((index) => {
       if (!index.isStale && !touched.has(index.space)) return index
       const checkFrom = index.isUnique ? '' : undefined
-      return { ...index, isStale: isRunning, checkFrom, hasDuplicate: false }
+      return {
+        ...index,
+        isStale: isRunning,
+        checkFrom,
+        hasDuplicate: false,
+        changedIn: table.version,
+      }
     })
     const rewrite = { ...progress, from, failures, error, code }
     return { ...table, indexes, rewrite: isRunning || failures > 0 ? rewrite : undefined }

@@ -197,7 +197,12 @@ export class Maintenance {
     const { catalog, peerNames, permit } = given
     const { limits, version, migrate } = this.#options
     const format = this.#options.hasOlderPeer?.() ? 1 : 2
-    const writer: Writer = { format, code: database.code, version, migrate }
+    const expires = Object.fromEntries(
+      [...database.schema].flatMap(([name, table]) =>
+        table.expires ? [[name, table.expires.field]] : [],
+      ),
+    )
+    const writer: Writer = { format, code: database.code, version, migrate, expires }
     const tables = [...catalog.tables.values()]
     const left = tables.filter((each) => peerNames && isLeftBy(peerNames, each, catalog))
     const peerIndexes = (peerNames && indexesInNames(peerNames))?.filter(

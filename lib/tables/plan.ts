@@ -101,11 +101,15 @@ function planVersion(table: StoredTable, parts: TableParts): StoredTable {
   if (permit === 'writes') return { ...table, version, rewrite: { ...begun, by: '' } }
   const isStale = (index: StoredIndex) =>
     index.isStale || !database.rehearsal.leavesAlone(declared, index)
-  return { ...withStale(table, isStale), version, rewrite: { ...begun, by: writer.code } }
+  return { ...withStale({ ...table, version }, isStale), rewrite: { ...begun, by: writer.code } }
 }
 
 function withStale(table: StoredTable, isStale: (index: StoredIndex) => boolean): StoredTable {
-  const indexes = table.indexes.map((each) => ({ ...each, isStale: isStale(each) || undefined }))
+  const indexes = table.indexes.map((each) =>
+    isStale(each)
+      ? { ...each, isStale: true, changedIn: table.version }
+      : { ...each, isStale: undefined },
+  )
   return { ...table, indexes }
 }
 
@@ -129,7 +133,9 @@ function planIndexes(table: StoredTable, parts: TableParts): StoredTable {
   for (const { name, fields } of wanted) {
     if (indexes.some((each) => hasFields(each, { fields }))) continue
     const flags = { isUnique: false, isAdopted: false, ...(isRewriting && { isStale: true }) }
-    indexes.push({ name, space: allocate(), fields, ...flags, buildFrom: start })
+    // An index on these fields may have been removed, with entries of an earlier version.
+    const changedIn = table.version > 1 && start !== undefined ? table.version : undefined
+    indexes.push({ name, space: allocate(), fields, ...flags, buildFrom: start, changedIn })
   }
   const adopt = (index: StoredIndex): StoredIndex => {
     const given = own.find((each) => hasFields(each, index))

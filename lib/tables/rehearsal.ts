@@ -19,7 +19,7 @@ import { parseRecords } from './records.js'
 import { maintenanceShare } from './room.js'
 import { type DeclaredTable, labelOfTable } from './schema.js'
 import { TableError } from './table-error.js'
-import { newIndexesOf, TableTrial } from './table-trial.js'
+import { hasNewExpiry, newIndexesOf, TableTrial } from './table-trial.js'
 
 /** A slice takes about a millisecond. */
 const sliceRows = 256
@@ -44,6 +44,7 @@ export class Rehearsal {
   #rewritesAny = false
   /** The tables whose version a write waits for. */
   readonly #awaited = new Set<DeclaredTable>()
+  readonly #acknowledged = new WeakSet<TableTrial>()
   #acceptance: 'failures' | 'everything' | undefined
   #turn = 0
 
@@ -85,6 +86,21 @@ export class Rehearsal {
       bytes: { used: store.bytes + this.#growth, limit: limits.tableBytes },
       findings,
     }
+  }
+
+  /** The first warning that outlasts the handover, until an operator has seen it. */
+  get lastingFinding(): RehearsalFinding | undefined {
+    const trials = [...this.#trials.values()].filter((trial) => !this.#acknowledged.has(trial))
+    return trials.flatMap((trial) => trial.lastingFindings)[0]
+  }
+
+  acknowledge(): void {
+    for (const trial of this.#trials.values()) this.#acknowledged.add(trial)
+  }
+
+  /** Call on a primary before it deletes expired rows of the table. */
+  onExpiryBegun(declared: DeclaredTable, countOverdue: () => number): void {
+    this.#trials.get(declared)?.onExpiryBegun(countOverdue)
   }
 
   get permit(): Permit {
@@ -194,7 +210,9 @@ export class Rehearsal {
       const isRewritten =
         awaitsRewrite(stored, declared, code) && !continuesUnrehearsed(stored, declared)
       const hasOtherSchema = Boolean(declared.row ?? declared.key) && catalog.writer?.code !== code
-      const isChanged = isRewritten || hasOtherSchema || newIndexesOf(declared, stored).length > 0
+      const hasNewParts =
+        newIndexesOf(declared, stored).length > 0 || hasNewExpiry(catalog, declared, stored)
+      const isChanged = isRewritten || hasOtherSchema || hasNewParts
       return isChanged ? { declared, stored, isRewritten } : []
     })
     if (this.#changes.length === 0 && changes.length > 0) this.close()

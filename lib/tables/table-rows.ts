@@ -128,11 +128,16 @@ export class TableRows {
 
   /**
    * Undefined if all entries of `index` can be trusted. Otherwise the function is false for an entry
-   * without a row, and throws for a row whose place in the index is not known.
+   * without a row, and throws for a row whose place in the index is not known. Without `checksOldRows`,
+   * it relies on the rehearsal, which has found that `migrate` leaves the index alone.
    */
-  verifierOf(index: StoredIndex): ((entry: ByteString) => boolean) | undefined {
+  verifierOf(
+    index: StoredIndex,
+    checksOldRows: boolean,
+  ): ((entry: ByteString) => boolean) | undefined {
     const { stored, declared, database } = this
-    const hasOldRows = stored?.rewrite !== undefined || stored?.version !== declared.version
+    const hasOldRows =
+      checksOldRows && (stored?.rewrite !== undefined || stored?.version !== declared.version)
     const mayBeLeft =
       index.fields.length > 1 && (database.format < 2 || index.repairFrom !== undefined)
     if (!hasOldRows && !mayBeLeft) return undefined
@@ -144,7 +149,7 @@ export class TableRows {
       const hasValues = (row: unknown) =>
         valuesOf(index, row, 2) === values || valuesOf(index, row, 1) === values
       if (value === undefined || !hasValues(decodeRow(value))) return false
-      const converted = this.upgrade(key, value)
+      const converted = checksOldRows ? this.upgrade(key, value) : value
       if (converted === value || hasValues(decodeRow(converted))) return true
       const text = `migrate() of ${this.label} gives another result than before, so the index ${JSON.stringify(index.name)} cannot place a row`
       throw database.obstruct(new TableError('ERR_HOTPAIR_MIGRATE', text))
@@ -222,7 +227,7 @@ export class TableRows {
     const row = declared.row
       ? conversion.checkRow(given, { key, origin: this.originOf(key, change) })
       : given
-    if (declared.expires) conversion.checkExpiry(row, { key, before: this.find(key) })
+    if (declared.expires) conversion.checkExpiry(row, { key, before: this.find(key), input: given })
     const value = conversion.encode(row)
     this.put(key, value)
     if (change) this.onSeen(key, value)

@@ -7,13 +7,14 @@ import { isDeepStrictEqual } from 'node:util'
 import { reasonOf } from '../api/errors.js'
 import type { RehearsalFinding } from '../api/service-status.js'
 import type { ByteString, RowStore } from '../ports/rows.js'
-import { hasMixedRows, type StoredIndex, type StoredTable } from './catalog.js'
-import { describeKey } from './checks.js'
+import { type Catalog, hasMixedRows, type StoredIndex, type StoredTable } from './catalog.js'
+import { describeKey, fieldOf } from './checks.js'
 import type { Contents } from './contents.js'
 import { RowConversion } from './conversion.js'
+import { mistakeIn } from './expiry-time.js'
 import { checkedValuesOf, fitValuesOf, hasNull, valuesOf } from './index-entries.js'
 import { afterAll, decodeKey, successorOf } from './keys.js'
-import { type Difference, pathOf } from './places.js'
+import { type Difference, isEqual, pathOf } from './places.js'
 import { recordHeaderBytes } from './records.js'
 import { decodeRow, hasNaN, versionOfRow } from './rows.js'
 import {
@@ -34,6 +35,9 @@ const maxFindings = 20
 const maxWatchedKeys = 1_000
 /** Beyond this, another pass over all rows is cheaper. */
 const maxChangedKeys = 100_000
+
+/** Rows that lack a default or never expire mislead the new code for as long as they exist. */
+const lastingNames = ['schema output', 'schema new expiry']
 
 type Fields = Pick<StoredIndex, 'fields'>
 type Finding = RehearsalFinding & { rows: number; keys: string[] }
@@ -85,6 +89,9 @@ export class TableTrial {
   readonly #isMixed: boolean
   /** Those of `#indexes` in which the conversion changes an entry. */
   readonly #changed = new Set<Fields>()
+  readonly #hasNewExpiry: boolean
+  /** How many rows the new `expires` has found overdue on this primary. */
+  #expiredAtOnce: number | undefined
   #pass: Pass
   /** The last complete pass, which holds while another one runs. */
   #complete: Pass | undefined
@@ -105,10 +112,12 @@ export class TableTrial {
       ...own,
       ...stored.indexes.filter((each) => !own.some((one) => hasFields(one, each))),
     ]
+    this.#hasNewExpiry = hasNewExpiry(database.catalog, declared, stored)
     this.#examined = isConverted ? own : added
     this.#readsAll =
       Boolean(declared.row ?? declared.key) ||
       added.length > 0 ||
+      this.#hasNewExpiry ||
       (isConverted && unique.length > 0)
     this.#isRetry = stored.version === declared.version && stored.rewrite?.from === undefined
     this.#isMixed = hasMixedRows(stored, declared)
@@ -138,7 +147,25 @@ export class TableTrial {
   }
 
   get findings(): readonly RehearsalFinding[] {
-    return Array.from(this.#result.findings.values(), (each) => ({ ...each, keys: [...each.keys] }))
+    const found = [...this.#expiryFindings, ...this.#result.findings.values()]
+    return found.map((each) => ({ ...each, keys: [...each.keys] }))
+  }
+
+  /** The warnings that still hold once the change serves. */
+  get lastingFindings(): readonly RehearsalFinding[] {
+    const found = lastingNames.flatMap((name) => this.#result.findings.get(name) ?? [])
+    return [...this.#expiryFindings, ...found]
+  }
+
+  get #expiryFindings(): readonly RehearsalFinding[] {
+    const { name: table, expires } = this.#declared
+    const rows = this.#expiredAtOnce
+    const message = `the new expires has deleted them at once, because the time in their field ${JSON.stringify(expires?.field)} had passed`
+    return rows ? [{ table, kind: 'schema', isFailure: false, rows, keys: [], message }] : []
+  }
+
+  onExpiryBegun(countOverdue: () => number): void {
+    if (this.#hasNewExpiry) this.#expiredAtOnce ??= countOverdue()
   }
 
   get hasFailed(): boolean {
@@ -249,6 +276,7 @@ export class TableTrial {
       if (after === undefined) return
       if (from === version && this.#declared.row) this.#checkRow(row)
       if (this.#declared.key) this.#checkKey(row)
+      if (this.#declared.expires) this.#checkExpiry(row, after)
       if (this.#indexes.length > 0) this.#tryIndexes(row, after)
     })
   }
@@ -311,6 +339,19 @@ export class TableTrial {
     } catch (error) {
       this.#note(row, { kind: 'schema', subject: 'key', isFailure: true, message: reasonOf(error) })
     }
+  }
+
+  /** Older mistakes do not hold every later deployment. */
+  #checkExpiry(row: TriedRow, converted: ByteString): void {
+    const { expires, row: schema } = this.#declared
+    const timeIn = (value: ByteString) => fieldOf(decodeRow(value), expires?.field ?? '')
+    const time = timeIn(converted)
+    const mistake = mistakeIn(time)
+    if (mistake === undefined) return
+    const isNew = this.#hasNewExpiry || !isEqual(time, timeIn(row.value))
+    const message = `the row would never expire, because its field ${JSON.stringify(expires?.field)} ${mistake}`
+    const [subject, isFailure] = [isNew ? 'new expiry' : 'expiry', isNew && schema !== undefined]
+    this.#note(row, { kind: 'schema', subject, isFailure, message })
   }
 
   #noteKept(row: TriedRow, { place, output }: Difference): void {
@@ -426,4 +467,16 @@ export function newIndexesOf(
     const index = stored.indexes.find((each) => hasFields(each, own))
     return !index?.isAdopted || (own.isUnique && !index.isUnique)
   })
+}
+
+/** Whether the last primary has not had this `expires`. Before release 0.6.0, only its index shows that. */
+export function hasNewExpiry(
+  { writer }: Catalog,
+  { name, expires }: DeclaredTable,
+  stored: StoredTable,
+): boolean {
+  if (expires === undefined) return false
+  const known = writer?.expires
+  if (known) return ![name, stored.name].some((each) => fieldOf(known, each) === expires.field)
+  return !stored.indexes.some((index) => index.isAdopted && hasFields(index, expires.index))
 }

@@ -14,7 +14,7 @@ import { decodeKey, keyError } from './keys.js'
 import { RangeRules } from './range-rules.js'
 import { countOf, encodeBound, iterate, type Selection } from './ranges.js'
 import { freeze } from './rows.js'
-import type { DeclaredIndex } from './schema.js'
+import { type DeclaredIndex, hasFields } from './schema.js'
 import { TableError } from './table-error.js'
 import { TableRows } from './table-rows.js'
 
@@ -67,7 +67,7 @@ class OrderedRows {
   }
 
   count(options: Options = {}): number {
-    return countOf(this.#rows.database, this.#select(options))
+    return countOf(this.#rows.database, this.#select(options, 'entries'))
   }
 
   page(options: Options & Api.PageStart = {}): Api.Page<Api.TableKey, unknown> {
@@ -78,7 +78,8 @@ class OrderedRows {
     if (limit === 0) throw keyError('the limit of a page must be at least 1')
     const { database, stored } = this.#rows
     const index = this.#index
-    const order = { space: stored?.space, fields: index?.fields, reverse: range.reverse }
+    const changedIn = index && stored?.indexes.find((each) => hasFields(each, index))?.changedIn
+    const order = { space: stored?.space, fields: index?.fields, reverse: range.reverse, changedIn }
     const rest = { ...afterCursor(range, cursor, order), limit: limit + 1 }
     const rows: Entry[] = []
     let last = ''
@@ -96,16 +97,16 @@ class OrderedRows {
     if (declared.key) database.onKeys(declared, { isListed: true })
   }
 
-  #select(options: Options, decodesAhead = false): Selection {
+  #select(options: Options, use?: 'entries' | 'decoded rows'): Selection {
     const rows = this.#rows
     const index = this.#index && rows.indexOf(this.#index)
     const space = this.#index ? index?.space : rows.space
-    const admits = index && rows.verifierOf(index)
+    const admits = index && rows.verifierOf(index, use !== 'entries')
     return {
       ...this.#rules.parse(options, space),
       space,
       admits,
-      version: decodesAhead ? rows.declared.version : undefined,
+      version: use === 'decoded rows' ? rows.declared.version : undefined,
     }
   }
 
@@ -119,7 +120,7 @@ class OrderedRows {
     const ofEntry = index && ((entry: ByteString) => itemOf(entry.slice(endOfValues(index, entry))))
     return iterate(
       this.#rows.database,
-      this.#select(options, needsRows && !index),
+      this.#select(options, needsRows && !index ? 'decoded rows' : undefined),
       ofEntry ?? itemOf,
     )
   }

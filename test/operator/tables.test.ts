@@ -4,6 +4,7 @@
 import { OperatorClient, serveOperator } from 'hotpair/operator'
 import { table } from 'hotpair/service'
 import t from 'tap'
+import { z } from 'zod'
 import { statusText } from '#lib/cli/commands/status.js'
 import { judge } from '#lib/health/verdict.js'
 import { printableData } from '#lib/util/printable.js'
@@ -74,6 +75,26 @@ t.test('tables appear in the status and the metrics, whatever their names', asyn
   t.equal(size(), 2)
   await server.close()
   t.same([size(), server.member.status().service.database], [undefined, undefined])
+})
+
+t.test('the warnings of a new expires and a new default outlast the handover', async (t) => {
+  for (const [options, message] of [
+    [{ expires: { field: 'group' } }, /3 rows of table "rows": the new expires has deleted/],
+    [{ row: z.looseObject({ isNew: z.boolean().default(false) }) }, /3 rows .* raise the version/],
+  ]) {
+    const { primary, standby, restart } = await openFilled(t, 3)
+    const next = await restart(standby, withRows(options))
+    await untilRehearsed(next)
+    await restart(primary, withRows(options))
+    await on(next).write(() => {})
+    await untilKinds(next, 'rehearsal-warning')
+    t.match(
+      next.member.status().problems.find(({ kind }) => kind === 'rehearsal-warning'),
+      { message },
+    )
+    await (await operatorOf(t, next)).acceptRehearsal({})
+    await untilKinds(next, '')
+  }
 })
 
 t.test('older code gets the primary role only if nothing better is left', async (t) => {

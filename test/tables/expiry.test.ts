@@ -2,7 +2,19 @@
 
 import { table } from 'hotpair/service'
 import t from 'tap'
-import { codeOf, faultsOf, fill, scripted, simulate, withRows } from './support.js'
+import { z } from 'zod'
+import { HeapRowStore } from '#lib/tables/heap-store.js'
+import {
+  codeOf,
+  faultsOf,
+  fill,
+  filled,
+  importTo,
+  open,
+  scripted,
+  simulate,
+  withRows,
+} from './support.js'
 
 const note = ({ log }, [key, row], ctx) =>
   void log.update(key, (all) => [...all, ctx.now - row.until], [])
@@ -64,6 +76,85 @@ t.test('a failed row stays and is tried again, while the others expire', async (
   )
   isBroken = false
   await pair.until(() => sizeOf(pair) === 0)
+})
+
+t.test('many failing rows hold up no other row', async (t) => {
+  const onExpire = (_tables, [key]) => {
+    if (typeof key === 'number') throw new Error('its show is gone')
+  }
+  const { pair, write, read } = await simulate(expiring(onExpire))
+  await write(fillDue(3_000))
+  for (const waitMs of [0, 1_100]) {
+    await pair.advance(waitMs)
+    await write(({ rows }, { now }) => [
+      rows.set('later', { until: now + 1 }),
+      rows.set('now', { until: 0 }),
+    ])
+    await pair.advance(300)
+    t.strictSame(await read(({ rows }) => [rows.size, rows.has('later'), rows.has('now')]), [
+      3_000,
+      false,
+      false,
+    ])
+  }
+})
+
+t.test('a row stays until both pair time and the wall clock have passed its time', async (t) => {
+  for (const stepMs of [-2_000, 2_000]) {
+    const { pair, write } = await simulate(expiring())
+    await write(fillDue(1, 1_000))
+    pair.clock.wallAtStart += stepMs
+    await pair.advance(Math.max(0, -stepMs) + 900)
+    t.equal(sizeOf(pair), 1)
+    await pair.advance(400)
+    t.equal(sizeOf(pair), 0)
+  }
+})
+
+t.test('a time in seconds, and 1970 made from nothing, are refused', async (t) => {
+  const expires = { field: 'until' }
+  const row = z.object({ until: z.coerce.date().optional() })
+  const checked = open(new HeapRowStore(), { row, expires })
+  const set = ({ write }, until) => write(({ rows }) => rows.set(1, { until }))
+  for (const until of [1_800_000_000, new Date(1_800_000_000), null, false])
+    t.throws(() => set(checked, until), codeOf('TABLE_KEY'), String(until))
+  t.throws(() => set(open(new HeapRowStore(), { expires }), 1_800_000_000), codeOf('TABLE_KEY'))
+  t.throws(() => importTo(checked, ['{"key":1,"row":{"until":null}}']), codeOf('TABLE_KEY'))
+  for (const until of [0, 1, new Date(0), '2000-01-01', undefined])
+    t.doesNotThrow(() => set(checked, until), String(until))
+  const migrated = { row, expires, version: 2, migrate: (old) => old }
+  t.equal(
+    open(
+      filled({}, () => ({ until: null })),
+      migrated,
+    ).rehearse().state,
+    'failed',
+  )
+})
+
+t.test('the rehearsal tries a new expires on the stored times', async (t) => {
+  const indexes = { until: ['until'] }
+  const expires = { field: 'until' }
+  for (const until of ['2027-01-01', 1_800_000_000]) {
+    const findingOf = (store, options, code) =>
+      open(store, options, { code }).rehearse().findings[0]
+    const storeWith = (options) => filled(options, () => ({ until }))
+    const checked = { row: z.any(), indexes, expires }
+    t.match(findingOf(storeWith({}), { expires }, 'next'), { isFailure: false, rows: 1_000 })
+    t.match(findingOf(storeWith({}), checked, 'next'), { isFailure: true })
+    const store = storeWith({ indexes })
+    t.match(findingOf(store, checked, 'next'), { isFailure: true }, 'with an index of its own')
+    t.match(findingOf(store, checked, 'later'), { isFailure: false }, 'once it has served')
+  }
+})
+
+t.test('stored times in seconds do not expire', async (t) => {
+  const { pair, write, read, install, switchover } = await simulate(withRows())
+  await write(fill(3, (key) => ({ until: [1_800_000_000, 0, new Date(1_800_000_000)][key] })))
+  await install(expiring())
+  await switchover()
+  await pair.advance(1_000)
+  t.strictSame(await read(keys), [0, 2])
 })
 
 t.test('its effects run once, and leave room for those of commands', async (t) => {

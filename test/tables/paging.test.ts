@@ -85,3 +85,35 @@ t.test('a cursor outlasts its row and a failover, and live pages and counts foll
   await write(({ rows }) => rows.set(50, { group: 0 }))
   t.strictSame(await next(), [[4, true], 6])
 })
+
+t.test('a cursor is refused after a rewrite of its index, and only then', async (t) => {
+  const indexes = { group: ['group'], n: ['n'] }
+  const store = filled({ indexes }, (n) => ({ n, group: n % 7 }))
+  const pageOf = ({ rows }, name, cursor?) => (name ? rows.by(name) : rows).page({ cursor })
+  const first = open(store, { indexes })
+  const [ofGroup, ofN, ofKeys] = ['group', 'n', ''].map((name) => pageOf(first, name).cursor)
+  const next = open(store, { indexes, version: 2, migrate: (row) => ({ ...row, n: `${row.n}` }) })
+  next.finish()
+  t.throws(() => pageOf(next, 'n', ofN), codeOf('TABLE_KEY'))
+  for (const [name, cursor] of [
+    ['group', ofGroup],
+    ['', ofKeys],
+    ['n', pageOf(next, 'n').cursor],
+  ])
+    t.equal(pageOf(next, name, cursor).rows.length, 100)
+})
+
+t.test('count converts no row for an index that a rewrite leaves alone', async (t) => {
+  let runs = 0
+  const migrate = (row) => {
+    runs += 1
+    return { ...row, isNew: false }
+  }
+  const { rows, rehearse } = open(
+    filled(options, (n) => ({ group: n % 2 })),
+    { ...options, version: 2, migrate },
+  )
+  rehearse()
+  runs = 0
+  t.strictSame([rows.by('group').count({ prefix: [1] }), runs], [500, 0])
+})

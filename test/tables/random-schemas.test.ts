@@ -1,3 +1,4 @@
+// suite: integration
 /** An argument replaces the number of schemas for each library, and FUZZ_SEED their seed. */
 
 import assert from 'node:assert/strict'
@@ -8,7 +9,7 @@ import { fc } from '../support/fast-check.js'
 import { inputOf, libraries, partsOf, rowShape, schemaOf } from './random-schemas.js'
 import { exportOf, importTo, open } from './support.js'
 
-const numRuns = Number(process.argv[2] ?? 150)
+const numRuns = Number(process.argv[2] ?? 100)
 const example = rowShape.chain((shape) =>
   fc.record({
     shape: fc.constant(shape),

@@ -300,7 +300,11 @@ t.test('the schema runs a fixed number of times, however many values are kept', 
   const runsFor = (length) => {
     let runs = 0
     const item = z.object({ price: cents, isOn: z.stringbool() })
-    const row = z.preprocess((value) => ((runs += 1), value), z.array(item))
+    const counted = (value) => {
+      runs += 1
+      return value
+    }
+    const row = z.preprocess(counted, z.array(item))
     const items = Array.from({ length }, (_, id) => ({ price: id + 1, isOn: true, tag: `${id}` }))
     const { write } = withRow(z.any(), items).deploy({ row })
     runs = 0

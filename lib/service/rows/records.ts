@@ -44,7 +44,8 @@ export class RecordReader {
     const { key, row, input } = columns
       ? this.#ofCells(columns, record.split(separator))
       : this.#ofLine(record)
-    if (rows.declared.expires) rows.conversion.checkExpiry(row, { key, before: rows.find(key) })
+    if (rows.declared.expires)
+      rows.conversion.checkExpiry(row, { key, before: rows.find(key), input })
     return { key, row, input, value: rows.conversion.encode(row) }
   }
 

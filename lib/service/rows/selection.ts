@@ -68,7 +68,12 @@ export class RowSelection {
       this.#rows = new TableRows(database, declared)
     const index = table && by !== undefined ? this.#findIndex(table, by) : undefined
     this.#index = index
-    this.#order = { space: table?.space, fields: index?.fields, reverse }
+    this.#order = {
+      space: table?.space,
+      fields: index?.fields,
+      reverse,
+      changedIn: index?.changedIn,
+    }
     const range = table && rangeOf(query, { database, index, space: (index ?? table).space })
     this.#range = range && afterCursor(range, query.cursor, this.#order)
   }

@@ -26,7 +26,7 @@ const gatherMs = 10
 /** A batch grows until it takes about this long. */
 const batchMs = 2
 const maxBatchRows = 1_024
-/** After a batch that has deleted nothing. */
+/** After a batch that has not run, or a batch of retries that have all failed. */
 const restMs = 100
 const firstRetryMs = 1_000
 const maxRetryMs = 60_000
@@ -48,10 +48,17 @@ interface ExpiringTable {
   startsEffects: boolean
   /** The table's size when more rows became due than fit a batch, until none is left. */
   sizeAtBacklog?: number | undefined
-  /** Until a retry has found no failure. `retryAt` is infinite during that retry. */
-  failure?:
-    | { readonly text: string; readonly delayMs: number; readonly retryAt: number }
-    | undefined
+  /** Until a retry has found no failure. */
+  failure?: Failure | undefined
+}
+
+interface Failure {
+  text: string
+  delayMs: number
+  /** When the next retry begins, or the running one may continue. */
+  retryAt: number
+  /** Set during a retry. */
+  retry: { hasFailed: boolean; wasLast: boolean } | undefined
 }
 
 export class ExpiryDriver {
@@ -77,7 +84,7 @@ export class ExpiryDriver {
     if (role !== 'primary' && (role !== 'standby' || peerNames === undefined)) return {}
     for (const { expiry, failure } of this.#tables) {
       if (failure && role === 'primary') return { 'expiry-overdue': failure.text }
-      const count = expiry.countBefore(this.#pairTime - overdueMs)
+      const count = expiry.countBefore(this.#time - overdueMs)
       if (count === 0) continue
       const rows = `rows of ${expiry.rows.label} (${count} of ${expiry.rows.size})`
       const text =
@@ -91,8 +98,7 @@ export class ExpiryDriver {
 
   /** When the next row expires or is tried again. A simulation must not skip that time. */
   get dueAt(): number {
-    const retries = this.#known.map(({ failure }) => failure?.retryAt ?? Infinity)
-    return this.#isActive ? Math.min(this.#searchAt, ...retries) : Infinity
+    return this.#isActive ? this.#searchAt : Infinity
   }
 
   /** Call after each change of the role or the rows, and periodically. It may be called in a frame. */
@@ -109,9 +115,13 @@ export class ExpiryDriver {
     return !this.#isClosed && this.#parts.member.role === 'primary'
   }
 
-  get #pairTime(): number {
+  /** A row is due once both pair time and the wall clock have passed its time. */
+  get #time(): number {
     const { member, clock } = this.#parts
-    return member.server.reads?.pairTime(clock.now()) ?? clock.wall()
+    return Math.min(
+      member.server.reads?.pairTime(clock.now()) ?? Infinity,
+      Math.floor(clock.wall()),
+    )
   }
 
   get #tables(): readonly ExpiringTable[] {
@@ -143,7 +153,7 @@ export class ExpiryDriver {
   readonly #search = outsideRequests((): void => {
     this.#isBusy = false
     if (!this.#isActive) return
-    const [now, time] = [this.#parts.clock.now(), this.#pairTime]
+    const [now, time] = [this.#parts.clock.now(), this.#time]
     let waitMs = Infinity
     for (const table of this.#tables) {
       const { expiry, batchRows, restsUntil, startsEffects } = table
@@ -151,65 +161,110 @@ export class ExpiryDriver {
         waitMs = Math.min(waitMs, restMs)
         continue
       }
+      if (expiry.isReady) this.#reportNewExpiry(table, time)
       const due = expiry.next(batchRows, time)
-      if (due.length < batchRows && rewindIfDue(table, now)) return this.#search()
-      if (due.length > 0) return this.#submit(table, due)
-      if (table.failure?.retryAt === Infinity) table.failure = undefined
-      waitMs = Math.min(waitMs, (expiry.next(1)[0]?.time ?? Infinity) + 1 - time)
+      const retries = retriesOf(table, now)
+      const retry = table.failure?.retry
+      // They take turns, so that neither holds up the other.
+      const isRetry = retries.length > 0 && (due.length === 0 || !retry?.wasLast)
+      if (retry) retry.wasLast = isRetry
+      if (isRetry || due.length > 0) return this.#submit(table, isRetry ? retries : due, isRetry)
+      const nextTime = expiry.next(1)[0]?.time ?? Infinity
+      waitMs = Math.min(waitMs, nextTime + 1 - time, (table.failure?.retryAt ?? Infinity) - now)
     }
     this.#searchAt = now + waitMs
     this.#schedule(waitMs)
   })
 
-  #submit(table: ExpiringTable, due: readonly DueRow[]): void {
+  /** The standby's warning would otherwise go with the rows. */
+  #reportNewExpiry({ expiry }: ExpiringTable, time: number): void {
+    const { database, declared } = expiry.rows
+    database.rehearsal.onExpiryBegun(declared, () => expiry.countBefore(time - overdueMs))
+  }
+
+  #submit(table: ExpiringTable, due: readonly DueRow[], isRetry: boolean): void {
+    const { clock, limits, background } = this.#parts
     const { size } = table.expiry.rows
     const hasMore = due.length === table.batchRows
     const hasGrown = size > (table.sizeAtBacklog ?? size)
-    table.sizeAtBacklog = hasMore ? (table.sizeAtBacklog ?? size) : undefined
+    if (!isRetry) table.sizeAtBacklog = hasMore ? (table.sizeAtBacklog ?? size) : undefined
     this.#isBusy = true
     this.#known = [...this.#known.filter((each) => each !== table), table]
-    this.#session.submit(callsFor(table, due), (results) => {
-      const { clock, limits } = this.#parts
+    this.#session.submit(callsFor(table, due, clock), (results) => {
       const { replies, tookMs } = results
       const fitting = replies.length < due.length ? due.length / 2 : (due.length * batchMs) / tookMs
       const most = table.startsEffects ? Math.min(maxBatchRows, limits.effects / 8) : maxBatchRows
       table.batchRows = Math.ceil(Math.min(2 * table.batchRows, fitting, most))
-      if (replies.every(isFailure)) table.restsUntil = clock.now() + restMs
-      if (this.#isActive && replies.some(isFailure)) this.#onFailures(table, due, results)
+      if (this.#hasRun(results)) this.#onResults(table, { due, isRetry }, results)
+      else table.restsUntil = clock.now() + restMs
       if (!hasMore) this.#schedule(gatherMs)
       // Calls that add rows faster than a resting expiry deletes them would fill the tables.
-      else if (hasGrown) clock.nextTurn(this.#search)
-      else this.#parts.background.after(tookMs, this.#search)
+      else if (hasGrown && !isRetry) clock.nextTurn(this.#search)
+      else background.after(tookMs, this.#search)
     })
   }
 
-  /** The rows stay, and the later ones go on expiring. */
-  #onFailures(table: ExpiringTable, due: readonly DueRow[], { replies, faults }: OwnResults): void {
+  /** Another primary does not know the batch's command. */
+  #hasRun({ replies }: OwnResults): boolean {
+    const [first] = replies
+    if (first === undefined || !this.#isActive) return false
+    return (
+      !isFailure(first) ||
+      readFailure(this.#parts.codec, first).code !== 'ERR_HOTPAIR_UNKNOWN_COMMAND'
+    )
+  }
+
+  /** The failed rows stay, and the others go on expiring. */
+  #onResults(
+    table: ExpiringTable,
+    { due, isRetry }: { readonly due: readonly DueRow[]; readonly isRetry: boolean },
+    { replies, faults }: OwnResults,
+  ): void {
     const { member, clock, codec } = this.#parts
     const { expiry, failure } = table
+    const last = due[replies.length - 1]
+    if (isRetry && last) expiry.onRetried(last)
     const failed = due.filter((_, at) => isFailure(replies[at] ?? ''))
+    if (failed[0] === undefined) return
+    for (const row of failed) expiry.onFailed(row)
+    if (failure && isRetry && failed.length === replies.length)
+      failure.retryAt = clock.now() + restMs
+    if (failure && (failure.retry?.hasFailed ?? true)) return
     const { code, message } = readFailure(codec, replies.find(isFailure) ?? '')
-    // Another primary has got the batch.
-    if (code === 'ERR_HOTPAIR_UNKNOWN_COMMAND') return
-    for (const row of failed) expiry.skip(row)
-    if (failure && failure.retryAt !== Infinity) return
-    const key = describeKey(decodeKey(failed[0]?.key ?? ''))
+    const key = describeKey(decodeKey(failed[0].key))
     const text = `the row ${key} of ${expiry.rows.label} stays, because its expiry has failed: ${message}`
-    const delayMs = failure ? Math.min(maxRetryMs, 2 * failure.delayMs) : firstRetryMs
-    table.failure = { text, delayMs, retryAt: clock.now() + delayMs }
+    table.failure ??= {
+      text,
+      delayMs: firstRetryMs,
+      retryAt: clock.now() + firstRetryMs,
+      retry: undefined,
+    }
+    table.failure.text = text
+    if (table.failure.retry) table.failure.retry.hasFailed = true
     if (this.#reported.admits(`${code} ${expiry.rows.label}`, clock.now()))
       member.report(new PairError(code, text, { cause: faults[0]?.cause }))
   }
 }
 
-function rewindIfDue(table: ExpiringTable, now: number): boolean {
-  if (table.failure === undefined || now < table.failure.retryAt) return false
-  table.failure = { ...table.failure, retryAt: Infinity }
-  table.expiry.rewind()
-  return true
+/** The next failed rows that may be tried again now. It also begins and ends each retry. */
+function retriesOf(table: ExpiringTable, now: number): readonly DueRow[] {
+  const { expiry, failure, batchRows } = table
+  if (failure === undefined || now < failure.retryAt) return []
+  if (failure.retry === undefined) expiry.beginRetry()
+  failure.retry ??= { hasFailed: false, wasLast: false }
+  const rows = expiry.nextRetries(batchRows)
+  if (rows.length > 0) return rows
+  if (failure.retry.hasFailed) {
+    const delayMs = Math.min(maxRetryMs, 2 * failure.delayMs)
+    table.failure = { ...failure, delayMs, retryAt: now + delayMs, retry: undefined }
+  } else {
+    table.failure = undefined
+    expiry.forgetFailures()
+  }
+  return []
 }
 
-function callsFor(table: ExpiringTable, due: readonly DueRow[]): OwnCall[] {
+function callsFor(table: ExpiringTable, due: readonly DueRow[], clock: ClockPort): OwnCall[] {
   const { expiry } = table
   const { name, expires } = expiry.rows.declared
   const identity = { kind: 'onExpire', name, input: '' } as const
@@ -229,7 +284,11 @@ function callsFor(table: ExpiringTable, due: readonly DueRow[]): OwnCall[] {
       identity,
       database: expiry.rows.database,
       run: (tables, _args, ctx) =>
-        expiry.expire(row, tables, expires?.onExpire ? watched(ctx) : ctx),
+        expiry.expire(row, {
+          tables,
+          ctx: expires?.onExpire ? watched(ctx) : ctx,
+          wall: clock.wall(),
+        }),
     },
   }))
 }

@@ -146,13 +146,15 @@ function rehearsalProblems({ rehearsal }: Database, role: string): ProblemMessag
     return { 'rehearsal-running': 'the changed tables are being rehearsed on its rows' }
   // The other findings show as problems of their own once the change serves.
   const isShown = isDue || (first?.isFailure && first.kind === 'schema')
-  return found && isShown ? { 'rehearsal-warning': `the rehearsal has found: ${found}` } : {}
+  if (found && isShown) return { 'rehearsal-warning': `the rehearsal has found: ${found}` }
+  const lasting = rehearsal.lastingFinding
+  if (lasting === undefined) return {}
+  const text = `${describeFinding(lasting)} ('hotpair rehearsal --accept' ends this warning)`
+  return { 'rehearsal-warning': `the rehearsal has found: ${text}` }
 }
 
 export function describeFinding({ table, rows, keys, message }: RehearsalFinding): string {
-  const place =
-    table === undefined
-      ? ''
-      : `${rows} rows of ${labelOf({ name: table })}, first ${keys.slice(0, 3).join(', ')}: `
+  const first = keys.length > 0 ? `, first ${keys.slice(0, 3).join(', ')}` : ''
+  const place = table === undefined ? '' : `${rows} rows of ${labelOf({ name: table })}${first}: `
   return `${rows === 1 ? place.replace(' rows ', ' row ') : place}${message}`
 }
