@@ -3,10 +3,11 @@
  * `compatibility: '0.4'`, so an entry that lacks it is a default of 0.5.0 which that option undoes.
  */
 
+import { isDeepStrictEqual } from 'node:util'
 import { copyOfRow } from '#lib/tables/initial-row.js'
 import { encodeField } from '#lib/tables/keys.js'
 import { attempt } from '#lib/util/attempt.js'
-import { show } from './service.js'
+import { schemas, show } from './service.js'
 
 const unreadable = 'ERR_HOTPAIR_MIGRATE'
 const outdated = 'ERR_HOTPAIR_TABLE_VERSION'
@@ -39,8 +40,69 @@ const hasKept = ({ history }, types) =>
     ({ step, runs }) => types.includes(step.type) && [...runs.values()].some(isUnreadable),
   )
 
+/** The rows of a table before and after the step. */
+const storedRowsOf = (shown, table) => rowsOf({ shown, ours: { table } }).map(([, row]) => row)
+/** Whether the schema refuses a row, or gives one of its values another. */
+function changesValues(schema, row): boolean {
+  const { success, data } = schema.safeParse(row)
+  const isChanged = (field) => field in data && !isDeepStrictEqual(data[field], row[field])
+  return !success || Object.keys(row).some(isChanged)
+}
+const isWrite = (run) => ['set', 'update'].includes(run?.method)
+const repeats = (schema) => [schemas.doubling, schemas.parsing].includes(schema)
+const changesKey = (run) =>
+  run?.declared?.key &&
+  !run.index &&
+  run.declared.key.safeParse(run.args?.[0]).data !== run.args?.[0]
+const hasDeclared = ({ history }, holds) =>
+  history.some(({ definition }) => Object.values(definition.tables ?? {}).some(holds))
+
 export const accepted = [
   // What 0.5.0 got wrong. The comparison with 0.4.0 checks the new result.
+  {
+    against: ['0.5.0'],
+    reason: 'a write converted a stored value again, or refused it',
+    matches: ({ shown }) =>
+      [...shown.runs.values()].some(
+        (run) =>
+          isWrite(run) &&
+          run.declared?.row &&
+          storedRowsOf(shown, run.table).some(
+            (row) => row instanceof Object && changesValues(run.declared.row, row),
+          ),
+      ),
+  },
+  {
+    against: ['0.5.0'],
+    reason: 'migrate converted a stored value again, or refused it',
+    matches: (facts) => hasDeclared(facts, ({ row, version }) => version > 1 && repeats(row)),
+  },
+  {
+    against: ['0.5.0'],
+    reason: 'a field that the other branch of a union knows came back',
+    matches: ({ table, ours, shown }) =>
+      shown.definition.tables?.[table ?? ours?.table]?.row === schemas.union &&
+      storedRowsOf(shown, table ?? ours.table).some((row) => row?.y === 2 && !('x' in row)),
+  },
+  {
+    against: ['0.5.0'],
+    reason: 'get, has and delete missed the row that set had stored under the same argument',
+    matches: ({ ours }) => ['get', 'has', 'delete'].includes(ours?.method) && changesKey(ours),
+  },
+  {
+    against: ['0.5.0'],
+    reason: 'a cursor did not name the version of a rewritten index',
+    matches: ({ theirs, ours }) =>
+      ours?.method === 'page' &&
+      ours.index &&
+      ours.declared.version > 1 &&
+      isDeepStrictEqual(ours.value?.rows, theirs?.value?.rows ?? null),
+  },
+  {
+    against: ['0.5.0'],
+    reason: 'count read the rows of an index, and failed for an unreadable one',
+    matches: ({ theirs, ours }) => ours?.method === 'count' && ours.index && isUnreadable(theirs),
+  },
   {
     against: ['0.5.0'],
     reason: 'a unique index looks for a row that stores null',

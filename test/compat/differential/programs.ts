@@ -186,3 +186,26 @@ export const program = record({
   ...rest,
   steps: [...steps, ...phases.flatMap((each) => [each.turn, ...each.steps])].slice(0, maxSteps),
 }))
+
+export const schemaNames = [
+  ...['loose', 'stripping', 'coercing', 'normalizing', 'default', 'computing', 'union'],
+  ...['doubling', 'parsing'],
+]
+const schemas = record({ schema: constantFrom(...schemaNames), hasKeySchema: seldom(4) })
+
+/** All tables are checked, with schemas that may change at each deployment. */
+export const checkedProgram = tuple(program, list(schemas, 8, 8)).map(([given, drawn]) => {
+  let count = 0
+  const withSchemas = ({ tables, ...rest }) => {
+    count += 1
+    // Two deployments in a row have the same schemas.
+    const first = 3 * (count >> 1)
+    return { ...rest, tables: tables.map((each, at) => ({ ...each, ...drawn[(first + at) % 8] })) }
+  }
+  return {
+    ...{ ...given, state: 'tables', isRecent: true, code: withSchemas(given.code) },
+    steps: given.steps.map((step) =>
+      step.code ? { ...step, code: withSchemas(step.code) } : step,
+    ),
+  }
+})

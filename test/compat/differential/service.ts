@@ -12,6 +12,22 @@ const nameOf = (error) => error?.code ?? error?.name
 const manyRows = 300
 const recentMethods = ['count', 'page']
 const checked = z.looseObject({ x: z.union([z.number(), z.string()]).nullish() })
+const withX = (x) => z.looseObject({ x: x.nullish() })
+export const schemas = {
+  loose: checked,
+  stripping: z.object({ x: z.any().optional() }),
+  coercing: withX(z.coerce.string()),
+  normalizing: withX(z.union([z.number(), z.string().toUpperCase()])),
+  default: z.looseObject({ y: z.any().default('none') }),
+  computing: checked.transform((row) => ({ ...row, hasX: row.x !== undefined })),
+  union: z.union([
+    z.object({ y: z.literal(2) }),
+    z.object({ x: z.any().optional(), y: z.any().optional() }),
+  ]),
+  doubling: withX(z.number().transform((x) => 2 * x)),
+  parsing: withX(z.string().transform((x) => x.length)),
+}
+const keySchema = z.union([z.number(), z.string().toUpperCase()])
 const migrations = {
   defaults: (row) => ({ y: 'a', ...row }),
   'by version': (row, from, key) => ({ ...row, from, key }),
@@ -98,7 +114,7 @@ export class Services {
     }
   }
 
-  #declare({ name, indexes, raise, migrate, isChecked }, renamed) {
+  #declare({ name, indexes, raise, migrate, isChecked, schema, hasKeySchema }, renamed) {
     const known = [name, ...Object.keys(renamed).filter((former) => renamed[former] === name)]
     const version = Math.max(...known.map((each) => this.#versions.get(each) ?? 1)) + raise
     this.#versions.set(name, version)
@@ -106,6 +122,8 @@ export class Services {
       indexes: Object.fromEntries(indexes.map((index) => [index.fields.join(''), index])),
       ...(version > 1 && { version, migrate: migrations[migrate] }),
       ...(isChecked && this.#program.isRecent && { row: checked }),
+      ...(schema && { row: schemas[schema] }),
+      ...(hasKeySchema && { key: keySchema }),
     }
   }
 
@@ -138,6 +156,7 @@ export class Services {
     const table = (at) => {
       const names = Object.keys(declared)
       run.table = names[at % names.length]
+      run.declared = declared[run.table]
       return from[run.table]
     }
     const index = (at, which) => {

@@ -7,7 +7,7 @@
 import t from 'tap'
 import { skip } from '../../process/former.js'
 import { assertNoDifference, Comparison } from './compare.js'
-import { program as anyProgram } from './programs.js'
+import { program as anyProgram, checkedProgram } from './programs.js'
 import { load, Runner } from './runner.js'
 import { runEffect } from './service.js'
 
@@ -40,27 +40,33 @@ async function simulate({ simulateService }, service) {
 }
 
 t.setTimeout(3_600_000)
-t.test('generated programs behave as on the releases', { skip }, async (t) => {
-  const builds = { now: await load(), '0.4.0': await load('0.4.0'), '0.5.0': await load('0.5.0') }
-  await assertNoDifference(t, anyProgram, numRuns, async (program, count) => {
-    const start = async (build, options?) => {
-      const runner = new Runner(program, options)
-      runner.host = await simulate(builds[build], runner.deployed[0])
-      return runner
+async function compare(builds, program, count) {
+  const start = async (build, options?) => {
+    const runner = new Runner(program, options)
+    runner.host = await simulate(builds[build], runner.deployed[0])
+    return runner
+  }
+  const now = await start('now')
+  const pairs = [[new Comparison('0.5.0'), await start('0.5.0'), now]]
+  if (!program.isRecent) {
+    const former = await start('0.4.0')
+    pairs.push([new Comparison('0.4.0'), former, now])
+    pairs.push([new Comparison('0.4.0+'), former, await start('now', { compatibility: '0.4' })])
+  }
+  for (const [at, step] of program.steps.entries()) {
+    const shown = new Map()
+    for (const [comparison, ...runners] of pairs.filter(([{ isOver }]) => !isOver)) {
+      for (const each of runners) if (!shown.has(each)) shown.set(each, await each.step(step, at))
+      count(comparison.check(step, ...runners.map((each) => shown.get(each))))
     }
-    const now = await start('now')
-    const pairs = [[new Comparison('0.5.0'), await start('0.5.0'), now]]
-    if (!program.isRecent) {
-      const former = await start('0.4.0')
-      pairs.push([new Comparison('0.4.0'), former, now])
-      pairs.push([new Comparison('0.4.0+'), former, await start('now', { compatibility: '0.4' })])
-    }
-    for (const [at, step] of program.steps.entries()) {
-      const shown = new Map()
-      for (const [comparison, ...runners] of pairs.filter(([{ isOver }]) => !isOver)) {
-        for (const each of runners) if (!shown.has(each)) shown.set(each, await each.step(step, at))
-        count(comparison.check(step, ...runners.map((each) => shown.get(each))))
-      }
-    }
+  }
+}
+
+for (const [name, programs] of Object.entries({ programs: anyProgram, schemas: checkedProgram })) {
+  t.test(`generated ${name} behave as on the releases`, { skip }, async (t) => {
+    const builds = { now: await load(), '0.4.0': await load('0.4.0'), '0.5.0': await load('0.5.0') }
+    await assertNoDifference(t, programs, numRuns, (program, count) =>
+      compare(builds, program, count),
+    )
   })
-})
+}
