@@ -8,9 +8,8 @@ import { type ErrorCode, isPairError, PairError } from '../../api/errors.js'
 import { maxNameLength } from '../../calls/messages.js'
 import { defaultTimeoutMs } from '../../client/options.js'
 import type { ClockPort } from '../../ports/clock.js'
-import { millis } from '../../util/branded.js'
 import { RepeatFilter } from '../../util/repeat-filter.js'
-import { isThenable } from '../../util/thenable.js'
+import { HookRuns, hookDeadlineMs, type Question, undecided } from './hook-runs.js'
 import { isExpiredJwt } from './token-throttle.js'
 
 /**
@@ -33,7 +32,8 @@ export function tryAgain(cause?: unknown): PairError {
   return new PairError('ERR_HOTPAIR_TRY_AGAIN', 'access cannot be checked now', { cause })
 }
 
-export const undecided: unique symbol = Symbol('undecided')
+export { undecided }
+
 type Decision<Value> = Value | typeof undecided
 
 /** These never throw or reject. `timeoutMs` is that of the request. */
@@ -53,8 +53,10 @@ interface HookOptions {
   readonly isStrict: boolean
 }
 
-/** About the time for which a client waits for a new connection. */
-export const hookDeadlineMs = 2_000
+interface Asked<Args> extends Pick<Question, 'key'> {
+  readonly args: Args
+  readonly timeoutMs: number | undefined
+}
 
 /** The message may quote a token. */
 const threw = (cause: unknown) => `threw ${cause instanceof Error ? cause.name : 'a value'}`
@@ -62,6 +64,8 @@ const threw = (cause: unknown) => `threw ${cause instanceof Error ? cause.name :
 export class AccessHooks {
   readonly #options: HookOptions
   readonly #reported = new RepeatFilter()
+  /** Each hook may ask another store. */
+  readonly #runs = new WeakMap<object, HookRuns>()
   readonly #deadlines = new Set<() => void>()
   /** By the last run of `authenticate`. */
   #hasThrown = false
@@ -74,7 +78,11 @@ export class AccessHooks {
   guardAuthenticate(authenticate: Authenticate): TokenCheck {
     return async (token, timeoutMs) => {
       try {
-        const caller: unknown = await this.ask('authenticate', () => authenticate(token), timeoutMs)
+        const caller = await this.ask('authenticate', authenticate, {
+          args: [token],
+          key: token,
+          timeoutMs,
+        })
         this.#hasThrown = false
         if (!caller) return undefined
         if (caller === undecided) return undecided
@@ -97,7 +105,13 @@ export class AccessHooks {
   guardCanWatch(canWatch: CanWatch): TopicCheck {
     return async (topic, viewer, timeoutMs) => {
       try {
-        const verdict = await this.ask('canWatch', () => canWatch(topic, viewer), timeoutMs)
+        // Anything in a request may decide.
+        const key = viewer.request ? undefined : JSON.stringify([topic, viewer.caller])
+        const verdict = await this.ask('canWatch', canWatch, {
+          args: [topic, viewer],
+          key,
+          timeoutMs,
+        })
         if (verdict === true || verdict === undecided) return verdict
         if (verdict) this.#refuse('canWatch must return true or false')
       } catch (cause) {
@@ -108,16 +122,17 @@ export class AccessHooks {
   }
 
   /** Rejects with what `hook` throws, unless that means "try again". */
-  async ask<Value>(
+  async ask<Args extends unknown[]>(
     name: string,
-    hook: () => Value | Promise<Value>,
-    timeoutMs: number = defaultTimeoutMs,
-  ): Promise<Decision<Value>> {
-    const { isStrict } = this.#options
+    hook: (...args: Args) => unknown,
+    { args, key, timeoutMs = defaultTimeoutMs }: Asked<Args>,
+  ): Promise<unknown> {
+    const { isStrict, clock } = this.#options
+    const runs = this.#runs.get(hook) ?? new HookRuns(clock, this.#deadlines)
+    this.#runs.set(hook, runs)
     try {
-      const returned = hook()
       const ms = isStrict ? Math.min(hookDeadlineMs, timeoutMs) : timeoutMs
-      const value = await (isThenable(returned) ? this.#within(ms, returned) : returned)
+      const value = await runs.ask({ hook: () => hook(...args), key, timeoutMs: ms })
       if (value === undecided) return this.#postpone(`${name} did not answer within ${ms} ms`)
       // Returning it can only mean the same.
       if (isTryAgain(value)) throw value
@@ -133,19 +148,6 @@ export class AccessHooks {
   close(): void {
     this.#isClosed = true
     for (const expire of this.#deadlines) expire()
-  }
-
-  #within<Value>(ms: number, pending: Value | Promise<Value>): Promise<Decision<Value>> {
-    return new Promise((resolve, reject) => {
-      const expire = () => {
-        timer.clear()
-        this.#deadlines.delete(expire)
-        resolve(undecided)
-      }
-      const timer = this.#options.clock.setTimer(millis(ms), expire)
-      this.#deadlines.add(expire)
-      void Promise.resolve(pending).then(resolve, reject).then(expire)
-    })
   }
 
   #refuse(reason: string, cause?: unknown): void {

@@ -33,7 +33,6 @@ import {
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import { millis } from '../../util/branded.js'
 import type { Answer, Replied } from '../replicated/machine.js'
-import { hookDeadlineMs } from './access-hooks.js'
 import type { CallCosts } from './call-costs.js'
 import {
   type Admission,
@@ -51,6 +50,7 @@ import type { AnsweredCall, AnswerWaits, Waiter } from './effects/answer-waits.j
 import { PollFilter } from './events/poll-filter.js'
 import type { EventPolls, Subscriber } from './events/polls.js'
 import type { TopicRules } from './events/topic-access.js'
+import { hookDeadlineMs } from './hook-runs.js'
 import { correctRefusals } from './known-keys.js'
 import { LiveRequests, type LiveShared } from './live/live-requests.js'
 import { type Entry, Inbox, type Waited } from './load/inbox.js'

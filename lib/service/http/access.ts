@@ -120,7 +120,7 @@ export async function authenticate(
     throw unauthorized(403, 'other hosts must use HTTPS; set behindTlsProxy if a proxy ends TLS')
   }
   if (caller !== undefined) {
-    const name = await hooks.ask('caller', () => caller(request), timeoutMs)
+    const name = await hooks.ask('caller', caller, { args: [request], timeoutMs })
     if (name === undecided) throw notNow(undecidedText)
     if (typeof name === 'string') return name
     throw unauthorized(401, 'the caller is not authenticated')
