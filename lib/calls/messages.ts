@@ -485,6 +485,9 @@ export function isPending(reply: string): boolean {
   return reply.startsWith(pendingMark)
 }
 
+/** The ticket of an effect is hexadecimal. */
+export const longTicketPrefix = 'query '
+
 export function ticketOf(reply: string): string {
   return reply.slice(pendingMark.length)
 }

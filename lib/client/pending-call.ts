@@ -30,6 +30,8 @@ export interface HttpCall {
    * arrival, a backlog would make every query wait that long and run twice, and so never end.
    */
   readonly isNewestFirst: boolean
+  /** Called when the query turns out to be long. Returns the time that it gets beyond its timeout. */
+  readonly onLong?: (() => number) | undefined
 }
 
 /** The options of a call that a member makes for HTTP clients besides their commands and queries. */
@@ -39,7 +41,7 @@ export const forHttp: { readonly [httpCall]: HttpCall } = {
 
 export interface PendingCall extends EncodedCall {
   /** On the monotonic clock. */
-  readonly deadline: number
+  deadline: number
   readonly signal: CallSignal | undefined
   readonly resolve: (result: unknown) => void
   readonly reject: (error: Error) => void

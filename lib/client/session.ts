@@ -22,6 +22,7 @@ import {
   type EncodedCall,
   isFailure,
   isPending,
+  longTicketPrefix,
   maxCallsPerMessage,
   maxSharedMessageBytes,
   maxUtf8Bytes,
@@ -37,7 +38,7 @@ import { type ShedReason, shedErrors } from '../calls/queueing.js'
 import { Gathering } from '../util/gathering.js'
 import { CallWindow } from './call-window.js'
 import type { Endpoints } from './endpoints.js'
-import { underKey } from './options.js'
+import { bareMessage, underKey } from './options.js'
 import { Pacer, type PacerOptions } from './pacer.js'
 import { Parking } from './parking.js'
 import { CallDeadlines, givenUp, type PendingCall } from './pending-call.js'
@@ -104,10 +105,7 @@ export class Session {
     this.#pacer = new Pacer(options, backlog)
     this.#watchdog = new CallDeadlines(options.clock, {
       calls: () => this.#allCalls(),
-      onTimeout: (call) => {
-        const text = `timed out (${this.#describeWait(call)})`
-        this.#fail(call, givenUp(call, 'ERR_HOTPAIR_TIMEOUT', text))
-      },
+      onTimeout: (call) => this.#onTimeout(call),
       onAbort: (call) => this.#abort(call),
     })
   }
@@ -206,15 +204,19 @@ export class Session {
   onReplies(response: Extract<Response, { type: 'replies' }>): void {
     const { session, first, isCheap, replies, waitedMs } = response
     const window = session === readSession ? this.#reads : this.#logged
-    if (session !== window.session) return
+    if (session !== window.session) return this.#endUnwanted(replies)
     let index = first - window.unanswered
     const oldest = window.calls.at(index)
     let rated: string | undefined
     for (const reply of replies) {
       const call = index < 0 ? undefined : window.calls.at(index)
       index += 1
-      if (call === undefined || call.isAnswered) continue
+      if (call === undefined || call.isAnswered) {
+        this.#endUnwanted([reply])
+        continue
+      }
       if (call.stage !== undefined && this.#isLeftOver(call, reply)) {
+        this.#endUnwanted([reply])
         this.#takeBack(index - 1, call)
         continue
       }
@@ -243,6 +245,12 @@ export class Session {
     if (oldest) this.#pacer.onReplies(window, oldest, { count: replies.length, waitedMs })
     if (this.#recalled && this.#logged.calls.length === 0) this.#restoreOrder()
     if (this.#queued.first) this.#scheduleFlush()
+  }
+
+  /** Each copy of a long query starts a run, also if its call has since got another number. */
+  #endUnwanted(replies: readonly string[]): void {
+    for (const ticket of replies.filter(isPending).map(ticketOf))
+      if (ticket.startsWith(longTicketPrefix) && !this.#waiting.has(ticket)) this.#cancel(ticket)
   }
 
   onBlocked({ session, seq, isFull }: Extract<Response, { type: 'blocked' }>): void {
@@ -413,6 +421,17 @@ export class Session {
     this.#fail(call, givenUp(call, code, text))
   }
 
+  #onTimeout(call: PendingCall): void {
+    const { kind, args, sends, ticket, http } = call
+    const error = givenUp(call, 'ERR_HOTPAIR_TIMEOUT', `timed out (${this.#describeWait(call)})`)
+    // A web client repeats a call with any other outcome, and each run would time out too.
+    const isFinal = ticket !== undefined && http?.outlivesAbort
+    // Unlike an answer, a long query is not evicted. It ends with its connection.
+    const mustEnd = kind === callKinds.cancel && sends === 0 && args.startsWith(longTicketPrefix)
+    if (mustEnd && this.#options.endpoints.link && !this.onIdle) this.#cancel(args)
+    this.#fail(call, isFinal ? new CallError(error.code, 'executed', bareMessage(error)) : error)
+  }
+
   #abort(call: PendingCall): void {
     const window = [this.#logged, this.#reads].find((each) => each.hasSent(call))
     if (call.ticket === undefined && !this.#parking.calls.has(call)) this.#pacer.onAborted(call)
@@ -453,6 +472,7 @@ export class Session {
   #wait(call: PendingCall, ticket: string): void {
     if (call.isSettled) return this.#release(call, ticket)
     call.ticket = ticket
+    call.deadline += call.http?.onLong?.() ?? 0
     this.#waiting.set(ticket, (this.#waiting.get(ticket) ?? new Set<PendingCall>()).add(call))
     this.#unsentTickets.push(ticket)
     this.#scheduleFlush()
@@ -466,10 +486,14 @@ export class Session {
     }
   }
 
-  /** The pair counts the callers of an answer, so this is a numbered call, which runs once. */
   #release(call: PendingCall, ticket: string): void {
     const calls = this.#waiting.get(ticket)
     if (calls?.delete(call) && calls.size === 0) this.#waiting.delete(ticket)
+    this.#cancel(ticket)
+  }
+
+  /** The pair counts the callers of an answer, so this is a numbered call, which runs once. */
+  #cancel(ticket: string): void {
     this.add({
       ...{ ...cancelled, args: ticket, caller: undefined },
       deadline: this.#options.clock.now() + releaseTimeoutMs,

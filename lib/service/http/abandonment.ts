@@ -27,6 +27,17 @@ export class Abandonment implements CallSignal {
     this.#listener = undefined
   }
 
+  /** A response that waits behind another one of its connection gets no `close`. */
+  watchSocket(): void {
+    const response = this.#response
+    const { socket } = response.req
+    if (response.socket) return
+    if (socket.destroyed) return this.#onClose()
+    const onClose = () => this.#onClose()
+    socket.once('close', onClose)
+    response.once('socket', () => socket.off('close', onClose))
+  }
+
   #onClose(): void {
     if (this.#response.writableEnded) return
     this.aborted = true

@@ -61,6 +61,8 @@ export interface HttpTarget extends AccessRules, TopicRules {
 type Settings = HttpTarget &
   Required<Pick<HttpOptions, 'timeoutMs' | 'requireKey'>> &
   Routing & {
+    /** Only a `timeoutMs` that was given limits a long query. */
+    readonly longTimeoutMs: number
     /** What each handler can see of its argument, by kind of route and name. */
     readonly visible: Readonly<Record<string, ReadonlyMap<string, Checked>>>
   }
@@ -100,6 +102,7 @@ export function createHttpHandler(target: HttpTarget, options: HttpOptions = {})
   const settings: Settings = {
     ...target,
     ...{ caller, requireKey, prefix, timeoutMs },
+    longTimeoutMs: options.timeoutMs ?? Number.POSITIVE_INFINITY,
     exposed: parseExpose(options.expose, target.service) ?? target.exposed,
     behindTlsProxy: options.behindTlsProxy ?? target.behindTlsProxy,
     lenientArguments: options.lenientArguments ?? target.lenientArguments,
@@ -336,8 +339,10 @@ class Exchange {
       timeoutMs: Math.min(timeoutMs, webCall?.tag.timeoutMs ?? timeoutMs),
       caller,
     }
+    const signal = this.#abandonment()
+    const onLong = isQuery ? this.#onLong(options.timeoutMs, signal) : undefined
     // A computed key or a spread would cost a call into V8's runtime.
-    options[httpCall] = { lane, isNewestFirst, outlivesAbort, signal: this.#abandonment() }
+    options[httpCall] = { lane, isNewestFirst, outlivesAbort, signal, onLong }
     // An `await` here or below would keep the parsed arguments alive.
     const query = () => client.query(name, args?.(), options).then(this.#bodyOf)
     if (isQuery) return webCall ? webCalls.query(webCall, name, query) : query()
@@ -346,6 +351,18 @@ class Exchange {
       throw new Refusal(400, 'a command needs the header Idempotency-Key')
     this.#releaseKeys()
     return client.call(name, args?.(), options).then(this.#bodyOf)
+  }
+
+  /** See `HttpCall.onLong`. A query that starts again gets no more time. */
+  #onLong(timeoutMs: number, abandonment: Abandonment | undefined): () => number {
+    let isExtended = false
+    return () => {
+      if (isExtended) return 0
+      isExtended = true
+      abandonment?.watchSocket()
+      const wantedMs = this.#webCall?.tag.timeoutMs ?? Number.POSITIVE_INFINITY
+      return Math.min(wantedMs, this.#settings.longTimeoutMs) - timeoutMs
+    }
   }
 
   /**

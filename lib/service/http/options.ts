@@ -20,7 +20,7 @@ export interface HttpOptions {
   readonly behindTlsProxy?: boolean
   /** Accepts arguments that are rounded or dropped (docs/WEB.md#calls). Default: the service's. */
   readonly lenientArguments?: boolean
-  /** The time until a call is answered with 503 or 504. Default 30,000. */
+  /** The time until a call is answered with 503 or 504. Default 30,000, and for a long query as long as its caller waits. */
   readonly timeoutMs?: number
   /** The other sites whose pages may use this handler. Default: the service's `origins`. */
   readonly origins?: readonly string[]

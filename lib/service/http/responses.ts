@@ -71,7 +71,8 @@ export function problemOf(
   // The status describes this request, and the outcome all with its idempotency key.
   const attempt = attemptErrorOf(error)
   const wanted = attempt instanceof Refusal ? attempt.status : Reflect.get(cause ?? {}, 'status')
-  const byOutcome = { 'not-executed': 503, unknown: 504, executed: 500 }[attempt.outcome]
+  const executed = code === 'ERR_HOTPAIR_TIMEOUT' ? 504 : 500
+  const byOutcome = { 'not-executed': 503, unknown: 504, executed }[attempt.outcome]
   const isValid = Number.isInteger(wanted) && wanted >= 400 && wanted <= 599
   const status: number = isValid ? wanted : (statuses[code] ?? byOutcome)
   const problem = {
