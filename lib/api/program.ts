@@ -118,7 +118,7 @@ export interface ReadGuard {
   readonly handlers?: HandlerGuard | undefined
   /** Runs a query that cannot change the state, unless it is in quarantine. */
   read(call: NamedCall, run: () => void): 'done' | 'refused' | 'interrupted'
-  /** Names a long query as the running call, or none. Returns `hangAfterMs`. */
+  /** Names a long query as the running call, or none, unless another call is running. Returns `hangAfterMs`. */
   markRead?(call: NamedCall | undefined): number | undefined
   /** Runs a logged query. One that is known to be slow does not count as a hang. */
   runLogged<Result>(call: NamedCall, run: () => Result): Result

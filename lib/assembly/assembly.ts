@@ -248,6 +248,10 @@ export class Assembly<State> implements LoopPort {
     return this.server.agreement.hangAfterMs
   }
 
+  isPeerStalled(): boolean {
+    return this.#unit?.isPeerStalled ?? false
+  }
+
   runHandler<Result>(handler: HandlerRun, mark: CallMark, run: () => Result): Result {
     return this.marks.runHandler(handler, mark, run)
   }

@@ -12,9 +12,12 @@ export class LoopMarks {
   doesPeerReadCalls = false
   #frameNo = 0
   #readCount = 0
+  /** The long query that is marked, or `other` during any other call. */
+  #marked: NamedCall | 'other' | undefined
 
   markFrame(frameNo: number): void {
     this.#frameNo = frameNo
+    this.#marked = undefined
     this.heartbeat?.markFrame(frameNo)
     if (frameNo === 0) this.watchdog?.leave()
   }
@@ -23,15 +26,20 @@ export class LoopMarks {
     this.#enter(call, markOfCall(call, index, this.#frameNo))
   }
 
+  /**
+   * For a long query, whose mark gives way to any other. Marking it again changes nothing, because a new
+   * mark would count as progress in an endless chain of promises.
+   */
   markRead(call: NamedCall | undefined): void {
+    if (this.#marked === call || this.#marked === 'other' || this.#frameNo !== 0) return
     if (call === undefined) return this.#leave()
-    this.#readCount = (this.#readCount + 1) | 0
-    this.#enter(call, markOfRead(call, this.#readCount))
+    this.#enterRead(call)
+    this.#marked = call
   }
 
   /** Returns false if it was interrupted. */
   runRead(call: NamedCall, run: () => void): boolean {
-    this.markRead(call)
+    this.#enterRead(call)
     try {
       if (this.watchdog) return this.watchdog.run(run)
       run()
@@ -50,12 +58,19 @@ export class LoopMarks {
     }
   }
 
+  #enterRead(call: NamedCall): void {
+    this.#readCount = (this.#readCount + 1) | 0
+    this.#enter(call, markOfRead(call, this.#readCount))
+  }
+
   #leave(): void {
+    this.#marked = undefined
     this.heartbeat?.markFrame(this.#frameNo)
     this.watchdog?.leave()
   }
 
   #enter(call: NamedCall | HandlerRun, mark: CallMark): void {
+    this.#marked = 'other'
     if (this.doesPeerReadCalls) this.heartbeat?.markCall(mark)
     this.watchdog?.enter(call, mark)
   }

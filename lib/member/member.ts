@@ -170,6 +170,7 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
     | 'peerHello'
     | 'peer'
     | 'relayListener'
+    | 'shareLongQueries'
     | 'maySend'
     | 'storage'
     | 'hasDiverged'

@@ -28,6 +28,15 @@ export interface MemorySample {
   readonly dataBytes: number
 }
 
+let heapLimit: number | undefined
+
+/** Garbage counts as used. */
+export function isHeapHigh(): boolean {
+  const { heap_size_limit: total, used_heap_size: used } = getHeapStatistics()
+  heapLimit ??= oldGenerationLimit(total)
+  return used > highHeapShare * heapLimit
+}
+
 export class SystemMemory implements MemoryPort {
   readonly #limitBytes: number
   readonly #heapLimit = oldGenerationLimit(getHeapStatistics().heap_size_limit)

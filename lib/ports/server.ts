@@ -45,6 +45,8 @@ export interface LoopPort {
   runRead?(call: NamedCall, run: () => void): number | undefined
   /** See `ReadGuard.markRead`. */
   markRead?(call: NamedCall | undefined): number
+  /** See `Unit.isPeerStalled`. */
+  isPeerStalled?(): boolean
   /** Runs a handler on tables under `mark`. */
   runHandler?<Result>(handler: HandlerRun, mark: CallMark, run: () => Result): Result
   /** Monotonic time in milliseconds. */

@@ -40,6 +40,7 @@ import type { ServerEvents, ServerOptions, ServerPort } from '../ports/server.js
 import type { StoragePlace } from '../ports/storage.js'
 import { type Epoch, type Incarnation, millis } from '../util/branded.js'
 import { supports } from '../wire/capabilities.js'
+import type { LongQueriesMessage } from '../wire/long-queries.js'
 import type { Message } from '../wire/message.js'
 import { readMessage } from '../wire/read-message.js'
 import type { TurnMessage } from '../wire/storage-messages.js'
@@ -53,6 +54,7 @@ import { Primary } from './primary.js'
 import { Reads } from './reads/reads.js'
 import type { DedupTable } from './replica/dedup.js'
 import type { LoggedFrame } from './replica/frame-log.js'
+import { noLongQueries } from './replica/peer-queries.js'
 import { Replica } from './replica/replica.js'
 import { Room } from './replica/room.js'
 import { SoloLog } from './replica/solo-log.js'
@@ -144,6 +146,7 @@ export class Server<State> implements ServerPort {
   readonly storage: StoragePort<State> | undefined
   readonly versions: VersionComparison
   relayListener: RelayListener | undefined
+  #longQueries = noLongQueries
   /** Called when the peer names the arbiter that it uses. */
   onPeerArbiter: ((identity: string) => void) | undefined
   /** The problems that the peer has reported over the current link. */
@@ -281,6 +284,8 @@ export class Server<State> implements ServerPort {
     // First, or this member could be in sync before its peer knows that it is unfit to take over.
     this.shareProblems({ ...this.#sharedCauses, 'peer-refused': undefined })
     this.standby.onLinkUp(link)
+    this.suspects.peerQueries.onLinkUp()
+    if (this.#longQueries.digests.length > 0) this.shareLongQueries(this.#longQueries)
     const { machine } = this.#replica
     if (this.versions.peerNames === undefined) machine.onPeerNames?.(undefined)
     if (
@@ -288,6 +293,12 @@ export class Server<State> implements ServerPort {
       supports(link.hello, 'results')
     )
       this.#sendNames()
+  }
+
+  /** Tells this and any later peer which long queries run here. */
+  shareLongQueries(message: LongQueriesMessage): void {
+    this.#longQueries = message
+    if (supports(this.peer.link?.hello, 'longQueries')) this.peer.send(message)
   }
 
   #sendNames(): void {
@@ -313,6 +324,7 @@ export class Server<State> implements ServerPort {
     this.standby.onLinkDown()
     this.replicator.onLinkDown()
     this.relayListener?.onLinkDown()
+    this.suspects.peerQueries.onLinkDown()
   }
 
   /** The link's socket accepts writes again. */
@@ -388,6 +400,9 @@ export class Server<State> implements ServerPort {
         return true
       case 'arbiter':
         this.onPeerArbiter?.(message.identity)
+        return true
+      case 'long-queries':
+        this.suspects.peerQueries.onRunning(message)
         return true
       case 'relay':
         this.relayListener?.onMessage(message)

@@ -110,6 +110,12 @@ export class Unit implements UnitPort {
     return this.#heartbeat.isGateOpen()
   }
 
+  /** The peer lives and its event loop is stalled, but not yet for long enough to count as hung. */
+  get isPeerStalled(): boolean {
+    const { verdict, peerLoopStallMs } = this.#heartbeat.view()
+    return verdict === 'none' && peerLoopStallMs > 0
+  }
+
   /** See `HeartbeatState.peerLoopStallMs`. */
   get peerLoopStallMs(): number {
     return this.#heartbeat.view().peerLoopStallMs

@@ -31,6 +31,8 @@ const firstVersions = {
   rulesV3: 5,
   /** A channel's unsent outputs may belong to several series. */
   splitSeries: 6,
+  /** A member lists its running long queries. */
+  longQueries: 6,
 } as const
 
 export type Capability = keyof typeof firstVersions

@@ -10,6 +10,7 @@
 import { type ProblemMessages, problemKinds } from '../api/problems.js'
 import type { Epoch, HistoryId, Incarnation } from '../util/branded.js'
 import { historyToBytes } from './fields.js'
+import { type LongQueriesMessage, writeLongQueries } from './long-queries.js'
 import { type MixedMessage, writeMixed } from './mixed-version.js'
 import type { PacketWriter } from './packet.js'
 import { type IndexMessage, isIndexMessage, writeIndexMessage } from './read-index.js'
@@ -50,7 +51,7 @@ export const messageType = {
 
 /**
  * The messages that a standby's thread may acknowledge past. None of them ends a stream or changes a
- * role. The numbers are `results`, `compare`, `turn`, `ask-index` and `index`.
+ * role. The numbers are `results`, `compare`, `turn`, `ask-index`, `index` and `long-queries`.
  */
 export const streamTypes: readonly number[] = [
   messageType.frame,
@@ -59,7 +60,7 @@ export const streamTypes: readonly number[] = [
   messageType.digestSlice,
   messageType.said,
   messageType.problems,
-  ...[41, 48, 52, 53, 54],
+  ...[41, 48, 52, 53, 54, 57],
 ]
 
 /** The maximum length of an error code or reason, in UTF-8 bytes. */
@@ -164,6 +165,7 @@ export type Message =
   | ProgressMessage
   | VerificationMessage
   | IndexMessage
+  | LongQueriesMessage
   /**
    * Requests a state transfer. The follower numbers its requests in `ask`, which the replies
    * repeat. `highest` is the highest epoch that it knows of or may have used.
@@ -297,10 +299,10 @@ export function writeMessage(writer: PacketWriter, message: Message): void {
     case 'numbers':
       writer.begin(messageType[message.type])
       writeMixed(writer, message)
-      writer.end()
-      return
+      return void writer.end()
     default:
       if (isIndexMessage(message)) return writeIndexMessage(writer, message)
+      if (message.type === 'long-queries') return writeLongQueries(writer, message)
       if (isVerificationMessage(message)) return writeVerificationMessage(writer, message)
       if (isUpgradeMessage(message)) writeUpgradeMessage(writer, message)
       else writeStorageMessage(writer, message)

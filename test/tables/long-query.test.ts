@@ -1,11 +1,19 @@
 /** `longQuery`, in virtual time and on real members. */
 
 import { defineService, error, longQuery, validated } from 'hotpair/service'
+import { connect } from 'hotpair/web'
 import t from 'tap'
 import { z } from 'zod'
+import { Codec } from '#lib/calls/codec.js'
+import { callKinds, pendingReply, readRequest, readSession } from '#lib/calls/messages.js'
+import { ServiceClient } from '#lib/client/client.js'
+import { Session } from '#lib/client/session.js'
 import { openRowStore } from '#lib/native/row-store.js'
+import { Slices } from '#lib/service/gateway/tables/slices.js'
 import { TableSnapshot } from '#lib/tables/snapshot.js'
-import { openClient, openServer, openServers } from '../service/support.js'
+import { HandClock } from '../peer/hand-clock.js'
+import { ask, serve } from '../service/http-support.js'
+import { openAlone, openClient, openServer, openServers } from '../service/support.js'
 import { eventually, soon } from '../support/timing.js'
 import { codeOf, faultsOf, fill, open, scripted, simulate, withRows } from './support.js'
 
@@ -83,6 +91,72 @@ t.test(
     t.strictSame([state.running, faultsOf(pair)], [0, []])
   },
 )
+
+t.test('one caller locks no other out', async (t) => {
+  const { state, queries } = held()
+  const { pair, write } = await simulate({ queries: { ...queries, quick: longQuery(() => 1) } })
+  await write(ones)
+  const [greedy, codes] = [pair.connect({ caller: 'greedy' }), []]
+  for (let count = 0; count < 257; count += 1)
+    greedy.query('sum').catch(({ code }) => codes.push(code))
+  await pair.until(() => codes.length > 0 && state.running >= 4, 500)
+  t.equal(await pair.run(pair.connect({ caller: 'other' }).query('quick'), 500), 1)
+  await pair.advance(5)
+  t.strictSame([codes, state.started], [Array(2).fill('ERR_HOTPAIR_OVERLOADED'), 4])
+})
+
+t.test('a slow row is followed by a pause, also after quick ones', async (t) => {
+  const clock = new HandClock()
+  const background = { after: (_ms, next) => next() }
+  const pace = new Slices({ clock, background, signal: new AbortController().signal })
+  const pauses = [0, 0, 0, 0, 0, 200].map((ms) => {
+    clock.move(ms)
+    return pace.pause() !== undefined
+  })
+  t.strictSame(pauses, [false, false, false, false, false, true])
+})
+
+t.test('a client ends a run whose ticket has no call, however long that takes', async (t) => {
+  const [clock, codec, sent] = [new HandClock(), new Codec(), []]
+  const link = { send: (message) => sent.push(readRequest(codec, Buffer.from(message))) }
+  const endpoints = { link, maxBytes: 1e6, maxQueueMs: Infinity, describe: () => '' }
+  const session = new Session({ clock, codec, endpoints, createId: () => 'id' })
+  const replies = [pendingReply('query 1'), pendingReply('0effec7')]
+  session.onReplies({ session: readSession, first: 0, replies })
+  clock.move(1_000)
+  session.onOpened({ client: 'id', session: 1 })
+  t.match(sent, [{ calls: [{ kind: callKinds.cancel, args: 'query 1' }] }])
+  t.equal(sent[0].calls.length, 1)
+})
+
+t.test('over HTTP, only a timeoutMs that was given limits it', async (t) => {
+  const gate = { started: 0, open() {} }
+  const slow = longQuery(() => {
+    gate.started += 1
+    return new Promise((resolve) => Object.assign(gate, { open: () => resolve('done') }))
+  })
+  const server = await openAlone(t, scripted().define({ queries: { slow } }))
+  // The default of 30 s runs out after 300 ms.
+  const { query } = ServiceClient.prototype
+  t.capture(ServiceClient.prototype, 'query', function (name, args, options) {
+    return query.call(this, name, args, { ...options, timeoutMs: Math.min(options.timeoutMs, 300) })
+  })
+  const address = await serve(t, server.httpHandler())
+  const limited = await serve(t, server.httpHandler({ timeoutMs: 400 }))
+  const [web, limitedWeb] = await Promise.all(
+    [address, limited].map((each) => connect({ endpoints: [`http://${each}`], timeoutMs: 90_000 })),
+  )
+  t.teardown(() => Promise.all([web.close(), limitedWeb.close()]))
+  for (const call of [() => web.query('slow'), () => ask(address, 'GET /queries/slow')]) {
+    const [result, before] = [call(), gate.started]
+    await eventually(() => gate.started > before, 'it runs')
+    const { open } = gate
+    await t.rejects(limitedWeb.query('slow'), codeOf('TIMEOUT'))
+    open()
+    t.match(JSON.stringify(await result), '"done"')
+    t.ok(gate.started <= before + 2, 'neither was repeated')
+  }
+})
 
 t.test('it ends after ten minutes', async (t) => {
   const queries = { never: longQuery(() => new Promise(() => {})) }

@@ -12,6 +12,7 @@ import type { LoopPort, ServerEvents } from '../../ports/server.js'
 import { sourceKindOf } from '../../wire/broker-input.js'
 import { type CallMark, digestOf, frameOf, hashOf, partsOf } from '../../wire/call-mark.js'
 import type { LoggedFrame } from './frame-log.js'
+import { PeerQueries } from './peer-queries.js'
 import { patienceMs, pauseFactor, Quarantine, type QuarantineEntry } from './quarantine.js'
 
 const refusal = 'the same call is refused for up to 10 minutes'
@@ -49,6 +50,7 @@ interface Hang {
 export class Suspects implements ReadGuard {
   /** The calls in which earlier processes of this member have hung or crashed. */
   readonly inherited: CallMark[] = []
+  readonly peerQueries: PeerQueries
   readonly #options: SuspectsOptions
   readonly #quarantine: Quarantine
   /** The logged queries from which the former primary has just returned. */
@@ -61,6 +63,7 @@ export class Suspects implements ReadGuard {
     this.#options = options
     this.#quarantine = new Quarantine(options.now)
     this.#slow = new Quarantine(options.now)
+    this.peerQueries = new PeerQueries(options.now, () => options.loop.isPeerStalled?.() ?? false)
   }
 
   /** Whether `mark` is that of a handler which runs before its frame is replicated. */
@@ -83,6 +86,8 @@ export class Suspects implements ReadGuard {
     const isInCall = frameNo > 0 || mark !== undefined
     this.#hang = { since: this.#options.now(), hasCrashed, isInCall, entries: [] }
     this.#primaryAt = frameNo > 0 ? { frameNo, mark } : undefined
+    // A crash outside any call may be the application's `process.exit()`, as after a signal.
+    this.peerQueries.onPeerHung(isInCall || hasCrashed)
     if (mark === undefined || !partsOf(mark).isRead) return
     this.#add({ digest: partsOf(mark).digest })
     const name = this.#options.calls?.queries.find((each) => hashOf(each) === mark.low)
@@ -100,6 +105,7 @@ export class Suspects implements ReadGuard {
       entry.until = Math.min(entry.until, isAwaited ? now : now + pauseFactor * (now - since))
     }
     this.#hang = undefined
+    this.peerQueries.onPeerResumed()
     this.forgetFrame()
   }
 

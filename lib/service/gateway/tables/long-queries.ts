@@ -4,47 +4,54 @@
  */
 
 import { asPairError, PairError } from '../../../api/errors.js'
-import { labelOf } from '../../../api/program.js'
+import { labelOf, type NamedCall } from '../../../api/program.js'
 import {
   type CallsRequest,
   callKinds,
   type EncodedCall,
   failureReply,
+  longTicketPrefix,
   pendingReply,
   type Request,
   retryReply,
 } from '../../../calls/messages.js'
 import type { ClockPort } from '../../../ports/clock.js'
 import { outsideRequests } from '../../../runtime/async-context.js'
+import type { Following, followCallbacks } from '../../../runtime/callback-owners.js'
 import { streamedTablesOf } from '../../../tables/streamed.js'
 import { tablesOf } from '../../../tables/table.js'
 import { type Millis, millis } from '../../../util/branded.js'
+import { digestOf } from '../../../wire/call-mark.js'
 import { longReply } from '../../replicated/long-runs.js'
 import { runQuery } from '../../replicated/queries.js'
 import type { ReplyParts } from '../../replicated/replies.js'
-import { namedCall } from '../../replicated/suspect-calls.js'
+import { namedCall, suspectReply } from '../../replicated/suspect-calls.js'
 import type { Waiter } from '../effects/answer-waits.js'
 import type { SupervisorOptions } from '../effects/supervisor.js'
+import { Slots } from '../slots.js'
 import type { ServiceMember } from '../submissions.js'
 import { lostSnapshotError, type Readers, type Reading } from './readers.js'
 
+/** Also the number of callers whose queries may run, however many one of them has started. */
 const maxRunning = 4
 /** Including those that wait for their turn. */
 const maxQueries = 256
 const maxRunMs = millis(600_000)
-const indexRetryMs = millis(200)
+/** While it needs an index, or is postponed as a suspect. */
+const retryMs = millis(200)
 /** A standby with other code waits so long, because a client that knows the primary is about to move. */
 const otherCodeMs = millis(500)
-/** For the promises that a query has left behind. */
+/** For the promises and callbacks that a query has left behind. */
 const guardAfterMs = millis(1_000)
-/** The ticket of an effect is hexadecimal. */
-const ticketPrefix = 'query '
 
 export interface LongParts extends ReplyParts<unknown>, Pick<SupervisorOptions, 'guardRejections'> {
   readonly member: ServiceMember
   readonly clock: ClockPort
   readonly readers: Readers
   readonly createId: () => string
+  /** A simulation has neither. */
+  readonly followCallbacks?: typeof followCallbacks
+  readonly isHeapHigh?: () => boolean
 }
 
 interface LongQuery {
@@ -56,11 +63,24 @@ interface LongQuery {
   readonly controller: AbortController
 }
 
+interface Attempt {
+  readonly named: NamedCall
+  readonly faults: PairError[]
+  /** For the caller to close. */
+  readonly followed: Following[]
+}
+
 export class LongQueries {
   readonly #parts: LongParts
   /** By ticket, in order of arrival. */
   readonly #all = new Map<string, LongQuery>()
+  readonly #slots = new Slots<LongQuery>(maxQueries, (each) =>
+    this.#remove(each, overloadedError()),
+  )
   readonly #running = new Set<LongQuery>()
+  /** The running queries whose code has begun. The peer knows these, and `#isHeapHigh`. */
+  readonly #begun = new Set<NamedCall>()
+  #isHeapHigh = false
 
   constructor(parts: LongParts) {
     this.#parts = parts
@@ -78,7 +98,7 @@ export class LongQueries {
 
   /** Returns false if `ticket` is that of an effect. */
   wait(waiter: Waiter, ticket: string): boolean {
-    if (!ticket.startsWith(ticketPrefix)) return false
+    if (!ticket.startsWith(longTicketPrefix)) return false
     if (this.#all.get(ticket)?.waiter !== waiter)
       waiter.onTicketAnswer(ticket, this.#failure(lostSnapshotError()), undefined)
     return true
@@ -100,46 +120,38 @@ export class LongQueries {
 
   /** Call periodically, because a client that reads no answers gets no turn. */
   readonly update: () => void = outsideRequests(() => {
-    while (this.#running.size < maxRunning) {
-      const running = [...this.#running]
-      const countOf = ({ call }: LongQuery) =>
-        running.filter((each) => each.call.caller === call.caller).length
+    while (this.#all.size > 0) {
+      const callers = Array.from(this.#running, ({ call }) => call.caller)
+      if (new Set(callers).size >= maxRunning) return
+      const countOf = ({ call }: LongQuery) => callers.filter((each) => each === call.caller).length
       const [next] = [...this.#all.values()]
         .filter((each) => !this.#running.has(each) && !each.waiter.isCongested)
         .sort((one, other) => countOf(one) - countOf(other))
-      if (next === undefined) return
+      if (next === undefined || (callers.length >= maxRunning && countOf(next) > 0)) return
       void this.#run(next)
     }
   })
 
   #add(waiter: Waiter, call: EncodedCall): string {
-    const { codec, clock, createId } = this.#parts
-    if (this.#all.size >= maxQueries) {
-      const message = `${maxQueries} long queries are running or waiting; try again later`
-      return failureReply(codec, {
-        code: 'ERR_HOTPAIR_OVERLOADED',
-        outcome: 'not-executed',
-        message,
-      })
-    }
-    const ticket = ticketPrefix + createId()
-    this.#all.set(ticket, {
-      ticket,
-      call,
-      waiter,
-      at: clock.wall(),
-      controller: new AbortController(),
-    })
+    const { clock, createId } = this.#parts
+    const ticket = longTicketPrefix + createId()
+    const query = { ticket, call, waiter, at: clock.wall(), controller: new AbortController() }
+    if (!this.#slots.take(query, call.caller)) return this.#failure(overloadedError())
+    this.#all.set(ticket, query)
     clock.defer(this.update)
     return pendingReply(ticket)
   }
 
   /** The answer lets the connection forget the ticket. */
-  #remove({ ticket, waiter, controller }: LongQuery): void {
-    const error = lostSnapshotError()
-    this.#all.delete(ticket)
-    controller.abort(error)
-    waiter.onTicketAnswer(ticket, this.#failure(error), undefined)
+  #remove(query: LongQuery, error = lostSnapshotError()): void {
+    this.#forget(query)
+    query.controller.abort(error)
+    query.waiter.onTicketAnswer(query.ticket, this.#failure(error), undefined)
+  }
+
+  #forget(query: LongQuery): boolean {
+    this.#slots.delete(query)
+    return this.#all.delete(query.ticket)
   }
 
   /** Never rejects. */
@@ -153,17 +165,19 @@ export class LongQueries {
     const reply = await this.#replyTo(query).catch((error: unknown) => this.#failure(error))
     timer.clear()
     this.#running.delete(query)
-    if (this.#all.delete(ticket))
+    if (this.#forget(query))
       waiter.onTicketAnswer(ticket, reply, { kind: 'query', name: call.name, at })
     this.update()
   }
 
   async #replyTo({ call, controller }: LongQuery): Promise<string> {
     const { member, clock, readers, guardRejections } = this.#parts
-    const options = { signal: controller.signal, call: namedCall(call) }
+    const named = namedCall(call)
+    const options = { signal: controller.signal, call: named, afterSlice: this.#checkHeap }
+    const followed: Following[] = []
     const guard = guardRejections?.((cause) => {
       if (controller.signal.aborted) return
-      const text = `${labelOf(options.call)} has left a rejected promise: ${cause.message}`
+      const text = `${labelOf(named)} has left a rejected promise: ${cause.message}`
       controller.abort(new PairError('ERR_HOTPAIR_HANDLER', text, { cause }))
       member.report(controller.signal.reason)
     })
@@ -173,16 +187,22 @@ export class LongQueries {
       for (;;) {
         const faults: PairError[] = []
         const reply = await readers.read(options, (reading) => {
-          const attempt = () => this.#attempt(call, reading, faults)
+          const attempt = () => this.#attempt(call, reading, { named, faults, followed })
           return guard ? guard.run(attempt) : attempt()
         })
         for (const fault of faults) member.report(fault)
         if (reply !== retryReply) return reply
-        await sleep(indexRetryMs)
+        await sleep(retryMs)
+        for (const each of followed.splice(0)) each.close()
       }
     } finally {
       controller.abort()
-      if (guard) clock.setTimer(guardAfterMs, () => guard.close())
+      if (this.#begun.delete(named)) this.#share()
+      const closing = guard ? [guard, ...followed] : followed
+      if (closing.length > 0)
+        clock.setTimer(guardAfterMs, () => {
+          for (const each of closing) each.close()
+        })
     }
   }
 
@@ -190,24 +210,58 @@ export class LongQueries {
   async #attempt(
     call: EncodedCall,
     { database, now, pace }: Reading,
-    faults: PairError[],
+    { named, faults, followed }: Attempt,
   ): Promise<string> {
+    const { suspects } = this.#parts.member.server
     const runs: ((tables: unknown) => Promise<string>)[] = []
     const first = runQuery(this.#parts, call, {
       ...{ state: tablesOf(database), rows: { database }, now, faults, isNeeded: true },
-      guard: this.#parts.member.server.suspects,
+      guard: suspects,
       onLong: (run) => runs.push(run),
     })
     const [run] = runs
     if (run === undefined || first !== longReply) return first
+    const verdict = suspects?.peerQueries.judge(named)
+    if (verdict) return verdict === 'postponed' ? retryReply : bystanderReply(named)
+    this.#begun.add(named)
+    this.#share()
     pace.check()
-    const reply = await run(streamedTablesOf(database, pace))
+    const start = () => run(streamedTablesOf(database, pace))
+    const following = this.#parts.followCallbacks?.(pace)
+    if (following) followed.push(following)
+    const reply = await (following ? following.run(start) : start())
     return database.lacksIndex ? retryReply : reply
   }
 
+  readonly #checkHeap = (): void => {
+    const isHigh = this.#parts.isHeapHigh?.() ?? false
+    if (isHigh === this.#isHeapHigh) return
+    this.#isHeapHigh = isHigh
+    this.#share()
+  }
+
+  readonly #share = outsideRequests(() => {
+    const digests = Array.from(this.#begun, digestOf)
+    // Only the slices of a query look at the heap.
+    if (digests.length === 0) this.#isHeapHigh = false
+    const { server } = this.#parts.member
+    server.shareLongQueries?.({ type: 'long-queries', isHeapHigh: this.#isHeapHigh, digests })
+  })
+
   #failure(error: unknown): string {
     const { code, message } = asPairError(error, 'ERR_HOTPAIR_HANDLER')
-    const outcome = code === 'ERR_HOTPAIR_EVICTED' ? 'not-executed' : 'executed'
+    const mayRetry = code === 'ERR_HOTPAIR_EVICTED' || code === 'ERR_HOTPAIR_OVERLOADED'
+    const outcome = mayRetry ? 'not-executed' : 'executed'
     return failureReply(this.#parts.codec, { code, outcome, message })
   }
+}
+
+function overloadedError(): PairError {
+  const text = `${maxQueries} long queries are running or waiting; try again later`
+  return new PairError('ERR_HOTPAIR_OVERLOADED', text)
+}
+
+function bystanderReply(call: NamedCall): string {
+  const cause = 'was running on a member that hung, or was lost with a nearly full heap'
+  return suspectReply(`${labelOf(call)} ${cause}; the same call is refused for up to a minute`)
 }

@@ -4,14 +4,12 @@
  */
 
 import { PairError } from '../../../api/errors.js'
-import type { NamedCall } from '../../../api/program.js'
 import type { ClockPort } from '../../../ports/clock.js'
 import type { RowSnapshot } from '../../../ports/rows.js'
 import { TableSnapshot } from '../../../tables/snapshot.js'
-import type { Pace } from '../../../tables/streamed.js'
 import type { Background } from '../load/background.js'
 import type { ServiceMember, Submissions } from '../submissions.js'
-import { Slices } from './slices.js'
+import { type SliceParts, Slices } from './slices.js'
 
 interface ReaderParts {
   readonly member: ServiceMember
@@ -24,7 +22,7 @@ export interface Reading {
   readonly database: TableSnapshot
   /** The pair time of the snapshot. */
   readonly now: number
-  readonly pace: Pace
+  readonly pace: Slices
 }
 
 interface Reader {
@@ -55,23 +53,29 @@ export class Readers {
    * rejects with the cause.
    */
   read<Result>(
-    { signal, call }: { readonly signal: AbortSignal; readonly call?: NamedCall },
+    { signal, ...rest }: Pick<SliceParts, 'signal' | 'call' | 'afterSlice'>,
     work: (reading: Reading) => Promise<Result>,
   ): Promise<Result> {
     const { member, clock, background } = this.#parts
     const reader: Reader = { controller: new AbortController(), database: undefined, now: 0 }
     const own = reader.controller.signal
     const abort = () => this.#end(reader, signal.reason)
-    const pace = new Slices({ clock, background, call, signal: own, guard: member.server.suspects })
+    const pace = new Slices({
+      clock,
+      background,
+      ...rest,
+      signal: own,
+      guard: member.server.suspects,
+    })
     return new Promise<Result>((resolve, reject) => {
       signal.throwIfAborted()
       if (this.#isClosed) throw lostSnapshotError()
       signal.addEventListener('abort', abort)
       own.addEventListener('abort', () => reject(own.reason))
       this.#open.add(reader)
-      // In a turn of its own, no frame runs between the first slice's promises.
+      // In a turn of its own, neither a frame nor another reader's slice adds to the first slice.
       this.#confirm(reader, () =>
-        clock.nextTurn(() => {
+        background.after(0, () => {
           this.check()
           const { database, now } = reader
           if (database) work({ database, now, pace }).then(resolve, reject)

@@ -2,6 +2,8 @@
 
 import type { NamedCall, ReadGuard } from '../../../api/program.js'
 import type { ClockPort } from '../../../ports/clock.js'
+import { outsideRequests } from '../../../runtime/async-context.js'
+import type { CallbackOwner } from '../../../runtime/callback-owners.js'
 import { tolerate } from '../../../runtime/late-errors.js'
 import type { Pace } from '../../../tables/streamed.js'
 import { TableError } from '../../../tables/table-error.js'
@@ -9,8 +11,6 @@ import { millis } from '../../../util/branded.js'
 import type { Background } from '../load/background.js'
 
 const sliceMs = 1
-/** Reading the clock costs a tenth of a row. */
-const rowsPerLook = 4
 const readsPerLook = 16
 /** Where work takes no time, as in a simulation, so many rows count as a millisecond. */
 const rowsPerVirtualMs = 256
@@ -18,16 +18,17 @@ const rowsPerVirtualMs = 256
 const maxIdleTurns = 16
 const hangShare = 0.75
 
-interface SliceParts {
+export interface SliceParts {
   readonly clock: ClockPort
   readonly background: Background
   readonly signal: AbortSignal
   readonly guard: ReadGuard | undefined
   /** What a hang or crash within a slice is blamed on. */
-  readonly call: NamedCall | undefined
+  readonly call?: NamedCall | undefined
+  readonly afterSlice?: (() => void) | undefined
 }
 
-export class Slices implements Pace {
+export class Slices implements Pace, CallbackOwner {
   readonly #parts: SliceParts
   /** Undefined between two slices. */
   #startedAt: number | undefined
@@ -41,27 +42,47 @@ export class Slices implements Pace {
   /** Zero unless a turn is scheduled. */
   #turnsLeft = 0
   #rest: Promise<void> | undefined
+  /** The first row after a rest is always read, or a slow machine might never get one. */
+  #isRested = false
 
   constructor(parts: SliceParts) {
     this.#parts = parts
-    parts.signal.addEventListener('abort', () => this.#end())
+  }
+
+  /** Any code of the query belongs to a slice, whether or not it reads. */
+  enter(): number {
+    const { clock, guard, call } = this.#parts
+    this.#hangAfterMs = (call && guard?.markRead?.(call)) ?? Infinity
+    if (this.#startedAt !== undefined) return this.#startedAt
+    const isTurnDue = this.#turnsLeft > 0
+    this.#startedAt = clock.now()
+    this.#turnsLeft = maxIdleTurns
+    if (!isTurnDue) this.#awaitTurn()
+    return this.#startedAt
+  }
+
+  leave(): void {
+    const { guard, call } = this.#parts
+    if (call) guard?.markRead?.(undefined)
   }
 
   pause(): Promise<void> | undefined {
     if (this.#rest !== undefined) return this.#rest
-    const startedAt = this.#startedAt ?? this.#begin()
+    const startedAt = this.#begin()
     this.#readCount = 0
-    if (++this.#rowCount % rowsPerLook !== 0) return undefined
+    this.#rowCount += 1
+    // Any row may be the first slow one, so each is worth a look at the clock.
     const now = this.#parts.clock.now()
     const isVirtual =
       now === this.#lookedAt && now === startedAt && this.#rowCount % rowsPerVirtualMs === 0
     this.#lookedAt = now
-    const isOver = this.#usedMs + now - startedAt >= sliceMs
+    const isOver = !this.#isRested && this.#usedMs + now - startedAt >= sliceMs
+    this.#isRested = false
     return isVirtual || isOver ? this.#beginRest(isVirtual) : undefined
   }
 
   check(): void {
-    const startedAt = this.#startedAt ?? this.#begin()
+    const startedAt = this.#begin()
     if (++this.#readCount % readsPerLook !== 0) return
     if (this.#parts.clock.now() - startedAt < hangShare * this.#hangAfterMs) return
     const text =
@@ -70,31 +91,27 @@ export class Slices implements Pace {
   }
 
   #begin(): number {
-    const { clock, signal, guard, call } = this.#parts
     // The query may have left a promise behind that nobody awaits.
-    if (signal.aborted)
+    if (this.#parts.signal.aborted)
       throw tolerate(new TableError('ERR_HOTPAIR_CLOSED', 'the long query has ended'))
-    this.#hangAfterMs = (call && guard?.markRead?.(call)) ?? Infinity
-    this.#startedAt = clock.now()
-    if (this.#turnsLeft === 0) clock.nextTurn(this.#onTurn)
-    this.#turnsLeft = maxIdleTurns
-    return this.#startedAt
+    return this.#startedAt ?? this.enter()
   }
 
   #end(): void {
-    const { guard, call } = this.#parts
     if (this.#startedAt === undefined) return
-    if (call) guard?.markRead?.(undefined)
     if (this.#lookedAt > this.#startedAt) this.#usedMs += this.#lookedAt - this.#startedAt
     this.#startedAt = undefined
+    this.#parts.afterSlice?.()
   }
 
-  #beginRest(isVirtual: boolean): Promise<void> {
+  /** Other work shares the queue, and must not count as the query's. */
+  readonly #beginRest = outsideRequests((isVirtual: boolean): Promise<void> => {
     const { clock, background } = this.#parts
     this.#end()
     this.#rest = new Promise((resolve) => {
       const resume = () => {
         this.#rest = undefined
+        this.#isRested = true
         resolve()
       }
       if (isVirtual) clock.setTimer(millis(1), resume)
@@ -102,9 +119,12 @@ export class Slices implements Pace {
     })
     this.#usedMs = 0
     return this.#rest
-  }
+  })
+
+  readonly #awaitTurn = outsideRequests(() => this.#parts.clock.nextTurn(this.#onTurn))
 
   readonly #onTurn = (): void => {
+    this.leave()
     this.#end()
     if (--this.#turnsLeft > 0) this.#parts.clock.nextTurn(this.#onTurn)
   }

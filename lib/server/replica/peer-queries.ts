@@ -1,0 +1,77 @@
+/**
+ * Suspects the peer's long queries of a failure that its mark cannot explain (docs/PROTOCOL.md#long-queries).
+ * A full heap ends whichever code allocates next, and a query's listener may be called by other code.
+ */
+
+import type { NamedCall } from '../../api/program.js'
+import { digestOf } from '../../wire/call-mark.js'
+import type { LongQueriesMessage } from '../../wire/long-queries.js'
+import { patienceMs, Quarantine, type QuarantineEntry } from './quarantine.js'
+
+/** Most of these queries are innocent, so it only has to outlast a client's automatic repetition. */
+const refusedMs = 60_000
+
+type Running = Omit<LongQueriesMessage, 'type'>
+
+export const noLongQueries: LongQueriesMessage = {
+  type: 'long-queries',
+  isHeapHigh: false,
+  digests: [],
+}
+
+export class PeerQueries {
+  readonly #now: () => number
+  readonly #isPeerStalled: () => boolean
+  readonly #quarantine: Quarantine
+  /** Outlasts the link, because a hang may be reported after that has gone down. */
+  #running: Running = noLongQueries
+  /** Those that the peer's current hang has caused. */
+  #ofHang: readonly QuarantineEntry[] | undefined
+
+  constructor(now: () => number, isPeerStalled: () => boolean) {
+    this.#now = now
+    this.#isPeerStalled = isPeerStalled
+    this.#quarantine = new Quarantine(now)
+  }
+
+  /** Undefined if this member may start `call`. */
+  judge(call: NamedCall): 'postponed' | 'refused' | undefined {
+    const entry = this.#quarantine.find(call)
+    if (entry) return entry.isProvisional?.() ? 'postponed' : 'refused'
+    const { isHeapHigh, digests } = this.#running
+    if (!digests.includes(digestOf(call))) return undefined
+    // A client may move here before the peer has crashed or counts as hung.
+    return isHeapHigh || this.#isPeerStalled() ? 'postponed' : undefined
+  }
+
+  onRunning(running: Running): void {
+    this.#running = running
+  }
+
+  onLinkUp(): void {
+    this.#running = noLongQueries
+    this.#ofHang = undefined
+  }
+
+  /** A crash between calls need not be reported, so the end of the link stands for it. */
+  onLinkDown(): void {
+    if (!this.#running.isHeapHigh) return
+    for (const digest of this.#running.digests) this.#quarantine.add({ digest }, refusedMs)
+    this.#running = noLongQueries
+  }
+
+  /** `isExplained` unless the peer hangs outside any call. */
+  onPeerHung(isExplained: boolean): void {
+    if (isExplained && !this.#running.isHeapHigh) return
+    const waitsUntil = this.#now() + patienceMs
+    const isProvisional = () => this.#now() < waitsUntil
+    this.#ofHang ??= this.#running.digests.map((digest) =>
+      this.#quarantine.add({ digest, isProvisional }, refusedMs),
+    )
+  }
+
+  onPeerResumed(): void {
+    for (const entry of this.#ofHang ?? []) entry.until = this.#now()
+    this.#ofHang = undefined
+  }
+}

@@ -1,0 +1,135 @@
+/** A long query that may have hung or crashed one member does not start on the other. */
+
+import { syncBuiltinESMExports } from 'node:module'
+import { setTimeout as sleep } from 'node:timers/promises'
+import v8 from 'node:v8'
+import { longQuery } from 'hotpair/service'
+import t from 'tap'
+import { LoopMarks } from '#lib/assembly/loop-marks.js'
+import { CallWatchdog } from '#lib/member/call-watchdog.js'
+import { PeerQueries } from '#lib/server/replica/peer-queries.js'
+import { digestOf } from '#lib/wire/call-mark.js'
+import { failureOf, openAlone, openServers } from '../service/support.js'
+import { eventually } from '../support/timing.js'
+import { scripted, simulate } from './support.js'
+
+const call = { kind: 'query', name: 'report', args: '' }
+
+t.test('all its code is marked, and no other', async (t) => {
+  let marked: string | undefined
+  t.capture(CallWatchdog.prototype, 'enter', ({ name }) => {
+    marked = name
+  })
+  t.capture(CallWatchdog.prototype, 'leave', () => {
+    marked = undefined
+  })
+  const report = () =>
+    longQuery(async ({ rows }) => {
+      const seen = new Set([marked])
+      for (let count = 0; count < 5; count += 1) {
+        await sleep(1)
+        seen.add(marked)
+        seen.add(await new Promise((resolve) => setTimeout(() => resolve(marked), 1)))
+        seen.add(await new Promise((resolve) => process.nextTick(() => resolve(marked))))
+        for await (const _ of rows);
+        seen.add(marked)
+      }
+      return [...seen]
+    })
+  const server = await openAlone(t, scripted().define({ queries: { x: report(), y: report() } }))
+  const elsewhere = new Set()
+  const timer = setInterval(() => elsewhere.add(marked), 1)
+  t.teardown(() => clearInterval(timer))
+  t.strictSame(await Promise.all([server.query('x'), server.query('y')]), [['x'], ['y']])
+  t.strictSame([...elsewhere], [undefined])
+})
+
+t.test('its mark is made once, and leaves that of another call alone', async (t) => {
+  const [marks, log] = [new LoopMarks(), []]
+  marks.watchdog = {
+    enter: ({ name }) => log.push(name),
+    leave: () => log.push('none'),
+    run: (read) => read(),
+  }
+  marks.markRead(call)
+  marks.markRead(call)
+  marks.runRead({ ...call, name: 'short' }, () => {
+    marks.markRead(undefined)
+    marks.markRead(call)
+  })
+  marks.markRead(call)
+  t.strictSame(log, ['report', 'short', 'none', 'report'])
+})
+
+for (const [hangMs, expected] of [
+  [2_000, { result: 'done' }],
+  [20_000, 'SUSPECT not-executed'],
+]) {
+  t.test(
+    `the peer waits 5 s for a member that hangs for ${hangMs} ms outside any call`,
+    async (t) => {
+      let started = 0
+      const report = longQuery(() => (++started === 1 ? new Promise(() => {}) : 'done'))
+      const { pair } = await simulate({ queries: { report } })
+      const result = failureOf(pair.connect().query('report'))
+      await pair.advance(100)
+      pair.hang(pair.primary, hangMs)
+      t.same(await pair.run(result), expected)
+    },
+  )
+}
+
+t.test('a query that runs on a stalled peer waits for the verdict', async (t) => {
+  let isStalled = true
+  const queries = new PeerQueries(Date.now, () => isStalled)
+  queries.onRunning({ isHeapHigh: false, digests: [digestOf(call)] })
+  t.strictSame(
+    [queries.judge(call), queries.judge({ ...call, args: '1' })],
+    ['postponed', undefined],
+  )
+  isStalled = false
+  t.equal(queries.judge(call), undefined)
+})
+
+t.test('with a high heap, any hang or the loss of the peer counts', async (t) => {
+  const verdicts = (isHeapHigh: boolean, fail: (queries: PeerQueries) => void) => {
+    let now = 0
+    const queries = new PeerQueries(
+      () => now,
+      () => false,
+    )
+    queries.onRunning({ isHeapHigh, digests: [digestOf(call)] })
+    fail(queries)
+    queries.onLinkUp()
+    t.equal(queries.judge({ ...call, args: 'other' }), undefined)
+    return [0, 5_000, 60_000].map((at) => {
+      now = at
+      return queries.judge(call) ?? 'runs'
+    })
+  }
+  const [lose, hang] = [(each) => each.onLinkDown(), (each) => each.onPeerHung(true)]
+  t.strictSame(verdicts(true, lose), ['refused', 'refused', 'runs'])
+  t.strictSame(verdicts(true, hang), ['postponed', 'refused', 'runs'])
+  for (const fail of [lose, hang]) t.strictSame(verdicts(false, fail), ['runs', 'runs', 'runs'])
+})
+
+t.test('a member tells its peer while its heap is high', async (t) => {
+  let isHeld = true
+  const report = longQuery(async () => {
+    while (isHeld) await sleep(1)
+  })
+  const { primary, standby } = await openServers(t, scripted().define({ queries: { report } }))
+  const { getHeapStatistics } = v8
+  const told = t.capture(standby.member.server.suspects.peerQueries, 'onRunning').calls
+  const result = primary.query('report')
+  await eventually(() => told.length === 1, 'it has begun')
+  v8.getHeapStatistics = () => ({ ...getHeapStatistics(), used_heap_size: 2 ** 50 })
+  syncBuiltinESMExports()
+  await eventually(() => told.length === 2, 'the heap is high')
+  v8.getHeapStatistics = getHeapStatistics
+  syncBuiltinESMExports()
+  isHeld = false
+  await result
+  await eventually(() => told.at(-1).args[0].digests.length === 0, 'it has ended')
+  t.match(told[1].args[0], { isHeapHigh: true, digests: [Number] })
+})
