@@ -124,6 +124,31 @@ export interface ReadGuard {
   runLogged<Result>(call: NamedCall, run: () => Result): Result
 }
 
+/** Work whose callbacks and promise continuations are followed. Neither method may throw. */
+export interface CallbackOwner {
+  /** Called before each of its callbacks. */
+  enter(): void
+  /** Called before the first callback after those that is not its own. */
+  leave(): void
+}
+
+export interface Following {
+  /** Covers `work` and everything that it starts, except through `outsideRequests`. */
+  run<Result>(work: () => Result): Result
+  /** Idempotent. */
+  close(): void
+}
+
+/** Keeps a long query that has stopped one member from stopping the other. */
+export interface LongGuard {
+  /** Call before each attempt, with the same object. Returns why it must not run now, if so. */
+  begin(call: NamedCall): 'postponed' | 'refused' | undefined
+  /** Undefined in a simulation. */
+  follow(owner: CallbackOwner): Following | undefined
+  afterSlice(): void
+  end(call: NamedCall): void
+}
+
 /** Names a call in a message. Its arguments may be confidential. */
 export function labelOf({ kind, name }: Pick<NamedCall | HandlerRun, 'kind' | 'name'>): string {
   return `${kind} ${JSON.stringify(name)}`

@@ -5,7 +5,7 @@
 
 import { asPairError, type PairError } from '../api/errors.js'
 import type { Orphans } from '../api/events.js'
-import type { HandlerRun, NamedCall } from '../api/program.js'
+import type { CallbackOwner, Following, HandlerRun, NamedCall } from '../api/program.js'
 import { positionSwap } from '../core/claims.js'
 import type { CoreInput } from '../core/event.js'
 import type { CoreConfig } from '../core/state.js'
@@ -246,6 +246,14 @@ export class Assembly<State> implements LoopPort {
   markRead(call: NamedCall | undefined): number {
     this.marks.markRead(call)
     return this.server.agreement.hangAfterMs
+  }
+
+  followCallbacks(owner: CallbackOwner): Following | undefined {
+    return this.marks.watchdog?.followCallbacks?.(owner)
+  }
+
+  isHeapHigh(): boolean {
+    return this.marks.watchdog?.isHeapHigh?.() ?? false
   }
 
   isPeerStalled(): boolean {

@@ -7,10 +7,12 @@ import { readFile, rm, stat } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { type HandlerRun, labelOf, type NamedCall, type Program } from '../api/program.js'
+import { isHeapHigh } from '../memory/system.js'
 import type { WatchdogHandle } from '../native/binding.js'
 import { callNative } from '../native/failure.js'
 import { loadBinding } from '../native/load.js'
 import type { WatchdogPort } from '../ports/server.js'
+import { followCallbacks } from '../runtime/callback-owners.js'
 import { systemClock } from '../runtime/clock.js'
 import { quarantineMs } from '../server/replica/quarantine.js'
 import type { Suspects } from '../server/replica/suspects.js'
@@ -35,6 +37,8 @@ interface WatchdogOptions {
 }
 
 export class CallWatchdog implements WatchdogPort {
+  readonly followCallbacks: typeof followCallbacks = followCallbacks
+  readonly isHeapHigh: typeof isHeapHigh = isHeapHigh
   readonly #at = loadBinding().facts.callWords
   readonly #words = new Uint32Array(new SharedArrayBuffer(4 * this.#at.count))
   readonly #handle: WatchdogHandle

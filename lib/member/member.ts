@@ -170,7 +170,6 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
     | 'peerHello'
     | 'peer'
     | 'relayListener'
-    | 'shareLongQueries'
     | 'maySend'
     | 'storage'
     | 'hasDiverged'

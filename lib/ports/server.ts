@@ -12,7 +12,7 @@ import type {
   Verdict,
 } from '../api/events.js'
 import type { App, DeliverBatch, InDoubtPolicy, Limits } from '../api/options.js'
-import type { HandlerRun, NamedCall } from '../api/program.js'
+import type { CallbackOwner, Following, HandlerRun, NamedCall } from '../api/program.js'
 import type { Agreement } from '../api/status.js'
 import type { HistoryStart, Suspect } from '../core/effect.js'
 import type { SyncLossReason } from '../core/event.js'
@@ -33,6 +33,9 @@ export interface WatchdogPort {
   leave(): void
   /** Runs the entered call. Returns false if it was interrupted shortly before `hangAfterMs`. */
   run(read: () => void): boolean
+  followCallbacks?(owner: CallbackOwner): Following
+  /** Garbage counts as used. */
+  isHeapHigh?(): boolean
 }
 
 /** Informs the heartbeat thread of what the event loop is doing, for hang detection. */
@@ -45,6 +48,9 @@ export interface LoopPort {
   runRead?(call: NamedCall, run: () => void): number | undefined
   /** See `ReadGuard.markRead`. */
   markRead?(call: NamedCall | undefined): number
+  /** As in `WatchdogPort`, if there is one. */
+  followCallbacks?(owner: CallbackOwner): Following | undefined
+  isHeapHigh?(): boolean
   /** See `Unit.isPeerStalled`. */
   isPeerStalled?(): boolean
   /** Runs a handler on tables under `mark`. */

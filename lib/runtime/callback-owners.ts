@@ -5,21 +5,7 @@
  */
 
 import { AsyncResource, createHook, executionAsyncResource } from 'node:async_hooks'
-
-/** Neither method may throw. */
-export interface CallbackOwner {
-  /** Called before each of its callbacks. */
-  enter(): void
-  /** Called before the first callback after those that is not its own. */
-  leave(): void
-}
-
-export interface Following {
-  /** Covers `work` and everything that it starts, except through `outsideRequests`. */
-  run<Result>(work: () => Result): Result
-  /** Idempotent. */
-  close(): void
-}
+import type { CallbackOwner, Following } from '../api/program.js'
 
 /** A resource may outlive the work, and must then not keep its owner in memory. */
 interface Tag {

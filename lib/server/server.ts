@@ -40,7 +40,6 @@ import type { ServerEvents, ServerOptions, ServerPort } from '../ports/server.js
 import type { StoragePlace } from '../ports/storage.js'
 import { type Epoch, type Incarnation, millis } from '../util/branded.js'
 import { supports } from '../wire/capabilities.js'
-import type { LongQueriesMessage } from '../wire/long-queries.js'
 import type { Message } from '../wire/message.js'
 import { readMessage } from '../wire/read-message.js'
 import type { TurnMessage } from '../wire/storage-messages.js'
@@ -49,12 +48,12 @@ import { PeerConnection, type ServerContext } from './context.js'
 import { type Durability, memoryOnly } from './durability.js'
 import { bufferedSourceOf, type Input, queueFullError } from './input/queue.js'
 import { bufferedInputOverheadBytes } from './input/standby-buffer.js'
+import { LongQueryGuard } from './long-queries.js'
 import { createMachine, createReplayMachine } from './machine/create.js'
 import { Primary } from './primary.js'
 import { Reads } from './reads/reads.js'
 import type { DedupTable } from './replica/dedup.js'
 import type { LoggedFrame } from './replica/frame-log.js'
-import { noLongQueries } from './replica/peer-queries.js'
 import { Replica } from './replica/replica.js'
 import { Room } from './replica/room.js'
 import { SoloLog } from './replica/solo-log.js'
@@ -146,7 +145,11 @@ export class Server<State> implements ServerPort {
   readonly storage: StoragePort<State> | undefined
   readonly versions: VersionComparison
   relayListener: RelayListener | undefined
-  #longQueries = noLongQueries
+  readonly longQueries: LongQueryGuard = new LongQueryGuard({
+    loop: () => this.#options.loop,
+    peerQueries: () => this.suspects.peerQueries,
+    send: (message) => supports(this.peer.link?.hello, 'longQueries') && this.peer.send(message),
+  })
   /** Called when the peer names the arbiter that it uses. */
   onPeerArbiter: ((identity: string) => void) | undefined
   /** The problems that the peer has reported over the current link. */
@@ -284,8 +287,7 @@ export class Server<State> implements ServerPort {
     // First, or this member could be in sync before its peer knows that it is unfit to take over.
     this.shareProblems({ ...this.#sharedCauses, 'peer-refused': undefined })
     this.standby.onLinkUp(link)
-    this.suspects.peerQueries.onLinkUp()
-    if (this.#longQueries.digests.length > 0) this.shareLongQueries(this.#longQueries)
+    this.longQueries.onLinkUp()
     const { machine } = this.#replica
     if (this.versions.peerNames === undefined) machine.onPeerNames?.(undefined)
     if (
@@ -293,12 +295,6 @@ export class Server<State> implements ServerPort {
       supports(link.hello, 'results')
     )
       this.#sendNames()
-  }
-
-  /** Tells this and any later peer which long queries run here. */
-  shareLongQueries(message: LongQueriesMessage): void {
-    this.#longQueries = message
-    if (supports(this.peer.link?.hello, 'longQueries')) this.peer.send(message)
   }
 
   #sendNames(): void {

@@ -32,10 +32,8 @@ import { optionKeys, parseMemberOptions } from '../config/index.js'
 import { describeAccess } from '../member/client-access.js'
 import { PairMember } from '../member/member.js'
 import { type AddressWait, waitForOwnAddress } from '../member/own-address.js'
-import { isHeapHigh } from '../memory/system.js'
 import { CertificateWatcher } from '../peer/certificate-watcher.js'
 import { outsideRequests } from '../runtime/async-context.js'
-import { followCallbacks } from '../runtime/callback-owners.js'
 import { systemClock } from '../runtime/clock.js'
 import { guardRejections } from '../runtime/stray-rejections.js'
 import { comparesBeforeAck } from '../server/verification/policy.js'
@@ -261,7 +259,7 @@ class ServiceHost<State> {
       maxQueueMs: access.maxQueueMs,
       ...rules,
       tracer,
-      ...{ guardRejections, followCallbacks, isHeapHigh },
+      guardRejections,
       isStrict: service.isStrict,
       killsHung: options.onHang === 'kill',
       pair: config.pair,

@@ -13,8 +13,7 @@ const refusedMs = 60_000
 
 type Running = Omit<LongQueriesMessage, 'type'>
 
-export const noLongQueries: LongQueriesMessage = {
-  type: 'long-queries',
+const noLongQueries: Running = {
   isHeapHigh: false,
   digests: [],
 }

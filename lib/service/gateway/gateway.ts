@@ -38,7 +38,6 @@ import { Slots } from './slots.js'
 import { Statistics, usageOfBookkeeping } from './statistics.js'
 import { type ServiceMember, Submissions } from './submissions.js'
 import { KeptRetries } from './tables/kept-retries.js'
-import type { LongParts } from './tables/long-queries.js'
 import { TableProblems } from './tables/problems.js'
 import { RehearsalDriver } from './tables/rehearsal-driver.js'
 import { RowWork } from './tables/row-work.js'
@@ -54,7 +53,6 @@ const surplusShownMs = 60_000
 
 export interface GatewayOptions
   extends ConnectionOptions,
-    Pick<LongParts, 'followCallbacks' | 'isHeapHigh'>,
     Pick<SupervisorOptions, 'guardRejections' | 'killsHung' | 'isStrict'> {
   /** Returns an ID that no other start of a member has. */
   readonly createId: () => string

@@ -10,15 +10,13 @@
 import type { PairError } from '../../api/errors.js'
 import type { Received } from '../../api/member.js'
 import type { Frame } from '../../api/options.js'
-import type { ReadGuard } from '../../api/program.js'
+import type { LongGuard, ReadGuard } from '../../api/program.js'
 import { Codec } from '../../calls/codec.js'
 import { type Request, requestTypes } from '../../calls/messages.js'
 import type { ClockPort } from '../../ports/clock.js'
 import type { Input, InputResolver } from '../../server/input/queue.js'
 import type { Reads } from '../../server/reads/reads.js'
-import type { Suspects } from '../../server/replica/suspects.js'
 import { Deque } from '../../util/deque.js'
-import type { LongQueriesMessage } from '../../wire/long-queries.js'
 import type { Bookkeeping } from '../replicated/bookkeeping.js'
 import { bookkeepingOf } from '../replicated/bookkeeping.js'
 import type { Answer, Awaited } from '../replicated/machine.js'
@@ -47,8 +45,8 @@ export interface ServiceMember {
     | undefined
   readonly server: {
     readonly maySend: boolean
-    readonly suspects?: ReadGuard & Pick<Suspects, 'hasPeerFailedBetweenCalls' | 'peerQueries'>
-    shareLongQueries?(message: LongQueriesMessage): void
+    readonly suspects?: ReadGuard & { readonly hasPeerFailedBetweenCalls: boolean }
+    readonly longQueries?: LongGuard
     readonly hasDiverged?: boolean
     readonly room?: { readonly spareBytes: number }
     readonly reads?: Pick<

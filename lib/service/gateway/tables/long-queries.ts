@@ -4,7 +4,7 @@
  */
 
 import { asPairError, PairError } from '../../../api/errors.js'
-import { labelOf, type NamedCall } from '../../../api/program.js'
+import { type Following, labelOf, type NamedCall } from '../../../api/program.js'
 import {
   type CallsRequest,
   callKinds,
@@ -17,11 +17,9 @@ import {
 } from '../../../calls/messages.js'
 import type { ClockPort } from '../../../ports/clock.js'
 import { outsideRequests } from '../../../runtime/async-context.js'
-import type { Following, followCallbacks } from '../../../runtime/callback-owners.js'
 import { streamedTablesOf } from '../../../tables/streamed.js'
 import { tablesOf } from '../../../tables/table.js'
 import { type Millis, millis } from '../../../util/branded.js'
-import { digestOf } from '../../../wire/call-mark.js'
 import { longReply } from '../../replicated/long-runs.js'
 import { runQuery } from '../../replicated/queries.js'
 import type { ReplyParts } from '../../replicated/replies.js'
@@ -49,9 +47,6 @@ export interface LongParts extends ReplyParts<unknown>, Pick<SupervisorOptions, 
   readonly clock: ClockPort
   readonly readers: Readers
   readonly createId: () => string
-  /** A simulation has neither. */
-  readonly followCallbacks?: typeof followCallbacks
-  readonly isHeapHigh?: () => boolean
 }
 
 interface LongQuery {
@@ -78,9 +73,6 @@ export class LongQueries {
     this.#remove(each, overloadedError()),
   )
   readonly #running = new Set<LongQuery>()
-  /** The running queries whose code has begun. The peer knows these, and `#isHeapHigh`. */
-  readonly #begun = new Set<NamedCall>()
-  #isHeapHigh = false
 
   constructor(parts: LongParts) {
     this.#parts = parts
@@ -173,7 +165,9 @@ export class LongQueries {
   async #replyTo({ call, controller }: LongQuery): Promise<string> {
     const { member, clock, readers, guardRejections } = this.#parts
     const named = namedCall(call)
-    const options = { signal: controller.signal, call: named, afterSlice: this.#checkHeap }
+    const { longQueries } = member.server
+    const afterSlice = () => longQueries?.afterSlice()
+    const options = { signal: controller.signal, call: named, afterSlice }
     const followed: Following[] = []
     const guard = guardRejections?.((cause) => {
       if (controller.signal.aborted) return
@@ -197,7 +191,7 @@ export class LongQueries {
       }
     } finally {
       controller.abort()
-      if (this.#begun.delete(named)) this.#share()
+      longQueries?.end(named)
       const closing = guard ? [guard, ...followed] : followed
       if (closing.length > 0)
         clock.setTimer(guardAfterMs, () => {
@@ -212,7 +206,7 @@ export class LongQueries {
     { database, now, pace }: Reading,
     { named, faults, followed }: Attempt,
   ): Promise<string> {
-    const { suspects } = this.#parts.member.server
+    const { suspects, longQueries } = this.#parts.member.server
     const runs: ((tables: unknown) => Promise<string>)[] = []
     const first = runQuery(this.#parts, call, {
       ...{ state: tablesOf(database), rows: { database }, now, faults, isNeeded: true },
@@ -221,32 +215,15 @@ export class LongQueries {
     })
     const [run] = runs
     if (run === undefined || first !== longReply) return first
-    const verdict = suspects?.peerQueries.judge(named)
+    const verdict = longQueries?.begin(named)
     if (verdict) return verdict === 'postponed' ? retryReply : bystanderReply(named)
-    this.#begun.add(named)
-    this.#share()
     pace.check()
     const start = () => run(streamedTablesOf(database, pace))
-    const following = this.#parts.followCallbacks?.(pace)
+    const following = longQueries?.follow(pace)
     if (following) followed.push(following)
     const reply = await (following ? following.run(start) : start())
     return database.lacksIndex ? retryReply : reply
   }
-
-  readonly #checkHeap = (): void => {
-    const isHigh = this.#parts.isHeapHigh?.() ?? false
-    if (isHigh === this.#isHeapHigh) return
-    this.#isHeapHigh = isHigh
-    this.#share()
-  }
-
-  readonly #share = outsideRequests(() => {
-    const digests = Array.from(this.#begun, digestOf)
-    // Only the slices of a query look at the heap.
-    if (digests.length === 0) this.#isHeapHigh = false
-    const { server } = this.#parts.member
-    server.shareLongQueries?.({ type: 'long-queries', isHeapHigh: this.#isHeapHigh, digests })
-  })
 
   #failure(error: unknown): string {
     const { code, message } = asPairError(error, 'ERR_HOTPAIR_HANDLER')

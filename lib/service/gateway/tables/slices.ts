@@ -1,9 +1,8 @@
 /** Divides one reader's work into slices, between which the event loop serves calls. */
 
-import type { NamedCall, ReadGuard } from '../../../api/program.js'
+import type { CallbackOwner, NamedCall, ReadGuard } from '../../../api/program.js'
 import type { ClockPort } from '../../../ports/clock.js'
 import { outsideRequests } from '../../../runtime/async-context.js'
-import type { CallbackOwner } from '../../../runtime/callback-owners.js'
 import { tolerate } from '../../../runtime/late-errors.js'
 import type { Pace } from '../../../tables/streamed.js'
 import { TableError } from '../../../tables/table-error.js'

@@ -1,0 +1,58 @@
+/** Tells the peer which long queries run here, so that it can suspect them (docs/PROTOCOL.md#long-queries). */
+
+import type { CallbackOwner, Following, LongGuard, NamedCall } from '../api/program.js'
+import type { LoopPort } from '../ports/server.js'
+import { digestOf } from '../wire/call-mark.js'
+import type { LongQueriesMessage } from '../wire/long-queries.js'
+import type { PeerQueries } from './replica/peer-queries.js'
+
+interface Parts {
+  loop(): LoopPort
+  peerQueries(): PeerQueries
+  send(message: LongQueriesMessage): void
+}
+
+export class LongQueryGuard implements LongGuard {
+  readonly #parts: Parts
+  readonly #digests = new Map<NamedCall, number>()
+  #isHeapHigh = false
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  begin(call: NamedCall): 'postponed' | 'refused' | undefined {
+    const verdict = this.#parts.peerQueries().judge(call)
+    if (verdict || this.#digests.has(call)) return verdict
+    this.#digests.set(call, digestOf(call))
+    this.#send()
+    return undefined
+  }
+
+  follow(owner: CallbackOwner): Following | undefined {
+    return this.#parts.loop().followCallbacks?.(owner)
+  }
+
+  afterSlice(): void {
+    const isHigh = this.#digests.size > 0 && (this.#parts.loop().isHeapHigh?.() ?? false)
+    if (isHigh === this.#isHeapHigh) return
+    this.#isHeapHigh = isHigh
+    this.#send()
+  }
+
+  end(call: NamedCall): void {
+    if (!this.#digests.delete(call)) return
+    this.#isHeapHigh &&= this.#digests.size > 0
+    this.#send()
+  }
+
+  onLinkUp(): void {
+    this.#parts.peerQueries().onLinkUp()
+    if (this.#digests.size > 0) this.#send()
+  }
+
+  #send(): void {
+    const digests = [...this.#digests.values()]
+    this.#parts.send({ type: 'long-queries', isHeapHigh: this.#isHeapHigh, digests })
+  }
+}
