@@ -3,7 +3,7 @@
 import type { CallbackOwner, Following, LongGuard, NamedCall } from '../api/program.js'
 import type { LoopPort } from '../ports/server.js'
 import { digestOf } from '../wire/call-mark.js'
-import type { LongQueriesMessage } from '../wire/long-queries.js'
+import { type LongQueriesMessage, maxListed } from '../wire/long-queries.js'
 import type { PeerQueries } from './replica/peer-queries.js'
 
 interface Parts {
@@ -52,7 +52,7 @@ export class LongQueryGuard implements LongGuard {
   }
 
   #send(): void {
-    const digests = [...this.#digests.values()]
+    const digests = [...this.#digests.values()].slice(-maxListed)
     this.#parts.send({ type: 'long-queries', isHeapHigh: this.#isHeapHigh, digests })
   }
 }

@@ -4,12 +4,13 @@ import type { BodyReader } from './body.js'
 import type { PacketWriter } from './packet.js'
 
 const messageType = 57
+export const maxListed = 255
 
 /** Replaces the sender's earlier list. */
 export interface LongQueriesMessage {
   readonly type: 'long-queries'
   readonly isHeapHigh: boolean
-  /** As in a call's mark. At most 255. */
+  /** As in a call's mark. At most `maxListed`. */
   readonly digests: readonly number[]
 }
 

@@ -61,6 +61,32 @@ t.test('its mark is made once, and leaves that of another call alone', async (t)
   t.strictSame(log, ['report', 'short', 'none', 'report'])
 })
 
+/** The first run of the query awaits `release`. */
+async function withHeldRun() {
+  const runs = { count: 0, release() {} }
+  const held = new Promise((resolve) => Object.assign(runs, { release: resolve }))
+  const report = longQuery(() => (++runs.count === 1 ? held : 'done'))
+  const simulated = await simulate({ queries: { report } })
+  const result = failureOf(simulated.pair.connect().query('report'))
+  await simulated.pair.advance(100)
+  return { ...simulated, result, runs, release: () => runs.release('done') }
+}
+
+t.test('after a switchover, it starts again only once its first run has ended', async (t) => {
+  const { pair, result, runs, release, switchover } = await withHeldRun()
+  await switchover()
+  await pair.advance(3_000)
+  t.equal(runs.count, 1)
+  release()
+  t.same([await pair.run(result), runs.count], [{ result: 'done' }, 2])
+})
+
+t.test('after a kill, it starts again at once', async (t) => {
+  const { pair, result, failover } = await withHeldRun()
+  await failover()
+  t.same(await pair.run(result), { result: 'done' })
+})
+
 for (const [hangMs, expected] of [
   [2_000, { result: 'done' }],
   [20_000, 'SUSPECT not-executed'],
@@ -68,12 +94,10 @@ for (const [hangMs, expected] of [
   t.test(
     `the peer waits 5 s for a member that hangs for ${hangMs} ms outside any call`,
     async (t) => {
-      let started = 0
-      const report = longQuery(() => (++started === 1 ? new Promise(() => {}) : 'done'))
-      const { pair } = await simulate({ queries: { report } })
-      const result = failureOf(pair.connect().query('report'))
-      await pair.advance(100)
+      const { pair, result, release } = await withHeldRun()
       pair.hang(pair.primary, hangMs)
+      await pair.advance(hangMs)
+      release()
       t.same(await pair.run(result), expected)
     },
   )
@@ -88,7 +112,17 @@ t.test('a query that runs on a stalled peer waits for the verdict', async (t) =>
     ['postponed', undefined],
   )
   isStalled = false
+  queries.onPeerHung(true)
   t.equal(queries.judge(call), undefined)
+})
+
+t.test('a query waits for one equal run on the peer, and not for later ones', async (t) => {
+  const queries = new PeerQueries(Date.now, () => false)
+  const verdicts = [1, 2, 1].map((count) => {
+    queries.onRunning({ isHeapHigh: false, digests: Array(count).fill(digestOf(call)) })
+    return queries.judge(call)
+  })
+  t.strictSame(verdicts, ['postponed', 'postponed', undefined])
 })
 
 t.test('with a high heap, any hang or the loss of the peer counts', async (t) => {

@@ -24,6 +24,11 @@ export class PeerQueries {
   readonly #quarantine: Quarantine
   /** Outlasts the link, because a hang may be reported after that has gone down. */
   #running: Running = noLongQueries
+  /** False while the peer could not report the end of a run. */
+  #isHeard = false
+  /** By digest, for the queries that wait. One ended run is enough, or a busy peer would starve them. */
+  readonly #endedRuns = new Map<number, { count: number }>()
+  readonly #awaited = new WeakMap<NamedCall, { ended: { count: number }; count: number }>()
   /** Those that the peer's current hang has caused. */
   #ofHang: readonly QuarantineEntry[] | undefined
 
@@ -37,23 +42,36 @@ export class PeerQueries {
   judge(call: NamedCall): 'postponed' | 'refused' | undefined {
     const entry = this.#quarantine.find(call)
     if (entry) return entry.isProvisional?.() ? 'postponed' : 'refused'
+    const digest = digestOf(call)
     const { isHeapHigh, digests } = this.#running
-    if (!digests.includes(digestOf(call))) return undefined
-    // A client may move here before the peer has crashed or counts as hung.
-    return isHeapHigh || this.#isPeerStalled() ? 'postponed' : undefined
+    if (!digests.includes(digest)) return undefined
+    if (isHeapHigh || this.#isPeerStalled()) return 'postponed'
+    // A client may move here while its first run goes on there. That run must not have a twin.
+    const ended = this.#endedRuns.get(digest) ?? { count: 0 }
+    this.#endedRuns.set(digest, ended)
+    const awaited = this.#awaited.get(call) ?? { ended, count: ended.count }
+    this.#awaited.set(call, awaited)
+    return this.#isHeard && awaited.ended.count === awaited.count ? 'postponed' : undefined
   }
 
   onRunning(running: Running): void {
+    for (const [digest, ended] of this.#endedRuns) {
+      const countIn = ({ digests }: Running) => digests.filter((each) => each === digest).length
+      if (countIn(running) < countIn(this.#running)) ended.count += 1
+      if (countIn(running) === 0) this.#endedRuns.delete(digest)
+    }
     this.#running = running
+    this.#isHeard = true
   }
 
   onLinkUp(): void {
-    this.#running = noLongQueries
+    this.onRunning(noLongQueries)
     this.#ofHang = undefined
   }
 
   /** A crash between calls need not be reported, so the end of the link stands for it. */
   onLinkDown(): void {
+    this.#isHeard = false
     if (!this.#running.isHeapHigh) return
     for (const digest of this.#running.digests) this.#quarantine.add({ digest }, refusedMs)
     this.#running = noLongQueries
@@ -61,6 +79,7 @@ export class PeerQueries {
 
   /** `isExplained` unless the peer hangs outside any call. */
   onPeerHung(isExplained: boolean): void {
+    this.#isHeard = false
     if (isExplained && !this.#running.isHeapHigh) return
     const waitsUntil = this.#now() + patienceMs
     const isProvisional = () => this.#now() < waitsUntil
@@ -70,6 +89,7 @@ export class PeerQueries {
   }
 
   onPeerResumed(): void {
+    this.#isHeard = true
     for (const entry of this.#ofHang ?? []) entry.until = this.#now()
     this.#ofHang = undefined
   }

@@ -63,6 +63,7 @@ interface Attempt {
   readonly faults: PairError[]
   /** For the caller to close. */
   readonly followed: Following[]
+  readonly unsettled: Set<Promise<unknown>>
 }
 
 export class LongQueries {
@@ -73,6 +74,9 @@ export class LongQueries {
     this.#remove(each, overloadedError()),
   )
   readonly #running = new Set<LongQuery>()
+  /** Each stops waiting for the code of an ended query. */
+  readonly #lingering = new Set<() => void>()
+  #isClosed = false
 
   constructor(parts: LongParts) {
     this.#parts = parts
@@ -104,6 +108,11 @@ export class LongQueries {
       const query = kind === callKinds.cancel ? this.#all.get(args) : undefined
       if (query?.waiter === waiter) this.#remove(query)
     }
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const end of this.#lingering) end()
   }
 
   removeAll(waiter: Waiter): void {
@@ -168,7 +177,7 @@ export class LongQueries {
     const { longQueries } = member.server
     const afterSlice = () => longQueries?.afterSlice()
     const options = { signal: controller.signal, call: named, afterSlice }
-    const followed: Following[] = []
+    const [followed, unsettled]: [Following[], Attempt['unsettled']] = [[], new Set()]
     const guard = guardRejections?.((cause) => {
       if (controller.signal.aborted) return
       const text = `${labelOf(named)} has left a rejected promise: ${cause.message}`
@@ -181,7 +190,7 @@ export class LongQueries {
       for (;;) {
         const faults: PairError[] = []
         const reply = await readers.read(options, (reading) => {
-          const attempt = () => this.#attempt(call, reading, { named, faults, followed })
+          const attempt = () => this.#attempt(call, reading, { named, faults, followed, unsettled })
           return guard ? guard.run(attempt) : attempt()
         })
         for (const fault of faults) member.report(fault)
@@ -191,20 +200,34 @@ export class LongQueries {
       }
     } finally {
       controller.abort()
-      longQueries?.end(named)
-      const closing = guard ? [guard, ...followed] : followed
-      if (closing.length > 0)
-        clock.setTimer(guardAfterMs, () => {
-          for (const each of closing) each.close()
-        })
+      this.#afterRuns(unsettled, () => {
+        longQueries?.end(named)
+        const closing = guard ? [guard, ...followed] : followed
+        if (closing.length > 0)
+          clock.setTimer(guardAfterMs, () => {
+            for (const each of closing) each.close()
+          })
+      })
     }
+  }
+
+  /** The code of an ended query goes on until it next reads a table, and may still hang or crash. */
+  #afterRuns(unsettled: ReadonlySet<Promise<unknown>>, onEnd: () => void): void {
+    if (unsettled.size === 0 || this.#isClosed) return onEnd()
+    const end = () => {
+      timer.clear()
+      if (this.#lingering.delete(end)) onEnd()
+    }
+    const timer = this.#parts.clock.setTimer(maxRunMs, end)
+    this.#lingering.add(end)
+    void Promise.allSettled(unsettled).then(end)
   }
 
   /** In the code of a standby, it may be an ordinary query. */
   async #attempt(
     call: EncodedCall,
     { database, now, pace }: Reading,
-    { named, faults, followed }: Attempt,
+    { named, faults, followed, unsettled }: Attempt,
   ): Promise<string> {
     const { suspects, longQueries } = this.#parts.member.server
     const runs: ((tables: unknown) => Promise<string>)[] = []
@@ -221,7 +244,9 @@ export class LongQueries {
     const start = () => run(streamedTablesOf(database, pace))
     const following = longQueries?.follow(pace)
     if (following) followed.push(following)
-    const reply = await (following ? following.run(start) : start())
+    const running = following ? following.run(start) : start()
+    unsettled.add(running)
+    const reply = await running.finally(() => unsettled.delete(running))
     return database.lacksIndex ? retryReply : reply
   }
 

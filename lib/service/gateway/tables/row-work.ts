@@ -51,6 +51,7 @@ export class RowWork {
   }
 
   close(): void {
+    this.longQueries.close()
     this.#readers.close()
     this.#expiry?.close()
   }
