@@ -17,6 +17,8 @@ export interface StoreSettings {
   readonly hasTables?: boolean
   /** For `tables/member.ts`: the next version of its table, which is checked. */
   readonly isChanged?: boolean
+  /** For `tables/member.ts`: its table has schemas. */
+  readonly isChecked?: boolean
   /** For tables: a further table with a schema and an index, and a long query. */
   readonly isIndexed?: boolean
 }

@@ -13,16 +13,23 @@ export const lastRelease = '0.4.0'
 export const releaseObstacle =
   process.arch === 'x64' ? undefined : 'its build is kept for x64 alone'
 
-/** Returns the URL of a copy of the benchmarks that imports the last release. */
-export function installRelease(folder: string): URL {
+/** Returns the URL of a copy of the benchmarks that imports that release. */
+export function installRelease(folder: string, release: string = lastRelease): URL {
   const modules = join(folder, 'node_modules')
   mkdirSync(modules, { recursive: true })
   const kept = join(root, 'test/kept')
-  const archives = readdirSync(kept).filter((name) => name.startsWith(`hotpair-${lastRelease}`))
+  const archives = readdirSync(kept).filter((name) => name.startsWith(`hotpair-${release}`))
   for (const archive of archives) {
     execFileSync('tar', ['-xf', join(kept, archive), '-C', modules])
   }
-  for (const name of ['node-gyp-build', '@msgpack', 'jsonc-parser', 'ioredis']) {
+  for (const name of [
+    'node-gyp-build',
+    '@msgpack',
+    'jsonc-parser',
+    'ioredis',
+    'papaparse',
+    'zod',
+  ]) {
     symlinkSync(join(root, 'node_modules', name), join(modules, name))
   }
   cpSync(join(root, 'build-dev/benchmarks'), folder, { recursive: true })

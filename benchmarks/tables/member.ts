@@ -17,7 +17,15 @@ import { createOrder, keyOf, type Order } from './rows.js'
 type Transfer = Record<'from' | 'to', string>
 
 const settings: StoreSettings = JSON.parse(process.env['BENCH_STORE'] ?? '{}')
-const { entries = 0, version = '1', reply = 'OK', atomic, isChanged, isIndexed } = settings
+const {
+  entries = 0,
+  version = '1',
+  reply = 'OK',
+  atomic,
+  isChanged,
+  isChecked,
+  isIndexed,
+} = settings
 
 /** It is only rehearsed, so the handlers need not know its rows. */
 async function changedOrders() {
@@ -31,7 +39,15 @@ async function changedOrders() {
   })
 }
 
-/** Release 0.4.0 runs this file too, and lacks `longQuery`. */
+async function checkedOrders() {
+  const { z } = await import('zod')
+  const [text, number] = [z.string(), z.number()]
+  return table({
+    key: text,
+    row: z.object({ customer: text, symbol: text, quantity: number, price: number, at: number }),
+  })
+}
+
 async function readingParts() {
   const [{ z }, { longQuery }] = [await import('zod'), await import('hotpair/service')]
   const [text, number] = [z.string(), z.coerce.number()]
@@ -56,6 +72,7 @@ async function readingParts() {
 const reading = isIndexed ? await readingParts() : undefined
 const tables = { orders: table<Order, string>() }
 if (isChanged) Object.assign(tables, { orders: await changedOrders() })
+if (isChecked) Object.assign(tables, { orders: await checkedOrders() })
 Object.assign(tables, reading?.tables)
 
 const withTables = defineService({

@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { RehearsalStatus } from 'hotpair/service'
 import { pairedRatio } from '../data/subjects.js'
 import type { Stage } from '../service/stage.js'
+import type { StoreSettings } from '../service/store.js'
 import {
   atLeast,
   atMost,
@@ -16,11 +17,13 @@ import {
   type Target,
 } from '../support/findings.js'
 import { isInstalled } from '../support/machine.js'
-import { installRelease, lastRelease } from '../support/release.js'
+import { installRelease } from '../support/release.js'
 import { median, percentile, summarize } from '../support/statistics.js'
 import { withFolders } from '../support/storage.js'
 import { onStage, type Plan, planOf, whileWriting } from './plan.js'
 import { openPair, openRedis, type Subject, timeOf } from './subjects.js'
+
+const formerRelease = '0.5.0'
 
 type Measured = Awaited<ReturnType<typeof measure>>
 
@@ -184,15 +187,21 @@ async function transfers(
   folder: string,
 ): Promise<Part> {
   const patient = { hangAfterMs: 30_000, ackTimeoutMs: 30_000 }
-  const open = async (subject: string, atomic: boolean) => {
-    const { client } = await stage.pair(patient, { atomic, entries: rows })
-    if (!atomic) await client.ask('fill', rows)
+  const open = async (subject: string, settings: StoreSettings = {}) => {
+    const { client } = await stage.pair(patient, { ...settings, entries: rows })
+    if (!settings.atomic) await client.ask('fill', rows)
     return { subject, client, rates: [] as number[] }
   }
-  const [own, map] = [await open('tables', false), await open('atomic Map', true)]
-  stage.base = new URL('tables/', installRelease(folder)).href
-  const former = await open(`tables of ${lastRelease}`, false)
-  const all = [own, map, former]
+  const openBoth = async (suffix: string) =>
+    [
+      await open(`tables${suffix}`),
+      await open(`checked tables${suffix}`, { isChecked: true }),
+    ] as const
+  const [own, checked] = await openBoth('')
+  const map = await open('atomic Map', { atomic: true })
+  stage.base = new URL('tables/', installRelease(folder, formerRelease)).href
+  const [former, formerChecked] = await openBoth(` of ${formerRelease}`)
+  const all = [own, former, checked, formerChecked, map]
   for (let block = -1; block < 3 * rounds; block++) {
     for (const { client, rates } of all) {
       await rest()
@@ -207,8 +216,18 @@ async function transfers(
       unit: '/s',
       ...summarize(rates),
     })),
-    targets: [map, former].map(({ subject, rates }) =>
-      atLeast(`transfers: tables / ${subject}`, pairedRatio(own.rates, rates), 1),
+    targets: (
+      [
+        [own, map],
+        [own, former],
+        [checked, formerChecked],
+      ] as const
+    ).map(([one, other]) =>
+      atLeast(
+        `transfers: ${one.subject} / ${other.subject}`,
+        pairedRatio(one.rates, other.rates),
+        1,
+      ),
     ),
   }
 }
