@@ -61,9 +61,9 @@ export interface SteppedOptions<Row, Key extends TableKey>
 
 /** The argument of `table()` for a checked table. The schemas must be synchronous. */
 export interface CheckedOptions<Input, Row, Key extends TableKey, Indexes> {
-  /** `set` and `update` store a row under its output. */
+  /** A row is stored and found under its output. */
   readonly key?: StandardSchema<unknown, Key>
-  /** `set`, `update` and `migrate` store its output, which it must accept as input too. */
+  /** `set`, `update` and `migrate` store its output for new values. Stored ones are only checked. */
   readonly row: StandardSchema<Input, Row>
   readonly indexes?: Indexes
   readonly version?: number
@@ -254,7 +254,7 @@ export interface CheckedTable<Row, Key extends TableKey, Indexes, Input = Row>
   /** Returns the schema's output. */
   update(
     key: Key,
-    change: (row: Frozen<Row>) => Input | Frozen<Input>,
+    change: (row: Frozen<Row>) => Input | Frozen<Input> | Frozen<Row>,
     initial?: Row | Frozen<Row>,
   ): Frozen<Row>
   delete(key: Key): boolean

@@ -54,7 +54,8 @@ export function typeOf(value: unknown): string {
 
 /** Equal for equal values. */
 export function digestOf(value: unknown): string {
-  return typeof value === 'string' ? `s${value}` : (attempt(() => encodeRow(value, 0)) ?? '')
+  if (typeof value !== 'object') return `${typeof value} ${String(value)}`
+  return attempt(() => encodeRow(value, 0)) ?? ''
 }
 
 /** Equal for equal values in fields of one name. */
