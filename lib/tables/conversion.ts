@@ -52,7 +52,7 @@ export class RowConversion {
   fitsKey(key: unknown): boolean {
     const schema = this.#declared.key
     if (schema === undefined) return true
-    const checked = attempt(() => applySchema(schema, key, storedOrigin('stored or reformed')))
+    const checked = attempt(() => applySchema(schema, key, storedOrigin))
     return checked !== undefined && 'value' in checked && isEqual(checked.value, key)
   }
 

@@ -3,26 +3,33 @@
 import { types } from 'node:util'
 import type { ByteString } from '../ports/rows.js'
 import { attempt } from '../util/attempt.js'
+import type { Mention } from './call-values.js'
 import { fieldOf, isRecord } from './checks.js'
 import { type Difference, isEqual, leavesOf, type Place } from './places.js'
-import { asciiJsonOf, versionOfRow } from './rows.js'
-import { type SeenRow, sourceOf } from './seen-rows.js'
-import type { SourceRow } from './source-row.js'
+import { versionOfRow } from './rows.js'
+import { isReform, type SchemaTrial, uniqueLength } from './schema-trial.js'
+import { mayHold, type SeenRow, sourceOf } from './seen-rows.js'
+import { SourceRow } from './source-row.js'
 import type { AnyFunction } from './source-scan.js'
-import { isReform, type Origin, type Trial, type Verdict } from './stored-values.js'
+import type { Origin, Verdict } from './stored-values.js'
 import type { TableRows } from './table-rows.js'
 
-/** No text of this length equals a stored one by chance. */
-const uniqueLength = 16
+/** Beyond so many values, decoding a stored row is cheaper than searching its bytes for each. */
 const maxSearchedValues = 8
-const stampMs = 1_000
 
 /** A stored value that equals a written one, and that its own schema would change. */
 interface Match {
   readonly seen: SeenRow
-  readonly source: SourceRow
   readonly places: readonly Place[]
+  /** In a field of the same name. */
   readonly isInPlace: boolean
+}
+
+interface OwnRows {
+  /** The written key's row as the handler has read it. */
+  readonly read: SeenRow | undefined
+  /** That, and the row as it is now. */
+  readonly all: readonly SeenRow[]
 }
 
 export class HandlerOrigin implements Origin {
@@ -30,8 +37,10 @@ export class HandlerOrigin implements Origin {
   readonly #key: ByteString
   /** The function of `update`. */
   readonly #change: AnyFunction | undefined
-  /** The written key's row as the handler has read it, and as it is now. */
-  #own: { readonly read: SeenRow | undefined; readonly all: readonly SeenRow[] } | undefined
+  #own: OwnRows | undefined
+  #written: SourceRow | undefined
+  /** For each written object, the share of its stored counterpart's fields that it has. */
+  #shares: Map<unknown, number> | undefined
 
   constructor(rows: TableRows, key: ByteString, change: AnyFunction | undefined) {
     this.#rows = rows
@@ -40,93 +49,108 @@ export class HandlerOrigin implements Origin {
   }
 
   has(place: Place): boolean {
-    return this.#holdersOf(place, true).some((seen) => sourceOf(seen).hasRefused(place))
+    const isIn = (seen: SeenRow) => sourceOf(seen).hasRefused(place)
+    if (this.#ownRows.all.some(isIn) || this.#otherHolders(place, true).some(isIn)) return true
+    return this.#rows.database.seen.isIncomplete && isInStoredObject(place)
   }
 
-  judge(differences: readonly Difference[], trial: Trial): Verdict[] {
+  judge(differences: readonly Difference[], trial: SchemaTrial): Verdict[] {
     const isSearched = differences.length <= maxSearchedValues
-    const matches = differences.map((each) => this.#matchOf(each, isSearched))
+    const matches = differences.map((each) => this.#matchOf(each, trial, isSearched))
     const copied = new Set([this.#ownRows.read])
-    for (const [at, { place }] of differences.entries())
-      if (matches[at] && isUnique(place.value) && !this.#isGiven(place))
-        copied.add(matches[at].seen)
     const counts = new Map<readonly Place[], number>()
-    for (const [at, { output }] of differences.entries()) {
-      const places = output !== undefined && matches[at]?.isInPlace && matches[at].places
-      if (places) counts.set(places, (counts.get(places) ?? 0) + 1)
+    for (const [at, { place, output }] of differences.entries()) {
+      const match = matches[at]
+      if (match === undefined || output === undefined) continue
+      if (isUnique(place.value) && !this.#mentionOf(place)) copied.add(match.seen)
+      if (match.isInPlace) counts.set(match.places, (counts.get(match.places) ?? 0) + 1)
     }
     return differences.map((difference, at) => {
       const match = matches[at]
-      if (match === undefined) return this.#isEntangled(difference, trial) ? 'entangled' : 'new'
+      if (match === undefined) return this.#verdictWithoutMatch(difference)
       const isSurplus = (counts.get(match.places) ?? 0) > match.places.length
-      const isCopied = !isSurplus && (copied.has(match.seen) || isCopyOf(difference.place, match))
-      return this.#verdictOf(difference, { ...match, isCopied }, trial)
+      const isCopied =
+        !isSurplus && (copied.has(match.seen) || this.#isCopy(difference.place, match))
+      return this.#verdictOf(difference, { match, isCopied }, trial)
     })
   }
 
-  #verdictOf(difference: Difference, match: Match & { isCopied: boolean }, trial: Trial): Verdict {
+  #verdictOf(
+    difference: Difference,
+    { match, isCopied }: { readonly match: Match; readonly isCopied: boolean },
+    trial: SchemaTrial,
+  ): Verdict {
     const { place, output } = difference
-    const { seen, source, isInPlace, isCopied } = match
+    const { seen, places, isInPlace } = match
     const { read, all } = this.#ownRows
     const [isOwn, isFrozen] = [all.includes(seen), isInStoredObject(place)]
-    if (output === undefined) {
-      const isSameTable = seen.table === this.#rows.declared
-      return isInPlace && isSameTable && (isOwn || isFrozen || isCopied) ? 'stored' : 'new'
+    if (output === undefined) return isOwn || isFrozen || isCopied ? 'stored' : 'new'
+    if (sourceOf(seen).dependsOnOthers(difference, trial, places[0])) {
+      const isSame = seen.schema === trial.schema && isInPlace
+      return isSame && (isOwn || isFrozen || isCopied) ? 'entangled' : 'new'
     }
-    if (isTimeStamp(output)) return 'new'
-    const isComputed = source.isComputed(difference, trial, match.places[0])
-    if (isComputed && (source.schema !== trial.schema || !isInPlace)) return 'new'
-    if (isComputed) return isOwn || isFrozen || isCopied ? 'entangled' : 'new'
-    if (isOwn && seen !== read && !this.#rows.database.seen.isIncomplete)
-      return isInPlace ? 'ambiguous' : 'new'
+    const isUnread = isOwn && seen !== read
+    if (isUnread && !this.#rows.database.seen.isIncomplete) return isInPlace ? 'ambiguous' : 'new'
     if (isFrozen && isInPlace) return 'stored'
-    if (this.#isGiven(place)) return isOwn && isInPlace ? 'ambiguous' : 'new'
-    const isKnown = isInPlace && (isCopied || (isOwn && seen !== read))
-    return isKnown || isUnique(place.value) ? 'stored' : 'ambiguous'
+    const mention = this.#mentionOf(place)
+    if (mention === 'named') return isOwn && isInPlace ? 'ambiguous' : 'new'
+    if (mention === 'possible' || (mention === 'unnamed' && !this.#isElsewhere(place, match)))
+      return isInPlace ? 'ambiguous' : 'new'
+    return (isInPlace && (isCopied || isUnread)) || isUnique(place.value) ? 'stored' : 'ambiguous'
   }
 
-  #matchOf({ place, output }: Difference, isSearched: boolean): Match | undefined {
-    // To give another row's value its due form repeats no conversion.
-    const mayBeOthers = !isReform(place.value, output) || typeof place.value === 'object'
-    const holders = this.#holdersOf(place, mayBeOthers).filter(
-      ({ value }) => !isSearched || mayHold(value, place.value),
-    )
-    for (const isInPlace of output === undefined ? [true] : [true, false]) {
-      for (const seen of holders) {
-        const source = sourceOf(seen)
-        const places = isInPlace ? source.placesLike(place) : source.leavesWith(place.value)
-        const changed = isInPlace ? places[0] : places.find((each) => source.outputsFor(each))
-        if (changed && source.outputsFor(changed))
-          return { seen, source, places: isInPlace ? places : [changed], isInPlace }
-      }
-    }
-    return undefined
-  }
-
-  /** A container that the schema rearranges cannot get back a part of its values. */
-  #isEntangled({ place, output }: Difference, trial: Trial): boolean {
-    if (
-      typeof place.value !== 'object' ||
-      output === undefined ||
-      trial.onlyReforms({ place, output })
-    )
-      return false
+  #verdictWithoutMatch({ place, output }: Difference): Verdict {
     const { read } = this.#ownRows
-    return read !== undefined && sourceOf(read).holdsChangedPartOf(place)
+    if (output === undefined) return 'new'
+    // A container that the schema rearranges cannot get back a part of its values.
+    if (typeof place.value === 'object' && read && sourceOf(read).holdsChangedPartOf(place))
+      return 'entangled'
+    if (!this.#rows.database.seen.isIncomplete) return 'new'
+    if (isInStoredObject(place)) return 'stored or unconverted'
+    return this.#mentionOf(place) ? 'new' : 'ambiguous'
   }
 
-  #holdersOf(place: Place, mayBeOthers: boolean): readonly SeenRow[] {
+  #matchOf(difference: Difference, trial: SchemaTrial, isSearched: boolean): Match | undefined {
+    const { place, output } = difference
+    const isRemoved = output === undefined
+    const mayBeIn = ({ value }: SeenRow) =>
+      !isSearched || (mayHold(value, place.value) && (!isRemoved || mayHold(value, place.field)))
+    const matchIn = (seen: SeenRow, isInPlace: boolean): Match | undefined => {
+      const isSame = seen.schema === trial.schema
+      if (!mayBeIn(seen) || (isRemoved && !(isInPlace && seen.table === this.#rows.declared)))
+        return undefined
+      const source = sourceOf(seen)
+      const isChanged = (each: Place) => {
+        if (isRemoved) return source.removes(each)
+        const outputs = source.outputsFor(each)
+        return outputs === 'unknown' ? isSame : outputs !== undefined
+      }
+      const places = isInPlace ? source.placesLike(place) : source.leavesWith(place.value)
+      const changed = isInPlace ? places.slice(0, 1).find(isChanged) : places.find(isChanged)
+      return changed && { seen, places: isInPlace ? places : [changed], isInPlace }
+    }
+    const first = (rows: readonly SeenRow[], isInPlace: boolean) =>
+      rows.reduce<Match | undefined>((found, seen) => found ?? matchIn(seen, isInPlace), undefined)
+    const { read, all } = this.#ownRows
+    const own = read && matchIn(read, true)
+    if (own) return own
+    // Another type, case or spacing is no repeated conversion of another row's value.
+    const isText = typeof place.value === 'string'
+    const isHarmless =
+      (isText || typeof place.value !== typeof output) && isReform(place.value, output)
+    const others = isHarmless ? [] : this.#otherHolders(place, isRemoved)
+    return first([...others, ...all], true) ?? first([...all, ...others], false)
+  }
+
+  #otherHolders(place: Place, isInPlace: boolean): readonly SeenRow[] {
     const { seen } = this.#rows.database
     const { read, all } = this.#ownRows
-    if (!mayBeOthers || !seen.hasOtherThan(read)) return all
+    if (!seen.hasOtherThan(read)) return []
     const [leaf = place] = leavesOf(place)
-    const other = seen.holderOf(leaf.field, leaf.value)
-    return other && !all.includes(other)
-      ? [...(read ? [read] : []), other, ...all.filter((each) => each !== read)]
-      : all
+    return seen.holdersOf(leaf, { isInPlace }).filter((each) => !all.includes(each))
   }
 
-  get #ownRows(): { readonly read: SeenRow | undefined; readonly all: readonly SeenRow[] } {
+  get #ownRows(): OwnRows {
     if (this.#own) return this.#own
     const [rows, key] = [this.#rows, this.#key]
     const { declared: table, conversion, database } = rows
@@ -141,9 +165,32 @@ export class HandlerOrigin implements Origin {
     return this.#own
   }
 
-  #isGiven(place: Place): boolean {
-    const { database } = this.#rows
-    return database.callValues.include(place, [database.handler, this.#change])
+  /** The written object has the stored one's fields, or most of them if the code spreads it. */
+  #isCopy(place: Place, { places }: Match): boolean {
+    const [copy, stored] = [place.parent?.value, places[0]?.parent?.value]
+    if (!isRecord(stored)) return false
+    this.#shares ??= new Map()
+    const share = this.#shares.get(copy) ?? shareOf(stored, copy)
+    this.#shares.set(copy, share)
+    const { callValues, handler } = this.#rows.database
+    return share === 1 || (share >= 0.5 && callValues.onlySpreads(place, [handler, this.#change]))
+  }
+
+  /** The row has the value more often than the stored one, so an argument has gone to another place. */
+  #isElsewhere(place: Place, { seen }: Match): boolean {
+    let root = place
+    while (root.parent) root = root.parent
+    this.#written ??= new SourceRow(root.value, seen.schema)
+    const countIn = (source: SourceRow) => source.leavesWith(place.value).length
+    return countIn(this.#written) > countIn(sourceOf(seen))
+  }
+
+  #mentionOf(place: Place): Mention | undefined {
+    const { callValues, handler } = this.#rows.database
+    const mention = callValues.mentionOf(place, [handler, this.#change])
+    const isKey =
+      mention === 'unnamed' && attempt(() => this.#rows.encodeKey(place.value)) === this.#key
+    return isKey ? undefined : mention
   }
 }
 
@@ -154,27 +201,13 @@ function isInStoredObject({ value, parent }: Place): boolean {
   )
 }
 
-/** The object around the value has every field of the stored one. */
-function isCopyOf({ parent }: Place, { places }: Match): boolean {
-  const [copy, stored] = [parent?.value, places[0]?.parent?.value]
-  if (!isRecord(stored) || Object.keys(stored).length < 2) return false
-  return Object.keys(stored).every((field) => isEqual(stored[field], fieldOf(copy, field)))
+/** A single equal field shows nothing, so it counts as one of two. */
+function shareOf(stored: Record<string, unknown>, copy: unknown): number {
+  const fields = Object.keys(stored)
+  const equal = fields.filter((field) => isEqual(stored[field], fieldOf(copy, field)))
+  return equal.length / Math.max(2, fields.length)
 }
 
 function isUnique(value: unknown): boolean {
   return (typeof value === 'string' || types.isUint8Array(value)) && value.length >= uniqueLength
-}
-
-/** The present time is no conversion of a stored value. */
-function isTimeStamp(output: unknown): boolean {
-  const isText = typeof output === 'string' && /^\d{4}-\d\d-\d\dT/.test(output)
-  const time = isText ? Date.parse(output) : types.isDate(output) ? output.getTime() : output
-  return typeof time === 'number' && Math.abs(Date.now() - time) < stampMs
-}
-
-/** Spares most writes of a new value the decoding of a stored row. */
-function mayHold(bytes: ByteString, value: unknown): boolean {
-  if (typeof value === 'string' && /^[\w .:@+-]*$/.test(value)) return bytes.includes(value)
-  const isNumber = Number.isFinite(value) && asciiJsonOf(bytes) !== undefined
-  return !isNumber || bytes.includes(JSON.stringify(value))
 }

@@ -22,7 +22,8 @@ export class KeyRules {
     const rows = this.#rows
     const schema = rows.declared.key
     if (schema === undefined || key === this.#plainKey) return rows.encodeKey(key)
-    const checked = attempt(() => check(schema, key))
+    // A coercion would turn a caller's missing argument into the key 0.
+    const checked = key === null || key === '' ? undefined : attempt(() => check(schema, key))
     if (checked === undefined || checked.problem !== undefined)
       return this.#asStored(rows.encodeKey(key))
     if (this.#isPlain(key, checked.value)) return rows.encodeKey(key)
@@ -30,8 +31,10 @@ export class KeyRules {
     const given = this.#storedKey(key)
     if (given === undefined) return converted
     if (rows.find(converted) === undefined) return this.#asStored(given)
-    if (this.#isListed && !this.#staysAs(checked.value)) throw this.#ambiguityOf(key)
-    return this.#isListed ? given : converted
+    // That row is older than the schema, and only this key leads to it.
+    if (this.#staysAs(checked.value)) return this.#asStored(given)
+    if (this.#isListed) throw this.#ambiguityOf(key)
+    return converted
   }
 
   /** Throws `ERR_HOTPAIR_TABLE_KEY`. */

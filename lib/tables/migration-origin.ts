@@ -4,9 +4,17 @@ import { types } from 'node:util'
 import type { StandardSchema } from '../api/service.js'
 import { attempt } from '../util/attempt.js'
 import { isRecord } from './checks.js'
-import { type Difference, isEqual, type Place, valueAt, withValues } from './places.js'
+import {
+  type Difference,
+  type Finder,
+  finderOf,
+  isEqual,
+  type Place,
+  withValues,
+} from './places.js'
+import { isReform, type SchemaTrial } from './schema-trial.js'
 import { SourceRow } from './source-row.js'
-import type { Origin, Trial, Verdict } from './stored-values.js'
+import type { Origin, Verdict } from './stored-values.js'
 
 interface Migration {
   readonly schema: StandardSchema
@@ -31,29 +39,32 @@ export class MigrationOrigin implements Origin {
     )
   }
 
-  judge(differences: readonly Difference[], trial: Trial): Verdict[] {
-    let probed: { readonly row: unknown } | undefined
-    const probe = (place: Place) => {
-      probed ??= { row: this.#probe(differences) }
-      return valueAt(probed.row, place)
+  judge(differences: readonly Difference[], trial: SchemaTrial): Verdict[] {
+    let find: Finder | undefined
+    const probe: Finder = (place) => {
+      find ??= finderOf(this.#probe(differences))
+      return find(place)
     }
     return differences.map((difference) => this.#verdictOf(difference, trial, probe))
   }
 
-  #verdictOf(difference: Difference, trial: Trial, probe: (place: Place) => unknown): Verdict {
+  #verdictOf(difference: Difference, trial: SchemaTrial, probe: Finder): Verdict {
     const { place, output } = difference
     const source = this.#source
-    const isInPlace = source.placesLike(place).length > 0
+    const [stored] = source.placesLike(place)
+    const isInPlace = stored !== undefined
     if (isInPlace && source.outputsFor(place) === undefined) return 'new'
-    if (output === undefined) return isInPlace ? 'stored' : 'new'
+    if (output === undefined) return stored && source.removes(stored) ? 'stored' : 'new'
     if (!isInPlace && source.leavesWith(place.value).length === 0)
       return source.holdsChangedPartOf(place) ? 'entangled' : 'new'
-    if (trial.onlyReforms(difference)) return 'new'
-    if (isInPlace && source.isComputed(difference, trial)) return 'entangled'
+    // A coercion is the usual case, and needs no further run of `migrate`.
+    if (isReform(place.value, output) && trial.isUnconverted(difference)) return 'new'
+    if (isInPlace && source.dependsOnOthers(difference, trial)) return 'entangled'
     const other = otherThan(place.value)
     const found = other === undefined ? undefined : probe(place)
     if (isEqual(found, place.value)) return isInPlace ? 'ambiguous' : 'new'
-    return isInPlace || other === undefined || isEqual(found, other) ? 'stored' : 'ambiguous'
+    // Nothing shows whether the former schema has converted the value in its former field.
+    return isInPlace ? 'stored or unconverted' : 'ambiguous'
   }
 
   /** The result of `migrate` for a row that has other values wherever it had one of these. */

@@ -73,7 +73,10 @@ export function itemsOf(value: unknown): readonly unknown[] | undefined {
 export function childrenOf(place: Place): Place[] {
   const { value } = place
   const entries = isRecord(value) ? Object.entries(value) : [...(itemsOf(value)?.entries() ?? [])]
-  return entries.flatMap(([step, item]) => (item === undefined ? [] : childOf(place, step, item)))
+  const children: Place[] = []
+  for (const [step, item] of entries)
+    if (item !== undefined) children.push(childOf(place, step, item))
+  return children
 }
 
 /** The place itself comes first. */
@@ -92,11 +95,28 @@ export function leavesOf(place: Place, found: Place[] = []): Place[] {
   return found
 }
 
-/** What `row` has at the place of another row. */
-export function valueAt(row: unknown, { parent, step }: Place): unknown {
-  if (parent === undefined) return row
-  const outer = valueAt(row, parent)
-  return typeof step === 'string' ? fieldOf(outer, step) : itemsOf(outer)?.[step]
+export function idOf(place: Place): string {
+  return JSON.stringify(stepsOf(place))
+}
+
+/** Whether the place, or one around it, has one of these IDs. */
+export function isWithin(place: Place | undefined, ids: ReadonlySet<string>): boolean {
+  return place !== undefined && (ids.has(idOf(place)) || isWithin(place.parent, ids))
+}
+
+/** Returns what a row has at the place of another row. */
+export type Finder = (place: Place) => unknown
+
+export function finderOf(row: unknown): Finder {
+  const lists = new Map<unknown, readonly unknown[] | undefined>()
+  const find: Finder = ({ parent, step }) => {
+    if (parent === undefined) return row
+    const outer = find(parent)
+    if (typeof step === 'string') return fieldOf(outer, step)
+    if (!lists.has(outer)) lists.set(outer, itemsOf(outer))
+    return lists.get(outer)?.[step]
+  }
+  return find
 }
 
 /**

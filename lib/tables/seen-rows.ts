@@ -2,12 +2,15 @@
 
 import type { StandardSchema } from '../api/service.js'
 import type { ByteString } from '../ports/rows.js'
-import { digestOf, leavesOf, rootOf } from './places.js'
-import { decodeRow } from './rows.js'
+import { digestOf, leavesOf, type Place, rootOf, signatureOf } from './places.js'
+import { asciiJsonOf, decodeRow } from './rows.js'
 import { SourceRow } from './source-row.js'
 
 /** Bounds what a handler keeps on the heap while it scans a large table. */
-const maxBytes = 4 * 1_048_576
+const maxBytes = 16 * 1_048_576
+/** Once searches have read so many bytes, an index is cheaper. Decoding a byte costs as much as 200. */
+const maxSearchedBytes = 256 * 1_048_576
+const decodingCost = 200
 
 export interface SeenRow {
   readonly table: object
@@ -22,14 +25,36 @@ export function sourceOf(seen: SeenRow): SourceRow {
   return seen.source
 }
 
+/** Of several rows with one name, it keeps the last of each table. It is extended when it is used. */
+class LastRows {
+  readonly #rows = new Map<string, readonly SeenRow[]>()
+  readonly #namesOf: (row: SeenRow) => readonly string[]
+  #count = 0
+
+  constructor(namesOf: (row: SeenRow) => readonly string[]) {
+    this.#namesOf = namesOf
+  }
+
+  find(all: readonly SeenRow[], name: string): readonly SeenRow[] {
+    for (const row of all.slice(this.#count)) {
+      for (const each of this.#namesOf(row)) {
+        const others = this.#rows.get(each)?.filter(({ table }) => table !== row.table) ?? []
+        this.#rows.set(each, [row, ...others])
+      }
+    }
+    this.#count = all.length
+    return this.#rows.get(name) ?? []
+  }
+}
+
 export class SeenRows {
   /** Earlier reads were dropped. */
   isIncomplete = false
   #rows: SeenRow[] = []
   #bytes = 0
-  // Most handlers need neither index, so each is extended when it is used.
-  #byKey: { readonly rows: Map<ByteString, SeenRow[]>; count: number } | undefined
-  #byValue: { readonly rows: Map<string, SeenRow>; count: number } | undefined
+  #searchedBytes = 0
+  #byKey: LastRows | undefined
+  #byValue: LastRows | undefined
 
   add(row: SeenRow): void {
     this.#rows.push(row)
@@ -44,36 +69,57 @@ export class SeenRows {
 
   /** The last read of a row. */
   lastOf(table: object, key: ByteString): SeenRow | undefined {
+    const isIt = (row: SeenRow) => row.key === key && row.table === table
     const last = this.#rows.at(-1)
-    if (last === undefined || (last.table === table && last.key === key)) return last
-    this.#byKey ??= { rows: new Map(), count: 0 }
-    const index = this.#byKey
-    for (const row of this.#rows.slice(index.count)) {
-      const others = index.rows.get(row.key)?.filter((each) => each.table !== row.table) ?? []
-      index.rows.set(row.key, [...others, row])
-    }
-    index.count = this.#rows.length
-    return index.rows.get(key)?.find((each) => each.table === table)
+    if (last === undefined || isIt(last)) return last
+    if (this.#maySearch()) return this.#rows.findLast(isIt)
+    this.#byKey ??= new LastRows((row) => [row.key])
+    return this.#byKey.find(this.#rows, key).find(isIt)
   }
 
   hasOtherThan(row: SeenRow | undefined): boolean {
     return this.#rows.length > (row ? 1 : 0)
   }
 
-  /** The last row that has this value in a field of this name, or else in any. */
-  holderOf(field: string, value: unknown): SeenRow | undefined {
-    this.#byValue ??= { rows: new Map(), count: 0 }
-    const index = this.#byValue
-    for (const row of this.#rows.slice(index.count)) {
-      for (const leaf of leavesOf(rootOf(decodeRow(row.value)))) {
-        const digest = digestOf(leaf.value)
-        index.rows.set(digest, row).set(`:${leaf.field}:${digest}`, row)
-      }
+  /** For each table, the last row that has this value in a field of this name, and the last that has it at all. */
+  holdersOf(leaf: Place, { isInPlace }: { readonly isInPlace: boolean }): readonly SeenRow[] {
+    const names = [
+      signatureOf(leaf.field, leaf.value),
+      ...(isInPlace ? [] : [digestOf(leaf.value)]),
+    ]
+    if (!this.#maySearch()) {
+      this.#byValue ??= new LastRows(namesIn)
+      return names.flatMap((name) => this.#byValue?.find(this.#rows, name) ?? [])
     }
-    index.count = this.#rows.length
-    const digest = digestOf(value)
-    return index.rows.get(`:${field}:${digest}`) ?? index.rows.get(digest)
+    const found = names.map(() => new Map<object, SeenRow>())
+    for (const row of this.#rows.toReversed()) {
+      if (found[0]?.has(row.table) || !mayHold(row.value, leaf.value)) continue
+      if ((isInPlace || found[1]?.has(row.table)) && !mayHold(row.value, leaf.field)) continue
+      if (row.source === undefined) this.#searchedBytes += decodingCost * row.value.length
+      const source = row.value.length > 1_024 ? sourceOf(row) : sourceOf({ ...row })
+      if (source.placesLike(leaf).length > 0) found[0]?.set(row.table, row)
+      else if (found[1]?.has(row.table) === false && source.leavesWith(leaf.value).length > 0)
+        found[1].set(row.table, row)
+    }
+    return found.flatMap((rows) => [...rows.values()])
   }
+
+  #maySearch(): boolean {
+    this.#searchedBytes += this.#bytes
+    return this.#searchedBytes < maxSearchedBytes
+  }
+}
+
+/** False only if the encoded row lacks the value. That spares most writes its decoding. */
+export function mayHold(bytes: ByteString, value: unknown): boolean {
+  if (typeof value === 'string' && /^[\w .:@+-]*$/.test(value)) return bytes.includes(value)
+  const isNumber = Number.isFinite(value) && asciiJsonOf(bytes) !== undefined
+  return !isNumber || bytes.includes(JSON.stringify(value))
+}
+
+function namesIn(row: SeenRow): string[] {
+  const leaves = leavesOf(rootOf(decodeRow(row.value)))
+  return leaves.flatMap(({ field, value }) => [signatureOf(field, value), digestOf(value)])
 }
 
 function sizeOf({ key, value }: SeenRow): number {

@@ -2,6 +2,7 @@
 
 import type { StandardSchema } from '../api/service.js'
 import { attempt } from '../util/attempt.js'
+import { check, type Issue } from './checks.js'
 import {
   type Difference,
   descendantsOf,
@@ -10,14 +11,17 @@ import {
   type Place,
   rootOf,
   signatureOf,
+  withValues,
 } from './places.js'
+import type { SchemaTrial } from './schema-trial.js'
 import { runSchema } from './stand-ins.js'
-import type { Trial } from './stored-values.js'
+
+const maxProbedFields = 32
 
 interface Changes {
   /** By the signature of a value, the digests of what the schema makes of it. */
   readonly outputs: ReadonlyMap<string, ReadonlySet<string>>
-  /** The digests of the values that it refuses, and of the objects in which it misses a field. */
+  /** The signatures of the values that it refuses, and of the objects in which it misses a field. */
   readonly refused: ReadonlySet<string>
 }
 
@@ -28,6 +32,7 @@ export class SourceRow {
   readonly #tried: unknown
   #byField: Map<string, Place[]> | undefined
   readonly #byValue = new Map<string, Map<string, Place[]>>()
+  readonly #known = new Map<string, boolean>()
   #leaves: Map<string, Place[]> | undefined
   #changes: Changes | 'unknown' | undefined
 
@@ -63,14 +68,35 @@ export class SourceRow {
     return this.#changes.outputs.get(signatureOf(field, value))
   }
 
+  /** Whether the schema removes the stored field at `place`, which it therefore does not know. */
+  removes(place: Place): boolean {
+    const outputs = this.outputsFor(place)
+    if (outputs !== 'unknown') return outputs !== undefined
+    // The row no longer fits, but the schema still refuses a symbol in a field that it knows.
+    const { field } = place
+    if (!this.#known.has(field) && this.#known.size < maxProbedFields) {
+      const checked = attempt(() =>
+        check(this.schema, withValues(this.#tried, [[place, Symbol()]])),
+      )
+      const names = ({ path, branches }: Issue): boolean =>
+        path.at(-1) === field || branches.flat().some(names)
+      this.#known.set(field, checked?.problem !== undefined && checked.issues.some(names))
+    }
+    return this.#known.get(field) !== true
+  }
+
   /** Whether the row has this value, and fits its schema although that refuses the value. */
-  hasRefused({ value }: Place): boolean {
+  hasRefused({ field, value }: Place): boolean {
     this.#changes ??= changesOf(this.schema, this.#tried)
-    return this.#changes !== 'unknown' && this.#changes.refused.has(digestOf(value))
+    return this.#changes !== 'unknown' && this.#changes.refused.has(signatureOf(field, value))
   }
 
   /** Whether the schema makes something else of a value in the written row than of the one `here`. */
-  isComputed(difference: Difference, trial: Trial, here: Place = difference.place): boolean {
+  dependsOnOthers(
+    difference: Difference,
+    trial: SchemaTrial,
+    here: Place = difference.place,
+  ): boolean {
     const outputs = this.outputsFor(here)
     if (typeof outputs !== 'object' || outputs.has(digestOf(difference.output))) return false
     return !trial.isRandom(difference)
@@ -104,10 +130,11 @@ function changesOf(schema: StandardSchema, row: unknown): Changes | 'unknown' {
     for (const leaf of leavesOf(place))
       if (!kept.has(signatureOf(leaf.field, leaf.value))) note(leaf, null)
   }
-  const refused = run.replaced.map(({ value, parent }) =>
-    value === undefined ? parent?.value : value,
-  )
-  return { outputs: changes, refused: new Set(refused.map(digestOf)) }
+  const refused = run.replaced.map((place) => (place.value === undefined && place.parent) || place)
+  return {
+    outputs: changes,
+    refused: new Set(refused.map(({ field, value }) => signatureOf(field, value))),
+  }
 }
 
 function groupBy(places: readonly Place[], nameOf: (place: Place) => string): Map<string, Place[]> {

@@ -6,7 +6,6 @@
  * converts to it, or to a value of its type that the schema refuses or changes too.
  */
 
-import { types } from 'node:util'
 import type { StandardSchema } from '../api/service.js'
 import { attempt } from '../util/attempt.js'
 import {
@@ -20,29 +19,34 @@ import {
 } from './checks.js'
 import {
   childOf,
-  childrenOf,
   type Difference,
-  descendantsOf,
   differencesOf,
+  type Finder,
+  finderOf,
+  idOf,
   isEqual,
+  isWithin,
   leavesOf,
   type Place,
   pathOf,
   rootOf,
   signatureOf,
-  stepsOf,
-  typeOf,
-  valueAt,
   withValues,
 } from './places.js'
+import {
+  commonInputs,
+  extrapolate,
+  hintsIn,
+  innerPatchesOf,
+  inversesOf,
+  isClose,
+  isLikeDigest,
+  type Patch,
+  typeExpectedBy,
+  wordsIn,
+} from './stand-in-guesses.js'
 
 const maxRounds = 100
-const maxSubsetFields = 5
-const maxHintLength = 256
-const commonInputs = [
-  ...['1', 1, 'a', true, 'aA1!aA1!aA1!', 'a@example.com', 'https://example.com/'],
-  ...['2000-01-01T00:00:00.000Z', '2000-01-01', '00000000-0000-4000-8000-000000000000'],
-]
 
 export interface SchemaRun {
   /** The row with its stand-ins. */
@@ -55,21 +59,20 @@ export interface SchemaRun {
   readonly problem?: undefined
 }
 
-/** Inputs that replace one refused value, or some values in it. */
-type Patch = readonly (readonly [Place, unknown])[]
-
 interface Search {
   readonly place: Place
   readonly patches: Patch[]
   /** Those from which guesses have been made. Absent if none are. */
   readonly messages?: Set<string>
+  /** The schema takes one of a list of words, so one of those must give the value itself. */
+  hasChoices?: boolean
+  isExtrapolated?: boolean
   /** The patch that is being tried. */
   at: number
 }
 
 const thrown: Refusal = { problem: 'the schema has thrown', fields: [], issues: [] }
 const none: ReadonlySet<Difference> = new Set()
-const idOf = (place: Place) => JSON.stringify(stepsOf(place))
 
 /** Only a value for which `isStored` holds gets a stand-in. */
 export function runSchema(
@@ -122,6 +125,7 @@ class StandIns {
   readonly #row: unknown
   readonly #isStored: (place: Place) => boolean
   readonly #aim: Aim
+  readonly #positions = new Map<object, Map<unknown, number>>()
   readonly #searches = new Map<string, Search>()
 
   constructor({ schema, row, isStored, aim }: StandInOptions) {
@@ -136,17 +140,9 @@ class StandIns {
     let moved: readonly Search[] = []
     for (let round = 0; round < maxRounds; round += 1) {
       if (checked.problem === undefined) {
-        const output = checked.value
-        const unfit = this.#unfitPlaces(output)
-        if (unfit.length === 0) return this.#resultOf(output)
-        // No other stand-in would fit where the schema converts nothing.
-        if (unfit.some(([place, input]) => isEqual(input, valueAt(output, place)))) return first
-        const places = new Set(unfit.map(([place]) => place))
-        moved = advance(
-          [...this.#searches.values()].filter((each) =>
-            patchOf(each).some(([place]) => places.has(place)),
-          ),
-        )
+        const unfit = this.#unfitPlaces(checked.value)
+        if (unfit.length === 0) return this.#resultOf(checked.value)
+        moved = this.#afterUnfit(unfit, finderOf(checked.value))
       } else if (checked.issues.length > 0) {
         const issues = this.#causesOf(checked.issues)
         const searches = issues.map((issue) => this.#searchFor(issue))
@@ -197,7 +193,7 @@ class StandIns {
 
   #isOfOtherBranch({ path, message }: Issue): boolean {
     const { value } = this.#placeAt(path)
-    return value === undefined || (typeof value === 'string' && wordIn(message) !== undefined)
+    return value === undefined || (typeof value === 'string' && wordsIn(message).length > 0)
   }
 
   /** Undefined if the issue is with a new value. */
@@ -211,6 +207,7 @@ class StandIns {
     const isFirst = search.messages.size === 0
     const inputs = [...hintsIn(message), ...(isFirst ? commonInputs : [])]
     search.messages.add(message)
+    search.hasChoices ||= wordsIn(message).length > 1
     const guesses = inputs.map((input): Patch => [[place, input]])
     const rest = search.patches.splice(search.at + 1)
     // A bound in a later message is a better guess than the remaining common inputs.
@@ -250,7 +247,7 @@ class StandIns {
       if (isReplaced || isRecord(value))
         place = childOf(place, String(key), fieldOf(value, String(key)))
       else {
-        const at = value instanceof Map ? 2 * positionOf(value, key) + 1 : key
+        const at = value instanceof Map ? 2 * this.#positionOf(value, key) + 1 : key
         if (typeof at !== 'number' || at < 0 || !(Array.isArray(value) || value instanceof Map))
           break
         place = childOf(place, at, value instanceof Map ? value.get(key) : value[at])
@@ -259,35 +256,62 @@ class StandIns {
     return place
   }
 
+  #positionOf(map: ReadonlyMap<unknown, unknown>, key: unknown): number {
+    const known =
+      this.#positions.get(map) ?? new Map(Array.from(map.keys(), (each, at) => [each, at]))
+    this.#positions.set(map, known)
+    return known.get(key) ?? -1
+  }
+
   /** The stand-ins that do not show that their stored value can be an output of the schema. */
   #unfitPlaces(output: unknown): Patch {
-    const leaves = leavesOf(rootOf(output))
+    const find = finderOf(output)
     // The schema may have sorted a list.
-    const outputs = new Set(leaves.map(({ field, value }) => signatureOf(field, value)))
+    const outputs = new Set(
+      leavesOf(rootOf(output)).map(({ field, value }) => signatureOf(field, value)),
+    )
     const others = this.#patch.filter(
       ([place]) =>
-        !isEqual(place.value, valueAt(output, place)) &&
-        !outputs.has(signatureOf(place.field, place.value)),
+        !isClose(place.value, find(place)) && !outputs.has(signatureOf(place.field, place.value)),
     )
     const unlike = others.filter(
-      ([place]) => typeOf(place.value) !== typeOf(valueAt(output, place)),
+      ([place]) =>
+        this.#searches.get(idOf(place))?.hasChoices || !isLikeDigest(place.value, find(place)),
     )
     return unlike.length > 0 ? unlike : this.#stableOf(output, others)
   }
 
+  /** Returns the searches that go on, or none if one of them cannot succeed. */
+  #afterUnfit(unfit: Patch, find: Finder): readonly Search[] {
+    // No other stand-in would fit where the schema converts nothing.
+    const isFinal = ([place, input]: Patch[number]) => isEqual(input, find(place))
+    if (unfit.some(isFinal)) return []
+    for (const [place, input] of unfit) {
+      const search = this.#searches.get(idOf(place))
+      if (search === undefined || search.isExtrapolated) continue
+      const inputs = extrapolate({ input, output: find(place) }, place.value)
+      search.isExtrapolated = inputs.length > 0
+      search.patches.splice(search.at + 1, 0, ...inputs.map((each): Patch => [[place, each]]))
+    }
+    const places = new Set(unfit.map(([place]) => place))
+    const searches = [...this.#searches.values()]
+    return advance(searches.filter((each) => patchOf(each).some(([place]) => places.has(place))))
+  }
+
   /** Those of `standIns` whose output the schema neither refuses nor changes. */
   #stableOf(output: unknown, standIns: Patch): Patch {
+    const find = finderOf(output)
     let open = standIns
     while (open.length > 0) {
       const ids = new Set(open.map(([place]) => idOf(place)))
       const again = this.#try([
         ...this.#patch.filter(([place]) => !isWithin(place, ids)),
-        ...open.map(([place]) => [place, valueAt(output, place)] as const),
+        ...open.map(([place]) => [place, find(place)] as const),
       ])
-      if (again.problem === undefined)
-        return open.filter(([place]) =>
-          isEqual(valueAt(output, place), valueAt(again.value, place)),
-        )
+      if (again.problem === undefined) {
+        const findAgain = finderOf(again.value)
+        return open.filter(([place]) => isEqual(find(place), findAgain(place)))
+      }
       const refused = new Set(
         this.#causesOf(again.issues).map(({ path }) => idOf(this.#placeAt(path))),
       )
@@ -307,10 +331,6 @@ class StandIns {
     const replaced = patch.map(([place]) => place)
     return { accepted: withValues(this.#row, patch), output, differences, replaced, refused }
   }
-}
-
-function isWithin(place: Place | undefined, ids: ReadonlySet<string>): boolean {
-  return place !== undefined && (ids.has(idOf(place)) || isWithin(place.parent, ids))
 }
 
 function patchOf({ patches, at }: Search): Patch {
@@ -333,76 +353,3 @@ function afterThrow(moved: readonly Search[]): readonly Search[] {
 }
 
 const emptyRecord = Object.freeze({})
-const positions = new WeakMap<object, Map<unknown, number>>()
-
-function positionOf(map: ReadonlyMap<unknown, unknown>, key: unknown): number {
-  const known = positions.get(map) ?? new Map(Array.from(map.keys(), (each, at) => [each, at]))
-  positions.set(map, known)
-  return known.get(key) ?? -1
-}
-
-/** A union, a set or an exception names no item, so the stored values in a container are tried too. */
-function innerPatchesOf(place: Place, isStored: (place: Place) => boolean): Patch[] {
-  const byPath = new Map<string, Place[]>()
-  for (const part of descendantsOf(place).slice(1)) {
-    if (typeof part.value === 'string' || !isStored(part)) continue
-    // A list and its items have one path.
-    const path = Array.isArray(part.value) ? `${pathOf(part)}[]` : pathOf(part)
-    const group = byPath.get(path) ?? []
-    if (group.push(part) === 1) byPath.set(path, group)
-  }
-  const patchFor = (parts: readonly Place[], rank: number): Patch =>
-    parts.flatMap((part) => {
-      const input = inversesOf(part.value)[rank]
-      return input === undefined ? [] : [[part, input] as const]
-    })
-  const groups = [...byPath.values()].slice(0, maxRounds)
-  const singles = [0, 1, 2].flatMap((rank) => groups.map((parts) => patchFor(parts, rank)))
-  const plain = groups.filter(([part]) => part && childrenOf(part).length === 0)
-  const count = plain.length > maxSubsetFields ? 0 : 2 ** plain.length
-  const subsets = Array.from({ length: count }, (_, bits) =>
-    plain.filter((_, at) => bits & (1 << at)),
-  ).filter(({ length }) => length > 1 && length < plain.length)
-  const several = [plain, ...subsets].map((chosen) => patchFor(chosen.flat(), 0))
-  return [...singles, ...several].filter(({ length }) => length > 0)
-}
-
-/** The inputs from which schemas usually make such a value. */
-function inversesOf(value: unknown): unknown[] {
-  const json = () => attempt(() => JSON.stringify(value))
-  const defined = (...inputs: unknown[]) => inputs.filter((input) => input !== undefined)
-  if (typeof value === 'boolean') return [String(value), Number(value), value ? 'yes' : 'no']
-  if (typeof value === 'number') return [String(value), value / 100]
-  if (typeof value === 'bigint') return [String(value), Number(value)]
-  if (typeof value === 'string') return Number.isFinite(Number(value)) ? [Number(value)] : []
-  if (value === null) return ['']
-  if (types.isDate(value))
-    return defined(value.toJSON(), value.getTime(), value.toJSON()?.slice(0, 10))
-  if (types.isUint8Array(value))
-    return (['base64', 'hex'] as const).map((encoding) => Buffer.from(value).toString(encoding))
-  if (value instanceof Map) return [Object.fromEntries(value), [...value]]
-  if (value instanceof Set) return [[...value]]
-  return defined(Array.isArray(value) ? attempt(() => value.join()) : undefined, json())
-}
-
-/** The allowed words, bounds and lengths that a message names. */
-function hintsIn(message: string): unknown[] {
-  const word = wordIn(message)
-  const numbers = (expectationIn(message).match(/\d+(\.\d+)?/g) ?? []).slice(0, 2).map(Number)
-  const lengths = numbers.filter((each) => Number.isInteger(each) && each <= maxHintLength)
-  const texts = lengths.flatMap((length) => ['1'.repeat(length), 'a'.repeat(length)])
-  return [...(word === undefined ? [] : [word]), ...numbers, ...texts]
-}
-
-function typeExpectedBy(message: string): string | undefined {
-  const named = /\b(string|number|boolean)\b/.exec(expectationIn(message))?.[1]
-  return named ?? (wordIn(message) && 'string')
-}
-
-function wordIn(message: string): string | undefined {
-  return /["']([^"']+)["']/.exec(expectationIn(message))?.[1]
-}
-
-function expectationIn(message: string): string {
-  return message.split(/received|\(was /)[0] ?? ''
-}

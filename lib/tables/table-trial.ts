@@ -316,9 +316,8 @@ export class TableTrial {
     const { key, value: before } = row
     try {
       const onKept = (kept: Difference) => this.#noteKept(row, kept)
-      const origin = storedOrigin('stored or reformed')
       const after = this.#conversion.encode(
-        this.#conversion.checkRow(decodeRow(before), { key, origin, onKept }),
+        this.#conversion.checkRow(decodeRow(before), { key, origin: storedOrigin, onKept }),
       )
       if (after === before || isDeepStrictEqual(decodeRow(after), decodeRow(before))) return
       const message =

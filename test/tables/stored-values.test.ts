@@ -54,15 +54,56 @@ t.test('stored values stay in another row, and in another table', async (t) => {
   t.strictSame([archive.get(1), labels.get(1)], [{ ...ann, by: 'bo' }, { credit: '500' }])
 })
 
+t.test('a copy keeps its values, whatever else the handler has read', async (t) => {
+  const row = z.object({ name: z.string(), price: z.number().transform((all) => all / 100) })
+  const { rows, sales, write } = withRow(row, { name: 'a', price: 19 }, { sales: { row: z.any() } })
+  write(() => sales.set(1, { price: 0.19 }))
+  write(({ rows, sales }) => {
+    const first = rows.get(1)
+    for (let count = 0; count < 20; count += 1) if (sales.get(1)) rows.set(2, first)
+    rows.set(3, { ...first, name: 'copy' })
+  })
+  t.strictSame(
+    Array.from(rows.values(), ({ price }) => price),
+    [0.19, 0.19, 0.19],
+  )
+})
+
+t.test(
+  'after more reads than are remembered, a stored row stays and a guess is refused',
+  async (t) => {
+    const { rows, large, write } = withAnn({ large: { row: z.string() } })
+    write(() => large.set(1, 'x'.repeat(900_000)))
+    write(() => {
+      const first = rows.get(1)
+      for (let count = 0; count < 40; count += 1) large.get(1)
+      t.throws(() => rows.set(2, { ...first }), invalid)
+      rows.set(2, first)
+    })
+    t.strictSame(rows.get(2), ann)
+  },
+)
+
+t.test("another table's value is new, also if its row no longer fits", async (t) => {
+  let isOpen = true
+  const { rows, pending, write } = withAnn({ pending: { row: z.any().refine(() => isOpen) } })
+  write(() => pending.set(1, { name: 'bo', password: 'correct horse battery', credit: 0 }))
+  isOpen = false
+  write(() => rows.set(2, pending.get(1)))
+  t.equal(rows.get(2).password, hash('correct horse battery'))
+})
+
 t.test('a value that may be stored or new is refused', async (t) => {
   const { rows, write, update } = withAnn()
   const [patch, args] = [{ credit: 500 }, { euros: 500 }]
+  const withCredit = (row, credit) => ({ ...row, credit })
   for (const attempt of [
     () => write(() => rows.set(1, { name: 'ann', password: 'secret', credit: 500 })),
     () => write(() => rows.set(1, { ...ann })),
     () => update((row) => ({ ...row, credit: 500 })),
     () => update((row) => ({ ...row, ...patch }), patch),
     () => update((row) => ({ ...row, credit: args.euros }), args),
+    () => update((row) => withCredit(row, args.euros), args),
     () => write(() => rows.set(2, { name: 'bo', password: 'own', credit: rows.get(1).credit })),
   ])
     t.throws(attempt, invalid, String(attempt))
@@ -98,8 +139,13 @@ t.test('a schema still computes fields, sorts lists and stamps the time', async 
     update((row) => ({ ...row, count: 2, tags: [...row.tags, 'a'] })),
     { count: 2, tags: ['a', 'b', 'c'], at: 0, total: 6 },
   )
-  const { rows, write } = deploy({ row: order.transform((row) => ({ ...row, at: Date.now() })) })
-  t.ok(write(() => rows.update(1, (row) => row)).at > 0)
+  const stamped = order.transform((row) => ({
+    ...row,
+    at: Date.now() + 60_000,
+    total: 4 * row.count,
+  }))
+  const { at, total } = deploy({ row: stamped }).write(({ rows }) => rows.update(1, (row) => row))
+  t.strictSame([at > Date.now(), total], [true, 8])
 })
 
 t.test('a result that depends on a value converted twice is refused', async (t) => {
@@ -114,6 +160,8 @@ t.test('a result that depends on a value converted twice is refused', async (t) 
     z.number(),
   )
   for (const [schema, input, change] of [
+    [line, { price: 1, count: 0 }, (row) => ({ ...row, count: 2 })],
+    [line, { price: 1, count: 1 }, ({ price }) => ({ price, count: 2 })],
     [line, { price: 1, count: 1 }, (row) => ({ ...row, count: 2 })],
     [byName, [{ name: 'b', pin: '' }], (items) => [...items, { name: 'a', pin: '' }]],
     [z.array(cents).transform((all) => all.filter(Boolean)), [1], (all) => [...all, 0]],
@@ -165,6 +213,16 @@ t.test('a schema that refuses its own output still checks everything else', asyn
   t.equal(deploy({ row }).status.state, 'passed')
 })
 
+t.test('a rule about two fields sees the stored number', async (t) => {
+  const row = z.object({ price: cents, discount: cents }).refine((it) => it.discount <= it.price)
+  const { update } = withRow(row, { price: 5, discount: 1 })
+  t.throws(() => update((old) => ({ ...old, discount: 80 })), invalid)
+  t.strictSame(
+    update((old) => ({ ...old, discount: 4 })),
+    { price: 500, discount: 400 },
+  )
+})
+
 t.test('a schema may throw for its own output', async (t) => {
   const parsed = (text) => JSON.parse(text)
   const items = v.pipe(v.any(), v.transform(parsed))
@@ -197,24 +255,32 @@ t.test('a stored value that no input could give does not fit', async (t) => {
   }
 })
 
-t.test('migrate passes stored values on, also to another field', async (t) => {
-  const { deploy } = withAnn()
-  const row = z.object({
-    name: z.string(),
-    secret: user.shape.password,
-    credit: cents,
-    bonus: cents,
-  })
-  const migrate = { 2: ({ password, ...rest }) => ({ ...rest, secret: password, bonus: 500 }) }
-  const { rows, status } = deploy({ row, version: 2, migrate })
+t.test('migrate passes stored values on, and its constants are new', async (t) => {
+  const stateWith = (row, migrate) => withAnn().deploy({ row, version: 2, migrate })
+  const row = z.object({ login: user.omit({ credit: true }), credit: cents, bonus: cents })
+  const { rows, status } = stateWith(row, ({ credit, ...login }) => ({ login, credit, bonus: 500 }))
   t.match(status, { state: 'passed', findings: { length: 2 } })
-  t.strictSame(rows.get(1), { name: 'ann', secret: ann.password, credit: 500, bonus: 50_000 })
-  const reset = withAnn().deploy({
-    row: user,
-    version: 2,
-    migrate: { 2: (old) => ({ ...old, credit: 500 }) },
+  t.strictSame(rows.get(1), {
+    login: { name: 'ann', password: ann.password },
+    credit: 500,
+    bonus: 50_000,
   })
-  t.equal(reset.status.state, 'failed')
+  t.equal(stateWith(user, (old) => ({ ...old, credit: 500 })).status.state, 'failed')
+  const renamed = stateWith(z.object({ cents }), ({ credit }) => ({ cents: credit }))
+  t.equal(renamed.status.state, 'failed', 'the former schema may or may not have converted it')
+})
+
+t.test('a new version converts what is evidently no output of its schema', async (t) => {
+  const row = z
+    .object({
+      ...{ title: z.string(), password: user.shape.password, search: z.string() },
+      slug: z.string().transform((text) => text.replaceAll(' ', '-')),
+    })
+    .transform((post) => ({ ...post, search: `${post.title}!` }))
+  const { deploy } = withRow(z.any(), { title: 'a b', pw: 'secret', search: 'a b' })
+  const migrate = ({ pw, ...rest }) => ({ ...rest, password: pw, slug: rest.title })
+  const expected = { title: 'a b', password: hash('secret'), search: 'a b!', slug: 'a-b' }
+  t.strictSame(deploy({ row, version: 2, migrate }).rows.get(1), expected)
 })
 
 t.test(
@@ -250,6 +316,37 @@ t.test(
   },
 )
 
+t.test('a value that the schema could not have made is refused', async (t) => {
+  const row = z
+    .object({
+      pin: z.string().min(8).max(20).transform(hash),
+      price: z
+        .number()
+        .positive()
+        .max(99)
+        .transform((euros) => 1_000 * euros),
+      share: z.string().transform(Number).pipe(z.number().max(50)),
+      plan: z.enum(['pro', 'free']).transform((plan) => plan.length),
+      seats: z.number(),
+    })
+    .refine(({ plan, seats }) => plan === 3 || seats === 1)
+  const primary = withRow(row, {
+    pin: 'long enough',
+    price: 0.1,
+    share: '1',
+    plan: 'free',
+    seats: 1,
+  })
+  const stored = primary.rows.get(1)
+  const importWith = (patch) =>
+    importTo(primary, [JSON.stringify({ key: 2, row: { ...stored, ...patch }, version: 1 })])
+  importWith({ price: 7_000 })
+  for (const patch of [{ pin: 'x' }, { price: -7 }, { price: 1e9 }, { plan: 9 }, { seats: 2 }])
+    t.throws(() => importWith(patch), invalid, JSON.stringify(patch))
+  for (const patch of [{ share: stored.price }, { seats: 2 }])
+    t.throws(() => primary.update((old) => ({ ...old, ...patch })), invalid, JSON.stringify(patch))
+})
+
 t.test('a line without a version has new values', async (t) => {
   const primary = withAnn()
   importTo(primary, ['{"key":2,"row":{"name":"ann","password":"secret","credit":5}}'])
@@ -264,6 +361,11 @@ t.test("a field that the schema knows goes when a union's other branch lacks it"
   const sell = (row) => ({ ...row, state: 'sold' })
   const held = () => withRow(z.any(), { state: 'held', until: new Date(), note: 'kept' })
   const sold = { state: 'sold', note: 'kept' }
+  const outdated = withRow(z.any(), { state: 'held', until: 'no date', note: 'kept' })
+  t.strictSame(
+    outdated.deploy({ row: ticket }).write(({ rows }) => rows.update(1, sell)),
+    sold,
+  )
   t.strictSame(
     held()
       .deploy({ row: ticket })
@@ -342,6 +444,17 @@ t.test('every method finds the row that set has stored under the same argument',
     )
     t.strictSame([write(() => rows.delete(given[0])), [...rows.values()]], [true, [2]])
   }
+})
+
+t.test('a key schema leads no lookup to the wrong row', async (t) => {
+  const store = new HeapRowStore()
+  open(store, {}).write(({ rows }) => ['Bob', 'bob', 0].map((key) => rows.set(key, key)))
+  const { rows, write } = open(store, { key: z.string().toLowerCase() })
+  write(() => rows.delete('Bob'))
+  t.strictSame([...rows.keys()], [0, 'bob'])
+  const coerced = open(store, { key: z.coerce.number() }).rows
+  t.throws(() => coerced.get(null), codeOf('TABLE_KEY'))
+  t.strictSame([coerced.get(''), coerced.get('0')], [undefined, 0])
 })
 
 t.test('a stored key is not converted again', async (t) => {

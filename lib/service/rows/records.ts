@@ -94,7 +94,7 @@ export class RecordReader {
       isExported && conversion.fitsKey(given) ? given : conversion.checkKey(given),
     )
     if (version === declared.version) {
-      const origin = isExported ? storedOrigin('stored or reformed') : this.#rows.originOf(key)
+      const origin = isExported ? storedOrigin : this.#rows.originOf(key)
       return { key, input, row: conversion.checkRow(input, { key, origin }) }
     }
     if (

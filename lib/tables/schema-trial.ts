@@ -1,0 +1,229 @@
+/** Finds out what a schema does to the values of one row, by running it again with other values. */
+
+import { types } from 'node:util'
+import type { StandardSchema } from '../api/service.js'
+import { attempt } from '../util/attempt.js'
+import { check, type Issue, type Refusal, refusalOf } from './checks.js'
+import {
+  type Difference,
+  differencesOf,
+  digestOf,
+  type Finder,
+  finderOf,
+  idOf,
+  isEqual,
+  isWithin,
+  leavesOf,
+  type Place,
+  rootOf,
+  signatureOf,
+  typeOf,
+  withValues,
+} from './places.js'
+import { extrapolate } from './stand-in-guesses.js'
+import { runSchema, type SchemaRun } from './stand-ins.js'
+
+/** No text of this length equals another one by chance. */
+export const uniqueLength = 16
+/** Two runs that read the clock give times within this. */
+const sameTimeMs = 5_000
+
+/** A run in which some values were others. */
+interface Probe {
+  readonly output: unknown
+  readonly find: Finder
+  /** The places whose other value the schema has accepted. */
+  readonly changed: ReadonlySet<string>
+}
+
+/** What a second pass does to the output, by the signatures of its values. */
+interface SecondPass {
+  readonly changed: ReadonlyMap<string, unknown>
+  readonly refused: ReadonlySet<string>
+}
+
+export class SchemaTrial {
+  readonly schema: StandardSchema
+  readonly #run: SchemaRun
+  #repeated: Finder | undefined
+  #second: SecondPass | 'refused' | undefined
+  /** The values that may be stored ones. */
+  #suspects: readonly Place[] = []
+  #withOtherSuspects: Probe | undefined
+  #withOtherRest: Probe | undefined
+
+  constructor(schema: StandardSchema, run: SchemaRun) {
+    this.schema = schema
+    this.#run = run
+  }
+
+  /** The methods below `isRandom` are about these places. */
+  suspect(places: readonly Place[]): void {
+    this.#suspects = places
+    this.#withOtherSuspects = undefined
+  }
+
+  /** Whether the same input gives another output each time, as with a salted hash. */
+  isRandom({ place, output }: Difference): boolean {
+    this.#repeated ??= finderOf(Object(attempt(() => check(this.schema, this.#run.accepted))).value)
+    return !isEqual(output, this.#repeated(place))
+  }
+
+  /** Whether the schema sets a time there, whatever it is given. */
+  isTimeStamp(difference: Difference): boolean {
+    return timeIn(difference.output) !== undefined && this.#ignoresSuspects(difference)
+  }
+
+  /** Whether the schema makes the value of other fields alone. */
+  isComputed(difference: Difference): boolean {
+    if (!this.#ignoresSuspects(difference)) return false
+    const ids = new Set(this.#withOtherRest ? [] : this.#suspects.map(idOf))
+    this.#withOtherRest ??= this.#probe(
+      leavesOf(rootOf(this.#run.accepted)).filter((leaf) => !isWithin(leaf, ids)),
+    )
+    return !isEqual(difference.output, this.#withOtherRest.find(difference.place))
+  }
+
+  /** A rule about several fields that fails with the stored numbers, and had seen them converted again. */
+  findBrokenRule(repeated: readonly Difference[]): Refusal | undefined {
+    const patch = repeated.flatMap(({ place, output }) => {
+      const [input] =
+        typeof output === 'number' ? extrapolate({ input: place.value, output }, place.value) : []
+      return input === undefined ? [] : [[place, input] as const]
+    })
+    if (patch.length === 0) return undefined
+    const checked = attempt(() => check(this.schema, withValues(this.#run.accepted, patch)))
+    if (checked?.problem === undefined) return undefined
+    const fields = new Set<unknown>(patch.map(([{ field }]) => field))
+    const issues = checked.issues.filter(
+      (issue) => issue.branches.length === 0 && !fields.has(fieldOfIssue(issue)),
+    )
+    return issues.length > 0 ? refusalOf(issues) : undefined
+  }
+
+  /** A value of the output that depends on the suspects, and is none of them. */
+  findDependent(): Place | undefined {
+    const { output, changed } = this.#suspectsProbe
+    if (changed.size === 0) return undefined
+    const ids = new Set(this.#suspects.map(idOf))
+    return differencesOf(this.#run.output, output, (place) => ids.has(idOf(place))).find(
+      ({ place, output: other }) =>
+        !isWithin(place, ids) &&
+        !isSameTime(place.value, other) &&
+        !this.isRandom({ place, output: place.value }),
+    )?.place
+  }
+
+  /**
+   * Whether the value is no output of this schema, so that converting it repeats nothing: it has another
+   * type or length than the outputs, or the schema normalizes it and then leaves it alone.
+   */
+  isUnconverted(difference: Difference): boolean {
+    const { place, output } = difference
+    const { value } = place
+    const isText = typeof value === 'string' && typeof output === 'string'
+    if (!isText && !isReform(value, output)) return false
+    this.#second ??= this.#passAgain()
+    const hasOtherType = typeOf(value) !== typeOf(output)
+    if (this.#second === 'refused') return hasOtherType
+    const signature = signatureOf(place.field, output)
+    const again = this.#second.changed.get(signature)
+    if (isText && typeof again === 'string')
+      return (
+        again.length === output.length &&
+        output.length >= uniqueLength &&
+        value.length !== output.length
+      )
+    if (this.#second.refused.has(signature)) return hasOtherType
+    if (this.#second.changed.has(signature)) return false
+    // A fallback, such as that of a lookup, also stays as it is.
+    const { changed, find } = isReform(value, output) ? {} : this.#suspectsProbe
+    return !find || (changed?.has(idOf(place)) === true && find(place) !== output)
+  }
+
+  #ignoresSuspects({ place, output }: Difference): boolean {
+    const { changed, find } = this.#suspectsProbe
+    return (
+      changed.has(idOf(place)) && (isEqual(output, find(place)) || isSameTime(output, find(place)))
+    )
+  }
+
+  get #suspectsProbe(): Probe {
+    this.#withOtherSuspects ??= this.#probe(this.#suspects)
+    return this.#withOtherSuspects
+  }
+
+  /** Leaves out the fields whose other values the schema refuses. */
+  #probe(places: readonly Place[]): Probe {
+    const { accepted, output } = this.#run
+    let patch = places.flatMap((place) => {
+      const other = distantFrom(place.value)
+      return other === undefined ? [] : [[place, other] as const]
+    })
+    for (let round = 0; round < 2 && patch.length > 0; round += 1) {
+      const checked = attempt(() => check(this.schema, withValues(accepted, patch)))
+      if (checked === undefined) break
+      if (checked.problem === undefined) {
+        const changed = new Set(patch.map(([place]) => idOf(place)))
+        return { output: checked.value, find: finderOf(checked.value), changed }
+      }
+      const fields = new Set(checked.issues.map(fieldOfIssue))
+      patch = patch.filter(([{ field }]) => !fields.has(field))
+    }
+    return { output, find: finderOf(output), changed: new Set() }
+  }
+
+  #passAgain(): SecondPass | 'refused' {
+    const run = attempt(() => runSchema(this.schema, this.#run.output, () => true))
+    if (run === undefined || run.problem !== undefined) return 'refused'
+    const signatureAt = ({ field, value }: Place) => signatureOf(field, value)
+    return {
+      changed: new Map(run.differences.map(({ place, output }) => [signatureAt(place), output])),
+      refused: new Set(run.replaced.map(signatureAt)),
+    }
+  }
+}
+
+/** Another type, case, spacing, rounding or order. Null and 0 are also what a schema falls back to. */
+export function isReform(value: unknown, output: unknown): boolean {
+  if (output === undefined || output === null) return false
+  if (typeOf(value) !== typeOf(output)) return true
+  if (typeof value === 'number' && typeof output === 'number')
+    return output !== 0 && Math.abs(output - value) < 1
+  if (typeof value === 'string') return bareText(value) === bareText(String(output))
+  if (!Array.isArray(value) || !Array.isArray(output)) return false
+  const [given, returned] = [new Set(value.map(digestOf)), new Set(output.map(digestOf))]
+  return given.size === returned.size && [...given].every((each) => returned.has(each))
+}
+
+function fieldOfIssue({ path }: Issue): unknown {
+  return path.findLast((step) => typeof step === 'string')
+}
+
+function bareText(text: string): string {
+  return text.normalize('NFKC').toUpperCase().replace(/\s/g, '')
+}
+
+function distantFrom(value: unknown): unknown {
+  if (typeof value === 'number') return 2 * value + 1
+  if (typeof value === 'bigint') return 2n * value + 1n
+  if (typeof value === 'boolean') return !value
+  const time = timeIn(value)
+  if (time === undefined) return typeof value === 'string' ? `a0${value}a0` : undefined
+  const date = new Date(2 * time)
+  return typeof value === 'string'
+    ? date.toJSON()?.slice(0, value.length === 10 ? 10 : undefined)
+    : date
+}
+
+/** A number counts from 2001 on, in seconds or milliseconds. */
+function timeIn(value: unknown): number | undefined {
+  const isText =
+    typeof value === 'string' && value.length < 80 && /^\d{4}-\d\d|\d{4} \d\d:\d\d/.test(value)
+  const time = isText ? Date.parse(value) : types.isDate(value) ? value.getTime() : value
+  return typeof time === 'number' && time >= 1e9 ? time : undefined
+}
+
+function isSameTime(one: unknown, other: unknown): boolean {
+  return Math.abs((timeIn(one) ?? Number.NaN) - (timeIn(other) ?? Number.NaN)) < sameTimeMs
+}
