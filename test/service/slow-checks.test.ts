@@ -1,6 +1,5 @@
 /** Access hooks whose store is slow, in virtual time. */
 
-import { AsyncLocalStorage } from 'node:async_hooks'
 import t from 'tap'
 import { AccessHooks, undecided } from '#lib/service/gateway/access-hooks.js'
 import { VirtualClock } from '#lib/sim/clock.js'
@@ -27,34 +26,33 @@ const guards = {
   authenticate: (hooks, lookUp) => hooks.guardAuthenticate(lookUp),
   canWatch(hooks, lookUp) {
     const check = hooks.guardCanWatch(() => lookUp(true))
-    return (caller) => check('topic', { caller, request: {} })
+    return (caller) => check('topic', { caller })
   },
-  caller: (hooks, lookUp) => (name) => hooks.ask('caller', lookUp, { args: [name] }),
 }
 
 for (const [name, guard] of Object.entries(guards)) {
-  t.test(`300 clients that try again get past a ${name} with 25 answers a second`, async (t) => {
+  t.test(`1,000 clients that try again get past a ${name} with 25 answers a second`, async (t) => {
     const { clock, hooks, sleep, run } = setUp()
     let freeAt = 0
     const check = guard(hooks, (value) => {
       freeAt = Math.max(freeAt, clock.now()) + 40
       return sleep(freeAt - clock.now(), value)
     })
-    const clients = Array.from({ length: 300 }, async (_, at) => {
-      while ((await check(`user ${at}`)) === undecided) await sleep(100 + at)
+    const clients = Array.from({ length: 1_000 }, async (_, at) => {
+      while ((await check(`user ${at}`)) === undecided) await sleep(at)
     })
     t.not(await run(Promise.all(clients)), 'no end')
   })
 }
 
-t.test('a late answer serves one request with its token, for 4 s from the question', async (t) => {
+t.test('a late answer serves one request with its token, for 4 s', async (t) => {
   const { hooks, sleep, run } = setUp()
   let count = 0
   const check = hooks.guardAuthenticate((token) => sleep(2_500, `${token}${++count}`))
   const ask = (...tokens) => run(Promise.all(tokens.map((token) => check(token))))
   t.strictSame(await ask('ann'), [undecided])
   t.strictSame(await ask('bob', 'ann', 'ann'), [undecided, 'ann1', undecided])
-  await run(sleep(2_000))
+  await run(sleep(5_000))
   t.strictSame(await ask('ann', 'bob'), [undecided, undecided])
 })
 
@@ -68,12 +66,32 @@ t.test('a late answer of canWatch is for its caller and topic only', async (t) =
   t.strictSame(await ask(...others, ['x', 'ann']), [...others.map(() => undecided), true])
 })
 
-t.test('tokens that hang do not hold up others, and a queued hook keeps its context', async (t) => {
+t.test('tokens that hang hold up no others, and are asked for ever less often', async (t) => {
   const { hooks, sleep, run } = setUp()
-  const context = new AsyncLocalStorage()
-  const hook = (hangs) => (hangs ? new Promise(() => {}) : sleep(500, context.getStore()))
-  const ask = (hangs) => hooks.ask('caller', hook, { args: [hangs] })
-  const names = Array.from({ length: 12 }, (_, at) => `user ${at}`)
-  await run(Promise.all(names.map(() => ask(true))))
-  t.strictSame(await run(Promise.all(names.map((name) => context.run(name, ask, false)))), names)
+  let calls = 0
+  const check = hooks.guardAuthenticate((token) => {
+    calls += 1
+    return token === 'good' ? sleep(400, token) : new Promise(() => {})
+  })
+  const tokens = Array.from({ length: 30 }, (_, at) => `token ${at}`)
+  for (let round = 0; round < 30; round += 1)
+    await run(Promise.all(tokens.map((each) => check(each))))
+  t.equal(calls, 5 * tokens.length)
+  t.strictSame(
+    await run(Promise.all(tokens.map(() => check('good')))),
+    tokens.map(() => 'good'),
+  )
+})
+
+t.test('a call that is lost or fails late does not keep its token out', async (t) => {
+  const fail = () => Promise.reject(new Error('the pool has timed out'))
+  for (const first of [() => new Promise(() => {}), (sleep) => sleep(2_100).then(fail)]) {
+    const { hooks, sleep, run } = setUp()
+    let calls = 0
+    const check = hooks.guardAuthenticate((token) =>
+      ++calls === 1 ? first(sleep) : sleep(5, token),
+    )
+    t.strictSame([await run(check('ann')), await run(check('ann'))], [undecided, undecided])
+    t.equal(await run(check('ann')), 'ann')
+  }
 })

@@ -1,6 +1,7 @@
 /**
- * Limits the running calls of one access hook (docs/ACCESS.md#slow-checks). A call cannot be cancelled,
- * so clients that try again would add to the queue of a slow session store faster than it is served.
+ * Hands a call of an access hook that has missed its deadline to the next request with the same arguments
+ * (docs/ACCESS.md#slow-checks). A call cannot be cancelled, so clients that try again would otherwise add
+ * to the queue of a slow session store faster than it is served.
  */
 
 import type { ClockPort } from '../../ports/clock.js'
@@ -11,11 +12,10 @@ export const undecided: unique symbol = Symbol('undecided')
 
 /** About the time for which a client waits for a new connection. */
 export const hookDeadlineMs = 2_000
-/** From the start of a run. It bounds how long a late answer can admit a token that has been revoked. */
-const lateMs = 2 * hookDeadlineMs
-/** A run counts for `hookDeadlineMs` at most, so even the lower limit starts two in a second. */
-const minLimit = 4
-const maxLimit = 1_024
+/** A client comes back within this time. A late answer is used for as long. */
+const returnMs = 2 * hookDeadlineMs
+const maxAgeMs = 600_000
+const maxKeys = 100_000
 
 export interface Question {
   readonly hook: () => unknown
@@ -24,30 +24,25 @@ export interface Question {
   readonly key?: string | undefined
 }
 
-interface Run {
+/** The calls that one request and its repetitions have started. The first answer counts. */
+interface Check {
   readonly startedAt: number
-  /** Counts the runs. */
-  readonly number: number
-  readonly answer: Promise<unknown>
+  lastStartedAt: number
+  /** Of its last call, among all calls. */
+  lastNumber: number
+  running: number
+  answer?: { readonly value: unknown; readonly at: number }
+  /** Of the request that waits for it. */
+  onAnswer?: ((value: unknown) => void) | undefined
 }
 
 export class HookRuns {
   readonly #clock: ClockPort
-  /** Those that count against the limit, oldest first. */
-  readonly #running = new Set<Run>()
   /** By key, those whose request has given up. Each serves one other request, as a token may be for one use. */
-  readonly #late = new Map<string, Run>()
-  /** The requests that wait to start a run, oldest first. */
-  readonly #queue: (() => void)[] = []
+  readonly #late = new Map<string, Check[]>()
   readonly #deadlines: Set<() => void>
-  /** Requests that have left the queue, and are about to start their run. */
-  #startingCount = 0
-  /** Falls to `minLimit` when a run misses its deadline, and rises by one for each that meets it. */
-  #limit = maxLimit
-  #runCount = 0
+  #count = 0
   #newestAnswered = 0
-  /** Set while a timer waits for the oldest run to stop counting. */
-  #clearTimer: (() => void) | undefined
 
   /** `deadlines` gets a function for each timer, which fires it early. */
   constructor(clock: ClockPort, deadlines: Set<() => void>) {
@@ -55,138 +50,91 @@ export class HookRuns {
     this.#deadlines = deadlines
   }
 
-  /** Resolves with the answer or `undecided`, or rejects as the hook does. That runs in the caller's asynchronous context. */
+  /** Resolves with the answer or `undecided`. It rejects only if a call that it has started does. */
   async ask({ hook, timeoutMs, key }: Question): Promise<unknown> {
-    const clock = this.#clock
-    const deadline = clock.now() + timeoutMs
-    let leftMs = timeoutMs
+    const now = this.#clock.now()
     const late = key === undefined ? undefined : this.#takeLate(key)
-    if (late) {
-      const ms = Math.min(leftMs, late.startedAt + lateMs - clock.now())
-      const value = await this.#within(ms, late.answer)
-      if (value !== undecided) return value
-      if (ms === leftMs) return this.#keepLate(key, late)
-      leftMs = deadline - clock.now()
-    }
-    if (!this.#hasRoom()) {
-      if (!(await this.#awaitRoom(leftMs))) return undecided
-      this.#startingCount -= 1
-      leftMs = deadline - clock.now()
-    }
-    const run = this.#start(hook, timeoutMs)
-    if (!('answer' in run)) return run.value
-    const value = await this.#within(leftMs, run.answer)
-    if (value !== undecided) return value
-    // The store is not behind if it has answered a later run, or if this one has had little time.
-    if (run.number > this.#newestAnswered && leftMs > timeoutMs / 2) this.#limit = minLimit
-    return this.#keepLate(key, run)
-  }
-
-  #start(hook: Question['hook'], timeoutMs: number): Run | { readonly value: unknown } {
-    const startedAt = this.#clock.now()
-    const number = ++this.#runCount
-    try {
+    if (late?.answer) return late.answer.value
+    const check = late ?? { startedAt: now, lastStartedAt: now, lastNumber: 0, running: 0 }
+    let own: Promise<unknown> | undefined
+    if (late === undefined || this.#mayBeLost(late)) {
       const returned = hook()
-      if (!isThenable(returned)) return { value: returned }
-      const run = { startedAt, number, answer: Promise.resolve(returned) }
-      const end = () => this.#onAnswer(run, timeoutMs)
-      this.#running.add(run)
-      run.answer.then(end, end)
-      return run
-    } finally {
-      this.#admit()
+      if (!isThenable(returned)) return returned
+      own = Promise.resolve(returned)
+      this.#follow(check, own)
     }
+    const value = await this.#await(check, { own, timeoutMs })
+    if (value === undecided && key !== undefined) this.#keepLate(key, check)
+    return value
   }
 
-  #onAnswer(run: Run, timeoutMs: number): void {
-    if (this.#clock.now() - run.startedAt < timeoutMs)
-      this.#limit = Math.min(maxLimit, this.#limit + 1)
-    this.#newestAnswered = Math.max(this.#newestAnswered, run.number)
-    this.#running.delete(run)
-    this.#admit()
+  /** The store has answered a later call, or the check has waited twice as long as at its last call. */
+  #mayBeLost({ startedAt, lastStartedAt, lastNumber }: Check): boolean {
+    const waitMs = Math.max(returnMs, lastStartedAt - startedAt)
+    return lastNumber < this.#newestAnswered || this.#clock.now() - lastStartedAt >= waitMs
   }
 
-  #hasRoom(): boolean {
-    const isFull = () => this.#running.size + this.#startingCount >= this.#limit
-    if (!isFull()) return true
-    for (const run of this.#running) {
-      if (this.#clock.now() < run.startedAt + hookDeadlineMs) break
-      this.#running.delete(run)
+  #follow(check: Check, call: Promise<unknown>): void {
+    const number = ++this.#count
+    check.lastStartedAt = this.#clock.now()
+    check.lastNumber = number
+    check.running += 1
+    const onAnswer = (value: unknown) => {
+      this.#newestAnswered = Math.max(this.#newestAnswered, number)
+      check.answer ??= { value, at: this.#clock.now() }
+      check.onAnswer?.(value)
     }
-    return !isFull()
-  }
-
-  /** If it resolves with true, the request is counted as starting. */
-  #awaitRoom(ms: number): Promise<boolean> {
-    return new Promise((resolve) => {
-      const admit = () => {
-        clear()
-        this.#startingCount += 1
-        resolve(true)
-      }
-      const clear = this.#setDeadline(ms, () => {
-        this.#queue.splice(this.#queue.indexOf(admit), 1)
-        this.#admit()
-        resolve(false)
-      })
-      this.#queue.push(admit)
-      this.#admit()
-    })
-  }
-
-  /** The newest request comes first, because it has the most time left for the answer. */
-  #admit(): void {
-    while (this.#queue.length > 0 && this.#hasRoom()) this.#queue.pop()?.()
-    this.#clearTimer?.()
-    this.#clearTimer = undefined
-    const [oldest] = this.#queue.length > 0 ? this.#running : []
-    if (oldest === undefined) return
-    const ms = oldest.startedAt + hookDeadlineMs - this.#clock.now()
-    this.#clearTimer = this.#setDeadline(Math.max(1, ms), () => this.#admit())
-  }
-
-  #takeLate(key: string): Run | undefined {
-    if (this.#late.size === 0) return undefined
-    const run = this.#late.get(key)
-    this.#late.delete(key)
-    return run && this.#isUsable(run) ? run : undefined
-  }
-
-  #keepLate(key: string | undefined, run: Run): typeof undecided {
-    for (const [other, each] of this.#late) {
-      if (this.#isUsable(each)) break
-      this.#late.delete(other)
+    // A late error, such as a timeout of the store, says nothing about the token.
+    const onError = () => {
+      check.running -= 1
     }
-    if (key === undefined) return undecided
-    // Of two runs, the earlier is answered first.
-    const kept = this.#takeLate(key)
-    this.#late.set(key, kept && kept.number < run.number ? kept : run)
-    return undecided
+    call.then(onAnswer, onError)
   }
 
-  #isUsable({ startedAt }: Run): boolean {
-    return this.#clock.now() < startedAt + lateMs
-  }
-
-  #within(ms: number, pending: Promise<unknown>): Promise<unknown> {
+  #await(
+    check: Check,
+    { own, timeoutMs }: { readonly own: Promise<unknown> | undefined; readonly timeoutMs: number },
+  ): Promise<unknown> {
     return new Promise((resolve, reject) => {
-      const clear = this.#setDeadline(ms, () => resolve(undecided))
-      void pending.then(resolve, reject).then(clear)
+      const end = () => {
+        timer.clear()
+        this.#deadlines.delete(expire)
+        if (check.onAnswer === onAnswer) check.onAnswer = undefined
+      }
+      const onAnswer = (value: unknown) => {
+        end()
+        resolve(value)
+      }
+      const expire = () => onAnswer(undecided)
+      const timer = this.#clock.setTimer(millis(timeoutMs), expire)
+      this.#deadlines.add(expire)
+      check.onAnswer = onAnswer
+      own?.catch((error: unknown) => {
+        end()
+        reject(error)
+      })
     })
   }
 
-  /** Returns what cancels it. */
-  #setDeadline(ms: number, onExpired: () => void): () => void {
-    const clear = () => {
-      timer.clear()
-      this.#deadlines.delete(expire)
+  #takeLate(key: string): Check | undefined {
+    const [first, ...others] = this.#late.get(key)?.filter((each) => this.#isUsable(each)) ?? []
+    if (others.length > 0) this.#late.set(key, others)
+    else this.#late.delete(key)
+    return first
+  }
+
+  #keepLate(key: string, check: Check): void {
+    const others = this.#late.get(key) ?? []
+    this.#late.delete(key)
+    for (const [oldest, checks] of this.#late) {
+      if (this.#late.size < maxKeys && checks.some((each) => this.#isUsable(each))) break
+      this.#late.delete(oldest)
     }
-    const expire = () => {
-      clear()
-      onExpired()
-    }
-    const timer = this.#clock.setTimer(millis(Math.max(0, ms)), expire)
-    this.#deadlines.add(expire)
-    return clear
+    this.#late.set(key, [...others, check])
+  }
+
+  #isUsable({ startedAt, running, answer }: Check): boolean {
+    const now = this.#clock.now()
+    return answer ? now - answer.at < returnMs : running > 0 && now - startedAt < maxAgeMs
   }
 }
