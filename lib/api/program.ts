@@ -124,17 +124,21 @@ export interface ReadGuard {
   runLogged<Result>(call: NamedCall, run: () => Result): Result
 }
 
-/** Work whose callbacks and promise continuations are followed. Neither method may throw. */
+/** Work whose callbacks and promise continuations are followed. No method may throw. */
 export interface CallbackOwner {
   /** Called before each of its callbacks. */
   enter(): void
   /** Called before the first callback after those that is not its own. */
   leave(): void
+  /** Called for each uncaught exception in the process, whatever its source. */
+  onUncaught?(): void
 }
 
 export interface Following {
   /** Covers `work` and everything that it starts, except through `outsideRequests`. */
   run<Result>(work: () => Result): Result
+  /** Whether it has a timer that is still due, and that would keep the process alive. */
+  hasTimers(): boolean
   /** Idempotent. */
   close(): void
 }
@@ -146,6 +150,10 @@ export interface LongGuard {
   /** Undefined in a simulation. */
   follow(owner: CallbackOwner): Following | undefined
   afterSlice(): void
+  /** Its caller has gone for some time, so that an equal query is no repetition of it. */
+  onForgotten(call: NamedCall): void
+  /** Whether the process has had an uncaught exception during the query. */
+  hasSeenException(call: NamedCall): boolean
   end(call: NamedCall): void
 }
 

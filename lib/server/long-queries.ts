@@ -15,6 +15,8 @@ interface Parts {
 export class LongQueryGuard implements LongGuard {
   readonly #parts: Parts
   readonly #digests = new Map<NamedCall, number>()
+  readonly #forgotten = new Set<NamedCall>()
+  readonly #duringException = new Set<NamedCall>()
   #isHeapHigh = false
 
   constructor(parts: Parts) {
@@ -30,7 +32,28 @@ export class LongQueryGuard implements LongGuard {
   }
 
   follow(owner: CallbackOwner): Following | undefined {
-    return this.#parts.loop().followCallbacks?.(owner)
+    return this.#parts.loop().followCallbacks?.({
+      enter: () => owner.enter(),
+      leave: () => owner.leave(),
+      onUncaught: () => this.#onUncaught(),
+    })
+  }
+
+  onForgotten(call: NamedCall): void {
+    if (!this.#digests.has(call)) return
+    this.#forgotten.add(call)
+    this.#send()
+  }
+
+  hasSeenException(call: NamedCall): boolean {
+    return this.#duringException.has(call)
+  }
+
+  /** The process may end now, or as soon as the application's listener has shut it down. */
+  #onUncaught(): void {
+    if (this.#duringException.size === this.#digests.size) return
+    for (const call of this.#digests.keys()) this.#duringException.add(call)
+    this.#send()
   }
 
   afterSlice(): void {
@@ -42,6 +65,8 @@ export class LongQueryGuard implements LongGuard {
 
   end(call: NamedCall): void {
     if (!this.#digests.delete(call)) return
+    this.#forgotten.delete(call)
+    this.#duringException.delete(call)
     this.#isHeapHigh &&= this.#digests.size > 0
     this.#send()
   }
@@ -52,7 +77,12 @@ export class LongQueryGuard implements LongGuard {
   }
 
   #send(): void {
-    const digests = [...this.#digests.values()].slice(-maxListed)
-    this.#parts.send({ type: 'long-queries', isHeapHigh: this.#isHeapHigh, digests })
+    const digestsOf = (isForgotten: boolean) =>
+      [...this.#digests]
+        .flatMap(([call, digest]) => (this.#forgotten.has(call) === isForgotten ? digest : []))
+        .slice(-maxListed)
+    const isAtRisk = this.#isHeapHigh || this.#duringException.size > 0
+    const lists = { digests: digestsOf(false), forgotten: digestsOf(true) }
+    this.#parts.send({ type: 'long-queries', isAtRisk, ...lists })
   }
 }

@@ -9,20 +9,26 @@ export const maxListed = 255
 /** Replaces the sender's earlier list. */
 export interface LongQueriesMessage {
   readonly type: 'long-queries'
-  readonly isHeapHigh: boolean
-  /** As in a call's mark. At most `maxListed`. */
+  /** Its heap is nearly full, or it has had an uncaught exception during one of these queries. */
+  readonly isAtRisk: boolean
+  /** As in a call's mark. Each list has at most `maxListed`. */
   readonly digests: readonly number[]
+  /** Those whose caller has long gone, while their code still runs. */
+  readonly forgotten: readonly number[]
 }
 
 export function writeLongQueries(writer: PacketWriter, message: LongQueriesMessage): void {
-  writer.begin(messageType).u8(Number(message.isHeapHigh)).u8(message.digests.length)
-  for (const digest of message.digests) writer.u32(digest)
+  writer.begin(messageType).u8(Number(message.isAtRisk))
+  for (const digests of [message.digests, message.forgotten]) {
+    writer.u8(digests.length)
+    for (const digest of digests) writer.u32(digest)
+  }
   writer.end()
 }
 
 /** Returns undefined for another type. The caller must check `reader.isComplete`. */
 export function readLongQueries(type: number, reader: BodyReader): LongQueriesMessage | undefined {
   if (type !== messageType) return undefined
-  const isHeapHigh = reader.u8() === 1
-  return { type: 'long-queries', isHeapHigh, digests: reader.list(reader.u8(), () => reader.u32()) }
+  const list = () => reader.list(reader.u8(), () => reader.u32())
+  return { type: 'long-queries', isAtRisk: reader.u8() === 1, digests: list(), forgotten: list() }
 }

@@ -1,5 +1,6 @@
 /** A long query that may have hung or crashed one member does not start on the other. */
 
+import { EventEmitter, on } from 'node:events'
 import { syncBuiltinESMExports } from 'node:module'
 import { setTimeout as sleep } from 'node:timers/promises'
 import v8 from 'node:v8'
@@ -44,6 +45,69 @@ t.test('all its code is marked, and no other', async (t) => {
   t.strictSame([...elsewhere], [undefined])
 })
 
+t.test('a chain of promises through other code does not renew its mark for ever', async (t) => {
+  const entered = t.capture(CallWatchdog.prototype, 'enter').calls
+  const bus = new EventEmitter()
+  const work = async () => {
+    for await (const [done] of on(bus, 'job')) done()
+  }
+  void work()
+  const report = longQuery(async () => {
+    for (let count = 0; count < 20_000; count += 1)
+      await new Promise((done) => bus.emit('job', done))
+  })
+  const server = await openAlone(t, scripted().define({ queries: { report } }))
+  await server.query('report')
+  t.ok(entered.length < 6_000, `${entered.length} marks`)
+})
+
+t.test('an abandoned run stays listed while a timer of it is due', async (t) => {
+  const run = { hasEnded: false, timer: undefined }
+  const report = longQuery(async ({ rows }) => {
+    run.timer = setTimeout(() => {}, 600_000)
+    try {
+      while (!rows.has(1)) await sleep(1)
+    } finally {
+      run.hasEnded = true
+    }
+  })
+  const { primary, standby } = await openServers(t, scripted().define({ queries: { report } }))
+  const told = t.capture(standby.member.server.suspects.peerQueries, 'onRunning').calls
+  const listed = () =>
+    told.map(({ args: [{ digests, forgotten }] }) => digests.length + forgotten.length)
+  const controller = new AbortController()
+  const result = failureOf(primary.query('report', undefined, { signal: controller.signal }))
+  await eventually(() => run.timer, 'it has begun')
+  controller.abort()
+  await result
+  await eventually(() => run.hasEnded, 'its code has ended')
+  // The handover reaches the standby after any earlier message.
+  await primary.member.switchover()
+  t.equal(listed().at(-1), 1)
+  clearTimeout(run.timer)
+  await eventually(() => listed().at(-1) === 0, 'it is no longer listed')
+})
+
+t.test('after an uncaught exception, the loss of the member counts', async (t) => {
+  let isHeld = true
+  const report = longQuery(async () => {
+    while (isHeld) await sleep(1)
+  })
+  const { primary, standby } = await openServers(t, scripted().define({ queries: { report } }))
+  const told = t.capture(standby.member.server.suspects.peerQueries, 'onRunning').calls
+  const result = primary.query('report')
+  await eventually(() => told.length === 1, 'it has begun')
+  // The event itself would fail this test.
+  process.listeners('uncaughtExceptionMonitor').at(-1)(new Error('from a shared client'))
+  isHeld = false
+  await result
+  await eventually(() => told.length === 3, 'it has ended')
+  t.strictSame(
+    told.map(({ args }) => args[0].isAtRisk),
+    [false, true, false],
+  )
+})
+
 t.test('its mark is made once, and leaves that of another call alone', async (t) => {
   const [marks, log] = [new LoopMarks(), []]
   marks.watchdog = {
@@ -81,6 +145,17 @@ t.test('after a switchover, it starts again only once its first run has ended', 
   t.same([await pair.run(result), runs.count], [{ result: 'done' }, 2])
 })
 
+t.test('an abandoned run that never ends holds up only its repetition', async (t) => {
+  const { pair, runs, switchover } = await withHeldRun()
+  await switchover()
+  const client = pair.connect()
+  const repeated = Array.from({ length: 4 }, () => failureOf(client.query('report')))
+  t.equal(await pair.run(client.query('report', 'other')), 'done')
+  await pair.advance(5_000)
+  t.strictSame([await pair.run(client.query('report')), runs.count], ['done', 3])
+  t.match(await pair.run(Promise.all(repeated)), Array(4).fill(/^TIMEOUT/))
+})
+
 t.test('after a kill, it starts again at once', async (t) => {
   const { pair, result, failover } = await withHeldRun()
   await failover()
@@ -106,7 +181,7 @@ for (const [hangMs, expected] of [
 t.test('a query that runs on a stalled peer waits for the verdict', async (t) => {
   let isStalled = true
   const queries = new PeerQueries(Date.now, () => isStalled)
-  queries.onRunning({ isHeapHigh: false, digests: [digestOf(call)] })
+  queries.onRunning({ forgotten: [], isAtRisk: false, digests: [digestOf(call)] })
   t.strictSame(
     [queries.judge(call), queries.judge({ ...call, args: '1' })],
     ['postponed', undefined],
@@ -119,20 +194,24 @@ t.test('a query that runs on a stalled peer waits for the verdict', async (t) =>
 t.test('a query waits for one equal run on the peer, and not for later ones', async (t) => {
   const queries = new PeerQueries(Date.now, () => false)
   const verdicts = [1, 2, 1].map((count) => {
-    queries.onRunning({ isHeapHigh: false, digests: Array(count).fill(digestOf(call)) })
+    queries.onRunning({
+      forgotten: [],
+      isAtRisk: false,
+      digests: Array(count).fill(digestOf(call)),
+    })
     return queries.judge(call)
   })
   t.strictSame(verdicts, ['postponed', 'postponed', undefined])
 })
 
 t.test('with a high heap, any hang or the loss of the peer counts', async (t) => {
-  const verdicts = (isHeapHigh: boolean, fail: (queries: PeerQueries) => void) => {
+  const verdicts = (isAtRisk: boolean, fail: (queries: PeerQueries) => void) => {
     let now = 0
     const queries = new PeerQueries(
       () => now,
       () => false,
     )
-    queries.onRunning({ isHeapHigh, digests: [digestOf(call)] })
+    queries.onRunning({ forgotten: [], isAtRisk, digests: [digestOf(call)] })
     fail(queries)
     queries.onLinkUp()
     t.equal(queries.judge({ ...call, args: 'other' }), undefined)
@@ -165,5 +244,5 @@ t.test('a member tells its peer while its heap is high', async (t) => {
   isHeld = false
   await result
   await eventually(() => told.at(-1).args[0].digests.length === 0, 'it has ended')
-  t.match(told[1].args[0], { isHeapHigh: true, digests: [Number] })
+  t.match(told[1].args[0], { isAtRisk: true, digests: [Number] })
 })

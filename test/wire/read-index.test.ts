@@ -8,7 +8,10 @@ import { readMessage } from '#lib/wire/read-message.js'
 for (const [message, hex] of [
   [{ type: 'ask-index', epoch: 3, ask: 258 }, '35 030000000000 020100000000'],
   [{ type: 'index', epoch: 3, ask: 1, frameNo: 9 }, '36 030000000000 010000000000 090000000000'],
-  [{ type: 'long-queries', isHeapHigh: true, digests: [1, 258] }, '39 01 02 01000000 02010000'],
+  [
+    { type: 'long-queries', isAtRisk: true, digests: [1], forgotten: [258] },
+    '39 01 01 01000000 01 02010000',
+  ],
 ]) {
   t.test(`${message.type} has fixed bytes and a fixed length`, async (t) => {
     const body = Buffer.from(hex.replaceAll(' ', ''), 'hex')

@@ -14,8 +14,9 @@ const refusedMs = 60_000
 type Running = Omit<LongQueriesMessage, 'type'>
 
 const noLongQueries: Running = {
-  isHeapHigh: false,
+  isAtRisk: false,
   digests: [],
+  forgotten: [],
 }
 
 export class PeerQueries {
@@ -43,9 +44,10 @@ export class PeerQueries {
     const entry = this.#quarantine.find(call)
     if (entry) return entry.isProvisional?.() ? 'postponed' : 'refused'
     const digest = digestOf(call)
-    const { isHeapHigh, digests } = this.#running
-    if (!digests.includes(digest)) return undefined
-    if (isHeapHigh || this.#isPeerStalled()) return 'postponed'
+    const { isAtRisk, digests } = this.#running
+    if (!allOf(this.#running).includes(digest)) return undefined
+    if (isAtRisk || this.#isPeerStalled()) return 'postponed'
+    if (!digests.includes(digest) && !this.#awaited.has(call)) return undefined
     // A client may move here while its first run goes on there. That run must not have a twin.
     const ended = this.#endedRuns.get(digest) ?? { count: 0 }
     this.#endedRuns.set(digest, ended)
@@ -56,7 +58,7 @@ export class PeerQueries {
 
   onRunning(running: Running): void {
     for (const [digest, ended] of this.#endedRuns) {
-      const countIn = ({ digests }: Running) => digests.filter((each) => each === digest).length
+      const countIn = (runs: Running) => allOf(runs).filter((each) => each === digest).length
       if (countIn(running) < countIn(this.#running)) ended.count += 1
       if (countIn(running) === 0) this.#endedRuns.delete(digest)
     }
@@ -72,18 +74,18 @@ export class PeerQueries {
   /** A crash between calls need not be reported, so the end of the link stands for it. */
   onLinkDown(): void {
     this.#isHeard = false
-    if (!this.#running.isHeapHigh) return
-    for (const digest of this.#running.digests) this.#quarantine.add({ digest }, refusedMs)
+    if (!this.#running.isAtRisk) return
+    for (const digest of allOf(this.#running)) this.#quarantine.add({ digest }, refusedMs)
     this.#running = noLongQueries
   }
 
   /** `isExplained` unless the peer hangs outside any call. */
   onPeerHung(isExplained: boolean): void {
     this.#isHeard = false
-    if (isExplained && !this.#running.isHeapHigh) return
+    if (isExplained && !this.#running.isAtRisk) return
     const waitsUntil = this.#now() + patienceMs
     const isProvisional = () => this.#now() < waitsUntil
-    this.#ofHang ??= this.#running.digests.map((digest) =>
+    this.#ofHang ??= allOf(this.#running).map((digest) =>
       this.#quarantine.add({ digest, isProvisional }, refusedMs),
     )
   }
@@ -93,4 +95,8 @@ export class PeerQueries {
     for (const entry of this.#ofHang ?? []) entry.until = this.#now()
     this.#ofHang = undefined
   }
+}
+
+function allOf({ digests, forgotten }: Running): readonly number[] {
+  return [...digests, ...forgotten]
 }

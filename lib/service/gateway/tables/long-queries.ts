@@ -15,7 +15,7 @@ import {
   type Request,
   retryReply,
 } from '../../../calls/messages.js'
-import type { ClockPort } from '../../../ports/clock.js'
+import type { ClockPort, Timer } from '../../../ports/clock.js'
 import { outsideRequests } from '../../../runtime/async-context.js'
 import { streamedTablesOf } from '../../../tables/streamed.js'
 import { tablesOf } from '../../../tables/table.js'
@@ -39,6 +39,9 @@ const maxRunMs = millis(600_000)
 const retryMs = millis(200)
 /** A standby with other code waits so long, because a client that knows the primary is about to move. */
 const otherCodeMs = millis(500)
+/** A client repeats a lost query within this time. */
+const repeatMs = millis(5_000)
+const shutdownMs = millis(60_000)
 /** For the promises and callbacks that a query has left behind. */
 const guardAfterMs = millis(1_000)
 
@@ -56,6 +59,8 @@ interface LongQuery {
   /** When it has arrived, on the wall clock. */
   readonly at: number
   readonly controller: AbortController
+  /** It waits for the peer, and takes no place among the running ones. */
+  isPostponed?: boolean
 }
 
 interface Attempt {
@@ -122,16 +127,26 @@ export class LongQueries {
   /** Call periodically, because a client that reads no answers gets no turn. */
   readonly update: () => void = outsideRequests(() => {
     while (this.#all.size > 0) {
-      const callers = Array.from(this.#running, ({ call }) => call.caller)
-      if (new Set(callers).size >= maxRunning) return
+      const callers = this.#callers
       const countOf = ({ call }: LongQuery) => callers.filter((each) => each === call.caller).length
       const [next] = [...this.#all.values()]
         .filter((each) => !this.#running.has(each) && !each.waiter.isCongested)
         .sort((one, other) => countOf(one) - countOf(other))
-      if (next === undefined || (callers.length >= maxRunning && countOf(next) > 0)) return
+      if (next === undefined || !this.#hasPlace(next)) return
       void this.#run(next)
     }
   })
+
+  /** One for each query that takes a place. */
+  get #callers(): readonly (string | undefined)[] {
+    return [...this.#running].filter((each) => !each.isPostponed).map(({ call }) => call.caller)
+  }
+
+  #hasPlace({ call }: LongQuery): boolean {
+    const callers = this.#callers
+    if (callers.length < maxRunning) return true
+    return new Set(callers).size < maxRunning && !callers.includes(call.caller)
+  }
 
   #add(waiter: Waiter, call: EncodedCall): string {
     const { clock, createId } = this.#parts
@@ -171,7 +186,8 @@ export class LongQueries {
     this.update()
   }
 
-  async #replyTo({ call, controller }: LongQuery): Promise<string> {
+  async #replyTo(query: LongQuery): Promise<string> {
+    const { call, controller } = query
     const { member, clock, readers, guardRejections } = this.#parts
     const named = namedCall(call)
     const { longQueries } = member.server
@@ -190,7 +206,8 @@ export class LongQueries {
       for (;;) {
         const faults: PairError[] = []
         const reply = await readers.read(options, (reading) => {
-          const attempt = () => this.#attempt(call, reading, { named, faults, followed, unsettled })
+          const attempt = () =>
+            this.#attempt(query, reading, { named, faults, followed, unsettled })
           return guard ? guard.run(attempt) : attempt()
         })
         for (const fault of faults) member.report(fault)
@@ -199,9 +216,13 @@ export class LongQueries {
         for (const each of followed.splice(0)) each.close()
       }
     } finally {
+      // The member may be shutting down for that exception, while the client repeats the query.
+      if (controller.signal.aborted && longQueries?.hasSeenException(named))
+        unsettled.add(new Promise(() => {}))
+      if (controller.signal.aborted && followed.length > 0)
+        unsettled.add(Promise.allSettled(unsettled).then(() => this.#untilNoTimers(followed)))
       controller.abort()
-      this.#afterRuns(unsettled, () => {
-        longQueries?.end(named)
+      this.#afterRuns(named, unsettled, () => {
         const closing = guard ? [guard, ...followed] : followed
         if (closing.length > 0)
           clock.setTimer(guardAfterMs, () => {
@@ -211,34 +232,54 @@ export class LongQueries {
     }
   }
 
+  /** A run that is cut short does not get to clear its timers. */
+  async #untilNoTimers(followed: readonly Following[]): Promise<void> {
+    while (!this.#isClosed && followed.some((each) => each.hasTimers()))
+      await new Promise<void>((resolve) => this.#parts.clock.setTimer(retryMs, resolve))
+  }
+
   /** The code of an ended query goes on until it next reads a table, and may still hang or crash. */
-  #afterRuns(unsettled: ReadonlySet<Promise<unknown>>, onEnd: () => void): void {
-    if (unsettled.size === 0 || this.#isClosed) return onEnd()
+  #afterRuns(call: NamedCall, unsettled: Attempt['unsettled'], onEnd: () => void): void {
+    const { clock, member } = this.#parts
+    const { longQueries } = member.server
+    const timers: Timer[] = []
     const end = () => {
-      timer.clear()
-      if (this.#lingering.delete(end)) onEnd()
+      if (!this.#lingering.delete(end)) return
+      for (const timer of timers) timer.clear()
+      // The peer must still have it on its list when the link ends.
+      if (!(this.#isClosed && longQueries?.hasSeenException(call))) longQueries?.end(call)
+      onEnd()
     }
-    const timer = this.#parts.clock.setTimer(maxRunMs, end)
     this.#lingering.add(end)
+    if (unsettled.size === 0 || this.#isClosed) return end()
+    const limitMs = longQueries?.hasSeenException(call) ? shutdownMs : maxRunMs
+    timers.push(
+      clock.setTimer(limitMs, end),
+      clock.setTimer(repeatMs, () => longQueries?.onForgotten(call)),
+    )
     void Promise.allSettled(unsettled).then(end)
   }
 
   /** In the code of a standby, it may be an ordinary query. */
   async #attempt(
-    call: EncodedCall,
+    query: LongQuery,
     { database, now, pace }: Reading,
     { named, faults, followed, unsettled }: Attempt,
   ): Promise<string> {
     const { suspects, longQueries } = this.#parts.member.server
     const runs: ((tables: unknown) => Promise<string>)[] = []
-    const first = runQuery(this.#parts, call, {
+    const first = runQuery(this.#parts, query.call, {
       ...{ state: tablesOf(database), rows: { database }, now, faults, isNeeded: true },
       guard: suspects,
       onLong: (run) => runs.push(run),
     })
     const [run] = runs
     if (run === undefined || first !== longReply) return first
-    const verdict = longQueries?.begin(named)
+    const { isPostponed } = query
+    // It has given up its place, and so waits for one like a new query.
+    const verdict = isPostponed && !this.#hasPlace(query) ? 'postponed' : longQueries?.begin(named)
+    query.isPostponed = verdict === 'postponed'
+    if (query.isPostponed && !isPostponed) this.#parts.clock.defer(this.update)
     if (verdict) return verdict === 'postponed' ? retryReply : bystanderReply(named)
     pace.check()
     const start = () => run(streamedTablesOf(database, pace))
@@ -264,6 +305,7 @@ function overloadedError(): PairError {
 }
 
 function bystanderReply(call: NamedCall): string {
-  const cause = 'was running on a member that hung, or was lost with a nearly full heap'
+  const cause =
+    'was running on a member that hung, or was lost with a nearly full heap or after an uncaught exception'
   return suspectReply(`${labelOf(call)} ${cause}; the same call is refused for up to a minute`)
 }
