@@ -5,14 +5,16 @@ import type { ByteString } from '../ports/rows.js'
 import { attempt } from '../util/attempt.js'
 import type { Mention } from './call-values.js'
 import { fieldOf, isRecord } from './checks.js'
+import type { RowConversion } from './conversion.js'
+import type { Database } from './database.js'
 import { type Difference, isEqual, leavesOf, type Place } from './places.js'
 import { versionOfRow } from './rows.js'
+import type { DeclaredTable } from './schema.js'
 import { isReform, type SchemaTrial, uniqueLength } from './schema-trial.js'
 import { mayHold, type SeenRow, sourceOf } from './seen-rows.js'
 import { SourceRow } from './source-row.js'
 import type { AnyFunction } from './source-scan.js'
 import type { Origin, Verdict } from './stored-values.js'
-import type { TableRows } from './table-rows.js'
 
 /** Beyond so many values, decoding a stored row is cheaper than searching its bytes for each. */
 const maxSearchedValues = 8
@@ -25,6 +27,15 @@ interface Match {
   readonly isInPlace: boolean
 }
 
+/** See `TableRows`. */
+interface WrittenTable {
+  readonly database: Database
+  readonly declared: DeclaredTable
+  readonly conversion: RowConversion
+  find(key: ByteString): ByteString | undefined
+  encodeKey(key: unknown): ByteString
+}
+
 interface OwnRows {
   /** The written key's row as the handler has read it. */
   readonly read: SeenRow | undefined
@@ -33,7 +44,7 @@ interface OwnRows {
 }
 
 export class HandlerOrigin implements Origin {
-  readonly #rows: TableRows
+  readonly #rows: WrittenTable
   readonly #key: ByteString
   /** The function of `update`. */
   readonly #change: AnyFunction | undefined
@@ -42,7 +53,7 @@ export class HandlerOrigin implements Origin {
   /** For each written object, the share of its stored counterpart's fields that it has. */
   #shares: Map<unknown, number> | undefined
 
-  constructor(rows: TableRows, key: ByteString, change: AnyFunction | undefined) {
+  constructor(rows: WrittenTable, key: ByteString, change: AnyFunction | undefined) {
     this.#rows = rows
     this.#key = key
     this.#change = change

@@ -158,7 +158,7 @@ export function differencesOf(
 
 export function isEqual(one: unknown, other: unknown): boolean {
   if (typeof one !== 'object' || typeof other !== 'object') return Object.is(one, other)
-  if (one instanceof Date && other instanceof Date) return Object.is(+one, +other)
+  if (types.isDate(one) && types.isDate(other)) return Object.is(+one, +other)
   return isDeepStrictEqual(one, other)
 }
 
