@@ -13,6 +13,8 @@ export interface Row {
   /** An object is unfit for an index. */
   readonly tag?: string | object
   readonly note?: string
+  /** Checked tables convert it. */
+  readonly secret?: string
   readonly pad: string
 }
 

@@ -9,7 +9,7 @@ import { streamOf } from '../random.js'
 import { Dice } from '../storage/dice.js'
 import { isUnfit, type Model, type ModelState, ModelTable } from './model.js'
 import { failsFor, type Release, type Releases, type TableRelease } from './releases.js'
-import { type Checks, TableUser } from './table-user.js'
+import { type Checks, converted, TableUser } from './table-user.js'
 
 export interface ServiceParts extends Checks {
   readonly seed: number
@@ -33,6 +33,7 @@ const full = z.object({
   ...{ format: z.number(), trail: z.number(), shelf: z.number(), group: z.string() },
   ...{ serial: z.number().optional(), tag: z.unknown().optional() },
   ...{ note: z.string().optional(), pad: z.string() },
+  secret: z.string().transform(converted).optional(),
 })
 const keySchema = asClass(z.number())
 const rowSchemas = {

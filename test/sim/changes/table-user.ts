@@ -35,6 +35,11 @@ const keyCount = 1_200
 /** Of a row's key and entries in every index. */
 const maxOverheadBytes = 300
 
+/** What the schemas do to a `secret`. A second pass would show. */
+export const converted = (secret: string) => `#${secret}`
+const asStored = (row: Row): Row =>
+  row.secret?.startsWith('new') ? { ...row, secret: converted(row.secret) } : row
+
 export class TableUser {
   readonly #parts: Parts
 
@@ -82,7 +87,7 @@ export class TableUser {
     for (let key = 0; key < 2 * count && hasRoom(); key += 2) {
       const row = this.#newRow(key)
       table.set(key, row)
-      model.set(key, row)
+      model.set(key, asStored(row))
     }
   }
 
@@ -93,6 +98,7 @@ export class TableUser {
       ...{ group: `g${key % 5}`, serial: 10_000 + key, pad: '-'.repeat(dice.upTo(40)) },
       ...(key % 3 > 0 && { tag: `t${key % 11}` }),
       ...(key % 4 === 0 && release.schema !== 'narrow' && { note: 'kept' }),
+      ...(key % 8 === 0 && release.schema && { secret: `new ${key}` }),
     }
   }
 
@@ -127,7 +133,7 @@ export class TableUser {
       if (twins.some((each) => !model.mayFail(each)))
         this.#report('S5', `row ${key} has got the unique serial of ${twins}`)
     }
-    model.set(key, row)
+    model.set(key, asStored(row))
   }
 
   /** Nothing but newer rows can prevent it. */
