@@ -137,8 +137,8 @@ export interface CallbackOwner {
 export interface Following {
   /** Covers `work` and everything that it starts, except through `outsideRequests`. */
   run<Result>(work: () => Result): Result
-  /** Whether it has a timer that is still due, and that would keep the process alive. */
-  hasTimers(): boolean
+  /** Whether it has a referenced timeout of up to `maxMs` that is still due. */
+  hasTimers(maxMs: number): boolean
   /** Idempotent. */
   close(): void
 }

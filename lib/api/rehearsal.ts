@@ -12,6 +12,6 @@ export interface AcceptAnswer {
 }
 
 export interface RehearsalControl {
-  /** Returns false unless this member's rehearsal has failed and holds its change, or has left a warning. */
+  /** Returns false unless this member's rehearsal is complete, has failed, and holds its change. */
   accept(): boolean
 }

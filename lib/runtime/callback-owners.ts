@@ -17,6 +17,7 @@ interface Tag {
 type Timeout = Partial<NodeJS.Timeout> & {
   readonly _destroyed?: boolean
   readonly _repeat?: unknown
+  readonly _idleTimeout?: number
 }
 
 const isDue = (timer: Timeout) => !timer._destroyed && !timer._repeat
@@ -80,7 +81,10 @@ export function followCallbacks(owner: CallbackOwner): Following {
   return {
     run: (work) =>
       Object.assign(new AsyncResource('hotpair'), { [tagKey]: tag }).runInAsyncScope(work),
-    hasTimers: () => tag.timers.some((timer) => isDue(timer) && timer.hasRef?.()),
+    hasTimers: (maxMs) =>
+      tag.timers.some(
+        (timer) => isDue(timer) && timer.hasRef?.() && Number(timer._idleTimeout) <= maxMs,
+      ),
     close() {
       tag.owner = undefined
       tag.timers = []

@@ -62,7 +62,7 @@ export class HandlerOrigin implements Origin {
   has(place: Place): boolean {
     const isIn = (seen: SeenRow) => sourceOf(seen).hasRefused(place)
     if (this.#ownRows.all.some(isIn) || this.#otherHolders(place, true).some(isIn)) return true
-    return this.#rows.database.seen.isIncomplete && isInStoredObject(place)
+    return isInStoredObject(place) && this.#mayHaveDropped
   }
 
   judge(differences: readonly Difference[], trial: SchemaTrial): Verdict[] {
@@ -78,7 +78,7 @@ export class HandlerOrigin implements Origin {
     }
     return differences.map((difference, at) => {
       const match = matches[at]
-      if (match === undefined) return this.#verdictWithoutMatch(difference)
+      if (match === undefined) return this.#verdictWithoutMatch(difference, trial)
       const isSurplus = (counts.get(match.places) ?? 0) > match.places.length
       const isCopied =
         !isSurplus && (copied.has(match.seen) || this.#isCopy(difference.place, match))
@@ -95,28 +95,36 @@ export class HandlerOrigin implements Origin {
     const { seen, places, isInPlace } = match
     const { read, all } = this.#ownRows
     const [isOwn, isFrozen] = [all.includes(seen), isInStoredObject(place)]
-    if (output === undefined) return isOwn || isFrozen || isCopied ? 'stored' : 'new'
+    if (output === undefined) {
+      // A caller must not get a field past the schema because another object has it.
+      const isPassedOn =
+        this.#mentionOf(place) === 'named' ? isOwn && sourceOf(seen).has(place) : isOwn || isCopied
+      return isPassedOn || isFrozen ? 'stored' : 'new'
+    }
     if (sourceOf(seen).dependsOnOthers(difference, trial, places[0])) {
       const isSame = seen.schema === trial.schema && isInPlace
       return isSame && (isOwn || isFrozen || isCopied) ? 'entangled' : 'new'
     }
     const isUnread = isOwn && seen !== read
-    if (isUnread && !this.#rows.database.seen.isIncomplete) return isInPlace ? 'ambiguous' : 'new'
+    if (isUnread && !this.#rows.database.seen.hasDropped(seen.table))
+      return isInPlace ? 'ambiguous' : 'new'
     if (isFrozen && isInPlace) return 'stored'
     const mention = this.#mentionOf(place)
     if (mention === 'named') return isOwn && isInPlace ? 'ambiguous' : 'new'
     if (mention === 'possible' || (mention === 'unnamed' && !this.#isElsewhere(place, match)))
       return isInPlace ? 'ambiguous' : 'new'
-    return (isInPlace && (isCopied || isUnread)) || isUnique(place.value) ? 'stored' : 'ambiguous'
+    if (isInPlace && (isCopied || isUnread || isUnique(place.value))) return 'stored'
+    return isUnique(place.value) ? 'stored or unconverted' : 'ambiguous'
   }
 
-  #verdictWithoutMatch({ place, output }: Difference): Verdict {
+  #verdictWithoutMatch(difference: Difference, trial: SchemaTrial): Verdict {
+    const { place, output } = difference
     const { read } = this.#ownRows
     if (output === undefined) return 'new'
     // A container that the schema rearranges cannot get back a part of its values.
     if (typeof place.value === 'object' && read && sourceOf(read).holdsChangedPartOf(place))
       return 'entangled'
-    if (!this.#rows.database.seen.isIncomplete) return 'new'
+    if (!this.#mayHaveDropped || !trial.changesAgain(difference)) return 'new'
     if (isInStoredObject(place)) return 'stored or unconverted'
     return this.#mentionOf(place) ? 'new' : 'ambiguous'
   }
@@ -159,6 +167,10 @@ export class HandlerOrigin implements Origin {
     if (!seen.hasOtherThan(read)) return []
     const [leaf = place] = leavesOf(place)
     return seen.holdersOf(leaf, { isInPlace }).filter((each) => !all.includes(each))
+  }
+
+  get #mayHaveDropped(): boolean {
+    return this.#rows.database.seen.mayHaveDropped(this.#rows.declared.row)
   }
 
   get #ownRows(): OwnRows {

@@ -22,11 +22,12 @@ export class KeyRules {
     const rows = this.#rows
     const schema = rows.declared.key
     if (schema === undefined || key === this.#plainKey) return rows.encodeKey(key)
-    // A coercion would turn a caller's missing argument into the key 0.
-    const checked = key === null || key === '' ? undefined : attempt(() => check(schema, key))
+    const checked = attempt(() => check(schema, key))
     if (checked === undefined || checked.problem !== undefined)
       return this.#asStored(rows.encodeKey(key))
-    if (this.#isPlain(key, checked.value)) return rows.encodeKey(key)
+    // A coercion would turn a caller's missing argument into the key 0.
+    const isInvented = key === null || (key === '' && typeof checked.value !== 'string')
+    if (isInvented || this.#isPlain(key, checked.value)) return rows.encodeKey(key)
     const converted = attempt(() => encodeKey(checked.value)) ?? rows.encodeKey(key)
     const given = this.#storedKey(key)
     if (given === undefined) return converted

@@ -44,7 +44,6 @@ export class Rehearsal {
   #rewritesAny = false
   /** The tables whose version a write waits for. */
   readonly #awaited = new Set<DeclaredTable>()
-  readonly #acknowledged = new WeakSet<TableTrial>()
   #acceptance: 'failures' | 'everything' | undefined
   #turn = 0
 
@@ -88,14 +87,9 @@ export class Rehearsal {
     }
   }
 
-  /** The first warning that outlasts the handover, until an operator has seen it. */
+  /** The first warning that still holds after the handover. */
   get lastingFinding(): RehearsalFinding | undefined {
-    const trials = [...this.#trials.values()].filter((trial) => !this.#acknowledged.has(trial))
-    return trials.flatMap((trial) => trial.lastingFindings)[0]
-  }
-
-  acknowledge(): void {
-    for (const trial of this.#trials.values()) this.#acknowledged.add(trial)
+    return [...this.#trials.values()].flatMap((trial) => trial.lastingFindings)[0]
   }
 
   /** Call on a primary before it deletes expired rows of the table. */

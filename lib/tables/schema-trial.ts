@@ -51,6 +51,7 @@ export class SchemaTrial {
   #suspects: readonly Place[] = []
   #withOtherSuspects: Probe | undefined
   #withOtherRest: Probe | undefined
+  #withNeighbours: readonly Probe[] | undefined
 
   constructor(schema: StandardSchema, run: SchemaRun) {
     this.schema = schema
@@ -122,9 +123,8 @@ export class SchemaTrial {
     const { place, output } = difference
     const { value } = place
     const isText = typeof value === 'string' && typeof output === 'string'
-    if (!isText && !isReform(value, output)) return false
+    const hasOtherType = output !== null && typeOf(value) !== typeOf(output)
     this.#second ??= this.#passAgain()
-    const hasOtherType = typeOf(value) !== typeOf(output)
     if (this.#second === 'refused') return hasOtherType
     const signature = signatureOf(place.field, output)
     const again = this.#second.changed.get(signature)
@@ -136,9 +136,36 @@ export class SchemaTrial {
       )
     if (this.#second.refused.has(signature)) return hasOtherType
     if (this.#second.changed.has(signature)) return false
-    // A fallback, such as that of a lookup, also stays as it is.
-    const { changed, find } = isReform(value, output) ? {} : this.#suspectsProbe
-    return !find || (changed?.has(idOf(place)) === true && find(place) !== output)
+    // The schema also leaves its fallback alone, such as that of a lookup.
+    return isReform(value, output) || this.#isNoFallback(difference)
+  }
+
+  /** Whether a second pass would change or refuse the output. */
+  changesAgain({ place, output }: Difference): boolean {
+    this.#second ??= this.#passAgain()
+    if (this.#second === 'refused') return true
+    const signature = signatureOf(place.field, output)
+    return this.#second.changed.has(signature) || this.#second.refused.has(signature)
+  }
+
+  /** Other text gives another output, a number next to the output stays, or a list only loses items. */
+  #isNoFallback({ place, output }: Difference): boolean {
+    const { value } = place
+    if (Array.isArray(value) && Array.isArray(output)) {
+      const given = new Set(value.map(digestOf))
+      return output.length > 0 && output.every((item) => given.has(digestOf(item)))
+    }
+    if (typeof output === 'number') {
+      const find = finderOf(this.#run.output)
+      this.#withNeighbours ??= [1, -1].map((step) =>
+        this.#probe(this.#suspects, (each) => neighbourOf(find(each), step)),
+      )
+      return this.#withNeighbours.some(
+        (probe, at) => probe.find(place) === output + (at === 0 ? 1 : -1),
+      )
+    }
+    const { changed, find } = this.#suspectsProbe
+    return typeof value === 'string' && changed.has(idOf(place)) && find(place) !== output
   }
 
   #ignoresSuspects({ place, output }: Difference): boolean {
@@ -154,10 +181,10 @@ export class SchemaTrial {
   }
 
   /** Leaves out the fields whose other values the schema refuses. */
-  #probe(places: readonly Place[]): Probe {
+  #probe(places: readonly Place[], otherFor = ({ value }: Place) => distantFrom(value)): Probe {
     const { accepted, output } = this.#run
     let patch = places.flatMap((place) => {
-      const other = distantFrom(place.value)
+      const other = otherFor(place)
       return other === undefined ? [] : [[place, other] as const]
     })
     for (let round = 0; round < 2 && patch.length > 0; round += 1) {
@@ -202,6 +229,10 @@ function fieldOfIssue({ path }: Issue): unknown {
 
 function bareText(text: string): string {
   return text.normalize('NFKC').toUpperCase().replace(/\s/g, '')
+}
+
+function neighbourOf(value: unknown, step: number): number | undefined {
+  return typeof value === 'number' ? value + step : undefined
 }
 
 function distantFrom(value: unknown): unknown {

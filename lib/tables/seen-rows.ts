@@ -48,9 +48,9 @@ class LastRows {
 }
 
 export class SeenRows {
-  /** Earlier reads were dropped. */
-  isIncomplete = false
-  #rows: SeenRow[] = []
+  /** One row of each table of which reads were dropped. */
+  readonly #dropped = new Map<object, SeenRow>()
+  readonly #rows: SeenRow[] = []
   #bytes = 0
   #searchedBytes = 0
   #byKey: LastRows | undefined
@@ -60,11 +60,22 @@ export class SeenRows {
     this.#rows.push(row)
     this.#bytes += sizeOf(row)
     if (this.#bytes <= maxBytes || this.#rows.length === 1) return
-    this.isIncomplete = true
-    this.#rows = this.#rows.slice(this.#rows.length >> 1)
+    for (const each of this.#rows.splice(0, this.#rows.length >> 1))
+      this.#dropped.set(each.table, each)
     this.#bytes = this.#rows.reduce((sum, each) => sum + sizeOf(each), 0)
     this.#byKey = undefined
     this.#byValue = undefined
+  }
+
+  hasDropped(table: object): boolean {
+    return this.#dropped.has(table)
+  }
+
+  /** Whether a dropped read may have had a value that `schema` has converted. */
+  mayHaveDropped(schema: StandardSchema | undefined): boolean {
+    return [...this.#dropped.values()].some(
+      (row) => row.schema === schema || sourceOf(row).isChanged,
+    )
   }
 
   /** The last read of a row. */

@@ -7,6 +7,9 @@ import {
   type Difference,
   descendantsOf,
   digestOf,
+  type Finder,
+  finderOf,
+  isEqual,
   leavesOf,
   type Place,
   rootOf,
@@ -33,6 +36,8 @@ export class SourceRow {
   #byField: Map<string, Place[]> | undefined
   readonly #byValue = new Map<string, Map<string, Place[]>>()
   readonly #known = new Map<string, boolean>()
+  #repeated: SourceRow | undefined
+  #find: Finder | undefined
   #leaves: Map<string, Place[]> | undefined
   #changes: Changes | 'unknown' | undefined
 
@@ -50,6 +55,19 @@ export class SourceRow {
       groupBy(this.#byField.get(field) ?? [], (each) => digestOf(each.value))
     this.#byValue.set(field, found)
     return found.get(digestOf(value)) ?? []
+  }
+
+  /** Whether the row has this value at the very same place. */
+  has(place: Place): boolean {
+    this.#find ??= finderOf(this.row)
+    return isEqual(this.#find(place), place.value)
+  }
+
+  /** Whether the schema would change or refuse any of its values. */
+  get isChanged(): boolean {
+    this.#changes ??= changesOf(this.schema, this.#tried)
+    if (this.#changes === 'unknown' || this.#changes.refused.size > 0) return true
+    return [...this.#changes.outputs.values()].some((outputs) => !outputs.has(digestOf(undefined)))
   }
 
   /** The places with this value in any field. It finds no container that has items. */
@@ -99,7 +117,12 @@ export class SourceRow {
   ): boolean {
     const outputs = this.outputsFor(here)
     if (typeof outputs !== 'object' || outputs.has(digestOf(difference.output))) return false
-    return !trial.isRandom(difference)
+    if (!trial.isRandom(difference)) return true
+    if (this.schema === trial.schema && here.field === difference.place.field) return false
+    // Two random conversions may be the same one.
+    this.#repeated ??= new SourceRow(this.row, this.schema, this.#tried)
+    const again = this.#repeated.outputsFor(here)
+    return typeof again !== 'object' || [...again].some((digest) => outputs.has(digest))
   }
 
   /** Whether a container has stored values that the schema changes. */

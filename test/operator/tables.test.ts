@@ -92,8 +92,6 @@ t.test('the warnings of a new expires and a new default outlast the handover', a
       next.member.status().problems.find(({ kind }) => kind === 'rehearsal-warning'),
       { message },
     )
-    await (await operatorOf(t, next)).acceptRehearsal({})
-    await untilKinds(next, '')
   }
 })
 

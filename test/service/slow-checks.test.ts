@@ -66,7 +66,7 @@ t.test('a late answer of canWatch is for its caller and topic only', async (t) =
   t.strictSame(await ask(...others, ['x', 'ann']), [...others.map(() => undecided), true])
 })
 
-t.test('tokens that hang hold up no others, and are asked for ever less often', async (t) => {
+t.test('tokens that hang hold up no others, and are asked for again every 4 s', async (t) => {
   const { hooks, sleep, run } = setUp()
   let calls = 0
   const check = hooks.guardAuthenticate((token) => {
@@ -76,7 +76,7 @@ t.test('tokens that hang hold up no others, and are asked for ever less often', 
   const tokens = Array.from({ length: 30 }, (_, at) => `token ${at}`)
   for (let round = 0; round < 30; round += 1)
     await run(Promise.all(tokens.map((each) => check(each))))
-  t.equal(calls, 5 * tokens.length)
+  t.equal(calls, 15 * tokens.length)
   t.strictSame(
     await run(Promise.all(tokens.map(() => check('good')))),
     tokens.map(() => 'good'),

@@ -61,10 +61,13 @@ t.test('a chain of promises through other code does not renew its mark for ever'
   t.ok(entered.length < 6_000, `${entered.length} marks`)
 })
 
-t.test('an abandoned run stays listed while a timer of it is due', async (t) => {
+t.test('an abandoned run stays listed while a short timer of it is due', async (t) => {
   const run = { hasEnded: false, timer: undefined }
   const report = longQuery(async ({ rows }) => {
-    run.timer = setTimeout(() => {}, 600_000)
+    const renew = () => Object.assign(run, { timer: setTimeout(renew, 1_000) })
+    const limit = setTimeout(() => {}, 600_000)
+    t.teardown(() => clearTimeout(limit))
+    renew()
     try {
       while (!rows.has(1)) await sleep(1)
     } finally {

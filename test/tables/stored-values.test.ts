@@ -81,6 +81,11 @@ t.test(
       rows.set(2, first)
     })
     t.strictSame(rows.get(2), ann)
+    write(() => {
+      for (let count = 0; count < 40; count += 1) large.get(1)
+      rows.set(3, { name: '', password: '', credit: 2 + 3 * large.size })
+    })
+    t.equal(rows.get(3).credit, 500, 'the rows that it has read have no converted value')
   },
 )
 
@@ -91,6 +96,32 @@ t.test("another table's value is new, also if its row no longer fits", async (t)
   isOpen = false
   write(() => rows.set(2, pending.get(1)))
   t.equal(rows.get(2).password, hash('correct horse battery'))
+})
+
+t.test('a salted hash is applied to a value that another conversion has made', async (t) => {
+  const salted = z.string().transform((text) => `${randomUUID()} ${hash(text)}`)
+  const more = {
+    keys: { row: z.object({ secret: salted }) },
+    copies: { row: z.object({ secret: salted }) },
+  }
+  const { rows, keys, copies, write } = withAnn(more)
+  write(() => keys.set(1, { secret: rows.get(1).password }))
+  write(() => copies.set(1, keys.get(1)))
+  t.match(keys.get(1).secret, hash(ann.password))
+  t.strictSame(copies.get(1), keys.get(1))
+})
+
+t.test("a caller's unknown field is removed, also if another object has it", async (t) => {
+  const admin = { name: 'ann', team: 1, isAdmin: true }
+  const member = z.object({ name: z.string(), team: z.number() })
+  const { rows, write } = withRow(z.any(), [admin]).deploy({ row: z.array(member) })
+  const add = ({ rows }, args) => {
+    rows.set(2, [{ ...args, team: rows.get(1)[0].team }])
+    rows.update(1, (all) => [...all.map((each) => ({ ...each })), { ...args, team: 1 }])
+  }
+  write(add, true, { name: 'eve', isAdmin: true })
+  const eve = { name: 'eve', team: 1 }
+  t.strictSame([...rows.values()], [[admin, eve], [eve]])
 })
 
 t.test('a value that may be stored or new is refused', async (t) => {
@@ -270,6 +301,29 @@ t.test('migrate passes stored values on, and its constants are new', async (t) =
   t.equal(renamed.status.state, 'failed', 'the former schema may or may not have converted it')
 })
 
+t.test('a new version cleans values up, and replaces none by a fallback', async (t) => {
+  const number = (convert) => z.number().transform(convert)
+  for (const [schema, stored, expected] of [
+    [number(Math.round), 0.4, 0],
+    [number((n) => Math.min(n, 100)), 150, 100],
+    [
+      z
+        .string()
+        .nullable()
+        .transform((text) => text || null),
+      '',
+      null,
+    ],
+    [z.array(z.string()).transform((all) => all.filter(Boolean)), ['a', ''], ['a']],
+    [number((n) => Math.floor(n / 100)), 50, 50],
+    [z.string().transform(Number).catch(0), 5, 5],
+    [z.string().transform((code) => ({ de: 'Germany' })[code] ?? 'other'), 'Germany', 'Germany'],
+  ]) {
+    const next = { row: z.object({ value: schema }), version: 2, migrate: (row) => row }
+    t.strictSame(withRow(z.any(), { value: stored }).deploy(next).rows.get(1).value, expected)
+  }
+})
+
 t.test('a new version converts what is evidently no output of its schema', async (t) => {
   const row = z
     .object({
@@ -422,6 +476,7 @@ t.test('the schema runs a fixed number of times, however many values are kept', 
 t.test('every method finds the row that set has stored under the same argument', async (t) => {
   for (const [key, given] of [
     [z.string().trim().toUpperCase(), [' 12a', 'b']],
+    [z.string().transform((path) => path || 'home'), ['', 'b']],
     [z.string().transform(hash), ['token', 'other']],
     [z.string().transform((text) => new Date(text)), ['2030-01-01', '2031-01-01']],
     [

@@ -25,7 +25,7 @@ there are failures, a standby is not ready, and a primary begins no rewrite.
 options:
 ${queryUsage}
   --accept           Go on in spite of the failures. Rows that migrate fails on stay as they are, and
-                     cannot be read until a corrected one is deployed. After the handover, end its warning
+                     cannot be read until a corrected one is deployed
   --reason TEXT      With --accept, record TEXT in the event log, up to 500 characters
   --json             Print the result as one line of JSON
 

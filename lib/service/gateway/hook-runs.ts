@@ -43,6 +43,7 @@ export class HookRuns {
   readonly #deadlines: Set<() => void>
   #count = 0
   #newestAnswered = 0
+  #answeredAt = Number.NEGATIVE_INFINITY
 
   /** `deadlines` gets a function for each timer, which fires it early. */
   constructor(clock: ClockPort, deadlines: Set<() => void>) {
@@ -68,10 +69,10 @@ export class HookRuns {
     return value
   }
 
-  /** The store has answered a later call, or the check has waited twice as long as at its last call. */
-  #mayBeLost({ startedAt, lastStartedAt, lastNumber }: Check): boolean {
-    const waitMs = Math.max(returnMs, lastStartedAt - startedAt)
-    return lastNumber < this.#newestAnswered || this.#clock.now() - lastStartedAt >= waitMs
+  /** The store has answered a later call, or none for some time. Otherwise this one is in its queue. */
+  #mayBeLost({ lastStartedAt, lastNumber }: Check): boolean {
+    const silentMs = this.#clock.now() - Math.max(lastStartedAt, this.#answeredAt)
+    return lastNumber < this.#newestAnswered || silentMs >= returnMs
   }
 
   #follow(check: Check, call: Promise<unknown>): void {
@@ -81,7 +82,8 @@ export class HookRuns {
     check.running += 1
     const onAnswer = (value: unknown) => {
       this.#newestAnswered = Math.max(this.#newestAnswered, number)
-      check.answer ??= { value, at: this.#clock.now() }
+      this.#answeredAt = this.#clock.now()
+      check.answer ??= { value, at: this.#answeredAt }
       check.onAnswer?.(value)
     }
     // A late error, such as a timeout of the store, says nothing about the token.

@@ -232,9 +232,9 @@ export class LongQueries {
     }
   }
 
-  /** A run that is cut short does not get to clear its timers. */
+  /** A run that is cut short does not get to clear its timers. Longer ones would fail its innocent repetition. */
   async #untilNoTimers(followed: readonly Following[]): Promise<void> {
-    while (!this.#isClosed && followed.some((each) => each.hasTimers()))
+    while (!this.#isClosed && followed.some((each) => each.hasTimers(repeatMs)))
       await new Promise<void>((resolve) => this.#parts.clock.setTimer(retryMs, resolve))
   }
 

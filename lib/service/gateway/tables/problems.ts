@@ -17,6 +17,7 @@ const highShare = 0.8
 /** A refusal shows for this long, or until the tables have shrunk to `relievedShare` of their size. */
 const refusalShownMs = 60_000
 const relievedShare = 0.9
+const warningShownMs = 86_400_000
 
 export class TableProblems {
   readonly #member: ServiceMember
@@ -24,6 +25,8 @@ export class TableProblems {
   #refusal: Database['lastRefusal']
   /** When `#refusal` was first seen. A member looks several times a second. */
   #refusedAt = 0
+  /** When a warning of the rehearsal was first seen after the handover. */
+  #warnedAt: number | undefined
 
   constructor(member: ServiceMember, clock: Pick<ClockPort, 'now'>) {
     this.#member = member
@@ -37,10 +40,19 @@ export class TableProblems {
     return {
       ...this.#sizeProblems(rows.database),
       ...undeclaredProblems(rows.database),
+      ...this.#lastingProblems(rows.database),
       ...rehearsalProblems(rows.database, role),
       ...versionProblems(rows.database, this.#member),
       ...(role === 'primary' ? maintenanceProblems(rows) : preparationProblems(rows.database)),
     }
+  }
+
+  #lastingProblems({ rehearsal }: Database): ProblemMessages {
+    const finding = rehearsal.isDue ? undefined : rehearsal.lastingFinding
+    const now = this.#clock.now()
+    this.#warnedAt = finding && (this.#warnedAt ?? now)
+    if (finding === undefined || now - (this.#warnedAt ?? now) >= warningShownMs) return {}
+    return { 'rehearsal-warning': `the rehearsal has found: ${describeFinding(finding)}` }
   }
 
   #sizeProblems({ store, limits, room, lastRefusal }: Database): ProblemMessages {
@@ -146,11 +158,7 @@ function rehearsalProblems({ rehearsal }: Database, role: string): ProblemMessag
     return { 'rehearsal-running': 'the changed tables are being rehearsed on its rows' }
   // The other findings show as problems of their own once the change serves.
   const isShown = isDue || (first?.isFailure && first.kind === 'schema')
-  if (found && isShown) return { 'rehearsal-warning': `the rehearsal has found: ${found}` }
-  const lasting = rehearsal.lastingFinding
-  if (lasting === undefined) return {}
-  const text = `${describeFinding(lasting)} ('hotpair rehearsal --accept' ends this warning)`
-  return { 'rehearsal-warning': `the rehearsal has found: ${text}` }
+  return found && isShown ? { 'rehearsal-warning': `the rehearsal has found: ${found}` } : {}
 }
 
 export function describeFinding({ table, rows, keys, message }: RehearsalFinding): string {

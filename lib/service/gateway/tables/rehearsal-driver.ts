@@ -77,11 +77,6 @@ export class RehearsalDriver implements RehearsalControl {
   accept(): boolean {
     const rehearsal = this.#rows?.database.rehearsal
     const { state, isComplete } = rehearsal?.status ?? {}
-    if (rehearsal?.lastingFinding && !rehearsal.isDue) {
-      rehearsal.acknowledge()
-      this.onChange?.()
-      return true
-    }
     if (!rehearsal?.isDue || state !== 'failed' || !isComplete) return false
     rehearsal.accept('failures')
     this.#wakePrimary()
