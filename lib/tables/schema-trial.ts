@@ -28,6 +28,9 @@ export const uniqueLength = 16
 /** Two runs that read the clock give times within this. */
 const sameTimeMs = 5_000
 
+/** A division that rounds down leaves -1 alone. */
+const neighbourSteps = [2, -2]
+
 /** A run in which some values were others. */
 interface Probe {
   readonly output: unknown
@@ -157,11 +160,11 @@ export class SchemaTrial {
     }
     if (typeof output === 'number') {
       const find = finderOf(this.#run.output)
-      this.#withNeighbours ??= [1, -1].map((step) =>
+      this.#withNeighbours ??= neighbourSteps.map((step) =>
         this.#probe(this.#suspects, (each) => neighbourOf(find(each), step)),
       )
       return this.#withNeighbours.some(
-        (probe, at) => probe.find(place) === output + (at === 0 ? 1 : -1),
+        (probe, at) => probe.find(place) === output + (neighbourSteps[at] ?? 0),
       )
     }
     const { changed, find } = this.#suspectsProbe
