@@ -119,6 +119,26 @@ export function finderOf(row: unknown): Finder {
   return find
 }
 
+/** Decides the usual write without any allocation. If it is false, `differencesOf` may still find none. */
+export function hasAllOf(output: unknown, input: unknown): boolean {
+  if (output === input) return true
+  if (typeof input !== 'object' || typeof output !== 'object' || !input || !output) return false
+  if (Array.isArray(input)) {
+    const isAlike = Array.isArray(output) && output.length === input.length
+    return isAlike && input.every((item, at) => hasAllOf(output[at], item))
+  }
+  if (input.constructor !== Object || output.constructor !== Object) return false
+  // Any object can be indexed by its own keys.
+  const given = input as Record<string, unknown>
+  const returned = output as Record<string, unknown>
+  for (const field in given) {
+    const value = given[field]
+    const other = returned[field]
+    if (value !== other && value !== undefined && !hasAllOf(other, value)) return false
+  }
+  return true
+}
+
 /**
  * The values of `input` that `output` does not have. A container counts as one value if `isWhole` says
  * so, or if the schema has moved, renamed, added or dropped its items.

@@ -23,6 +23,7 @@ import {
   differencesOf,
   type Finder,
   finderOf,
+  hasAllOf,
   idOf,
   isEqual,
   isWithin,
@@ -72,6 +73,7 @@ interface Search {
 }
 
 const thrown: Refusal = { problem: 'the schema has thrown', fields: [], issues: [] }
+const nothing: readonly never[] = []
 const none: ReadonlySet<Difference> = new Set()
 
 /** Only a value for which `isStored` holds gets a stand-in. */
@@ -89,8 +91,8 @@ export function runSchema(
     throw error
   }
   if (first.problem === undefined) {
-    const differences = differencesOf(row, first.value)
-    return { accepted: row, output: first.value, differences, replaced: [], refused: none }
+    const differences = hasAllOf(first.value, row) ? nothing : differencesOf(row, first.value)
+    return { accepted: row, output: first.value, differences, replaced: nothing, refused: none }
   }
   const run = (aim: Aim) => new StandIns({ schema, row, isStored, aim }).run(first)
   const hasUnion = first.issues.some(({ branches }) => branches.length > 0)
