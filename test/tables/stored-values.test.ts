@@ -2,6 +2,7 @@ import { createHash, randomUUID } from 'node:crypto'
 import t from 'tap'
 import * as v from 'valibot'
 import { z } from 'zod'
+import { RowImport } from '#lib/service/rows/import.js'
 import { HeapRowStore } from '#lib/tables/heap-store.js'
 import { codeOf, exportOf, importTo, open, simulate, withRows } from './support.js'
 
@@ -399,6 +400,18 @@ t.test('a value that the schema could not have made is refused', async (t) => {
     t.throws(() => importWith(patch), invalid, JSON.stringify(patch))
   for (const patch of [{ share: stored.price }, { seats: 2 }])
     t.throws(() => primary.update((old) => ({ ...old, ...patch })), invalid, JSON.stringify(patch))
+})
+
+t.test('an import names the exported fields that the schema removes', async (t) => {
+  const stored = { address: { city: 'Oslo', floor: 3 }, note: 'kept' }
+  const primary = withRow(z.any(), stored).deploy({
+    row: z.object({ address: z.object({ city: z.string() }) }),
+  })
+  const records = [1, 2].map((key) => JSON.stringify({ key, row: stored, version: 1 }))
+  const batch = new RowImport(primary.database, { table: 'rows', keys: [], records })
+  t.strictSame((await batch.check({ pause() {} })).ignored, ['address.floor', 'note'])
+  importTo(primary, records)
+  t.strictSame([...primary.rows.values()], [stored, { address: { city: 'Oslo' } }])
 })
 
 t.test('a line without a version has new values', async (t) => {

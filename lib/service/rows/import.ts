@@ -12,6 +12,7 @@ import type {
 import { isRecord } from '../../tables/checks.js'
 import type { Database } from '../../tables/database.js'
 import { fitValuesOf, hasNull, keysWith, valuesOf } from '../../tables/index-entries.js'
+import { differencesOf, pathOf } from '../../tables/places.js'
 import { decodeRow } from '../../tables/rows.js'
 import { type DeclaredIndex, hasFields, indexesOf } from '../../tables/schema.js'
 import type { Pace } from '../../tables/streamed.js'
@@ -104,10 +105,15 @@ export class RowImport {
   #noteIgnored({ input, row }: ImportedRow, ignored: Set<string>): void {
     if (input === row || !isRecord(input)) return
     for (const field in input) {
-      if (Object(row)[field] !== undefined || ignored.size >= maxIgnoredFields) continue
-      const value = input[field]
+      const [value, stored] = [input[field], Object(row)[field]]
       const isBlank = typeof value === 'string' && value.trim() === ''
-      if (!isBlank && !this.#batch.keys.includes(field)) ignored.add(field)
+      const isLost = stored === undefined && !isBlank && !this.#batch.keys.includes(field)
+      const inner = typeof value === 'object' && stored ? differencesOf(value, stored) : []
+      const lost = inner.flatMap(({ place, output }) =>
+        output === undefined ? `${field}.${pathOf(place)}` : [],
+      )
+      for (const name of isLost ? [field] : lost)
+        if (ignored.size < maxIgnoredFields) ignored.add(name)
     }
   }
 }

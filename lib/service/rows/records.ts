@@ -7,7 +7,7 @@ import { BoundTypes } from '../../tables/bound-types.js'
 import { check, describeKey, fieldOf, isRecord } from '../../tables/checks.js'
 import { encodeKey, keyError } from '../../tables/keys.js'
 import { decodeRow, encodeRow } from '../../tables/rows.js'
-import { storedOrigin } from '../../tables/stored-values.js'
+import { type Origin, storedOrigin } from '../../tables/stored-values.js'
 import { TableError } from '../../tables/table-error.js'
 import type { TableRows } from '../../tables/table-rows.js'
 import { fromTagged, tagKey } from '../../web/values.js'
@@ -94,7 +94,9 @@ export class RecordReader {
       isExported && conversion.fitsKey(given) ? given : conversion.checkKey(given),
     )
     if (version === declared.version) {
-      const origin = isExported ? storedOrigin : this.#rows.originOf(key)
+      const origin = isExported
+        ? exportedOrigin(this.#rows.originOf(key))
+        : this.#rows.originOf(key)
       return { key, input, row: conversion.checkRow(input, { key, origin }) }
     }
     if (
@@ -150,6 +152,20 @@ export class RecordReader {
     throw badRecord(
       `its cells would replace stored values of other types by text; use JSON Lines, or give ${this.#rows.label} a row schema that converts them`,
     )
+  }
+}
+
+/** A field that the schema lacks stays only if the replaced row has it. Otherwise the import warns of it. */
+function exportedOrigin(ofReplaced: Origin): Origin {
+  return {
+    has: storedOrigin.has,
+    judge(differences, trial) {
+      const removed = differences.filter(({ output }) => output === undefined)
+      const verdicts = ofReplaced.judge(removed, trial).values()
+      return differences.map(({ output }) =>
+        output === undefined ? (verdicts.next().value ?? 'new') : 'stored or unconverted',
+      )
+    },
   }
 }
 
