@@ -130,6 +130,7 @@ export function hasAllOf(output: unknown, input: unknown): boolean {
   if (input.constructor !== Object || output.constructor !== Object) return false
   // Any object can be indexed by its own keys.
   const given = input as Record<string, unknown>
+  // The same holds for the output.
   const returned = output as Record<string, unknown>
   for (const field in given) {
     const value = given[field]
