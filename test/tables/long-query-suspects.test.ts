@@ -1,3 +1,4 @@
+// suite: integration, alone
 /** A long query that may have hung or crashed one member does not start on the other. */
 
 import { EventEmitter, on } from 'node:events'
