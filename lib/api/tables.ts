@@ -254,7 +254,7 @@ export interface CheckedTable<Row, Key extends TableKey, Indexes, Input = Row>
   /** Returns the schema's output. */
   update(
     key: Key,
-    change: (row: Frozen<Row>) => Input | Frozen<Input> | Frozen<Row>,
+    change: (row: Frozen<Row>) => Input | Frozen<Input>,
     initial?: Row | Frozen<Row>,
   ): Frozen<Row>
   delete(key: Key): boolean

@@ -81,3 +81,7 @@ export const guard: (error: unknown, name: 'POOR') => error is DeclaredCallError
 export const dataOf = (thrown: unknown) => caller.isError(thrown, 'POOR') && thrown.data
 // const double: Readonly<Caller<Shop>> = { call, query, subscribe }, and a spread Partial<Caller<Shop>> after those three
 export const watching: Pick<Client<Shop>, 'watch'> = caller
+
+// What the function of `update` returns can be passed to `set`.
+type Parsed = import('hotpair/service').CheckedTable<{ n: number }, string, Record<never, never>, { n: string }>
+export const upsert = (rows: Parsed, change: Parameters<Parsed['update']>[1]): void => rows.set('k', change({ n: 1 }))
