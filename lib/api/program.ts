@@ -134,11 +134,27 @@ export interface CallbackOwner {
   onUncaught?(): void
 }
 
+export interface FollowedTimer {
+  readonly delayMs: number
+  readonly isInterval: boolean
+  readonly hasRef: boolean
+  clear(): void
+}
+
+/** `run` calls the timer's own callback, unless it has been cleared by then, and follows it for that turn. */
+export type OnDue = (timer: FollowedTimer, run: () => unknown) => void
+
 export interface Following {
   /** Covers `work` and everything that it starts, except through `outsideRequests`. */
   run<Result>(work: () => Result): Result
-  /** Whether it has a referenced timeout of up to `maxMs` that is still due. */
-  hasTimers(maxMs: number): boolean
+  /** Those that are still due. Empty once it is closed. */
+  readonly timers: readonly FollowedTimer[]
+  /** Covers its present and future timers, also after `close`. Only the first call counts. */
+  interceptTimers(onDue: OnDue): void
+  /** Each timer that is covered already is intercepted once more. */
+  stopIntercepting(): void
+  /** Its uncaught exceptions and rejections do not end the process if `take` returns true, also after `close`. */
+  catchErrors(take: (error: unknown) => boolean): void
   /** Idempotent. */
   close(): void
 }
@@ -149,6 +165,10 @@ export interface LongGuard {
   begin(call: NamedCall): 'postponed' | 'refused' | undefined
   /** Undefined in a simulation. */
   follow(owner: CallbackOwner): Following | undefined
+  /** Whether the peer runs an equal query, or has within the last minute. */
+  hasPeerRun(call: NamedCall): boolean
+  /** `stalled` while the peer may be hanging in any call, and `blamed` once this one is in quarantine. */
+  suspicionOf(call: NamedCall): 'stalled' | 'blamed' | undefined
   afterSlice(): void
   /** Its caller has gone for some time, so that an equal query is no repetition of it. */
   onForgotten(call: NamedCall): void

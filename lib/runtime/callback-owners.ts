@@ -5,27 +5,13 @@
  */
 
 import { AsyncResource, createHook, executionAsyncResource } from 'node:async_hooks'
-import type { CallbackOwner, Following } from '../api/program.js'
-
-/** A resource may outlive the work, and must then not keep its owner in memory. */
-interface Tag {
-  owner: CallbackOwner | undefined
-  timers: Timeout[]
-}
-
-/** Node.js has no public way to ask whether a timer is still due. */
-type Timeout = Partial<NodeJS.Timeout> & {
-  readonly _destroyed?: boolean
-  readonly _repeat?: unknown
-  readonly _idleTimeout?: number
-}
-
-const isDue = (timer: Timeout) => !timer._destroyed && !timer._repeat
+import type { CallbackOwner, FollowedTimer, Following, OnDue } from '../api/program.js'
+import { type Timeout, TimerView } from './followed-timer.js'
 
 const tagKey: unique symbol = Symbol('hotpair.owner')
-type Tagged = { [tagKey]?: Tag }
+type Tagged = { [tagKey]?: Work }
 
-const open = new Set<Tag>()
+const open = new Set<Work>()
 /** The owner of the last callback. */
 let last: CallbackOwner | undefined
 /** The ID of its callback while that runs, or else 0. Any scope within it counts as the owner's too. */
@@ -36,30 +22,45 @@ let changes = 0
 /** Beyond this the last owner stays, because an endless chain of promises must not look like progress. */
 const maxChanges = 10_000
 
+/** Once some work catches its errors, the monitor stays: nothing tells when its last callback has run. */
+let isAlwaysMonitoring = false
+
 function onTurn(): void {
   changes = 0
 }
 
-function onUncaught(): void {
-  for (const { owner } of open) owner?.onUncaught?.()
+function onUncaught(error: unknown): void {
+  const isCaught = currentWork()?.takeError?.(error) ?? false
+  const isHarmless = isCaught && process.listenerCount('uncaughtException') === 0
+  // Node.js looks for listeners right after the monitors, so this one gets only that error.
+  if (isCaught) process.once('uncaughtException', () => {})
+  if (!isHarmless) for (const { owner } of open) owner?.onUncaught?.()
 }
 
-function currentTag(): Tag | undefined {
+function updateListeners(): void {
+  process.off('uncaughtExceptionMonitor', onUncaught)
+  if (open.size > 0 || isAlwaysMonitoring) process.on('uncaughtExceptionMonitor', onUncaught)
+  if (open.size > 0) return void hook.enable()
+  hook.disable()
+  last = undefined
+  runningId = 0
+}
+
+function currentWork(): Work | undefined {
   const resource: Tagged = executionAsyncResource()
   return resource[tagKey]
 }
 
 const hook = createHook({
   init(_id, type, _trigger, resource: Tagged & Timeout) {
-    const tag = currentTag()
-    if (!tag?.owner) return
-    resource[tagKey] = tag
-    if (type === 'Timeout' && tag.timers.push(resource) % 1_024 === 0)
-      tag.timers = tag.timers.filter(isDue)
+    const work = currentWork()
+    if (!work?.owner) return
+    resource[tagKey] = work
+    if (type === 'Timeout') work.addTimer(new TimerView(resource))
   },
   before(id) {
     if (runningId !== 0 || (last && changes >= maxChanges)) return
-    const [former, owner] = [last, currentTag()?.owner]
+    const [former, owner] = [last, currentWork()?.owner]
     last = owner
     if (owner) runningId = id
     if (former !== owner && ++changes === 100) setImmediate(onTurn).unref()
@@ -71,28 +72,85 @@ const hook = createHook({
   },
 })
 
+class Work implements Following {
+  /** Undefined while it is not followed. A resource may outlive the work, and must not keep this in memory. */
+  owner: CallbackOwner | undefined
+  takeError: ((error: unknown) => boolean) | undefined
+  #timers: TimerView[] = []
+  #intercept: ((timer: TimerView) => void) | undefined
+  /** One until it is closed, and one for each intercepted timer that has run in this turn. */
+  #holdCount = 0
+  #isClosed = false
+
+  constructor(owner: CallbackOwner) {
+    this.#hold(owner)
+  }
+
+  run<Result>(work: () => Result): Result {
+    return this.#createScope().runInAsyncScope(work)
+  }
+
+  get timers(): readonly FollowedTimer[] {
+    this.#timers = this.#timers.filter(({ isDue }) => isDue)
+    return this.#timers
+  }
+
+  addTimer(timer: TimerView): void {
+    this.#intercept?.(timer)
+    if (!this.#isClosed && this.#timers.push(timer) % 1_024 === 0) void this.timers
+  }
+
+  interceptTimers(onDue: OnDue): void {
+    const { owner } = this
+    if (owner === undefined || this.#intercept) return
+    this.#intercept = (timer) =>
+      timer.replaceCallback(() => {
+        if (this.#intercept === undefined) timer.replaceCallback()
+        const scope = this.#createScope()
+        onDue(timer, () => {
+          // The promises that the timer settles continue within this turn.
+          setImmediate(() => this.#release())
+          this.#hold(owner)
+          return scope.runInAsyncScope(() => timer.call())
+        })
+      })
+    for (const timer of this.#timers) this.#intercept(timer)
+  }
+
+  stopIntercepting(): void {
+    this.#intercept = undefined
+  }
+
+  catchErrors(take: (error: unknown) => boolean): void {
+    this.takeError = take
+    isAlwaysMonitoring = true
+    updateListeners()
+  }
+
+  close(): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    this.#timers = []
+    this.#release()
+  }
+
+  #createScope(): AsyncResource {
+    return Object.assign(new AsyncResource('hotpair'), { [tagKey]: this })
+  }
+
+  #hold(owner: CallbackOwner): void {
+    this.#holdCount += 1
+    this.owner = owner
+    if (open.add(this).size === 1) updateListeners()
+  }
+
+  #release(): void {
+    if (--this.#holdCount > 0) return
+    this.owner = undefined
+    if (open.delete(this) && open.size === 0) updateListeners()
+  }
+}
+
 export function followCallbacks(owner: CallbackOwner): Following {
-  const tag: Tag = { owner, timers: [] }
-  if (open.size === 0) {
-    hook.enable()
-    process.on('uncaughtExceptionMonitor', onUncaught)
-  }
-  open.add(tag)
-  return {
-    run: (work) =>
-      Object.assign(new AsyncResource('hotpair'), { [tagKey]: tag }).runInAsyncScope(work),
-    hasTimers: (maxMs) =>
-      tag.timers.some(
-        (timer) => isDue(timer) && timer.hasRef?.() && Number(timer._idleTimeout) <= maxMs,
-      ),
-    close() {
-      tag.owner = undefined
-      tag.timers = []
-      if (!open.delete(tag) || open.size > 0) return
-      hook.disable()
-      process.off('uncaughtExceptionMonitor', onUncaught)
-      last = undefined
-      runningId = 0
-    },
-  }
+  return new Work(owner)
 }

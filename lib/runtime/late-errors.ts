@@ -3,6 +3,8 @@
  * both members at once, and again at each recovery from the same log.
  */
 
+import { outsideRequests } from './async-context.js'
+
 /** A rejection may pass through several promises before it counts as unhandled. */
 const listenMs = 1_000
 /** Limit on the stacks that are remembered in order to warn of each only once. */
@@ -16,9 +18,11 @@ let listening: NodeJS.Timeout | undefined
 export function tolerate(error: Error): Error {
   tolerated.add(error)
   if (listening === undefined) process.on('uncaughtException', onUncaught)
-  listening = listening?.refresh() ?? setTimeout(stopListening, listenMs).unref()
+  listening = listening?.refresh() ?? startTimer()
   return error
 }
+
+const startTimer = outsideRequests(() => setTimeout(stopListening, listenMs).unref())
 
 function stopListening(): void {
   listening = undefined

@@ -4,11 +4,11 @@ import type { CallbackOwner, Following, LongGuard, NamedCall } from '../api/prog
 import type { LoopPort } from '../ports/server.js'
 import { digestOf } from '../wire/call-mark.js'
 import { type LongQueriesMessage, maxListed } from '../wire/long-queries.js'
-import type { PeerQueries } from './replica/peer-queries.js'
+import type { Suspects } from './replica/suspects.js'
 
 interface Parts {
   loop(): LoopPort
-  peerQueries(): PeerQueries
+  suspects(): Pick<Suspects, 'peerQueries' | 'isRefused'>
   send(message: LongQueriesMessage): void
 }
 
@@ -24,7 +24,7 @@ export class LongQueryGuard implements LongGuard {
   }
 
   begin(call: NamedCall): 'postponed' | 'refused' | undefined {
-    const verdict = this.#parts.peerQueries().judge(call)
+    const verdict = this.#parts.suspects().peerQueries.judge(call)
     if (verdict || this.#digests.has(call)) return verdict
     this.#digests.set(call, digestOf(call))
     this.#send()
@@ -37,6 +37,15 @@ export class LongQueryGuard implements LongGuard {
       leave: () => owner.leave(),
       onUncaught: () => this.#onUncaught(),
     })
+  }
+
+  hasPeerRun(call: NamedCall): boolean {
+    return this.#parts.suspects().peerQueries.hasRun(call)
+  }
+
+  suspicionOf(call: NamedCall): 'stalled' | 'blamed' | undefined {
+    if (this.#parts.suspects().isRefused(call)) return 'blamed'
+    return this.#parts.loop().isPeerStalled?.() ? 'stalled' : undefined
   }
 
   onForgotten(call: NamedCall): void {
@@ -72,7 +81,7 @@ export class LongQueryGuard implements LongGuard {
   }
 
   onLinkUp(): void {
-    this.#parts.peerQueries().onLinkUp()
+    this.#parts.suspects().peerQueries.onLinkUp()
     if (this.#digests.size > 0) this.#send()
   }
 

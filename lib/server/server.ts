@@ -147,7 +147,7 @@ export class Server<State> implements ServerPort {
   relayListener: RelayListener | undefined
   readonly longQueries: LongQueryGuard = new LongQueryGuard({
     loop: () => this.#options.loop,
-    peerQueries: () => this.suspects.peerQueries,
+    suspects: () => this.suspects,
     send: (message) => supports(this.peer.link?.hello, 'longQueries') && this.peer.send(message),
   })
   /** Called when the peer names the arbiter that it uses. */

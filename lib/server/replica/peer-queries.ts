@@ -23,6 +23,8 @@ export class PeerQueries {
   readonly #now: () => number
   readonly #isPeerStalled: () => boolean
   readonly #quarantine: Quarantine
+  /** Refuses nothing, and only remembers the runs that have just ended. */
+  readonly #recent: Quarantine
   /** Outlasts the link, because a hang may be reported after that has gone down. */
   #running: Running = noLongQueries
   /** False while the peer could not report the end of a run. */
@@ -37,6 +39,7 @@ export class PeerQueries {
     this.#now = now
     this.#isPeerStalled = isPeerStalled
     this.#quarantine = new Quarantine(now)
+    this.#recent = new Quarantine(now)
   }
 
   /** Undefined if this member may start `call`. */
@@ -56,7 +59,14 @@ export class PeerQueries {
     return this.#isHeard && awaited.ended.count === awaited.count ? 'postponed' : undefined
   }
 
+  hasRun(call: NamedCall): boolean {
+    return allOf(this.#running).includes(digestOf(call)) || this.#recent.find(call) !== undefined
+  }
+
   onRunning(running: Running): void {
+    const listed = new Set(allOf(running))
+    for (const digest of allOf(this.#running))
+      if (!listed.has(digest)) this.#recent.add({ digest }, refusedMs)
     for (const [digest, ended] of this.#endedRuns) {
       const countIn = (runs: Running) => allOf(runs).filter((each) => each === digest).length
       if (countIn(running) < countIn(this.#running)) ended.count += 1

@@ -199,8 +199,12 @@ export class Suspects implements ReadGuard {
     return data ? { ...frame, data } : frame
   }
 
+  isRefused(call: NamedCall): boolean {
+    return this.#quarantine.find(call) !== undefined
+  }
+
   read(call: NamedCall, run: () => void): 'done' | 'refused' | 'interrupted' {
-    if (this.#quarantine.find(call)) return 'refused'
+    if (this.isRefused(call)) return 'refused'
     const { loop } = this.#options
     const limitMs = loop.runRead ? loop.runRead(call, run) : void run()
     if (limitMs === undefined) return 'done'

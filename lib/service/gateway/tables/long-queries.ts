@@ -4,7 +4,7 @@
  */
 
 import { asPairError, PairError } from '../../../api/errors.js'
-import { type Following, labelOf, type NamedCall } from '../../../api/program.js'
+import { labelOf, type NamedCall } from '../../../api/program.js'
 import {
   type CallsRequest,
   callKinds,
@@ -29,6 +29,7 @@ import type { SupervisorOptions } from '../effects/supervisor.js'
 import { Slots } from '../slots.js'
 import type { ServiceMember } from '../submissions.js'
 import { lostSnapshotError, type Readers, type Reading } from './readers.js'
+import { TwinRun } from './twin-run.js'
 
 /** Also the number of callers whose queries may run, however many one of them has started. */
 const maxRunning = 4
@@ -67,7 +68,7 @@ interface Attempt {
   readonly named: NamedCall
   readonly faults: PairError[]
   /** For the caller to close. */
-  readonly followed: Following[]
+  readonly followed: TwinRun[]
   readonly unsettled: Set<Promise<unknown>>
 }
 
@@ -193,7 +194,7 @@ export class LongQueries {
     const { longQueries } = member.server
     const afterSlice = () => longQueries?.afterSlice()
     const options = { signal: controller.signal, call: named, afterSlice }
-    const [followed, unsettled]: [Following[], Attempt['unsettled']] = [[], new Set()]
+    const [followed, unsettled]: [TwinRun[], Attempt['unsettled']] = [[], new Set()]
     const guard = guardRejections?.((cause) => {
       if (controller.signal.aborted) return
       const text = `${labelOf(named)} has left a rejected promise: ${cause.message}`
@@ -213,14 +214,21 @@ export class LongQueries {
         for (const fault of faults) member.report(fault)
         if (reply !== retryReply) return reply
         await sleep(retryMs)
-        for (const each of followed.splice(0)) each.close()
+        for (const each of followed.splice(0)) {
+          each.onEnd(false)
+          each.close()
+        }
       }
     } finally {
       // The member may be shutting down for that exception, while the client repeats the query.
       if (controller.signal.aborted && longQueries?.hasSeenException(named))
         unsettled.add(new Promise(() => {}))
-      if (controller.signal.aborted && followed.length > 0)
-        unsettled.add(Promise.allSettled(unsettled).then(() => this.#untilNoTimers(followed)))
+      const isCutShort = controller.signal.aborted || unsettled.size > 0
+      for (const each of followed) {
+        each.onEnd(isCutShort)
+        if (isCutShort)
+          unsettled.add(Promise.allSettled(unsettled).then(() => each.untilRepeatable()))
+      }
       controller.abort()
       this.#afterRuns(named, unsettled, () => {
         const closing = guard ? [guard, ...followed] : followed
@@ -230,12 +238,6 @@ export class LongQueries {
           })
       })
     }
-  }
-
-  /** A run that is cut short does not get to clear its timers. Longer ones would fail its innocent repetition. */
-  async #untilNoTimers(followed: readonly Following[]): Promise<void> {
-    while (!this.#isClosed && followed.some((each) => each.hasTimers(repeatMs)))
-      await new Promise<void>((resolve) => this.#parts.clock.setTimer(retryMs, resolve))
   }
 
   /** The code of an ended query goes on until it next reads a table, and may still hang or crash. */
@@ -266,7 +268,8 @@ export class LongQueries {
     { database, now, pace }: Reading,
     { named, faults, followed, unsettled }: Attempt,
   ): Promise<string> {
-    const { suspects, longQueries } = this.#parts.member.server
+    const { member, clock } = this.#parts
+    const { suspects, longQueries } = member.server
     const runs: ((tables: unknown) => Promise<string>)[] = []
     const first = runQuery(this.#parts, query.call, {
       ...{ state: tablesOf(database), rows: { database }, now, faults, isNeeded: true },
@@ -279,12 +282,19 @@ export class LongQueries {
     // It has given up its place, and so waits for one like a new query.
     const verdict = isPostponed && !this.#hasPlace(query) ? 'postponed' : longQueries?.begin(named)
     query.isPostponed = verdict === 'postponed'
-    if (query.isPostponed && !isPostponed) this.#parts.clock.defer(this.update)
+    if (query.isPostponed && !isPostponed) clock.defer(this.update)
     if (verdict) return verdict === 'postponed' ? retryReply : bystanderReply(named)
     pace.check()
     const start = () => run(streamedTablesOf(database, pace))
     const following = longQueries?.follow(pace)
-    if (following) followed.push(following)
+    if (longQueries && following)
+      followed.push(
+        new TwinRun(following, {
+          ...{ call: named, clock, guard: longQueries, isClosed: () => this.#isClosed },
+          report: (error) => member.report(error),
+          onBlamed: () => query.controller.abort(blamedError(named)),
+        }),
+      )
     const running = following ? following.run(start) : start()
     unsettled.add(running)
     const reply = await running.finally(() => unsettled.delete(running))
@@ -302,6 +312,11 @@ export class LongQueries {
 function overloadedError(): PairError {
   const text = `${maxQueries} long queries are running or waiting; try again later`
   return new PairError('ERR_HOTPAIR_OVERLOADED', text)
+}
+
+function blamedError(call: NamedCall): PairError {
+  const text = `${labelOf(call)} was stopped, because the same call has hung or crashed a member`
+  return new PairError('ERR_HOTPAIR_SUSPECT', text)
 }
 
 function bystanderReply(call: NamedCall): string {
