@@ -202,12 +202,12 @@ async function transfers(
   stage.base = new URL('tables/', installRelease(folder, formerRelease)).href
   const [former, formerChecked] = await openBoth(` of ${formerRelease}`)
   const all = [own, former, checked, formerChecked, map]
-  for (let block = -1; block < 3 * rounds; block++) {
-    for (const { client, rates } of all) {
-      await rest()
-      const rate = await client.ask<number>('transfers', { rows, count: rows / 10 })
-      if (block >= 0) rates.push(rate)
-    }
+  for (const { client } of all) await client.ask('transfers', { rows, count: rows / 10 })
+  await rest()
+  // The blocks are short, because the speed of a shared machine changes within seconds.
+  for (let block = 0; block < 20 * rounds; block++) {
+    for (const { client, rates } of block % 2 === 0 ? all : all.toReversed())
+      rates.push(await client.ask<number>('transfers', { rows, count: rows / 50 }))
   }
   return {
     rows: all.map(({ subject, rates }) => ({
