@@ -12,7 +12,6 @@ import { TableError } from './table-error.js'
 
 const utf8Mark = '\x01'
 const packedMark = '\x02'
-const notAscii = /[\u0080-\uffff]/
 const maxExactDigits = 15
 const packer = new MessagePack()
 
@@ -25,7 +24,8 @@ export function encodeRow(row: unknown, version: number): ByteString {
     if (row === undefined) throw new Error('it is undefined')
     if (isJson(row)) {
       const json = JSON.stringify(row)
-      return head + (notAscii.test(json) ? utf8Mark + Buffer.from(json).toString('latin1') : json)
+      const isAscii = Buffer.byteLength(json) === json.length
+      return head + (isAscii ? json : utf8Mark + Buffer.from(json).toString('latin1'))
     }
     const { buffer, byteOffset, length } = packer.encode(row)
     return head + packedMark + Buffer.from(buffer, byteOffset, length).toString('latin1')
