@@ -29,7 +29,9 @@ export const uniqueLength = 16
 const sameTimeMs = 5_000
 
 /** A division that rounds down leaves -1 alone. */
-const neighbourSteps = [2, -2]
+const nearStep = 2
+/** Shows the two bounds of a clamp that is narrower than `nearStep`. */
+const farStep = 1e15
 
 /** A run in which some values were others. */
 interface Probe {
@@ -160,12 +162,13 @@ export class SchemaTrial {
     }
     if (typeof output === 'number') {
       const find = finderOf(this.#run.output)
-      this.#withNeighbours ??= neighbourSteps.map((step) =>
+      this.#withNeighbours ??= [nearStep, -nearStep, farStep, -farStep].map((step) =>
         this.#probe(this.#suspects, (each) => neighbourOf(find(each), step)),
       )
-      return this.#withNeighbours.some(
-        (probe, at) => probe.find(place) === output + (neighbourSteps[at] ?? 0),
-      )
+      const [above, below, top, bottom] = this.#withNeighbours.map((probe) => probe.find(place))
+      if (above === output + nearStep || below === output - nearStep) return true
+      const width = Number(top) - Number(bottom)
+      return width > 0 && width < nearStep && (output === top || output === bottom)
     }
     const { changed, find } = this.#suspectsProbe
     return typeof value === 'string' && changed.has(idOf(place)) && find(place) !== output

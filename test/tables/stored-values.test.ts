@@ -307,6 +307,8 @@ t.test('a new version cleans values up, and replaces none by a fallback', async 
   for (const [schema, stored, expected] of [
     [number(Math.round), 0.4, 0],
     [number((n) => Math.min(n, 100)), 150, 100],
+    [number((n) => Math.min(1, Math.max(0, n))), 5, 1],
+    [number((n) => Math.min(1, Math.max(0, n))), -0.2, 0],
     [
       z
         .string()
