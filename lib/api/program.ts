@@ -138,11 +138,15 @@ export interface FollowedTimer {
   readonly delayMs: number
   readonly isInterval: boolean
   readonly hasRef: boolean
+  /** Runs its own callback, without following that. */
+  call(): void
+  /** Only while it is firing, and in place of running it. */
+  postpone(ms: number): void
   clear(): void
 }
 
-/** `run` calls the timer's own callback, unless it has been cleared by then, and follows it for that turn. */
-export type OnDue = (timer: FollowedTimer, run: () => unknown) => void
+/** `run` calls the timer's own callback, and follows what that starts for `followMs`, or with 0 for one turn. */
+export type OnDue = (timer: FollowedTimer, run: (followMs: number) => void) => void
 
 export interface Following {
   /** Covers `work` and everything that it starts, except through `outsideRequests`. */

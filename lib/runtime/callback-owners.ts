@@ -6,7 +6,8 @@
 
 import { AsyncResource, createHook, executionAsyncResource } from 'node:async_hooks'
 import type { CallbackOwner, FollowedTimer, Following, OnDue } from '../api/program.js'
-import { type Timeout, TimerView } from './followed-timer.js'
+import { outsideRequests } from './async-context.js'
+import { type Timeout, type TimerView, viewOf } from './followed-timer.js'
 
 const tagKey: unique symbol = Symbol('hotpair.owner')
 type Tagged = { [tagKey]?: Work }
@@ -56,7 +57,7 @@ const hook = createHook({
     const work = currentWork()
     if (!work?.owner) return
     resource[tagKey] = work
-    if (type === 'Timeout') work.addTimer(new TimerView(resource))
+    if (type === 'Timeout') work.addTimer(viewOf(resource))
   },
   before(id) {
     if (runningId !== 0 || (last && changes >= maxChanges)) return
@@ -78,7 +79,7 @@ class Work implements Following {
   takeError: ((error: unknown) => boolean) | undefined
   #timers: TimerView[] = []
   #intercept: ((timer: TimerView) => void) | undefined
-  /** One until it is closed, and one for each intercepted timer that has run in this turn. */
+  /** One until it is closed, and one for each intercepted timer that is still followed. */
   #holdCount = 0
   #isClosed = false
 
@@ -87,7 +88,7 @@ class Work implements Following {
   }
 
   run<Result>(work: () => Result): Result {
-    return this.#createScope().runInAsyncScope(work)
+    return Object.assign(new AsyncResource('hotpair'), { [tagKey]: this }).runInAsyncScope(work)
   }
 
   get timers(): readonly FollowedTimer[] {
@@ -104,16 +105,14 @@ class Work implements Following {
     const { owner } = this
     if (owner === undefined || this.#intercept) return
     this.#intercept = (timer) =>
-      timer.replaceCallback(() => {
-        if (this.#intercept === undefined) timer.replaceCallback()
-        const scope = this.#createScope()
-        onDue(timer, () => {
-          // The promises that the timer settles continue within this turn.
-          setImmediate(() => this.#release())
+      timer.replaceCallback(() =>
+        onDue(timer, (followMs) => {
+          if (this.#intercept === undefined) timer.replaceCallback()
+          this.#releaseAfter(followMs)
           this.#hold(owner)
-          return scope.runInAsyncScope(() => timer.call())
-        })
-      })
+          this.run(() => timer.call())
+        }),
+      )
     for (const timer of this.#timers) this.#intercept(timer)
   }
 
@@ -134,9 +133,10 @@ class Work implements Following {
     this.#release()
   }
 
-  #createScope(): AsyncResource {
-    return Object.assign(new AsyncResource('hotpair'), { [tagKey]: this })
-  }
+  readonly #releaseAfter = outsideRequests((ms: number): void => {
+    if (ms > 0) setTimeout(() => this.#release(), ms).unref()
+    else setImmediate(() => this.#release())
+  })
 
   #hold(owner: CallbackOwner): void {
     this.#holdCount += 1

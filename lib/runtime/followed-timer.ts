@@ -1,16 +1,25 @@
-/** A view of one of Node.js's timers. No public interface tells whether it is due, or replaces its callback. */
+/** A view of one of Node.js's timers. No public interface tells whether it is due, postpones it or replaces its callback. */
 
 import type { FollowedTimer } from '../api/program.js'
 
-type Callback = (...args: unknown[]) => unknown
+type Callback = (...args: unknown[]) => void
 
 export interface Timeout extends NodeJS.Timeout {
   readonly _destroyed?: boolean
-  readonly _repeat?: unknown
-  readonly _idleTimeout?: number
   readonly _timerArgs?: unknown[]
-  /** `clearTimeout` removes it, also after the timer has fired. */
+  _repeat?: number | null
+  _idleTimeout?: number
+  /** `clearTimeout` removes it. */
   _onTimeout(...args: unknown[]): void
+}
+
+const views = new WeakMap<Timeout, TimerView>()
+
+/** A timer that is refreshed after it has fired is announced again, and may have a replaced callback by then. */
+export function viewOf(timer: Timeout): TimerView {
+  const view = views.get(timer) ?? new TimerView(timer)
+  views.set(timer, view)
+  return view
 }
 
 export class TimerView implements FollowedTimer {
@@ -36,19 +45,25 @@ export class TimerView implements FollowedTimer {
 
   /** Without a replacement, the timer has its own callback again. */
   replaceCallback(replacement: Callback = this.#callback): void {
-    if (this.#isSet) this.#timer._onTimeout = replacement
+    if (typeof this.#timer._onTimeout === 'function') this.#timer._onTimeout = replacement
   }
 
-  /** Does nothing if it has been cleared. */
-  call(): unknown {
-    return this.#isSet ? this.#callback.apply(this.#timer, this.#timer._timerArgs ?? []) : undefined
+  call(): void {
+    if (this.isInterval) this.#timer._repeat = this.delayMs
+    this.#callback.apply(this.#timer, this.#timer._timerArgs ?? [])
+  }
+
+  postpone(ms: number): void {
+    const timer = this.#timer
+    if (this.isInterval) timer._repeat = ms
+    else {
+      timer._idleTimeout = ms
+      timer.refresh()
+      timer._idleTimeout = this.delayMs
+    }
   }
 
   clear(): void {
     clearTimeout(this.#timer)
-  }
-
-  get #isSet(): boolean {
-    return typeof this.#timer._onTimeout === 'function'
   }
 }

@@ -2,10 +2,13 @@
 /** What a long query leaves behind when it is cut short does not fail on both members. */
 
 import { spawnSync } from 'node:child_process'
+import { stat } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { inspect } from 'node:util'
 import { longQuery } from 'hotpair/service'
 import t from 'tap'
 import { followCallbacks } from '#lib/runtime/callback-owners.js'
+import { TimerView } from '#lib/runtime/followed-timer.js'
 import { TwinRun } from '#lib/service/gateway/tables/twin-run.js'
 import { failureOf, openServers } from '../service/support.js'
 import { eventually } from '../support/timing.js'
@@ -13,37 +16,42 @@ import { scripted } from './support.js'
 
 const call = { kind: 'query', name: 'report', args: '' }
 
-/** A closed run of `work`. Its guard has a clock that only `advance` moves. */
-function runOf(work, { isRepeat = false, isCutShort = true } = {}) {
-  const run = { now: 0, due: [], suspicion: undefined, faults: [], isMarked: false }
+/** A closed run of `work`. Its guard reads the time from `now`, and postponed timers look again within 1 ms. */
+async function runOf(t, work, given = {}) {
+  const run = {
+    ...{ now: 0, suspicion: undefined, faults: [], isMarked: false },
+    ...{ isRepeat: false, isCutShort: true, isPrimary: false, ...given },
+  }
+  const { postpone } = TimerView.prototype
+  const postponed = t.capture(TimerView.prototype, 'postpone', function () {
+    postpone.call(this, 1)
+  }).calls
   const following = followCallbacks({
     enter: () => Object.assign(run, { isMarked: true }),
     leave: () => Object.assign(run, { isMarked: false }),
   })
   const twin = new TwinRun(following, {
     call,
-    clock: { now: () => run.now, setTimer: (ms, fire) => run.due.push([run.now + ms, fire]) },
-    guard: { hasPeerRun: () => isRepeat, suspicionOf: () => run.suspicion },
+    clock: { now: () => run.now },
+    guard: { hasPeerRun: () => run.isRepeat, suspicionOf: () => run.suspicion },
+    isPrimary: () => run.isPrimary,
     isClosed: () => false,
     report: ({ code, message }) => run.faults.push(`${code} ${message}`),
     onBlamed() {},
   })
   const result = following.run(() => work(run))
-  twin.onEnd(isCutShort)
+  twin.onEnd(run.isCutShort)
+  if (run.isUnlisted) await twin.untilRepeatable()
   twin.close()
-  const advance = (ms) => {
-    for (const end = run.now + ms; run.now < end; ) {
-      run.now += 100
-      for (const [at, fire] of run.due.splice(0))
-        if (at <= run.now) fire()
-        else run.due.push([at, fire])
-    }
+  const untilPostponed = () => {
+    const count = postponed.length
+    return eventually(() => postponed.length > count + 3, 'its timers are postponed')
   }
-  return Object.assign(run, { result, advance, isMarked: false })
+  return Object.assign(run, { result, untilPostponed, isMarked: false })
 }
 
 t.test('a timer of an abandoned run is marked, with all that follows from it', async (t) => {
-  const { result } = runOf(async (run) => {
+  const { result } = await runOf(t, async (run) => {
     await sleep(20)
     const isFirstMarked = run.isMarked
     run.isMarked = false
@@ -52,59 +60,95 @@ t.test('a timer of an abandoned run is marked, with all that follows from it', a
   t.strictSame(await result, [true, true])
 })
 
-t.test('a timer that throws or rejects is reported once', async (t) => {
-  const fail = (text) => {
-    throw new Error(text)
-  }
-  const { faults } = runOf(() => {
-    setInterval(fail, 1, 'thrown')
-    setInterval(async () => fail('rejected'), 1)
-  })
-  await eventually(() => faults.length >= 2)
-  await sleep(10)
-  t.strictSame(
-    faults.map((text) => text.replace(/ .* /, ' ')),
-    ['ERR_HOTPAIR_HANDLER thrown', 'ERR_HOTPAIR_HANDLER rejected'],
+t.test('what a long timeout starts is followed beyond its turn', async (t) => {
+  const done = { resolve(_) {} }
+  const isMarked = new Promise((resolve) => Object.assign(done, { resolve }))
+  const run = await runOf(t, (run) =>
+    setTimeout(async () => {
+      await sleep(1).then(() => stat('.'))
+      run.isMarked = false
+      done.resolve(await stat('.').then(() => run.isMarked))
+    }, 600_000).unref(),
   )
+  run.result._onTimeout()
+  t.equal(await isMarked, true)
 })
 
-for (const [suspicion, forMs, expected] of [
-  ['stalled', 120_000, { fired: ['kept'], faults: 0 }],
-  ['blamed', 30_000, { fired: ['kept'], faults: 0 }],
-  ['blamed', 120_000, { fired: [], faults: 1 }],
+t.test('a run that only its caller has given up is left alone', async (t) => {
+  const work = (run) => sleep(5).then(() => run.isMarked)
+  t.equal(await (await runOf(t, work, { isPrimary: true })).result, false)
+})
+
+t.test('an interval that throws goes on, and causes at most ten faults', async (t) => {
+  let count = 0
+  const fail = () => {
+    throw new Error(`tick ${++count}`)
+  }
+  const { faults, result } = await runOf(t, () => setInterval(fail, 1))
+  await eventually(() => count > 12)
+  clearInterval(result)
+  t.match(faults, { length: 10, 9: /^ERR_HOTPAIR_HANDLER .* tick 10$/ })
+})
+
+t.test('a timer that is refreshed after it has fired is guarded once', async (t) => {
+  const depths = []
+  const calls = t.capture(TimerView.prototype, 'call', TimerView.prototype.call).calls
+  await runOf(t, () => {
+    const timer = setTimeout(() => {
+      depths.push(calls.splice(0).length)
+      if (depths.length < 5) setImmediate(() => timer.refresh())
+    }, 1)
+  })
+  await eventually(() => depths.length === 5)
+  t.strictSame(depths.slice(1), [1, 1, 1, 1])
+})
+
+for (const [change, expected] of [
+  [{ now: 10_000 }, ['interval', 'kept']],
+  [{ isPrimary: true }, ['interval', 'kept']],
+  [{ isPrimary: true, suspicion: 'blamed' }, []],
+  [{ now: 10_000, suspicion: 'stalled' }, []],
 ]) {
-  t.test(
-    `the timers of a repetition wait while the peer is ${suspicion} ${forMs} ms`,
-    async (t) => {
-      const fired = []
-      const start = () => ['kept', 'cleared'].map((name) => setTimeout(() => fired.push(name), 1))
-      const run = Object.assign(runOf(start, { isRepeat: true, isCutShort: false }), { suspicion })
-      await sleep(5)
-      clearTimeout(run.result[1])
-      run.advance(forMs)
-      t.strictSame(fired, [])
-      run.suspicion = undefined
-      run.advance(1_000)
-      t.strictSame({ fired, faults: run.faults.length }, expected)
-    },
-  )
+  const title = `a standby postpones an abandoned run's timers, and then has ${inspect(change)}`
+  t.test(title, async (t) => {
+    const fired = new Set()
+    const start = () => [
+      ...['cleared', 'kept'].map((name) => setTimeout(() => fired.add(name), 1).unref()),
+      setInterval(() => fired.add('interval'), 1),
+    ]
+    const run = await runOf(t, start, { isUnlisted: true })
+    t.teardown(() => run.result.map(clearTimeout))
+    await run.untilPostponed()
+    t.equal(fired.size, 0)
+    clearTimeout(Number(run.result[0]))
+    Object.assign(run, change)
+    await (expected.length > 0 ? eventually(() => fired.size >= 2) : run.untilPostponed())
+    t.strictSame([...fired].sort(), expected)
+  })
 }
 
-t.test('a long timeout of a repetition fires a second after its twin', async (t) => {
-  const fired = []
-  const run = runOf(() => setTimeout(() => fired.push(run.now), 600_000).unref(), {
-    isRepeat: true,
+for (const [forMs, expected] of [
+  [60_000, { hasFired: true, faults: [] }],
+  [61_000, { hasFired: false, faults: [/^ERR_HOTPAIR_SUSPECT a timer of query "report"/] }],
+]) {
+  t.test(`the timer of a repetition whose call is blamed for ${forMs} ms`, async (t) => {
+    const given = { isRepeat: true, isCutShort: false, suspicion: 'blamed', hasFired: false }
+    const start = (run) => setTimeout(() => Object.assign(run, { hasFired: true }), 1)
+    const run = await runOf(t, start, given)
+    await run.untilPostponed()
+    run.now = forMs
+    await (expected.hasFired ? run.untilPostponed() : eventually(() => run.faults.length))
+    run.suspicion = undefined
+    await eventually(() => run.result._destroyed, 'it has fired or is cleared')
+    t.match(run, expected)
   })
-  run.result._onTimeout()
-  run.advance(2_000)
-  t.strictSame(fired, [1_000])
-})
+}
 
 t.test('after ten minutes, an interval belongs to the application', async (t) => {
   let count = 0
-  const run = runOf(() => setInterval(() => count++, 1))
+  const run = await runOf(t, () => setInterval(() => count++, 1))
   t.teardown(() => clearInterval(run.result))
-  run.advance(601_000)
+  run.now = 601_000
   await eventually(() => count > 2)
   run.suspicion = 'blamed'
   const before = count

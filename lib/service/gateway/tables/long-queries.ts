@@ -291,6 +291,7 @@ export class LongQueries {
       followed.push(
         new TwinRun(following, {
           ...{ call: named, clock, guard: longQueries, isClosed: () => this.#isClosed },
+          isPrimary: () => member.role === 'primary',
           report: (error) => member.report(error),
           onBlamed: () => query.controller.abort(blamedError(named)),
         }),

@@ -10,25 +10,27 @@ import {
   type LongGuard,
   labelOf,
   type NamedCall,
+  type OnDue,
 } from '../../../api/program.js'
 import type { ClockPort } from '../../../ports/clock.js'
-import { outsideRequests } from '../../../runtime/async-context.js'
-import { type Millis, millis } from '../../../util/branded.js'
+import { millis } from '../../../util/branded.js'
 
 /** The repetition waits for timeouts up to this. For longer ones, it would miss its own deadline. */
 const shortMs = 5_000
-/** The first run's timers fire at least so much earlier, so that the peer learns of a failure in time. */
-const leadMs = millis(1_000)
+/** The timers of an abandoned run fire at least so much later than those of its repetition. */
+const lagMs = 10_000
 const pollMs = millis(200)
 /** A peer that was only slow is cleared of suspicion within this time. */
-const maxHeldMs = 60_000
+const maxBlamedMs = 60_000
 /** After this, an interval or a connection that the run has started belongs to the application. */
 const guardMs = 600_000
+const maxFaults = 10
 
 interface Parts {
   readonly call: NamedCall
   readonly clock: ClockPort
   readonly guard: LongGuard
+  isPrimary(): boolean
   isClosed(): boolean
   report(error: PairError): void
   /** Called while the same call is known to have hung or crashed a member. */
@@ -38,100 +40,101 @@ interface Parts {
 export class TwinRun {
   readonly #parts: Parts
   readonly #following: Following
-  /** With what runs each, in the order in which they became due. */
-  readonly #held = new Map<FollowedTimer, () => unknown>()
+  readonly #startedAt: number
+  readonly #dueSince = new WeakMap<FollowedTimer, number>()
+  /** For how long a standby postpones each timer. It is 0 until the peer may repeat the run. */
+  #lagMs = 0
   #blamedAt: number | undefined
   #guardsUntil = Infinity
   #isCutShort = false
+  #isCatching = false
+  #faultCount = 0
 
   constructor(following: Following, parts: Parts) {
     this.#following = following
     this.#parts = parts
-    if (!parts.guard.hasPeerRun(parts.call)) return
-    following.interceptTimers((timer, run) => {
-      // Both twins may have computed their delay from one deadline.
-      if (timer.delayMs <= shortMs || timer.isInterval) this.#onDue(timer, run)
-      else this.#after(leadMs, () => this.#onDue(timer, run))
-    })
+    this.#startedAt = parts.clock.now()
+    if (parts.guard.hasPeerRun(parts.call)) following.interceptTimers(this.#onDue)
   }
 
   onEnd(isCutShort: boolean): void {
-    const { clock } = this.#parts
-    this.#guardsUntil = Math.min(this.#guardsUntil, clock.now() + guardMs)
-    if (!isCutShort) return
-    this.#isCutShort = true
-    this.#following.interceptTimers((timer, run) => this.#onDue(timer, run))
+    this.#guardsUntil = this.#parts.clock.now() + guardMs
+    this.#isCutShort = isCutShort
+    this.#guardIfRepeated()
+  }
+
+  /** Call once the code of a run that was cut short has ended. Resolves when the peer may repeat it. */
+  async untilRepeatable(): Promise<void> {
+    const { clock, isClosed } = this.#parts
+    const isAwaited = (timer: FollowedTimer) =>
+      timer.delayMs <= shortMs && timer.hasRef && !timer.isInterval
+    while (!isClosed() && this.#following.timers.some(isAwaited))
+      await new Promise<void>((resolve) => clock.setTimer(pollMs, resolve))
+    // The repetition begins only now, and may be slower.
+    this.#lagMs = lagMs + 2 * (clock.now() - this.#startedAt)
+    this.#guardIfRepeated()
+  }
+
+  close(): void {
+    this.#guardIfRepeated()
+    this.#following.close()
+  }
+
+  /** The role may change a moment after the client has left. A caller who only gives up causes no twin. */
+  #guardIfRepeated(): void {
+    const { call, clock, guard, isPrimary, isClosed } = this.#parts
+    if (!this.#isCutShort || this.#isCatching || isClosed()) return
+    if (isPrimary() && !guard.hasPeerRun(call)) return
+    this.#isCatching = true
+    this.#following.interceptTimers(this.#onDue)
     this.#following.catchErrors((error) => {
-      const isGuarded = clock.now() < this.#guardsUntil && !this.#parts.isClosed()
+      const isGuarded = clock.now() < this.#guardsUntil && !isClosed()
       if (isGuarded) this.#reportThrown(error)
       return isGuarded
     })
   }
 
-  /** Resolves when the peer may repeat the run. */
-  async untilRepeatable(): Promise<void> {
-    const sleep = (ms: Millis) => new Promise<void>((resolve) => this.#after(ms, resolve))
-    const has = (test: (timer: FollowedTimer) => boolean) =>
-      !this.#parts.isClosed() && this.#following.timers.some(test)
-    while (has((timer) => timer.delayMs <= shortMs && timer.hasRef && !timer.isInterval))
-      await sleep(pollMs)
-    if (has((timer) => timer.delayMs <= shortMs || timer.isInterval)) await sleep(leadMs)
-  }
-
-  close(): void {
-    this.#following.close()
-  }
-
-  #onDue(timer: FollowedTimer, run: () => unknown): void {
-    const isPolling = this.#held.size > 0
-    this.#held.set(timer, run)
-    if (!isPolling) this.#runHeld()
-  }
-
-  #runHeld(): void {
-    const { call, clock, guard } = this.#parts
+  readonly #onDue: OnDue = (timer, run) => {
+    const { call, clock, guard, isPrimary, isClosed } = this.#parts
+    if (isClosed()) return timer.call()
     const now = clock.now()
-    const suspicion = this.#parts.isClosed() ? undefined : guard.suspicionOf(call)
+    const suspicion = guard.suspicionOf(call)
     this.#blamedAt = suspicion === 'blamed' ? (this.#blamedAt ?? now) : undefined
     if (suspicion === 'blamed') this.#parts.onBlamed()
-    if (now - (this.#blamedAt ?? now) > maxHeldMs) return this.#clearHeld()
-    if (suspicion) return this.#after(pollMs, () => this.#runHeld())
-    const [next] = this.#held
-    if (next === undefined) return
-    this.#held.delete(next[0])
-    if (this.#held.size > 0) this.#after(millis(0), () => this.#runHeld())
-    this.#run(...next)
-  }
-
-  #run(timer: FollowedTimer, run: () => unknown): void {
-    const now = this.#parts.clock.now()
+    if (now - (this.#blamedAt ?? now) > maxBlamedMs) return this.#clear(timer)
+    const dueSince = this.#dueSince.get(timer) ?? now
+    const isLagging = this.#lagMs > 0 && !isPrimary() && (suspicion || now < dueSince + this.#lagMs)
+    if (suspicion === 'blamed' || isLagging) {
+      this.#dueSince.set(timer, dueSince)
+      return timer.postpone(pollMs)
+    }
+    this.#dueSince.delete(timer)
     if (now > this.#guardsUntil) this.#following.stopIntercepting()
-    // For the promises of a timer that has outlasted the guard.
-    if (!timer.isInterval && timer.delayMs > shortMs)
-      this.#guardsUntil = Math.max(this.#guardsUntil, now + leadMs)
-    if (!this.#isCutShort) return void run()
-    // The application's listeners must not get this error, because they may shut both members down.
-    new Promise((resolve) => resolve(run())).catch((error: unknown) => {
-      timer.clear()
+    // Following slows every promise, so a frequent timer must not keep it on.
+    const followMs = timer.delayMs > shortMs && !timer.isInterval ? shortMs : 0
+    this.#guardsUntil = Math.max(this.#guardsUntil, now + followMs)
+    if (!this.#isCatching) return run(followMs)
+    try {
+      run(followMs)
+    } catch (error) {
+      // The application's listeners must not get it, because they may have shut the peer down for its twin.
       this.#reportThrown(error)
-    })
+    }
   }
 
-  #clearHeld(): void {
-    for (const timer of this.#held.keys()) timer.clear()
-    this.#held.clear()
+  #clear(timer: FollowedTimer): void {
+    timer.clear()
     const text = `a timer of ${labelOf(this.#parts.call)} was cleared, because the same call has hung or crashed a member`
-    this.#parts.report(new PairError('ERR_HOTPAIR_SUSPECT', text))
+    this.#report(new PairError('ERR_HOTPAIR_SUSPECT', text))
   }
 
   #reportThrown(error: unknown): void {
     const { message } = asPairError(error, 'ERR_HOTPAIR_HANDLER')
     const text = `a callback of an abandoned ${labelOf(this.#parts.call)} has failed: ${message}`
-    this.#parts.report(new PairError('ERR_HOTPAIR_HANDLER', text, { cause: error }))
+    this.#report(new PairError('ERR_HOTPAIR_HANDLER', text, { cause: error }))
   }
 
-  /** Such a timer must not count as the query's own. */
-  readonly #after = outsideRequests((ms: Millis, onDue: () => void): void => {
-    this.#parts.clock.setTimer(ms, onDue)
-  })
+  #report(error: PairError): void {
+    if (++this.#faultCount <= maxFaults) this.#parts.report(error)
+  }
 }
