@@ -168,7 +168,8 @@ export class SchemaTrial {
       const [above, below, top, bottom] = this.#withNeighbours.map((probe) => probe.find(place))
       if (above === output + nearStep || below === output - nearStep) return true
       const width = Number(top) - Number(bottom)
-      return width > 0 && width < nearStep && (output === top || output === bottom)
+      const bound = Math.min(Number(top), Math.max(Number(bottom), Number(value)))
+      return width > 0 && width < nearStep && output === bound
     }
     const { changed, find } = this.#suspectsProbe
     return typeof value === 'string' && changed.has(idOf(place)) && find(place) !== output

@@ -309,6 +309,8 @@ t.test('a new version cleans values up, and replaces none by a fallback', async 
     [number((n) => Math.min(n, 100)), 150, 100],
     [number((n) => Math.min(1, Math.max(0, n))), 5, 1],
     [number((n) => Math.min(1, Math.max(0, n))), -0.2, 0],
+    [number((n) => (n >= 50 ? 1 : 0)), 1, 1],
+    [number((n) => Math.round(Math.min(100, Math.max(0, n))) / 100), 0.3, 0.3],
     [
       z
         .string()
