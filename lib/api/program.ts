@@ -139,14 +139,14 @@ export interface FollowedTimer {
   readonly isInterval: boolean
   readonly hasRef: boolean
   /** Runs its own callback, without following that. */
-  call(): void
+  call(): unknown
   /** Only while it is firing, and in place of running it. */
   postpone(ms: number): void
   clear(): void
 }
 
-/** `run` calls the timer's own callback, and follows what that starts for `followMs`, or with 0 for one turn. */
-export type OnDue = (timer: FollowedTimer, run: (followMs: number) => void) => void
+/** `run` follows `work` for as many milliseconds as that returns, and at least for this turn. */
+export type OnDue = (timer: FollowedTimer, run: (work: () => number) => void) => void
 
 export interface Following {
   /** Covers `work` and everything that it starts, except through `outsideRequests`. */

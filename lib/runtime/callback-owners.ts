@@ -106,11 +106,12 @@ class Work implements Following {
     if (owner === undefined || this.#intercept) return
     this.#intercept = (timer) =>
       timer.replaceCallback(() =>
-        onDue(timer, (followMs) => {
+        onDue(timer, (work) => {
           if (this.#intercept === undefined) timer.replaceCallback()
-          this.#releaseAfter(followMs)
-          this.#hold(owner)
-          this.run(() => timer.call())
+          // First, because another scope would end the mark of an exception that is on its way up.
+          this.#holdFor(owner, 0)
+          const followMs = this.run(work)
+          if (followMs > 0) this.#holdFor(owner, followMs)
         }),
       )
     for (const timer of this.#timers) this.#intercept(timer)
@@ -133,9 +134,10 @@ class Work implements Following {
     this.#release()
   }
 
-  readonly #releaseAfter = outsideRequests((ms: number): void => {
+  readonly #holdFor = outsideRequests((owner: CallbackOwner, ms: number): void => {
     if (ms > 0) setTimeout(() => this.#release(), ms).unref()
     else setImmediate(() => this.#release())
+    this.#hold(owner)
   })
 
   #hold(owner: CallbackOwner): void {

@@ -48,9 +48,9 @@ export class TimerView implements FollowedTimer {
     if (typeof this.#timer._onTimeout === 'function') this.#timer._onTimeout = replacement
   }
 
-  call(): void {
+  call(): unknown {
     if (this.isInterval) this.#timer._repeat = this.delayMs
-    this.#callback.apply(this.#timer, this.#timer._timerArgs ?? [])
+    return this.#callback.apply(this.#timer, this.#timer._timerArgs ?? [])
   }
 
   postpone(ms: number): void {

@@ -65,7 +65,7 @@ t.test('a chain of promises through other code does not renew its mark for ever'
 t.test('an abandoned run stays listed while a short timer of it is due', async (t) => {
   const run = { hasEnded: false, timer: undefined }
   const report = longQuery(async ({ rows }) => {
-    const renew = () => Object.assign(run, { timer: setTimeout(renew, 1_000) })
+    const renew = () => Object.assign(run, { timer: setTimeout(renew, 5_000) })
     const limit = setTimeout(() => {}, 600_000)
     t.teardown(() => clearTimeout(limit))
     renew()

@@ -32,7 +32,7 @@ async function runOf(t, work, given = {}) {
   })
   const twin = new TwinRun(following, {
     call,
-    clock: { now: () => run.now },
+    clock: { now: () => run.now, setTimer: (_, fire) => setTimeout(fire, 1) },
     guard: { hasPeerRun: () => run.isRepeat, suspicionOf: () => run.suspicion },
     isPrimary: () => run.isPrimary,
     isClosed: () => false,
@@ -74,9 +74,51 @@ t.test('what a long timeout starts is followed beyond its turn', async (t) => {
   t.equal(await isMarked, true)
 })
 
+t.test('so is what an asynchronous timer awaits', async (t) => {
+  const { result } = await runOf(
+    t,
+    (run) =>
+      new Promise((resolve) =>
+        setTimeout(async () => {
+          await sleep(1).then(() => stat('.'))
+          run.isMarked = false
+          resolve(await stat('.').then(() => run.isMarked))
+        }, 1),
+      ),
+  )
+  t.equal(await result, true)
+})
+
+t.test('a poller holds up the repetition for one delay', async (t) => {
+  const poll = (run) => {
+    run.now += 1
+    run.timer = setTimeout(poll, 5, run)
+  }
+  const run = await runOf(t, poll, { isUnlisted: true })
+  clearTimeout(run.timer)
+  t.ok(run.now > 5)
+})
+
+t.test('after a switchover back, the timers of the repetition wait', async (t) => {
+  const given = { isRepeat: true, isCutShort: false, isPrimary: true, count: 0 }
+  const run = await runOf(t, (run) => setInterval(() => run.count++, 1), given)
+  t.teardown(() => clearInterval(run.result))
+  await eventually(() => run.count > 0)
+  Object.assign(run, { isPrimary: false, count: 0 })
+  await run.untilPostponed()
+  t.equal(run.count, 0)
+})
+
 t.test('a run that only its caller has given up is left alone', async (t) => {
   const work = (run) => sleep(5).then(() => run.isMarked)
   t.equal(await (await runOf(t, work, { isPrimary: true })).result, false)
+})
+
+t.test('the exception of a repetition leaves it marked', async (t) => {
+  const start = () => setTimeout(() => JSON.parse('{'), 600_000).unref()
+  const run = await runOf(t, start, { isRepeat: true, isCutShort: false })
+  t.throws(() => run.result._onTimeout(), SyntaxError)
+  t.equal(run.isMarked, true)
 })
 
 t.test('an interval that throws goes on, and causes at most ten faults', async (t) => {

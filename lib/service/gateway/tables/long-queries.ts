@@ -4,7 +4,7 @@
  */
 
 import { asPairError, PairError } from '../../../api/errors.js'
-import { labelOf, type NamedCall } from '../../../api/program.js'
+import { type Following, type LongGuard, labelOf, type NamedCall } from '../../../api/program.js'
 import {
   type CallsRequest,
   callKinds,
@@ -288,18 +288,25 @@ export class LongQueries {
     const start = () => run(streamedTablesOf(database, pace))
     const following = longQueries?.follow(pace)
     if (longQueries && following)
-      followed.push(
-        new TwinRun(following, {
-          ...{ call: named, clock, guard: longQueries, isClosed: () => this.#isClosed },
-          isPrimary: () => member.role === 'primary',
-          report: (error) => member.report(error),
-          onBlamed: () => query.controller.abort(blamedError(named)),
-        }),
-      )
+      followed.push(this.#twinRunOf(query, following, { call: named, guard: longQueries }))
     const running = following ? following.run(start) : start()
     unsettled.add(running)
     const reply = await running.finally(() => unsettled.delete(running))
     return database.lacksIndex ? retryReply : reply
+  }
+
+  #twinRunOf(
+    { controller }: LongQuery,
+    following: Following,
+    { call, guard }: { readonly call: NamedCall; readonly guard: LongGuard },
+  ): TwinRun {
+    const { member, clock } = this.#parts
+    return new TwinRun(following, {
+      ...{ call, clock, guard, isClosed: () => this.#isClosed },
+      isPrimary: () => member.role === 'primary',
+      report: (error) => member.report(error),
+      onBlamed: () => controller.abort(blamedError(call)),
+    })
   }
 
   #failure(error: unknown): string {

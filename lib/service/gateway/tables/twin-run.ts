@@ -14,10 +14,11 @@ import {
 } from '../../../api/program.js'
 import type { ClockPort } from '../../../ports/clock.js'
 import { millis } from '../../../util/branded.js'
+import { isThenable } from '../../../util/thenable.js'
 
 /** The repetition waits for timeouts up to this. For longer ones, it would miss its own deadline. */
 const shortMs = 5_000
-/** The timers of an abandoned run fire at least so much later than those of its repetition. */
+/** The standby's timers fire at least so much later than their twins on the primary. */
 const lagMs = 10_000
 const pollMs = millis(200)
 /** A peer that was only slow is cleared of suspicion within this time. */
@@ -42,7 +43,8 @@ export class TwinRun {
   readonly #following: Following
   readonly #startedAt: number
   readonly #dueSince = new WeakMap<FollowedTimer, number>()
-  /** For how long a standby postpones each timer. It is 0 until the peer may repeat the run. */
+  readonly #isRepetition: boolean
+  /** For how long a standby postpones each timer. It is 0 until the run is over. */
   #lagMs = 0
   #blamedAt: number | undefined
   #guardsUntil = Infinity
@@ -54,20 +56,25 @@ export class TwinRun {
     this.#following = following
     this.#parts = parts
     this.#startedAt = parts.clock.now()
-    if (parts.guard.hasPeerRun(parts.call)) following.interceptTimers(this.#onDue)
+    this.#isRepetition = parts.guard.hasPeerRun(parts.call)
+    if (this.#isRepetition) following.interceptTimers(this.#onDue)
   }
 
   onEnd(isCutShort: boolean): void {
     this.#guardsUntil = this.#parts.clock.now() + guardMs
     this.#isCutShort = isCutShort
+    // After a switchover back, the first run's timers no longer wait.
+    if (!isCutShort && this.#isRepetition && this.#parts.isPrimary()) this.#lagMs = lagMs
     this.#guardIfRepeated()
   }
 
   /** Call once the code of a run that was cut short has ended. Resolves when the peer may repeat it. */
   async untilRepeatable(): Promise<void> {
     const { clock, isClosed } = this.#parts
-    const isAwaited = (timer: FollowedTimer) =>
-      timer.delayMs <= shortMs && timer.hasRef && !timer.isInterval
+    const endedAt = clock.now()
+    // Each counts for one delay, because a poller renews its timer for ever.
+    const isAwaited = ({ delayMs, hasRef, isInterval }: FollowedTimer) =>
+      delayMs <= shortMs && hasRef && !isInterval && clock.now() <= endedAt + delayMs
     while (!isClosed() && this.#following.timers.some(isAwaited))
       await new Promise<void>((resolve) => clock.setTimer(pollMs, resolve))
     // The repetition begins only now, and may be slower.
@@ -96,7 +103,7 @@ export class TwinRun {
 
   readonly #onDue: OnDue = (timer, run) => {
     const { call, clock, guard, isPrimary, isClosed } = this.#parts
-    if (isClosed()) return timer.call()
+    if (isClosed()) return void (this.#blamedAt === undefined ? timer.call() : timer.clear())
     const now = clock.now()
     const suspicion = guard.suspicionOf(call)
     this.#blamedAt = suspicion === 'blamed' ? (this.#blamedAt ?? now) : undefined
@@ -110,12 +117,13 @@ export class TwinRun {
     }
     this.#dueSince.delete(timer)
     if (now > this.#guardsUntil) this.#following.stopIntercepting()
-    // Following slows every promise, so a frequent timer must not keep it on.
-    const followMs = timer.delayMs > shortMs && !timer.isInterval ? shortMs : 0
-    this.#guardsUntil = Math.max(this.#guardsUntil, now + followMs)
-    if (!this.#isCatching) return run(followMs)
+    const isLong = timer.delayMs > shortMs && !timer.isInterval
+    if (isLong) this.#guardsUntil = Math.max(this.#guardsUntil, now + shortMs)
+    // Following slows every promise, so a library's frequent timer must not keep it on.
+    const work = () => (isThenable(timer.call()) || isLong ? shortMs : 0)
+    if (!this.#isCatching) return run(work)
     try {
-      run(followMs)
+      run(work)
     } catch (error) {
       // The application's listeners must not get it, because they may have shut the peer down for its twin.
       this.#reportThrown(error)
