@@ -296,6 +296,11 @@ export interface Service<
    * - `'logged'`: like a command, on both members and in every replay.
    */
   readonly queryMode?: 'read-only' | 'unchecked' | 'logged'
+  /**
+   * With `false`, a long query that is cut short fails with `ERR_HOTPAIR_LONG_QUERY` instead of starting
+   * again, so that one call never runs on both members (docs/HANGS.md#long-queries). Default `true`.
+   */
+  readonly repeatLongQueries?: boolean
   readonly commands: Commands
   /** What `ctx.start` can start: each an `Effect`, or the result of `effect()`. */
   readonly effects?: Of['effects']

@@ -30,8 +30,8 @@ export interface HttpCall {
    * arrival, a backlog would make every query wait that long and run twice, and so never end.
    */
   readonly isNewestFirst: boolean
-  /** Called when the query turns out to be long. Returns the time that it gets beyond its timeout. */
-  readonly onLong?: (() => number) | undefined
+  /** Called when the query turns out to be long. Returns the time that it gets beyond its timeout, or why it must not run. */
+  readonly onLong?: (() => number | CallError) | undefined
 }
 
 /** The options of a call that a member makes for HTTP clients besides their commands and queries. */

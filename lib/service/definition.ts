@@ -57,6 +57,7 @@ export interface ParsedService<State> extends Safeguards {
   readonly tables: ParsedTables | undefined
   /** Gets what a handler has thrown, unless that is declared or becomes a fault. For `hotpair dev`. */
   readonly onThrown?: (handler: string, thrown: unknown) => void
+  readonly repeatLongQueries: boolean
 }
 
 export interface ParsedTables {
@@ -110,6 +111,7 @@ const definitionKeys: ReadonlySet<string> = new Set([
   'atomic',
   'classes',
   'queryMode',
+  'repeatLongQueries',
   'effects',
   'errors',
   'events',
@@ -214,6 +216,9 @@ export function parseService<State>(hooks: AnyService<State>): ParsedService<Sta
     throw new ConfigError('snapshot', 'set both snapshot and restore, or neither')
   }
   if (hooks.version !== undefined) checkString('version', hooks.version, 0, 200)
+  const { repeatLongQueries = true } = hooks
+  if (typeof repeatLongQueries !== 'boolean')
+    throw invalidValue('repeatLongQueries', 'must be true or false', repeatLongQueries)
   const commands = parseHandlers('commands', hooks.commands)
   const queries = parseHandlers('queries', hooks.queries ?? {}, hasTables)
   const effects = parseEffects(hooks.effects ?? {})
@@ -228,6 +233,7 @@ export function parseService<State>(hooks: AnyService<State>): ParsedService<Sta
     ...(hasTables ? safeguardsOfTables(hooks) : parseSafeguards(hooks)),
     classes: hooks.classes === undefined ? undefined : parseClasses(hooks.classes),
     renamed,
+    repeatLongQueries,
     limits: parseServiceLimits(hooks.limits ?? {}, hasTables),
     tables: hasTables ? parseTables(declared, Object(hooks), [...renamed.values()]) : undefined,
   }

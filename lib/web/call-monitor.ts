@@ -72,8 +72,8 @@ export class CallMonitor {
     return throttle
   }
 
-  headersOf(callNo: number, timeoutMs: number): Record<string, string> {
-    return { accept: formatCallTag({ client: this.#client, callNo, timeoutMs }) }
+  headersOf(callNo: number, timeoutMs: number, isRepeated = false): Record<string, string> {
+    return { accept: formatCallTag({ client: this.#client, callNo, timeoutMs, isRepeated }) }
   }
 
   onAnswer(index: number, sentAt: number): void {

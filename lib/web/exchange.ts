@@ -244,7 +244,7 @@ class Exchange<Value> {
       return this.#tryNext()
     }
     const sentAt = steadyMs()
-    Object.assign(headers, monitor?.headersOf(this.#callNo, this.#leftMs))
+    Object.assign(headers, monitor?.headersOf(this.#callNo, this.#leftMs, this.#uncertainCount > 0))
     const init = { headers, signal, ...(body && { method: 'POST', body }) }
     if (this.#uncertainCount++ === 0) this.#sentAt = wallMs()
     running.knownAt = sentAt

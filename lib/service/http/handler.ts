@@ -19,6 +19,7 @@ import type { Statistics } from '../gateway/statistics.js'
 import type { ServiceMember } from '../gateway/submissions.js'
 import { requestCost, smallBytes, type TurnBudget } from '../gateway/turn-budget.js'
 import { bookkeepingOf } from '../replicated/bookkeeping.js'
+import { notRepeatedError } from '../replicated/long-runs.js'
 import { Abandonment } from './abandonment.js'
 import { type AccessRules, admitOrigin, admitTopic, authenticate, validityOf } from './access.js'
 import { type ArgsParser, decodePercent, keyOf, Parameters, readArgs } from './arguments.js'
@@ -45,7 +46,7 @@ export type HttpHandler = (
 export interface HttpTarget extends AccessRules, TopicRules {
   readonly client: Pick<ServiceClient, 'call' | 'query'>
   readonly member: Pick<ServiceMember, 'current'>
-  readonly service: Exposable & { readonly isStrict: boolean }
+  readonly service: Exposable & Readonly<Record<'isStrict' | 'repeatLongQueries', boolean>>
   readonly lenientArguments: boolean
   readonly releaseKey: ServiceClient['releaseKey']
   readonly greeting: Greeting
@@ -354,9 +355,11 @@ class Exchange {
   }
 
   /** See `HttpCall.onLong`. A query that starts again gets no more time. */
-  #onLong(timeoutMs: number, abandonment: Abandonment | undefined): () => number {
+  #onLong(timeoutMs: number, abandonment: Abandonment | undefined): HttpCall['onLong'] {
     let isExtended = false
     return () => {
+      if (this.#webCall?.tag.isRepeated && !this.#settings.service.repeatLongQueries)
+        return notRepeatedError()
       if (isExtended) return 0
       isExtended = true
       abandonment?.watchSocket()

@@ -3,6 +3,7 @@
  * by `validated` or by the application (docs/PROTOCOL.md#long-queries).
  */
 
+import { CallError } from '../../api/errors.js'
 import { Codec } from '../../calls/codec.js'
 import { failureReply } from '../../calls/messages.js'
 
@@ -23,6 +24,13 @@ export const longReply: string = failureReply(new Codec(), {
   outcome: 'not-executed',
   message: 'a long query cannot be live or watched, and needs members of release 0.5.0 or later',
 })
+
+/** The outcome keeps every client from repeating it. */
+export function notRepeatedError(): CallError {
+  const text =
+    'the long query was cut short by a failover, a stop or a reconnection, and is not started again (repeatLongQueries: false)'
+  return new CallError('ERR_HOTPAIR_LONG_QUERY', 'executed', text)
+}
 
 export function isLong(value: unknown): value is LongRun {
   return typeof value === 'function' && longHandler in value

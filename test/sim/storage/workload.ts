@@ -14,7 +14,7 @@ import { type MemberId, millis } from '#lib/util/branded.js'
 import { streamOf } from '../random.js'
 import { Auditors } from '../tables/auditors.js'
 import { TableCheck, withSlowMaintenance } from '../tables/check.js'
-import { tableReleases, tableServiceOf } from '../tables/service.js'
+import { repeatsLongQueries, tableReleases, tableServiceOf } from '../tables/service.js'
 import type { Workload } from '../workload.js'
 import type { World } from '../world.js'
 import { BrokerMessages, BrokerStream } from './broker.js'
@@ -43,6 +43,8 @@ export class ChainWorkload implements Workload<State> {
   /** The clients send nothing new, and the sources do not resend. */
   isIdle = false
   onPromotion: (member: SimMember<State>) => void = () => {}
+  /** By the random argument of a long query. */
+  readonly #auditedOn = new Map<number, MemberId>()
   readonly #world: World<State>
   readonly #random: () => number
   readonly #loads: readonly Load[]
@@ -161,7 +163,12 @@ export class ChainWorkload implements Workload<State> {
       const report = (text: string) => this.#world.judge.report('S5', text)
       // A pass over 520 rows takes three steps of maintenance.
       const stockRows = canMigrate ? 520 : 20
+      const onSingleRun = (ms: number) => {
+        if ((this.#auditedOn.get(ms) ?? id) !== id) report('a long query has run on both members')
+        this.#auditedOn.set(ms, id)
+      }
       return tableServiceOf(name, {
+        ...(!repeatsLongQueries(this.#world.settings) && { onSingleRun }),
         stockRows,
         format,
         isTight,

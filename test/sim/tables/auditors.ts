@@ -5,6 +5,7 @@
 
 import type { Load } from '../storage/clients.js'
 import { ids, type World } from '../world.js'
+import { repeatsLongQueries } from './service.js'
 
 export class Auditors implements Load {
   readonly #world: World
@@ -73,7 +74,8 @@ export class Auditors implements Load {
       else await (choice < 0.75 ? this.#refuse(client) : this.#draw(client))
     } catch ({ code, message }) {
       const mayBeEvicted = settings.isTight || judge.newHistories > 0
-      if (code !== 'ERR_HOTPAIR_EVICTED' || !mayBeEvicted)
+      const isCutShort = /repeatLongQueries/.test(message) && !repeatsLongQueries(settings)
+      if (!isCutShort && (code !== 'ERR_HOTPAIR_EVICTED' || !mayBeEvicted))
         judge.report('S6', `an auditor has failed: ${message}`)
     }
     this.#idle.push(client)

@@ -43,7 +43,11 @@ interface Parts {
   random(): number
   report(text: string): void
   sleep(ms: number): Promise<void>
+  /** Sets `repeatLongQueries: false`, and gets the argument of each run. */
+  readonly onSingleRun?: (ms: number) => void
 }
+
+export const repeatsLongQueries = ({ seed }): boolean => seed % 7 < 5
 
 export function tableServiceOf(name: keyof typeof tableReleases, parts: Parts) {
   const { indexes, command = 'append', version, limits, hasNotes } = tableReleases[name]
@@ -81,6 +85,7 @@ export function tableServiceOf(name: keyof typeof tableReleases, parts: Parts) {
     onMessage: (tables, { topic }, ctx) => handlers.hook(tables, topic, ctx),
     onTimer: (tables, { name }, ctx) =>
       name === 'flaky' ? handlers.fail(tables, ctx) : handlers.hook(tables, undefined, ctx),
+    repeatLongQueries: !parts.onSingleRun,
     migrate: moveIntoTables,
     deliver: () => {},
     version,
@@ -148,7 +153,8 @@ class Handlers {
 
   /** Returns the last entry. All tables must be those of one frame, although it sleeps between them. */
   async audit({ entries, totals, holds, released, stock }, ms: number) {
-    const { report, sleep } = this.#parts
+    const { report, sleep, onSingleRun } = this.#parts
+    onSingleRun?.(ms)
     const last = []
     for await (const entry of entries.values({ reverse: true, limit: 40 })) last.push(entry)
     const wereHeld = last.map(({ position }) => Number(holds.has(position)))

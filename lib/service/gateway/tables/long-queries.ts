@@ -20,7 +20,7 @@ import { outsideRequests } from '../../../runtime/async-context.js'
 import { streamedTablesOf } from '../../../tables/streamed.js'
 import { tablesOf } from '../../../tables/table.js'
 import { type Millis, millis } from '../../../util/branded.js'
-import { longReply } from '../../replicated/long-runs.js'
+import { longReply, notRepeatedError } from '../../replicated/long-runs.js'
 import { runQuery } from '../../replicated/queries.js'
 import type { ReplyParts } from '../../replicated/replies.js'
 import { namedCall, suspectReply } from '../../replicated/suspect-calls.js'
@@ -60,6 +60,8 @@ interface LongQuery {
   /** When it has arrived, on the wall clock. */
   readonly at: number
   readonly controller: AbortController
+  /** Its client has not confirmed the ticket yet, and would send the call to another member as a new one. */
+  awaitsClient: boolean
   /** It waits for the peer, and takes no place among the running ones. */
   isPostponed?: boolean
 }
@@ -101,8 +103,13 @@ export class LongQueries {
   /** Returns false if `ticket` is that of an effect. */
   wait(waiter: Waiter, ticket: string): boolean {
     if (!ticket.startsWith(longTicketPrefix)) return false
-    if (this.#all.get(ticket)?.waiter !== waiter)
+    const query = this.#all.get(ticket)
+    if (query?.waiter !== waiter)
       waiter.onTicketAnswer(ticket, this.#failure(lostSnapshotError()), undefined)
+    else if (query.awaitsClient) {
+      query.awaitsClient = false
+      this.#parts.clock.defer(this.update)
+    }
     return true
   }
 
@@ -131,7 +138,9 @@ export class LongQueries {
       const callers = this.#callers
       const countOf = ({ call }: LongQuery) => callers.filter((each) => each === call.caller).length
       const [next] = [...this.#all.values()]
-        .filter((each) => !this.#running.has(each) && !each.waiter.isCongested)
+        .filter(
+          (each) => !this.#running.has(each) && !each.awaitsClient && !each.waiter.isCongested,
+        )
         .sort((one, other) => countOf(one) - countOf(other))
       if (next === undefined || !this.#hasPlace(next)) return
       void this.#run(next)
@@ -150,9 +159,12 @@ export class LongQueries {
   }
 
   #add(waiter: Waiter, call: EncodedCall): string {
-    const { clock, createId } = this.#parts
+    const { clock, createId, service } = this.#parts
     const ticket = longTicketPrefix + createId()
-    const query = { ticket, call, waiter, at: clock.wall(), controller: new AbortController() }
+    const query = {
+      ...{ ticket, call, waiter, at: clock.wall(), controller: new AbortController() },
+      awaitsClient: !service.repeatLongQueries,
+    }
     if (!this.#slots.take(query, call.caller)) return this.#failure(overloadedError())
     this.#all.set(ticket, query)
     clock.defer(this.update)
@@ -310,7 +322,9 @@ export class LongQueries {
   }
 
   #failure(error: unknown): string {
-    const { code, message } = asPairError(error, 'ERR_HOTPAIR_HANDLER')
+    const cause = asPairError(error, 'ERR_HOTPAIR_HANDLER')
+    const isFinal = cause.code === 'ERR_HOTPAIR_EVICTED' && !this.#parts.service.repeatLongQueries
+    const { code, message } = isFinal ? notRepeatedError() : cause
     const mayRetry = code === 'ERR_HOTPAIR_EVICTED' || code === 'ERR_HOTPAIR_OVERLOADED'
     const outcome = mayRetry ? 'not-executed' : 'executed'
     return failureReply(this.#parts.codec, { code, outcome, message })
