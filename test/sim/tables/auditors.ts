@@ -11,6 +11,8 @@ export class Auditors implements Load {
   readonly #world: World
   readonly #random: () => number
   readonly #idle = []
+  /** Unlike the others, it moves between the members. */
+  #roaming
   #hasBegun = false
   /** The entries that were seen in this history. */
   #seen = []
@@ -55,6 +57,7 @@ export class Auditors implements Load {
     const { network, clock } = this.#world
     this.#hasBegun = true
     for (const id of ids) this.#idle.push(network.connect(clock, Infinity, { members: [id] }))
+    if (!repeatsLongQueries(this.#world.settings)) this.#roaming = network.connect(clock, Infinity)
     // A new history ends the subscription.
     this.#follow(this.#idle[this.#world.settings.seed % 2]).catch(() => {})
   }
@@ -69,7 +72,8 @@ export class Auditors implements Load {
     const seen = this.#seen
     try {
       const choice = this.#random()
-      if (choice < 0.1) await this.#readLong(client, seen)
+      if (choice < (repeatsLongQueries(settings) ? 0.1 : 0.3))
+        await this.#readLong(this.#roaming ?? client, seen)
       else if (choice < 0.5) await this.#read(client, seen)
       else await (choice < 0.75 ? this.#refuse(client) : this.#draw(client))
     } catch ({ code, message }) {
@@ -91,7 +95,9 @@ export class Auditors implements Load {
 
   async #readLong(client, seen): Promise<void> {
     const known = seen.at(-1)
-    const entry = await client.query('audit', 150 * this.#random())
+    // It takes a fault during a run to tempt a client into a repetition.
+    const maxMs = repeatsLongQueries(this.#world.settings) ? 150 : 1_500
+    const entry = await client.query('audit', maxMs * this.#random())
     if (entry) seen.push(entry)
     if (known && seen === this.#seen && !(entry?.position >= known.position))
       this.#world.judge.report('S2', `a long query is stale: it lacks ${known.id}`)
