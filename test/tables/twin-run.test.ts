@@ -99,15 +99,17 @@ t.test('a poller holds up the repetition for one delay', async (t) => {
   t.ok(run.now > 5)
 })
 
-t.test('after a switchover back, the timers of the repetition wait', async (t) => {
-  const given = { isRepeat: true, isCutShort: false, isPrimary: true, count: 0 }
-  const run = await runOf(t, (run) => setInterval(() => run.count++, 1), given)
-  t.teardown(() => clearInterval(run.result))
-  await eventually(() => run.count > 0)
-  Object.assign(run, { isPrimary: false, count: 0 })
-  await run.untilPostponed()
-  t.equal(run.count, 0)
-})
+t.test(
+  'a completed run keeps its timers on a standby, although the peer has run its call',
+  async (t) => {
+    const given = { isRepeat: true, isCutShort: false, isPrimary: true, count: 0 }
+    const run = await runOf(t, (run) => setInterval(() => run.count++, 1), given)
+    t.teardown(() => clearInterval(run.result))
+    await eventually(() => run.count > 0)
+    Object.assign(run, { isPrimary: false, count: 0 })
+    t.ok(await eventually(() => run.count > 2))
+  },
+)
 
 t.test('a run that only its caller has given up is left alone', async (t) => {
   const work = (run) => sleep(5).then(() => run.isMarked)

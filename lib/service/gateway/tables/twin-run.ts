@@ -43,7 +43,6 @@ export class TwinRun {
   readonly #following: Following
   readonly #startedAt: number
   readonly #dueSince = new WeakMap<FollowedTimer, number>()
-  readonly #isRepetition: boolean
   /** For how long a standby postpones each timer. It is 0 until the run is over. */
   #lagMs = 0
   #blamedAt: number | undefined
@@ -56,15 +55,12 @@ export class TwinRun {
     this.#following = following
     this.#parts = parts
     this.#startedAt = parts.clock.now()
-    this.#isRepetition = parts.guard.hasPeerRun(parts.call)
-    if (this.#isRepetition) following.interceptTimers(this.#onDue)
+    if (parts.guard.hasPeerRun(parts.call)) following.interceptTimers(this.#onDue)
   }
 
   onEnd(isCutShort: boolean): void {
     this.#guardsUntil = this.#parts.clock.now() + guardMs
     this.#isCutShort = isCutShort
-    // After a switchover back, the first run's timers no longer wait.
-    if (!isCutShort && this.#isRepetition && this.#parts.isPrimary()) this.#lagMs = lagMs
     this.#guardIfRepeated()
   }
 
@@ -119,7 +115,7 @@ export class TwinRun {
     if (now > this.#guardsUntil) this.#following.stopIntercepting()
     const isLong = timer.delayMs > shortMs && !timer.isInterval
     if (isLong) this.#guardsUntil = Math.max(this.#guardsUntil, now + shortMs)
-    // Following slows every promise, so a library's frequent timer must not keep it on.
+    // Following slows every promise, so a short timer that returns none does not keep it on.
     const work = () => (isThenable(timer.call()) || isLong ? shortMs : 0)
     if (!this.#isCatching) return run(work)
     try {
