@@ -13,6 +13,8 @@ export type Failure = {
   readonly error: CallError
   /** The call has waited at the member, and was not started. */
   readonly isShed?: boolean
+  /** The connection was refused. A browser does not tell. */
+  readonly isUnsent?: boolean
 }
 
 /** The members of RFC 9457 problem details that the HTTP handler adds or uses. */
@@ -54,6 +56,7 @@ export async function attempt<Value>(
     return {
       kind: 'transient',
       error: new CallError('ERR_HOTPAIR_UNREACHABLE', 'unknown', text, { cause }),
+      isUnsent: Object(inner).code === 'ECONNREFUSED',
     }
   }
 }

@@ -34,6 +34,7 @@ interface WebSettings {
   readonly keyRetentionMs: number
   readonly releasesKeys?: boolean
   readonly hasLive?: boolean
+  readonly refusesCopies?: boolean
   readonly onStale: ((isStale: boolean) => void) | undefined
 }
 
@@ -87,9 +88,10 @@ export class WebClient {
   }
 
   query(name: string, args?: unknown, options: QueryOptions = {}): Promise<unknown> {
-    return this.#ask(() =>
-      this.#questionOf('queries', { name, args }, checkOptions(options, queryKeys)),
-    )
+    return this.#ask(() => ({
+      ...this.#questionOf('queries', { name, args }, checkOptions(options, queryKeys)),
+      keepsOriginal: this.#settings.refusesCopies === true,
+    }))
   }
 
   subscribe(topic: string, options: QueryOptions = {}): AsyncIterableIterator<unknown> {

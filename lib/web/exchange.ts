@@ -57,6 +57,8 @@ export interface Question<Value> {
   readonly after?: Promise<unknown>
   /** For a command: how long the pair certainly remembers its key. */
   readonly repeatableMs?: number
+  /** For a query whose copies may be refused. Only its first request can then get the result. */
+  readonly keepsOriginal?: boolean
   /** For a command or query. */
   readonly monitor?: CallMonitor
   /** Gets the condition of each endpoint after a failure that is not final. */
@@ -118,6 +120,11 @@ class Exchange<Value> {
   #replacedCount = 0
   /** The attempts that were sent, and may have run. */
   #uncertainCount = 0
+  /** Those of them whose connection was refused. */
+  #unsentCount = 0
+  /** With `keepsOriginal`, the open request that is no copy. It stays open when it is replaced. */
+  #original: Running | undefined
+  #isCopyRefused = false
   #isSettled = false
   #clearRetry: (() => void) | undefined
   #clearTimeout: (() => void) | undefined
@@ -158,7 +165,7 @@ class Exchange<Value> {
     const { monitor } = this.#question
     this.#isPaused = false
     this.#clearRetry?.()
-    if (this.#isSettled) return
+    if (this.#isSettled || (this.#isCopyRefused && this.#original)) return
     if (this.#mayBeForgotten()) {
       const text =
         'is not sent again, because the pair may have forgotten its key (limits.keyRetentionMs)'
@@ -226,7 +233,7 @@ class Exchange<Value> {
   async #try(index: number): Promise<void> {
     const { path, body, read, monitor } = this.#question
     const earlier = this.#running.get(index)
-    earlier?.controller.abort()
+    if (earlier !== this.#original) earlier?.controller.abort()
     if (earlier) this.#replacedCount += 1
     const running = {
       controller: new AbortController(),
@@ -244,7 +251,9 @@ class Exchange<Value> {
       return this.#tryNext()
     }
     const sentAt = steadyMs()
-    Object.assign(headers, monitor?.headersOf(this.#callNo, this.#leftMs, this.#uncertainCount > 0))
+    const isCopy = this.#uncertainCount > this.#unsentCount
+    if (!isCopy && this.#question.keepsOriginal) this.#original = running
+    Object.assign(headers, monitor?.headersOf(this.#callNo, this.#leftMs, isCopy))
     const init = { headers, signal, ...(body && { method: 'POST', body }) }
     if (this.#uncertainCount++ === 0) this.#sentAt = wallMs()
     running.knownAt = sentAt
@@ -255,7 +264,12 @@ class Exchange<Value> {
       return read(response)
     })
     if (signal.aborted) return
-    this.#running.delete(index)
+    if (this.#running.get(index) === running) this.#running.delete(index)
+    if (this.#original === running) this.#original = undefined
+    if (this.#original && 'error' in result && result.error.code === 'ERR_HOTPAIR_LONG_QUERY') {
+      this.#isCopyRefused = true
+      return
+    }
     if ('value' in result || result.kind === 'final') {
       this.#members.preferred = index
       monitor?.onAnswer(index, sentAt)
@@ -273,6 +287,7 @@ class Exchange<Value> {
   #onFailure(index: number, failure: Failure): void {
     const { endpoints } = this.#members
     if (failure.error.outcome === 'not-executed') this.#uncertainCount -= 1
+    if (failure.isUnsent) this.#unsentCount += 1
     if (failure.isShed) this.#throttle?.onShed(this.#throttled, failure.error.code)
     if (failure.kind === 'final') return this.#fail(failure.error)
     this.#failures.set(index, failure)
@@ -322,5 +337,6 @@ class Exchange<Value> {
     this.#question.monitor?.budget.waiting.delete(this.#resume)
     this.#question.signal?.removeEventListener('abort', this.#onAbort)
     for (const { controller } of this.#running.values()) controller.abort()
+    this.#original?.controller.abort()
   }
 }

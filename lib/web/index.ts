@@ -125,11 +125,13 @@ function cacheModeOf({ body }: RequestInit): object {
 }
 
 async function readGreeting(response: Response): Promise<{ value: Greeting } | undefined> {
-  const { pair, keyRetentionMs, releasesKeys, hasLive } = Object(
+  const { pair, keyRetentionMs, releasesKeys, hasLive, refusesCopies } = Object(
     (await readResult(response))?.value,
   )
   const isValid = typeof pair === 'string' && typeof keyRetentionMs === 'number'
-  return isValid ? { value: { pair, keyRetentionMs, releasesKeys, hasLive } } : undefined
+  return isValid
+    ? { value: { pair, keyRetentionMs, releasesKeys, hasLive, refusesCopies } }
+    : undefined
 }
 
 function bearer(token: unknown): string {

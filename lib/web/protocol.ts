@@ -12,6 +12,8 @@ export interface Greeting {
   readonly releasesKeys?: boolean
   /** The service has live queries. From release 0.4.0. */
   readonly hasLive?: boolean
+  /** The service has `repeatLongQueries: false`. From release 0.6.0. */
+  readonly refusesCopies?: boolean
 }
 
 /** With the value `tagged`, the request and its answer use the JSON of `values.ts`. */

@@ -255,6 +255,7 @@ class Exchange {
       ...greeting,
       releasesKeys: origins !== undefined || !this.#request.headers.origin,
       ...(service.isStrict && { hasLive: true }),
+      ...(!service.repeatLongQueries && { refusesCopies: true }),
     }
   }
 

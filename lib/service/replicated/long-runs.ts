@@ -28,7 +28,7 @@ export const longReply: string = failureReply(new Codec(), {
 /** The outcome keeps every client from repeating it. */
 export function notRepeatedError(): CallError {
   const text =
-    'the long query was cut short by a failover, a stop or a reconnection, and is not started again (repeatLongQueries: false)'
+    'the long query has lost its member or connection and may have run there, so it is not started again (repeatLongQueries: false)'
   return new CallError('ERR_HOTPAIR_LONG_QUERY', 'executed', text)
 }
 
