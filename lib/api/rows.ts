@@ -6,8 +6,10 @@ import type { TableStatus } from './service-status.js'
 /** The member of a service with tables has a `RowsControl` here. The CLI may be another copy of hotpair. */
 export const rowsControl: unique symbol = Symbol.for('hotpair.rowsControl')
 
-/** The version of the lines of an export, and of `ImportBatch`. */
+/** The version of the lines of an export. */
 export const rowsFormat = 1
+/** The latest version of `ImportBatch`. Version 1 has none of its optional fields but `columns` and `separator`. */
+export const importFormat = 2
 
 /** The answer of `GET /rows` without a table. */
 export interface TableList {
@@ -15,6 +17,8 @@ export interface TableList {
   readonly tables: readonly TableStatus[]
   /** The longest record of an import, in characters. */
   readonly maxRecordLength: number
+  /** Absent in release 0.5.0, which takes version 1. */
+  readonly importFormat?: number
 }
 
 export const rowQueryTexts = ['by', 'key', 'prefix', 'from', 'to', 'cursor', 'duplicates'] as const
@@ -67,13 +71,26 @@ export interface ImportBatch {
   /** No cell has it. Arrays of short strings would take several times as long to parse. */
   readonly separator?: string | undefined
   readonly records: readonly string[]
+  /** `open` answers with an `id` for the batches that follow, and `close` forgets that. Neither has records. */
+  readonly step?: 'open' | 'close' | undefined
+  readonly id?: string | undefined
+  /** How many records the import has before this batch. */
+  readonly first?: number | undefined
 }
+
+export type ImportCounts = Readonly<Record<'added' | 'replaced' | 'unchanged', number>>
 
 export interface ImportAnswer {
   /** So many of the first records are written, or valid. */
   readonly count: number
   /** Of the next record. */
   readonly failure?: RowFailure | undefined
+}
+
+export interface WriteAnswer extends ImportAnswer {
+  readonly id?: string | undefined
+  /** Of the whole import, if that has an `id`. */
+  readonly counts?: ImportCounts | undefined
 }
 
 /** The values of a record in a unique index, and the key of another row that has them now. */

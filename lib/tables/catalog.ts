@@ -15,6 +15,8 @@ import type { DeclaredTable, Schema } from './schema.js'
 export const catalogSpace = 0
 /** See `kept.ts`. It is above all that tables and indexes can take. */
 export const keptSpace = 8_191
+/** See `import-progress.ts`. */
+export const importSpace = 8_190
 export const catalogVersion = 1
 export const limitsKey: ByteString = encodeKey(0)
 

@@ -5,6 +5,7 @@ import {
   awaitsRewrite,
   type Catalog,
   catalogSpace,
+  importSpace,
   keptSpace,
   type StoredIndex,
   type StoredTable,
@@ -159,6 +160,8 @@ function* freeSpaces({ tables }: Catalog): Generator<number, never> {
       ...dropped,
       ...indexes.map((index) => index.space),
     ]),
-  ).add(keptSpace)
+  )
+    .add(keptSpace)
+    .add(importSpace)
   for (let space = catalogSpace + 1; ; space += 1) if (!used.has(space)) yield space
 }

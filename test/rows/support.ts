@@ -52,8 +52,7 @@ export async function openRows(t, parts) {
       })
       try {
         const forecast = await importer.check()
-        await importer.write()
-        return forecast
+        return { ...forecast, ...(await importer.write()) }
       } catch ({ code, line = '-', message }) {
         t.comment(message)
         return `${code.replace('ERR_HOTPAIR_', '')} ${line} ${importer.written}`

@@ -50,9 +50,9 @@ export async function importCommand(args: readonly string[]): Promise<void> {
     const [primary] = await findMembers(clients, 'primary')
     importer = new Importer(file, primary, options)
     const forecast = await importer.check()
-    if (!isDryRun) await importer.write()
-    if (isJson) return printJson({ ...forecast, written: importer.written })
-    const { rows, ...kinds } = forecast
+    const report = { ...forecast, ...(isDryRun ? {} : await importer.write()) }
+    if (isJson) return printJson({ ...report, written: importer.written })
+    const { rows, ...kinds } = report
     const details = Object.entries(kinds).map(([kind, number]) => `${count(number)} ${kind}`)
     print(
       `${isDryRun ? 'would import' : 'imported'} ${counted(rows, 'row')} into ${table}: ${details.join(', ')}`,

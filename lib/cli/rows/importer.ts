@@ -1,24 +1,17 @@
-/** The two passes of an import. A batch may be sent again after a failover, and writes the same rows then. */
+/** The two passes of an import: it checks the whole file, and then writes it. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import {
-  type CheckAnswer,
-  type ImportAnswer,
-  type ImportBatch,
-  rowsFormat,
-} from '../../api/rows.js'
+import type { ImportAnswer, ImportBatch, ImportCounts } from '../../api/rows.js'
 import { fetchText, type OperatorClient } from '../../operator/client.js'
 import { counted, percent } from '../../operator/text/format.js'
 import { ProgressLine, printWarning } from '../output.js'
 import { beforeInterrupt } from '../signals.js'
+import { BatchSender, type ImportTransport } from './batch-sender.js'
 import { Conflicts } from './conflicts.js'
-import { findMembers, isPassing, jsonOf, type RowMember, silentMs } from './members.js'
+import { findMembers, jsonOf, type RowMember, silentMs } from './members.js'
 import { type FileBatch, readCsv, readJsonLines } from './record-file.js'
 import { LineError, type TextFile } from './text-file.js'
 
-/** How long the pair may have no primary. */
-const patienceMs = 60_000
-const retryMs = 200
 const logEveryMs = 5_000
 
 export interface ImportOptions extends Pick<ImportBatch, 'table' | 'keys'> {
@@ -26,37 +19,49 @@ export interface ImportOptions extends Pick<ImportBatch, 'table' | 'keys'> {
   readonly format: 'csv' | 'jsonl'
 }
 
-export type Forecast = Readonly<Record<'rows' | 'added' | 'replaced' | 'unchanged', number>>
+export type Report = ImportCounts & { readonly rows: number }
 
 export class Importer {
-  written = 0
-  /** A batch has had no answer, so some of its rows may be written too. */
-  isUncertain = false
   readonly #file: TextFile
   readonly #options: ImportOptions
-  #primary: RowMember
+  readonly #maxLength: number
+  readonly #sender: BatchSender
 
   constructor(file: TextFile, primary: RowMember, options: ImportOptions) {
     this.#file = file
-    this.#primary = primary
     this.#options = options
+    this.#maxLength = primary.maxRecordLength
+    const transport = transportOf(primary, options.clients)
+    this.#sender = new BatchSender(transport, options.table, primary.importFormat ?? 1)
   }
 
-  async check(): Promise<Forecast> {
+  get written(): number {
+    return this.#sender.written
+  }
+
+  get isUncertain(): boolean {
+    return this.#sender.isUncertain
+  }
+
+  async check(): Promise<Report> {
     const conflicts = new Conflicts(this.#file.stats.size)
     const ignored = new Set<string>()
     let [replaced, unchanged] = [0, 0]
     beforeInterrupt(() => conflicts.close())
     try {
       // Finds an unknown table or a missing permission before any mistake in the file.
-      await this.#send({ records: [], lines: [] }, true)
-      const rows = await this.#pass<CheckAnswer>(true, (answer, lines) => {
-        conflicts.add(answer, lines)
-        replaced += answer.replaced
-        unchanged += answer.unchanged
-        for (const field of ignored.size < 20 ? answer.ignored : [])
-          ignored.add(JSON.stringify(field))
-      })
+      await this.#sender.check()
+      const rows = await this.#pass(
+        true,
+        (batch) => this.#sender.check(batch),
+        (answer, lines) => {
+          conflicts.add(answer, lines)
+          replaced += answer.replaced
+          unchanged += answer.unchanged
+          for (const field of ignored.size < 20 ? answer.ignored : [])
+            ignored.add(JSON.stringify(field))
+        },
+      )
       conflicts.check()
       if (ignored.size > 0)
         printWarning(`the table's schema does not keep ${[...ignored].join(', ')}`)
@@ -66,17 +71,22 @@ export class Importer {
     }
   }
 
-  async write(): Promise<void> {
-    await this.#pass(false, ({ count }) => {
-      this.written += count
-      this.isUncertain = false
-    })
+  /** Returns the counts of the writes, unless the primary is of release 0.5.0. */
+  async write(): Promise<ImportCounts | undefined> {
+    const sender = this.#sender
+    try {
+      await this.#pass(false, (batch) => sender.write(batch))
+      return sender.counts
+    } finally {
+      await sender.close()
+    }
   }
 
   /** Reads the next batch while the primary works on the last. Returns the number of rows. */
   async #pass<Answer extends ImportAnswer>(
     isDryRun: boolean,
-    onAnswer: (answer: Answer, lines: readonly number[]) => void,
+    submit: (batch: FileBatch) => Promise<Answer>,
+    onAnswer?: (answer: Answer, lines: readonly number[]) => void,
   ): Promise<number> {
     const [file, { format, keys }] = [this.#file, this.#options]
     const progress = new ProgressLine(logEveryMs)
@@ -86,12 +96,12 @@ export class Importer {
     const send = async (batch: FileBatch, earlier: Promise<void>) => {
       // Only the checks may overlap.
       if (!isDryRun) await earlier
-      const answered = this.#send(batch, isDryRun)
+      const answered = submit(batch)
       await Promise.allSettled([earlier, answered])
       await earlier
-      const answer: Answer = Object(await answered)
+      const answer = await answered
       const { count, failure } = answer
-      onAnswer(answer, batch.lines)
+      onAnswer?.(answer, batch.lines)
       if (failure) throw new LineError(batch.lines[count] ?? 0, failure.message, failure.code)
       rows += count
       progress.show(
@@ -103,7 +113,7 @@ export class Importer {
       for await (const batch of read(file, {
         keys,
         warn,
-        maxLength: this.#primary.maxRecordLength,
+        maxLength: this.#maxLength,
       })) {
         const earlier = sent
         sent = send(batch, earlier)
@@ -116,25 +126,18 @@ export class Importer {
     }
     return rows
   }
+}
 
-  async #send({ lines, ...contents }: FileBatch, isDryRun: boolean): Promise<unknown> {
-    const { table, keys, clients } = this.#options
-    const batch: ImportBatch = { format: rowsFormat, table, keys, isDryRun, ...contents }
-    const endsAt = performance.now() + patienceMs
-    this.isUncertain = !isDryRun
-    for (let isRetry = false; ; isRetry = true) {
-      try {
-        if (isRetry) [this.#primary] = await findMembers(clients, 'primary')
-        return await jsonOf(
-          fetchText(this.#primary.client, '/rows/import', {
-            silentMs,
-            body: JSON.stringify(batch),
-          }),
-        )
-      } catch (error) {
-        if (!isPassing(error) || performance.now() > endsAt) throw error
-        await sleep(retryMs)
-      }
-    }
+function transportOf(first: RowMember, clients: readonly OperatorClient[]): ImportTransport {
+  let primary = first
+  return {
+    async findPrimary() {
+      ;[primary] = await findMembers(clients, 'primary')
+      return primary.importFormat ?? 1
+    },
+    post: (batch) =>
+      jsonOf(fetchText(primary.client, '/rows/import', { silentMs, body: JSON.stringify(batch) })),
+    now: () => performance.now(),
+    sleep,
   }
 }

@@ -13,7 +13,7 @@ const maxHeaderLine = 30
 /** The first cell of a record, up to its separator. */
 const total = /^(grand )?(totals?|sum|summe):?\p{Cc}/iu
 
-export interface FileBatch extends Pick<ImportBatch, 'columns' | 'separator' | 'records'> {
+export interface FileBatch extends Pick<ImportBatch, 'keys' | 'columns' | 'separator' | 'records'> {
   readonly lines: readonly number[]
 }
 
@@ -24,7 +24,7 @@ export interface ReadOptions extends Pick<ImportBatch, 'keys'> {
 
 export async function* readJsonLines(
   file: TextFile,
-  { maxLength }: ReadOptions,
+  { maxLength, keys }: ReadOptions,
 ): AsyncGenerator<FileBatch> {
   let line = 0
   for await (const text of file.read(maxLength)) {
@@ -41,7 +41,7 @@ export async function* readJsonLines(
       records.push(json)
       lines.push(line)
     }
-    yield { records, lines }
+    yield { records, lines, keys }
   }
 }
 
@@ -70,7 +70,7 @@ export async function* readCsv(file: TextFile, options: ReadOptions): AsyncGener
       header,
       line,
     )
-    yield { ...parsed.batch, columns: places.map((at) => names[at] ?? '') }
+    yield { ...parsed.batch, keys: options.keys, columns: places.map((at) => names[at] ?? '') }
     if (parsed.failure) throw parsed.failure
     last = parsed.batch.records.at(-1) ?? last
     rest = parsed.rest

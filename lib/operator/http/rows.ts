@@ -5,11 +5,11 @@ import type { ServerResponse } from 'node:http'
 import { asPairError, ConfigError, PairError } from '../../api/errors.js'
 import {
   type ImportBatch,
+  importFormat,
   type RowQuery,
   type RowsControl,
   rowQueryFlags,
   rowQueryTexts,
-  rowsFormat,
 } from '../../api/rows.js'
 import {
   checkBoolean,
@@ -36,6 +36,7 @@ const parameters: ReadonlySet<string> = new Set([
   ...rowQueryTexts,
   ...rowQueryFlags,
 ])
+const batchFields = 'format table isDryRun keys columns separator records step id first'.split(' ')
 
 export interface RowsParts {
   readonly access: OperatorOptions['rows']
@@ -67,7 +68,8 @@ export async function serveRows(
       const body = await readJson(response, batchBytes + 2 * control.list().maxRecordLength)
       if (body === undefined) return
       const batch = parseBatch(body.value)
-      if (!batch.isDryRun) parts.onImport?.(batch.table, response.socket?.remoteAddress)
+      if (!batch.isDryRun && !batch.step)
+        parts.onImport?.(batch.table, response.socket?.remoteAddress)
       return sendJson(response, 200, await control.import(batch, signal))
     }
     if (url.search === '') return sendJson(response, 200, control.list())
@@ -101,23 +103,24 @@ function parseQuery(search: URLSearchParams): RowQuery {
 }
 
 function parseBatch(body: unknown): ImportBatch {
-  const names = ['format', 'table', 'isDryRun', 'keys', 'columns', 'separator', 'records']
-  const { format, table, isDryRun, keys, columns, separator, records } = checkObject<ImportBatch>(
-    'body',
-    body,
-    names,
-  )
+  const given = checkObject<ImportBatch>('body', body, batchFields)
+  const { keys, columns, records, step, id } = given
   const isTexts = (list: unknown): list is readonly string[] =>
     Array.isArray(list) && list.every((each) => typeof each === 'string')
-  checkNumber('format', format, rowsFormat, rowsFormat, true)
   if (!isTexts(keys) || !isTexts(records) || (columns !== undefined && !isTexts(columns)))
     throw new ConfigError('body', 'keys, columns and records must be arrays of strings')
   if (columns?.includes('__proto__'))
     throw new ConfigError('columns', 'no column can be named __proto__')
+  if (step !== undefined && records.length > 0)
+    throw new ConfigError('step', 'a batch with a step has no records')
   return {
-    ...{ format: rowsFormat, keys, columns, records },
-    table: checkString('table', table, 1, 64),
-    separator: columns && checkString('separator', separator, 1, 1),
-    isDryRun: checkBoolean('isDryRun', isDryRun),
+    ...{ keys, columns, records },
+    format: checkNumber('format', given.format, 1, importFormat, true),
+    table: checkString('table', given.table, 1, 64),
+    separator: columns && checkString('separator', given.separator, 1, 1),
+    isDryRun: checkBoolean('isDryRun', given.isDryRun),
+    step: step === undefined ? step : checkOneOf('step', step, ['open', 'close']),
+    id: id === undefined ? id : checkString('id', id, 1, 64),
+    first: checkNumber('first', given.first ?? 0, 0, 2 ** 48, true),
   }
 }

@@ -6,9 +6,11 @@ import type {
   CheckAnswer,
   ImportAnswer,
   ImportBatch,
+  ImportCounts,
   RowFailure,
   UniqueValues,
 } from '../../api/rows.js'
+import type { ByteString } from '../../ports/rows.js'
 import { isRecord } from '../../tables/checks.js'
 import type { Database } from '../../tables/database.js'
 import { fitValuesOf, hasNull, keysWith, valuesOf } from '../../tables/index-entries.js'
@@ -47,7 +49,7 @@ export class RowImport {
   async check(pace: Pace): Promise<CheckAnswer> {
     const rows = this.#rows
     const [keys, unique, ignored]: [string[], UniqueValues[], Set<string>] = [[], [], new Set()]
-    const counts = { replaced: 0, unchanged: 0 }
+    const counts = { added: 0, replaced: 0, unchanged: 0 }
     const refusal = rows.database.guard?.refusalOf(this.identity)
     if (refusal) throw new TableError('ERR_HOTPAIR_SUSPECT', refusal)
     let failure: RowFailure | undefined
@@ -58,7 +60,7 @@ export class RowImport {
         const before = rows.find(found.key)
         this.#checkIndexes(found, keys.length, unique)
         keys.push(found.key)
-        if (before !== undefined) counts[before === found.value ? 'unchanged' : 'replaced'] += 1
+        counts[kindOf(before, found.value)] += 1
         this.#noteIgnored(found, ignored)
       } catch (error) {
         failure = failureOf(error)
@@ -69,21 +71,24 @@ export class RowImport {
   }
 
   /** Runs as a handler. It writes the records from `first` on until one fails, or `hasTime` is false. */
-  write(first: number, hasTime: () => boolean): ImportAnswer {
+  write(first: number, hasTime: () => boolean): ImportAnswer & ImportCounts {
     const { database } = this.#rows
     const transaction = database.checkWritable()
+    const counts = { added: 0, replaced: 0, unchanged: 0 }
     let count = 0
     try {
       for (const record of this.#batch.records.slice(first)) {
         const { key, value } = this.#reader.read(record)
+        const before = this.#rows.find(key)
         this.#rows.put(key, value)
+        counts[kindOf(before, value)] += 1
         count += 1
         if (transaction.records.length >= maxFrameBytes || !hasTime()) break
       }
-      return { count }
+      return { count, ...counts }
     } catch (error) {
       // The next frame tries that record again, with all of `limits.transactionBytes`.
-      return count > 0 ? { count } : { count, failure: failureOf(error) }
+      return { count, ...counts, ...(count === 0 && { failure: failureOf(error) }) }
     }
   }
 
@@ -116,6 +121,11 @@ export class RowImport {
         if (ignored.size < maxIgnoredFields) ignored.add(name)
     }
   }
+}
+
+function kindOf(before: ByteString | undefined, after: ByteString): keyof ImportCounts {
+  if (before === undefined) return 'added'
+  return before === after ? 'unchanged' : 'replaced'
 }
 
 function failureOf(error: unknown): RowFailure {

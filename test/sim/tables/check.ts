@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { RowSnapshot, RowStore } from '#lib/ports/rows.js'
 import { heapTableHost, type TableHost } from '#lib/service/table-app/program.js'
 import type { SimMember } from '#lib/sim/member.js'
-import { catalogSpace, isReady, keptSpace, readCatalog } from '#lib/tables/catalog.js'
+import { catalogSpace, importSpace, isReady, keptSpace, readCatalog } from '#lib/tables/catalog.js'
 import { encodeField } from '#lib/tables/keys.js'
 import { decodeRow } from '#lib/tables/rows.js'
 import type { World } from '../world.js'
@@ -156,7 +156,7 @@ function contentsOf(store: RowStore) {
     ...[space, ...dropped],
     ...indexes.map((index) => index.space),
   ])
-  const all = [catalogSpace, keptSpace, ...spaces]
+  const all = [catalogSpace, keptSpace, importSpace, ...spaces]
   return Object.fromEntries(all.map((each) => [each, entriesOf(store, each)]))
 }
 

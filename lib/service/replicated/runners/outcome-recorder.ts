@@ -54,6 +54,7 @@ export class OutcomeRecorder<State> extends HandlerScope<State> implements Handl
     this.begin('command', identity.kind === 'command' ? 'command' : 'hook')
     const reply = this.#run(call, identity)
     this.#record(reply, this.replies.wasRefused)
+    if (call.own?.afterRun && this.hasSucceeded) this.#outcome.addChanges(call.own.afterRun())
     return reply
   }
 

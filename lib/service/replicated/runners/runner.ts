@@ -1,6 +1,7 @@
 import type { HandlerRun } from '../../../api/program.js'
 import type { BrokerMessage, CommandContext } from '../../../api/service.js'
 import type { EncodedCall, ResultRequest } from '../../../calls/messages.js'
+import type { ByteString } from '../../../ports/rows.js'
 import type { Database } from '../../../tables/database.js'
 import type { PendingEffect } from '../effects/pending.js'
 import type { Starts } from '../effects/starts.js'
@@ -21,6 +22,8 @@ export interface OwnCommand {
   /** The command is unknown in any other, as after a join. */
   readonly database: Database
   run(tables: unknown, args: unknown, ctx: CommandContext): unknown
+  /** Called once `run` has succeeded. Returns further changes, which its frame carries too. */
+  afterRun?(): ByteString
 }
 
 export interface OwnCall extends EncodedCall {
