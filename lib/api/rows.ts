@@ -10,6 +10,10 @@ export const rowsControl: unique symbol = Symbol.for('hotpair.rowsControl')
 export const rowsFormat = 1
 /** The latest version of `ImportBatch`. Version 1 has none of its optional fields but `columns` and `separator`. */
 export const importFormat = 2
+/** Of a CSV file, as in a spreadsheet. */
+export const maxColumns = 16_384
+
+export type DecimalMark = '.' | ','
 
 /** The answer of `GET /rows` without a table. */
 export interface TableList {
@@ -71,6 +75,11 @@ export interface ImportBatch {
   /** No cell has it. Arrays of short strings would take several times as long to parse. */
   readonly separator?: string | undefined
   readonly records: readonly string[]
+  readonly decimal?: DecimalMark | undefined
+  /** If the file has a mark for NULL, the cells that have it. Cells are numbered through all records. */
+  readonly nulls?: readonly number[] | undefined
+  /** Otherwise, those that are empty or look like NULL, but have had quotes. */
+  readonly quoted?: readonly number[] | undefined
   /** `open` answers with an `id` for the batches that follow, and `close` forgets that. Neither has records. */
   readonly step?: 'open' | 'close' | undefined
   readonly id?: string | undefined
@@ -96,6 +105,9 @@ export interface WriteAnswer extends ImportAnswer {
 /** The values of a record in a unique index, and the key of another row that has them now. */
 export type UniqueValues = readonly [at: number, index: string, values: string, holder: string]
 
+/** A value of the record `at` may be misread. Doubts of one kind in one column have the same `id`. */
+export type Doubt = readonly [at: number, id: string, message: string]
+
 /** The answer of a dry run. Keys and values are encoded, and serve only to find duplicates. */
 export interface CheckAnswer extends ImportAnswer {
   readonly keys: readonly string[]
@@ -104,6 +116,8 @@ export interface CheckAnswer extends ImportAnswer {
   readonly unchanged: number
   /** Fields that the schema has removed. */
   readonly ignored: readonly string[]
+  /** Absent in release 0.5.0. */
+  readonly doubts?: readonly Doubt[]
 }
 
 /** Takes whole lines. If it returns a promise, the export waits for that. */

@@ -76,6 +76,6 @@ export function isRecord(value: unknown): value is Record<string, unknown> {
   )
 }
 
-function isContainer(value: unknown): value is Record<string, unknown> {
+export function isContainer(value: unknown): value is Record<string, unknown> {
   return Array.isArray(value) || isRecord(value)
 }

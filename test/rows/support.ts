@@ -23,9 +23,11 @@ export async function openRows(t, parts) {
   const urls = await Promise.all(pair.servers.map((each) => operatorUrlOf(t, each)))
   const clients = urls.map((url) => new OperatorClient(new URL(url)))
   const path = join(temporaryFolder(t), 'file')
+  /** The warnings and the error of the last import. */
+  const messages = []
   const calls = on(pair.primary)
   return {
-    ...{ ...pair, ...calls, define, urls, clients },
+    ...{ ...pair, ...calls, define, urls, clients, messages },
     /** Returns the rows of a table, and deletes them. */
     drain: (name = 'rows') =>
       calls.write((tables) => [...tables[name]].filter(([key]) => tables[name].delete(key))),
@@ -42,19 +44,21 @@ export async function openRows(t, parts) {
     /** Resolves with the forecast, or with the code, the line and the rows written. */
     async import(format, contents, options = {}) {
       writeFileSync(path, contents)
+      messages.length = 0
       const [file, [primary]] = [await TextFile.open(path), await findMembers(clients)]
       const importer = new Importer(file, primary, {
         table: 'rows',
         keys: [],
         format,
         clients,
+        warn: (text) => messages.push(text),
         ...options,
       })
       try {
         const forecast = await importer.check()
         return { ...forecast, ...(await importer.write()) }
       } catch ({ code, line = '-', message }) {
-        t.comment(message)
+        messages.push(message)
         return `${code.replace('ERR_HOTPAIR_', '')} ${line} ${importer.written}`
       } finally {
         await file.close()

@@ -6,6 +6,7 @@ import { count, counted } from '../../operator/text/format.js'
 import { parseFlags, parseOrExit } from '../args.js'
 import { print, printError, printJson } from '../output.js'
 import { createClients, queryFlags, queryUsage } from '../query.js'
+import { importFormats } from '../rows/batches.js'
 import { formatOfPath } from '../rows/formats.js'
 import { Importer } from '../rows/importer.js'
 import { findMembers, reportFailure } from '../rows/members.js'
@@ -15,13 +16,16 @@ import { beforeInterrupt } from '../signals.js'
 const usage = `usage: hotpair import TABLE FILE [OPTION...]
 
 Check all of FILE against the schema of TABLE, and then write its rows in batches. A row replaces the
-stored one with its key, so an import can be repeated. The pair needs operator.rows: "write".
+stored one with its key. FILE may be - for standard input. The pair needs operator.rows: "write".
 
 options:
 ${queryUsage}
   --key FIELD        The column or field with the key. Repeat it for a key that is an array.
                      A file from 'hotpair rows' needs none
-  --format FORMAT    jsonl or csv (default: by the extension of FILE)
+  --format FORMAT    jsonl or csv (default: by the extension of FILE); or, for tabs without
+                     quotes, tsv or postgres (the text format of COPY)
+  --decimal MARK     , or . before a fraction. The other may then group thousands
+  --null TEXT        A cell with this text and no quotes is NULL, and any other is not
   --dry-run          Only check, and count the rows that would be added and replaced
   --json             Print one line of JSON: { "rows", "added", "replaced", "unchanged", "written" },
                      or { "code", "message", "line", "written" }
@@ -72,6 +76,8 @@ function parseOptions(args: readonly string[]) {
     ...queryFlags,
     key: { type: 'string', multiple: true },
     format: { type: 'string' },
+    decimal: { type: 'string' },
+    null: { type: 'string' },
     'dry-run': { type: 'boolean', default: false },
   })
   if (values.help) return 'help'
@@ -82,11 +88,18 @@ function parseOptions(args: readonly string[]) {
   if (given === undefined)
     throw new ConfigError(
       '--format',
-      `${path} does not end with .csv or .jsonl; save it as one of those, or give --format`,
+      path === '-'
+        ? 'standard input needs --format'
+        : `${path} does not end with .csv or .jsonl; save it as one of those, or give --format`,
     )
+  if (given === 'jsonl' && values.null !== undefined)
+    throw new ConfigError('--null', '--null is not for JSON Lines, which have null')
+  const { decimal } = values
   return {
     ...{ table, path, keys: values.key ?? [], isDryRun: values['dry-run'], isJson: values.json },
-    format: checkOneOf('--format', given, ['jsonl', 'csv']),
+    format: checkOneOf('--format', given, importFormats),
+    decimal: decimal === undefined ? decimal : checkOneOf('--decimal', decimal, ['.', ',']),
+    nullMark: values.null,
     clients: createClients(values, [], process.env),
   }
 }

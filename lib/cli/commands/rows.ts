@@ -11,7 +11,14 @@ import { checkOneOf } from '../../config/check.js'
 import { count, counted } from '../../operator/text/format.js'
 import { printable } from '../../util/printable.js'
 import { integerFlag, parseFlags, parseOrExit } from '../args.js'
-import { alignColumns, ProgressLine, print, printError, printJson } from '../output.js'
+import {
+  alignColumns,
+  ProgressLine,
+  print,
+  printError,
+  printJson,
+  printWarning,
+} from '../output.js'
 import { createClients, queryFlags, queryUsage } from '../query.js'
 import { type Format, formatOfPath, RowFormatter } from '../rows/formats.js'
 import { reportFailure } from '../rows/members.js'
@@ -40,6 +47,7 @@ ${queryUsage}
   --cursor TEXT      Continue where an earlier command has stopped
   --format FORMAT    table, jsonl or csv (default: table, or by the extension of --output)
   --json             The same as --format jsonl
+  --spreadsheet      CSV with a byte order mark, in which text such as -12.50 counts as a number
   --output FILE      Write to this new file, which appears only if it is complete
 
 examples:
@@ -52,6 +60,7 @@ exit codes:
   2  invalid arguments, or an unknown table or index
   3  no member is reachable`
 
+const otherFormats = /\.(tsv|tab|xlsx?|ods|gz|zip|zst|xz|bz2|parquet|sql|xml|ya?ml|html?)$/i
 const text = { type: 'string' } as const
 const flag = { type: 'boolean', default: false } as const
 
@@ -59,12 +68,13 @@ interface Export {
   readonly source: RowSource
   readonly query: RowQuery
   readonly format: Format
+  readonly isForSpreadsheet: boolean
 }
 
 export async function rowsCommand(args: readonly string[]): Promise<void> {
   const options = parseOrExit(() => parseOptions(args), usage)
   if (options === 'help') return console.log(usage)
-  const { query, format, output, backup, clients } = options
+  const { query, format, output, backup, clients, isForSpreadsheet } = options
   process.stdout.on('error', (error) => {
     // The reader may leave, as with `| head`, but a full disk is a failure.
     if (error.code !== 'EPIPE') reportFailure(error)
@@ -74,7 +84,11 @@ export async function rowsCommand(args: readonly string[]): Promise<void> {
     if (output !== undefined) checkIsNew(output)
     const source = await (backup === undefined ? openPair(clients) : openStored(backup))
     if (query === undefined) return listTables(source.tables, format)
-    const parts = { source, query, format }
+    if (output !== undefined && otherFormats.test(output))
+      printWarning(
+        `${printable(output)} will have the format ${format}, whatever its name says; use .jsonl or .csv`,
+      )
+    const parts = { source, query, format, isForSpreadsheet }
     const { cursor } = await (output === undefined ? printRows(parts) : saveRows(parts, output))
     if (cursor !== undefined) printError(`more rows follow; use --all, or --cursor ${cursor}`)
   } catch (error) {
@@ -94,6 +108,7 @@ function parseOptions(args: readonly string[]) {
       failed: flag,
       reverse: flag,
       all: flag,
+      spreadsheet: flag,
     },
   })
   if (values.help) return 'help'
@@ -111,18 +126,25 @@ function parseOptions(args: readonly string[]) {
   if (backup !== undefined && values.url)
     throw new ConfigError('--backup', 'give --backup or --url, but not both')
   // A table shortens its cells, so it is no default for a file.
-  const usual = output === undefined ? 'table' : (formatOfPath(output) ?? 'jsonl')
+  const { spreadsheet: isForSpreadsheet } = values
+  const usual = isForSpreadsheet
+    ? 'csv'
+    : output === undefined
+      ? 'table'
+      : (formatOfPath(output) ?? 'jsonl')
   const format = checkOneOf('--format', values.format ?? (values.json ? 'jsonl' : usual), [
     'table',
     'jsonl',
     'csv',
   ])
+  if (isForSpreadsheet && format !== 'csv')
+    throw new ConfigError('--spreadsheet', '--spreadsheet needs the format csv')
   const bounds = { default: all || output !== undefined ? 0 : 20, min: 1, max: 2 ** 48 }
   const limit = integerFlag('--limit', values.limit, bounds) || undefined
   const query =
     table === undefined ? undefined : { table, limit, columns: format !== 'jsonl', ...selection }
   const clients = backup === undefined ? createClients(values, [], process.env) : []
-  return { query, format, output, backup, clients }
+  return { query, format, output, backup, clients, isForSpreadsheet }
 }
 
 function listTables(tables: readonly TableStatus[], format: Format): void {
@@ -133,19 +155,25 @@ function listTables(tables: readonly TableStatus[], format: Format): void {
   print(...alignColumns([['table', 'rows', 'version', 'indexes'], ...rows]))
 }
 
-async function printRows({ source, query, format }: Export): Promise<ExportEnd> {
+async function printRows({ source, query, format, isForSpreadsheet }: Export): Promise<ExportEnd> {
   const { stdout } = process
-  const formatter = new RowFormatter(format, stdout.isTTY)
+  const formatter = new RowFormatter(format, stdout.isTTY, isForSpreadsheet)
   await source.export(query, (lines) =>
     stdout.write(formatter.push(lines)) ? undefined : once(stdout, 'drain'),
   )
   return formatter.finish()
 }
 
-async function saveRows({ source, query, format }: Export, path: string): Promise<ExportEnd> {
+async function saveRows(
+  { source, query, format, isForSpreadsheet }: Export,
+  path: string,
+): Promise<ExportEnd> {
   const temporary = `${path}.${randomBytes(4).toString('hex')}.tmp`
   const remove = () => rmSync(temporary, { force: true })
-  const [formatter, progress] = [new RowFormatter(format, false), new ProgressLine()]
+  const [formatter, progress] = [
+    new RowFormatter(format, false, isForSpreadsheet),
+    new ProgressLine(),
+  ]
   beforeInterrupt(remove)
   const file = await open(temporary, 'wx', 0o600)
   try {

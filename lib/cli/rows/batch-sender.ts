@@ -8,8 +8,8 @@ import {
   importFormat,
   type WriteAnswer,
 } from '../../api/rows.js'
+import type { FileBatch } from './batches.js'
 import { isPassing } from './members.js'
-import type { FileBatch } from './record-file.js'
 import { LineError } from './text-file.js'
 
 /** How long the pair may have no primary. */
@@ -33,14 +33,18 @@ export class BatchSender {
   /** Undefined in format 1, where a member counts nothing. */
   counts: ImportCounts | undefined
   readonly #transport: ImportTransport
-  readonly #table: string
+  readonly #options: Pick<ImportBatch, 'table' | 'decimal'>
   readonly #format: number
   #id: string | undefined
 
   /** `format` is the latest that the primary takes. */
-  constructor(transport: ImportTransport, table: string, format: number) {
+  constructor(
+    transport: ImportTransport,
+    { table, decimal }: Pick<ImportBatch, 'table' | 'decimal'>,
+    format: number,
+  ) {
     this.#transport = transport
-    this.#table = table
+    this.#options = { table, decimal }
     this.#format = Math.min(format, importFormat)
   }
 
@@ -94,8 +98,12 @@ export class BatchSender {
     }
   }
 
-  #batchOf({ lines, ...contents }: FileBatch, action: Action): ImportBatch {
-    return { format: this.#format, table: this.#table, ...contents, ...action }
+  #batchOf({ lines, quoted, ...contents }: FileBatch, action: Action): ImportBatch {
+    const batch = { format: this.#format, ...this.#options, ...contents, ...action }
+    if (this.#format > 1) return { ...batch, quoted }
+    if (batch.decimal === undefined && batch.nulls === undefined) return batch
+    const text = "--decimal, --null and PostgreSQL's text format need a primary of release 0.6.0"
+    throw new PairError('ERR_HOTPAIR_IMPORT', text)
   }
 }
 

@@ -24,12 +24,16 @@ type Note = readonly [line: number, id: string, index?: string, needs?: true]
 export class Conflicts {
   readonly #buckets: Note[][]
   #heldBytes = 0
+  /** Of the held notes. */
+  readonly #ids = new Set<string>()
+  #hasRepeat = false
   #folder: string | undefined
 
   constructor(fileBytes: number) {
     this.#buckets = Array.from({ length: 1 + Math.floor(fileBytes / bytesPerBucket) }, () => [])
   }
 
+  /** May throw like `check`. */
   add({ keys, unique }: CheckAnswer, lines: readonly number[]): void {
     for (const [at, key] of keys.entries()) this.#add([lines[at] ?? 0, key])
     for (const [at, index, values, holder] of unique) {
@@ -37,7 +41,10 @@ export class Conflicts {
       this.#add([lines[at] ?? 0, JSON.stringify(index) + values, index])
       if (holder !== '') this.#add([lines[at] ?? 0, holder, index, true])
     }
+    // All notes of one ID go to one file, which must stay small.
+    if (this.#hasRepeat) this.check()
     if (this.#heldBytes < maxHeldBytes) return
+    this.#ids.clear()
     this.#folder ??= mkdtempSync(join(tmpdir(), 'hotpair-import-'))
     for (const [at, notes] of this.#buckets.entries())
       appendFileSync(join(this.#folder, `${at}`), `${JSON.stringify(notes.splice(0))},`)
@@ -63,6 +70,7 @@ export class Conflicts {
 
   #add(note: Note): void {
     this.#buckets[crc32(note[1]) % this.#buckets.length]?.push(note)
+    if (!note[3] && this.#ids.size === this.#ids.add(note[1]).size) this.#hasRepeat = true
     this.#heldBytes += noteBytes + note[1].length
   }
 }

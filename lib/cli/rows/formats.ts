@@ -6,21 +6,15 @@ import { type ExportEnd, type ExportHead, rowsFormat } from '../../api/rows.js'
 import { cellsOf, columnsOf, shortened } from '../../operator/text/cells.js'
 import { printable } from '../../util/printable.js'
 import { alignColumns } from '../output.js'
+import { escapeFormula } from './formulas.js'
 
 export type Format = 'table' | 'jsonl' | 'csv'
 
 const maxCellLength = 60
 const notPlainAscii = /[^\n -~]/
-/** Includes what looks escaped, so that an import can undo the escape. */
-const formula = /^'*(\s*[-=+@\uff0b\uff0d\uff1d\uff20]|[\t\r\n])/
 /** A spreadsheet may split a line at these too. */
 const csvOptions = { newline: '\n', quotes: (cell: string) => /[;\t]/.test(cell) }
-
-const escapeFormula = (text: string): string => (formula.test(text) ? `'${text}` : text)
-
-export function unescapeFormula(cell: string): string {
-  return cell.startsWith("'") && formula.test(cell) ? cell.slice(1) : cell
-}
+const negativeNumber = /^-\d+(\.\d+)?$/
 
 export function formatOfPath(path: string): Exclude<Format, 'table'> | undefined {
   if (/\.(jsonl?|ndjson)$/i.test(path)) return 'jsonl'
@@ -31,13 +25,16 @@ export class RowFormatter {
   rowCount = 0
   readonly #format: Format
   readonly #isTerminal: boolean
+  readonly #isForSpreadsheet: boolean
   #head: ExportHead | undefined
   #end: ExportEnd | undefined
   #hasTitles = false
   /** Those of a table's columns. They only grow. */
   #widths: number[] = []
 
-  constructor(format: Format, isTerminal: boolean) {
+  /** `isForSpreadsheet` adds a byte order mark to CSV, and leaves text alone that is a negative number. */
+  constructor(format: Format, isTerminal: boolean, isForSpreadsheet = false) {
+    this.#isForSpreadsheet = isForSpreadsheet
     this.#format = format
     this.#isTerminal = isTerminal
   }
@@ -58,6 +55,7 @@ export class RowFormatter {
     if (this.#format === 'jsonl')
       return [...(notPlainAscii.test(text) ? lines.map(printable) : lines), ''].join('\n')
     const rows = lines.map((line) => cellsOf(JSON.parse(line), head))
+    const mark = this.#isForSpreadsheet && !this.#hasTitles ? '\ufeff' : ''
     if (!this.#hasTitles) rows.unshift(columnsOf(head).map((text) => ({ text, isNumber: false })))
     this.#hasTitles = true
     if (rows.length === 0) return ''
@@ -65,9 +63,12 @@ export class RowFormatter {
       return this.#align(
         rows.map((row) => row.map(({ text }) => shortened(printable(text), maxCellLength))),
       )
-    const safe = (cell: string) => escapeFormula(this.#isTerminal ? printable(cell) : cell)
+    const safe = (cell: string) =>
+      this.#isForSpreadsheet && negativeNumber.test(cell)
+        ? cell
+        : escapeFormula(this.#isTerminal ? printable(cell) : cell)
     const texts = rows.map((row) => row.map(({ text, isNumber }) => (isNumber ? text : safe(text))))
-    return `${Papa.unparse(texts, csvOptions)}\n`
+    return `${mark}${Papa.unparse(texts, csvOptions)}\n`
   }
 
   /** Throws unless the export is complete. */

@@ -7,16 +7,22 @@ import { counted, percent } from '../../operator/text/format.js'
 import { ProgressLine, printWarning } from '../output.js'
 import { beforeInterrupt } from '../signals.js'
 import { BatchSender, type ImportTransport } from './batch-sender.js'
+import type { FileBatch, ReadOptions } from './batches.js'
 import { Conflicts } from './conflicts.js'
+import { readCsv } from './csv-file.js'
+import { readJsonLines } from './json-lines.js'
 import { findMembers, jsonOf, type RowMember, silentMs } from './members.js'
-import { type FileBatch, readCsv, readJsonLines } from './record-file.js'
 import { LineError, type TextFile } from './text-file.js'
 
 const logEveryMs = 5_000
+const maxWarnings = 20
 
-export interface ImportOptions extends Pick<ImportBatch, 'table' | 'keys'> {
+export interface ImportOptions
+  extends Pick<ImportBatch, 'table' | 'decimal'>,
+    Pick<ReadOptions, 'keys' | 'format' | 'nullMark'> {
   readonly clients: readonly OperatorClient[]
-  readonly format: 'csv' | 'jsonl'
+  /** Default: to standard error. */
+  readonly warn?: (message: string) => void
 }
 
 export type Report = ImportCounts & { readonly rows: number }
@@ -32,7 +38,7 @@ export class Importer {
     this.#options = options
     this.#maxLength = primary.maxRecordLength
     const transport = transportOf(primary, options.clients)
-    this.#sender = new BatchSender(transport, options.table, primary.importFormat ?? 1)
+    this.#sender = new BatchSender(transport, options, primary.importFormat ?? 1)
   }
 
   get written(): number {
@@ -45,7 +51,7 @@ export class Importer {
 
   async check(): Promise<Report> {
     const conflicts = new Conflicts(this.#file.stats.size)
-    const ignored = new Set<string>()
+    const [ignored, doubts] = [new Set<string>(), new Set<string>()]
     let [replaced, unchanged] = [0, 0]
     beforeInterrupt(() => conflicts.close())
     try {
@@ -55,16 +61,19 @@ export class Importer {
         true,
         (batch) => this.#sender.check(batch),
         (answer, lines) => {
+          for (const [at, id, message] of answer.doubts ?? [])
+            if (doubts.size < maxWarnings && doubts.size < doubts.add(id).size)
+              this.#warn(`line ${lines[at]}: ${message}`)
           conflicts.add(answer, lines)
           replaced += answer.replaced
           unchanged += answer.unchanged
-          for (const field of ignored.size < 20 ? answer.ignored : [])
+          for (const field of ignored.size < maxWarnings ? answer.ignored : [])
             ignored.add(JSON.stringify(field))
         },
       )
       conflicts.check()
       if (ignored.size > 0)
-        printWarning(`the table's schema does not keep ${[...ignored].join(', ')}`)
+        this.#warn(`the table's schema does not keep ${[...ignored].join(', ')}`)
       return { rows, added: rows - replaced - unchanged, replaced, unchanged }
     } finally {
       conflicts.close()
@@ -82,16 +91,18 @@ export class Importer {
     }
   }
 
+  readonly #warn = (message: string): void => (this.#options.warn ?? printWarning)(message)
+
   /** Reads the next batch while the primary works on the last. Returns the number of rows. */
   async #pass<Answer extends ImportAnswer>(
     isDryRun: boolean,
     submit: (batch: FileBatch) => Promise<Answer>,
     onAnswer?: (answer: Answer, lines: readonly number[]) => void,
   ): Promise<number> {
-    const [file, { format, keys }] = [this.#file, this.#options]
+    const [file, options] = [this.#file, this.#options]
     const progress = new ProgressLine(logEveryMs)
-    const warn = isDryRun ? printWarning : () => {}
-    const read = format === 'csv' ? readCsv : readJsonLines
+    const warn = isDryRun ? this.#warn : () => {}
+    const read = options.format === 'jsonl' ? readJsonLines : readCsv
     let rows = 0
     const send = async (batch: FileBatch, earlier: Promise<void>) => {
       // Only the checks may overlap.
@@ -111,7 +122,7 @@ export class Importer {
     let sent = Promise.resolve()
     try {
       for await (const batch of read(file, {
-        keys,
+        ...options,
         warn,
         maxLength: this.#maxLength,
       })) {

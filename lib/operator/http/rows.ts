@@ -36,7 +36,10 @@ const parameters: ReadonlySet<string> = new Set([
   ...rowQueryTexts,
   ...rowQueryFlags,
 ])
-const batchFields = 'format table isDryRun keys columns separator records step id first'.split(' ')
+const batchFields =
+  'format table isDryRun keys columns separator records decimal nulls quoted step id first'.split(
+    ' ',
+  )
 
 export interface RowsParts {
   readonly access: OperatorOptions['rows']
@@ -104,17 +107,22 @@ function parseQuery(search: URLSearchParams): RowQuery {
 
 function parseBatch(body: unknown): ImportBatch {
   const given = checkObject<ImportBatch>('body', body, batchFields)
-  const { keys, columns, records, step, id } = given
+  const { keys, columns, records, decimal, nulls, quoted, step, id } = given
   const isTexts = (list: unknown): list is readonly string[] =>
     Array.isArray(list) && list.every((each) => typeof each === 'string')
   if (!isTexts(keys) || !isTexts(records) || (columns !== undefined && !isTexts(columns)))
     throw new ConfigError('body', 'keys, columns and records must be arrays of strings')
   if (columns?.includes('__proto__'))
     throw new ConfigError('columns', 'no column can be named __proto__')
+  const isNumbers = (list: unknown): list is readonly number[] | undefined =>
+    list === undefined || (Array.isArray(list) && list.every(Number.isInteger))
+  if (!isNumbers(nulls) || !isNumbers(quoted))
+    throw new ConfigError('body', 'nulls and quoted must be arrays of integers')
   if (step !== undefined && records.length > 0)
     throw new ConfigError('step', 'a batch with a step has no records')
   return {
-    ...{ keys, columns, records },
+    ...{ keys, columns, records, nulls, quoted },
+    decimal: decimal === undefined ? decimal : checkOneOf('decimal', decimal, ['.', ',']),
     format: checkNumber('format', given.format, 1, importFormat, true),
     table: checkString('table', given.table, 1, 64),
     separator: columns && checkString('separator', given.separator, 1, 1),

@@ -33,7 +33,8 @@ export function cellsOf({ key, row, error }: ExportedRow, head: ExportHead): Cel
   return values.map(cellOf)
 }
 
-function cellOf(value: unknown): Cell {
+/** `value` is tagged JSON. */
+export function cellOf(value: unknown): Cell {
   if (typeof value !== 'object' || value === null)
     return { text: String(value ?? ''), isNumber: typeof value === 'number' }
   const [type, content] = tagOf(value)

@@ -1,79 +1,84 @@
-/** Passes the cells of a CSV record through a table's schema, and refuses conversions that misread them. */
+/** The cells of a batch's CSV records, and what an empty or an exported one stands for. */
 
-import { types } from 'node:util'
-import type { StandardSchema } from '../../api/service.js'
-import { check, describeKey, fieldOf } from '../../tables/checks.js'
-import { TableError } from '../../tables/table-error.js'
+import { ConfigError } from '../../api/errors.js'
+import { type ImportBatch, maxColumns } from '../../api/rows.js'
+import { cellOf } from '../../operator/text/cells.js'
+import { fieldOf, isRecord } from '../../tables/checks.js'
+import { toTagged } from '../../web/values.js'
 
-export type Cells = Readonly<Record<string, string>>
+/** Null is the file's mark for NULL. */
+export type Cells = Record<string, string | null>
 
-/** `Date` reads 01/02/2027 with the month first, and a spreadsheet's day number as a year. */
-const ambiguousDate = /^\s*(\d{1,2}[-./]\d|\d+(\.\d+)?\s*$)/
-const coercionAdvice = '; a cell is text, so the schema must convert it, as z.coerce.number() does'
+export interface CsvRecord {
+  /** Undefined if the key is among `cells`. */
+  readonly key: string | null | undefined
+  readonly cells: Cells
+  /** The columns whose cell is text, even if it is empty or looks like NULL. */
+  readonly literal: Pick<ReadonlySet<string>, 'has'>
+}
 
-/** An empty cell is a missing field or, if the schema needs one, empty text or null. It never becomes 0. */
-export function rowOfCells(schema: StandardSchema, cells: Cells): unknown {
-  const empty: string[] = []
-  for (const field in cells) if (cells[field]?.trim() === '') empty.push(field)
-  const input: Record<string, unknown> =
-    empty.length === 0
-      ? cells
-      : Object.fromEntries(Object.entries(cells).filter(([field]) => !empty.includes(field)))
-  for (;;) {
-    const checked = check(schema, input)
-    const isUnfit = (field: string) =>
-      checked.problem === undefined
-        ? isInvented(input[field], fieldOf(checked.value, field))
-        : checked.fields.includes(field)
-    const unfit = empty.filter(isUnfit)
-    if (unfit.length === 0 && checked.problem === undefined)
-      return checkConversions(cells, checked.value)
-    if (unfit.length === 0)
-      throw invalidRow(
-        checked.problem + (/received string/.test(`${checked.problem}`) ? coercionAdvice : ''),
-      )
-    for (const field of unfit) {
-      if (input[field] === null)
-        throw invalidRow(`field ${JSON.stringify(field)} is empty, but needs a value`)
-      input[field] = input[field] === undefined ? cells[field] : null
+const all = { has: () => true }
+const none = { has: () => false }
+
+export class CsvRecords {
+  readonly #batch: ImportBatch
+  readonly #columns: readonly string[]
+  readonly #marked: ReadonlySet<number>
+
+  /** Throws ConfigError. */
+  constructor(batch: ImportBatch, columns: readonly string[]) {
+    if (columns.length > maxColumns)
+      throw new ConfigError('columns', `a file can have at most ${maxColumns} columns`)
+    this.#batch = batch
+    this.#columns = columns
+    this.#marked = new Set(batch.nulls ?? batch.quoted)
+  }
+
+  /** Undefined if the record does not match the columns. Without `keys`, the first one has the key. */
+  at(index: number): CsvRecord | undefined {
+    const { records, separator = '', keys, nulls, format } = this.#batch
+    const columns = this.#columns
+    const texts: (string | null)[] = records[index]?.split(separator, columns.length + 1) ?? []
+    if (texts.length !== columns.length) return undefined
+    const quoted = this.#marked.size > 0 && !nulls ? new Set<string>() : undefined
+    for (let at = 0; this.#marked.size > 0 && at < columns.length; at += 1) {
+      if (!this.#marked.has(index * columns.length + at)) continue
+      if (quoted) quoted.add(columns[at] ?? '')
+      else texts[at] = null
     }
+    const cells: Cells = {}
+    for (let at = keys.length === 0 ? 1 : 0; at < columns.length; at += 1)
+      cells[columns[at] ?? ''] = texts[at] ?? null
+    // Version 1 does not tell which cells have had quotes.
+    const literal = nulls || format < 2 ? all : (quoted ?? none)
+    return { key: keys.length === 0 ? texts[0] : undefined, cells, literal }
+  }
+
+  /** What the schema is offered for an empty cell, in order. Undefined is a missing field. */
+  optionsFor(cell: string, isLiteral: boolean): readonly unknown[] {
+    if (this.#batch.nulls) return [cell, undefined, null]
+    return isLiteral || cell !== '' ? [undefined, cell, null] : [undefined, null, cell]
   }
 }
 
-/** Whether a coercion has made a value of nothing. A missing field may have a default. */
-function isInvented(given: unknown, output: unknown): boolean {
-  if (given === undefined) return output === 'undefined'
-  return given === null ? output !== null && output !== undefined : output === 0 || output === 0n
+/** The column in which an export has the rows that are no objects, if no other cell has a value. */
+export function valueColumnOf(cells: Cells): string | undefined {
+  const last = Object.keys(cells).at(-1) ?? ''
+  const isAlone = () => Object.keys(cells).every((name) => name === last || cells[name] === '')
+  return /^_*value$/.test(last) && isAlone() ? last : undefined
 }
 
-function checkConversions(cells: Cells, row: unknown): unknown {
-  for (const field in cells) {
-    const cell = cells[field] ?? ''
-    const problem = misreadingOf(cell, Object(row)[field])
-    if (problem) throw invalidRow(`field ${JSON.stringify(field)}: ${describeKey(cell)} ${problem}`)
-  }
-  return row
+/** The columns whose cell is what an export writes for the row `stored`. */
+export function uneditedColumnsOf(cells: Cells, stored: unknown): Set<string> {
+  const columns = Object.keys(cells)
+  const valueColumn = isRecord(stored) ? undefined : valueColumnOf(cells)
+  const valueAt = (name: string) => (name === valueColumn ? stored : fieldOf(stored, name))
+  const row = columns.map((name) => toTagged(valueAt(name) ?? null, 0, true))
+  const isSame = (name: string, at: number) => textOf(row[at]) === cells[name]
+  return new Set(isRecord(stored) || valueColumn ? columns.filter(isSame) : [])
 }
 
-function misreadingOf(cell: string, value: unknown): string | undefined {
-  if (typeof value === 'string') return undefined
-  if (value === true && /^\s*(false|no|off|n|f|0)\s*$/i.test(cell))
-    return 'would become true; convert it with z.stringbool() or the like'
-  if (typeof value === 'number') {
-    const isRounded =
-      cell.length > 15 &&
-      /^-?\d+$/.test(cell) &&
-      value === Number(cell) &&
-      !Number.isSafeInteger(value)
-    return isRounded && String(value) !== cell
-      ? 'is too long for a number; use a bigint'
-      : undefined
-  }
-  if (types.isDate(value) && ambiguousDate.test(cell) && value.getTime() === Date.parse(cell))
-    return 'is ambiguous as a date; write it as 2027-01-31'
-  return undefined
-}
-
-function invalidRow(problem: string): TableError {
-  return new TableError('ERR_HOTPAIR_ROW_INVALID', `the row does not fit the schema: ${problem}`)
+/** A file has no half of a surrogate pair. */
+function textOf(tagged: unknown): string {
+  return cellOf(tagged).text.replace(/\p{Surrogate}/gu, '\ufffd')
 }

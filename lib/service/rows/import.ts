@@ -1,7 +1,7 @@
 /** Checks or writes one batch of an import. */
 
 import { asPairError } from '../../api/errors.js'
-import type { HandlerRun } from '../../api/program.js'
+import type { HandlerRun, ReadGuard } from '../../api/program.js'
 import type {
   CheckAnswer,
   ImportAnswer,
@@ -20,11 +20,13 @@ import { type DeclaredIndex, hasFields, indexesOf } from '../../tables/schema.js
 import type { Pace } from '../../tables/streamed.js'
 import { TableError } from '../../tables/table-error.js'
 import { isCurrent, TableRows } from '../../tables/table-rows.js'
+import { Doubts } from './doubts.js'
 import { type ImportedRow, RecordReader } from './records.js'
 import { unknownName } from './selection.js'
 
 const maxFrameBytes = 262_144
 const maxIgnoredFields = 20
+const longRecord = 16_384
 
 export class RowImport {
   /** Names the schema and `migrate`, if they hang or crash. */
@@ -33,6 +35,7 @@ export class RowImport {
   readonly #indexes: readonly DeclaredIndex[]
   readonly #batch: ImportBatch
   readonly #reader: RecordReader
+  readonly #doubts = new Doubts()
 
   /** Throws ConfigError. */
   constructor(database: Database, batch: ImportBatch) {
@@ -42,21 +45,21 @@ export class RowImport {
     this.#rows = new TableRows(database, declared)
     this.#indexes = indexesOf(declared)
     this.#batch = batch
-    this.#reader = new RecordReader(this.#rows, batch)
+    this.#reader = new RecordReader(this.#rows, batch, batch.isDryRun ? this.#doubts : undefined)
   }
 
   /** For a snapshot. */
-  async check(pace: Pace): Promise<CheckAnswer> {
+  async check(pace: Pace, guard?: ReadGuard): Promise<CheckAnswer> {
     const rows = this.#rows
     const [keys, unique, ignored]: [string[], UniqueValues[], Set<string>] = [[], [], new Set()]
     const counts = { added: 0, replaced: 0, unchanged: 0 }
     const refusal = rows.database.guard?.refusalOf(this.identity)
     if (refusal) throw new TableError('ERR_HOTPAIR_SUSPECT', refusal)
     let failure: RowFailure | undefined
-    for (const record of this.#batch.records) {
+    for (let at = 0; at < this.#batch.records.length; at += 1) {
       for (let rest = pace.pause(); rest; rest = pace.pause()) await rest
       try {
-        const found = rows.database.runGuarded(this.identity, () => this.#reader.read(record))
+        const found = this.#try(at, guard)
         const before = rows.find(found.key)
         this.#checkIndexes(found, keys.length, unique)
         keys.push(found.key)
@@ -67,7 +70,25 @@ export class RowImport {
         break
       }
     }
-    return { count: keys.length, failure, keys, unique, ignored: [...ignored], ...counts }
+    const found = { keys, unique, ignored: [...ignored], doubts: this.#doubts.found }
+    return { count: keys.length, failure, ...found, ...counts }
+  }
+
+  /** A schema can take seconds to list the faults of a long record, so that is interrupted like a query. */
+  #try(at: number, guard: ReadGuard | undefined): ImportedRow {
+    const { database } = this.#rows
+    const args = this.#batch.records[at] ?? ''
+    const read = () => this.#reader.read(at)
+    this.#doubts.at = at
+    if (guard === undefined || args.length < longRecord)
+      return database.runGuarded(this.identity, read)
+    const found: ImportedRow[] = []
+    const call = { kind: 'query', name: this.identity.name, args } as const
+    if (guard.read(call, () => void found.push(read())) === 'done' && found[0]) return found[0]
+    database.onInterrupt()
+    const text =
+      'its check takes over 3/4 of hangAfterMs; make the row smaller, or raise hangAfterMs'
+    throw new TableError('ERR_HOTPAIR_ROW_TOO_LARGE', text)
   }
 
   /** Runs as a handler. It writes the records from `first` on until one fails, or `hasTime` is false. */
@@ -77,8 +98,8 @@ export class RowImport {
     const counts = { added: 0, replaced: 0, unchanged: 0 }
     let count = 0
     try {
-      for (const record of this.#batch.records.slice(first)) {
-        const { key, value } = this.#reader.read(record)
+      while (first + count < this.#batch.records.length) {
+        const { key, value } = this.#reader.read(first + count)
         const before = this.#rows.find(key)
         this.#rows.put(key, value)
         counts[kindOf(before, value)] += 1

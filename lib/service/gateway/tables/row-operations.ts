@@ -65,7 +65,7 @@ export class RowOperations implements RowsControl {
       this.#databaseOf(['primary'])
       if (batch.isDryRun)
         return this.#parts.readers.read({ signal }, async ({ database, pace }) =>
-          new RowImport(database, batch).check(pace),
+          new RowImport(database, batch).check(pace, this.#parts.member.server.suspects),
         )
       return this.#writer.write(batch, signal)
     })

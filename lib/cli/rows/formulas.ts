@@ -1,0 +1,27 @@
+/** Keeps a spreadsheet from running exported text as a formula, in a way that an import can undo. */
+
+/** Includes what looks escaped. A spreadsheet may drop control characters. */
+const formula = /^'*([\s\p{Cc}]*[-=+@\uff0b\uff0d\uff1d\uff20]|[\t\r\n])/u
+const operator = /[-=+@\uff0b\uff0d\uff1d\uff20]/
+/** A spreadsheet that splits at one of these ignores the quotes of a comma-separated cell. */
+const separator = /[;|\t\r\n]/
+/** From a separator to where the cell that it would begin has its first character. */
+const gap = /[;|\t\r\n][;|\s\p{Cc}"']*/gu
+
+export function escapeFormula(text: string): string {
+  const inner = replaceGaps(text, (each) => `${each}'`)
+  return formula.test(inner) ? `'${inner}` : inner
+}
+
+/** Only an export escapes within a cell. */
+export function unescapeFormula(cell: string, isExported = false): string {
+  const inner = cell.startsWith("'") && formula.test(cell) ? cell.slice(1) : cell
+  return isExported ? replaceGaps(inner, (each) => each.replace(/'$/, '')) : inner
+}
+
+function replaceGaps(text: string, replace: (gap: string) => string): string {
+  if (!separator.test(text)) return text
+  return text.replace(gap, (each: string, at: number) =>
+    operator.test(text[at + each.length] ?? '') ? replace(each) : each,
+  )
+}

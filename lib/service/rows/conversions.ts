@@ -1,0 +1,120 @@
+/** Converts the rows and keys of one batch with their table's schemas, and words its refusals and doubts. */
+
+import type { ImportBatch } from '../../api/rows.js'
+import type { StandardSchema } from '../../api/service.js'
+import { type Checked, check, isRecord } from '../../tables/checks.js'
+import { keyError } from '../../tables/keys.js'
+import { TableError } from '../../tables/table-error.js'
+import type { TableRows } from '../../tables/table-rows.js'
+import { type CsvRecord, valueColumnOf } from './cells.js'
+import type { Doubts, Source } from './doubts.js'
+import { FieldNames } from './field-names.js'
+import { Fitting, type FittingRules } from './fitting.js'
+import { describeUnfit } from './refusals.js'
+
+export interface RowInput extends Pick<FittingRules, 'length' | 'kept' | 'literal'> {
+  /** It is changed. */
+  readonly input: unknown
+  /** Replaces a run of the schema. */
+  readonly check?: ((input: unknown) => Checked) | undefined
+  /** The values to offer for an empty cell. */
+  optionsFor?(cell: string, field: string): readonly unknown[]
+}
+
+export class Conversions {
+  /** Undefined without a `row` schema. */
+  readonly names: FieldNames | undefined
+  /** Only a dry run has them. */
+  readonly doubts: Doubts | undefined
+  readonly #rows: TableRows
+  readonly #batch: ImportBatch
+
+  constructor(rows: TableRows, batch: ImportBatch, doubts: Doubts | undefined) {
+    this.names = rows.declared.row && new FieldNames(rows.declared.row)
+    this.doubts = doubts
+    this.#rows = rows
+    this.#batch = batch
+  }
+
+  /** Throws `ERR_HOTPAIR_ROW_INVALID`. */
+  row(schema: StandardSchema, given: RowInput): Pick<Fitting, 'input' | 'output'> {
+    const { input, length, kept, literal, optionsFor } = given
+    const mark = this.#batch.decimal
+    const run = given.check ?? ((each: unknown) => check(schema, each))
+    const fitting = new Fitting(run, input, { mark, length, kept, literal })
+    if (optionsFor && isRecord(input)) {
+      for (const field in input) {
+        const cell = input[field]
+        if (typeof cell === 'string' && cell.trim() === '' && !kept?.has(field))
+          fitting.offer(field, optionsFor(cell, field))
+      }
+    }
+    const unfit = fitting.run()
+    if (unfit) {
+      const unused = Object.keys(isRecord(input) ? input : {}).filter(
+        (each) => !this.names?.has(each),
+      )
+      const text = describeUnfit(unfit, { label: this.#labelOf(unfit.path), mark, unused })
+      throw new TableError(
+        'ERR_HOTPAIR_ROW_INVALID',
+        `the row does not fit ${this.#rows.label}: ${text}`,
+      )
+    }
+    this.#noteDoubts(fitting, (path) => this.sourceOf(path, literal?.has(path[0] ?? '')))
+    return fitting
+  }
+
+  /** Throws `ERR_HOTPAIR_TABLE_KEY`. */
+  key(schema: StandardSchema, input: unknown): unknown {
+    const { decimal: mark } = this.#batch
+    const rules = { mark, length: typeof input === 'string' ? input.length : 0 }
+    const fitting = new Fitting((each) => check(schema, each), input, rules)
+    const unfit = fitting.run()
+    if (unfit) {
+      const text = describeUnfit(unfit, {
+        label: this.keySource(unfit.path).label,
+        mark,
+        unused: [],
+      })
+      throw keyError(`the key does not fit ${this.#rows.label}: ${text}`)
+    }
+    this.#noteDoubts(fitting, (path) => this.keySource(path))
+    return fitting.output
+  }
+
+  /** Notes the doubts of a record whose table has no `row` schema. */
+  onUnchecked({ cells, literal, key }: CsvRecord, kept: ReadonlySet<string> | undefined): void {
+    const valueColumn = key === undefined ? undefined : valueColumnOf(cells)
+    for (const name in cells) {
+      const [cell, source] = [cells[name], () => this.sourceOf([name], literal.has(name))]
+      const stays = { given: cell, offered: cell, output: cell, mark: undefined }
+      if (kept?.has(name)) continue
+      if (name === valueColumn) this.doubts?.onValueColumn(cell, source())
+      this.doubts?.onConversion({ ...stays, probe: (value) => value }, source)
+    }
+  }
+
+  sourceOf(path: readonly string[], isLiteral = false): Source {
+    const { columns, keys } = this.#batch
+    const isExported = columns !== undefined && keys.length === 0
+    const isCell = columns !== undefined && path.length === 1
+    return { label: this.#labelOf(path), isCell, isLiteral, isExported }
+  }
+
+  keySource([part]: readonly string[] = []): Source {
+    const { keys, columns } = this.#batch
+    return this.sourceOf([keys[Number(part ?? 0)] ?? columns?.[0] ?? 'key'], true)
+  }
+
+  #noteDoubts(fitting: Fitting, sourceOf: (path: readonly string[]) => Source): void {
+    const { doubts } = this
+    if (doubts) fitting.visit((each, path) => doubts.onConversion(each, () => sourceOf(path)))
+  }
+
+  /** The items of a list share one, so that they cause one warning. */
+  #labelOf(path: readonly string[]): string {
+    const steps = path.map((step, at) => (at > 0 && /^\d+$/.test(step) ? '*' : step))
+    const kind = this.#batch.columns ? 'column' : 'field'
+    return path.length === 0 ? '' : `${kind} ${JSON.stringify(steps.join('.').slice(0, 200))}`
+  }
+}

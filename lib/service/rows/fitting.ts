@@ -1,0 +1,233 @@
+/**
+ * Passes a row or key from a file through its schema. The schema gets each value as it is in the file,
+ * and then, until it accepts and reads one rightly, the other values that it may stand for.
+ */
+
+import { types } from 'node:util'
+import type { DecimalMark } from '../../api/rows.js'
+import { type Checked, fieldOf, type Issue, isContainer } from '../../tables/checks.js'
+import { attempt } from '../../util/attempt.js'
+import { type Conversion, misreadingOf, refused, untried } from './misreadings.js'
+import { isNullWord, meaningsOf } from './spellings.js'
+
+/** Each further run of the schema costs as much as the record is long. */
+const maxCharacters = 4_000_000
+const minRuns = 12
+const maxRuns = 1_000
+
+type Holder = Record<string, unknown>
+type Path = readonly string[]
+
+export interface FittingRules {
+  readonly mark: DecimalMark | undefined
+  /** Of the record. */
+  readonly length: number
+  /** The top-level fields that hold stored values, which are not from the file. */
+  readonly kept?: ReadonlySet<string> | undefined
+  /** The top-level fields whose text is no NULL. */
+  readonly literal?: Pick<ReadonlySet<string>, 'has'> | undefined
+}
+
+export interface Unfit {
+  readonly path: Path
+  /** Undefined if the file has no value there. */
+  readonly given?: unknown
+  /** Why each of the offered values is misread or refused. */
+  readonly misreadings: string[]
+  readonly refusals: string[]
+}
+
+/** A place that gets other values than the file's. Undefined among `options` removes the field. */
+interface Slot extends Unfit {
+  readonly holder: Holder
+  readonly name: string
+  readonly options: readonly unknown[]
+  at: number
+}
+
+export type Visitor = (conversion: Conversion, path: Path) => void
+
+export class Fitting {
+  /** Set by `run`. */
+  output: unknown
+  readonly #check: (input: unknown) => Checked
+  readonly #root: Holder
+  readonly #rules: FittingRules
+  #slots: Map<Holder, Map<string, Slot>> | undefined
+  #probesLeft: number
+
+  /** It changes `input`. */
+  constructor(check: (input: unknown) => Checked, input: unknown, rules: FittingRules) {
+    this.#check = check
+    this.#root = { input }
+    this.#rules = rules
+    this.#probesLeft = this.#maxRuns
+  }
+
+  /** What the schema has got last. */
+  get input(): unknown {
+    return this.#root['input']
+  }
+
+  /** Offers a top-level field these values, in place of its own. */
+  offer(field: string, options: readonly unknown[]): void {
+    put(this.#addSlot(Object(this.input), field, [field], options))
+  }
+
+  /** Returns what does not fit, if anything. */
+  run(): Unfit | undefined {
+    for (let count = 1; ; count += 1) {
+      const checked = this.#check(this.input)
+      const unfit = new Set<Slot>()
+      if (checked.problem === undefined) {
+        this.output = checked.value
+        this.#noteMisreadings(unfit)
+      } else {
+        const final = this.#noteRefusals(checked.issues, unfit)
+        if (unfit.size === 0)
+          return final ?? { path: [], misreadings: [], refusals: [checked.problem] }
+      }
+      if (unfit.size === 0) return undefined
+      for (const slot of unfit) {
+        if (++slot.at === slot.options.length || count > this.#maxRuns) return slot
+        put(slot)
+      }
+    }
+  }
+
+  /** Calls `visitor` for each value of the file. With `onlyChanged`, not for those that have stayed. */
+  visit(visitor: Visitor, onlyChanged = false): void {
+    this.#walk(this.#root, { input: this.output }, undefined, (holder, name, output, outer) => {
+      const slot = this.#slots?.get(holder)?.get(name)
+      const offered = slot ? slot.options[slot.at] : holder[name]
+      if (onlyChanged && !slot && output === offered) return
+      const path = outer ? [...outer, name] : []
+      const probe = (value: unknown) => this.#probe({ holder, name, path }, value)
+      const given = slot ? slot.given : offered
+      visitor({ given, offered, output, mark: this.#rules.mark, probe }, path)
+    })
+  }
+
+  get #maxRuns(): number {
+    return Math.min(maxRuns, minRuns + maxCharacters / (1 + this.#rules.length) / 8)
+  }
+
+  #walk(
+    holder: Holder,
+    outputs: Holder,
+    outer: Path | undefined,
+    visit: (holder: Holder, name: string, output: unknown, outer: Path | undefined) => void,
+  ): void {
+    for (const name of Object.keys(holder)) {
+      if (outer?.length === 0 && this.#rules.kept?.has(name)) continue
+      const [value, output] = [holder[name], fieldOf(outputs, name)]
+      if (isContainer(value) && isContainer(output))
+        this.#walk(value, output, outer ? [...outer, name] : [], visit)
+      else visit(holder, name, output, outer)
+    }
+    for (const { name } of this.#slots?.get(holder)?.values() ?? [])
+      if (!Object.hasOwn(holder, name)) visit(holder, name, fieldOf(outputs, name), outer)
+  }
+
+  #noteMisreadings(unfit: Set<Slot>): void {
+    this.visit((conversion, path) => {
+      const misreading = misreadingOf(conversion)
+      const slot = misreading && this.#slotAt(path)
+      if (!slot) return
+      slot.misreadings.push(misreading)
+      unfit.add(slot)
+    }, true)
+  }
+
+  /** Returns the first issue that no other value can solve. */
+  #noteRefusals(issues: readonly Issue[], unfit: Set<Slot>): Unfit | undefined {
+    let final: Unfit | undefined
+    for (const { path, message } of issues.flatMap((issue) => this.#causesOf(issue))) {
+      const steps = path.map(String)
+      const slot = this.#slotAt(steps)
+      slot?.refusals.push(message)
+      if (slot) unfit.add(slot)
+      else final ??= { path: steps, misreadings: [], refusals: [message] }
+    }
+    return final
+  }
+
+  /** For a union of objects, the issues of the branch that other values are most likely to satisfy. */
+  #causesOf(issue: Issue): readonly Issue[] {
+    const branches = issue.branches.map((each) => each.flatMap((inner) => this.#causesOf(inner)))
+    const costOf = (branch: readonly Issue[]) =>
+      branch.length + (branch.every(({ path }) => this.#hasOptions(path)) ? 0 : maxRuns)
+    const [best] = branches
+      .filter((branch) => branch.some(({ path }) => path.length > issue.path.length))
+      .sort((one, other) => costOf(one) - costOf(other))
+    return best ?? [issue]
+  }
+
+  #hasOptions(path: readonly unknown[]): boolean {
+    const slot = this.#slotAt(path.map(String))
+    return slot !== undefined && slot.at + 1 < slot.options.length
+  }
+
+  /** That of the innermost value of the file on `path`. Undefined for a missing or a stored one. */
+  #slotAt(path: Path): Slot | undefined {
+    if (this.#rules.kept?.has(path[0] ?? '')) return undefined
+    let [holder, name, depth] = [this.#root, 'input', 0]
+    for (let value = holder[name]; isContainer(value) && depth < path.length; depth += 1) {
+      ;[holder, name] = [value, path[depth] ?? '']
+      value = fieldOf(holder, name)
+    }
+    const known = this.#slots?.get(holder)?.get(name)
+    const given = fieldOf(holder, name)
+    if (known || given === undefined || name === '__proto__') return known
+    if (holder === this.#root && isContainer(given)) return undefined
+    const mayBeMissing = depth > 0 && !Array.isArray(holder)
+    const isLiteral = depth === 1 && this.#rules.literal?.has(name) === true
+    const nulls = mayBeMissing ? [null, undefined] : [null]
+    const isNull = typeof given === 'string' && isNullWord(given) && !isLiteral
+    const options =
+      given === null ? nulls : [given, ...(isNull ? nulls : othersFor(given, this.#rules.mark))]
+    return this.#addSlot(holder, name, path.slice(0, depth), options)
+  }
+
+  #addSlot(holder: Holder, name: string, path: Path, options: readonly unknown[]): Slot {
+    const given = holder[name]
+    const slot = { holder, name, path, given, options, at: 0, misreadings: [], refusals: [] }
+    this.#slots ??= new Map()
+    this.#slots.set(holder, (this.#slots.get(holder) ?? new Map<string, Slot>()).set(name, slot))
+    return slot
+  }
+
+  #probe({ holder, name, path }: Pick<Slot, 'holder' | 'name' | 'path'>, value: unknown): unknown {
+    if (--this.#probesLeft < 0 || name === '__proto__') return untried
+    const [before, isPresent] = [holder[name], Object.hasOwn(holder, name)]
+    holder[name] = value
+    const checked = attempt(() => this.#check(this.input))
+    const output =
+      checked && checked.problem === undefined ? path.reduce(fieldOf, checked.value) : refused
+    if (isPresent) holder[name] = before
+    else Reflect.deleteProperty(holder, name)
+    return output
+  }
+}
+
+function put({ holder, name, options, at }: Slot): void {
+  if (options[at] === undefined) Reflect.deleteProperty(holder, name)
+  else holder[name] = options[at]
+}
+
+/** Text comes last again, in the usual spelling, for a schema that parses it. */
+function othersFor(given: unknown, mark: DecimalMark | undefined): unknown[] {
+  if (typeof given === 'number') {
+    const isFlag = given === 0 || given === 1
+    return [
+      ...(Number.isSafeInteger(given) ? [BigInt(given)] : []),
+      ...(isFlag ? [given === 1] : []),
+    ]
+  }
+  if (typeof given !== 'string') return []
+  const meanings = meaningsOf(given, mark)
+  const texts = meanings.flatMap((each) =>
+    types.isDate(each) ? each.toISOString() : typeof each === 'object' ? [] : String(each),
+  )
+  return [...meanings, ...new Set(texts.filter((text) => text !== given))]
+}
