@@ -109,7 +109,7 @@ t.test('a bad line stops an import before it writes', async (t) => {
       'x,a,"1,5",,,',
       'x,a,,,,',
       'x,a,1,,01/02/2027,',
-      'x,a,1,,,false',
+      'x,a,1,,,maybe',
       'x,a,9007199254740993,,,',
     ],
     IMPORT: ['x,a', 'x,a,1,,,,more', 'x,"a,1,,,', 'x,"a"b,1,,,', 'x,\xe9,1,,,', header],
