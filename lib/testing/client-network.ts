@@ -4,6 +4,7 @@
  */
 
 import type { PlainApp } from '../api/options.js'
+import type { RowsControl } from '../api/rows.js'
 import { type Dial, LocalLink } from '../calls/link.js'
 import { ServiceClient } from '../client/client.js'
 import { parseLimits } from '../config/index.js'
@@ -115,6 +116,11 @@ export class ClientNetwork<State> implements MemberHooks<ServiceState<State>> {
   /** As `hotpair rehearsal --accept`. Returns whether there was a failure to accept. */
   acceptRehearsal(id: MemberId): boolean {
     return this.#sites.get(id)?.gateway.rehearsal.accept() === true
+  }
+
+  /** As the operator server reaches them. */
+  rowsOf(id: MemberId): RowsControl | undefined {
+    return this.#sites.get(id)?.gateway.rows?.control
   }
 
   onClosing(id: MemberId): void {

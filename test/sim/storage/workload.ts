@@ -14,6 +14,7 @@ import { type MemberId, millis } from '#lib/util/branded.js'
 import { streamOf } from '../random.js'
 import { Auditors } from '../tables/auditors.js'
 import { TableCheck, withSlowMaintenance } from '../tables/check.js'
+import { hasImports, Importer } from '../tables/importer.js'
 import { repeatsLongQueries, tableReleases, tableServiceOf } from '../tables/service.js'
 import type { Workload } from '../workload.js'
 import type { World } from '../world.js'
@@ -75,9 +76,9 @@ export class ChainWorkload implements Workload<State> {
     this.quotes = hiddenInput && create(Quotes, 'quotes')
     this.readers = world.settings.isStrict ? create(Readers, 'readers') : undefined
     const auditors = tables && create(Auditors, 'auditors')
-    this.#loads = [...clients, orders, connector, this.quotes, this.readers, auditors].filter(
-      Boolean,
-    )
+    const importer = tables && hasImports(world.settings) && create(Importer, 'importer')
+    const others = [orders, connector, this.quotes, this.readers, auditors, importer]
+    this.#loads = [...clients, ...others].filter(Boolean)
     world.on('event', (member, event) => {
       if (event.type === 'mode') this.#onMode(member, event)
       if (event.type === 'role') this.#onRole(member, event)
@@ -169,6 +170,7 @@ export class ChainWorkload implements Workload<State> {
       }
       return tableServiceOf(name, {
         ...(!repeatsLongQueries(this.#world.settings) && { onSingleRun }),
+        hasImports: hasImports(this.#world.settings),
         stockRows,
         format,
         isTight,

@@ -54,9 +54,22 @@ function skipLateExpiry(execute, root, process) {
   return execute(root, process)
 }
 
+/** As in release 0.5.0, a member takes a batch without its position. */
+function repeatBatches({ network }): void {
+  const rowsOf = network.rowsOf.bind(network)
+  const forgetful = (control) => {
+    const write = Object.getPrototypeOf(control).import.bind(control)
+    control.import = (batch, signal) =>
+      write(batch.step ? batch : { ...batch, id: undefined }, signal)
+    return control
+  }
+  network.rowsOf = (id) => rowsOf(id) && forgetful(rowsOf(id))
+}
+
 export const tableCanaries: Readonly<Record<string, Canary>> = {
   'recovery-reruns-handlers': { breaks: 'S2', mode: 'tables', wraps: { app: rerunInRecovery } },
   'long-query-without-snapshot': { breaks: 'S5', ...replacing('execute', forkNothing) },
+  'import-repeats-batch': { breaks: 'S2', mode: 'tables', firstSeed: 2, plant: repeatBatches },
   'late-expiry-skipped': { breaks: 'S5', ...replacing('execute', skipLateExpiry) },
   'index-entry-kept': { breaks: 'S5', ...replacing('execute', keepIndexEntries) },
   'standby-bookkeeping-altered': { breaks: 'S5', ...replacing('replay', forgetKeyTimes) },

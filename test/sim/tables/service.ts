@@ -43,11 +43,20 @@ interface Parts {
   random(): number
   report(text: string): void
   sleep(ms: number): Promise<void>
+  readonly hasImports?: boolean
   /** Sets `repeatLongQueries: false`, and gets the argument of each run. */
   readonly onSingleRun?: (ms: number) => void
 }
 
 export const repeatsLongQueries = ({ seed }): boolean => seed % 7 < 5
+
+const onExpire = ({ fees }, [key]) => void fees.update(key, (count) => count + 1, 0)
+const billTables = { bills: table({ expires: { field: 'until', onExpire } }), fees: table() }
+
+function pay({ bills }, key): boolean {
+  if (bills.has(key)) bills.set(key, { isPaid: true })
+  return bills.has(key)
+}
 
 export function tableServiceOf(name: keyof typeof tableReleases, parts: Parts) {
   const { indexes, command = 'append', version, limits, hasNotes } = tableReleases[name]
@@ -63,12 +72,14 @@ export function tableServiceOf(name: keyof typeof tableReleases, parts: Parts) {
         expires: { field: 'until', onExpire: (...args) => handlers.release(...args) },
       }),
       released: table(),
+      ...(parts.hasImports && billTables),
       stock: table({ indexes, ...(format > 1 && { version: format, migrate }) }),
     },
     events: { ids: event(), fees: event() },
     commands: {
       [command]: Object.assign(append, { [wrappedHandler]: new Function(`// ${name} ${format}`) }),
       checkout: (tables, id, ctx) => handlers.checkout(tables, id, ctx),
+      ...(parts.hasImports && { pay }),
       draw: () => parts.random(),
       // Fails on the unique index, after it has changed everything.
       refuse: (tables, id, ctx) => [append(tables, id, ctx), append(tables, id, ctx)],
