@@ -95,10 +95,11 @@ export class Conversions {
   }
 
   sourceOf(path: readonly string[], isLiteral = false): Source {
-    const { columns, keys } = this.#batch
+    const { columns, keys, nulls, quoted } = this.#batch
+    const quotesText = nulls !== undefined || Boolean(quoted?.length)
     const isExported = columns !== undefined && keys.length === 0
     const isCell = columns !== undefined && path.length === 1
-    return { label: this.#labelOf(path), isCell, isLiteral, isExported }
+    return { label: this.#labelOf(path), isCell, isLiteral, quotesText, isExported }
   }
 
   keySource([part]: readonly string[] = []): Source {

@@ -21,6 +21,8 @@ export interface Source {
   readonly isCell: boolean
   /** Its quotes, or a mark for NULL, say that it is text. */
   readonly isLiteral: boolean
+  /** The file is known to tell empty text from NULL. */
+  readonly quotesText: boolean
   /** The file has the form of an export. */
   readonly isExported: boolean
 }
@@ -83,14 +85,23 @@ export class Doubts {
   }
 }
 
-function ofEmpty({ output, probe }: Conversion, { isLiteral, isExported }: Source): string | false {
+function ofEmpty(
+  { output, probe }: Conversion,
+  { isLiteral, isExported, quotesText }: Source,
+): string | false {
   const couldBe = (value: null | '') => output !== value && probe(value) === value
   const becomes = output === undefined ? 'is left out' : `becomes ${describeKey(output)}`
   if (isExported && (couldBe(null) || couldBe('')))
     return `${becomes}, but CSV writes null, empty text and a missing field alike; ${useJson}`
-  const isDefault = output !== undefined && output !== ''
-  const isOpen = isLiteral ? couldBe('') : isDefault && couldBe(null)
-  return isOpen && `${becomes}; give --null '' if an empty cell is NULL, and "" is empty text`
+  const isOpen =
+    output === null
+      ? !quotesText && couldBe('')
+      : isLiteral
+        ? couldBe('')
+        : output !== undefined && couldBe(null)
+  return (
+    isOpen && `${becomes}; to be sure, give --null '' if it is NULL, or --null NULL if it is text`
+  )
 }
 
 function ofChanged(output: unknown): string {

@@ -1,0 +1,198 @@
+/** What an import makes of a value: the one that it spells, a warning or a refusal. */
+
+import { inspect } from 'node:util'
+import { type } from 'arktype'
+import t from 'tap'
+import * as v from 'valibot'
+import { z } from 'zod'
+import { tableOf } from './offline.js'
+
+process.env.TZ = 'UTC'
+const day = (text) => new Date(text)
+const jsonl = { format: 'jsonl' }
+
+/** `expected` is the field's value, or a pattern of the error. `warning` is a pattern of the only warning. */
+async function assertCell(t, field, [cell, expected, options = {}, warning]) {
+  const row = field['~standard'].vendor === 'zod' ? z.object({ id: z.string(), x: field }) : field
+  const file = options.format ? `{"id":"a","x":${cell}}` : `id;x\na;${cell}\n`
+  const { entries, warnings, error } = await tableOf(t, { row }).import(file, options)
+  const title = `${cell} ${inspect(options)}`
+  if (expected instanceof RegExp) return t.match(error, expected, title)
+  t.strictSame([error, entries[0]?.[1].x], [undefined, expected], title)
+  t.match([warnings.length, warnings[0]], warning ? [1, warning] : [0], `the warnings of ${title}`)
+}
+
+const comma = { decimal: ',' }
+const cases = {
+  boolean: [
+    ...['true', 'T', 'WAHR', 'yes', '1'].map((cell) => [cell, true]),
+    ...['false', 'f', 'FALSCH', 'FAUX', 'nein', '0', '0.0'].map((cell) => [cell, false]),
+    ['#N/A', /^line 2: .*column "x": '#N\/A' .*write true or false/],
+    ['2', /'2'/],
+    ['0', false, jsonl],
+    ['"FALSCH"', false, jsonl],
+    ['{}', /field "x": \{\}/, jsonl],
+  ],
+  number: [
+    ['-12.50', -12.5],
+    [' 1e3 ', 1_000],
+    ['12.000', 12, {}, /^line 2: column "x": '12.000' .*--decimal ,/],
+    ['12.000', 12, { decimal: '.' }],
+    ['12.000', 12_000, comma],
+    ['1.234,5', 1_234.5, comma],
+    ['1,234.5', 1_234.5, { decimal: '.' }],
+    ['12.5', /'12.5' .*--decimal \./, comma],
+    ['12,50', /'12,50' .*--decimal ,/],
+    ['0.12345678901234567891', 0.12345678901234568, {}, /rounded/],
+    ...['9007199254740993', '+9007199254740993.0'].map((cell) => [cell, /bigint/]),
+    ...['true', '2027-01-31', '[5]', '1e-999', 'NULL'].map((cell) => [cell, /column "x": '/]),
+    ['', /column "x" is empty/],
+    ['null', /field "x" is null/, jsonl],
+    ['[]', /field "x": \[\]/, jsonl],
+  ],
+  bigint: [
+    ['9007199254740993', 9007199254740993n],
+    ['12.000', 12_000n, comma],
+    ['12.50', /'12.50'/],
+    ['7', 7n, jsonl],
+  ],
+  date: [
+    ...['2027-01-31', '31 Jan 2027', 'January 31, 2027', '2027/1/31'].map((cell) => [
+      cell,
+      day('2027-01-31'),
+    ]),
+    ...[
+      '2027-01-31T13:30:00+01:00',
+      '2027-01-31 18:00:00.000000+05:30',
+      'Sun, 31 Jan 2027 12:30:00 GMT',
+      'Sun Jan 31 2027 07:30:00 GMT-0500 (Eastern Standard Time)',
+      'Sun Jan 31 07:30:00 EST 2027',
+    ].map((cell) => [cell, day('2027-01-31T12:30Z')]),
+    ['0001-01-01 00:00:00+00', day('0001-01-01')],
+    ['Jan 31, 2027 1:30 PM', day('2027-01-31T13:30Z'), {}, /no time zone/],
+    ['31-Jan-27', day('2027-01-31'), {}, /two digits/],
+    ...[
+      'Dec-28',
+      '27-Mar',
+      '2027-02-30',
+      '01/02/2027',
+      'Mon 01/02/2027',
+      '31.01.2027',
+      'Week 5',
+      '45000',
+    ].map((cell) => [cell, /column "x": '.*write a date as 2027-01-31/]),
+    ['"Mar-27"', /'Mar-27'/, jsonl],
+    ['null', /is null/, jsonl],
+  ],
+}
+
+for (const [name, cells] of Object.entries(cases)) {
+  const plain = { boolean: 'boolean', number: 'number', bigint: 'bigint', date: 'Date' }[name]
+  const schemas = {
+    [`z.${name}()`]: z[name](),
+    [`z.coerce.${name}()`]: z.coerce[name](),
+    [`v.${name}()`]: v.object({ id: v.string(), x: Reflect.get(v, name)() }),
+    [`ArkType's ${plain}`]: type({ id: 'string', x: plain }),
+  }
+  for (const [title, schema] of Object.entries(schemas)) {
+    t.test(`${title} takes the known spellings, and no other`, async (t) => {
+      for (const each of cells) await assertCell(t, schema, each)
+    })
+  }
+}
+
+t.test("an application's own conversions stay, and coercions within them are found", async (t) => {
+  const text = z.string()
+  const cents = (euros) => Math.round(100 * euros)
+  for (const [field, ...rest] of [
+    [text.transform((cell) => cell === 'aktiv'), 'aktiv', true],
+    [text.transform((cell) => cell === 'no'), 'no', true],
+    [text.transform((cell) => cents(Number(cell.replace(',', '.')))), '12,00', 1_200],
+    [
+      text.transform((cell) => day(cell.split('.').reverse().join('-'))),
+      '01.02.2027',
+      day('2027-02-01'),
+    ],
+    [text.transform((cell) => cell.slice(0, 6)), '4111111111111111111', '411111'],
+    [text.transform((cell) => ({ a: 1 })[cell] ?? 0), 'Room 5', 0],
+    [text.transform((cell) => cents(Number(cell))), '12.000', 1_200_000, comma],
+    [text.transform(Number.parseFloat), '12,50', /--decimal ,/],
+    [z.stringbool(), 'WAHR', true],
+    [z.number().transform(cents), '12.5', 1_250],
+    [z.coerce.number().transform(cents), 'yes', /'yes'/],
+    [z.coerce.date().transform((date) => date.toISOString()), 'Dec-28', /'Dec-28'/],
+    [
+      z
+        .number()
+        .nullable()
+        .transform((n) => n ?? 0),
+      'null',
+      0,
+      jsonl,
+    ],
+    [z.coerce.date(), '1800000000', day(1.8e9), jsonl, /becomes 1970/],
+    [z.coerce.date(), '1800000000000', day(1.8e12), jsonl],
+    [z.union([z.number(), text]), '007', '007'],
+    [z.number().min(5), '3', /'3' is refused \(Too small/],
+    [z.array(z.object({ at: z.date() })), '[{"at":"2027-01-31"}]', [{ at: day('2027-01-31') }]],
+    [z.array(z.coerce.date()), '["Dec-28"]', /field "x.\*": 'Dec-28'/, jsonl],
+  ])
+    await assertCell(t, field, rest)
+})
+
+t.test('NULL becomes null or a missing field, and empty text stays', async (t) => {
+  const [text, number] = [z.string(), z.coerce.number()]
+  for (const [field, ...rest] of [
+    [text, '', ''],
+    [text.optional(), '', undefined],
+    [text.nullable(), '', null, {}, /becomes null; .*--null/],
+    [text.nullable(), '""', ''],
+    [text.optional(), '""', undefined, {}, /is left out/],
+    [text.nullish(), '', null, { nullMark: '' }],
+    [text.nullish(), '""', '', { nullMark: '' }],
+    [text.nullable(), 'NULL', 'NULL', {}, /give --null 'NULL'/],
+    [text.nullable(), '"NULL"', 'NULL'],
+    [text.nullable(), 'NULL', null, { nullMark: 'NULL' }],
+    [text, 'NULL', /is null/, { nullMark: 'NULL' }],
+    [z.coerce.string().optional(), 'null', undefined, jsonl],
+    [number.nullable(), '\\N', null],
+    [number.optional(), 'null', undefined, jsonl],
+    [number.nullable().default(100), '', 100, {}, /becomes 100/],
+    [z.coerce.date().optional(), 'null', undefined, jsonl],
+    [z.coerce.boolean().nullable(), '', null],
+    [z.coerce.boolean().optional(), 'NULL', undefined],
+  ])
+    await assertCell(t, field, rest)
+})
+
+t.test('a key follows the same rule', async (t) => {
+  for (const [key, cell, expected] of [
+    [z.number(), '7', 7],
+    [z.coerce.number(), '9007199254740993', /column "id": .*bigint/],
+    [z.coerce.date(), '01/02/2027', /column "id": .*2027-01-31/],
+  ]) {
+    const { entries, error } = await tableOf(t, { key }).import(`id,x\n${cell},a`)
+    t.match(error ?? entries[0][0], expected)
+  }
+  const table = tableOf(t, { key: z.coerce.date() })
+  t.match(await table.import('{"key":"Mar-27","row":1}', { ...jsonl, keys: [] }), {
+    error: /Mar-27/,
+  })
+})
+
+t.test('a column finds its field in another case or spacing', async (t) => {
+  const fields = { id: z.string(), unitPrice: z.number().optional() }
+  const kinds = ['a', 'b'].map((kind) => z.object({ ...fields, kind: z.literal(kind) }))
+  for (const row of [
+    kinds[1],
+    z.union(kinds),
+    z.discriminatedUnion('kind', kinds),
+    v.object({ id: v.string(), unitPrice: v.optional(v.number()), kind: v.string() }),
+    type({ id: 'string', 'unitPrice?': 'number', kind: 'string' }),
+  ]) {
+    const { entries } = await tableOf(t, { row }).import('ID,"Unit\nprice",Kind\r\np1,5,b\r\n')
+    t.strictSame(entries, [['p1', { id: 'p1', unitPrice: 5, kind: 'b' }]])
+  }
+  const { error } = await tableOf(t, { row: kinds[0] }).import('id,type\np1,a')
+  t.match(error, /column "kind": .* does not read 'type'$/)
+})
