@@ -85,6 +85,9 @@ t.test('tabs are read with quotes, unless those cannot be meant', async (t) => {
     ['a\t"one\ntwo"\nb\t"x\ty"', ['one\ntwo', 'x\ty']],
     ['a\t"Classic"', ['Classic'], /line 2: column "x": "Classic" .*--format tsv/],
     ['a\t"Classic"', ['"Classic"'], undefined, 'tsv'],
+    ['a\t\\N\nb\tone\\ntwo', [null, 'one\ntwo'], /line 3: .*--format tsv/],
+    ['a\t\\N\nb\tC:\\Users\\new', ['\\N', 'C:\\Users\\new'], /give --null/],
+    ['a\t\\N\nb\t"5"" pipe"', ['\\N', '5" pipe'], /loses its quotes/],
     ['a\tone\\ntwo', ['one\ntwo'], undefined, 'postgres'],
   ]) {
     const { entries, warnings } = await tableOf(t, {}).import(`id\tx\n${lines}\n`, { format })

@@ -27,38 +27,64 @@ export function unescapePostgres(cell: string): string {
   return cell.replace(/\\(.)/g, (_, letter: string) => escapes[letter] ?? letter)
 }
 
+/** For each sign of a dialect, where the file has it first. */
+type Signs = Partial<Record<keyof typeof signs, string>>
+
+const signs = {
+  nullMark: (cell: string) => cell === postgresNull,
+  quoted: isQuoted,
+  strayQuote: (cell: string) => cell.startsWith('"') && !isQuoted(cell),
+  escape: (cell: string) => /\\[bfnrtv]/.test(cell.replaceAll('\\\\', '')),
+  doubleBackslash: (cell: string) => cell.includes('\\\\'),
+  strayBackslash: (cell: string) =>
+    cell !== postgresNull && cell.replace(/\\[\\bfnrtv]/g, '').includes('\\'),
+}
+
 /** It is CSV, unless that cannot be meant. Warns if the choice changes a cell, and may be wrong. */
 export async function findDialect(
   file: TextFile,
   header: Header,
   { maxLength, warn }: Reading,
 ): Promise<Dialect> {
-  const found = { hasNull: false, hasOpenQuote: false }
-  const doubts: { quoted?: string; escaped?: string } = {}
-  let [line, isEven] = [0, !header.hasQuotes]
-  for await (const text of isEven ? file.read(maxLength) : []) {
+  const found = header.hasQuotes ? undefined : await signsIn(file.read(maxLength), header)
+  if (found === undefined) return 'csv'
+  const { nullMark, strayQuote, strayBackslash, doubleBackslash } = found
+  const quoted = strayQuote ? undefined : found.quoted
+  if (nullMark && !quoted && !strayBackslash) {
+    if (found.escape && !doubleBackslash)
+      warn(
+        `${found.escape} is read with the escapes of PostgreSQL; if it has none, give --format tsv`,
+      )
+    return 'postgres'
+  }
+  const escaped = strayBackslash ? undefined : (found.escape ?? doubleBackslash)
+  if (escaped)
+    warn(`${escaped} keeps its backslashes; if PostgreSQL has written them, give --format postgres`)
+  if (quoted) warn(`${quoted} loses its quotes; if they are text, give --format tsv or postgres`)
+  return strayQuote ? 'tsv' : 'csv'
+}
+
+/** Undefined unless each line is a whole record. */
+async function signsIn(
+  pieces: AsyncIterable<string>,
+  { names, nextLine }: Header,
+): Promise<Signs | undefined> {
+  const found: Record<string, string> = {}
+  let line = 0
+  for await (const text of pieces) {
     for (const record of text.slice(0, -1).split('\n')) {
-      if (++line < header.nextLine || record.trim() === '') continue
-      const cells = record.replace(/\r+$/, '').split('\t', header.names.length + 1)
-      isEven &&= cells.length === header.names.length
-      for (const cell of isEven && /["\\]/.test(record) ? cells : []) {
-        const place = () =>
-          `line ${line}: column ${JSON.stringify(header.names[cells.indexOf(cell)])}: ${cell.slice(0, 60)}`
-        found.hasNull ||= cell === postgresNull
-        found.hasOpenQuote ||= cell.startsWith('"') && !isQuoted(cell)
-        if (isQuoted(cell))
-          doubts.quoted ??= `${place()} loses its quotes; if they are text, give --format tsv`
-        if (/\\[\\nrt]/.test(cell))
-          doubts.escaped ??= `${place()} keeps its backslashes; if PostgreSQL has written them, give --format postgres`
+      if (++line < nextLine || record.trim() === '') continue
+      const cells = record.replace(/\r{1,2}$/, '').split('\t', names.length + 1)
+      if (cells.length !== names.length) return undefined
+      for (const [name, isSign] of /["\\]/.test(record) ? Object.entries(signs) : []) {
+        const at = name in found ? -1 : cells.findIndex(isSign)
+        if (at >= 0)
+          found[name] =
+            `line ${line}: column ${JSON.stringify(names[at])}: ${cells[at]?.slice(0, 60)}`
       }
     }
-    if (!isEven) return 'csv'
   }
-  if (found.hasNull) return 'postgres'
-  if (doubts.escaped) warn(doubts.escaped)
-  if (found.hasOpenQuote) return 'tsv'
-  if (doubts.quoted) warn(doubts.quoted)
-  return 'csv'
+  return found
 }
 
 function isQuoted(cell: string): boolean {
