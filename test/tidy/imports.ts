@@ -187,6 +187,7 @@ const table: Readonly<Record<string, Allowed>> = {
       'web/protocol',
       'web/stream-protocol',
       'web/values',
+      'operator/text/cells',
       'peer/certificate-watcher',
       'calls',
       'tables',
