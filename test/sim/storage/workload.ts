@@ -125,6 +125,8 @@ export class ChainWorkload implements Workload<State> {
     // A repair may be due later.
     const isRepaired = ({ server }) => server.standby.verification.divergence.found === undefined
     await world.until(() => pair.isPaired && pair.members.every(isRepaired), 60_000)
+    // A row is due only once the wall clock has caught up with pair time.
+    if (this.tables?.hasHolds) await world.run(Math.abs(settings.wallA - settings.wallB))
     await this.tables?.finish()
     this.tables?.checkStock()
     this.tables?.checkHolds()

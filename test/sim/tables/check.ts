@@ -103,6 +103,11 @@ export class TableCheck {
     if (sum !== view.moves) findings.report('S2', `the stock has ${sum} of ${view.moves} moves`)
   }
 
+  get hasHolds(): boolean {
+    const hasTables = rootOf(this.#world.pair.primary).rows !== undefined
+    return hasTables && this.#world.stateOf().rowsOf('holds').length > 0
+  }
+
   /** Each has expired, and only once. */
   checkHolds(): void {
     const { pair, findings } = this.#world
