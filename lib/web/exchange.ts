@@ -268,6 +268,7 @@ class Exchange<Value> {
     if (this.#original === running) this.#original = undefined
     if (this.#original && 'error' in result && result.error.code === 'ERR_HOTPAIR_LONG_QUERY') {
       this.#isCopyRefused = true
+      this.#uncertainCount -= 1
       return
     }
     if ('value' in result || result.kind === 'final') {
