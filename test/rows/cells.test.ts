@@ -67,6 +67,7 @@ const cases = {
       'Sun, 31 Jan 2027 12:30:00 GMT',
       'Sun Jan 31 2027 07:30:00 GMT-0500 (Eastern Standard Time)',
       'Sun Jan 31 07:30:00 EST 2027',
+      '2027-01-31 12:30:00 +0000 UTC',
     ].map((cell) => [cell, day('2027-01-31T12:30Z')]),
     ['0001-01-01 00:00:00+00', day('0001-01-01')],
     ['Jan 31, 2027 1:30 PM', day('2027-01-31T13:30Z'), {}, /no time zone/],
@@ -118,6 +119,41 @@ t.test("an application's own conversions stay, and coercions within them are fou
     [text.transform((cell) => cents(Number(cell))), '12.000', 1_200_000, comma],
     [text.transform(Number.parseFloat), '12,50', /--decimal ,/],
     [z.stringbool(), 'WAHR', true],
+    [z.boolean(), 'x', /'x'/],
+    [z.coerce.boolean(), 'x', true, {}, /counts as true/],
+    [text.transform((cell) => cell !== 'inactive'), 'active', true, {}, /counts as true/],
+    [text.transform(Boolean), 'FALSCH', /would become true/],
+    [z.coerce.boolean().transform((isOn) => (isOn ? 'on' : 'off')), 'FALSCH', 'off'],
+    [z.coerce.date().transform(Number), '1700000000', /'1700000000'/],
+    [z.coerce.date().transform(Number), '31-Jan-27', +day('2027-01-31'), {}, /two digits/],
+    [z.coerce.number().transform((n) => n.toFixed(2)), '12.000', '12000.00', comma],
+    [z.coerce.number().transform((n) => n + 273), '', /is empty/],
+    [z.coerce.number().transform(BigInt), '12345678901234567891', /bigint/],
+    [text.transform(Number), '12,50', /would become NaN/],
+    [text.transform(Number), '12,50', 12.5, comma],
+    [text.transform(Number.parseFloat), '1,234.50', 1_234.5, { decimal: '.' }],
+    [text.transform(day), '31.01.2027', /Invalid Date/],
+    [text.transform(day), '05.05.2027', /2027-01-31/],
+    [
+      text.transform((cell) => day(cell.split('.').reverse().join('-'))),
+      '05.05.2027',
+      day('2027-05-05'),
+    ],
+    [z.number().catch(0), '12', 12],
+    [z.preprocess((cell) => String(cell).toUpperCase(), text), '', ''],
+    [text.toLowerCase().nullable(), 'NULL', 'null', {}, /give --null/],
+    [
+      z.array(
+        z
+          .number()
+          .nullable()
+          .transform((n) => n ?? 0),
+      ),
+      `[${Array(2_000).fill('null')}]`,
+      Array(2_000).fill(0),
+      jsonl,
+    ],
+    [z.coerce.number().nullable(), '""', null, jsonl],
     [z.number().transform(cents), '12.5', 1_250],
     [z.coerce.number().transform(cents), 'yes', /'yes'/],
     [z.coerce.date().transform((date) => date.toISOString()), 'Dec-28', /'Dec-28'/],
@@ -163,6 +199,22 @@ t.test('NULL becomes null or a missing field, and empty text stays', async (t) =
     [z.coerce.boolean().optional(), 'NULL', undefined],
   ])
     await assertCell(t, field, rest)
+})
+
+t.test('a rule of the whole row is no way around this', async (t) => {
+  const fields = z.object({
+    id: z.string(),
+    on: z.coerce.boolean(),
+    at: z.coerce.date(),
+    x: z.string().nullable(),
+  })
+  const row = fields.refine(({ x }) => x !== null).transform(({ id, ...flags }) => ({ flags }))
+  const table = tableOf(t, { row })
+  t.match(await table.import('id,on,at,x\na,false,Dec-28,'), {
+    error: /column "at": 'Dec-28' is no known/,
+  })
+  const { entries } = await table.import('id,on,at,x\na,false,2027-01-31,')
+  t.strictSame(entries, [['a', { flags: { on: false, at: day('2027-01-31'), x: '' } }]])
 })
 
 t.test('a key follows the same rule', async (t) => {

@@ -160,17 +160,18 @@ t.test('an edit of an exported file changes only its cell', async (t) => {
 })
 
 t.test('no separator begins a formula, and the escape is undone', async (t) => {
-  const text = fc.string({ unit: fc.constantFrom(...'a ;|\t\r\n\0"\'=-@') })
+  const text = fc.string({ unit: fc.constantFrom(...'a ;|\t\r\n\0"\'\u2060=-@') })
   const isSafe = (given) => {
     const cells = escapeFormula(given)
       .replaceAll('\0', '')
       .split(/[;|\t\r\n]/)
     return (
-      unescapeFormula(escapeFormula(given), true) === given &&
+      unescapeFormula(escapeFormula(given)) === given &&
       !cells.some((each, at) => (at === 0 ? /^ *[-=@]/ : /^[ "]*[-=@]/).test(each))
     )
   }
   t.doesNotThrow(() => fc.assert(fc.property(text, isSafe), { numRuns: 5_000 }))
+  t.equal(unescapeFormula("IN ('a'; '-b')"), "IN ('a'; '-b')")
   const table = tableOf(t, {})
   table.put([['k', { amount: '-12.50', sum: '-1+2' }]])
   t.equal(await table.export(true), "\ufeffkey,amount,sum\nk,-12.50,'-1+2\n")
@@ -179,13 +180,16 @@ t.test('no separator begins a formula, and the escape is undone', async (t) => {
 t.test('a file beyond the limits is refused', async (t) => {
   const names = (count) => Array.from({ length: count }, (_, at) => `c${at}`).join()
   let runs = 0
-  const schema = z.record(z.string(), z.coerce.boolean()).refine(() => ++runs)
+  const schema = z
+    .object({ id: z.string() })
+    .catchall(z.coerce.boolean())
+    .refine(() => ++runs)
   const table = tableOf(t, { row: schema })
   t.match(await table.import(`id,${names(16_384)}\n`), { error: /^line 1: .*16,384 columns/ })
   t.match(await table.import(`id,x\na${','.repeat(1e6)}\n`), { error: /^line 2: .*16,384 columns/ })
-  const wide = `id,${names(16_000)}\n1${',word'.repeat(16_000)}\n`
-  t.match(await table.import(wide), { error: /'word' would become true/ })
-  t.ok(runs < 40, `the schema has run ${runs} times`)
+  const wide = `id,${names(16_000)}\n1${',nein'.repeat(16_000)}\n`
+  t.equal((await table.import(wide)).entries[0][1].c15999, false)
+  t.ok(runs < 80, `the schema has run ${runs} times`)
   const guard = { read: () => 'interrupted' }
   t.match(await table.import(wide, { guard }), { error: /^line 2: .*hangAfterMs/ })
   t.match(await table.import(`[${'1,'.repeat(5e6)}1]`, { format: 'jsonl' }), { error: /array/ })

@@ -69,9 +69,8 @@ for (const [format, nextFormat] of [
       await t.rejects(sender.write(batchOf([7, 8])), {
         ...codeOf('IMPORT'),
         line: 7,
-        message: /to 8 may/,
       })
-      t.strictSame([posted.length, sender.written, sender.isUncertain], [2, 1, true])
+      t.strictSame([posted.length, sender.written, sender.uncertainLine], [2, 1, 8])
     },
   )
 }

@@ -46,8 +46,13 @@ export async function importCommand(args: readonly string[]): Promise<void> {
   const { table, path, clients, isDryRun, isJson } = options
   let file: TextFile | undefined
   let importer: Importer | undefined
-  const outcome = () =>
-    `; ${importer?.isUncertain ? 'at least ' : ''}${counted(importer?.written ?? 0, 'row')} written`
+  const outcome = () => {
+    const written = `${counted(importer?.written ?? 0, 'row')} written`
+    const line = importer?.uncertainLine
+    return line === undefined
+      ? `; ${written}`
+      : `; at least ${written}, and none after line ${line}`
+  }
   beforeInterrupt(() => printError(`interrupted${outcome()}`))
   try {
     file = await TextFile.open(path)

@@ -15,6 +15,8 @@ import { LineError } from './text-file.js'
 /** How long the pair may have no primary. */
 const patienceMs = 60_000
 const retryMs = 200
+/** Of a write in format 1, any part of which may be written when it fails. */
+const formerRecords = 1_000
 const noRecords: FileBatch = { records: [], lines: [], keys: [] }
 
 export interface ImportTransport {
@@ -28,8 +30,8 @@ export interface ImportTransport {
 export class BatchSender {
   /** The rows that are known to be written. */
   written = 0
-  /** A batch has had no answer, so some of its rows may be written too. */
-  isUncertain = false
+  /** The last line of a batch that has had no answer, so that some of its rows may be written too. */
+  uncertainLine: number | undefined
   /** Undefined in format 1, where a member counts nothing. */
   counts: ImportCounts | undefined
   readonly #transport: ImportTransport
@@ -54,20 +56,32 @@ export class BatchSender {
 
   /** One at a time, in the order of the file. */
   async write(batch: FileBatch): Promise<WriteAnswer> {
-    const [line] = batch.lines
-    if (line === undefined) return { count: 0 }
+    const { records, lines } = batch
+    const size = this.#format > 1 ? records.length : formerRecords
+    let count = 0
+    while (count < records.length) {
+      const [from, to] = [count, count + size]
+      const part = { ...batch, records: records.slice(from, to), lines: lines.slice(from, to) }
+      const { failure, count: more } = await this.#write(part)
+      count += more
+      if (failure) return { count, failure }
+    }
+    return { count }
+  }
+
+  async #write(batch: FileBatch): Promise<WriteAnswer> {
+    const [line = 0] = batch.lines
     if (this.#format > 1)
       this.#id ??= Object(await this.#send(noRecords, { isDryRun: false, step: 'open' })).id
     const place = this.#id === undefined ? {} : { id: this.#id, first: this.written }
-    this.isUncertain = true
+    this.uncertainLine = batch.lines.at(-1)
     const answer: WriteAnswer = Object(
       await this.#send(batch, { isDryRun: false, ...place }).catch((error: unknown) => {
         if (!(error instanceof PairError)) throw error
-        const text = `${error.message}; the lines from here to ${batch.lines.at(-1)} may be written, and no later one is`
-        throw new LineError(line, text, error.code)
+        throw new LineError(line, error.message, error.code)
       }),
     )
-    this.isUncertain = false
+    this.uncertainLine = undefined
     this.written += answer.count
     this.counts = answer.counts ?? this.counts
     return answer
@@ -75,7 +89,7 @@ export class BatchSender {
 
   /** Never rejects, because the pair also forgets an import by itself. */
   async close(): Promise<void> {
-    if (this.#id === undefined || this.isUncertain) return
+    if (this.#id === undefined || this.uncertainLine !== undefined) return
     const batch = this.#batchOf(noRecords, { isDryRun: false, step: 'close', id: this.#id })
     await this.#transport.post(batch).catch(() => {})
   }

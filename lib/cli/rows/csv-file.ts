@@ -19,7 +19,6 @@ const maxDelimiters = 524_288
 interface Layout extends Header {
   readonly dialect: Dialect
   readonly nullMark: string | undefined
-  readonly isExported: boolean
 }
 
 export async function* readCsv(file: TextFile, options: ReadOptions): AsyncGenerator<FileBatch> {
@@ -46,10 +45,10 @@ async function layoutOf(file: TextFile, options: ReadOptions): Promise<Layout> {
   const given = format === 'tsv' || format === 'postgres' ? format : undefined
   for await (const text of file.read(options.maxLength)) {
     const header = findHeader(text, { keys, warn, delimiters: given ? ['\t'] : delimiters })
-    const { delimiter, names } = header
+    const { delimiter } = header
     const dialect = given ?? (delimiter === '\t' ? await findDialect(file, header, options) : 'csv')
     const nullMark = options.nullMark ?? (dialect === 'postgres' ? postgresNull : undefined)
-    return { ...header, dialect, nullMark, isExported: /^_*key$/.test(names[0] ?? '') }
+    return { ...header, dialect, nullMark }
   }
   throw new PairError('ERR_HOTPAIR_IMPORT', 'the file is empty')
 }
@@ -133,8 +132,7 @@ function cellAt(cells: readonly string[], at: number, { isSpaced }: Header): str
 
 function textAt(cells: readonly string[], at: number, layout: Layout): string {
   const cell = cellAt(cells, at, layout)
-  if (layout.dialect === 'csv')
-    return cell.includes("'") ? unescapeFormula(cell, layout.isExported) : cell
+  if (layout.dialect === 'csv') return cell.includes("'") ? unescapeFormula(cell) : cell
   return layout.dialect === 'postgres' ? unescapePostgres(cell) : cell
 }
 

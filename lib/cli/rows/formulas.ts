@@ -6,17 +6,18 @@ const operator = /[-=+@\uff0b\uff0d\uff1d\uff20]/
 /** A spreadsheet that splits at one of these ignores the quotes of a comma-separated cell. */
 const separator = /[;|\t\r\n]/
 /** From a separator to where the cell that it would begin has its first character. */
-const gap = /[;|\t\r\n][;|\s\p{Cc}"']*/gu
+const gap = /[;|\t\r\n][;|\s\p{Cc}"'\u2060]*/gu
+/** The word joiner is invisible, and tells this apostrophe from one in the text. */
+const innerEscape = "'\u2060"
 
 export function escapeFormula(text: string): string {
-  const inner = replaceGaps(text, (each) => `${each}'`)
+  const inner = replaceGaps(text, (each) => each + innerEscape)
   return formula.test(inner) ? `'${inner}` : inner
 }
 
-/** Only an export escapes within a cell. */
-export function unescapeFormula(cell: string, isExported = false): string {
+export function unescapeFormula(cell: string): string {
   const inner = cell.startsWith("'") && formula.test(cell) ? cell.slice(1) : cell
-  return isExported ? replaceGaps(inner, (each) => each.replace(/'$/, '')) : inner
+  return replaceGaps(inner, (each) => (each.endsWith(innerEscape) ? each.slice(0, -2) : each))
 }
 
 function replaceGaps(text: string, replace: (gap: string) => string): string {

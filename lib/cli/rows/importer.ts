@@ -45,8 +45,9 @@ export class Importer {
     return this.#sender.written
   }
 
-  get isUncertain(): boolean {
-    return this.#sender.isUncertain
+  /** See `BatchSender`. */
+  get uncertainLine(): number | undefined {
+    return this.#sender.uncertainLine
   }
 
   async check(): Promise<Report> {

@@ -9,7 +9,8 @@ import type { TableRows } from '../../tables/table-rows.js'
 import { type CsvRecord, valueColumnOf } from './cells.js'
 import type { Doubts, Source } from './doubts.js'
 import { FieldNames } from './field-names.js'
-import { Fitting, type FittingRules } from './fitting.js'
+import { Fitting, type FittingRules, nameOfPath } from './fitting.js'
+import type { Traits } from './probes.js'
 import { describeUnfit } from './refusals.js'
 
 export interface RowInput extends Pick<FittingRules, 'length' | 'kept' | 'literal'> {
@@ -21,6 +22,9 @@ export interface RowInput extends Pick<FittingRules, 'length' | 'kept' | 'litera
   optionsFor?(cell: string, field: string): readonly unknown[]
 }
 
+/** The frames that write one batch share them. */
+const knownTraits = new WeakMap<ImportBatch, Record<'row' | 'key', Map<string, Traits>>>()
+
 export class Conversions {
   /** Undefined without a `row` schema. */
   readonly names: FieldNames | undefined
@@ -28,12 +32,15 @@ export class Conversions {
   readonly doubts: Doubts | undefined
   readonly #rows: TableRows
   readonly #batch: ImportBatch
+  readonly #traits: Record<'row' | 'key', Map<string, Traits>>
 
   constructor(rows: TableRows, batch: ImportBatch, doubts: Doubts | undefined) {
     this.names = rows.declared.row && new FieldNames(rows.declared.row)
     this.doubts = doubts
     this.#rows = rows
     this.#batch = batch
+    this.#traits = knownTraits.get(batch) ?? { row: new Map(), key: new Map() }
+    knownTraits.set(batch, this.#traits)
   }
 
   /** Throws `ERR_HOTPAIR_ROW_INVALID`. */
@@ -41,7 +48,13 @@ export class Conversions {
     const { input, length, kept, literal, optionsFor } = given
     const mark = this.#batch.decimal
     const run = given.check ?? ((each: unknown) => check(schema, each))
-    const fitting = new Fitting(run, input, { mark, length, kept, literal })
+    const fitting = new Fitting(run, input, {
+      mark,
+      length,
+      kept,
+      literal,
+      traits: this.#traits.row,
+    })
     if (optionsFor && isRecord(input)) {
       for (const field in input) {
         const cell = input[field]
@@ -67,7 +80,11 @@ export class Conversions {
   /** Throws `ERR_HOTPAIR_TABLE_KEY`. */
   key(schema: StandardSchema, input: unknown): unknown {
     const { decimal: mark } = this.#batch
-    const rules = { mark, length: typeof input === 'string' ? input.length : 0 }
+    const rules = {
+      mark,
+      traits: this.#traits.key,
+      length: typeof input === 'string' ? input.length : 0,
+    }
     const fitting = new Fitting((each) => check(schema, each), input, rules)
     const unfit = fitting.run()
     if (unfit) {
@@ -87,10 +104,9 @@ export class Conversions {
     const valueColumn = key === undefined ? undefined : valueColumnOf(cells)
     for (const name in cells) {
       const [cell, source] = [cells[name], () => this.sourceOf([name], literal.has(name))]
-      const stays = { given: cell, offered: cell, output: cell, mark: undefined }
       if (kept?.has(name)) continue
       if (name === valueColumn) this.doubts?.onValueColumn(cell, source())
-      this.doubts?.onConversion({ ...stays, probe: (value) => value }, source)
+      if (typeof cell === 'string') this.doubts?.onText(cell, source)
     }
   }
 
@@ -112,10 +128,8 @@ export class Conversions {
     if (doubts) fitting.visit((each, path) => doubts.onConversion(each, () => sourceOf(path)))
   }
 
-  /** The items of a list share one, so that they cause one warning. */
   #labelOf(path: readonly string[]): string {
-    const steps = path.map((step, at) => (at > 0 && /^\d+$/.test(step) ? '*' : step))
     const kind = this.#batch.columns ? 'column' : 'field'
-    return path.length === 0 ? '' : `${kind} ${JSON.stringify(steps.join('.').slice(0, 200))}`
+    return path.length === 0 ? '' : `${kind} ${JSON.stringify(nameOfPath(path).slice(0, 200))}`
   }
 }

@@ -6,7 +6,7 @@ const months =
 const zoneHours: Readonly<Record<string, number>> = { e: -5, c: -6, m: -7, p: -8 }
 
 const timePattern =
-  /(?:(?<=\d)T|,?\s+)(?<hour>\d\d?):(?<minute>[0-5]\d)(?::(?<second>[0-5]\d)(?:[.,](?<fraction>\d+))?)?(?:\s*(?<half>[ap])m)?(?:\s*(?<zone>z|utc?|gmt|[ecmp][sd]t))?(?:\s*(?<sign>[-+])(?<hours>\d\d?)(?::?(?<minutes>[0-5]\d)(?::(?<seconds>\d\d))?)?)?(?:\s*\([^)]*\))?(?=\s|$)/i
+  /(?:(?<=\d)T|,?\s+)(?<hour>\d\d?):(?<minute>[0-5]\d)(?::(?<second>[0-5]\d)(?:[.,](?<fraction>\d+))?)?(?:\s*(?<half>[ap])m)?(?:\s*(?<zone>z|utc?|gmt|[ecmp][sd]t))?(?:\s*(?<sign>[-+])(?<hours>\d\d?)(?::?(?<minutes>[0-5]\d)(?::(?<seconds>\d\d))?)?)?(?:\s*\([^)]*\)|(?<=[-+]\d{4}) [a-z]{3,5}$)?(?=\s|$)/i
 const weekday = /^(sun|mon|tue|wed|thu|fri|sat)[a-z]*[.,]*\s+/i
 const isoDay = /^(\d{4}|[-+]\d{6})-\d\d(-\d\d)?$/
 const dayPatterns = [
@@ -18,7 +18,8 @@ const dayPatterns = [
 ]
 
 export interface SpelledDate {
-  readonly date: Date
+  /** Since 1970. */
+  readonly ms: number
   /** What the text leaves open. */
   readonly doubt: string | undefined
 }
@@ -29,18 +30,21 @@ type Parts = Readonly<Record<string, string | undefined>>
 export function dateOf(text: string): SpelledDate | undefined {
   if (text.length > maxLength) return undefined
   const match = timePattern.exec(text)
-  const dayText = (match ? text.replace(match[0], '') : text).replace(weekday, '')
+  const dayText = (match ? text.replace(match[0], '') : text)
+    .replace(weekday, '')
+    .replace(/(?<=^\d{4}-\d\d-\d\d)Z$/, '')
   const parts = dayPartsOf(dayText)
-  const [day, ms] = [parts && dayOf(parts), match ? timeOfDay(match.groups ?? {}) : 0]
-  if (day === undefined || ms === undefined) return undefined
+  const [day, time] = [parts && dayOf(parts), match ? timeOfDay(match.groups ?? {}) : 0]
+  if (day === undefined || time === undefined) return undefined
   const offsetMs = match ? offsetOf(match.groups ?? {}) : isoDay.test(dayText) ? 0 : undefined
-  const date = offsetMs === undefined ? localDate(day, ms) : new Date(day.getTime() + ms - offsetMs)
-  if (Number.isNaN(date.getTime())) return undefined
+  const ms = offsetMs === undefined ? localTime(day, time) : day + time - offsetMs
+  const localOffset = new Date(ms).getTimezoneOffset()
+  if (Number.isNaN(localOffset)) return undefined
   if (parts?.['year']?.length === 2)
-    return { date, doubt: 'has a year of two digits; write it as 2027-01-31' }
-  const lacksZone = offsetMs === undefined && (match !== null || date.getTimezoneOffset() !== 0)
+    return { ms, doubt: 'has a year of two digits; write it as 2027-01-31' }
+  const lacksZone = offsetMs === undefined && (match !== null || localOffset !== 0)
   const doubt = "has no time zone, and is read in the primary's; write it as 2027-01-31T12:00Z"
-  return { date, doubt: lacksZone ? doubt : undefined }
+  return { ms, doubt: lacksZone ? doubt : undefined }
 }
 
 function dayPartsOf(text: string): Parts | undefined {
@@ -52,13 +56,15 @@ function dayPartsOf(text: string): Parts | undefined {
 }
 
 /** Its start in UTC. Undefined if the calendar lacks it. */
-function dayOf({ year = '', month = '', day = '1' }: Parts): Date | undefined {
+function dayOf({ year = '', month = '', day = '1' }: Parts): number | undefined {
   const isNamed = (name: string) => month.length >= 3 && name.startsWith(month.toLowerCase())
   const index = /\d/.test(month) ? Number(month) - 1 : months.findIndex(isNamed)
   const century = year.length > 2 ? 0 : Number(year) < 50 ? 2_000 : 1_900
   const date = new Date(0)
   date.setUTCFullYear(century + Number(year), index, Number(day))
-  return date.getUTCMonth() === index && date.getUTCDate() === Number(day) ? date : undefined
+  return date.getUTCMonth() === index && date.getUTCDate() === Number(day)
+    ? date.getTime()
+    : undefined
 }
 
 function timeOfDay({ hour, minute, second = '0', fraction = '', half }: Parts): number | undefined {
@@ -79,9 +85,8 @@ function offsetOf({ zone, sign, hours, minutes = '0', seconds = '0' }: Parts): n
   return 3_600_000 * ((zoneHours[region] ?? 0) + (season === 'd' ? 1 : 0))
 }
 
-function localDate(day: Date, ms: number): Date {
-  const date = new Date(2_000, 0, 1, 12)
+function localTime(dayMs: number, timeMs: number): number {
+  const [day, date] = [new Date(dayMs), new Date(2_000, 0, 1, 12)]
   date.setFullYear(day.getUTCFullYear(), day.getUTCMonth(), day.getUTCDate())
-  date.setHours(0, 0, 0, ms)
-  return date
+  return date.setHours(0, 0, 0, timeMs)
 }

@@ -4,8 +4,8 @@ import { types } from 'node:util'
 import type { Doubt } from '../../api/rows.js'
 import { describeKey } from '../../tables/checks.js'
 import { isEqual, typeOf } from '../../tables/places.js'
-import { type Conversion, coercesToBoolean, isCoerced } from './misreadings.js'
-import { doubtOf, isNullWord, meaningsOf, spells } from './spellings.js'
+import type { Conversion } from './misreadings.js'
+import { doubtOf, isNullWord, mayBeTrue, meaningsOf, spells } from './spellings.js'
 
 const maxDoubts = 20
 /** Below this, a number is more likely seconds or days than milliseconds. */
@@ -35,35 +35,50 @@ export class Doubts {
   readonly #asked = new Set<string>()
 
   onConversion(conversion: Conversion, source: () => Source): void {
-    const { given, output, mark } = conversion
-    const ask = (kind: string, find: (source: Source) => string | false | undefined) =>
-      this.#ask(kind, given, source(), find)
-    if (typeof given === 'string' && given.trim() === '')
-      return ask(`empty ${source().isLiteral}`, (from) => from.isCell && ofEmpty(conversion, from))
-    if (conversion.offered === undefined) {
-      if (output === false) ask('null', () => coercesToBoolean(conversion) && 'becomes false')
-    } else if (typeof given !== 'string') {
-      if (isOddCoercion(given, output)) ask('type', () => `becomes ${describeKey(output)}`)
-    } else if (output === given) this.onText(given, source, conversion.probe)
-    else if (output !== undefined && output !== null) {
-      const doubt = typeof output === 'string' ? undefined : doubtOf(given, output, mark)
-      if (doubt) ask(doubt, () => doubt)
-      if (!spells(given, output, mark) && !isEqual(output, conversion.offered))
-        ask('changed', ({ isExported }) => isExported && ofChanged(output))
-    }
+    const { given, offered, output, traits } = conversion
+    if (typeof given === 'string' && (output === given || given.trim() === ''))
+      return this.onText(given, source, conversion)
+    const add = (kind: string, doubt: string | false | undefined) =>
+      doubt ? this.#ask(kind, given, source(), () => doubt) : undefined
+    if (offered === undefined)
+      return add('null', output === false && traits().coercion === 'boolean' && 'becomes false')
+    if (typeof given !== 'string') return add('type', ofJsonValue(conversion))
+    if (output === null) return
+    if (typeof output === 'string' && offered === given) this.#onNullWord(given, source)
+    const isSpelled = spells(given, output, conversion.mark)
+    const doubt = isSpelled
+      ? doubtOf(given, output, conversion.mark)
+      : ofOtherResult(conversion, given)
+    add(`${doubt}`, doubt)
+    if (!isSpelled && output !== undefined && !isEqual(output, offered))
+      this.#ask('changed', given, source(), ({ isExported }) => isExported && ofChanged(output))
   }
 
-  /** `text` is stored as it is. By default, any other value could be stored there too. */
-  onText(text: string, source: () => Source, probe: Conversion['probe'] = (value) => value): void {
-    if (isNullWord(text) && !source().isLiteral) {
-      const doubt = `is stored as text; if it stands for NULL, give --null '${text}'`
-      this.#ask(text, text, source(), ({ isCell }) => isCell && doubt)
+  /** `text` is empty, or is stored as it is. By default, any other value could be stored there too. */
+  onText(
+    text: string,
+    source: () => Source,
+    conversion?: Pick<Conversion, 'output' | 'probe'>,
+  ): void {
+    const { output = conversion ? undefined : text, probe = (value: unknown) => value } =
+      conversion ?? {}
+    if (text.trim() === '') {
+      const find = (from: Source) =>
+        from.isCell && (text === '' || output !== text) && ofEmpty({ output, probe }, from)
+      return this.#ask(`empty ${source().isLiteral}`, text, source(), find)
     }
+    this.#onNullWord(text, source)
     if (!mayBeTyped.test(text) || !source().isExported) return
     const value = typedValueOf(text)
     if (value === undefined) return
     const doubt = `is stored as text, although CSV writes ${describeKey(value)} like that too; ${useJson}`
     this.#ask(typeOf(value), text, source(), () => isEqual(probe(value), value) && doubt)
+  }
+
+  #onNullWord(text: string, source: () => Source): void {
+    if (!isNullWord(text) || source().isLiteral) return
+    const doubt = `is stored as text; if it stands for NULL, give --null '${text}'`
+    this.#ask(text, text, source(), ({ isCell }) => isCell && doubt)
   }
 
   onValueColumn(cell: unknown, source: Source): void {
@@ -86,7 +101,7 @@ export class Doubts {
 }
 
 function ofEmpty(
-  { output, probe }: Conversion,
+  { output, probe }: Pick<Conversion, 'output' | 'probe'>,
   { isLiteral, isExported, quotesText }: Source,
 ): string | false {
   const couldBe = (value: null | '') => output !== value && probe(value) === value
@@ -108,12 +123,28 @@ function ofChanged(output: unknown): string {
   return `becomes ${describeKey(output)}, although an exported value has been through the schema already; ${useJson}`
 }
 
-/** For a value of JSON. */
-function isOddCoercion(given: unknown, output: unknown): boolean {
-  if (typeof given !== 'number' && typeof given !== 'boolean') return false
-  if (output === given || !isCoerced(given, output)) return false
-  if (types.isDate(output)) return Math.abs(Number(given)) < minMs
-  return typeof output === 'boolean' && given !== 0 && given !== 1
+/** For text that is no spelling of its output, as after a transform. */
+function ofOtherResult({ output, mark, traits }: Conversion, text: string): string | undefined {
+  const { coercion, fallback } = traits()
+  if (coercion === 'boolean' || output === true) {
+    const takesAny =
+      coercion === 'boolean' ? mayBeTrue(text) : fallback === true || coercion === 'unknown'
+    return takesAny ? 'counts as true, as any text would; write true or false' : undefined
+  }
+  if (coercion === 'date') return doubtOf(text, new Date(text), mark)
+  const isNumeric =
+    coercion === 'number' || typeof output === 'number' || typeof output === 'bigint'
+  return isNumeric ? doubtOf(text, output, mark) : undefined
+}
+
+function ofJsonValue({ given, output, traits }: Conversion): string | false {
+  if (typeof given !== 'number' || output === given || output === undefined) return false
+  const { coercion } = traits()
+  const isOdd =
+    coercion === 'date'
+      ? Math.abs(given) < minMs
+      : coercion === 'boolean' && given !== 0 && given !== 1
+  return isOdd && `becomes ${describeKey(output)}`
 }
 
 function typedValueOf(text: string): unknown {

@@ -6,12 +6,14 @@
 import { types } from 'node:util'
 import type { DecimalMark } from '../../api/rows.js'
 import { type Checked, fieldOf, type Issue, isContainer } from '../../tables/checks.js'
+import { isEqual } from '../../tables/places.js'
 import { attempt } from '../../util/attempt.js'
-import { type Conversion, misreadingOf, refused, untried } from './misreadings.js'
+import { type Conversion, misreadingOf } from './misreadings.js'
+import { type Probe, refused, type Traits, traitsOf, untried } from './probes.js'
 import { isNullWord, meaningsOf } from './spellings.js'
 
 /** Each further run of the schema costs as much as the record is long. */
-const maxCharacters = 4_000_000
+const maxCharacters = 2_000_000
 const minRuns = 12
 const maxRuns = 1_000
 
@@ -20,6 +22,8 @@ type Path = readonly string[]
 
 export interface FittingRules {
   readonly mark: DecimalMark | undefined
+  /** What is known of the schema, by `nameOfPath`. */
+  readonly traits: Map<string, Traits>
   /** Of the record. */
   readonly length: number
   /** The top-level fields that hold stored values, which are not from the file. */
@@ -84,6 +88,8 @@ export class Fitting {
         this.#noteMisreadings(unfit)
       } else {
         const final = this.#noteRefusals(checked.issues, unfit)
+        // A rule of the whole row may forbid null.
+        if (unfit.size === 0) for (const slot of this.#mayBeText()) unfit.add(slot)
         if (unfit.size === 0)
           return final ?? { path: [], misreadings: [], refusals: [checked.problem] }
       }
@@ -103,13 +109,29 @@ export class Fitting {
       if (onlyChanged && !slot && output === offered) return
       const path = outer ? [...outer, name] : []
       const probe = (value: unknown) => this.#probe({ holder, name, path }, value)
+      const gives = (value: unknown) =>
+        isEqual(probe(value), output === undefined ? this.output : output)
+      const traits = () => this.#traitsAt(path, probe)
       const given = slot ? slot.given : offered
-      visitor({ given, offered, output, mark: this.#rules.mark, probe }, path)
+      visitor({ given, offered, output, mark: this.#rules.mark, probe, gives, traits }, path)
     })
   }
 
   get #maxRuns(): number {
-    return Math.min(maxRuns, minRuns + maxCharacters / (1 + this.#rules.length) / 8)
+    return Math.min(maxRuns, minRuns + maxCharacters / (1 + this.#rules.length))
+  }
+
+  #traitsAt(path: Path, probe: Probe): Traits {
+    const name = nameOfPath(path)
+    const traits = this.#rules.traits.get(name) ?? traitsOf(probe)
+    if (traits.coercion !== 'unknown') this.#rules.traits.set(name, traits)
+    return traits
+  }
+
+  /** The empty cells that are offered as null. */
+  #mayBeText(): Slot[] {
+    const slots = [...(this.#slots?.get(Object(this.input))?.values() ?? [])]
+    return slots.filter(({ options, at }) => options[at] === null && options[at + 1] === '')
   }
 
   #walk(
@@ -183,7 +205,7 @@ export class Fitting {
     const mayBeMissing = depth > 0 && !Array.isArray(holder)
     const isLiteral = depth === 1 && this.#rules.literal?.has(name) === true
     const nulls = mayBeMissing ? [null, undefined] : [null]
-    const isNull = typeof given === 'string' && isNullWord(given) && !isLiteral
+    const isNull = given === '' || (typeof given === 'string' && isNullWord(given) && !isLiteral)
     const options =
       given === null ? nulls : [given, ...(isNull ? nulls : othersFor(given, this.#rules.mark))]
     return this.#addSlot(holder, name, path.slice(0, depth), options)
@@ -202,12 +224,18 @@ export class Fitting {
     const [before, isPresent] = [holder[name], Object.hasOwn(holder, name)]
     holder[name] = value
     const checked = attempt(() => this.#check(this.input))
-    const output =
-      checked && checked.problem === undefined ? path.reduce(fieldOf, checked.value) : refused
+    const row = checked && checked.problem === undefined ? checked.value : refused
+    const output = path.reduce(fieldOf, row)
     if (isPresent) holder[name] = before
     else Reflect.deleteProperty(holder, name)
-    return output
+    return output === undefined ? row : output
   }
+}
+
+/** The items of a list have the same. */
+export function nameOfPath(path: Path): string {
+  if (path.length === 1) return path[0] ?? ''
+  return path.map((step, at) => (at > 0 && /^\d+$/.test(step) ? '*' : step)).join('.')
 }
 
 function put({ holder, name, options, at }: Slot): void {

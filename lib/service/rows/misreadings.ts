@@ -1,114 +1,130 @@
 /**
  * Judges what a schema has made of one value of a file. JavaScript's coercions accept nearly anything, so
  * their result counts only if the value is a known spelling of it. The application's own conversions
- * are trusted. A schema does not say which it uses, so it is *probed* with other values.
+ * are trusted, unless they give what a coercion would.
  */
 
 import { types } from 'node:util'
 import type { DecimalMark } from '../../api/rows.js'
 import { describeKey, isContainer } from '../../tables/checks.js'
-import { isEqual, typeOf } from '../../tables/places.js'
-import { attempt } from '../../util/attempt.js'
-import { spells } from './spellings.js'
-
-/** A probe's result if the schema refuses its value. */
-export const refused: unique symbol = Symbol('refused')
-/** A probe's result once a record has had too many. */
-export const untried: unique symbol = Symbol('untried')
+import { isEqual } from '../../tables/places.js'
+import type { Probe, Traits } from './probes.js'
+import { isNullWord, mayBeTrue, meaningsOf, spells } from './spellings.js'
 
 export interface Conversion {
   /** As it is in the file. */
   readonly given: unknown
   /** What the schema has got in its place. Undefined for a missing field. */
   readonly offered: unknown
+  /** Undefined if the schema has removed or moved the field. */
   readonly output: unknown
   readonly mark: DecimalMark | undefined
-  /** The output for another value in this place. */
-  probe(value: unknown): unknown
+  readonly probe: Probe
+  /** Whether `value` in its place has the same result. */
+  gives(value: unknown): boolean
+  traits(): Traits
 }
 
-const anyText = 'no known word'
-const decimalComma = /^\s*[-+]?[\d.]+,\d+\s*$/
+const dayAndMonth = /^(\s*)\d\d?([-./])\d\d?(?=\2)/
+const dayMs = 86_400_000
 
 /** Undefined if the output may be stored. */
 export function misreadingOf(conversion: Conversion): string | undefined {
-  return isRight(conversion) ? undefined : `would become ${describeKey(conversion.output)}`
-}
-
-/** Whether the schema makes true of any text, and so false of a missing value. */
-export function coercesToBoolean({ probe }: Pick<Conversion, 'probe'>): boolean {
-  const output = probe(anyText)
-  return output === true || output === untried
-}
-
-/** Whether `output` is what one of JavaScript's coercions makes of `value`. */
-export function isCoerced(value: unknown, output: unknown): boolean {
-  const coerce = coercions[typeOf(output)]
-  return (
-    coerce !== undefined &&
-    isEqual(
-      attempt(() => coerce(value)),
-      output,
-    )
-  )
-}
-
-const coercions: Readonly<Record<string, (value: unknown) => unknown>> = {
-  string: String,
-  number: Number,
-  boolean: Boolean,
-  bigint: (value) => Reflect.apply(BigInt, undefined, [value]),
-  '[object Date]': (value) => Reflect.construct(Date, [value]),
+  if (isRight(conversion)) return undefined
+  const { output, traits } = conversion
+  return output === undefined
+    ? `is no known spelling of a ${traits().coercion}`
+    : `would become ${describeKey(output)}`
 }
 
 function isRight(conversion: Conversion): boolean {
-  const { given, offered, output, mark, probe } = conversion
-  if (output === undefined || (output === offered && offered === given)) return true
-  if (offered === undefined) {
-    if (output === false && coercesToBoolean(conversion)) return probe(null) !== null
-    return output !== 'undefined'
-  }
+  const { given, offered, output, traits } = conversion
+  if (Object.is(output, given)) return true
+  if (offered === undefined) return output === undefined || isRightForMissing(conversion)
+  if (offered === null) return output === null || isRightForNull(conversion)
   if (typeof offered === 'string') return isRightForText(conversion, offered)
-  if (isContainer(offered)) return !isCoerced(offered, output)
-  if (offered === null) return output === null || !coercesNull(conversion)
-  if (offered === given || typeOf(output) === typeOf(offered)) return true
-  if (typeof given === 'string' && spells(given, output, mark)) return true
-  return probe(boxed(offered)) === refused
+  if (!isContainer(offered)) return offered === given || isRightForMeaning(conversion)
+  const isSimple = output !== undefined && (typeof output !== 'object' || types.isDate(output))
+  if (!isSimple || (Array.isArray(offered) && typeof output === 'string')) return true
+  return traits().coercion === 'none'
+}
+
+/** It may have a default. */
+function isRightForMissing({ output, probe, gives, traits }: Conversion): boolean {
+  if (typeof output === 'string')
+    return output !== 'undefined' && !(traits().coercion === 'string' && gives('undefined'))
+  return output !== false || traits().coercion !== 'boolean' || probe(null) !== null
+}
+
+function isRightForNull({ output, gives, traits }: Conversion): boolean {
+  const { coercion } = traits()
+  if (coercion === 'none') return true
+  if (coercion === 'unknown') return output !== 'null' && Number(output) !== 0
+  return !gives(coercion === 'string' ? 'null' : 0)
+}
+
+/** The schema has got a value that the cell stands for, and must not coerce that to another type. */
+function isRightForMeaning({ given, offered, output, mark, traits }: Conversion): boolean {
+  const isSpelled = spells(String(given), output, typeof given === 'string' ? mark : '.')
+  if (isSpelled && typeof offered !== 'number') return true
+  const { coercion } = traits()
+  if (isSpelled) return coercion !== 'date'
+  return coercion === 'none' || coercion === (types.isDate(offered) ? 'date' : typeof offered)
 }
 
 function isRightForText(conversion: Conversion, text: string): boolean {
-  const { given, output } = conversion
-  if (text.trim() === '') return output !== 0 && output !== 0n
+  const { given, output, mark, gives, traits, probe } = conversion
+  if (text.trim() === '')
+    return output !== 0 && output !== 0n && !(traits().coercion === 'number' && gives(0))
   // The schema has got the usual spelling of what the cell means.
   if (text !== given)
     return typeof output !== 'string' && isRight({ ...conversion, given: text, mark: '.' })
-  const marks = conversion.mark ? [conversion.mark] : ([undefined, '.', ','] as const)
-  const isSpelled = (value: unknown) => marks.some((mark) => spells(text, value, mark))
+  if (spells(text, output, mark)) return true
+  if ((typeof output === 'number' || types.isDate(output)) && Number.isNaN(Number(output)))
+    return false
+  const marks = mark ? [mark] : (['.', ','] as const)
+  const isSpelled = (value: unknown) => marks.some((each) => spells(text, value, each))
   if (isSpelled(output)) return true
-  if (typeof output === 'boolean') return !output || !coercesToBoolean(conversion)
-  const number = decimalComma.test(text) ? Number.parseFloat(text) : Number(text)
-  const guesses = typeof output === 'string' ? [new Date(text)] : [number, new Date(text)]
-  return !guesses.some(
-    (guess) => !Number.isNaN(Number(guess)) && !isSpelled(guess) && followsFrom(conversion, guess),
+  const { coercion, fallback } = traits()
+  if (coercion === 'boolean') return isSpelled(true) || mayBeTrue(text) || !gives(true)
+  const isKept = (meaning: unknown) => isEqual(probe(meaning), meaning)
+  if (isEqual(output, fallback) && meaningsOf(text, mark).some(isKept)) return false
+  const isGuess = (value: unknown) => !Number.isNaN(Number(value)) && !isSpelled(value)
+  if (coercion === 'number' || coercion === 'date') {
+    const guess = coercion === 'number' ? Number(text) : new Date(text)
+    return !isGuess(guess) || !gives(guess)
+  }
+  if (typeof output === 'boolean') {
+    const takesAny = fallback === true || coercion === 'unknown'
+    return !(output && takesAny && (isSpelled(false) || isNullWord(text)))
+  }
+  if (output === undefined) return true
+  // `parseFloat` stops at a comma.
+  const isNumber = ([',', '.'] as const).some(
+    (each) => typeof meaningsOf(text, each)[0] === 'number',
   )
+  const number =
+    typeof output === 'string' ? Number.NaN : isNumber ? Number.parseFloat(text) : Number(text)
+  if (isGuess(number) && followsFrom(conversion, number, String)) return false
+  const date = new Date(text)
+  const textOf = (ms: number) => new Date(ms).toJSON() ?? ''
+  if (!isGuess(date) || !followsFrom(conversion, date.getTime(), textOf)) return true
+  return hasOwnOrder(conversion, text, date.toUTCString())
 }
 
-/** Whether the output is `guess`, or is computed from it. */
-function followsFrom({ output, probe }: Conversion, guess: number | Date): boolean {
-  if (isEqual(output, guess)) return true
-  const textOf = (value: number) =>
-    types.isDate(guess) ? (new Date(value).toJSON() ?? '') : String(value)
-  const [value, step] = [Number(guess), types.isDate(guess) ? 400 * 86_400_000 : 1_001]
-  return isEqual(probe(textOf(value)), output) && !isEqual(probe(textOf(2 * value + step)), output)
+/** Whether the output is the number or time `guess`, or is computed from it. */
+function followsFrom(
+  { output, gives }: Conversion,
+  guess: number,
+  textOf: (value: number) => string,
+): boolean {
+  if ((types.isDate(output) ? output.getTime() : output) === guess) return true
+  return gives(textOf(guess)) && !gives(textOf(2 * guess + 400 * dayMs))
 }
 
-function coercesNull({ output, probe }: Conversion): boolean {
-  const other = probe(boxed(null))
-  return other === untried || isEqual(other, output === false ? true : output)
-}
-
-/** Only a coercion takes this for `value`. */
-function boxed(value: unknown): object {
-  const primitive = types.isDate(value) ? value.getTime() : value
-  return { valueOf: () => primitive, toString: () => String(value) }
+/** The application's parser agrees with `new Date()` on 05.05.2027, but not on every form and day. */
+function hasOwnOrder({ probe, gives, traits }: Conversion, text: string, inWords: string): boolean {
+  if (!dayAndMonth.test(text) || traits().coercion === 'unknown') return false
+  const other = text.replace(dayAndMonth, (_, space, mark) => `${space}01${mark}02`)
+  return !gives(inWords) || !isEqual(probe(other), probe(new Date(other).toUTCString()))
 }

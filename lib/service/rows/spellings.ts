@@ -12,7 +12,7 @@ const maxNumberLength = 1_000
 const doubleDigits = 17
 /** Spreadsheets write the words of their language. */
 const trueWords = new Set(
-  'true t yes y on 1 1.0 -1 x ✓ ✔ wahr ja j vrai oui verdadero verdadeiro vero si sí sì sim waar sant sand sann tosi prawda pravda igaz истина'.split(
+  'true t yes y on 1 1.0 ✓ ✔ wahr ja j vrai oui verdadero verdadeiro vero si sí sì sim waar sant sand sann tosi prawda pravda igaz истина'.split(
     ' ',
   ),
 )
@@ -37,15 +37,21 @@ export function isNullWord(text: string): boolean {
   return text === 'NULL' || text === '\\N' || text === 'null'
 }
 
+/** A ticked box, and true in Visual Basic. Either may mean the opposite. */
+export function mayBeTrue(text: string): boolean {
+  return /^\s*(x|-1)\s*$/i.test(text)
+}
+
 /** The values that `text` can stand for, the likeliest first. */
 export function meaningsOf(text: string, mark: Mark): unknown[] {
   const digits = digitsOf(text, mark)
   const bytes = postgresBytes.exec(text)?.[1]
+  const date = dateOf(text.trim())
   const meanings = [
     digits && numberOf(digits),
     digits && bigintOf(digits),
     booleanOf(text),
-    dateOf(text.trim())?.date,
+    date && new Date(date.ms),
     /^\s*[[{]/.test(text) ? attempt(() => parseJson(text)) : undefined,
     bytes === undefined || bytes.length % 2 ? undefined : Buffer.from(bytes, 'hex'),
   ]
@@ -55,7 +61,7 @@ export function meaningsOf(text: string, mark: Mark): unknown[] {
 /** Whether `text` is a known spelling of the boolean, number or date `value`. */
 export function spells(text: string, value: unknown, mark: Mark): boolean {
   if (typeof value === 'boolean') return booleanOf(text) === value
-  if (types.isDate(value)) return dateOf(text.trim())?.date.getTime() === value.getTime()
+  if (types.isDate(value)) return dateOf(text.trim())?.ms === value.getTime()
   if (typeof value !== 'number' && typeof value !== 'bigint') return false
   if (mark !== ',' && String(value) === text) return true
   const digits = digitsOf(text, mark)
