@@ -160,14 +160,14 @@ t.test('an edit of an exported file changes only its cell', async (t) => {
 })
 
 t.test('no separator begins a formula, and the escape is undone', async (t) => {
-  const text = fc.string({ unit: fc.constantFrom(...'a ;|\t\r\n\0"\'\u2060=-@') })
+  const text = fc.string({ unit: fc.constantFrom(...'a ;|\t\r\n\0"\'\u2060=-@(') })
   const isSafe = (given) => {
     const cells = escapeFormula(given)
       .replaceAll('\0', '')
       .split(/[;|\t\r\n]/)
     return (
       unescapeFormula(escapeFormula(given)) === given &&
-      !cells.some((each, at) => (at === 0 ? /^ *[-=@]/ : /^[ "]*[-=@]/).test(each))
+      !cells.some((each, at) => (at === 0 ? /^ *[-=@]/ : /^[ "]*([-=]|@.*\()/).test(each))
     )
   }
   t.doesNotThrow(() => fc.assert(fc.property(text, isSafe), { numRuns: 5_000 }))

@@ -11,7 +11,11 @@ const gap = /[;|\t\r\n][;|\s\p{Cc}"'\u2060]*/gu
 const innerEscape = "'\u2060"
 
 export function escapeFormula(text: string): string {
-  const inner = replaceGaps(text, (each) => each + innerEscape)
+  // Within text, `@` is mostly a mention, and runs nothing without a function or a reference.
+  const isInert = !/[(|!]/.test(text)
+  const inner = replaceGaps(text, (each, next) =>
+    next === '@' && isInert && !each.endsWith(innerEscape) ? each : each + innerEscape,
+  )
   return formula.test(inner) ? `'${inner}` : inner
 }
 
@@ -20,9 +24,10 @@ export function unescapeFormula(cell: string): string {
   return replaceGaps(inner, (each) => (each.endsWith(innerEscape) ? each.slice(0, -2) : each))
 }
 
-function replaceGaps(text: string, replace: (gap: string) => string): string {
+function replaceGaps(text: string, replace: (gap: string, next: string) => string): string {
   if (!separator.test(text)) return text
-  return text.replace(gap, (each: string, at: number) =>
-    operator.test(text[at + each.length] ?? '') ? replace(each) : each,
-  )
+  return text.replace(gap, (each: string, at: number) => {
+    const next = text[at + each.length] ?? ''
+    return operator.test(next) ? replace(each, next) : each
+  })
 }

@@ -138,12 +138,13 @@ function ofOtherResult({ output, mark, traits }: Conversion, text: string): stri
 }
 
 function ofJsonValue({ given, output, traits }: Conversion): string | false {
-  if (typeof given !== 'number' || output === given || output === undefined) return false
+  const isSimple = typeof given === 'number' || typeof given === 'boolean'
+  if (!isSimple || output === given || output === undefined) return false
   const { coercion } = traits()
   const isOdd =
     coercion === 'date'
-      ? Math.abs(given) < minMs
-      : coercion === 'boolean' && given !== 0 && given !== 1
+      ? Math.abs(Number(given)) < minMs
+      : coercion === 'boolean' && ![0, 1].includes(Number(given))
   return isOdd && `becomes ${describeKey(output)}`
 }
 

@@ -31,8 +31,8 @@ const dayMs = 86_400_000
 /** Undefined if the output may be stored. */
 export function misreadingOf(conversion: Conversion): string | undefined {
   if (isRight(conversion)) return undefined
-  const { output, traits } = conversion
-  return output === undefined
+  const { offered, output, traits } = conversion
+  return output === undefined || output === offered
     ? `is no known spelling of a ${traits().coercion}`
     : `would become ${describeKey(output)}`
 }
