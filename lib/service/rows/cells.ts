@@ -38,7 +38,7 @@ export class CsvRecords {
   at(index: number): CsvRecord | undefined {
     const { records, separator = '', keys, nulls, format } = this.#batch
     const columns = this.#columns
-    const texts: (string | null)[] = records[index]?.split(separator, columns.length + 1) ?? []
+    const texts: (string | null)[] = records[index]?.split(separator) ?? []
     if (texts.length !== columns.length) return undefined
     const quoted = this.#marked.size > 0 && !nulls ? new Set<string>() : undefined
     for (let at = 0; this.#marked.size > 0 && at < columns.length; at += 1) {

@@ -7,9 +7,9 @@ import { keyError } from '../../tables/keys.js'
 import { TableError } from '../../tables/table-error.js'
 import type { TableRows } from '../../tables/table-rows.js'
 import { type CsvRecord, valueColumnOf } from './cells.js'
-import type { Doubts, Source } from './doubts.js'
+import { type Doubts, mayBeDoubted, type Source } from './doubts.js'
 import { FieldNames } from './field-names.js'
-import { Fitting, type FittingRules, nameOfPath } from './fitting.js'
+import { areAllPlain, Fitting, type FittingRules, nameOfPath } from './fitting.js'
 import type { Traits } from './probes.js'
 import { describeUnfit } from './refusals.js'
 
@@ -46,6 +46,9 @@ export class Conversions {
   /** Throws `ERR_HOTPAIR_ROW_INVALID`. */
   row(schema: StandardSchema, given: RowInput): Pick<Fitting, 'input' | 'output'> {
     const { input, length, kept, literal, optionsFor } = given
+    const empty = optionsFor ? emptyFieldsOf(Object(input), kept) : []
+    const first = empty.length > 0 ? undefined : (given.check?.(input) ?? check(schema, input))
+    if (first && this.#isPlain(input, first)) return { input, output: first.value }
     const mark = this.#batch.decimal
     const run = given.check ?? ((each: unknown) => check(schema, each))
     const fitting = new Fitting(run, input, {
@@ -55,14 +58,8 @@ export class Conversions {
       literal,
       traits: this.#traits.row,
     })
-    if (optionsFor && isRecord(input)) {
-      for (const field in input) {
-        const cell = input[field]
-        if (typeof cell === 'string' && cell.trim() === '' && !kept?.has(field))
-          fitting.offer(field, optionsFor(cell, field))
-      }
-    }
-    const unfit = fitting.run()
+    for (const field of empty) fitting.offer(field, optionsFor?.(Object(input)[field], field) ?? [])
+    const unfit = fitting.run(first)
     if (unfit) {
       const unused = Object.keys(isRecord(input) ? input : {}).filter(
         (each) => !this.names?.has(each),
@@ -79,6 +76,8 @@ export class Conversions {
 
   /** Throws `ERR_HOTPAIR_TABLE_KEY`. */
   key(schema: StandardSchema, input: unknown): unknown {
+    const first = check(schema, input)
+    if (this.#isPlain(input, first)) return first.value
     const { decimal: mark } = this.#batch
     const rules = {
       mark,
@@ -86,7 +85,7 @@ export class Conversions {
       length: typeof input === 'string' ? input.length : 0,
     }
     const fitting = new Fitting((each) => check(schema, each), input, rules)
-    const unfit = fitting.run()
+    const unfit = fitting.run(first)
     if (unfit) {
       const text = describeUnfit(unfit, {
         label: this.keySource(unfit.path).label,
@@ -111,11 +110,10 @@ export class Conversions {
   }
 
   sourceOf(path: readonly string[], isLiteral = false): Source {
-    const { columns, keys, nulls, quoted } = this.#batch
+    const { columns, nulls, quoted } = this.#batch
     const quotesText = nulls !== undefined || Boolean(quoted?.length)
-    const isExported = columns !== undefined && keys.length === 0
     const isCell = columns !== undefined && path.length === 1
-    return { label: this.#labelOf(path), isCell, isLiteral, quotesText, isExported }
+    return { label: this.#labelOf(path), isCell, isLiteral, quotesText }
   }
 
   keySource([part]: readonly string[] = []): Source {
@@ -123,13 +121,28 @@ export class Conversions {
     return this.sourceOf([keys[Number(part ?? 0)] ?? columns?.[0] ?? 'key'], true)
   }
 
+  #isPlain(input: unknown, checked: Checked): checked is { readonly value: unknown } {
+    const selects = this.doubts && mayBeDoubted
+    return checked.problem === undefined && areAllPlain(input, checked.value, selects)
+  }
+
   #noteDoubts(fitting: Fitting, sourceOf: (path: readonly string[]) => Source): void {
     const { doubts } = this
-    if (doubts) fitting.visit((each, path) => doubts.onConversion(each, () => sourceOf(path)))
+    if (doubts)
+      fitting.visit((each, path) => doubts.onConversion(each, () => sourceOf(path)), mayBeDoubted)
   }
 
   #labelOf(path: readonly string[]): string {
     const kind = this.#batch.columns ? 'column' : 'field'
     return path.length === 0 ? '' : `${kind} ${JSON.stringify(nameOfPath(path).slice(0, 200))}`
   }
+}
+
+function emptyFieldsOf(cells: Record<string, unknown>, kept: RowInput['kept']): string[] {
+  const empty: string[] = []
+  for (const field in cells) {
+    const cell = cells[field]
+    if (typeof cell === 'string' && cell.trim() === '' && !kept?.has(field)) empty.push(field)
+  }
+  return empty
 }

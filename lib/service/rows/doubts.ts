@@ -1,7 +1,6 @@
 /** Collects the values of a batch that are imported, but may have meant something else. */
 
-import { types } from 'node:util'
-import type { Doubt } from '../../api/rows.js'
+import type { Doubt, ImportBatch } from '../../api/rows.js'
 import { describeKey } from '../../tables/checks.js'
 import { isEqual, typeOf } from '../../tables/places.js'
 import type { Conversion } from './misreadings.js'
@@ -11,8 +10,10 @@ const maxDoubts = 20
 /** Below this, a number is more likely seconds or days than milliseconds. */
 const minMs = 1e11
 const useJson = 'JSON Lines keep every value'
-/** How an export writes a value that is no text. */
-const mayBeTyped = /^(-?\d|[[{]|true$|false$|[-+]\d{6}-|NaN$|-?Infinity$)/
+/** Empty text, the words for NULL, and how an export writes a value that is no text. */
+const doubtfulText =
+  /^(\s*$|NULL$|null$|\\N$|-?[1-9]|-?0(\.|$)|[[{]|true$|false$|[-+0]\d+-|NaN$|-?Infinity$)/
+const exportedDate = /^[-+\d]+T[\d:.]+Z$/
 
 export interface Source {
   /** Such as `column "price"`. */
@@ -23,16 +24,20 @@ export interface Source {
   readonly isLiteral: boolean
   /** The file is known to tell empty text from NULL. */
   readonly quotesText: boolean
-  /** The file has the form of an export. */
-  readonly isExported: boolean
 }
 
 export class Doubts {
   readonly found: Doubt[] = []
   /** The index of the record that is being read. */
   at = 0
+  /** The file has the form of an export. */
+  readonly #isExported: boolean
   /** Each question is asked once for a column, because it may need a probe. */
   readonly #asked = new Set<string>()
+
+  constructor({ columns, keys }: ImportBatch) {
+    this.#isExported = columns !== undefined && keys.length === 0
+  }
 
   onConversion(conversion: Conversion, source: () => Source): void {
     const { given, offered, output, traits } = conversion
@@ -50,8 +55,8 @@ export class Doubts {
       ? doubtOf(given, output, conversion.mark)
       : ofOtherResult(conversion, given)
     add(`${doubt}`, doubt)
-    if (!isSpelled && output !== undefined && !isEqual(output, offered))
-      this.#ask('changed', given, source(), ({ isExported }) => isExported && ofChanged(output))
+    if (this.#isExported && !isSpelled && output !== undefined && !isEqual(output, offered))
+      this.#ask('changed', given, source(), () => ofChanged(output))
   }
 
   /** `text` is empty, or is stored as it is. By default, any other value could be stored there too. */
@@ -64,15 +69,17 @@ export class Doubts {
       conversion ?? {}
     if (text.trim() === '') {
       const find = (from: Source) =>
-        from.isCell && (text === '' || output !== text) && ofEmpty({ output, probe }, from)
+        from.isCell &&
+        (text === '' || output !== text) &&
+        ofEmpty({ output, probe }, from, this.#isExported)
       return this.#ask(`empty ${source().isLiteral}`, text, source(), find)
     }
     this.#onNullWord(text, source)
-    if (!mayBeTyped.test(text) || !source().isExported) return
-    const value = typedValueOf(text)
+    const value = this.#isExported ? typedValueOf(text) : undefined
     if (value === undefined) return
-    const doubt = `is stored as text, although CSV writes ${describeKey(value)} like that too; ${useJson}`
-    this.#ask(typeOf(value), text, source(), () => isEqual(probe(value), value) && doubt)
+    const doubt = () =>
+      `is stored as text, although CSV writes ${describeKey(value)} like that too; ${useJson}`
+    this.#ask(typeOf(value), text, source(), () => isEqual(probe(value), value) && doubt())
   }
 
   #onNullWord(text: string, source: () => Source): void {
@@ -102,7 +109,8 @@ export class Doubts {
 
 function ofEmpty(
   { output, probe }: Pick<Conversion, 'output' | 'probe'>,
-  { isLiteral, isExported, quotesText }: Source,
+  { isLiteral, quotesText }: Source,
+  isExported: boolean,
 ): string | false {
   const couldBe = (value: null | '') => output !== value && probe(value) === value
   const becomes = output === undefined ? 'is left out' : `becomes ${describeKey(output)}`
@@ -148,10 +156,14 @@ function ofJsonValue({ given, output, traits }: Conversion): string | false {
   return isOdd && `becomes ${describeKey(output)}`
 }
 
+/** The value other than text for which an export writes `text`. */
 function typedValueOf(text: string): unknown {
-  return meaningsOf(text, undefined).find((value) =>
-    types.isDate(value)
-      ? value.toISOString() === text
-      : typeof value === 'object' || String(value) === text,
-  )
+  if (`${Number(text)}` === text) return Number(text)
+  const mayBeOther = exportedDate.test(text) || /^(-?[1-9]\d+$|[[{]|true$|false$)/.test(text)
+  return mayBeOther ? meaningsOf(text, undefined).at(-1) : undefined
+}
+
+/** Whether text that a schema leaves as it is may cause a doubt. */
+export function mayBeDoubted(text: string): boolean {
+  return doubtfulText.test(text)
 }

@@ -51,6 +51,20 @@ interface Slot extends Unfit {
 
 export type Visitor = (conversion: Conversion, path: Path) => void
 
+interface Walk {
+  readonly visitor: Visitor
+  readonly selects: ((text: string) => boolean) | undefined
+}
+
+interface Place {
+  readonly holder: Holder
+  readonly name: string
+  /** Undefined for the input itself. */
+  readonly outer: Path | undefined
+}
+
+const noPath: Path = []
+
 export class Fitting {
   /** Set by `run`. */
   output: unknown
@@ -58,14 +72,13 @@ export class Fitting {
   readonly #root: Holder
   readonly #rules: FittingRules
   #slots: Map<Holder, Map<string, Slot>> | undefined
-  #probesLeft: number
+  #probeCount = 0
 
   /** It changes `input`. */
   constructor(check: (input: unknown) => Checked, input: unknown, rules: FittingRules) {
     this.#check = check
     this.#root = { input }
     this.#rules = rules
-    this.#probesLeft = this.#maxRuns
   }
 
   /** What the schema has got last. */
@@ -78,10 +91,10 @@ export class Fitting {
     put(this.#addSlot(Object(this.input), field, [field], options))
   }
 
-  /** Returns what does not fit, if anything. */
-  run(): Unfit | undefined {
+  /** Returns what does not fit, if anything. `first` is the schema's result for the input as it is. */
+  run(first?: Checked): Unfit | undefined {
     for (let count = 1; ; count += 1) {
-      const checked = this.#check(this.input)
+      const checked = (count === 1 && first) || this.#check(this.input)
       const unfit = new Set<Slot>()
       if (checked.problem === undefined) {
         this.output = checked.value
@@ -101,20 +114,10 @@ export class Fitting {
     }
   }
 
-  /** Calls `visitor` for each value of the file. With `onlyChanged`, not for those that have stayed. */
-  visit(visitor: Visitor, onlyChanged = false): void {
-    this.#walk(this.#root, { input: this.output }, undefined, (holder, name, output, outer) => {
-      const slot = this.#slots?.get(holder)?.get(name)
-      const offered = slot ? slot.options[slot.at] : holder[name]
-      if (onlyChanged && !slot && output === offered) return
-      const path = outer ? [...outer, name] : []
-      const probe = (value: unknown) => this.#probe({ holder, name, path }, value)
-      const gives = (value: unknown) =>
-        isEqual(probe(value), output === undefined ? this.output : output)
-      const traits = () => this.#traitsAt(path, probe)
-      const given = slot ? slot.given : offered
-      visitor({ given, offered, output, mark: this.#rules.mark, probe, gives, traits }, path)
-    })
+  /** Calls `visitor` for the values that the schema has changed, and for unchanged text that `selects`. */
+  visit(visitor: Visitor, selects?: (text: string) => boolean): void {
+    const walk = { visitor, selects }
+    this.#visitValue(walk, { holder: this.#root, name: 'input', outer: undefined }, this.output)
   }
 
   get #maxRuns(): number {
@@ -134,21 +137,38 @@ export class Fitting {
     return slots.filter(({ options, at }) => options[at] === null && options[at + 1] === '')
   }
 
-  #walk(
-    holder: Holder,
+  #visitValue(walk: Walk, { holder, name, outer }: Place, output: unknown): void {
+    const value = holder[name]
+    const slot = this.#slots?.get(holder)?.get(name)
+    if (!slot && isPlain(value, output, walk.selects)) return
+    const path = outer ? [...outer, name] : noPath
+    if (isContainer(value) && isContainer(output))
+      return this.#visitFields(walk, { value, path }, output)
+    const offered = slot ? slot.options[slot.at] : value
+    const probe = (other: unknown) => this.#probe({ holder, name, path }, other)
+    const gives = (other: unknown) =>
+      isEqual(probe(other), output === undefined ? this.output : output)
+    const traits = () => this.#traitsAt(path, probe)
+    const given = slot ? slot.given : value
+    walk.visitor({ given, offered, output, mark: this.#rules.mark, probe, gives, traits }, path)
+  }
+
+  #visitFields(
+    walk: Walk,
+    { value: holder, path: outer }: { value: Holder; path: Path },
     outputs: Holder,
-    outer: Path | undefined,
-    visit: (holder: Holder, name: string, output: unknown, outer: Path | undefined) => void,
   ): void {
-    for (const name of Object.keys(holder)) {
-      if (outer?.length === 0 && this.#rules.kept?.has(name)) continue
-      const [value, output] = [holder[name], fieldOf(outputs, name)]
-      if (isContainer(value) && isContainer(output))
-        this.#walk(value, output, outer ? [...outer, name] : [], visit)
-      else visit(holder, name, output, outer)
+    const slots = this.#slots?.get(holder)
+    const kept = outer.length === 0 ? this.#rules.kept : undefined
+    for (const name in holder) {
+      if (kept?.has(name) || (!slots && isPlain(holder[name], outputs[name], walk.selects)))
+        continue
+      this.#visitValue(walk, { holder, name, outer }, fieldOf(outputs, name))
     }
-    for (const { name } of this.#slots?.get(holder)?.values() ?? [])
-      if (!Object.hasOwn(holder, name)) visit(holder, name, fieldOf(outputs, name), outer)
+    if (slots === undefined) return
+    for (const name of slots.keys())
+      if (!Object.hasOwn(holder, name))
+        this.#visitValue(walk, { holder, name, outer }, fieldOf(outputs, name))
   }
 
   #noteMisreadings(unfit: Set<Slot>): void {
@@ -158,7 +178,7 @@ export class Fitting {
       if (!slot) return
       slot.misreadings.push(misreading)
       unfit.add(slot)
-    }, true)
+    })
   }
 
   /** Returns the first issue that no other value can solve. */
@@ -220,7 +240,7 @@ export class Fitting {
   }
 
   #probe({ holder, name, path }: Pick<Slot, 'holder' | 'name' | 'path'>, value: unknown): unknown {
-    if (--this.#probesLeft < 0 || name === '__proto__') return untried
+    if (++this.#probeCount > this.#maxRuns || name === '__proto__') return untried
     const [before, isPresent] = [holder[name], Object.hasOwn(holder, name)]
     holder[name] = value
     const checked = attempt(() => this.#check(this.input))
@@ -236,6 +256,32 @@ export class Fitting {
 export function nameOfPath(path: Path): string {
   if (path.length === 1) return path[0] ?? ''
   return path.map((step, at) => (at > 0 && /^\d+$/.test(step) ? '*' : step)).join('.')
+}
+
+/** Whether `Fitting` would accept `output`, and visit nothing. It is several times as fast. */
+export function areAllPlain(input: unknown, output: unknown, selects: Walk['selects']): boolean {
+  if (typeof input !== 'object' || typeof output !== 'object' || !input || !output)
+    return isPlain(input, output, selects)
+  for (const name in input)
+    if (!isPlain(Object(input)[name], Object(output)[name], selects)) return false
+  return true
+}
+
+/** Nearly all values stay as they are, or are integers in their usual spelling. */
+function isPlain(value: unknown, output: unknown, selects: Walk['selects']): boolean {
+  if (typeof value !== 'string') return value === output && typeof value !== 'object'
+  if (value === output) return !selects?.(value)
+  return typeof output === 'number' && integerOf(value) === output
+}
+
+/** NaN unless `text` is up to 15 digits. Printing the output instead would take several times as long. */
+function integerOf(text: string): number {
+  let value = text.length > 0 && text.length < 16 ? 0 : Number.NaN
+  for (let at = 0; at < text.length && value >= 0; at += 1) {
+    const digit = text.charCodeAt(at) - 48
+    value = digit >= 0 && digit <= 9 ? 10 * value + digit : Number.NaN
+  }
+  return value
 }
 
 function put({ holder, name, options, at }: Slot): void {

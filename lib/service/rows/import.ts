@@ -35,7 +35,7 @@ export class RowImport {
   readonly #indexes: readonly DeclaredIndex[]
   readonly #batch: ImportBatch
   readonly #reader: RecordReader
-  readonly #doubts = new Doubts()
+  readonly #doubts: Doubts
 
   /** Throws ConfigError. */
   constructor(database: Database, batch: ImportBatch) {
@@ -45,6 +45,7 @@ export class RowImport {
     this.#rows = new TableRows(database, declared)
     this.#indexes = indexesOf(declared)
     this.#batch = batch
+    this.#doubts = new Doubts(batch)
     this.#reader = new RecordReader(this.#rows, batch, batch.isDryRun ? this.#doubts : undefined)
   }
 
@@ -132,6 +133,7 @@ export class RowImport {
     if (input === row || !isRecord(input)) return
     for (const field in input) {
       const [value, stored] = [input[field], Object(row)[field]]
+      if (stored !== undefined && typeof value !== 'object') continue
       const isBlank = typeof value === 'string' && value.trim() === ''
       const isLost = stored === undefined && !isBlank && !this.#batch.keys.includes(field)
       const inner = typeof value === 'object' && stored ? differencesOf(value, stored) : []

@@ -140,11 +140,16 @@ export class RecordReader {
   #exportedKey(text: string | null): ByteString {
     const rows = this.#rows
     // A key that the schema has normalized or hashed must not go through it again.
-    const asStored = text && rows.declared.key ? attempt(() => encodeKey(text)) : undefined
-    if (asStored && rows.find(asStored) !== undefined) return asStored
-    const key = this.#keyOf([text], [text])
+    const schema = rows.declared.key
     const conversions = this.#conversions
-    if (!rows.declared.key && text && conversions.doubts && rows.find(key) === undefined)
+    if (schema && text) {
+      const asText = attempt(() => encodeKey(text))
+      if (asText && rows.find(asText) !== undefined) return asText
+      const converted = conversions.key(schema, text)
+      return (converted === text && asText) || encodeKey(converted)
+    }
+    const key = this.#keyOf([text], [text])
+    if (text && conversions.doubts && rows.find(key) === undefined)
       conversions.doubts.onText(text, () => conversions.keySource())
     return key
   }

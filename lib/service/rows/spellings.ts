@@ -46,7 +46,7 @@ export function mayBeTrue(text: string): boolean {
 export function meaningsOf(text: string, mark: Mark): unknown[] {
   const digits = digitsOf(text, mark)
   const bytes = postgresBytes.exec(text)?.[1]
-  const date = dateOf(text.trim())
+  const date = digits ? undefined : dateOf(text.trim())
   const meanings = [
     digits && numberOf(digits),
     digits && bigintOf(digits),
