@@ -140,6 +140,17 @@ t.test("an application's own conversions stay, and coercions within them are fou
       day('2027-05-05'),
     ],
     [z.number().catch(0), '12', 12],
+    [z.coerce.date().max(day('2000-01-01')), '', /is empty/],
+    [z.coerce.date().max(day('2000-01-01')), '19900501', /'19900501'/],
+    [z.coerce.string().min(3), '', /is empty/],
+    [z.coerce.string().min(3), '{"a":1}', /object Object/, jsonl],
+    [z.union([z.coerce.number(), z.coerce.date()]), 'Dec-28', /'Dec-28'/],
+    [z.tuple([text.trim(), z.coerce.number()]), '[" a",null]', /is null/, jsonl],
+    [
+      z.preprocess((cell) => cell.split?.('.').reverse().join('-') ?? cell, z.coerce.date()),
+      '05.05.2027',
+      day('2027-05-05'),
+    ],
     [z.preprocess((cell) => String(cell).toUpperCase(), text), '', ''],
     [text.toLowerCase().nullable(), 'NULL', 'null', {}, /give --null/],
     [
@@ -215,6 +226,23 @@ t.test('a rule of the whole row is no way around this', async (t) => {
   })
   const { entries } = await table.import('id,on,at,x\na,false,2027-01-31,')
   t.strictSame(entries, [['a', { flags: { on: false, at: day('2027-01-31'), x: '' } }]])
+})
+
+t.test('no row changes how a later one is read', async (t) => {
+  const kinds = { s: z.string().trim(), n: z.coerce.number(), b: z.coerce.boolean() }
+  const branches = Object.entries(kinds).map(([kind, x]) => z.object({ kind: z.literal(kind), x }))
+  const table = tableOf(t, { row: z.discriminatedUnion('kind', branches) })
+  for (const line of ['n,', 'b,maybe'])
+    t.match(await table.import(`id,kind,x\n1,s, a\n2,${line}\n`), {
+      entries: { length: 0 },
+      error: /^line 3/,
+    })
+  const row = z.object({ x: kinds.b, y: z.string().optional() }).refine(({ x, y }) => !x || y)
+  const { entries } = await tableOf(t, { row }).import('id,x,y\n1,,\n2,false,a')
+  t.strictSame(
+    entries.map(([, { x }]) => x),
+    [false, false],
+  )
 })
 
 t.test('a key follows the same rule', async (t) => {

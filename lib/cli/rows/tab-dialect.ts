@@ -51,7 +51,7 @@ export async function findDialect(
   const { nullMark, strayQuote, strayBackslash, doubleBackslash } = found
   const quoted = strayQuote ? undefined : found.quoted
   if (nullMark && !quoted && !strayBackslash) {
-    if (found.escape && !doubleBackslash)
+    if (found.escape)
       warn(
         `${found.escape} is read with the escapes of PostgreSQL; if it has none, give --format tsv`,
       )

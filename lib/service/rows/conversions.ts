@@ -9,8 +9,7 @@ import type { TableRows } from '../../tables/table-rows.js'
 import { type CsvRecord, valueColumnOf } from './cells.js'
 import { type Doubts, mayBeDoubted, type Source } from './doubts.js'
 import { FieldNames } from './field-names.js'
-import { areAllPlain, Fitting, type FittingRules, nameOfPath } from './fitting.js'
-import type { Traits } from './probes.js'
+import { areAllPlain, Fitting, type FittingRules } from './fitting.js'
 import { describeUnfit } from './refusals.js'
 
 export interface RowInput extends Pick<FittingRules, 'length' | 'kept' | 'literal'> {
@@ -22,9 +21,6 @@ export interface RowInput extends Pick<FittingRules, 'length' | 'kept' | 'litera
   optionsFor?(cell: string, field: string): readonly unknown[]
 }
 
-/** The frames that write one batch share them. */
-const knownTraits = new WeakMap<ImportBatch, Record<'row' | 'key', Map<string, Traits>>>()
-
 export class Conversions {
   /** Undefined without a `row` schema. */
   readonly names: FieldNames | undefined
@@ -32,15 +28,12 @@ export class Conversions {
   readonly doubts: Doubts | undefined
   readonly #rows: TableRows
   readonly #batch: ImportBatch
-  readonly #traits: Record<'row' | 'key', Map<string, Traits>>
 
   constructor(rows: TableRows, batch: ImportBatch, doubts: Doubts | undefined) {
     this.names = rows.declared.row && new FieldNames(rows.declared.row)
     this.doubts = doubts
     this.#rows = rows
     this.#batch = batch
-    this.#traits = knownTraits.get(batch) ?? { row: new Map(), key: new Map() }
-    knownTraits.set(batch, this.#traits)
   }
 
   /** Throws `ERR_HOTPAIR_ROW_INVALID`. */
@@ -56,7 +49,7 @@ export class Conversions {
       length,
       kept,
       literal,
-      traits: this.#traits.row,
+      isRead: (field) => this.names?.has(field) ?? true,
     })
     for (const field of empty) fitting.offer(field, optionsFor?.(Object(input)[field], field) ?? [])
     const unfit = fitting.run(first)
@@ -81,7 +74,6 @@ export class Conversions {
     const { decimal: mark } = this.#batch
     const rules = {
       mark,
-      traits: this.#traits.key,
       length: typeof input === 'string' ? input.length : 0,
     }
     const fitting = new Fitting((each) => check(schema, each), input, rules)
@@ -145,4 +137,10 @@ function emptyFieldsOf(cells: Record<string, unknown>, kept: RowInput['kept']): 
     if (typeof cell === 'string' && cell.trim() === '' && !kept?.has(field)) empty.push(field)
   }
   return empty
+}
+
+/** The items of a list have the same, and so cause one warning. */
+function nameOfPath(path: readonly string[]): string {
+  if (path.length === 1) return path[0] ?? ''
+  return path.map((step, at) => (at > 0 && /^\d+$/.test(step) ? '*' : step)).join('.')
 }

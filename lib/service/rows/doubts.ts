@@ -40,13 +40,13 @@ export class Doubts {
   }
 
   onConversion(conversion: Conversion, source: () => Source): void {
-    const { given, offered, output, traits } = conversion
+    const { given, offered, output, coercion } = conversion
     if (typeof given === 'string' && (output === given || given.trim() === ''))
       return this.onText(given, source, conversion)
     const add = (kind: string, doubt: string | false | undefined) =>
       doubt ? this.#ask(kind, given, source(), () => doubt) : undefined
     if (offered === undefined)
-      return add('null', output === false && traits().coercion === 'boolean' && 'becomes false')
+      return add('null', output === false && coercion() === 'boolean' && 'becomes false')
     if (typeof given !== 'string') return add('type', ofJsonValue(conversion))
     if (output === null) return
     if (typeof output === 'string' && offered === given) this.#onNullWord(given, source)
@@ -132,11 +132,14 @@ function ofChanged(output: unknown): string {
 }
 
 /** For text that is no spelling of its output, as after a transform. */
-function ofOtherResult({ output, mark, traits }: Conversion, text: string): string | undefined {
-  const { coercion, fallback } = traits()
+function ofOtherResult(conversion: Conversion, text: string): string | undefined {
+  const { output, mark } = conversion
+  const coercion = conversion.coercion()
   if (coercion === 'boolean' || output === true) {
     const takesAny =
-      coercion === 'boolean' ? mayBeTrue(text) : fallback === true || coercion === 'unknown'
+      coercion === 'boolean'
+        ? mayBeTrue(text)
+        : conversion.fallback() === true || coercion === 'unknown'
     return takesAny ? 'counts as true, as any text would; write true or false' : undefined
   }
   if (coercion === 'date') return doubtOf(text, new Date(text), mark)
@@ -145,10 +148,13 @@ function ofOtherResult({ output, mark, traits }: Conversion, text: string): stri
   return isNumeric ? doubtOf(text, output, mark) : undefined
 }
 
-function ofJsonValue({ given, output, traits }: Conversion): string | false {
+function ofJsonValue(conversion: Conversion): string | false {
+  const { given, output } = conversion
+  if (given === null)
+    return output === false && conversion.coercion() === 'boolean' && 'becomes false'
   const isSimple = typeof given === 'number' || typeof given === 'boolean'
   if (!isSimple || output === given || output === undefined) return false
-  const { coercion } = traits()
+  const coercion = conversion.coercion()
   const isOdd =
     coercion === 'date'
       ? Math.abs(Number(given)) < minMs

@@ -9,21 +9,23 @@ import { type Checked, fieldOf, type Issue, isContainer } from '../../tables/che
 import { isEqual } from '../../tables/places.js'
 import { attempt } from '../../util/attempt.js'
 import { type Conversion, misreadingOf } from './misreadings.js'
-import { type Probe, refused, type Traits, traitsOf, untried } from './probes.js'
+import { type Coercion, coercionOf, refused, untried } from './probes.js'
 import { isNullWord, meaningsOf } from './spellings.js'
 
 /** Each further run of the schema costs as much as the record is long. */
 const maxCharacters = 2_000_000
 const minRuns = 12
 const maxRuns = 1_000
+/** The first items of a list may be those of a tuple, each with a schema of its own. */
+const ownItems = 8
 
 type Holder = Record<string, unknown>
 type Path = readonly string[]
 
 export interface FittingRules {
   readonly mark: DecimalMark | undefined
-  /** What is known of the schema, by `nameOfPath`. */
-  readonly traits: Map<string, Traits>
+  /** Whether the schema may read a top-level field. */
+  isRead?(field: string): boolean
   /** Of the record. */
   readonly length: number
   /** The top-level fields that hold stored values, which are not from the file. */
@@ -72,6 +74,8 @@ export class Fitting {
   readonly #root: Holder
   readonly #rules: FittingRules
   #slots: Map<Holder, Map<string, Slot>> | undefined
+  readonly #coercions = new Map<string, Coercion>()
+  readonly #fallbacks = new Map<string, unknown>()
   #probeCount = 0
 
   /** It changes `input`. */
@@ -124,11 +128,13 @@ export class Fitting {
     return Math.min(maxRuns, minRuns + maxCharacters / (1 + this.#rules.length))
   }
 
-  #traitsAt(path: Path, probe: Probe): Traits {
-    const name = nameOfPath(path)
-    const traits = this.#rules.traits.get(name) ?? traitsOf(probe)
-    if (traits.coercion !== 'unknown') this.#rules.traits.set(name, traits)
-    return traits
+  /** The later items of a list share the answers, which would otherwise take quadratic time. */
+  #once<Answer>(known: Map<string, Answer>, path: Path, find: () => Answer): Answer {
+    if (!path.some((step) => Number(step) >= ownItems)) return find()
+    const name = path.map((step) => (Number(step) >= ownItems ? '*' : step)).join('.')
+    const answer = known.get(name) ?? find()
+    known.set(name, answer)
+    return answer
   }
 
   /** The empty cells that are offered as null. */
@@ -141,6 +147,7 @@ export class Fitting {
     const value = holder[name]
     const slot = this.#slots?.get(holder)?.get(name)
     if (!slot && isPlain(value, output, walk.selects)) return
+    if (!slot && output === undefined && outer?.length === 0 && !this.#rules.isRead?.(name)) return
     const path = outer ? [...outer, name] : noPath
     if (isContainer(value) && isContainer(output))
       return this.#visitFields(walk, { value, path }, output)
@@ -148,9 +155,21 @@ export class Fitting {
     const probe = (other: unknown) => this.#probe({ holder, name, path }, other)
     const gives = (other: unknown) =>
       isEqual(probe(other), output === undefined ? this.output : output)
-    const traits = () => this.#traitsAt(path, probe)
+    const findCoercion = () => {
+      const found = coercionOf(offered, gives)
+      return this.#probeCount > this.#maxRuns ? 'unknown' : found
+    }
+    let known: Coercion | undefined
+    const coercion = () =>
+      (known ??= this.#once(this.#coercions, [typeof offered, ...path], findCoercion))
+    const fallback = () => this.#once(this.#fallbacks, path, () => probe('no known word'))
     const given = slot ? slot.given : value
-    walk.visitor({ given, offered, output, mark: this.#rules.mark, probe, gives, traits }, path)
+    const wasMisread = slot !== undefined && slot.misreadings.length > 0
+    const { mark } = this.#rules
+    walk.visitor(
+      { given, offered, output, mark, wasMisread, probe, gives, coercion, fallback },
+      path,
+    )
   }
 
   #visitFields(
@@ -250,12 +269,6 @@ export class Fitting {
     else Reflect.deleteProperty(holder, name)
     return output === undefined ? row : output
   }
-}
-
-/** The items of a list have the same. */
-export function nameOfPath(path: Path): string {
-  if (path.length === 1) return path[0] ?? ''
-  return path.map((step, at) => (at > 0 && /^\d+$/.test(step) ? '*' : step)).join('.')
 }
 
 /** Whether `Fitting` would accept `output`, and visit nothing. It is several times as fast. */

@@ -8,7 +8,7 @@ import { types } from 'node:util'
 import type { DecimalMark } from '../../api/rows.js'
 import { describeKey, isContainer } from '../../tables/checks.js'
 import { isEqual } from '../../tables/places.js'
-import type { Probe, Traits } from './probes.js'
+import { type Coercion, type Probe, refused } from './probes.js'
 import { isNullWord, mayBeTrue, meaningsOf, spells } from './spellings.js'
 
 export interface Conversion {
@@ -19,26 +19,32 @@ export interface Conversion {
   /** Undefined if the schema has removed or moved the field. */
   readonly output: unknown
   readonly mark: DecimalMark | undefined
+  /** The schema has misread a value that it was offered before. */
+  readonly wasMisread: boolean
   readonly probe: Probe
   /** Whether `value` in its place has the same result. */
   gives(value: unknown): boolean
-  traits(): Traits
+  coercion(): Coercion
+  /** The result for text that means nothing. */
+  fallback(): unknown
 }
 
 const dayAndMonth = /^(\s*)\d\d?([-./])\d\d?(?=\2)/
+/** `new Date()` takes the text of a smaller number for a year. */
+const maxYear = 275_759
 const dayMs = 86_400_000
 
 /** Undefined if the output may be stored. */
 export function misreadingOf(conversion: Conversion): string | undefined {
   if (isRight(conversion)) return undefined
-  const { offered, output, traits } = conversion
+  const { offered, output, coercion } = conversion
   return output === undefined || output === offered
-    ? `is no known spelling of a ${traits().coercion}`
+    ? `is no known spelling of a ${coercion()}`
     : `would become ${describeKey(output)}`
 }
 
 function isRight(conversion: Conversion): boolean {
-  const { given, offered, output, traits } = conversion
+  const { given, offered, output, coercion } = conversion
   if (Object.is(output, given)) return true
   if (offered === undefined) return output === undefined || isRightForMissing(conversion)
   if (offered === null) return output === null || isRightForNull(conversion)
@@ -46,36 +52,33 @@ function isRight(conversion: Conversion): boolean {
   if (!isContainer(offered)) return offered === given || isRightForMeaning(conversion)
   const isSimple = output !== undefined && (typeof output !== 'object' || types.isDate(output))
   if (!isSimple || (Array.isArray(offered) && typeof output === 'string')) return true
-  return traits().coercion === 'none'
+  return coercion() === 'none'
 }
 
 /** It may have a default. */
-function isRightForMissing({ output, probe, gives, traits }: Conversion): boolean {
-  if (typeof output === 'string')
-    return output !== 'undefined' && !(traits().coercion === 'string' && gives('undefined'))
-  return output !== false || traits().coercion !== 'boolean' || probe(null) !== null
+function isRightForMissing({ output, probe, coercion }: Conversion): boolean {
+  if (typeof output === 'string') return output !== 'undefined' && coercion() !== 'string'
+  return output !== false || coercion() !== 'boolean' || probe(null) !== null
 }
 
-function isRightForNull({ output, gives, traits }: Conversion): boolean {
-  const { coercion } = traits()
-  if (coercion === 'none') return true
-  if (coercion === 'unknown') return output !== 'null' && Number(output) !== 0
-  return !gives(coercion === 'string' ? 'null' : 0)
+function isRightForNull({ given, output, probe, coercion }: Conversion): boolean {
+  if (coercion() === 'unknown') return output !== 'null' && Number(output) !== 0
+  if (coercion() === 'boolean') return given === null && probe(undefined) === refused
+  return coercion() === 'none'
 }
 
 /** The schema has got a value that the cell stands for, and must not coerce that to another type. */
-function isRightForMeaning({ given, offered, output, mark, traits }: Conversion): boolean {
-  const isSpelled = spells(String(given), output, typeof given === 'string' ? mark : '.')
-  if (isSpelled && typeof offered !== 'number') return true
-  const { coercion } = traits()
-  if (isSpelled) return coercion !== 'date'
-  return coercion === 'none' || coercion === (types.isDate(offered) ? 'date' : typeof offered)
+function isRightForMeaning(conversion: Conversion): boolean {
+  const { given, offered, output, mark, wasMisread, coercion } = conversion
+  if (!spells(String(given), output, typeof given === 'string' ? mark : '.'))
+    return coercion() === 'none' || coercion() === (types.isDate(offered) ? 'date' : typeof offered)
+  const mayBeTime = typeof output === 'number' && (wasMisread || Math.abs(output) > maxYear)
+  return !mayBeTime || coercion() !== 'date'
 }
 
 function isRightForText(conversion: Conversion, text: string): boolean {
-  const { given, output, mark, gives, traits, probe } = conversion
-  if (text.trim() === '')
-    return output !== 0 && output !== 0n && !(traits().coercion === 'number' && gives(0))
+  const { given, output, mark, gives, probe } = conversion
+  if (text.trim() === '') return output !== 0 && output !== 0n && conversion.coercion() !== 'number'
   // The schema has got the usual spelling of what the cell means.
   if (text !== given)
     return typeof output !== 'string' && isRight({ ...conversion, given: text, mark: '.' })
@@ -85,18 +88,21 @@ function isRightForText(conversion: Conversion, text: string): boolean {
   const marks = mark ? [mark] : (['.', ','] as const)
   const isSpelled = (value: unknown) => marks.some((each) => spells(text, value, each))
   if (isSpelled(output)) return true
-  const { coercion, fallback } = traits()
-  if (coercion === 'boolean') return isSpelled(true) || mayBeTrue(text) || !gives(true)
+  const coercion = conversion.coercion()
+  if (coercion === 'boolean') return isSpelled(true) || mayBeTrue(text)
   const isKept = (meaning: unknown) => isEqual(probe(meaning), meaning)
-  if (isEqual(output, fallback) && meaningsOf(text, mark).some(isKept)) return false
+  const meanings = output === undefined || coercion !== 'none' ? [] : meaningsOf(text, mark)
+  if (meanings.length > 0 && isEqual(output, conversion.fallback()) && meanings.some(isKept))
+    return false
   const isGuess = (value: unknown) => !Number.isNaN(Number(value)) && !isSpelled(value)
-  if (coercion === 'number' || coercion === 'date') {
-    const guess = coercion === 'number' ? Number(text) : new Date(text)
-    return !isGuess(guess) || !gives(guess)
-  }
+  // A bigint is exact where a number is not.
+  if (coercion === 'number') return !isGuess(Number(text)) || !gives(Number(text))
+  const date = new Date(text)
+  if (coercion === 'date')
+    return !isGuess(date) || hasOwnOrder(conversion, text, date.toUTCString())
   if (typeof output === 'boolean') {
-    const takesAny = fallback === true || coercion === 'unknown'
-    return !(output && takesAny && (isSpelled(false) || isNullWord(text)))
+    if (!output || !(isSpelled(false) || isNullWord(text))) return true
+    return coercion !== 'unknown' && conversion.fallback() !== true
   }
   if (output === undefined) return true
   // `parseFloat` stops at a comma.
@@ -106,7 +112,6 @@ function isRightForText(conversion: Conversion, text: string): boolean {
   const number =
     typeof output === 'string' ? Number.NaN : isNumber ? Number.parseFloat(text) : Number(text)
   if (isGuess(number) && followsFrom(conversion, number, String)) return false
-  const date = new Date(text)
   const textOf = (ms: number) => new Date(ms).toJSON() ?? ''
   if (!isGuess(date) || !followsFrom(conversion, date.getTime(), textOf)) return true
   return hasOwnOrder(conversion, text, date.toUTCString())
@@ -123,8 +128,12 @@ function followsFrom(
 }
 
 /** The application's parser agrees with `new Date()` on 05.05.2027, but not on every form and day. */
-function hasOwnOrder({ probe, gives, traits }: Conversion, text: string, inWords: string): boolean {
-  if (!dayAndMonth.test(text) || traits().coercion === 'unknown') return false
+function hasOwnOrder(
+  { probe, gives, coercion }: Conversion,
+  text: string,
+  inWords: string,
+): boolean {
+  if (!dayAndMonth.test(text) || coercion() === 'unknown') return false
   const other = text.replace(dayAndMonth, (_, space, mark) => `${space}01${mark}02`)
   return !gives(inWords) || !isEqual(probe(other), probe(new Date(other).toUTCString()))
 }

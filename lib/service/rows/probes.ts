@@ -1,6 +1,7 @@
-/** Learns how a schema treats one place of a row. It does not say, so it is *probed* with other values. */
+/** Learns how a schema treats one value of a row. It does not say, so it is *probed* with other values. */
 
-import { isEqual } from '../../tables/places.js'
+import { types } from 'node:util'
+import { attempt } from '../../util/attempt.js'
 
 /** A probe's result if the schema refuses its value. */
 export const refused: unique symbol = Symbol('refused')
@@ -10,28 +11,39 @@ export const untried: unique symbol = Symbol('untried')
 /** The output for another value in one place, or the whole row if that has nothing there. */
 export type Probe = (value: unknown) => unknown
 
-export interface Traits {
-  /** The coercion of JavaScript that a value meets first, whatever follows. `number` includes bigints. */
-  readonly coercion: 'boolean' | 'number' | 'date' | 'string' | 'none' | 'unknown'
-  /** The result for text that means nothing. */
-  readonly fallback: unknown
+/** The coercion of JavaScript that a value meets first, whatever follows. `number` includes bigints. */
+export type Coercion = 'boolean' | 'number' | 'date' | 'string' | 'none' | 'unknown'
+
+const byHint: Readonly<Record<string, Coercion>> = {
+  number: 'number',
+  string: 'string',
+  default: 'date',
 }
 
-/** A number and a time that most schemas allow. */
-const primitives: Readonly<Record<string, unknown>> = { number: 1, string: '1', default: 1.8e12 }
-
-export function traitsOf(probe: Probe): Traits {
-  const seen = { hint: '' }
-  const toPrimitive = (hint: string) => primitives[Object.assign(seen, { hint }).hint]
-  const result = probe({ [Symbol.toPrimitive]: toPrimitive })
-  const { hint } = seen
-  const fallback = probe('no known word')
-  if (fallback === untried) return { coercion: 'unknown', fallback }
-  if (hint === 'number') return { coercion: hint, fallback }
-  if (result === refused) return { coercion: 'none', fallback }
-  if (hint !== '') return { coercion: hint === 'string' ? hint : 'date', fallback }
-  const isTruthy = isEqual(result, fallback) && isEqual(result, probe(true))
-  const other = isTruthy ? probe(false) : result
-  const coercion = other === untried ? 'unknown' : isEqual(other, result) ? 'none' : 'boolean'
-  return { coercion, fallback }
+/**
+ * `gives` says whether another value has the same result as `offered`. Only a coercion takes an object
+ * for the value that it converts to, and that value keeps every limit that `offered` keeps.
+ */
+export function coercionOf(offered: unknown, gives: (value: unknown) => boolean): Coercion {
+  const isObject = typeof offered === 'object' && offered !== null
+  const primitive = types.isDate(offered)
+    ? offered.getTime()
+    : isObject
+      ? attempt(() => `${offered}`)
+      : offered
+  const hints: string[] = []
+  const spy = {
+    [Symbol.toPrimitive](hint: string) {
+      hints.push(hint)
+      return primitive
+    },
+  }
+  const isSame = gives(spy)
+  const hinted = byHint[hints.at(-1) ?? '']
+  if (isSame && hinted) return hinted
+  // Any object is true.
+  const isBoolean = offered
+    ? isSame && gives(true) && !gives(false)
+    : !isSame && gives(Number.NaN) && gives(false)
+  return isBoolean ? 'boolean' : 'none'
 }
