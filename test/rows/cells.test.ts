@@ -140,6 +140,11 @@ t.test("an application's own conversions stay, and coercions within them are fou
       day('2027-05-05'),
     ],
     [z.number().catch(0), '12', 12],
+    [
+      z.preprocess((cell) => (cell.trim ? cell === 'active' : cell), z.coerce.boolean()),
+      'active',
+      true,
+    ],
     [z.coerce.date().max(day('2000-01-01')), '', /is empty/],
     [z.coerce.date().max(day('2000-01-01')), '19900501', /'19900501'/],
     [z.coerce.string().min(3), '', /is empty/],
@@ -243,6 +248,16 @@ t.test('no row changes how a later one is read', async (t) => {
     entries.map(([, { x }]) => x),
     [false, false],
   )
+})
+
+t.test('many columns with an own conversion cause no refusal', async (t) => {
+  const names = Array.from({ length: 900 }, (_, at) => `q${at}`)
+  const field = z.string().transform((cell) => cell === 'checked')
+  const table = tableOf(t, {
+    row: z.object(Object.fromEntries(names.map((name) => [name, field]))),
+  })
+  const { entries } = await table.import(`id,${names}\na${',checked'.repeat(900)}\n`)
+  t.strictSame(new Set(Object.values(entries[0][1])), new Set([true]))
 })
 
 t.test('a key follows the same rule', async (t) => {

@@ -9,7 +9,7 @@ import { type Checked, fieldOf, type Issue, isContainer } from '../../tables/che
 import { isEqual } from '../../tables/places.js'
 import { attempt } from '../../util/attempt.js'
 import { type Conversion, misreadingOf } from './misreadings.js'
-import { type Coercion, coercionOf, refused, untried } from './probes.js'
+import { anyText, type Coercion, coercionOf, refused, untried } from './probes.js'
 import { isNullWord, meaningsOf } from './spellings.js'
 
 /** Each further run of the schema costs as much as the record is long. */
@@ -162,7 +162,7 @@ export class Fitting {
     let known: Coercion | undefined
     const coercion = () =>
       (known ??= this.#once(this.#coercions, [typeof offered, ...path], findCoercion))
-    const fallback = () => this.#once(this.#fallbacks, path, () => probe('no known word'))
+    const fallback = () => this.#once(this.#fallbacks, path, () => probe(anyText))
     const given = slot ? slot.given : value
     const wasMisread = slot !== undefined && slot.misreadings.length > 0
     const { mark } = this.#rules

@@ -14,6 +14,8 @@ export type Probe = (value: unknown) => unknown
 /** The coercion of JavaScript that a value meets first, whatever follows. `number` includes bigints. */
 export type Coercion = 'boolean' | 'number' | 'date' | 'string' | 'none' | 'unknown'
 
+export const anyText = 'no known word'
+
 const byHint: Readonly<Record<string, Coercion>> = {
   number: 'number',
   string: 'string',
@@ -43,7 +45,7 @@ export function coercionOf(offered: unknown, gives: (value: unknown) => boolean)
   if (isSame && hinted) return hinted
   // Any object is true.
   const isBoolean = offered
-    ? isSame && gives(true) && !gives(false)
+    ? isSame && gives(true) && !gives(false) && gives(anyText)
     : !isSame && gives(Number.NaN) && gives(false)
   return isBoolean ? 'boolean' : 'none'
 }
