@@ -119,7 +119,9 @@ t.test('a time in seconds, and 1970 made from nothing, are refused', async (t) =
   for (const until of [1_800_000_000, new Date(1_800_000_000), null, false])
     t.throws(() => set(checked, until), codeOf('TABLE_KEY'), String(until))
   t.throws(() => set(open(new HeapRowStore(), { expires }), 1_800_000_000), codeOf('TABLE_KEY'))
-  t.throws(() => importTo(checked, ['{"key":1,"row":{"until":null}}']), codeOf('TABLE_KEY'))
+  t.throws(() => importTo(checked, ['{"key":1,"row":{"until":1800000000}}']), codeOf('TABLE_KEY'))
+  importTo(checked, ['{"key":"never","row":{"until":null}}'])
+  t.strictSame(checked.rows.get('never'), {}, 'an import leaves the null out')
   for (const until of [0, 1, new Date(0), '2000-01-01', undefined])
     t.doesNotThrow(() => set(checked, until), String(until))
   const migrated = { row, expires, version: 2, migrate: (old) => old }
