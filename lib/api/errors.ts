@@ -146,8 +146,7 @@ export const errorCodes = {
   ERR_HOTPAIR_DUPLICATE: 'another row has the same values in a unique index',
   ERR_HOTPAIR_NO_ROW: '`update` has found no row with its key',
   ERR_HOTPAIR_ROW_INVALID: "the row does not fit its table's `row` schema",
-  ERR_HOTPAIR_LONG_QUERY:
-    'a long query or an export has exceeded its time or memory, or was cut short',
+  ERR_HOTPAIR_LONG_QUERY: 'a long query or an export has exceeded its time or memory',
   ERR_HOTPAIR_IMPORT: 'a line of an imported file cannot be read',
   ERR_HOTPAIR_ROW_TOO_LARGE: 'the row exceeds `limits.rowBytes`',
   ERR_HOTPAIR_TRANSACTION_TOO_LARGE:
