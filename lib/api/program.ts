@@ -163,8 +163,30 @@ export interface Following {
   close(): void
 }
 
+/** One step in having the peer answer a long query (docs/PROTOCOL.md#long-queries). */
+export interface ClaimMessage {
+  readonly type: 'long-claim'
+  /** The claiming member numbers its claims. */
+  readonly id: number
+  readonly action: 'claim' | 'claim-any' | 'release' | 'part' | 'answer' | 'refuse'
+  /** The ticket in a claim, and the query's name in an answer. */
+  readonly text: string
+  /** The call's key in a claim, or a part of the reply. A view of the packet. */
+  readonly bytes: Uint8Array
+}
+
+export interface ClaimListener {
+  onMessage(message: ClaimMessage): void
+  /** The link is down, or the peer hangs. */
+  onPeerLost(): void
+}
+
 /** Keeps a long query that has stopped one member from stopping the other. */
 export interface LongGuard {
+  /** Undefined unless the peer can answer claims. It is another object after each loss of the peer. */
+  readonly peer: { readonly hasOtherCode: boolean } | undefined
+  listen(listener: ClaimListener): void
+  send(message: ClaimMessage): void
   /** Call before each attempt, with the same object. Returns why it must not run now, if so. */
   begin(call: NamedCall): 'postponed' | 'refused' | undefined
   /** Undefined in a simulation. */

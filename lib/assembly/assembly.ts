@@ -168,7 +168,10 @@ export class Assembly<State> implements LoopPort {
       emit: this.#owner.emit,
       peerHeard: this.#owner.peerHeard,
       peerHung: (view, hasCrashed) => this.#onPeerHung(view, hasCrashed),
-      peerResumed: () => this.server.suspects.onPeerResumed(),
+      peerResumed: () => {
+        this.server.suspects.onPeerResumed()
+        this.server.longQueries.onPeerHeard()
+      },
       peerLate: (isLate) => {
         if (isLate && this.runtime.state.role === 'standby') this.#claims?.headStart.onPeerLate()
         else this.#claims?.headStart.reset()
@@ -291,6 +294,7 @@ export class Assembly<State> implements LoopPort {
       isRehearsal ? undefined : mark,
       hasCrashed,
     )
+    this.server.longQueries.onPeerLost()
     return frameNo
   }
 

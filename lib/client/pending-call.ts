@@ -31,7 +31,7 @@ export interface HttpCall {
    */
   readonly isNewestFirst: boolean
   /** Called when the query turns out to be long. Returns the time that it gets beyond its timeout, or why it must not run. */
-  readonly onLong?: (() => number | CallError) | undefined
+  readonly onLong?: ((ticket: string) => number | CallError) | undefined
 }
 
 /** The options of a call that a member makes for HTTP clients besides their commands and queries. */

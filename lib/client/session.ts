@@ -472,7 +472,7 @@ export class Session {
   #wait(call: PendingCall, ticket: string): void {
     if (call.isSettled) return this.#release(call, ticket)
     call.ticket = ticket
-    const extension = call.http?.onLong?.() ?? 0
+    const extension = call.http?.onLong?.(ticket) ?? 0
     if (extension instanceof CallError) return this.#fail(call, extension)
     call.deadline += extension
     this.#waiting.set(ticket, (this.#waiting.get(ticket) ?? new Set<PendingCall>()).add(call))

@@ -1,18 +1,29 @@
-/** Tells the peer which long queries run here, so that it can suspect them (docs/PROTOCOL.md#long-queries). */
+/** Tells the peer which long queries run here, so that it can suspect and claim them (docs/PROTOCOL.md#long-queries). */
 
-import type { CallbackOwner, Following, LongGuard, NamedCall } from '../api/program.js'
+import type {
+  CallbackOwner,
+  ClaimListener,
+  ClaimMessage,
+  Following,
+  LongGuard,
+  NamedCall,
+} from '../api/program.js'
 import type { LoopPort } from '../ports/server.js'
 import { digestOf } from '../wire/call-mark.js'
-import { type LongQueriesMessage, maxListed } from '../wire/long-queries.js'
+import { type LongMessage, maxListed } from '../wire/long-queries.js'
 import type { Suspects } from './replica/suspects.js'
 
 interface Parts {
   loop(): LoopPort
   suspects(): Pick<Suspects, 'peerQueries' | 'isRefused'>
-  send(message: LongQueriesMessage): void
+  /** Undefined without a link to a peer that knows these messages. */
+  peer(): LongGuard['peer']
+  send(message: LongMessage): void
 }
 
 export class LongQueryGuard implements LongGuard {
+  peer: LongGuard['peer']
+  #listener: ClaimListener | undefined
   readonly #parts: Parts
   readonly #digests = new Map<NamedCall, number>()
   readonly #forgotten = new Set<NamedCall>()
@@ -80,7 +91,31 @@ export class LongQueryGuard implements LongGuard {
     this.#send()
   }
 
+  listen(listener: ClaimListener): void {
+    this.#listener = listener
+  }
+
+  send(message: ClaimMessage): void {
+    this.#parts.send(message)
+  }
+
+  onClaim(message: ClaimMessage): void {
+    if (this.#listener) this.#listener.onMessage(message)
+    else if (message.action === 'claim' || message.action === 'claim-any')
+      this.send({ ...message, action: 'refuse' })
+  }
+
+  onPeerHeard(): void {
+    this.peer ??= this.#parts.peer()
+  }
+
+  onPeerLost(): void {
+    this.peer = undefined
+    this.#listener?.onPeerLost()
+  }
+
   onLinkUp(): void {
+    this.onPeerHeard()
     this.#parts.suspects().peerQueries.onLinkUp()
     if (this.#digests.size > 0) this.#send()
   }

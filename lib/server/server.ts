@@ -148,7 +148,11 @@ export class Server<State> implements ServerPort {
   readonly longQueries: LongQueryGuard = new LongQueryGuard({
     loop: () => this.#options.loop,
     suspects: () => this.suspects,
-    send: (message) => supports(this.peer.link?.hello, 'longQueries') && this.peer.send(message),
+    peer: () =>
+      supports(this.peerHello, 'longQueries')
+        ? { hasOtherCode: this.versions.differences !== undefined }
+        : undefined,
+    send: (message) => supports(this.peerHello, 'longQueries') && this.peer.send(message),
   })
   /** Called when the peer names the arbiter that it uses. */
   onPeerArbiter: ((identity: string) => void) | undefined
@@ -321,6 +325,7 @@ export class Server<State> implements ServerPort {
     this.replicator.onLinkDown()
     this.relayListener?.onLinkDown()
     this.suspects.peerQueries.onLinkDown()
+    this.longQueries.onPeerLost()
   }
 
   /** The link's socket accepts writes again. */
@@ -399,6 +404,9 @@ export class Server<State> implements ServerPort {
         return true
       case 'long-queries':
         this.suspects.peerQueries.onRunning(message)
+        return true
+      case 'long-claim':
+        this.longQueries.onClaim(message)
         return true
       case 'relay':
         this.relayListener?.onMessage(message)

@@ -292,6 +292,7 @@ class ServiceHost<State> {
       greeting: { pair: config.pair, keyRetentionMs: service.limits.keyRetentionMs },
       viewers: new Viewers({ client: this.client, backlog, budget, maxViewers }),
       webCalls: new WebCalls(),
+      longQueries: this.#gateway.rows?.longQueries,
       load: this.#gateway.load,
       bodies: new Bodies(inputBytes),
     }

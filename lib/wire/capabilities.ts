@@ -31,7 +31,7 @@ const firstVersions = {
   rulesV3: 5,
   /** A channel's unsent outputs may belong to several series. */
   splitSeries: 6,
-  /** A member lists its running long queries. */
+  /** A member lists its running long queries, and takes their repetitions. */
   longQueries: 6,
 } as const
 

@@ -10,7 +10,7 @@
 import { type ProblemMessages, problemKinds } from '../api/problems.js'
 import type { Epoch, HistoryId, Incarnation } from '../util/branded.js'
 import { historyToBytes } from './fields.js'
-import { type LongQueriesMessage, writeLongQueries } from './long-queries.js'
+import { isLongMessage, type LongMessage, writeLongMessage } from './long-queries.js'
 import { type MixedMessage, writeMixed } from './mixed-version.js'
 import type { PacketWriter } from './packet.js'
 import { type IndexMessage, isIndexMessage, writeIndexMessage } from './read-index.js'
@@ -51,7 +51,7 @@ export const messageType = {
 
 /**
  * The messages that a standby's thread may acknowledge past. None of them ends a stream or changes a
- * role. The numbers are `results`, `compare`, `turn`, `ask-index`, `index` and `long-queries`.
+ * role. The numbers are `results`, `compare`, `turn`, `ask-index`, `index`, `long-queries` and `long-claim`.
  */
 export const streamTypes: readonly number[] = [
   messageType.frame,
@@ -60,7 +60,7 @@ export const streamTypes: readonly number[] = [
   messageType.digestSlice,
   messageType.said,
   messageType.problems,
-  ...[41, 48, 52, 53, 54, 57],
+  ...[41, 48, 52, 53, 54, 57, 58],
 ]
 
 /** The maximum length of an error code or reason, in UTF-8 bytes. */
@@ -165,7 +165,7 @@ export type Message =
   | ProgressMessage
   | VerificationMessage
   | IndexMessage
-  | LongQueriesMessage
+  | LongMessage
   /**
    * Requests a state transfer. The follower numbers its requests in `ask`, which the replies
    * repeat. `highest` is the highest epoch that it knows of or may have used.
@@ -302,7 +302,7 @@ export function writeMessage(writer: PacketWriter, message: Message): void {
       return void writer.end()
     default:
       if (isIndexMessage(message)) return writeIndexMessage(writer, message)
-      if (message.type === 'long-queries') return writeLongQueries(writer, message)
+      if (isLongMessage(message)) return writeLongMessage(writer, message)
       if (isVerificationMessage(message)) return writeVerificationMessage(writer, message)
       if (isUpgradeMessage(message)) writeUpgradeMessage(writer, message)
       else writeStorageMessage(writer, message)

@@ -9,7 +9,7 @@ import { epochOf, incarnationOf } from '../util/branded.js'
 import { BodyReader } from './body.js'
 import { readHistory } from './fields.js'
 import { maxSourceNameBytes } from './limits.js'
-import { readLongQueries } from './long-queries.js'
+import { readLongMessage } from './long-queries.js'
 import {
   frameKinds,
   type Message,
@@ -103,7 +103,7 @@ function readFields(type: number, reader: BodyReader): Message | undefined {
         readUpgradeMessage(type, reader) ??
         readVerificationMessage(type, reader) ??
         readIndexMessage(type, reader) ??
-        readLongQueries(type, reader) ??
+        readLongMessage(type, reader) ??
         readStorageMessage(type, reader)
       )
   }

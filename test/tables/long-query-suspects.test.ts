@@ -140,23 +140,26 @@ async function withHeldRun() {
   return { ...simulated, result, runs, release: () => runs.release('done') }
 }
 
-t.test('after a switchover, it starts again only once its first run has ended', async (t) => {
+t.test('an equal call on the peer starts only once an abandoned run has ended', async (t) => {
   const { pair, result, runs, release, switchover } = await withHeldRun()
   await switchover()
+  await pair.run(result)
+  const second = pair.connect().query('report')
   await pair.advance(3_000)
-  t.equal(runs.count, 1)
+  t.equal(runs.count, 2)
   release()
-  t.same([await pair.run(result), runs.count], [{ result: 'done' }, 2])
+  t.same([await pair.run(second), runs.count], ['done', 3])
 })
 
-t.test('an abandoned run that never ends holds up only its repetition', async (t) => {
-  const { pair, runs, switchover } = await withHeldRun()
+t.test('an abandoned run that never ends holds up equal calls only for a time', async (t) => {
+  const { pair, result, runs, switchover } = await withHeldRun()
   await switchover()
+  await pair.run(result)
   const client = pair.connect()
   const repeated = Array.from({ length: 4 }, () => failureOf(client.query('report')))
   t.equal(await pair.run(client.query('report', 'other')), 'done')
   await pair.advance(5_000)
-  t.strictSame([await pair.run(client.query('report')), runs.count], ['done', 3])
+  t.strictSame([await pair.run(client.query('report')), runs.count], ['done', 4])
   t.match(await pair.run(Promise.all(repeated)), Array(4).fill(/^TIMEOUT/))
 })
 

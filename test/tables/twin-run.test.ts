@@ -33,7 +33,7 @@ async function runOf(t, work, given = {}) {
   const twin = new TwinRun(following, {
     call,
     clock: { now: () => run.now, setTimer: (_, fire) => setTimeout(fire, 1) },
-    guard: { hasPeerRun: () => run.isRepeat, suspicionOf: () => run.suspicion },
+    guard: { hasPeerRun: () => run.isRepeat, suspicionOf: () => run.suspicion, peer: run.peer },
     isPrimary: () => run.isPrimary,
     isClosed: () => false,
     report: ({ code, message }) => run.faults.push(`${code} ${message}`),
@@ -114,6 +114,11 @@ t.test(
 t.test('a run that only its caller has given up is left alone', async (t) => {
   const work = (run) => sleep(5).then(() => run.isMarked)
   t.equal(await (await runOf(t, work, { isPrimary: true })).result, false)
+})
+
+t.test('so is one whose repetition the peer sends back', async (t) => {
+  const work = (run) => sleep(5).then(() => run.isMarked)
+  t.equal(await (await runOf(t, work, { peer: {} })).result, false)
 })
 
 t.test('the exception of a repetition leaves it marked', async (t) => {
@@ -232,6 +237,7 @@ t.test('a repetition stops once its first run has failed on the peer', async (t)
   controller.abort()
   await first
   await primary.member.switchover()
+  standby.member.server.longQueries.onPeerLost()
   const second = failureOf(standby.query('report'))
   await eventually(() => runs.count === 2, 'it is repeated')
   standby.member.server.suspects.isRefused = () => true

@@ -1,4 +1,4 @@
-/** The messages that confirm reads or list long queries: fixed bytes, and wrong lengths. */
+/** The messages that confirm reads or concern long queries: fixed bytes, and wrong lengths. */
 
 import t from 'tap'
 import { writeMessage } from '#lib/wire/message.js'
@@ -11,6 +11,10 @@ for (const [message, hex] of [
   [
     { type: 'long-queries', isAtRisk: true, digests: [1], forgotten: [258] },
     '39 01 01 01000000 01 02010000',
+  ],
+  [
+    { type: 'long-claim', id: 258, action: 'answer', text: 'q', bytes: Buffer.of(7) },
+    '3a 020100000000 04 0100 71 01000000 07',
   ],
 ]) {
   t.test(`${message.type} has fixed bytes and a fixed length`, async (t) => {

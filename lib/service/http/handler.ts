@@ -17,6 +17,7 @@ import type { TopicRules } from '../gateway/events/topic-access.js'
 import type { Load } from '../gateway/load/load.js'
 import type { Statistics } from '../gateway/statistics.js'
 import type { ServiceMember } from '../gateway/submissions.js'
+import type { LongQueries } from '../gateway/tables/long-queries.js'
 import { requestCost, smallBytes, type TurnBudget } from '../gateway/turn-budget.js'
 import { bookkeepingOf } from '../replicated/bookkeeping.js'
 import { notRepeatedError } from '../replicated/long-runs.js'
@@ -53,6 +54,7 @@ export interface HttpTarget extends AccessRules, TopicRules {
   readonly viewers: Viewers
   readonly bodies: Bodies
   readonly webCalls: WebCalls
+  readonly longQueries?: Pick<LongQueries, 'markRepeated'> | undefined
   readonly load: Pick<Load, 'isProgressing' | 'onSocket'>
   readonly backlog: Backlog
   readonly budget: TurnBudget
@@ -358,9 +360,11 @@ class Exchange {
   /** See `HttpCall.onLong`. A query that starts again gets no more time. */
   #onLong(timeoutMs: number, abandonment: Abandonment | undefined): HttpCall['onLong'] {
     let isExtended = false
-    return () => {
-      if (this.#webCall?.tag.isRepeated && !this.#settings.service.repeatLongQueries)
-        return notRepeatedError()
+    return (ticket) => {
+      if (this.#webCall?.tag.isRepeated) {
+        if (!this.#settings.service.repeatLongQueries) return notRepeatedError()
+        this.#settings.longQueries?.markRepeated(ticket)
+      }
       if (isExtended) return 0
       isExtended = true
       abandonment?.watchSocket()

@@ -15,6 +15,7 @@ import { streamOf } from '../random.js'
 import { Auditors } from '../tables/auditors.js'
 import { TableCheck, withSlowMaintenance } from '../tables/check.js'
 import { hasImports, Importer } from '../tables/importer.js'
+import { LongRunCheck } from '../tables/long-runs.js'
 import { repeatsLongQueries, tableReleases, tableServiceOf } from '../tables/service.js'
 import type { Workload } from '../workload.js'
 import type { World } from '../world.js'
@@ -44,8 +45,7 @@ export class ChainWorkload implements Workload<State> {
   /** The clients send nothing new, and the sources do not resend. */
   isIdle = false
   onPromotion: (member: SimMember<State>) => void = () => {}
-  /** By the random argument of a long query. */
-  readonly #auditedOn = new Map<number, MemberId>()
+  readonly #longRuns = new LongRunCheck()
   readonly #world: World<State>
   readonly #random: () => number
   readonly #loads: readonly Load[]
@@ -166,12 +166,9 @@ export class ChainWorkload implements Workload<State> {
       const report = (text: string) => this.#world.judge.report('S5', text)
       // A pass over 520 rows takes three steps of maintenance.
       const stockRows = canMigrate ? 520 : 20
-      const onSingleRun = (ms: number) => {
-        if ((this.#auditedOn.get(ms) ?? id) !== id) report('a long query has run on both members')
-        this.#auditedOn.set(ms, id)
-      }
       return tableServiceOf(name, {
-        ...(!repeatsLongQueries(this.#world.settings) && { onSingleRun }),
+        repeatLongQueries: repeatsLongQueries(this.#world.settings),
+        onLongRun: (ms) => this.#longRuns.onRun(this.#world, id, ms),
         hasImports: hasImports(this.#world.settings),
         stockRows,
         format,

@@ -5,7 +5,7 @@
 
 import type { Load } from '../storage/clients.js'
 import { ids, type World } from '../world.js'
-import { repeatsLongQueries } from './service.js'
+import { repeatsLongQueries, roams } from './service.js'
 
 export class Auditors implements Load {
   readonly #world: World
@@ -57,7 +57,7 @@ export class Auditors implements Load {
     const { network, clock } = this.#world
     this.#hasBegun = true
     for (const id of ids) this.#idle.push(network.connect(clock, Infinity, { members: [id] }))
-    if (!repeatsLongQueries(this.#world.settings)) this.#roaming = network.connect(clock, Infinity)
+    if (roams(this.#world.settings)) this.#roaming = network.connect(clock, Infinity)
     // A new history ends the subscription.
     this.#follow(this.#idle[this.#world.settings.seed % 2]).catch(() => {})
   }
@@ -72,7 +72,7 @@ export class Auditors implements Load {
     const seen = this.#seen
     try {
       const choice = this.#random()
-      if (choice < (repeatsLongQueries(settings) ? 0.1 : 0.3))
+      if (choice < (roams(settings) ? 0.3 : 0.1))
         await this.#readLong(this.#roaming ?? client, seen)
       else if (choice < 0.5) await this.#read(client, seen)
       else await (choice < 0.75 ? this.#refuse(client) : this.#draw(client))
@@ -96,7 +96,7 @@ export class Auditors implements Load {
   async #readLong(client, seen): Promise<void> {
     const known = seen.at(-1)
     // It takes a fault during a run to tempt a client into a repetition.
-    const maxMs = repeatsLongQueries(this.#world.settings) ? 150 : 1_500
+    const maxMs = roams(this.#world.settings) ? 1_500 : 150
     const entry = await client.query('audit', maxMs * this.#random())
     if (entry) seen.push(entry)
     if (known && seen === this.#seen && !(entry?.position >= known.position))

@@ -66,9 +66,21 @@ function repeatBatches({ network }): void {
   network.rowsOf = (id) => rowsOf(id) && forgetful(rowsOf(id))
 }
 
+/** As in release 0.5.0, the member that a client has moved to repeats its long query. */
+function refuseClaims(server) {
+  const { longQueries } = server
+  const onClaim = longQueries.onClaim.bind(longQueries)
+  longQueries.onClaim = (message) =>
+    message.action.startsWith('claim')
+      ? longQueries.send({ ...message, action: 'refuse' })
+      : onClaim(message)
+  return server
+}
+
 export const tableCanaries: Readonly<Record<string, Canary>> = {
   'recovery-reruns-handlers': { breaks: 'S2', mode: 'tables', wraps: { app: rerunInRecovery } },
   'long-query-without-snapshot': { breaks: 'S5', ...replacing('execute', forkNothing) },
+  'long-query-repeated-on-peer': { breaks: 'S5', mode: 'tables', wraps: { server: refuseClaims } },
   'import-repeats-batch': { breaks: 'S2', mode: 'tables', firstSeed: 2, plant: repeatBatches },
   'late-expiry-skipped': { breaks: 'S5', ...replacing('execute', skipLateExpiry) },
   'index-entry-kept': { breaks: 'S5', ...replacing('execute', keepIndexEntries) },

@@ -44,11 +44,14 @@ interface Parts {
   report(text: string): void
   sleep(ms: number): Promise<void>
   readonly hasImports?: boolean
-  /** Sets `repeatLongQueries: false`, and gets the argument of each run. */
-  readonly onSingleRun?: (ms: number) => void
+  readonly repeatLongQueries?: boolean
+  /** Gets the argument of each run of the long query. */
+  readonly onLongRun?: (ms: number) => void
 }
 
 export const repeatsLongQueries = ({ seed }): boolean => seed % 7 < 5
+/** The client of the long queries moves between the members. */
+export const roams = ({ seed }): boolean => seed % 7 === 3 || seed % 7 >= 5
 
 const onExpire = ({ fees }, [key]) => void fees.update(key, (count) => count + 1, 0)
 const billTables = { bills: table({ expires: { field: 'until', onExpire } }), fees: table() }
@@ -96,7 +99,7 @@ export function tableServiceOf(name: keyof typeof tableReleases, parts: Parts) {
     onMessage: (tables, { topic }, ctx) => handlers.hook(tables, topic, ctx),
     onTimer: (tables, { name }, ctx) =>
       name === 'flaky' ? handlers.fail(tables, ctx) : handlers.hook(tables, undefined, ctx),
-    repeatLongQueries: !parts.onSingleRun,
+    repeatLongQueries: parts.repeatLongQueries,
     migrate: moveIntoTables,
     deliver: () => {},
     version,
@@ -164,8 +167,8 @@ class Handlers {
 
   /** Returns the last entry. All tables must be those of one frame, although it sleeps between them. */
   async audit({ entries, totals, holds, released, stock }, ms: number) {
-    const { report, sleep, onSingleRun } = this.#parts
-    onSingleRun?.(ms)
+    const { report, sleep, onLongRun } = this.#parts
+    onLongRun?.(ms)
     const last = []
     for await (const entry of entries.values({ reverse: true, limit: 40 })) last.push(entry)
     const wereHeld = last.map(({ position }) => Number(holds.has(position)))

@@ -42,6 +42,7 @@ export class TwinRun {
   readonly #parts: Parts
   readonly #following: Following
   readonly #startedAt: number
+  readonly #peer: LongGuard['peer']
   readonly #dueSince = new WeakMap<FollowedTimer, number>()
   /** For how long a standby postpones each timer. It is 0 until the run is over. */
   #lagMs = 0
@@ -55,6 +56,7 @@ export class TwinRun {
     this.#following = following
     this.#parts = parts
     this.#startedAt = parts.clock.now()
+    this.#peer = parts.guard.peer
     if (parts.guard.hasPeerRun(parts.call)) following.interceptTimers(this.#onDue)
   }
 
@@ -83,11 +85,12 @@ export class TwinRun {
     this.#following.close()
   }
 
-  /** The role may change a moment after the client has left. A caller who only gives up causes no twin. */
+  /** The role may change a moment after the client has left. A peer that stays in contact sends the repetition here. */
   #guardIfRepeated(): void {
     const { call, clock, guard, isPrimary, isClosed } = this.#parts
     if (!this.#isCutShort || this.#isCatching || isClosed()) return
-    if (isPrimary() && !guard.hasPeerRun(call)) return
+    const isInContact = this.#peer !== undefined && this.#peer === guard.peer
+    if ((isPrimary() || isInContact) && !guard.hasPeerRun(call)) return
     this.#isCatching = true
     this.#following.interceptTimers(this.#onDue)
     this.#following.catchErrors((error) => {
