@@ -6,6 +6,7 @@
 import { type MemberId, millis, peerOf } from '#lib/util/branded.js'
 import type { SimArbiter } from '../arbiter.js'
 import type { Action } from '../swarm/script.js'
+import { hasRepetitions } from '../tables/service.js'
 import { ids, type World } from '../world.js'
 import type { Dice } from './dice.js'
 
@@ -148,7 +149,7 @@ export class Faults {
     const common: Fault[] = [
       ...[this.#stall, this.#stall],
       (id, ms) => this.#during(ms, () => world.pause(id, ms, 'block')),
-      () => world.switchover(500),
+      ...Array(hasRepetitions(world.settings) ? 12 : 1).fill(() => world.switchover(500)),
       (id) => this.#breakLinks(id),
       (_, ms) =>
         this.#toggle(

@@ -80,7 +80,12 @@ function refuseClaims(server) {
 export const tableCanaries: Readonly<Record<string, Canary>> = {
   'recovery-reruns-handlers': { breaks: 'S2', mode: 'tables', wraps: { app: rerunInRecovery } },
   'long-query-without-snapshot': { breaks: 'S5', ...replacing('execute', forkNothing) },
-  'long-query-repeated-on-peer': { breaks: 'S5', mode: 'tables', wraps: { server: refuseClaims } },
+  'long-query-repeated-on-peer': {
+    breaks: 'S5',
+    mode: 'tables',
+    firstSeed: 115,
+    wraps: { server: refuseClaims },
+  },
   'import-repeats-batch': { breaks: 'S2', mode: 'tables', firstSeed: 2, plant: repeatBatches },
   'late-expiry-skipped': { breaks: 'S5', ...replacing('execute', skipLateExpiry) },
   'index-entry-kept': { breaks: 'S5', ...replacing('execute', keepIndexEntries) },

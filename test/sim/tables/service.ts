@@ -50,8 +50,11 @@ interface Parts {
 }
 
 export const repeatsLongQueries = ({ seed }): boolean => seed % 7 < 5
+/** Many switchovers cut long queries short. */
+export const hasRepetitions = ({ seed, tables }): boolean => Boolean(tables) && seed % 7 === 3
 /** The client of the long queries moves between the members. */
-export const roams = ({ seed }): boolean => seed % 7 === 3 || seed % 7 >= 5
+export const roams = (settings): boolean =>
+  hasRepetitions(settings) || !repeatsLongQueries(settings)
 
 const onExpire = ({ fees }, [key]) => void fees.update(key, (count) => count + 1, 0)
 const billTables = { bills: table({ expires: { field: 'until', onExpire } }), fees: table() }
