@@ -5,6 +5,7 @@ import { type } from 'arktype'
 import t from 'tap'
 import * as v from 'valibot'
 import { z } from 'zod'
+import { z as z3 } from 'zod/v3'
 import { tableOf } from './offline.js'
 
 process.env.TZ = 'UTC'
@@ -216,6 +217,44 @@ t.test('NULL becomes null or a missing field, and empty text stays', async (t) =
   ])
     await assertCell(t, field, rest)
 })
+
+t.test(
+  "null is refused by a library's coercion, and not by the application's own default",
+  async (t) => {
+    const orZero = (n) => n ?? 0
+    const [refused, warned] = [
+      [/^line 1: the row does not fit/, 0],
+      [0, 1],
+    ]
+    const schemasOf = (z, number = z.coerce.number()) => {
+      const row = (x) => z.object({ id: z.string(), x })
+      return [
+        [row(number.nullable().transform(orZero)), 0, 0],
+        [row(z.preprocess(orZero, number)), ...warned],
+        [row(z.union([z.null().transform(orZero), number])), 0, 0],
+        [z.preprocess((each) => ({ ...each, x: each.x ?? 0 }), row(number)), ...warned],
+        [row(z.any().transform((n) => (n === undefined ? n : Number(n ?? 0)))), ...warned],
+        [row(z.preprocess((cell) => cell?.trim?.() ?? cell, number)), ...refused],
+        [row(number.brand('cents').readonly().transform(orZero)).refine(Boolean), ...refused],
+        [z.union([row(z.string()), z.lazy(() => row(z.union([z.string(), number])))]), ...refused],
+        [z.intersection(z.object({ id: z.string() }), z.object({ x: number })), ...refused],
+      ]
+    }
+    const number = v.pipe(v.unknown(), v.transform(Number))
+    const row = (x) => v.object({ id: v.string(), x })
+    for (const [at, [schema, expected, count]] of [
+      ...schemasOf(z),
+      ...schemasOf(z3),
+      [row(v.pipe(v.nullable(number), v.transform(orZero))), 0, 0],
+      [row(number), ...refused],
+      [type({ id: 'string', x: type('unknown').pipe((n) => Number(n ?? 0)) }), ...warned],
+    ].entries()) {
+      const table = tableOf(t, { row: schema })
+      const { entries, warnings, error } = await table.import('{"id":"a","x":null}', jsonl)
+      t.match([error ?? entries[0][1].x, warnings.length], [expected, count], `schema ${at}`)
+    }
+  },
+)
 
 t.test('a rule of the whole row is no way around this', async (t) => {
   const fields = z.object({

@@ -45,6 +45,7 @@ export class Conversions {
     const mark = this.#batch.decimal
     const run = given.check ?? ((each: unknown) => check(schema, each))
     const fitting = new Fitting(run, input, {
+      schema,
       mark,
       length,
       kept,
@@ -73,6 +74,7 @@ export class Conversions {
     if (this.#isPlain(input, first)) return first.value
     const { decimal: mark } = this.#batch
     const rules = {
+      schema,
       mark,
       length: typeof input === 'string' ? input.length : 0,
     }

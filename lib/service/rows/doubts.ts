@@ -3,7 +3,7 @@
 import type { Doubt, ImportBatch } from '../../api/rows.js'
 import { describeKey } from '../../tables/checks.js'
 import { isEqual, typeOf } from '../../tables/places.js'
-import type { Conversion } from './misreadings.js'
+import { type Conversion, mayCoerceNull } from './misreadings.js'
 import { doubtOf, isNullWord, mayBeTrue, meaningsOf, spells } from './spellings.js'
 
 const maxDoubts = 20
@@ -47,6 +47,11 @@ export class Doubts {
       doubt ? this.#ask(kind, given, source(), () => doubt) : undefined
     if (offered === undefined)
       return add('null', output === false && coercion() === 'boolean' && 'becomes false')
+    if (offered === null && output !== null && isDoubtfulNull(conversion))
+      return add(
+        'coerced',
+        `becomes ${describeKey(output)}; if that is wrong, make the field nullable`,
+      )
     if (typeof given !== 'string') return add('type', ofJsonValue(conversion))
     if (output === null) return
     if (typeof output === 'string' && offered === given) this.#onNullWord(given, source)
@@ -172,4 +177,8 @@ function typedValueOf(text: string): unknown {
 /** Whether text that a schema leaves as it is may cause a doubt. */
 export function mayBeDoubted(text: string): boolean {
   return doubtfulText.test(text)
+}
+
+function isDoubtfulNull(conversion: Conversion): boolean {
+  return conversion.nullHandling() === 'unknown' && mayCoerceNull(conversion)
 }

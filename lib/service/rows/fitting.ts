@@ -9,6 +9,7 @@ import { type Checked, fieldOf, type Issue, isContainer } from '../../tables/che
 import { isEqual } from '../../tables/places.js'
 import { attempt } from '../../util/attempt.js'
 import { type Conversion, misreadingOf } from './misreadings.js'
+import { nullHandlingOf } from './null-handling.js'
 import { anyText, type Coercion, coercionOf, refused, untried } from './probes.js'
 import { isNullWord, meaningsOf } from './spellings.js'
 
@@ -23,6 +24,7 @@ type Holder = Record<string, unknown>
 type Path = readonly string[]
 
 export interface FittingRules {
+  readonly schema: unknown
   readonly mark: DecimalMark | undefined
   /** Whether the schema may read a top-level field. */
   isRead?(field: string): boolean
@@ -165,9 +167,10 @@ export class Fitting {
     const fallback = () => this.#once(this.#fallbacks, path, () => probe(anyText))
     const given = slot ? slot.given : value
     const wasMisread = slot !== undefined && slot.misreadings.length > 0
-    const { mark } = this.#rules
+    const { mark, schema } = this.#rules
+    const nullHandling = () => nullHandlingOf(schema, this.input, path)
     walk.visitor(
-      { given, offered, output, mark, wasMisread, probe, gives, coercion, fallback },
+      { given, offered, output, mark, wasMisread, probe, gives, coercion, fallback, nullHandling },
       path,
     )
   }

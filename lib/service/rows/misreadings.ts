@@ -8,6 +8,7 @@ import { types } from 'node:util'
 import type { DecimalMark } from '../../api/rows.js'
 import { describeKey, isContainer } from '../../tables/checks.js'
 import { isEqual } from '../../tables/places.js'
+import type { NullHandling } from './null-handling.js'
 import { type Coercion, type Probe, refused } from './probes.js'
 import { isNullWord, mayBeTrue, meaningsOf, spells } from './spellings.js'
 
@@ -25,6 +26,8 @@ export interface Conversion {
   /** Whether `value` in its place has the same result. */
   gives(value: unknown): boolean
   coercion(): Coercion
+  /** Only if null was offered. */
+  nullHandling(): NullHandling
   /** The result for text that means nothing. */
   fallback(): unknown
 }
@@ -61,10 +64,17 @@ function isRightForMissing({ output, probe, coercion }: Conversion): boolean {
   return output !== false || coercion() !== 'boolean' || probe(null) !== null
 }
 
-function isRightForNull({ given, output, probe, coercion }: Conversion): boolean {
-  if (coercion() === 'unknown') return output !== 'null' && Number(output) !== 0
-  if (coercion() === 'boolean') return given === null && probe(undefined) === refused
-  return coercion() === 'none'
+function isRightForNull(conversion: Conversion): boolean {
+  const handling = conversion.nullHandling()
+  // Release 0.5.0 has stored this result, which the application may mean. It causes a warning.
+  const isKept = handling === 'unknown' && conversion.given === null
+  return handling === 'handled' || isKept || !mayCoerceNull(conversion)
+}
+
+export function mayCoerceNull({ given, output, probe, coercion }: Conversion): boolean {
+  if (coercion() === 'unknown') return output === 'null' || Number(output) === 0
+  if (coercion() === 'boolean') return given !== null || probe(undefined) !== refused
+  return coercion() !== 'none'
 }
 
 /** The schema has got a value that the cell stands for, and must not coerce that to another type. */
