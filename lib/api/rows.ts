@@ -85,6 +85,8 @@ export interface ImportBatch {
   readonly id?: string | undefined
   /** How many records the import has before this batch. */
   readonly first?: number | undefined
+  /** Not in the body. The batch is from the command of release 0.5.0, which resends it without a position. */
+  readonly mayBeResent?: boolean
 }
 
 export type ImportCounts = Readonly<Record<'added' | 'replaced' | 'unchanged', number>>

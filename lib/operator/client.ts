@@ -224,7 +224,8 @@ export async function* fetchText(
   const wait = () => systemClock.setTimer(millis(silentMs), () => connection.abort())
   let timer = wait()
   try {
-    const headers = headersOf(client, 'application/json, application/jsonl')
+    // A member takes the other order for the import command of release 0.5.0.
+    const headers = headersOf(client, 'application/jsonl, application/json')
     if (body) headers.set('content-type', 'application/json')
     const init = { headers, signal: connection.signal, ...(body && { method: 'POST', body }) }
     const response = await fetch(new URL(path, client.url), init)

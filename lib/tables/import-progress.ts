@@ -11,12 +11,14 @@ import { afterAll, encodeKey } from './keys.js'
 import { decodeRow, encodeRow } from './rows.js'
 
 const progressVersion = 1
-/** An import that has ended removes its entry, so nearly all of these belong to interrupted ones. */
+/** Of each kind. An import that has ended removes its entry, so nearly all of those belong to interrupted ones. */
 const maxEntries = 64
 
 export interface ImportProgress extends ImportCounts {
   /** The pair time of its last frame. */
   readonly at: number
+  /** The entry stands for one batch from the command of release 0.5.0. */
+  readonly isBatch?: boolean
 }
 
 export function progressOf({ store }: Database, id: string): ImportProgress | undefined {
@@ -35,25 +37,23 @@ export function setProgress(
   const before = store.get(importSpace, key)
   const after = progress && encodeRow(progress, progressVersion)
   if (before === after) return ''
-  const isFull = before === undefined && store.count(importSpace) >= maxEntries
-  const evicted = isFull ? [{ ...longestIdleIn(database), after: undefined }] : []
+  const evicted = before === undefined && progress ? evictionsFor(database, progress) : []
   database.begin('maintenance')
   database.write([...evicted, { space: importSpace, key, before, after }])
   return database.end(true)
 }
 
-function longestIdleIn({ store }: Database) {
-  const found = store.scan(importSpace, {
-    from: '',
-    to: afterAll,
-    reverse: false,
-    limit: maxEntries,
-  })
-  let idlest = { space: importSpace, key: '', before: '', at: Infinity }
+/** Empty while there is room. The many entries of batches must not displace that of a running import. */
+function evictionsFor({ store }: Database, { isBatch = false }: ImportProgress) {
+  const range = { from: '', to: afterAll, reverse: false, limit: 2 * maxEntries }
+  const found = store.scan(importSpace, range)
+  let [idlest, count] = [{ key: '', before: '', at: Infinity }, 0]
   for (let index = 0; index < found.length; index += 2) {
     const [key = '', before = ''] = found.slice(index, index + 2)
-    const { at } = Object(decodeRow(before))
-    if (at < idlest.at) idlest = { space: importSpace, key, before, at }
+    const entry: ImportProgress = Object(decodeRow(before))
+    if ((entry.isBatch ?? false) !== isBatch) continue
+    count += 1
+    if (entry.at < idlest.at) idlest = { key, before, at: entry.at }
   }
-  return idlest
+  return count < maxEntries ? [] : [{ ...idlest, space: importSpace, after: undefined }]
 }

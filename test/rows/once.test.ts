@@ -91,6 +91,40 @@ t.test('a pair that lacks the position or earlier rows writes nothing', async (t
   t.equal(await read(({ rows }) => rows.size), 0)
 })
 
+t.test('a batch that the command of 0.5.0 resends is not written again', async (t) => {
+  const { urls, primary, servers, write, read } = await openRows(t)
+  const former = { accept: 'application/json, application/jsonl' }
+  const post = async (keys, { isDryRun = false, headers = former } = {}) => {
+    const { records } = batchOf(keys)
+    const url = urls[servers.findIndex(({ member }) => member.role === 'primary')]
+    const body = JSON.stringify({ format: 1, table: 'rows', keys: [], records, isDryRun })
+    const init = {
+      method: 'POST',
+      body,
+      headers: { ...headers, 'content-type': 'application/json' },
+    }
+    return (await (await fetch(new URL('/rows/import', url), init)).json()).count
+  }
+  const pay = () => write(({ rows }) => void rows.set(1, 'paid'))
+  const row = () => read(({ rows }) => rows.get(1))
+  await post([1, 2])
+  await pay()
+  await primary.member.switchover()
+  t.strictSame([await post([1, 2]), await row()], [2, 'paid'])
+  await post([1, 2], { isDryRun: true })
+  t.strictSame([await post([1, 2]), await row()], [2, 0], 'a new import writes it')
+  await pay()
+  t.strictSame([await post([1, 2], { headers: {} }), await row()], [2, 0], 'so does a program')
+})
+
+t.test('such batches displace no running import', async (t) => {
+  const { post, sender, entries } = await openSender(t)
+  await sender.write(batchOf([0]))
+  for (let key = 1; key < 70; key += 1)
+    await post({ format: 1, table: 'rows', ...batchOf([key]), mayBeResent: true })
+  t.strictSame([entries(), await sender.write(batchOf([70]))], [65, { count: 1 }])
+})
+
 t.test('a switchover within a batch undoes no answered call', async (t) => {
   let [checks, isDone] = [0, false]
   // Slow rows spread the batch over many frames.

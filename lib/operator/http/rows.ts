@@ -41,6 +41,9 @@ const batchFields =
     ' ',
   )
 
+/** Only the command of release 0.5.0 sends this. Any other client may post equal batches on purpose. */
+const formerAccept = 'application/json, application/jsonl'
+
 export interface RowsParts {
   readonly access: OperatorOptions['rows']
   /** Undefined without tables. */
@@ -70,7 +73,8 @@ export async function serveRows(
     if (needed === 'write') {
       const body = await readJson(response, batchBytes + 2 * control.list().maxRecordLength)
       if (body === undefined) return
-      const batch = parseBatch(body.value)
+      const mayBeResent = response.req.headers.accept === formerAccept
+      const batch = { ...parseBatch(body.value), mayBeResent }
       if (!batch.isDryRun && !batch.step)
         parts.onImport?.(batch.table, response.socket?.remoteAddress)
       return sendJson(response, 200, await control.import(batch, signal))

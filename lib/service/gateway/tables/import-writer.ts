@@ -1,5 +1,6 @@
 /** Writes the batches of imports in frames of the primary's own (docs/PROTOCOL.md#imports). */
 
+import { createHash } from 'node:crypto'
 import { PairError } from '../../../api/errors.js'
 import type { HandlerRun } from '../../../api/program.js'
 import type { ImportBatch, ImportCounts, WriteAnswer } from '../../../api/rows.js'
@@ -29,6 +30,7 @@ interface WriterParts extends SessionParts {
 interface Step {
   readonly identity: HandlerRun
   readonly id: string | undefined
+  readonly isBatch?: boolean
   /** Undefined if the pair lacks rows that it has answered, or has forgotten the import. */
   run(): WriteAnswer | undefined
   /** The answer after a frame that has failed as a whole. */
@@ -45,10 +47,20 @@ export class ImportWriter {
     this.#session = new OwnSession(parts)
   }
 
-  write(batch: ImportBatch, signal: AbortSignal): Promise<WriteAnswer> {
+  write(given: ImportBatch, signal: AbortSignal): Promise<WriteAnswer> {
+    const batch = given.mayBeResent ? { ...given, id: idOf(given), first: 0 } : given
     const written = this.#last.then(() => this.#write(batch, signal))
     this.#last = written.catch(() => {})
     return written
+  }
+
+  /** A command checks each batch before it writes any, so an equal batch after this one belongs to a new import. */
+  async onCheck(batch: ImportBatch, signal: AbortSignal): Promise<void> {
+    if (batch.mayBeResent && progressOf(this.#parts.database(), idOf(batch)))
+      await this.write(
+        { ...batch, mayBeResent: false, step: 'close', id: idOf(batch), records: [] },
+        signal,
+      )
   }
 
   async #write(batch: ImportBatch, signal: AbortSignal): Promise<WriteAnswer> {
@@ -68,7 +80,7 @@ export class ImportWriter {
   /** `known` counts the records of the batch that this request has seen written. */
   #stepOf(database: Database, batch: ImportBatch, known: number): Step {
     const { clock, createId } = this.#parts
-    const { step, id, first = 0 } = batch
+    const { step, id, first = 0, mayBeResent: isBatch = false } = batch
     if (step === 'close') return { identity: opening, id, run: () => ({ count: 0 }) }
     if (step === 'open') {
       // With an ID from the command, a late copy of this request could reopen a closed import.
@@ -78,9 +90,11 @@ export class ImportWriter {
     const rows = new RowImport(database, batch)
     const written = (): WriteAnswer | undefined => {
       if (id === undefined) return { count: known }
-      const { at, ...counts } = progressOf(database, id) ?? { ...noCounts, at: undefined }
-      const count = counts.added + counts.replaced + counts.unchanged - first
-      return at === undefined || count < 0 ? undefined : { count, counts }
+      const progress = progressOf(database, id)
+      const { added, replaced, unchanged } = progress ?? noCounts
+      const count = added + replaced + unchanged - first
+      const isKnown = count >= 0 && (progress !== undefined || isBatch)
+      return isKnown ? { count, counts: { added, replaced, unchanged } } : undefined
     }
     const run = () => {
       const before = written()
@@ -94,12 +108,12 @@ export class ImportWriter {
       }
       return { count: before.count + count, failure, counts }
     }
-    return { identity: rows.identity, id, run, written }
+    return { identity: rows.identity, id, isBatch, run, written }
   }
 
   /** Undefined if the frame has needed an index, was lost, or has gone to another primary. */
   async #submit(database: Database, step: Step): Promise<WriteAnswer | undefined> {
-    const { identity, id, run } = step
+    const { identity, id, isBatch, run } = step
     const { codec, background } = this.#parts
     const ran: { answer?: WriteAnswer | undefined; at: number } = { at: 0 }
     const own: OwnCommand = {
@@ -108,7 +122,11 @@ export class ImportWriter {
       afterRun() {
         const { answer, at } = ran
         if (id === undefined || answer === undefined) return ''
-        return setProgress(database, id, answer.counts && { ...answer.counts, at })
+        return setProgress(
+          database,
+          id,
+          answer.counts && { ...answer.counts, at, ...(isBatch && { isBatch }) },
+        )
       },
     }
     const call = { kind: callKinds.command, name: identity.name, args: '', key: '', own }
@@ -125,6 +143,11 @@ export class ImportWriter {
     if (written === undefined) throw new PairError(code, message)
     return { ...written, failure: { code, message } }
   }
+}
+
+function idOf({ table, keys, columns, separator, records }: ImportBatch): string {
+  const text = JSON.stringify([table, keys, columns, separator, records])
+  return createHash('sha256').update(text).digest('base64url')
 }
 
 function forgottenError(): PairError {

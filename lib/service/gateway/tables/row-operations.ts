@@ -61,13 +61,13 @@ export class RowOperations implements RowsControl {
   }
 
   import(batch: ImportBatch, signal: AbortSignal): Promise<ImportAnswer> {
-    return this.#limited<ImportAnswer>(() => {
+    return this.#limited<ImportAnswer>(async () => {
       this.#databaseOf(['primary'])
-      if (batch.isDryRun)
-        return this.#parts.readers.read({ signal }, async ({ database, pace }) =>
-          new RowImport(database, batch).check(pace, this.#parts.member.server.suspects),
-        )
-      return this.#writer.write(batch, signal)
+      if (!batch.isDryRun) return this.#writer.write(batch, signal)
+      await this.#writer.onCheck(batch, signal)
+      return this.#parts.readers.read({ signal }, async ({ database, pace }) =>
+        new RowImport(database, batch).check(pace, this.#parts.member.server.suspects),
+      )
     })
   }
 
