@@ -168,7 +168,7 @@ export interface ClaimMessage {
   readonly type: 'long-claim'
   /** The claiming member numbers its claims. */
   readonly id: number
-  readonly action: 'claim' | 'claim-any' | 'release' | 'part' | 'answer' | 'refuse'
+  readonly action: 'claim' | 'claim-any' | 'release' | 'part' | 'answer' | 'refuse' | 'moved'
   /** The ticket in a claim, and the query's name in an answer. */
   readonly text: string
   /** The call's key in a claim, or a part of the reply. A view of the packet. */
@@ -177,7 +177,7 @@ export interface ClaimMessage {
 
 export interface ClaimListener {
   onMessage(message: ClaimMessage): void
-  /** The link is down, or the peer hangs. */
+  /** The link is down, or the peer hangs or is unreachable. */
   onPeerLost(): void
 }
 

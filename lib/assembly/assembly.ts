@@ -168,10 +168,8 @@ export class Assembly<State> implements LoopPort {
       emit: this.#owner.emit,
       peerHeard: this.#owner.peerHeard,
       peerHung: (view, hasCrashed) => this.#onPeerHung(view, hasCrashed),
-      peerResumed: () => {
-        this.server.suspects.onPeerResumed()
-        this.server.longQueries.onPeerHeard()
-      },
+      peerResumed: () => this.server.suspects.onPeerResumed(),
+      peerAnswers: (isAnswering) => this.server.longQueries.setPeerAnswering(isAnswering),
       peerLate: (isLate) => {
         if (isLate && this.runtime.state.role === 'standby') this.#claims?.headStart.onPeerLate()
         else this.#claims?.headStart.reset()
@@ -294,7 +292,6 @@ export class Assembly<State> implements LoopPort {
       isRehearsal ? undefined : mark,
       hasCrashed,
     )
-    this.server.longQueries.onPeerLost()
     return frameNo
   }
 

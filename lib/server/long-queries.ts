@@ -29,6 +29,7 @@ export class LongQueryGuard implements LongGuard {
   readonly #forgotten = new Set<NamedCall>()
   readonly #duringException = new Set<NamedCall>()
   #isHeapHigh = false
+  #isPeerAnswering = true
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -105,8 +106,13 @@ export class LongQueryGuard implements LongGuard {
       this.send({ ...message, action: 'refuse' })
   }
 
-  onPeerHeard(): void {
-    this.peer ??= this.#parts.peer()
+  /** The link outlasts a peer that is paused or cut off. */
+  setPeerAnswering(isAnswering: boolean): void {
+    if (isAnswering === this.#isPeerAnswering) return
+    this.#isPeerAnswering = isAnswering
+    this.#parts.suspects().peerQueries.isSilent = !isAnswering
+    if (isAnswering) this.peer = this.#parts.peer()
+    else this.onPeerLost()
   }
 
   onPeerLost(): void {
@@ -115,7 +121,7 @@ export class LongQueryGuard implements LongGuard {
   }
 
   onLinkUp(): void {
-    this.onPeerHeard()
+    if (this.#isPeerAnswering) this.peer = this.#parts.peer()
     this.#parts.suspects().peerQueries.onLinkUp()
     if (this.#digests.size > 0) this.#send()
   }

@@ -34,6 +34,8 @@ export interface UnitOptions {
   /** Learns where the peer hangs or has crashed, before that is posted. Returns the frame, or 0. */
   readonly peerHung?: (view: HeartbeatState, hasCrashed: boolean) => number
   readonly peerResumed?: () => void
+  /** Called after each look at the peer. False while it is hung, unreachable or gone. */
+  readonly peerAnswers?: (isAnswering: boolean) => void
   /** A heartbeat is overdue but there is no verdict yet, or one has arrived since. */
   readonly peerLate?: (isLate: boolean) => void
 }
@@ -155,7 +157,9 @@ export class Unit implements UnitPort {
     }
     if (view.sameMember > (before?.sameMember ?? 0)) this.#reportDuplicate()
     this.#checkLateness(view)
-    if (view.peerIncarnation !== 0n) this.#checkPeer(view)
+    if (view.peerIncarnation === 0n) return
+    this.#checkPeer(view)
+    this.#options.peerAnswers?.(this.#posted?.verdict === 'none')
   }
 
   close(): void {

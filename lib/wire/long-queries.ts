@@ -7,7 +7,7 @@ import type { PacketWriter } from './packet.js'
 
 const messageType = { list: 57, claim: 58 } as const
 /** Indexed by the byte on the wire. */
-const claimActions = ['claim', 'claim-any', 'release', 'part', 'answer', 'refuse'] as const
+const claimActions = ['claim', 'claim-any', 'release', 'part', 'answer', 'refuse', 'moved'] as const
 const maxTextBytes = 2_048
 export const maxListed = 255
 

@@ -6,6 +6,7 @@ import { longQuery } from 'hotpair/service'
 import { connect } from 'hotpair/web'
 import t from 'tap'
 import { Session } from '#lib/client/session.js'
+import { Claims } from '#lib/service/gateway/tables/claims.js'
 import { LongRunner } from '#lib/service/gateway/tables/long-runner.js'
 import { PastRuns } from '#lib/service/gateway/tables/past-runs.js'
 import { HandClock } from '../peer/hand-clock.js'
@@ -146,6 +147,7 @@ t.test('a caller who gives up ends the repetition', async (t) => {
 
 for (const [fault, inject, expected] of [
   ['is killed', (pair, id) => pair.kill(id), done],
+  ['is paused', (pair, id) => pair.stop(id, 100_000), done],
   ['hangs outside any call', (pair, id) => pair.hang(id, 20_000), 'SUSPECT not-executed'],
 ]) {
   t.test(`the call ends if the first member ${fault} in the repetition`, async (t) => {
@@ -156,6 +158,29 @@ for (const [fault, inject, expected] of [
     t.strictSame((await finish())[0], expected)
   })
 }
+
+t.test('a paused standby holds up no call that equals its last', async (t) => {
+  const { pair, client, standby, switchover } = await withRun(t, { isHeld: false })
+  await switchover()
+  pair.stop(standby(), 100_000)
+  t.equal(await pair.run(client.query('report')), 'done')
+})
+
+t.test('a member whose caller has moved on does not run a query that it has claimed', async (t) => {
+  const [sent, recipients, ends] = [[], [], []]
+  const claimsOf = (send) =>
+    new Claims({
+      member: { server: { longQueries: { peer: {}, listen() {}, send } } },
+      onClaim: (_wanted, recipient) => recipients.push(recipient),
+    })
+  const holder = claimsOf((message) => sent.push(message))
+  const claimant = claimsOf((message) => holder.onMessage(message))
+  claimant.add({ ticket: 'query 1', key: 'key', onEnd: (end) => ends.push(end) })
+  recipients[0].onMoved()
+  recipients[0].onTicketAnswer('query 1', 'lost', undefined)
+  for (const message of sent) claimant.onMessage(message)
+  t.strictSame([sent.length, ends], [1, ['moved']])
+})
 
 /** Each request for the query goes to the other member than the last. */
 async function alternating(t, queries) {
@@ -207,13 +232,14 @@ t.test('a proxy cuts a request off, and sends it to the other member', async (t)
 t.test('a member remembers its runs for a minute, and within bounds', async (t) => {
   const clock = new HandClock()
   const past = new PastRuns(clock)
-  const add = (ticket, length) => past.add({ ticket, call: { args: 'x'.repeat(length) } })
+  const add = (ticket, length) =>
+    past.add({ ticket, call: { args: 'x'.repeat(length) }, isUnanswered: ticket === 0 })
   const kept = (...tickets) => tickets.filter((each) => past.get(each))
   for (let ticket = 0; ticket <= 1_024; ticket += 1) add(ticket, 1)
-  t.strictSame(kept(0, 1, 1_024), [1, 1_024])
+  t.strictSame(kept(0, 1, 2, 1_024), [0, 2, 1_024])
   add('large', 2 ** 25)
-  t.strictSame(kept(1_024, 'large'), ['large'])
+  t.strictSame(kept(0, 1_024, 'large'), ['large'])
   clock.move(60_000)
-  past.trim()
+  past.forgetOld()
   t.strictSame(kept('large'), [])
 })

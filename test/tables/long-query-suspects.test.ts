@@ -198,6 +198,15 @@ t.test('a query that runs on a stalled peer waits for the verdict', async (t) =>
   t.equal(queries.judge(call), undefined)
 })
 
+t.test('no query waits for a run on an unreachable peer', async (t) => {
+  const verdicts = [false, true].map((isAtRisk) => {
+    const queries = Object.assign(new PeerQueries(Date.now, () => false), { isSilent: true })
+    queries.onRunning({ forgotten: [], isAtRisk, digests: [digestOf(call)] })
+    return queries.judge(call)
+  })
+  t.strictSame(verdicts, [undefined, 'refused'])
+})
+
 t.test('a query waits for one equal run on the peer, and not for later ones', async (t) => {
   const queries = new PeerQueries(Date.now, () => false)
   const verdicts = [1, 2, 1].map((count) => {

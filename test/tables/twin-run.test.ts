@@ -33,7 +33,13 @@ async function runOf(t, work, given = {}) {
   const twin = new TwinRun(following, {
     call,
     clock: { now: () => run.now, setTimer: (_, fire) => setTimeout(fire, 1) },
-    guard: { hasPeerRun: () => run.isRepeat, suspicionOf: () => run.suspicion, peer: run.peer },
+    guard: {
+      hasPeerRun: () => run.isRepeat,
+      suspicionOf: () => run.suspicion,
+      get peer() {
+        return run.peer
+      },
+    },
     isPrimary: () => run.isPrimary,
     isClosed: () => false,
     report: ({ code, message }) => run.faults.push(`${code} ${message}`),
@@ -116,9 +122,14 @@ t.test('a run that only its caller has given up is left alone', async (t) => {
   t.equal(await (await runOf(t, work, { isPrimary: true })).result, false)
 })
 
-t.test('so is one whose repetition the peer sends back', async (t) => {
-  const work = (run) => sleep(5).then(() => run.isMarked)
-  t.equal(await (await runOf(t, work, { peer: {} })).result, false)
+t.test('a standby postpones timers only once it has lost contact with its peer', async (t) => {
+  const given = { peer: {}, isUnlisted: true, count: 0 }
+  const run = await runOf(t, (run) => setInterval(() => run.count++, 1), given)
+  t.teardown(() => clearInterval(run.result))
+  await eventually(() => run.count > 2)
+  Object.assign(run, { peer: {}, count: 0 })
+  await run.untilPostponed()
+  t.equal(run.count, 0)
 })
 
 t.test('the exception of a repetition leaves it marked', async (t) => {

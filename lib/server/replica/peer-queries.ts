@@ -20,6 +20,8 @@ const noLongQueries: Running = {
 }
 
 export class PeerQueries {
+  /** The heartbeats show that the peer could not report the end of a run. */
+  isSilent = false
   readonly #now: () => number
   readonly #isPeerStalled: () => boolean
   readonly #quarantine: Quarantine
@@ -27,8 +29,8 @@ export class PeerQueries {
   readonly #recent: Quarantine
   /** Outlasts the link, because a hang may be reported after that has gone down. */
   #running: Running = noLongQueries
-  /** False while the peer could not report the end of a run. */
-  #isHeard = false
+  /** False from the end of a link until the next. */
+  #isLinked = false
   /** By digest, for the queries that wait. One ended run is enough, or a busy peer would starve them. */
   readonly #endedRuns = new Map<number, { count: number }>()
   readonly #awaited = new WeakMap<NamedCall, { ended: { count: number }; count: number }>()
@@ -49,6 +51,7 @@ export class PeerQueries {
     const digest = digestOf(call)
     const { isAtRisk, digests } = this.#running
     if (!allOf(this.#running).includes(digest)) return undefined
+    if (isAtRisk && this.isSilent) return 'refused'
     if (isAtRisk || this.#isPeerStalled()) return 'postponed'
     if (!digests.includes(digest) && !this.#awaited.has(call)) return undefined
     // A client may move here while its first run goes on there. That run must not have a twin.
@@ -56,7 +59,8 @@ export class PeerQueries {
     this.#endedRuns.set(digest, ended)
     const awaited = this.#awaited.get(call) ?? { ended, count: ended.count }
     this.#awaited.set(call, awaited)
-    return this.#isHeard && awaited.ended.count === awaited.count ? 'postponed' : undefined
+    const isHeard = this.#isLinked && !this.isSilent
+    return isHeard && awaited.ended.count === awaited.count ? 'postponed' : undefined
   }
 
   hasRun(call: NamedCall): boolean {
@@ -73,7 +77,7 @@ export class PeerQueries {
       if (countIn(running) === 0) this.#endedRuns.delete(digest)
     }
     this.#running = running
-    this.#isHeard = true
+    this.#isLinked = true
   }
 
   onLinkUp(): void {
@@ -83,7 +87,7 @@ export class PeerQueries {
 
   /** A crash between calls need not be reported, so the end of the link stands for it. */
   onLinkDown(): void {
-    this.#isHeard = false
+    this.#isLinked = false
     if (!this.#running.isAtRisk) return
     for (const digest of allOf(this.#running)) this.#quarantine.add({ digest }, refusedMs)
     this.#running = noLongQueries
@@ -91,7 +95,7 @@ export class PeerQueries {
 
   /** `isExplained` unless the peer hangs outside any call. */
   onPeerHung(isExplained: boolean): void {
-    this.#isHeard = false
+    this.isSilent = true
     if (isExplained && !this.#running.isAtRisk) return
     const waitsUntil = this.#now() + patienceMs
     const isProvisional = () => this.#now() < waitsUntil
@@ -101,7 +105,7 @@ export class PeerQueries {
   }
 
   onPeerResumed(): void {
-    this.#isHeard = true
+    this.isSilent = false
     for (const entry of this.#ofHang ?? []) entry.until = this.#now()
     this.#ofHang = undefined
   }

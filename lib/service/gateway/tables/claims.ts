@@ -6,7 +6,10 @@ import { chunkBytes } from '../../../wire/limits.js'
 import type { Waiter } from '../effects/answer-waits.js'
 import type { ServiceMember } from '../submissions.js'
 
-export type Recipient = Pick<Waiter, 'isCongested' | 'onTicketAnswer'>
+export interface Recipient extends Pick<Waiter, 'isCongested' | 'onTicketAnswer'> {
+  /** Only the peer has it. The caller now waits elsewhere, so the peer must not run the query. */
+  onMoved?(): void
+}
 
 export interface Wanted {
   readonly ticket: string
@@ -18,8 +21,8 @@ export interface Wanted {
 
 export interface Claim extends Wanted {
   readonly owner: object
-  /** Gets nothing if the peer has refused or is lost. Not called after a release. */
-  onEnd(answer?: { readonly name: string; readonly reply: string }): void
+  /** `refuse` also stands for a lost peer. Not called after a release. */
+  onEnd(answer: { readonly name: string; readonly reply: string } | 'refuse' | 'moved'): void
 }
 
 interface Parts {
@@ -83,13 +86,14 @@ export class Claims implements ClaimListener {
     claim?.chunks.push(new Uint8Array(bytes))
     if (claim === undefined || action === 'part') return
     this.#own.delete(id)
-    if (action === 'refuse') claim.onEnd()
+    if (action === 'refuse' || action === 'moved') claim.onEnd(action)
     else claim.onEnd({ name: text, reply: Buffer.concat(claim.chunks).toString() })
   }
 
   #accept(id: number, wanted: Wanted): void {
     const recipient: Recipient = {
       isCongested: false,
+      onMoved: () => this.#ofPeer.delete(id) && this.#send(id, 'moved'),
       onTicketAnswer: (_ticket, reply, call) => {
         if (this.#ofPeer.get(id) !== recipient) return
         this.#ofPeer.delete(id)
@@ -118,7 +122,7 @@ export class Claims implements ClaimListener {
     for (const [id, claim] of [...this.#own]) {
       this.#own.delete(id)
       this.#send(id, 'release')
-      claim.onEnd()
+      claim.onEnd('refuse')
     }
   }
 

@@ -14,6 +14,7 @@ import {
   pendingReply,
   type Request,
 } from '../../../calls/messages.js'
+import type { Timer } from '../../../ports/clock.js'
 import { outsideRequests } from '../../../runtime/async-context.js'
 import { longReply, notRepeatedError } from '../../replicated/long-runs.js'
 import { namedCall } from '../../replicated/suspect-calls.js'
@@ -42,6 +43,7 @@ interface LongQuery extends LongCall {
   readonly syncsUntil: number
   /** Undefined while it runs on for a client that has moved. */
   waiter: Recipient | undefined
+  endTimer?: Timer
   /** A client that has not confirmed the ticket yet would send the call to another member as a new one. */
   awaits: 'client' | 'peer' | undefined
   /** Its caller has said that an equal call may have run. */
@@ -131,7 +133,7 @@ export class LongQueries {
     const isInSync = ['primary', 'standby'].includes(member.role) && !member.server.hasDiverged
     for (const query of isInSync ? [] : this.#all.values())
       if (query.isTakenBack && clock.now() > query.syncsUntil) this.#remove(query)
-    this.#past.trim()
+    this.#past.forgetOld()
     this.#startNext()
   }
 
@@ -188,7 +190,8 @@ export class LongQueries {
     const { clock, member, service } = this.#parts
     const { ticket, key, call, isRepeated = false } = query
     const onEnd: Claim['onEnd'] = (answer) => {
-      if (answer) return this.#answer(query, answer.reply)
+      if (answer === 'moved') return this.#remove(query)
+      if (answer !== 'refuse') return this.#answer(query, answer.reply)
       query.awaits = undefined
       clock.defer(this.#startNext)
     }
@@ -199,19 +202,20 @@ export class LongQueries {
       member.server.longQueries?.hasPeerRun(namedCall(call))
     if (past) past.isUnanswered = false
     query.awaits = 'peer'
-    if (!mayAsk || !this.#claims.add({ ticket, key, isRepeated, owner: query, onEnd })) onEnd()
+    if (!mayAsk || !this.#claims.add({ ticket, key, isRepeated, owner: query, onEnd }))
+      onEnd('refuse')
   }
 
   #claimTicket(wanted: Wanted, waiter: Recipient): void {
     const { ticket } = wanted
     const at = this.#parts.clock.wall()
     const onEnd: Claim['onEnd'] = (answer) => {
-      if (answer === undefined) return this.#answerLost(waiter, ticket)
+      if (typeof answer === 'string') return this.#answerLost(waiter, ticket)
       waiter.onTicketAnswer(ticket, answer.reply, { kind: 'query', name: answer.name, at })
     }
     this.#claims.release(waiter, ticket)
     const mayAsk = this.#parts.service.repeatLongQueries
-    if (!mayAsk || !this.#claims.add({ ...wanted, owner: waiter, onEnd })) onEnd()
+    if (!mayAsk || !this.#claims.add({ ...wanted, owner: waiter, onEnd })) onEnd('refuse')
   }
 
   /** Returns false unless this member has the query or its earlier run, and will answer `waiter`. */
@@ -220,7 +224,9 @@ export class LongQueries {
     if (!service.repeatLongQueries) return false
     const query = this.#all.get(ticket)
     if (query) {
+      query.waiter?.onMoved?.()
       this.#answerLost(query.waiter, ticket)
+      query.endTimer?.clear()
       query.waiter = waiter
       this.#confirm(query)
       return true
@@ -229,8 +235,7 @@ export class LongQueries {
     const isEqualRunning = (each: LongQuery) => each.key === key && each.hasStarted
     const { call } = past ?? [...this.#all.values()].find(isEqualRunning) ?? {}
     // A new call that merely equals an earlier one is for the member that was called.
-    const isRepetition =
-      key === '' || isRepeated || (past?.isUnanswered && !this.#mayBecomeOutdated)
+    const isRepetition = key === '' || isRepeated || past?.isUnanswered
     if (call === undefined || !isRepetition) return false
     if (past) past.isUnanswered = false
     if (key !== '' || past?.reply === undefined)
@@ -243,7 +248,7 @@ export class LongQueries {
   #runOn(query: LongQuery): void {
     this.#answerLost(query.waiter, query.ticket)
     query.waiter = undefined
-    this.#parts.clock.setTimer(repeatMs, () => query.waiter ?? this.#remove(query))
+    query.endTimer = this.#parts.clock.setTimer(repeatMs, () => this.#remove(query))
   }
 
   #remove(query: LongQuery, error = lostSnapshotError()): void {

@@ -42,7 +42,7 @@ export class PastRuns {
     this.#delete(run.ticket)
     this.#runs.set(run.ticket, { ...run, until: this.#clock.now() + keptMs })
     this.#chars += charsOf(run)
-    this.trim()
+    this.#makeRoom(run.ticket)
   }
 
   get(ticket: string): PastRun | undefined {
@@ -56,13 +56,20 @@ export class PastRuns {
   }
 
   /** Call periodically. */
-  trim(): void {
+  forgetOld(): void {
     for (const { ticket, until } of this.#runs.values()) {
-      const { size } = this.#runs
-      const fits = size === 1 || (size <= maxRuns && this.#chars <= maxChars)
-      if (fits && until > this.#clock.now()) return
+      if (until > this.#clock.now()) return
       this.#delete(ticket)
     }
+  }
+
+  /** An answer is seldom lost, so the answered runs go first. */
+  #makeRoom(newest: string): void {
+    for (const isUnanswered of [false, true])
+      for (const run of this.#runs.values()) {
+        if (this.#runs.size <= maxRuns && this.#chars <= maxChars) return
+        if (run.isUnanswered === isUnanswered && run.ticket !== newest) this.#delete(run.ticket)
+      }
   }
 
   #delete(ticket: string): void {

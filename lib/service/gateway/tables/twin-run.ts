@@ -50,6 +50,7 @@ export class TwinRun {
   #guardsUntil = Infinity
   #isCutShort = false
   #isCatching = false
+  #hasSeenTwin = false
   #faultCount = 0
 
   constructor(following: Following, parts: Parts) {
@@ -85,12 +86,11 @@ export class TwinRun {
     this.#following.close()
   }
 
-  /** The role may change a moment after the client has left. A peer that stays in contact sends the repetition here. */
+  /** The role may change a moment after the client has left. A caller who only gives up causes no twin. */
   #guardIfRepeated(): void {
     const { call, clock, guard, isPrimary, isClosed } = this.#parts
     if (!this.#isCutShort || this.#isCatching || isClosed()) return
-    const isInContact = this.#peer !== undefined && this.#peer === guard.peer
-    if ((isPrimary() || isInContact) && !guard.hasPeerRun(call)) return
+    if (isPrimary() && !guard.hasPeerRun(call)) return
     this.#isCatching = true
     this.#following.interceptTimers(this.#onDue)
     this.#following.catchErrors((error) => {
@@ -98,6 +98,13 @@ export class TwinRun {
       if (isGuarded) this.#reportThrown(error)
       return isGuarded
     })
+  }
+
+  /** A peer that stays in contact sends the repetition here. */
+  get #mayHaveTwin(): boolean {
+    const { call, guard } = this.#parts
+    this.#hasSeenTwin ||= guard.hasPeerRun(call)
+    return this.#hasSeenTwin || this.#peer === undefined || this.#peer !== guard.peer
   }
 
   readonly #onDue: OnDue = (timer, run) => {
@@ -109,7 +116,11 @@ export class TwinRun {
     if (suspicion === 'blamed') this.#parts.onBlamed()
     if (now - (this.#blamedAt ?? now) > maxBlamedMs) return this.#clear(timer)
     const dueSince = this.#dueSince.get(timer) ?? now
-    const isLagging = this.#lagMs > 0 && !isPrimary() && (suspicion || now < dueSince + this.#lagMs)
+    const isLagging =
+      this.#lagMs > 0 &&
+      !isPrimary() &&
+      this.#mayHaveTwin &&
+      (suspicion || now < dueSince + this.#lagMs)
     if (suspicion === 'blamed' || isLagging) {
       this.#dueSince.set(timer, dueSince)
       return timer.postpone(pollMs)
