@@ -9,6 +9,7 @@ import { Session } from '#lib/client/session.js'
 import { Claims } from '#lib/service/gateway/tables/claims.js'
 import { LongRunner } from '#lib/service/gateway/tables/long-runner.js'
 import { PastRuns } from '#lib/service/gateway/tables/past-runs.js'
+import { TwinRun } from '#lib/service/gateway/tables/twin-run.js'
 import { HandClock } from '../peer/hand-clock.js'
 import { serve } from '../service/http-support.js'
 import { failureOf, openServers } from '../service/support.js'
@@ -227,6 +228,24 @@ t.test('a proxy cuts a request off, and sends it to the other member', async (t)
   controller.abort()
   await eventually(() => state.running === 0, 'it has ended')
   t.strictSame([(await ask()).ok, state.members], [true, 'xx'])
+})
+
+t.test('the timers of a run that answers a claim are guarded', async (t) => {
+  const ends = t.capture(TwinRun.prototype, 'onEnd', TwinRun.prototype.onEnd).calls
+  const { state } = reporting(t)
+  const report = longQuery(async ({ rows }) => {
+    state.running += 1
+    while (state.members === 'x' && !rows.has(1)) await sleep(1)
+  })
+  const { primary, standby } = await openServers(t, scripted().define({ queries: { report } }))
+  const controller = new AbortController()
+  const first = failureOf(primary.query('report', undefined, { signal: controller.signal }))
+  await eventually(() => state.running === 1, 'it has begun')
+  controller.abort()
+  await first
+  await primary.member.switchover()
+  await standby.query('report')
+  t.strictSame([state.members, ends.map(({ args }) => args[0])], ['xx', [true, true]])
 })
 
 t.test('a member remembers its runs for a minute, and within bounds', async (t) => {

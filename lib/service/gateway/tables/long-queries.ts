@@ -175,6 +175,7 @@ export class LongQueries {
       syncsUntil: clock.now() + syncMs,
       controller: new AbortController(),
       hasPlace: () => this.#hasPlace(given.call),
+      isForPeer: () => query.waiter?.onMoved !== undefined,
       awaits: given.isTakenBack ? undefined : 'client',
     }
     if (!this.#slots.take(query, query.call.caller)) return false

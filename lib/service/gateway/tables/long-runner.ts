@@ -41,6 +41,7 @@ export interface LongCall {
   /** It repeats a run of this member, so that the peer need not. */
   readonly isTakenBack: boolean
   hasPlace(): boolean
+  isForPeer(): boolean
   /** It waits for the peer, and takes no place among the running ones. */
   isPostponed?: boolean
   /** The application's code has begun to run. */
@@ -109,7 +110,8 @@ export class LongRunner {
       // The member may be shutting down for that exception, while the client repeats the query.
       if (controller.signal.aborted && longQueries?.hasSeenException(named))
         unsettled.add(new Promise(() => {}))
-      const isCutShort = controller.signal.aborted || unsettled.size > 0
+      // An answer for the peer may be lost before this member knows that it has lost contact.
+      const isCutShort = controller.signal.aborted || unsettled.size > 0 || query.isForPeer()
       for (const each of followed) {
         each.onEnd(isCutShort)
         if (isCutShort)
