@@ -238,7 +238,12 @@ export const storageCanaries: Readonly<Record<string, Canary>> = {
     mode: 'reads',
     wraps: confirmationSkipped(true),
   },
-  'standby-read-unconfirmed': { breaks: 'S2', mode: 'reads', wraps: confirmationSkipped(false) },
+  'standby-read-unconfirmed': {
+    breaks: 'S2',
+    mode: 'reads',
+    firstSeed: 2,
+    wraps: confirmationSkipped(false),
+  },
   'read-before-acceptance': {
     firstSeed: 3,
     breaks: 'S2',

@@ -78,8 +78,17 @@ function refuseClaims(server) {
 }
 
 export const tableCanaries: Readonly<Record<string, Canary>> = {
-  'recovery-reruns-handlers': { breaks: 'S2', mode: 'tables', wraps: { app: rerunInRecovery } },
-  'long-query-without-snapshot': { breaks: 'S5', ...replacing('execute', forkNothing) },
+  'recovery-reruns-handlers': {
+    breaks: 'S2',
+    mode: 'tables',
+    firstSeed: 3,
+    wraps: { app: rerunInRecovery },
+  },
+  'long-query-without-snapshot': {
+    breaks: 'S5',
+    firstSeed: 6,
+    ...replacing('execute', forkNothing),
+  },
   'long-query-repeated-on-peer': {
     breaks: 'S5',
     mode: 'tables',
