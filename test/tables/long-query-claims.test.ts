@@ -120,7 +120,7 @@ t.test('such a run ends after 5 s without a client', async (t) => {
 })
 
 t.test('the new code runs it if the old code can no longer read its table', async (t) => {
-  const { pair, switchover, finish } = await withRun(t, { next: newVersion })
+  const { pair, client, state, switchover, finish } = await withRun(t, { next: newVersion })
   const unsent = t.capture(Session.prototype, 'flush')
   const { rewind } = Session.prototype
   const sessions = new Set()
@@ -133,7 +133,9 @@ t.test('the new code runs it if the old code can no longer read its table', asyn
   for (const session of sessions) rewind.call(session)
   pair.disconnectClients()
   await pair.advance(1_000)
-  t.match(await finish(), [done, /^xx+y$/, { length: 0 }])
+  t.strictSame(await finish(), [done, 'xxy', []])
+  await pair.run(client.query('report'))
+  t.equal(state.members, 'xxyy', 'and the next call goes to the new code at once')
 })
 
 t.test('a caller who gives up ends the repetition', async (t) => {

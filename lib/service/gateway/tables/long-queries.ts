@@ -280,6 +280,7 @@ export class LongQueries {
   #remember(query: LongQuery, reply: string | undefined): void {
     const { ticket, call, key, hasStarted, isTakenBack } = query
     if (!this.#parts.service.repeatLongQueries || !(hasStarted || isTakenBack)) return
+    if (query.isOutdated) return this.#past.forget(key)
     const kept = this.#mayBecomeOutdated ? reply : undefined
     this.#past.add({ ticket, call, key, reply: kept, isUnanswered: reply === undefined })
   }

@@ -46,6 +46,8 @@ export interface LongCall {
   isPostponed?: boolean
   /** The application's code has begun to run. */
   hasStarted?: boolean
+  /** This member's code can no longer run it. */
+  isOutdated?: boolean
 }
 
 interface Attempt {
@@ -182,8 +184,10 @@ export class LongRunner {
     unsettled.add(running)
     const reply = await running.finally(() => unsettled.delete(running))
     // The peer's code may have changed the table for good.
-    if (database.obstacle && query.isTakenBack && longQueries?.peer?.hasOtherCode)
-      throw lostSnapshotError()
+    query.isOutdated = Boolean(
+      database.obstacle && query.isTakenBack && longQueries?.peer?.hasOtherCode,
+    )
+    if (query.isOutdated) throw lostSnapshotError()
     return database.lacksIndex ? retryReply : reply
   }
 

@@ -55,6 +55,10 @@ export class PastRuns {
     return equal.find(({ isUnanswered }) => isUnanswered) ?? equal[0]
   }
 
+  forget(key: string): void {
+    for (const run of this.#runs.values()) if (run.key === key) this.#delete(run.ticket)
+  }
+
   /** Call periodically. */
   forgetOld(): void {
     for (const { ticket, until } of this.#runs.values()) {
