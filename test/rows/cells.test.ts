@@ -256,6 +256,42 @@ t.test(
   },
 )
 
+t.test('a nullable field before a coercion makes no value of NULL', async (t) => {
+  const row = (x) => v.object({ id: v.string(), x })
+  const text = z.string().nullable()
+  for (const field of [
+    text.pipe(z.coerce.date()),
+    text.pipe(z.coerce.number()),
+    text.transform(Number),
+    z3.object({ id: z3.string(), x: z3.string().nullable().pipe(z3.coerce.date()) }),
+    row(v.pipe(v.nullable(v.string()), v.toDate())),
+  ]) {
+    const schema = field.shape || field.entries ? field : z.object({ id: z.string(), x: field })
+    for (const [file, options] of [['id,x\na,'], ['{"id":"a","x":null}', jsonl]])
+      t.match(await tableOf(t, { row: schema }).import(file, options), { error: /^line \d/ })
+  }
+  for (const [field, ...rest] of [
+    [z.preprocess((cell) => (cell === '' ? null : cell), z.coerce.date()), '', /column "x"/],
+    [z.string().transform((cell) => new Date(cell)), '', /column "x"/],
+    [z.coerce.number().transform((n) => n || 1), 'null', 1, jsonl, /becomes 1/],
+  ])
+    await assertCell(t, field, rest)
+})
+
+t.test('a generated or combined field hides no coercion', async (t) => {
+  const [flag, uid] = [z.coerce.boolean(), z.string().default(() => `${Math.random()}`)]
+  const moved = (x) => z.object({ x, uid }).transform(({ x, uid }) => ({ on: x, uid }))
+  const either = z.object({ x: flag, y: flag }).transform(({ x, y }) => ({ on: x || y }))
+  for (const [row, cell, expected] of [
+    [moved(flag), 'false', false],
+    [either, 'false', false],
+    [moved(z.coerce.date()), '01/02/2027', /column "x"/],
+  ]) {
+    const { entries, error } = await tableOf(t, { row }).import(`id,x,y\na,${cell},false`)
+    t.match(error ?? entries[0][1].on, expected)
+  }
+})
+
 t.test('a rule of the whole row is no way around this', async (t) => {
   const fields = z.object({
     id: z.string(),

@@ -7,6 +7,7 @@ import { z } from 'zod'
 import { PairError } from '#lib/api/errors.js'
 import { rowsControl } from '#lib/api/rows.js'
 import { BatchSender } from '#lib/cli/rows/batch-sender.js'
+import { systemClock } from '#lib/runtime/clock.js'
 import { importSpace } from '#lib/tables/catalog.js'
 import { openAlone } from '../service/support.js'
 import { codeOf, scripted, withRows } from '../tables/support.js'
@@ -115,6 +116,17 @@ t.test('a batch that the command of 0.5.0 resends is not written again', async (
   t.strictSame([await post([1, 2]), await row()], [2, 0], 'a new import writes it')
   await pay()
   t.strictSame([await post([1, 2], { headers: {} }), await row()], [2, 0], 'so does a program')
+})
+
+t.test('such a batch is forgotten after 5 minutes', async (t) => {
+  const { post, write, read } = await openSender(t)
+  const batch = { format: 1, table: 'rows', ...batchOf([1]), mayBeResent: true }
+  await post(batch)
+  await write(({ rows }) => void rows.set(1, 'paid'))
+  const { wall } = systemClock
+  t.capture(systemClock, 'wall', () => wall() + 301_000)
+  await post(batch)
+  t.equal(await read(({ rows }) => rows.get(1)), 0)
 })
 
 t.test('such batches displace no running import', async (t) => {

@@ -1,69 +1,103 @@
 /**
- * Finds out whether null reaches a library's coercion. No probe can tell that from an application's own
- * `n ?? 0`, which gives the same results. So this reads the definitions of Zod 3, Zod 4 and Valibot.
+ * Reads from the definitions of Zod 3, Zod 4 and Valibot whether a value reaches a library's coercion. No probe can
+ * tell that from an application's own `n ?? 0`, or see a coercion whose result the schema combines with others.
  */
 
 import { fieldOf } from '../../tables/checks.js'
 import { attempt } from '../../util/attempt.js'
+import type { Coercion } from './probes.js'
 
-/** `unknown` for a function of the application, and for any definition that is not known. */
-export type NullHandling = 'handled' | 'coerced' | 'unknown'
+/**
+ * The coercion that gets the value, or null in its place. `nullable` if the schema takes null without one.
+ * `unknown` for a function of the application, and for any definition that is not known.
+ */
+export type Declared = Exclude<Coercion, 'none'> | 'nullable'
 
 interface Place {
   readonly value: unknown
   readonly path: readonly string[]
 }
 
-const takingNull = /^(Zod)?(null|nullable|nullish)$/i
-const coercingAction = /^to_(number|bigint|boolean|date|string)$/
-const coercions: readonly unknown[] = [Number, BigInt, Boolean, String]
+type Definition = ReturnType<typeof definitionOf>
 
-/** `input` has null at `path`. */
-export function nullHandlingOf(schema: unknown, input: unknown, path: Place['path']): NullHandling {
-  return attempt(() => handlingOf(schema, { value: input, path })) ?? 'unknown'
+const takingNull = /^(null|nullable|nullish)$/
+const coercions = new Map<unknown, Declared>([
+  ['number', 'number'],
+  ['bigint', 'number'],
+  ['boolean', 'boolean'],
+  ['string', 'string'],
+  ['date', 'date'],
+  [Number, 'number'],
+  [BigInt, 'number'],
+  [Boolean, 'boolean'],
+  [String, 'string'],
+])
+
+export function declaredFor(schema: unknown, input: unknown, path: Place['path']): Declared {
+  return attempt(() => within(schema, { value: input, path })) ?? 'unknown'
 }
 
-function handlingOf(schema: unknown, place: Place): NullHandling {
-  if (schema === undefined) return 'unknown'
-  const def = definitionOf(schema)
+function within(schema: unknown, place: Place): Declared {
   const { value, path } = place
   const [step, ...rest] = path
-  if (step === undefined && takingNull.test(String(def.typeName ?? def.type))) return 'handled'
-  if (step === undefined && isCoercion(def)) return 'coerced'
+  if (schema === undefined) return 'unknown'
+  const def = definitionOf(schema)
   const { transform } = def.effect?.type === 'preprocess' ? def.effect : definitionOf(def.in)
-  if (typeof transform === 'function') {
+  if (typeof transform === 'function' && !coercions.has(transform)) {
     const prepared = transform(value, { addIssue() {}, issues: [], path: [] })
-    const isKept = path.reduce<unknown>(fieldOf, prepared) === null
-    return isKept ? handlingOf(def.out ?? def.schema, { value: prepared, path }) : 'unknown'
+    const found = path.reduce<unknown>(fieldOf, prepared)
+    const isKept = found === null || found === path.reduce<unknown>(fieldOf, value)
+    return isKept ? within(def.out ?? def.schema, { value: prepared, path }) : 'unknown'
   }
-  const inner = def.options ? optionFor(def.options, value) : innerOf(def)
-  if (inner || step === undefined) return handlingOf(inner, place)
+  if (step === undefined) return ofStages(stagesOf(schema, value))
+  const inner = innerOf(def, value)
+  if (inner) return within(inner, place)
   if (def.left === undefined)
-    return handlingOf(fieldIn(def, step), { value: fieldOf(value, step), path: rest })
-  const left = handlingOf(def.left, place)
-  return left === 'unknown' ? handlingOf(def.right, place) : left
+    return within(fieldIn(def, step), { value: fieldOf(value, step), path: rest })
+  const left = within(def.left, place)
+  return left === 'unknown' ? within(def.right, place) : left
 }
 
-type Definition = ReturnType<typeof definitionOf>
+function ofStages(stages: readonly Definition[]): Declared {
+  let declared: Declared = 'unknown'
+  for (const stage of stages) {
+    const [kind, convert] = [kindOf(stage), stage.operation ?? stage.transform]
+    const name = stage.coerce ? kind : /^to_(\w+)/.exec(kind)?.[1]
+    const coercion = coercions.get(name) ?? coercions.get(convert)
+    if (coercion || kind === 'transform' || kind === 'preprocess') return coercion ?? declared
+    if (takingNull.test(kind)) declared = 'nullable'
+  }
+  return declared
+}
+
+/** The steps that `value` passes in order. */
+function stagesOf(schema: unknown, value: unknown): readonly Definition[] {
+  const def = definitionOf(schema)
+  const pipe: unknown[] | undefined = def.out ? [def.in, def.out] : def.pipe
+  if (Array.isArray(pipe)) return pipe.flatMap((each) => stagesOf(each, value))
+  const inner = value === null && takingNull.test(kindOf(def)) ? undefined : innerOf(def, value)
+  if (inner === undefined) return [def]
+  const stages = stagesOf(inner, value)
+  if (def.effect?.type === 'preprocess') return [def.effect, ...stages]
+  return def.effect ? [...stages, def.effect] : stages
+}
 
 function definitionOf(schema: unknown) {
   const { _zod, _def } = Object(schema)
   return Object(_zod?.def ?? _def ?? schema)
 }
 
-function isCoercion(def: Definition): boolean {
-  const { type, operation, transform } = def.pipe?.[1] ?? def.effect ?? definitionOf(def.out)
-  return (
-    def.coerce || coercingAction.test(String(type)) || coercions.includes(operation ?? transform)
-  )
+function kindOf(def: Definition): string {
+  return String(def.typeName?.slice('Zod'.length) ?? def.type).toLowerCase()
 }
 
-function optionFor(options: Iterable<unknown>, value: unknown): unknown {
-  return [...options].find((each) => !Object(each)['~standard'].validate(value).issues)
-}
-
-function innerOf(def: Definition): unknown {
+function innerOf(def: Definition, value: unknown): unknown {
   if (def.typeName === 'ZodBranded') return def.type
+  if (def.options)
+    return [...def.options].find((each) => {
+      const result = each?.['~standard']?.validate(value)
+      return result && !result.issues
+    })
   return def.in ?? def.innerType ?? def.schema ?? def.wrapped ?? def.getter?.()
 }
 

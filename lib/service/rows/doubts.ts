@@ -3,7 +3,7 @@
 import type { Doubt, ImportBatch } from '../../api/rows.js'
 import { describeKey } from '../../tables/checks.js'
 import { isEqual, typeOf } from '../../tables/places.js'
-import { type Conversion, mayCoerceNull } from './misreadings.js'
+import { type Conversion, isDoubtfulNull } from './misreadings.js'
 import { doubtOf, isNullWord, mayBeTrue, meaningsOf, spells } from './spellings.js'
 
 const maxDoubts = 20
@@ -177,8 +177,4 @@ function typedValueOf(text: string): unknown {
 /** Whether text that a schema leaves as it is may cause a doubt. */
 export function mayBeDoubted(text: string): boolean {
   return doubtfulText.test(text)
-}
-
-function isDoubtfulNull(conversion: Conversion): boolean {
-  return conversion.nullHandling() === 'unknown' && mayCoerceNull(conversion)
 }

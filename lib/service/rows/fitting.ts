@@ -6,10 +6,10 @@
 import { types } from 'node:util'
 import type { DecimalMark } from '../../api/rows.js'
 import { type Checked, fieldOf, type Issue, isContainer } from '../../tables/checks.js'
-import { isEqual } from '../../tables/places.js'
+import { differencesOf, isEqual, stepsOf } from '../../tables/places.js'
 import { attempt } from '../../util/attempt.js'
+import { declaredFor } from './definitions.js'
 import { type Conversion, misreadingOf } from './misreadings.js'
-import { nullHandlingOf } from './null-handling.js'
 import { anyText, type Coercion, coercionOf, refused, untried } from './probes.js'
 import { isNullWord, meaningsOf } from './spellings.js'
 
@@ -155,10 +155,13 @@ export class Fitting {
       return this.#visitFields(walk, { value, path }, output)
     const offered = slot ? slot.options[slot.at] : value
     const probe = (other: unknown) => this.#probe({ holder, name, path }, other)
+    const isSame = output === undefined ? this.#isSameRow.bind(this) : isEqual
     const gives = (other: unknown) =>
-      isEqual(probe(other), output === undefined ? this.output : output)
+      isSame(probe(other), output === undefined ? this.output : output)
+    const declared = () => declaredFor(this.#rules.schema, this.input, path)
     const findCoercion = () => {
       const found = coercionOf(offered, gives)
+      if (found === 'none' && output === undefined && declared() === 'boolean') return 'boolean'
       return this.#probeCount > this.#maxRuns ? 'unknown' : found
     }
     let known: Coercion | undefined
@@ -167,10 +170,21 @@ export class Fitting {
     const fallback = () => this.#once(this.#fallbacks, path, () => probe(anyText))
     const given = slot ? slot.given : value
     const wasMisread = slot !== undefined && slot.misreadings.length > 0
-    const { mark, schema } = this.#rules
-    const nullHandling = () => nullHandlingOf(schema, this.input, path)
+    const { mark } = this.#rules
     walk.visitor(
-      { given, offered, output, mark, wasMisread, probe, gives, coercion, fallback, nullHandling },
+      {
+        given,
+        offered,
+        output,
+        mark,
+        wasMisread,
+        probe,
+        isSame,
+        gives,
+        coercion,
+        fallback,
+        declared,
+      },
       path,
     )
   }
@@ -261,6 +275,16 @@ export class Fitting {
     return slot
   }
 
+  /** Ignores what the schema generates anew in each run, such as an ID or the time. */
+  #isSameRow(row: unknown, other: unknown): boolean {
+    if (isEqual(row, other)) return true
+    if (typeof row === 'symbol' || typeof other === 'symbol') return false
+    const again = attempt(() => this.#check(this.input))
+    if (again === undefined || again.problem !== undefined) return false
+    const [generated, differing] = [placesOf(this.output, again.value), placesOf(row, other)]
+    return differing.length > 0 && differing.every((each) => each && generated.includes(each))
+  }
+
   #probe({ holder, name, path }: Pick<Slot, 'holder' | 'name' | 'path'>, value: unknown): unknown {
     if (++this.#probeCount > this.#maxRuns || name === '__proto__') return untried
     const [before, isPresent] = [holder[name], Object.hasOwn(holder, name)]
@@ -281,6 +305,10 @@ export function areAllPlain(input: unknown, output: unknown, selects: Walk['sele
   for (const name in input)
     if (!isPlain(Object(input)[name], Object(output)[name], selects)) return false
   return true
+}
+
+function placesOf(one: unknown, other: unknown): string[] {
+  return differencesOf(one, other).map(({ place }) => stepsOf(place).join('.'))
 }
 
 /** Nearly all values stay as they are, or are integers in their usual spelling. */

@@ -8,7 +8,7 @@ import { types } from 'node:util'
 import type { DecimalMark } from '../../api/rows.js'
 import { describeKey, isContainer } from '../../tables/checks.js'
 import { isEqual } from '../../tables/places.js'
-import type { NullHandling } from './null-handling.js'
+import type { Declared } from './definitions.js'
 import { type Coercion, type Probe, refused } from './probes.js'
 import { isNullWord, mayBeTrue, meaningsOf, spells } from './spellings.js'
 
@@ -23,11 +23,12 @@ export interface Conversion {
   /** The schema has misread a value that it was offered before. */
   readonly wasMisread: boolean
   readonly probe: Probe
+  /** Compares the results of two probes. */
+  isSame(one: unknown, other: unknown): boolean
   /** Whether `value` in its place has the same result. */
   gives(value: unknown): boolean
   coercion(): Coercion
-  /** Only if null was offered. */
-  nullHandling(): NullHandling
+  declared(): Declared
   /** The result for text that means nothing. */
   fallback(): unknown
 }
@@ -65,13 +66,24 @@ function isRightForMissing({ output, probe, coercion }: Conversion): boolean {
 }
 
 function isRightForNull(conversion: Conversion): boolean {
-  const handling = conversion.nullHandling()
-  // Release 0.5.0 has stored this result, which the application may mean. It causes a warning.
-  const isKept = handling === 'unknown' && conversion.given === null
-  return handling === 'handled' || isKept || !mayCoerceNull(conversion)
+  const { given, output } = conversion
+  const declared = conversion.declared()
+  if (declared === 'nullable') return true
+  if (declared === 'boolean') return !mayCoerceNull(conversion)
+  // Release 0.5.0 has stored these results, which the application may mean. They cause a warning.
+  if (declared === 'unknown') return given === null || !mayCoerceNull(conversion)
+  return given === null && declared !== 'date' && output !== 'null' && Number(output) !== 0
 }
 
-export function mayCoerceNull({ given, output, probe, coercion }: Conversion): boolean {
+/** For a null that is accepted. */
+export function isDoubtfulNull(conversion: Conversion): boolean {
+  const declared = conversion.declared()
+  return declared === 'unknown'
+    ? mayCoerceNull(conversion)
+    : !['nullable', 'boolean'].includes(declared)
+}
+
+function mayCoerceNull({ given, output, probe, coercion }: Conversion): boolean {
   if (coercion() === 'unknown') return output === 'null' || Number(output) === 0
   if (coercion() === 'boolean') return given !== null || probe(undefined) !== refused
   return coercion() !== 'none'
@@ -88,7 +100,7 @@ function isRightForMeaning(conversion: Conversion): boolean {
 
 function isRightForText(conversion: Conversion, text: string): boolean {
   const { given, output, mark, gives, probe } = conversion
-  if (text.trim() === '') return output !== 0 && output !== 0n && conversion.coercion() !== 'number'
+  if (text.trim() === '') return isRightForBlank(conversion)
   // The schema has got the usual spelling of what the cell means.
   if (text !== given)
     return typeof output !== 'string' && isRight({ ...conversion, given: text, mark: '.' })
@@ -127,6 +139,12 @@ function isRightForText(conversion: Conversion, text: string): boolean {
   return hasOwnOrder(conversion, text, date.toUTCString())
 }
 
+function isRightForBlank({ output, coercion, declared }: Conversion): boolean {
+  if (output === 0 || output === 0n || coercion() === 'number') return false
+  if (!types.isDate(output) || output.getTime()) return true
+  return output.getTime() === 0 && declared() !== 'date'
+}
+
 /** Whether the output is the number or time `guess`, or is computed from it. */
 function followsFrom(
   { output, gives }: Conversion,
@@ -139,11 +157,11 @@ function followsFrom(
 
 /** The application's parser agrees with `new Date()` on 05.05.2027, but not on every form and day. */
 function hasOwnOrder(
-  { probe, gives, coercion }: Conversion,
+  { probe, isSame, gives, coercion }: Conversion,
   text: string,
   inWords: string,
 ): boolean {
   if (!dayAndMonth.test(text) || coercion() === 'unknown') return false
   const other = text.replace(dayAndMonth, (_, space, mark) => `${space}01${mark}02`)
-  return !gives(inWords) || !isEqual(probe(other), probe(new Date(other).toUTCString()))
+  return !gives(inWords) || !isSame(probe(other), probe(new Date(other).toUTCString()))
 }

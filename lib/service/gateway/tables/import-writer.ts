@@ -15,6 +15,8 @@ import type { Background } from '../load/background.js'
 import { type OwnResults, OwnSession, type SessionParts } from '../own-session.js'
 
 const frameMs = 8
+/** The command of release 0.5.0 gives up after a minute. The rest allows for the hosts' clocks. */
+const resendMs = 300_000
 const retryMs = millis(100)
 const noCounts: ImportCounts = { added: 0, replaced: 0, unchanged: 0 }
 const opening: HandlerRun = { kind: 'command', name: '(import)', input: '' }
@@ -90,7 +92,8 @@ export class ImportWriter {
     const rows = new RowImport(database, batch)
     const written = (): WriteAnswer | undefined => {
       if (id === undefined) return { count: known }
-      const progress = progressOf(database, id)
+      const found = progressOf(database, id)
+      const progress = found?.isBatch && clock.wall() > found.at + resendMs ? undefined : found
       const { added, replaced, unchanged } = progress ?? noCounts
       const count = added + replaced + unchanged - first
       const isKnown = count >= 0 && (progress !== undefined || isBatch)
