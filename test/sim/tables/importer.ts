@@ -115,6 +115,15 @@ export class Importer implements Load {
       if (network.rowsOf(id) !== control || this.#random() < 0.05) throw unreachable()
       return answer
     }
-    return { findPrimary: async () => 2, post, now: () => clock.now(), sleep }
+    // Like the command of release 0.5.0, it resends a batch without a position.
+    const postAsFormer = async ({ step, id: _id, first: _first, ...batch }) => {
+      if (step) return { count: 0, id: 'none' }
+      return { ...(await post({ ...batch, format: 1, mayBeResent: true })), counts: undefined }
+    }
+    const isFormer = this.#world.settings.seed % 9 === 8
+    return {
+      ...{ findPrimary: async () => 2, now: () => clock.now(), sleep },
+      post: isFormer ? postAsFormer : post,
+    }
   }
 }
