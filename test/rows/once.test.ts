@@ -9,6 +9,8 @@ import { rowsControl } from '#lib/api/rows.js'
 import { BatchSender } from '#lib/cli/rows/batch-sender.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { importSpace } from '#lib/tables/catalog.js'
+import { progressOf, setProgress } from '#lib/tables/import-progress.js'
+import { afterAll, decodeKey } from '#lib/tables/keys.js'
 import { openAlone } from '../service/support.js'
 import { codeOf, scripted, withRows } from '../tables/support.js'
 import { openRows } from './support.js'
@@ -33,7 +35,7 @@ async function openSender(
   }
   const entries = () => server.member.current.state.rows.database.store.count(importSpace)
   const sender = new BatchSender(transport, { table: 'rows' }, format)
-  return { ...on(server), post, entries, sender }
+  return { ...on(server), post, entries, sender, server }
 }
 
 t.test('a batch whose answer is lost is not written again', async (t) => {
@@ -119,14 +121,40 @@ t.test('a batch that the command of 0.5.0 resends is not written again', async (
 })
 
 t.test('such a batch is forgotten after 5 minutes', async (t) => {
-  const { post, write, read } = await openSender(t)
+  const { post, write, read, server } = await openSender(t)
   const batch = { format: 1, table: 'rows', ...batchOf([1]), mayBeResent: true }
   await post(batch)
   await write(({ rows }) => void rows.set(1, 'paid'))
-  const { wall } = systemClock
-  t.capture(systemClock, 'wall', () => wall() + 301_000)
+  const { database } = server.member.current.state.rows
+  const [key] = database.store.scan(importSpace, {
+    from: '',
+    to: afterAll,
+    reverse: false,
+    limit: 1,
+  })
+  const id = decodeKey(key)
+  const progress = progressOf(database, id)
+  setProgress(database, id, { ...progress, at: progress.at - 301_000 })
   await post(batch)
   t.equal(await read(({ rows }) => rows.get(1)), 0)
+})
+
+t.test('a jump of the wall clock repeats no part of such a batch', async (t) => {
+  let checks = 0
+  // Each row takes a frame.
+  const slow = z.number().refine(() => {
+    for (const end = performance.now() + 9; performance.now() < end; );
+    return ++checks < 20
+  })
+  const { post, write, read } = await openSender(t, { parts: withRows({ row: slow }) })
+  await write(({ rows }) => void rows.set(0, 0))
+  const { wall } = systemClock
+  t.capture(systemClock, 'wall', () => wall() + 600_000)
+  const batch = { format: 1, table: 'rows', ...batchOf([1, 2, 3]), mayBeResent: true }
+  t.hasStrict(await post(batch), { count: 3, counts: { added: 3, unchanged: 0 } })
+  await write(({ rows }) => void rows.set(1, 5))
+  await post(batch)
+  t.equal(await read(({ rows }) => rows.get(1)), 5)
 })
 
 t.test('such batches displace no running import', async (t) => {

@@ -15,7 +15,7 @@ import type { Background } from '../load/background.js'
 import { type OwnResults, OwnSession, type SessionParts } from '../own-session.js'
 
 const frameMs = 8
-/** The command of release 0.5.0 gives up after a minute. The rest allows for the hosts' clocks. */
+/** The command of release 0.5.0 gives up after a minute. In pair time, which the wall clock may be far from. */
 const resendMs = 300_000
 const retryMs = millis(100)
 const noCounts: ImportCounts = { added: 0, replaced: 0, unchanged: 0 }
@@ -34,9 +34,9 @@ interface Step {
   readonly id: string | undefined
   readonly isBatch?: boolean
   /** Undefined if the pair lacks rows that it has answered, or has forgotten the import. */
-  run(): WriteAnswer | undefined
+  run(now: number): WriteAnswer | undefined
   /** The answer after a frame that has failed as a whole. */
-  written?(): WriteAnswer | undefined
+  written?(now: number): WriteAnswer | undefined
 }
 
 export class ImportWriter {
@@ -90,17 +90,18 @@ export class ImportWriter {
       return { identity: opening, id: opened.id, run: () => opened }
     }
     const rows = new RowImport(database, batch)
-    const written = (): WriteAnswer | undefined => {
+    const written = (now: number): WriteAnswer | undefined => {
       if (id === undefined) return { count: known }
       const found = progressOf(database, id)
-      const progress = found?.isBatch && clock.wall() > found.at + resendMs ? undefined : found
+      const isOld = found?.isBatch && known === 0 && now > found.at + resendMs
+      const progress = isOld ? undefined : found
       const { added, replaced, unchanged } = progress ?? noCounts
       const count = added + replaced + unchanged - first
       const isKnown = count >= 0 && (progress !== undefined || isBatch)
       return isKnown ? { count, counts: { added, replaced, unchanged } } : undefined
     }
-    const run = () => {
-      const before = written()
+    const run = (now: number) => {
+      const before = written(now)
       if (before === undefined) return undefined
       const endsAt = clock.now() + frameMs
       const { count, failure, ...more } = rows.write(before.count, () => clock.now() < endsAt)
@@ -118,10 +119,10 @@ export class ImportWriter {
   async #submit(database: Database, step: Step): Promise<WriteAnswer | undefined> {
     const { identity, id, isBatch, run } = step
     const { codec, background } = this.#parts
-    const ran: { answer?: WriteAnswer | undefined; at: number } = { at: 0 }
+    const ran: { answer?: WriteAnswer | undefined; at: number } = { at: Infinity }
     const own: OwnCommand = {
       ...{ identity, database },
-      run: (_tables, _args, { now }) => void Object.assign(ran, { answer: run(), at: now }),
+      run: (_tables, _args, { now }) => void Object.assign(ran, { answer: run(now), at: now }),
       afterRun() {
         const { answer, at } = ran
         if (id === undefined || answer === undefined) return ''
@@ -142,7 +143,7 @@ export class ImportWriter {
     if (!isFailure(reply)) return ran.answer ?? Promise.reject(forgottenError())
     const { code, message } = readFailure(codec, reply)
     if (code === 'ERR_HOTPAIR_UNKNOWN_COMMAND') return undefined
-    const written = step.written?.()
+    const written = step.written?.(ran.at)
     if (written === undefined) throw new PairError(code, message)
     return { ...written, failure: { code, message } }
   }
