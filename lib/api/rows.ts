@@ -86,7 +86,7 @@ export interface ImportBatch {
   /** How many records the import has before this batch. */
   readonly first?: number | undefined
   /** Not in the body. The batch is from the command of release 0.5.0, which resends it without a position. */
-  readonly mayBeResent?: boolean
+  readonly isFormer?: boolean
 }
 
 export type ImportCounts = Readonly<Record<'added' | 'replaced' | 'unchanged', number>>
@@ -127,7 +127,8 @@ export type LineSink = (lines: string) => Promise<unknown> | undefined
 
 /** `export` and `import` reject with a PairError. */
 export interface RowsControl {
-  list(): TableList
+  /** `isFormer` as in `ImportBatch`. */
+  list(isFormer?: boolean): TableList
   export(query: RowQuery, sink: LineSink, signal: AbortSignal): Promise<void>
   import(batch: ImportBatch, signal: AbortSignal): Promise<ImportAnswer>
 }

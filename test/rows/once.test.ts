@@ -9,8 +9,7 @@ import { rowsControl } from '#lib/api/rows.js'
 import { BatchSender } from '#lib/cli/rows/batch-sender.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { importSpace } from '#lib/tables/catalog.js'
-import { progressOf, setProgress } from '#lib/tables/import-progress.js'
-import { afterAll, decodeKey } from '#lib/tables/keys.js'
+import { setProgress } from '#lib/tables/import-progress.js'
 import { openAlone } from '../service/support.js'
 import { codeOf, scripted, withRows } from '../tables/support.js'
 import { openRows } from './support.js'
@@ -94,75 +93,37 @@ t.test('a pair that lacks the position or earlier rows writes nothing', async (t
   t.equal(await read(({ rows }) => rows.size), 0)
 })
 
-t.test('a batch that the command of 0.5.0 resends is not written again', async (t) => {
-  const { urls, primary, servers, write, read } = await openRows(t)
-  const former = { accept: 'application/json, application/jsonl' }
-  const post = async (keys, { isDryRun = false, headers = former } = {}) => {
-    const { records } = batchOf(keys)
-    const url = urls[servers.findIndex(({ member }) => member.role === 'primary')]
-    const body = JSON.stringify({ format: 1, table: 'rows', keys: [], records, isDryRun })
-    const init = {
-      method: 'POST',
-      body,
-      headers: { ...headers, 'content-type': 'application/json' },
-    }
-    return (await (await fetch(new URL('/rows/import', url), init)).json()).count
-  }
-  const pay = () => write(({ rows }) => void rows.set(1, 'paid'))
-  const row = () => read(({ rows }) => rows.get(1))
-  await post([1, 2])
-  await pay()
-  await primary.member.switchover()
-  t.strictSame([await post([1, 2]), await row()], [2, 'paid'])
-  await post([1, 2], { isDryRun: true })
-  t.strictSame([await post([1, 2]), await row()], [2, 0], 'a new import writes it')
-  await pay()
-  t.strictSame([await post([1, 2], { headers: {} }), await row()], [2, 0], 'so does a program')
-})
+t.test(
+  'a jump of the wall clock repeats no part of a batch from the command of 0.5.0',
+  async (t) => {
+    let checks = 0
+    // Each row takes a frame.
+    const slow = z.number().refine(() => {
+      for (const end = performance.now() + 9; performance.now() < end; );
+      return ++checks < 20
+    })
+    const { post, write, read } = await openSender(t, { parts: withRows({ row: slow }) })
+    await write(({ rows }) => void rows.set(0, 0))
+    const { wall } = systemClock
+    t.capture(systemClock, 'wall', () => wall() + 600_000)
+    const batch = { format: 1, table: 'rows', ...batchOf([1, 2, 3]), isFormer: true }
+    t.hasStrict(await post(batch), { count: 3, counts: { added: 3, unchanged: 0 } })
+    await write(({ rows }) => void rows.set(1, 5))
+    await post(batch)
+    t.equal(await read(({ rows }) => rows.get(1)), 5)
+  },
+)
 
-t.test('such a batch is forgotten after 5 minutes', async (t) => {
-  const { post, write, read, server } = await openSender(t)
-  const batch = { format: 1, table: 'rows', ...batchOf([1]), mayBeResent: true }
-  await post(batch)
-  await write(({ rows }) => void rows.set(1, 'paid'))
-  const { database } = server.member.current.state.rows
-  const [key] = database.store.scan(importSpace, {
-    from: '',
-    to: afterAll,
-    reverse: false,
-    limit: 1,
-  })
-  const id = decodeKey(key)
-  const progress = progressOf(database, id)
-  setProgress(database, id, { ...progress, at: progress.at - 301_000 })
-  await post(batch)
-  t.equal(await read(({ rows }) => rows.get(1)), 0)
-})
-
-t.test('a jump of the wall clock repeats no part of such a batch', async (t) => {
-  let checks = 0
-  // Each row takes a frame.
-  const slow = z.number().refine(() => {
-    for (const end = performance.now() + 9; performance.now() < end; );
-    return ++checks < 20
-  })
-  const { post, write, read } = await openSender(t, { parts: withRows({ row: slow }) })
-  await write(({ rows }) => void rows.set(0, 0))
-  const { wall } = systemClock
-  t.capture(systemClock, 'wall', () => wall() + 600_000)
-  const batch = { format: 1, table: 'rows', ...batchOf([1, 2, 3]), mayBeResent: true }
-  t.hasStrict(await post(batch), { count: 3, counts: { added: 3, unchanged: 0 } })
-  await write(({ rows }) => void rows.set(1, 5))
-  await post(batch)
-  t.equal(await read(({ rows }) => rows.get(1)), 5)
-})
-
-t.test('such batches displace no running import', async (t) => {
-  const { post, sender, entries } = await openSender(t)
+t.test('such batches displace no running import, and outdated ones are swept', async (t) => {
+  const { post, sender, entries, server } = await openSender(t)
   await sender.write(batchOf([0]))
+  const { database } = server.member.current.state.rows
+  for (let key = 0; key < 10; key += 1) setProgress(database, { digest: `${key}` }, { at: 0 })
   for (let key = 1; key < 70; key += 1)
-    await post({ format: 1, table: 'rows', ...batchOf([key]), mayBeResent: true })
-  t.strictSame([entries(), await sender.write(batchOf([70]))], [65, { count: 1 }])
+    await post({ format: 1, table: 'rows', ...batchOf([key]), isFormer: true })
+  await post({ format: 2, table: 'rows', ...batchOf([]), step: 'open' })
+  t.equal(entries(), 2 + 1 + 69, 'the open imports, the table and its batches')
+  t.strictSame(await sender.write(batchOf([70])), { count: 1 })
 })
 
 t.test('a switchover within a batch undoes no answered call', async (t) => {

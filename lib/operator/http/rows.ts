@@ -67,19 +67,19 @@ export async function serveRows(
   const closed = new AbortController()
   response.setTimeout(idleMs, () => response.destroy()).once('close', () => closed.abort())
   const { signal } = closed
+  const isFormer = response.req.headers.accept === formerAccept
   try {
     if (control === undefined)
       throw new PairError('ERR_HOTPAIR_OPERATOR', 'this pair has no tables')
     if (needed === 'write') {
       const body = await readJson(response, batchBytes + 2 * control.list().maxRecordLength)
       if (body === undefined) return
-      const mayBeResent = response.req.headers.accept === formerAccept
-      const batch = { ...parseBatch(body.value), mayBeResent }
+      const batch = { ...parseBatch(body.value), isFormer }
       if (!batch.isDryRun && !batch.step)
         parts.onImport?.(batch.table, response.socket?.remoteAddress)
       return sendJson(response, 200, await control.import(batch, signal))
     }
-    if (url.search === '') return sendJson(response, 200, control.list())
+    if (url.search === '') return sendJson(response, 200, control.list(isFormer))
     const sink = (lines: string) => {
       if (!response.headersSent) response.writeHead(200, linesHeaders)
       return response.writableEnded || response.write(lines)

@@ -1,6 +1,6 @@
 /** Checks or writes one batch of an import. */
 
-import { asPairError } from '../../api/errors.js'
+import { asPairError, PairError } from '../../api/errors.js'
 import type { HandlerRun, ReadGuard } from '../../api/program.js'
 import type {
   CheckAnswer,
@@ -92,8 +92,11 @@ export class RowImport {
     throw new TableError('ERR_HOTPAIR_ROW_TOO_LARGE', text)
   }
 
-  /** Runs as a handler. It writes the records from `first` on until one fails, or `hasTime` is false. */
-  write(first: number, hasTime: () => boolean): ImportAnswer & ImportCounts {
+  /**
+   * Runs as a handler. It writes the records from `first` on until one fails, or `hasTime` is false.
+   * With `mayBeWritten`, a record fails unless it equals the stored row, since it could undo a call.
+   */
+  write(first: number, hasTime: () => boolean, mayBeWritten = false): ImportAnswer & ImportCounts {
     const { database } = this.#rows
     const transaction = database.checkWritable()
     const counts = { added: 0, replaced: 0, unchanged: 0 }
@@ -102,6 +105,7 @@ export class RowImport {
       while (first + count < this.#batch.records.length) {
         const { key, value } = this.#reader.read(first + count)
         const before = this.#rows.find(key)
+        if (mayBeWritten && before !== value) throw uncertainError()
         this.#rows.put(key, value)
         counts[kindOf(before, value)] += 1
         count += 1
@@ -149,6 +153,13 @@ export class RowImport {
 function kindOf(before: ByteString | undefined, after: ByteString): keyof ImportCounts {
   if (before === undefined) return 'added'
   return before === after ? 'unchanged' : 'replaced'
+}
+
+function uncertainError(): PairError {
+  const text =
+    'this line and some that follow may be written already, which the command of release 0.5.0 cannot tell; ' +
+    'look at their rows, and import the rest with a later release of the command'
+  return new PairError('ERR_HOTPAIR_IMPORT', text)
 }
 
 function failureOf(error: unknown): RowFailure {

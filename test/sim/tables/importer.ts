@@ -103,10 +103,19 @@ export class Importer implements Load {
   #transport() {
     const { clock, network } = this.#world
     const sleep = (ms) => new Promise((resolve) => clock.setTimer(ms, resolve))
-    const post = async (batch) => {
+    const isFormer = this.#world.settings.seed % 9 === 8
+    let found: ReturnType<typeof search> | undefined
+    const search = () => {
       const { role, id } = this.#world.pair.members.find((each) => each.role === 'primary') ?? {}
       const control = role && network.rowsOf(id)
       if (!control) throw unreachable()
+      control.list(isFormer)
+      found = { id, control }
+      return { id, control }
+    }
+    const post = async (batch) => {
+      const { id, control } = found ?? search()
+      if (network.rowsOf(id) !== control) throw unreachable()
       const controller = new AbortController()
       const silence = sleep(silentMs).then(() => Promise.reject(unreachable()))
       const answering = Promise.race([control.import(batch, controller.signal), silence])
@@ -115,14 +124,14 @@ export class Importer implements Load {
       if (network.rowsOf(id) !== control || this.#random() < 0.05) throw unreachable()
       return answer
     }
-    // Like the command of release 0.5.0, it resends a batch without a position.
+    // Like the command of release 0.5.0, it begins with an empty check, and resends a batch without a position.
     const postAsFormer = async ({ step, id: _id, first: _first, ...batch }) => {
-      if (step) return { count: 0, id: 'none' }
-      return { ...(await post({ ...batch, format: 1, mayBeResent: true })), counts: undefined }
+      if (step === 'close') return {}
+      const answer = await post({ ...batch, format: 1, isFormer, ...(step && { isDryRun: true }) })
+      return { ...answer, id: 'none', counts: undefined }
     }
-    const isFormer = this.#world.settings.seed % 9 === 8
     return {
-      ...{ findPrimary: async () => 2, now: () => clock.now(), sleep },
+      ...{ findPrimary: async () => search() && 2, now: () => clock.now(), sleep },
       post: isFormer ? postAsFormer : post,
     }
   }

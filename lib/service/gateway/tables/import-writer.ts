@@ -1,13 +1,13 @@
 /** Writes the batches of imports in frames of the primary's own (docs/PROTOCOL.md#imports). */
 
-import { createHash } from 'node:crypto'
 import { PairError } from '../../../api/errors.js'
 import type { HandlerRun } from '../../../api/program.js'
 import type { ImportBatch, ImportCounts, WriteAnswer } from '../../../api/rows.js'
 import { callKinds, isFailure, readFailure } from '../../../calls/messages.js'
 import type { ClockPort } from '../../../ports/clock.js'
+import type { ByteString } from '../../../ports/rows.js'
 import type { Database } from '../../../tables/database.js'
-import { progressOf, setProgress } from '../../../tables/import-progress.js'
+import { type ProgressId, progressOf, setProgress } from '../../../tables/import-progress.js'
 import { millis } from '../../../util/branded.js'
 import type { OwnCommand } from '../../replicated/runners/runner.js'
 import { RowImport } from '../../rows/import.js'
@@ -15,8 +15,6 @@ import type { Background } from '../load/background.js'
 import { type OwnResults, OwnSession, type SessionParts } from '../own-session.js'
 
 const frameMs = 8
-/** The command of release 0.5.0 gives up after a minute. In pair time, which the wall clock may be far from. */
-const resendMs = 300_000
 const retryMs = millis(100)
 const noCounts: ImportCounts = { added: 0, replaced: 0, unchanged: 0 }
 const opening: HandlerRun = { kind: 'command', name: '(import)', input: '' }
@@ -28,15 +26,23 @@ interface WriterParts extends SessionParts {
   database(): Database
 }
 
-/** One frame. `run` may be called twice, and its `counts` become those of the import `id`. */
+interface Write {
+  readonly batch: ImportBatch
+  /** Without one, no position is kept. */
+  readonly id?: ProgressId | undefined
+  /** See `RowImport.write`. */
+  readonly mayBeWritten?: boolean
+}
+
+/** One frame. `run` may be called twice. */
 interface Step {
   readonly identity: HandlerRun
-  readonly id: string | undefined
-  readonly isBatch?: boolean
   /** Undefined if the pair lacks rows that it has answered, or has forgotten the import. */
-  run(now: number): WriteAnswer | undefined
+  run(): WriteAnswer | undefined
+  /** Changes the import's entries after `run`, at the pair time `now`. */
+  store(answer: WriteAnswer, now: number): ByteString
   /** The answer after a frame that has failed as a whole. */
-  written?(now: number): WriteAnswer | undefined
+  written?(): WriteAnswer | undefined
 }
 
 export class ImportWriter {
@@ -49,62 +55,73 @@ export class ImportWriter {
     this.#session = new OwnSession(parts)
   }
 
-  write(given: ImportBatch, signal: AbortSignal): Promise<WriteAnswer> {
-    const batch = given.mayBeResent ? { ...given, id: idOf(given), first: 0 } : given
-    const written = this.#last.then(() => this.#write(batch, signal))
-    this.#last = written.catch(() => {})
-    return written
+  /** Runs one task at a time. Only a task may call the other methods. */
+  inTurn<Result>(task: () => Promise<Result>): Promise<Result> {
+    const done = this.#last.then(task)
+    this.#last = done.catch(() => {})
+    return done
   }
 
-  /** A command checks each batch before it writes any, so an equal batch after this one belongs to a new import. */
-  async onCheck(batch: ImportBatch, signal: AbortSignal): Promise<void> {
-    if (batch.mayBeResent && progressOf(this.#parts.database(), idOf(batch)))
-      await this.write(
-        { ...batch, mayBeResent: false, step: 'close', id: idOf(batch), records: [] },
-        signal,
-      )
+  async write(write: Write, signal: AbortSignal): Promise<WriteAnswer> {
+    const { step, records } = write.batch
+    let answer: WriteAnswer = { count: 0 }
+    if (step === 'open') {
+      // With an ID from the command, a late copy of this request could reopen a closed import.
+      const id = this.#parts.createId()
+      await this.store((database, at) => setProgress(database, id, { ...noCounts, at }), signal)
+      return { ...answer, id, counts: noCounts }
+    }
+    const { id } = write
+    if (step === 'close' && id)
+      await this.store((database) => setProgress(database, id, undefined), signal)
+    while (answer.count < records.length && answer.failure === undefined)
+      answer = await this.#run((database) => this.#stepOf(database, write, answer.count), signal)
+    return answer
   }
 
-  async #write(batch: ImportBatch, signal: AbortSignal): Promise<WriteAnswer> {
+  /** Changes entries in a frame without rows. `now` is its pair time. */
+  async store(
+    change: (database: Database, now: number) => ByteString,
+    signal?: AbortSignal,
+  ): Promise<void> {
+    const stepOf = (database: Database): Step => ({
+      identity: opening,
+      run: () => ({ count: 0 }),
+      store: (_answer, now) => change(database, now),
+    })
+    await this.#run(stepOf, signal)
+  }
+
+  async #run(stepOf: (database: Database) => Step, signal?: AbortSignal): Promise<WriteAnswer> {
     const { clock, database } = this.#parts
-    let count = 0
-    if (batch.records.length === 0 && batch.step === undefined) return { count }
     for (;;) {
-      signal.throwIfAborted()
+      signal?.throwIfAborted()
       const current = database()
-      const answer = await this.#submit(current, this.#stepOf(current, batch, count))
-      if (answer === undefined) await new Promise<void>((done) => clock.setTimer(retryMs, done))
-      else if (answer.failure || answer.count >= batch.records.length) return answer
-      else count = answer.count
+      const answer = await this.#submit(current, stepOf(current))
+      if (answer) return answer
+      await new Promise<void>((done) => clock.setTimer(retryMs, done))
     }
   }
 
   /** `known` counts the records of the batch that this request has seen written. */
-  #stepOf(database: Database, batch: ImportBatch, known: number): Step {
-    const { clock, createId } = this.#parts
-    const { step, id, first = 0, mayBeResent: isBatch = false } = batch
-    if (step === 'close') return { identity: opening, id, run: () => ({ count: 0 }) }
-    if (step === 'open') {
-      // With an ID from the command, a late copy of this request could reopen a closed import.
-      const opened = { count: 0, id: createId(), counts: noCounts }
-      return { identity: opening, id: opened.id, run: () => opened }
-    }
+  #stepOf(database: Database, { batch, id, mayBeWritten }: Write, known: number): Step {
+    const { clock } = this.#parts
+    const { first = 0 } = batch
     const rows = new RowImport(database, batch)
-    const written = (now: number): WriteAnswer | undefined => {
+    const written = (): WriteAnswer | undefined => {
       if (id === undefined) return { count: known }
-      const found = progressOf(database, id)
-      const isOld = found?.isBatch && known === 0 && now > found.at + resendMs
-      const progress = isOld ? undefined : found
+      const progress = progressOf(database, id)
       const { added, replaced, unchanged } = progress ?? noCounts
       const count = added + replaced + unchanged - first
-      const isKnown = count >= 0 && (progress !== undefined || isBatch)
+      const isKnown = count >= 0 && (progress !== undefined || typeof id !== 'string')
       return isKnown ? { count, counts: { added, replaced, unchanged } } : undefined
     }
-    const run = (now: number) => {
-      const before = written(now)
+    const run = () => {
+      const before = written()
       if (before === undefined) return undefined
       const endsAt = clock.now() + frameMs
-      const { count, failure, ...more } = rows.write(before.count, () => clock.now() < endsAt)
+      const hasTime = () => clock.now() < endsAt
+      const { count, failure, ...more } = rows.write(before.count, hasTime, mayBeWritten)
       const counts = before.counts && {
         added: before.counts.added + more.added,
         replaced: before.counts.replaced + more.replaced,
@@ -112,26 +129,20 @@ export class ImportWriter {
       }
       return { count: before.count + count, failure, counts }
     }
-    return { identity: rows.identity, id, isBatch, run, written }
+    const store: Step['store'] = ({ counts }, at) =>
+      id && counts ? setProgress(database, id, { ...counts, at }) : ''
+    return { identity: rows.identity, run, store, written }
   }
 
   /** Undefined if the frame has needed an index, was lost, or has gone to another primary. */
   async #submit(database: Database, step: Step): Promise<WriteAnswer | undefined> {
-    const { identity, id, isBatch, run } = step
+    const { identity, run, store } = step
     const { codec, background } = this.#parts
-    const ran: { answer?: WriteAnswer | undefined; at: number } = { at: Infinity }
+    const ran: { answer?: WriteAnswer | undefined; at: number } = { at: 0 }
     const own: OwnCommand = {
       ...{ identity, database },
-      run: (_tables, _args, { now }) => void Object.assign(ran, { answer: run(now), at: now }),
-      afterRun() {
-        const { answer, at } = ran
-        if (id === undefined || answer === undefined) return ''
-        return setProgress(
-          database,
-          id,
-          answer.counts && { ...answer.counts, at, ...(isBatch && { isBatch }) },
-        )
-      },
+      run: (_tables, _args, { now }) => void Object.assign(ran, { answer: run(), at: now }),
+      afterRun: () => (ran.answer ? store(ran.answer, ran.at) : ''),
     }
     const call = { kind: callKinds.command, name: identity.name, args: '', key: '', own }
     const { replies, tookMs } = await new Promise<OwnResults>((resolve) =>
@@ -143,15 +154,10 @@ export class ImportWriter {
     if (!isFailure(reply)) return ran.answer ?? Promise.reject(forgottenError())
     const { code, message } = readFailure(codec, reply)
     if (code === 'ERR_HOTPAIR_UNKNOWN_COMMAND') return undefined
-    const written = step.written?.(ran.at)
+    const written = step.written?.()
     if (written === undefined) throw new PairError(code, message)
     return { ...written, failure: { code, message } }
   }
-}
-
-function idOf({ table, keys, columns, separator, records }: ImportBatch): string {
-  const text = JSON.stringify([table, keys, columns, separator, records])
-  return createHash('sha256').update(text).digest('base64url')
 }
 
 function forgottenError(): PairError {

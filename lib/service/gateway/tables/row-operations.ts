@@ -18,6 +18,7 @@ import { RowImport } from '../../rows/import.js'
 import type { Background } from '../load/background.js'
 import type { SessionParts } from '../own-session.js'
 import type { ServiceMember } from '../submissions.js'
+import { FormerImports } from './former-imports.js'
 import { ImportWriter } from './import-writer.js'
 import type { Readers } from './readers.js'
 
@@ -36,15 +37,19 @@ interface OperationParts extends SessionParts {
 export class RowOperations implements RowsControl {
   readonly #parts: OperationParts
   readonly #writer: ImportWriter
+  readonly #former: FormerImports
   #count = 0
 
   constructor(parts: OperationParts) {
     this.#parts = parts
-    this.#writer = new ImportWriter({ ...parts, database: () => this.#databaseOf(['primary']) })
+    const database = () => this.#databaseOf(['primary'])
+    this.#writer = new ImportWriter({ ...parts, database })
+    this.#former = new FormerImports({ ...parts, database, writer: this.#writer })
   }
 
-  list(): TableList {
+  list(isFormer = false): TableList {
     const database = this.#databaseOf(['primary', 'standby'])
+    if (isFormer && this.#parts.member.role === 'primary') this.#former.onSearch()
     return {
       role: this.#parts.member.role,
       tables: statusOfDatabase(database).tables,
@@ -63,12 +68,17 @@ export class RowOperations implements RowsControl {
   import(batch: ImportBatch, signal: AbortSignal): Promise<ImportAnswer> {
     return this.#limited<ImportAnswer>(async () => {
       this.#databaseOf(['primary'])
-      if (!batch.isDryRun) return this.#writer.write(batch, signal)
-      await this.#writer.onCheck(batch, signal)
-      return this.#parts.readers.read({ signal }, async ({ database, pace }) =>
-        new RowImport(database, batch).check(pace, this.#parts.member.server.suspects),
-      )
+      if (batch.isDryRun) return this.#check(batch, signal)
+      if (batch.isFormer) return this.#former.write(batch, signal)
+      return this.#writer.inTurn(() => this.#writer.write({ batch, id: batch.id }, signal))
     })
+  }
+
+  async #check(batch: ImportBatch, signal: AbortSignal): Promise<ImportAnswer> {
+    if (batch.isFormer) await this.#former.onCheck(batch, signal)
+    return this.#parts.readers.read({ signal }, async ({ database, pace }) =>
+      new RowImport(database, batch).check(pace, this.#parts.member.server.suspects),
+    )
   }
 
   async #limited<Result>(run: () => Promise<Result>): Promise<Result> {

@@ -1,0 +1,125 @@
+/**
+ * Serves the import command of release 0.5.0, which sends a batch again without saying so
+ * (docs/PROTOCOL.md#imports-by-the-command-of-050).
+ */
+
+import { createHash } from 'node:crypto'
+import type { ImportBatch, WriteAnswer } from '../../../api/rows.js'
+import type { ClockPort } from '../../../ports/clock.js'
+import type { Database } from '../../../tables/database.js'
+import {
+  type ImportProgress,
+  type ProgressId,
+  progressOf,
+  type Recording,
+  recordingOf,
+  resendMs,
+  setProgress,
+  setRecording,
+} from '../../../tables/import-progress.js'
+import { millis } from '../../../util/branded.js'
+import { bookkeepingOf } from '../../replicated/bookkeeping.js'
+import type { ServiceMember } from '../submissions.js'
+import type { ImportWriter } from './import-writer.js'
+
+/** A batch follows the command's search for the primary within this time. The other member gets 2 s of it. */
+const searchMs = 5_000
+const pollMs = millis(100)
+
+interface FormerParts {
+  readonly member: ServiceMember
+  readonly clock: ClockPort
+  readonly writer: ImportWriter
+  /** Throws unless this member is the primary. */
+  database(): Database
+}
+
+export class FormerImports {
+  readonly #parts: FormerParts
+  /** When commands have found this primary and begun no new import, oldest first. Each may resend a batch. */
+  #searches: number[] = []
+
+  constructor(parts: FormerParts) {
+    this.#parts = parts
+  }
+
+  onSearch(): void {
+    this.#recentSearches().push(this.#parts.clock.now())
+  }
+
+  /** A command checks an empty batch first, and then every batch before it writes any. */
+  async onCheck(batch: ImportBatch, signal: AbortSignal): Promise<void> {
+    const { writer, database, clock } = this.#parts
+    const [id, checkedAt] = [idOf(batch), clock.now()]
+    if (batch.records.length === 0) this.#searches.pop()
+    const isRecent = await writer.inTurn(async () => {
+      await this.#record(batch.table, signal)
+      const progress = progressOf(database(), id)
+      if (progress && !progress.isChecked)
+        await writer.store(
+          (each) => setProgress(each, id, { ...progress, isChecked: true }),
+          signal,
+        )
+      return this.#isRecent(progress)
+    })
+    // An earlier search, as by `hotpair rows`, would make this command's write look resent.
+    while (isRecent && this.#recentSearches().some((at) => at <= checkedAt))
+      await new Promise<void>((done) => clock.setTimer(pollMs, done))
+  }
+
+  write(batch: ImportBatch, signal: AbortSignal): Promise<WriteAnswer> {
+    const { writer, database } = this.#parts
+    const [id, mayBeResent] = [idOf(batch), this.#recentSearches().length > 0]
+    return writer.inTurn(async () => {
+      const [progress, recording] = [progressOf(database(), id), this.#recordingOf(batch.table)]
+      const isCurrent =
+        progress && recording && progress.at >= recording.since && !progress.isChecked
+      if (!isCurrent && mayBeResent && (recording === undefined || this.#isRecent(progress))) {
+        const answer = await writer.write({ batch, mayBeWritten: true }, signal)
+        if (answer.failure === undefined) await this.#record(batch.table, signal)
+        return answer
+      }
+      await this.#record(batch.table, signal)
+      if (progress && !isCurrent)
+        await writer.store((each) => setProgress(each, id, undefined), signal)
+      return writer.write({ batch, id }, signal)
+    })
+  }
+
+  async #record(table: string, signal: AbortSignal): Promise<void> {
+    const { writer, database } = this.#parts
+    if (this.#recordingOf(table) || !database().schema.has(table)) return
+    await writer.store(
+      (each, since) => setRecording(each, table, { since, epoch: this.#announcedEpoch }),
+      signal,
+    )
+  }
+
+  /** Undefined if a primary of release 0.5.0, which records nothing, has served since. */
+  #recordingOf(table: string): Recording | undefined {
+    const recording = recordingOf(this.#parts.database(), table)
+    return recording?.epoch === this.#announcedEpoch ? recording : undefined
+  }
+
+  /** The last epoch that has a frame. */
+  get #announcedEpoch(): number {
+    return bookkeepingOf(this.#parts.member.current?.state)?.rules?.epoch ?? 0
+  }
+
+  #isRecent(progress: ImportProgress | undefined): boolean {
+    const { member, clock } = this.#parts
+    const now = member.server.reads?.pairTime(clock.now()) ?? 0
+    return progress !== undefined && now <= progress.at + resendMs
+  }
+
+  #recentSearches(): number[] {
+    const oldest = this.#parts.clock.now() - searchMs
+    this.#searches = this.#searches.filter((at) => at > oldest)
+    return this.#searches
+  }
+}
+
+function idOf({ table, keys, columns, separator, records }: ImportBatch): ProgressId {
+  const text = JSON.stringify([table, keys, columns, separator, records])
+  return { digest: createHash('sha256').update(text).digest('base64url') }
+}
