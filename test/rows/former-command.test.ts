@@ -72,10 +72,14 @@ t.test('after a primary of 0.5.0', { skip }, async (t) => {
 
   await pair.switchTo('a')
   await command.check([1, 2])
-  await command.write([3, 4])
-  await pay(4)
   await pair.switchTo('b')
   t.strictSame(await command.resend([1, 2]), stoppedAt(1), 'a new batch is not skipped')
+
+  await command.check([3, 4])
+  await pair.switchTo('a')
+  await command.resend([3, 4])
+  await pay(4)
+  await pair.switchTo('b')
   t.strictSame([await command.resend([3, 4]), await row(4)], [stoppedAt(1), 'paid'], 'or repeated')
   await command.check([5])
   t.equal(await command.write([5]), 1, 'the next import works')

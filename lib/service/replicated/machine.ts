@@ -17,7 +17,6 @@ import {
   retryReply,
 } from '../../calls/messages.js'
 import type { FrameContext } from '../../server/replica/application.js'
-import { continueRecordings } from '../../tables/import-progress.js'
 import type { ParsedService } from '../definition.js'
 import { type AccessMonitor, allKeys } from './atomic/draft.js'
 import {
@@ -131,7 +130,6 @@ export class Machine<State> {
   #process(root: ServiceState<State>, frame: Frame, ctx: FrameContext): unknown {
     const bookkeeping = bookkeepingOf(root)
     const eventsEnd = endOf(bookkeeping.events)
-    const from = bookkeeping.rules?.epoch
     if (root.rows) this.#prepareTables(root.rows, frame, ctx)
     const run = new FrameRun(this.#handlers, root, frame, ctx)
     if (bookkeeping.history !== ctx.history) enterHistory(bookkeeping, ctx.history)
@@ -143,9 +141,6 @@ export class Machine<State> {
         headers ? { topic, data, isRetained, headers } : { topic, data, isRetained },
       )
     } else this.#request({ bookkeeping, ctx, run, isSkipped: false }, frame)
-    const to = bookkeeping.rules?.epoch
-    if (to !== from && to !== undefined && root.rows?.outcome?.isReplayed === false)
-      root.rows.outcome.addChanges(continueRecordings(root.rows.database, { from, to }))
     if (timer !== undefined || topic !== undefined) this.#observer?.onChange?.()
     if (run.starts) this.#observer?.onStarted?.(run.starts)
     if (endOf(bookkeeping.events) !== eventsEnd) this.#observer?.onEvents()

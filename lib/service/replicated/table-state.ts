@@ -18,8 +18,8 @@ export interface TableState {
   readonly keptTimers: Map<string, Obstacle>
   /** The service's `migrate` has changed with its `version`, and will not run. */
   ignoresMigrate(): boolean
-  /** The last known peer would run the messages in `KeptWork`'s queue after a failover. */
-  mayQueue(): boolean
+  /** Unlike release 0.5.0, the last known peer would run `KeptWork`'s queue, and record imports. */
+  isPeerAfter05(): boolean
   /** Set during a frame. */
   outcome: Outcome | undefined
 }

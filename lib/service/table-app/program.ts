@@ -7,6 +7,7 @@ import { readRequest, requestTypes } from '../../calls/messages.js'
 import type { RowStore } from '../../ports/rows.js'
 import { Database } from '../../tables/database.js'
 import { HeapRowStore } from '../../tables/heap-store.js'
+import { continueRecordings } from '../../tables/import-progress.js'
 import { KeptWork } from '../../tables/kept.js'
 import { Maintenance } from '../../tables/maintenance.js'
 import type { RoomLimits } from '../../tables/room.js'
@@ -122,7 +123,7 @@ export class ServiceTables implements TableProgram<Root> {
       kept,
       keptTimers: new Map(),
       ignoresMigrate,
-      mayQueue: () => this.#peerReadsQueue,
+      isPeerAfter05: () => this.#peerReadsQueue,
       outcome: undefined,
     }
     return { state: tablesOf(database), tables: bookkeeping, rows }
@@ -164,10 +165,17 @@ export class ServiceTables implements TableProgram<Root> {
 
   // Frames
 
-  execute({ rows }: Root, process: () => void): Uint8Array {
+  execute({ rows, tables: bookkeeping }: Root, process: () => void): Uint8Array {
+    const last = bookkeeping.rules?.epoch
     const outcome = new Outcome()
     rows.outcome = outcome
     process()
+    const to = bookkeeping.rules?.epoch
+    if (to !== last && to !== undefined) {
+      // A peer of release 0.5.0 may have been primary meanwhile without a frame.
+      const from = rows.isPeerAfter05() ? last : undefined
+      outcome.addChanges(continueRecordings(rows.database, { from, to }))
+    }
     rows.outcome = undefined
     return outcome.encode()
   }

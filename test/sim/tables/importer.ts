@@ -22,6 +22,8 @@ export class Importer implements Load {
   #isImporting = false
   #isPaying = false
   #nextKey = 0
+  /** A second command of release 0.5.0 has checked the batch that is being resent, which may stop the import. */
+  #isInDoubt = false
   /** Of this history: the keys of the lines that are known to be written, and of the answered payments. */
   #known = { written: [], paid: [] }
 
@@ -84,7 +86,9 @@ export class Importer implements Load {
         const records = lines.map((key) =>
           JSON.stringify({ key, row: key % 2 ? { until: 0 } : {} }),
         )
+        this.#isInDoubt = false
         const { failure } = await sender.write({ keys: [], records, lines })
+        if (this.#isInDoubt && failure?.code === 'ERR_HOTPAIR_IMPORT') break
         if (failure) throw Object.assign(new Error(failure.message), failure)
         known.written.push(...lines)
       }
@@ -124,9 +128,15 @@ export class Importer implements Load {
       if (network.rowsOf(id) !== control || this.#random() < 0.05) throw unreachable()
       return answer
     }
+    let lastRecords: readonly string[] | undefined
     // Like the command of release 0.5.0, it begins with an empty check, and resends a batch without a position.
     const postAsFormer = async ({ step, id: _id, first: _first, ...batch }) => {
       if (step === 'close') return {}
+      if (!step && batch.records === lastRecords && this.#world.settings.seed % 18 === 17) {
+        this.#isInDoubt = true
+        post({ ...batch, format: 1, isFormer, isDryRun: true }).catch(() => {})
+      }
+      lastRecords = batch.records
       const answer = await post({ ...batch, format: 1, isFormer, ...(step && { isDryRun: true }) })
       return { ...answer, id: 'none', counts: undefined }
     }

@@ -95,10 +95,13 @@ export class FormerImports {
     )
   }
 
-  /** Undefined if a primary of release 0.5.0, which records nothing, has served since. */
+  /** Undefined if a primary of release 0.5.0, which records nothing, may have served since. */
   #recordingOf(table: string): Recording | undefined {
-    const recording = recordingOf(this.#parts.database(), table)
-    return recording?.epoch === this.#announcedEpoch ? recording : undefined
+    const { member, database } = this.#parts
+    const recording = recordingOf(database(), table)
+    // Before the first frame of this epoch, it is as that frame will leave it.
+    const epoch = member.current?.state.rows?.isPeerAfter05() ? this.#announcedEpoch : member.epoch
+    return recording?.epoch === epoch ? recording : undefined
   }
 
   /** The last epoch that has a frame. */

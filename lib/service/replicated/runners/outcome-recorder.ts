@@ -144,10 +144,10 @@ export class OutcomeRecorder<State> extends HandlerScope<State> implements Handl
 
   /** Takes the place of the kept message, if there is one. */
   #keepMessage(next: KeptMessage | undefined): void {
-    const { kept, mayQueue } = this.#rows
+    const { kept, isPeerAfter05 } = this.#rows
     const isQueued =
       next?.obstacle === behindTopic ||
-      (next?.obstacle.code === 'ERR_HOTPAIR_MIGRATE' && mayQueue())
+      (next?.obstacle.code === 'ERR_HOTPAIR_MIGRATE' && isPeerAfter05())
     this.#outcome.addChanges(kept.setMessage(isQueued ? undefined : next))
     if (isQueued) this.#outcome.addChanges(kept.enqueue(next))
   }
