@@ -13,14 +13,18 @@ const day = (text) => new Date(text)
 const jsonl = { format: 'jsonl' }
 
 /** `expected` is the field's value, or a pattern of the error. `warning` is a pattern of the only warning. */
-async function assertCell(t, field, [cell, expected, options = {}, warning]) {
-  const row = field['~standard'].vendor === 'zod' ? z.object({ id: z.string(), x: field }) : field
+async function assertRow(t, { row, name = 'x' }, [cell, expected, options = {}, warning]) {
   const file = options.format ? `{"id":"a","x":${cell}}` : `id;x\na;${cell}\n`
   const { entries, warnings, error } = await tableOf(t, { row }).import(file, options)
   const title = `${cell} ${inspect(options)}`
   if (expected instanceof RegExp) return t.match(error, expected, title)
-  t.strictSame([error, entries[0]?.[1].x], [undefined, expected], title)
+  t.strictSame([error, entries[0]?.[1][name]], [undefined, expected], title)
   t.match([warnings.length, warnings[0]], warning ? [1, warning] : [0], `the warnings of ${title}`)
+}
+
+function assertCell(t, field, expectation) {
+  const row = field['~standard'].vendor === 'zod' ? z.object({ id: z.string(), x: field }) : field
+  return assertRow(t, { row }, expectation)
 }
 
 const comma = { decimal: ',' }
@@ -58,10 +62,15 @@ const cases = {
     ['7', 7n, jsonl],
   ],
   date: [
-    ...['2027-01-31', '31 Jan 2027', 'January 31, 2027', '2027/1/31'].map((cell) => [
-      cell,
-      day('2027-01-31'),
-    ]),
+    ...[
+      '2027-01-31',
+      '31 Jan 2027',
+      'January 31, 2027',
+      '2027/1/31',
+      '31JAN2027',
+      '2027. 01. 31.',
+      '2027-01-31 UTC',
+    ].map((cell) => [cell, day('2027-01-31')]),
     ...[
       '2027-01-31T13:30:00+01:00',
       '2027-01-31 18:00:00.000000+05:30',
@@ -69,6 +78,7 @@ const cases = {
       'Sun Jan 31 2027 07:30:00 GMT-0500 (Eastern Standard Time)',
       'Sun Jan 31 07:30:00 EST 2027',
       '2027-01-31 12:30:00 +0000 UTC',
+      '2027-01-31 15:30:0 +0300 +03',
     ].map((cell) => [cell, day('2027-01-31T12:30Z')]),
     ['0001-01-01 00:00:00+00', day('0001-01-01')],
     ['Jan 31, 2027 1:30 PM', day('2027-01-31T13:30Z'), {}, /no time zone/],
@@ -141,6 +151,20 @@ t.test("an application's own conversions stay, and coercions within them are fou
       day('2027-05-05'),
     ],
     [z.number().catch(0), '12', 12],
+    [z.number().transform(cents).catch(0), '12', 1_200],
+    [z.coerce.number().transform(cents).catch(0), '12,5', 1_250, comma],
+    [z.coerce.number().catch(0), '2027-01-31', 0],
+    [z.boolean().catch(false), '1', true],
+    [text.transform((cell) => cents(Number.parseFloat(cell))), '1200', 120_000],
+    [text.transform((cell) => Number(/\d{4}/.exec(cell))), 'INV-1042', 1_042],
+    [text.transform((cell) => day(cell).toJSON()), 'Dec-28', /'Dec-28'/],
+    [text.transform((cell) => Math.round(cell.replace(',', '.'))), '12,30', 12],
+    [text.transform(Number.parseFloat), '', /is empty/],
+    [text.transform((cell) => cell.length), '""', 0, jsonl, /becomes 0/],
+    [text.nullable().transform((cell) => Number(cell)), '', /is empty/],
+    [text.nullable().transform((cell) => String(cell)), '', ''],
+    [z.preprocess((cell) => !!cell, z.boolean()), '2027-01-31', true, {}, /counts as true/],
+    [z.coerce.number().transform((n) => ({ n })), 'null', /is null/, jsonl],
     [
       z.preprocess((cell) => (cell.trim ? cell === 'active' : cell), z.coerce.boolean()),
       'active',
@@ -263,6 +287,7 @@ t.test('a nullable field before a coercion makes no value of NULL', async (t) =>
     text.pipe(z.coerce.date()),
     text.pipe(z.coerce.number()),
     text.transform(Number),
+    text.transform((cell) => cell || null).pipe(z.coerce.date()),
     z3.object({ id: z3.string(), x: z3.string().nullable().pipe(z3.coerce.date()) }),
     row(v.pipe(v.nullable(v.string()), v.toDate())),
   ]) {
@@ -292,6 +317,43 @@ t.test('a generated or combined field hides no coercion', async (t) => {
   }
 })
 
+t.test('a renamed field is read like any other', async (t) => {
+  for (const [field, cells] of [
+    ...Object.entries(cases).flatMap(([name, cells]) => [
+      [z[name](), cells],
+      [z.coerce[name](), cells],
+    ]),
+    [z.string().transform(Number.parseFloat), [['12,5', 12.5, comma]]],
+    [z.array(z.object({ at: z.coerce.date() })), [['[{"at":"Dec-28"}]', /'Dec-28'/, jsonl]]],
+    [z.string().transform(day), [['01.02.2027', /2027-01-31/]]],
+  ]) {
+    const row = z.object({ id: z.string(), x: field }).transform(({ x }) => ({ y: x }))
+    for (const each of cells) await assertRow(t, { row, name: 'y' }, each)
+  }
+  const lower = (row) =>
+    Object.fromEntries(Object.entries(row).map(([name, x]) => [name.toLowerCase(), x]))
+  const table = tableOf(t, { row: z.preprocess(lower, z.object({ on: z.coerce.boolean() })) })
+  t.strictSame((await table.import('id,On\na,false')).entries, [['a', { on: false }]])
+})
+
+t.test('a preprocess that changes its argument takes effect once', async (t) => {
+  const inCents = (row) => {
+    row.x.price *= 100
+    return row
+  }
+  const row = z.preprocess(inCents, z.object({ x: z.any(), n: z.coerce.number().default(0) }))
+  await assertRow(t, { row }, ['{"price":1.5},"n":null', { price: 150 }, jsonl])
+})
+
+t.test('the runs of a schema do not grow with the values of a record', async (t) => {
+  let runs = 0
+  const x = z.array(z.null().transform(() => 0)).refine(() => ++runs)
+  const table = tableOf(t, { row: z.union([z.object({ x }), z.string()]) })
+  const { entries } = await table.import(`{"id":"a","x":[${Array(500).fill('null')}]}`, jsonl)
+  t.strictSame(entries[0][1].x, Array(500).fill(0))
+  t.ok(runs < 50, `${runs} runs`)
+})
+
 t.test('a rule of the whole row is no way around this', async (t) => {
   const fields = z.object({
     id: z.string(),
@@ -302,7 +364,7 @@ t.test('a rule of the whole row is no way around this', async (t) => {
   const row = fields.refine(({ x }) => x !== null).transform(({ id, ...flags }) => ({ flags }))
   const table = tableOf(t, { row })
   t.match(await table.import('id,on,at,x\na,false,Dec-28,'), {
-    error: /column "at": 'Dec-28' is no known/,
+    error: /column "at": 'Dec-28' would become 2001/,
   })
   const { entries } = await table.import('id,on,at,x\na,false,2027-01-31,')
   t.strictSame(entries, [['a', { flags: { on: false, at: day('2027-01-31'), x: '' } }]])
@@ -344,6 +406,15 @@ t.test('a key follows the same rule', async (t) => {
     const { entries, error } = await tableOf(t, { key }).import(`id,x\n${cell},a`)
     t.match(error ?? entries[0][0], expected)
   }
+  const numbered = tableOf(t, { row: z.object({ unitNo: z.number().nullable() }) })
+  const keys = ['unitNo']
+  t.match(await numbered.import('unitNo,x\nNULL,1', { keys }), { error: /key is empty/ })
+  await numbered.import('Unit no,x\n1,1', { keys })
+  const { entries } = await numbered.import('{"unit_no":2}', { ...jsonl, keys })
+  t.strictSame(
+    entries,
+    [1, 2].map((unitNo) => [unitNo, { unitNo }]),
+  )
   const table = tableOf(t, { key: z.coerce.date() })
   t.match(await table.import('{"key":"Mar-27","row":1}', { ...jsonl, keys: [] }), {
     error: /Mar-27/,

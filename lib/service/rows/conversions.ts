@@ -10,6 +10,7 @@ import { type CsvRecord, valueColumnOf } from './cells.js'
 import { type Doubts, mayBeDoubted, type Source } from './doubts.js'
 import { FieldNames } from './field-names.js'
 import { areAllPlain, Fitting, type FittingRules } from './fitting.js'
+import { copyOf } from './probes.js'
 import { describeUnfit } from './refusals.js'
 
 export interface RowInput extends Pick<FittingRules, 'length' | 'kept' | 'literal'> {
@@ -40,23 +41,23 @@ export class Conversions {
   row(schema: StandardSchema, given: RowInput): Pick<Fitting, 'input' | 'output'> {
     const { input, length, kept, literal, optionsFor } = given
     const empty = optionsFor ? emptyFieldsOf(Object(input), kept) : []
-    const first = empty.length > 0 ? undefined : (given.check?.(input) ?? check(schema, input))
+    const run = (each: unknown) => given.check?.(copyOf(each)) ?? check(schema, copyOf(each))
+    const first = empty.length > 0 ? undefined : run(input)
     if (first && this.#isPlain(input, first)) return { input, output: first.value }
     const mark = this.#batch.decimal
-    const run = given.check ?? ((each: unknown) => check(schema, each))
     const fitting = new Fitting(run, input, {
       schema,
       mark,
       length,
       kept,
       literal,
-      isRead: (field) => this.names?.has(field) ?? true,
+      isRead: (field) => this.names?.mayRead(field) ?? true,
     })
     for (const field of empty) fitting.offer(field, optionsFor?.(Object(input)[field], field) ?? [])
     const unfit = fitting.run(first)
     if (unfit) {
       const unused = Object.keys(isRecord(input) ? input : {}).filter(
-        (each) => !this.names?.has(each),
+        (each) => !this.names?.mayRead(each),
       )
       const text = describeUnfit(unfit, { label: this.#labelOf(unfit.path), mark, unused })
       throw new TableError(
@@ -70,7 +71,8 @@ export class Conversions {
 
   /** Throws `ERR_HOTPAIR_TABLE_KEY`. */
   key(schema: StandardSchema, input: unknown): unknown {
-    const first = check(schema, input)
+    const run = (each: unknown) => check(schema, copyOf(each))
+    const first = run(input)
     if (this.#isPlain(input, first)) return first.value
     const { decimal: mark } = this.#batch
     const rules = {
@@ -78,7 +80,7 @@ export class Conversions {
       mark,
       length: typeof input === 'string' ? input.length : 0,
     }
-    const fitting = new Fitting((each) => check(schema, each), input, rules)
+    const fitting = new Fitting(run, input, rules)
     const unfit = fitting.run(first)
     if (unfit) {
       const text = describeUnfit(unfit, {

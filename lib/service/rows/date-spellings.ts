@@ -6,13 +6,13 @@ const months =
 const zoneHours: Readonly<Record<string, number>> = { e: -5, c: -6, m: -7, p: -8 }
 
 const timePattern =
-  /(?:(?<=\d)T|,?\s+)(?<hour>\d\d?):(?<minute>[0-5]\d)(?::(?<second>[0-5]\d)(?:[.,](?<fraction>\d+))?)?(?:\s*(?<half>[ap])m)?(?:\s*(?<zone>z|utc?|gmt|[ecmp][sd]t))?(?:\s*(?<sign>[-+])(?<hours>\d\d?)(?::?(?<minutes>[0-5]\d)(?::(?<seconds>\d\d))?)?)?(?:\s*\([^)]*\)|(?<=[-+]\d{4}) [a-z]{3,5}$)?(?=\s|$)/i
+  /(?:(?<=\d)T|,?\s+)(?<hour>\d\d?):(?<minute>[0-5]?\d)(?::(?<second>[0-5]?\d)(?:[.,](?<fraction>\d+))?)?(?:\s*(?<half>[ap])m)?(?:\s*(?<zone>z|utc?|gmt|[ecmp][sd]t))?(?:\s*(?<sign>[-+])(?<hours>\d\d?)(?::?(?<minutes>[0-5]\d)(?::(?<seconds>\d\d))?)?)?(?:\s*\([^)]*\)|(?<=[-+]\d{4}) (?:[a-z]{3,5}|[-+]\d{2,4})$)?(?=\s|$)/i
 const weekday = /^(sun|mon|tue|wed|thu|fri|sat)[a-z]*[.,]*\s+/i
 const isoDay = /^(\d{4}|[-+]\d{6})-\d\d(-\d\d)?$/
 const dayPatterns = [
   /^(?<year>\d{4}|[-+]\d{6})([-/])(?<month>\d\d?|[a-z]+)(?:\2(?<day>\d\d?))?$/i,
-  /^(?<year>\d{4})([. ])(?<month>\d\d?|[a-z]+)\2(?<day>\d\d?)$/i,
-  /^(?<day>\d\d?)\.?[-/ ]+(?<month>[a-z]+)[-/ .,]+(?<year>\d\d(?:\d\d)?)$/i,
+  /^(?<year>\d{4})(\. ?| )(?<month>\d\d?|[a-z]+)\2(?<day>\d\d?)\.?$/i,
+  /^(?<day>\d\d?)\.?[-/ ]*(?<month>[a-z]+)[-/ .,]*(?<year>\d\d(?:\d\d)?)$/i,
   /^(?<month>[a-z]+)[-/ .]+(?<day>\d\d?)[-/ ,]+(?<year>\d\d(?:\d\d)?)$/i,
   /^(?<month>[a-z]+)[-/ .,]+(?<year>\d{4})$/i,
 ]
@@ -32,7 +32,7 @@ export function dateOf(text: string): SpelledDate | undefined {
   const match = timePattern.exec(text)
   const dayText = (match ? text.replace(match[0], '') : text)
     .replace(weekday, '')
-    .replace(/(?<=^\d{4}-\d\d-\d\d)Z$/, '')
+    .replace(/(?<=^\d{4}-\d\d-\d\d)(Z| UTC| GMT)$/, '')
   const parts = dayPartsOf(dayText)
   const [day, time] = [parts && dayOf(parts), match ? timeOfDay(match.groups ?? {}) : 0]
   if (day === undefined || time === undefined) return undefined

@@ -3,9 +3,11 @@
  * tell that from an application's own `n ?? 0`, or see a coercion whose result the schema combines with others.
  */
 
-import { fieldOf } from '../../tables/checks.js'
+import type { StandardSchema } from '../../api/service.js'
+import { fieldOf, isContainer } from '../../tables/checks.js'
+import { isEqual } from '../../tables/places.js'
 import { attempt } from '../../util/attempt.js'
-import type { Coercion } from './probes.js'
+import { type Coercion, copyOf } from './probes.js'
 
 /**
  * The coercion that gets the value, or null in its place. `nullable` if the schema takes null without one.
@@ -33,39 +35,87 @@ const coercions = new Map<unknown, Declared>([
   [String, 'string'],
 ])
 
-export function declaredFor(schema: unknown, input: unknown, path: Place['path']): Declared {
-  return attempt(() => within(schema, { value: input, path })) ?? 'unknown'
+/** The schema of one value of a row. */
+export interface Field {
+  readonly schema: StandardSchema
+  /** What it gets. */
+  readonly value: unknown
 }
 
-function within(schema: unknown, place: Place): Declared {
-  const { value, path } = place
-  const [step, ...rest] = path
-  if (schema === undefined) return 'unknown'
-  const def = definitionOf(schema)
-  const { transform } = def.effect?.type === 'preprocess' ? def.effect : definitionOf(def.in)
-  if (typeof transform === 'function' && !coercions.has(transform)) {
-    const prepared = transform(value, { addIssue() {}, issues: [], path: [] })
-    const found = path.reduce<unknown>(fieldOf, prepared)
-    const isKept = found === null || found === path.reduce<unknown>(fieldOf, value)
-    return isKept ? within(def.out ?? def.schema, { value: prepared, path }) : 'unknown'
+/** For one input, which must not change meanwhile. */
+export class Definitions {
+  readonly #root: Field
+  /** By container and definition. Running a union or a preprocess for each value would take quadratic time. */
+  readonly #results = new Map<unknown, Map<Definition, unknown>>()
+
+  constructor(schema: StandardSchema, value: unknown) {
+    this.#root = { schema, value }
   }
-  if (step === undefined) return ofStages(stagesOf(schema, value))
-  const inner = innerOf(def, value)
-  if (inner) return within(inner, place)
-  if (def.left === undefined)
-    return within(fieldIn(def, step), { value: fieldOf(value, step), path: rest })
-  const left = within(def.left, place)
-  return left === 'unknown' ? within(def.right, place) : left
+
+  /** Undefined if a definition is not known, or the application changes the value before. */
+  fieldAt(path: Place['path']): Field | undefined {
+    return attempt(() => this.#within(this.#root.schema, { value: this.#root.value, path }))
+  }
+
+  #within(schema: unknown, place: Place): Field | undefined {
+    const { value, path } = place
+    const [step, ...rest] = path
+    if (schema === undefined) return undefined
+    const def = definitionOf(schema)
+    const { transform } = def.effect?.type === 'preprocess' ? def.effect : definitionOf(def.in)
+    if (typeof transform === 'function' && !coercions.has(transform)) {
+      const prepared = this.#once(def, value, () => apply(transform, value))
+      const found = path.reduce<unknown>(fieldOf, prepared)
+      const isKept = found === null || isEqual(found, path.reduce<unknown>(fieldOf, value))
+      return isKept ? this.#within(def.out ?? def.schema, { value: prepared, path }) : undefined
+    }
+    if (step === undefined) return { schema: Object(schema), value }
+    const inner = this.#once(def, value, () => innerOf(def, value))
+    if (inner) return this.#within(inner, place)
+    if (def.left === undefined)
+      return this.#within(fieldIn(def, step), { value: fieldOf(value, step), path: rest })
+    const left = this.#within(def.left, place)
+    return declaredOf(left) === 'unknown' ? (this.#within(def.right, place) ?? left) : left
+  }
+
+  #once(def: Definition, value: unknown, find: () => unknown): unknown {
+    if (!isContainer(value)) return find()
+    const known = this.#results.get(value) ?? new Map<Definition, unknown>()
+    if (!known.has(def)) this.#results.set(value, known.set(def, attempt(find)))
+    return known.get(def)
+  }
 }
 
-function ofStages(stages: readonly Definition[]): Declared {
+export function declaredOf(field: Field | undefined): Declared {
+  return attempt(() => field && ofStages(field)) ?? 'unknown'
+}
+
+/** Whether it gives a fixed value for whatever it refuses. */
+export function hasFallback(field: Field | undefined): boolean {
+  const { schema, value } = field ?? {}
+  const def = definitionOf(schema)
+  if (kindOf(def) === 'catch' || 'fallback' in def) return true
+  const inner = attempt(() => innerOf(def, value))
+  return inner !== undefined && hasFallback({ schema: Object(inner), value })
+}
+
+function apply(transform: (...args: unknown[]) => unknown, value: unknown): unknown {
+  return transform(copyOf(value), { addIssue() {}, issues: [], path: [] })
+}
+
+function ofStages({ schema, value }: Field): Declared {
+  let current = value
   let declared: Declared = 'unknown'
-  for (const stage of stages) {
+  for (const stage of stagesOf(schema, value)) {
     const [kind, convert] = [kindOf(stage), stage.operation ?? stage.transform]
     const name = stage.coerce ? kind : /^to_(\w+)/.exec(kind)?.[1]
     const coercion = coercions.get(name) ?? coercions.get(convert)
-    if (coercion || kind === 'transform' || kind === 'preprocess') return coercion ?? declared
+    if (coercion) return coercion
     if (takingNull.test(kind)) declared = 'nullable'
+    if (kind !== 'transform' && kind !== 'preprocess') continue
+    // The application answers for any other value that it passes on.
+    current = attempt(() => apply(convert, current))
+    if (current !== null) break
   }
   return declared
 }
@@ -95,7 +145,7 @@ function innerOf(def: Definition, value: unknown): unknown {
   if (def.typeName === 'ZodBranded') return def.type
   if (def.options)
     return [...def.options].find((each) => {
-      const result = each?.['~standard']?.validate(value)
+      const result = each?.['~standard']?.validate(copyOf(value))
       return result && !result.issues
     })
   return def.in ?? def.innerType ?? def.schema ?? def.wrapped ?? def.getter?.()

@@ -4,7 +4,7 @@ import type { Doubt, ImportBatch } from '../../api/rows.js'
 import { describeKey } from '../../tables/checks.js'
 import { isEqual, typeOf } from '../../tables/places.js'
 import { type Conversion, isDoubtfulNull } from './misreadings.js'
-import { doubtOf, isNullWord, mayBeTrue, meaningsOf, spells } from './spellings.js'
+import { doubtOf, isNullWord, meaningsOf, spells } from './spellings.js'
 
 const maxDoubts = 20
 /** Below this, a number is more likely seconds or days than milliseconds. */
@@ -41,16 +41,19 @@ export class Doubts {
 
   onConversion(conversion: Conversion, source: () => Source): void {
     const { given, offered, output, coercion } = conversion
-    if (typeof given === 'string' && (output === given || given.trim() === ''))
-      return this.onText(given, source, conversion)
     const add = (kind: string, doubt: string | false | undefined) =>
       doubt ? this.#ask(kind, given, source(), () => doubt) : undefined
+    if (typeof given === 'string' && (output === given || given.trim() === '')) {
+      const isZero = offered === given && (output === 0 || output === 0n)
+      add('zero', isZero && 'becomes 0; if that is wrong, write null')
+      return this.onText(given, source, conversion)
+    }
     if (offered === undefined)
       return add('null', output === false && coercion() === 'boolean' && 'becomes false')
     if (offered === null && output !== null && isDoubtfulNull(conversion))
       return add(
         'coerced',
-        `becomes ${describeKey(output)}; if that is wrong, make the field nullable`,
+        `${output === undefined ? 'is coerced' : `becomes ${describeKey(output)}`}; if that is wrong, make the field nullable`,
       )
     if (typeof given !== 'string') return add('type', ofJsonValue(conversion))
     if (output === null) return
@@ -140,11 +143,13 @@ function ofChanged(output: unknown): string {
 function ofOtherResult(conversion: Conversion, text: string): string | undefined {
   const { output, mark } = conversion
   const coercion = conversion.coercion()
+  if (coercion === 'unknown' && output === true)
+    return 'counts as true, and its record is too long to check whether any text would'
   if (coercion === 'boolean' || output === true) {
     const takesAny =
       coercion === 'boolean'
-        ? mayBeTrue(text)
-        : conversion.fallback() === true || coercion === 'unknown'
+        ? conversion.offered === text && !spells(text, true, mark)
+        : conversion.fallback() === true
     return takesAny ? 'counts as true, as any text would; write true or false' : undefined
   }
   if (coercion === 'date') return doubtOf(text, new Date(text), mark)

@@ -4,8 +4,10 @@
  */
 
 import type { StandardSchema } from '../../api/service.js'
+import { looseNameOf } from '../../operator/text/cells.js'
 import { check } from '../../tables/checks.js'
 import { attempt } from '../../util/attempt.js'
+import { copyOf } from './probes.js'
 
 /** A library reads these to learn what kind of object it has. */
 const builtIn: readonly string[] = ['then', 'catch', 'constructor', 'toJSON', '__proto__']
@@ -26,9 +28,9 @@ export class FieldNames {
     this.#mayBeUnion = this.#fields.size === 1
   }
 
-  /** Whether the schema is known to read the field `name`. */
-  has(name: string): boolean {
-    return this.#fields.has(name)
+  /** A schema that asks for no field lists those of the row, and so may read any. */
+  mayRead(name: string): boolean {
+    return this.#fields.size === 0 || this.#fields.has(name)
   }
 
   /** The name under which the schema gets the column `name` of `row`. */
@@ -42,7 +44,7 @@ export class FieldNames {
     let isKnown = true
     for (const name in row) isKnown &&= this.#fields.has(name)
     if (isKnown) return row
-    if (this.#mayBeUnion) this.#learn(this.#renamed(row))
+    if (this.#mayBeUnion) this.#learn(Object(copyOf(this.#renamed(row))))
     return this.#renamed(row)
   }
 
@@ -70,15 +72,4 @@ export class FieldNames {
     })
     attempt(() => check(this.#schema, watched))
   }
-}
-
-/** `_id` is another name than `id`. */
-function looseNameOf(name: string): string {
-  return (
-    name.slice(0, 1).toLowerCase() +
-    name
-      .slice(1)
-      .replace(/[-_\s]/g, '')
-      .toLowerCase()
-  )
 }

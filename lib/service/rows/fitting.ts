@@ -5,12 +5,13 @@
 
 import { types } from 'node:util'
 import type { DecimalMark } from '../../api/rows.js'
-import { type Checked, fieldOf, type Issue, isContainer } from '../../tables/checks.js'
+import type { StandardSchema } from '../../api/service.js'
+import { type Checked, check, fieldOf, type Issue, isContainer } from '../../tables/checks.js'
 import { differencesOf, isEqual, stepsOf } from '../../tables/places.js'
 import { attempt } from '../../util/attempt.js'
-import { declaredFor } from './definitions.js'
+import { Definitions, declaredOf, type Field, hasFallback } from './definitions.js'
 import { type Conversion, misreadingOf } from './misreadings.js'
-import { anyText, type Coercion, coercionOf, refused, untried } from './probes.js'
+import { anyText, type Coercion, coercionOf, copyOf, refused, untried } from './probes.js'
 import { isNullWord, meaningsOf } from './spellings.js'
 
 /** Each further run of the schema costs as much as the record is long. */
@@ -24,7 +25,7 @@ type Holder = Record<string, unknown>
 type Path = readonly string[]
 
 export interface FittingRules {
-  readonly schema: unknown
+  readonly schema: StandardSchema
   readonly mark: DecimalMark | undefined
   /** Whether the schema may read a top-level field. */
   isRead?(field: string): boolean
@@ -32,7 +33,7 @@ export interface FittingRules {
   readonly length: number
   /** The top-level fields that hold stored values, which are not from the file. */
   readonly kept?: ReadonlySet<string> | undefined
-  /** The top-level fields whose text is no NULL. */
+  /** The top-level fields whose text is no NULL. Only CSV has it. */
   readonly literal?: Pick<ReadonlySet<string>, 'has'> | undefined
 }
 
@@ -58,6 +59,9 @@ export type Visitor = (conversion: Conversion, path: Path) => void
 interface Walk {
   readonly visitor: Visitor
   readonly selects: ((text: string) => boolean) | undefined
+  readonly definitions: Definitions
+  /** See `valuesIn`. Of the output, once needed. */
+  values?: Set<unknown>
 }
 
 interface Place {
@@ -122,7 +126,7 @@ export class Fitting {
 
   /** Calls `visitor` for the values that the schema has changed, and for unchanged text that `selects`. */
   visit(visitor: Visitor, selects?: (text: string) => boolean): void {
-    const walk = { visitor, selects }
+    const walk = { visitor, selects, definitions: new Definitions(this.#rules.schema, this.input) }
     this.#visitValue(walk, { holder: this.#root, name: 'input', outer: undefined }, this.output)
   }
 
@@ -153,40 +157,73 @@ export class Fitting {
     const path = outer ? [...outer, name] : noPath
     if (isContainer(value) && isContainer(output))
       return this.#visitFields(walk, { value, path }, output)
-    const offered = slot ? slot.options[slot.at] : value
-    const probe = (other: unknown) => this.#probe({ holder, name, path }, other)
+    walk.visitor(this.#conversionOf(walk, { holder, name, path }, output), path)
+    if (output === undefined) this.#visitMoved(walk, value, path)
+  }
+
+  /** The values within a container that a transform has moved. */
+  #visitMoved(walk: Walk, holder: unknown, outer: Path): void {
+    if (!isContainer(holder) || walk.definitions.fieldAt(outer) === undefined) return
+    for (const name in holder) {
+      const path = [...outer, name]
+      const conversion = this.#conversionOf(walk, { holder, name, path }, undefined)
+      if (conversion.output === undefined) this.#visitMoved(walk, holder[name], path)
+      else walk.visitor(conversion, path)
+    }
+  }
+
+  #conversionOf(
+    walk: Walk,
+    place: Pick<Slot, 'holder' | 'name' | 'path'>,
+    inPlace: unknown,
+  ): Conversion {
+    const { holder, name, path } = place
+    const slot = this.#slots?.get(holder)?.get(name)
+    const [given, offered] = slot
+      ? [slot.given, slot.options[slot.at]]
+      : [holder[name], holder[name]]
+    const field = () => walk.definitions.fieldAt(path)
+    const moved = inPlace === undefined ? this.#moved(walk, field(), offered) : undefined
+    const output = moved ? moved.output : inPlace
+    const probe = moved?.probe ?? ((other: unknown) => this.#probe(place, other))
     const isSame = output === undefined ? this.#isSameRow.bind(this) : isEqual
     const gives = (other: unknown) =>
       isSame(probe(other), output === undefined ? this.output : output)
-    const declared = () => declaredFor(this.#rules.schema, this.input, path)
+    const declared = () => declaredOf(field())
     const findCoercion = () => {
       const found = coercionOf(offered, gives)
       if (found === 'none' && output === undefined && declared() === 'boolean') return 'boolean'
-      return this.#probeCount > this.#maxRuns ? 'unknown' : found
+      return !moved && this.#probeCount > this.#maxRuns ? 'unknown' : found
     }
     let known: Coercion | undefined
     const coercion = () =>
       (known ??= this.#once(this.#coercions, [typeof offered, ...path], findCoercion))
     const fallback = () => this.#once(this.#fallbacks, path, () => probe(anyText))
-    const given = slot ? slot.given : value
     const wasMisread = slot !== undefined && slot.misreadings.length > 0
-    const { mark } = this.#rules
-    walk.visitor(
-      {
-        given,
-        offered,
-        output,
-        mark,
-        wasMisread,
-        probe,
-        isSame,
-        gives,
-        coercion,
-        fallback,
-        declared,
-      },
-      path,
-    )
+    const { mark, literal } = this.#rules
+    const isCell = literal !== undefined && path.length === 1
+    return {
+      ...{ given, offered, output, mark, wasMisread, isCell },
+      ...{ probe, isSame, gives, coercion, fallback, declared },
+      hasFallback: () => hasFallback(field()),
+    }
+  }
+
+  /** If a transform has put a field's output elsewhere in the row, the field's own schema is judged. */
+  #moved(
+    walk: Walk,
+    field: Field | undefined,
+    offered: unknown,
+  ): Pick<Conversion, 'output' | 'probe'> | undefined {
+    if (field === undefined || !isEqual(field.value, offered)) return undefined
+    const probe = (value: unknown) => {
+      const checked = attempt(() => check(field.schema, copyOf(value)))
+      return checked && checked.problem === undefined ? checked.value : refused
+    }
+    const output = probe(offered)
+    if (output === undefined) return undefined
+    walk.values ??= valuesIn(this.output)
+    return walk.values.has(identityOf(output)) ? { output, probe } : undefined
   }
 
   #visitFields(
@@ -305,6 +342,18 @@ export function areAllPlain(input: unknown, output: unknown, selects: Walk['sele
   for (const name in input)
     if (!isPlain(Object(input)[name], Object(output)[name], selects)) return false
   return true
+}
+
+/** The `identityOf` each value at any depth. */
+function valuesIn(row: unknown): Set<unknown> {
+  const values = new Set([identityOf(row)])
+  for (const value of values)
+    if (isContainer(value)) for (const each of Object.values(value)) values.add(identityOf(each))
+  return values
+}
+
+function identityOf(value: unknown): unknown {
+  return types.isDate(value) ? `\0${value.getTime()}` : value
 }
 
 function placesOf(one: unknown, other: unknown): string[] {

@@ -8,6 +8,7 @@ import { types } from 'node:util'
 import type { DecimalMark } from '../../api/rows.js'
 import { describeKey, isContainer } from '../../tables/checks.js'
 import { isEqual } from '../../tables/places.js'
+import { dateOf } from './date-spellings.js'
 import type { Declared } from './definitions.js'
 import { type Coercion, type Probe, refused } from './probes.js'
 import { isNullWord, mayBeTrue, meaningsOf, spells } from './spellings.js'
@@ -17,11 +18,13 @@ export interface Conversion {
   readonly given: unknown
   /** What the schema has got in its place. Undefined for a missing field. */
   readonly offered: unknown
-  /** Undefined if the schema has removed or moved the field. */
+  /** Undefined if the schema has removed the field, or its place is not known. */
   readonly output: unknown
   readonly mark: DecimalMark | undefined
   /** The schema has misread a value that it was offered before. */
   readonly wasMisread: boolean
+  /** It is a whole cell of a CSV file. */
+  readonly isCell: boolean
   readonly probe: Probe
   /** Compares the results of two probes. */
   isSame(one: unknown, other: unknown): boolean
@@ -31,6 +34,8 @@ export interface Conversion {
   declared(): Declared
   /** The result for text that means nothing. */
   fallback(): unknown
+  /** Whether its definition has one, such as `catch`. */
+  hasFallback(): boolean
 }
 
 const dayAndMonth = /^(\s*)\d\d?([-./])\d\d?(?=\2)/
@@ -56,7 +61,8 @@ function isRight(conversion: Conversion): boolean {
   if (!isContainer(offered)) return offered === given || isRightForMeaning(conversion)
   const isSimple = output !== undefined && (typeof output !== 'object' || types.isDate(output))
   if (!isSimple || (Array.isArray(offered) && typeof output === 'string')) return true
-  return coercion() === 'none'
+  if (coercion() !== 'unknown') return coercion() === 'none'
+  return conversion.declared() === 'unknown' && output !== '[object Object]'
 }
 
 /** It may have a default. */
@@ -67,12 +73,43 @@ function isRightForMissing({ output, probe, coercion }: Conversion): boolean {
 
 function isRightForNull(conversion: Conversion): boolean {
   const { given, output } = conversion
+  if (given !== null && takesNullForText(conversion)) return false
   const declared = conversion.declared()
   if (declared === 'nullable') return true
   if (declared === 'boolean') return !mayCoerceNull(conversion)
   // Release 0.5.0 has stored these results, which the application may mean. They cause a warning.
   if (declared === 'unknown') return given === null || !mayCoerceNull(conversion)
-  return given === null && declared !== 'date' && output !== 'null' && Number(output) !== 0
+  const outputs = isContainer(output) ? Object.values(output) : [output]
+  const isCoerced = (each: unknown) => /^null$/i.test(String(each)) || Number(each) === 0
+  return (
+    given === null &&
+    declared !== 'date' &&
+    !outputs.some((each) => each !== null && !isContainer(each) && isCoerced(each))
+  )
+}
+
+/** The import has chosen null for a cell, and a function that reads text has made a value of it. */
+function takesNullForText({ given, output, probe }: Conversion): boolean {
+  if (typeof output === 'string') return given === '' && probe('') === ''
+  return isNumeric(output) && !Number(output) && probe(output) === refused
+}
+
+function isNumeric(value: unknown): boolean {
+  return typeof value === 'number' || typeof value === 'bigint' || types.isDate(value)
+}
+
+/** The schema has replaced the value by its fallback, but would take another that the text spells. */
+function isSwallowed(conversion: Conversion, text: string): boolean {
+  const { output, mark, probe, coercion } = conversion
+  const meanings = output === undefined ? [] : meaningsOf(text, mark)
+  if (meanings.length === 0 || !isEqual(output, conversion.fallback())) return false
+  if (!conversion.hasFallback())
+    return coercion() === 'none' && meanings.some((each) => isEqual(probe(each), each))
+  const declared = conversion.declared()
+  return meanings.some((each) => {
+    const isOwnType = ['unknown', types.isDate(each) ? 'date' : typeof each].includes(declared)
+    return isOwnType && typeof probe(each) !== 'symbol' && !conversion.gives(each)
+  })
 }
 
 /** For a null that is accepted. */
@@ -92,30 +129,30 @@ function mayCoerceNull({ given, output, probe, coercion }: Conversion): boolean 
 /** The schema has got a value that the cell stands for, and must not coerce that to another type. */
 function isRightForMeaning(conversion: Conversion): boolean {
   const { given, offered, output, mark, wasMisread, coercion } = conversion
-  if (!spells(String(given), output, typeof given === 'string' ? mark : '.'))
+  if (!spells(String(given), output, typeof given === 'string' ? mark : '.')) {
+    if (wasMisread && isSwallowed(conversion, String(given))) return false
     return coercion() === 'none' || coercion() === (types.isDate(offered) ? 'date' : typeof offered)
+  }
   const mayBeTime = typeof output === 'number' && (wasMisread || Math.abs(output) > maxYear)
   return !mayBeTime || coercion() !== 'date'
 }
 
 function isRightForText(conversion: Conversion, text: string): boolean {
-  const { given, output, mark, gives, probe } = conversion
+  const { given, output, mark, gives } = conversion
   if (text.trim() === '') return isRightForBlank(conversion)
   // The schema has got the usual spelling of what the cell means.
   if (text !== given)
     return typeof output !== 'string' && isRight({ ...conversion, given: text, mark: '.' })
   if (spells(text, output, mark)) return true
-  if ((typeof output === 'number' || types.isDate(output)) && Number.isNaN(Number(output)))
-    return false
+  if (isNumeric(output) && Number.isNaN(Number(output))) return false
   const marks = mark ? [mark] : (['.', ','] as const)
   const isSpelled = (value: unknown) => marks.some((each) => spells(text, value, each))
   if (isSpelled(output)) return true
   const coercion = conversion.coercion()
-  if (coercion === 'boolean') return isSpelled(true) || mayBeTrue(text)
-  const isKept = (meaning: unknown) => isEqual(probe(meaning), meaning)
-  const meanings = output === undefined || coercion !== 'none' ? [] : meaningsOf(text, mark)
-  if (meanings.length > 0 && isEqual(output, conversion.fallback()) && meanings.some(isKept))
-    return false
+  // The application's own `!!deletedAt` asks whether there is a value.
+  const isPresence = () => conversion.declared() !== 'boolean' && dateOf(text) !== undefined
+  if (coercion === 'boolean') return isSpelled(true) || mayBeTrue(text) || isPresence()
+  if (isSwallowed(conversion, text)) return false
   const isGuess = (value: unknown) => !Number.isNaN(Number(value)) && !isSpelled(value)
   // A bigint is exact where a number is not.
   if (coercion === 'number') return !isGuess(Number(text)) || !gives(Number(text))
@@ -133,16 +170,33 @@ function isRightForText(conversion: Conversion, text: string): boolean {
   )
   const number =
     typeof output === 'string' ? Number.NaN : isNumber ? Number.parseFloat(text) : Number(text)
-  if (isGuess(number) && followsFrom(conversion, number, String)) return false
-  const textOf = (ms: number) => new Date(ms).toJSON() ?? ''
-  if (!isGuess(date) || !followsFrom(conversion, date.getTime(), textOf)) return true
+  if (isGuess(number) && followsFrom(conversion, number, String) && ignoresRest(conversion, text))
+    return false
+  if (!isGuess(date) || !followsFromTime(conversion, date.getTime())) return true
   return hasOwnOrder(conversion, text, date.toUTCString())
 }
 
-function isRightForBlank({ output, coercion, declared }: Conversion): boolean {
-  if (output === 0 || output === 0n || coercion() === 'number') return false
-  if (!types.isDate(output) || output.getTime()) return true
-  return output.getTime() === 0 && declared() !== 'date'
+function isRightForBlank({ output, coercion, declared, isCell }: Conversion): boolean {
+  if (coercion() === 'number' || (isNumeric(output) && Number.isNaN(Number(output)))) return false
+  // Release 0.5.0 has stored this result of the application's own function. It causes a warning.
+  if (output === 0 || output === 0n) return !isCell && declared() !== 'number'
+  return !types.isDate(output) || output.getTime() !== 0 || declared() !== 'date'
+}
+
+/** A parser that reads the digits after a comma may agree with `parseFloat` only because it rounds. */
+function ignoresRest({ gives, coercion }: Conversion, text: string): boolean {
+  const other = text.replace(/,\d+/, (digits) => ','.padEnd(digits.length, '9'))
+  return other === text || coercion() === 'unknown' || gives(other)
+}
+
+/** `new Date()` takes a number in the text for a year, which a parser of numbers finds in that date again. */
+function followsFromTime(conversion: Conversion, ms: number): boolean {
+  const { output, gives } = conversion
+  const textOf = (time: number) => new Date(time).toJSON() ?? ''
+  if (!followsFrom(conversion, ms, textOf)) return false
+  if (isNumeric(output) && Number(output) === ms) return true
+  const onDayBefore = textOf(ms - dayMs / 2).replace('Z', '-12:00')
+  return gives(new Date(ms).toUTCString()) && gives(onDayBefore)
 }
 
 /** Whether the output is the number or time `guess`, or is computed from it. */

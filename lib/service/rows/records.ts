@@ -95,9 +95,15 @@ export class RecordReader {
   #withKey(named: unknown, given: RowInput): Converted {
     const { keys } = this.#batch
     const { names } = this.#conversions
-    const inFile = keys.map((name) => fieldOf(named, name))
     const fields = keys.map((name) => names?.fieldOf(name, Object(named)) ?? name)
+    const inFile = keys.map((name) => {
+      const value = fieldOf(named, name)
+      return value === undefined ? fieldOf(given.input, name) : value
+    })
     const { input, output } = this.#convert(given)
+    // The text of NULL is no key once the schema has got null, or no field, in its place.
+    if (fields.some((field, at) => inFile[at] && (fieldOf(input, field) ?? null) === null))
+      throw keyError('the key is empty or missing')
     const converted = fields.map((field, at) => fieldOf(output, field) ?? inFile[at])
     return { key: this.#keyOf(converted, inFile), row: output, input }
   }
