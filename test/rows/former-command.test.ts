@@ -1,6 +1,10 @@
 // suite: integration
 /** The import command of 0.5.0 resends a batch without its position. No line is repeated or skipped. */
 
+import { once } from 'node:events'
+import { Agent, request as httpRequest } from 'node:http'
+import type { Socket } from 'node:net'
+import { json } from 'node:stream/consumers'
 import t from 'tap'
 import { desk } from '../compat/0.5.0/support.js'
 import { skip } from '../process/former.js'
@@ -12,8 +16,15 @@ const stoppedAt = (count) => [count, 'ERR_HOTPAIR_IMPORT']
 /** The requests of that command to the current primary. */
 function commandOf(urlOf, table, accept = 'application/json, application/jsonl') {
   const headers = { accept, 'content-type': 'application/json' }
-  const request = async (path, init) =>
-    (await fetch(new URL(path, await urlOf()), { headers, ...init })).json()
+  const agent = new Agent({ keepAlive: true, maxSockets: 1 })
+  t.teardown(() => agent.destroy())
+  let socket: Socket
+  const request = async (path, { method, body } = {}) => {
+    const sent = httpRequest(new URL(path, await urlOf()), { agent, headers, method }).end(body)
+    const [response] = await once(sent, 'response')
+    socket = response.socket
+    return json(response)
+  }
   const post = async (keys, isDryRun) => {
     const records = keys.map((key) => JSON.stringify({ key, row: 0 }))
     const body = JSON.stringify({ format: 1, table, keys: [], records, isDryRun })
@@ -26,6 +37,9 @@ function commandOf(urlOf, table, accept = 'application/json, application/jsonl')
       for (const each of [[], keys]) await post(each, true)
     },
     write: (keys) => post(keys, false),
+    /** To the member, that answer is lost. */
+    writeAndReset: (keys) => post(keys, false).then(() => once(socket.resetAndDestroy(), 'close')),
+    list: () => request('/rows'),
     resend: (keys) => request('/rows').then(() => post(keys, false)),
   }
 }
@@ -46,6 +60,13 @@ t.test('with members of this build', async (t) => {
   t.equal(await command.resend([3]), 1, 'a batch that has not arrived before is written')
   await command.check([1, 2])
   t.strictSame([await command.write([1, 2]), await row()], [2, 0], 'a new import writes it')
+  await pay()
+  await command.check([1, 2])
+  await command.list()
+  t.strictSame([await command.write([1, 2]), await row()], [2, 0], 'also beside `hotpair rows`')
+  await pay()
+  await command.check([1, 2])
+  await command.writeAndReset([1, 2])
   await pay()
   await command.check([1, 2])
   t.strictSame(
@@ -80,8 +101,8 @@ t.test('after a primary of 0.5.0', { skip }, async (t) => {
   await command.resend([3, 4])
   await pay(4)
   await pair.switchTo('b')
-  t.strictSame([await command.resend([3, 4]), await row(4)], [stoppedAt(1), 'paid'], 'or repeated')
   await command.check([5])
-  t.equal(await command.write([5]), 1, 'the next import works')
+  t.strictSame([await command.resend([3, 4]), await row(4)], [stoppedAt(1), 'paid'], 'or repeated')
+  t.equal(await command.write([5]), 1, 'another import works meanwhile')
   t.same(pair.disagreements, [])
 })

@@ -137,7 +137,12 @@ export class Importer implements Load {
         post({ ...batch, format: 1, isFormer, isDryRun: true }).catch(() => {})
       }
       lastRecords = batch.records
-      const answer = await post({ ...batch, format: 1, isFormer, ...(step && { isDryRun: true }) })
+      let confirm = () => {}
+      const receipt = new Promise((resolve) => {
+        confirm = resolve
+      })
+      const answer = await post({ ...batch, format: 1, isFormer, receipt, isDryRun: Boolean(step) })
+      confirm()
       return { ...answer, id: 'none', counts: undefined }
     }
     return {

@@ -8,8 +8,6 @@ import type { ImportBatch, WriteAnswer } from '../../../api/rows.js'
 import type { ClockPort } from '../../../ports/clock.js'
 import type { Database } from '../../../tables/database.js'
 import {
-  type ImportProgress,
-  type ProgressId,
   progressOf,
   type Recording,
   recordingOf,
@@ -25,6 +23,10 @@ import type { ImportWriter } from './import-writer.js'
 /** A batch follows the command's search for the primary within this time. The other member gets 2 s of it. */
 const searchMs = 5_000
 const pollMs = millis(100)
+/** Those of a file of 2 GiB. A forgotten one can only stop an import. */
+const maxKnownBatches = 8_192
+
+type BatchId = { readonly digest: string }
 
 interface FormerParts {
   readonly member: ServiceMember
@@ -38,6 +40,10 @@ export class FormerImports {
   readonly #parts: FormerParts
   /** When commands have found this primary and begun no new import, oldest first. Each may resend a batch. */
   #searches: number[] = []
+  /** By digest: when this member has checked a batch, in pair time. */
+  readonly #checked = new Map<string, number>()
+  /** By digest: the `at` of a position whose command has got the answer. */
+  readonly #received = new Map<string, number>()
 
   constructor(parts: FormerParts) {
     this.#parts = parts
@@ -52,7 +58,7 @@ export class FormerImports {
     const { writer, database, clock } = this.#parts
     const [id, checkedAt] = [idOf(batch), clock.now()]
     if (batch.records.length === 0) this.#searches.pop()
-    const isRecent = await writer.inTurn(async () => {
+    await writer.inTurn(async () => {
       await this.#record(batch.table, signal)
       const progress = progressOf(database(), id)
       if (progress && !progress.isChecked)
@@ -60,10 +66,10 @@ export class FormerImports {
           (each) => setProgress(each, id, { ...progress, isChecked: true }),
           signal,
         )
-      return this.#isRecent(progress)
+      remember(this.#checked, id, this.#now)
     })
     // An earlier search, as by `hotpair rows`, would make this command's write look resent.
-    while (isRecent && this.#recentSearches().some((at) => at <= checkedAt))
+    while (this.#isAwaited(id) && this.#recentSearches().some((at) => at <= checkedAt))
       await new Promise<void>((done) => clock.setTimer(pollMs, done))
   }
 
@@ -74,7 +80,11 @@ export class FormerImports {
       const [progress, recording] = [progressOf(database(), id), this.#recordingOf(batch.table)]
       const isCurrent =
         progress && recording && progress.at >= recording.since && !progress.isChecked
-      if (!isCurrent && mayBeResent && (recording === undefined || this.#isRecent(progress))) {
+      if (
+        !isCurrent &&
+        mayBeResent &&
+        (this.#isAwaited(id) || this.#mayBeUnrecorded(id, recording))
+      ) {
         const answer = await writer.write({ batch, mayBeWritten: true }, signal)
         if (answer.failure === undefined) await this.#record(batch.table, signal)
         return answer
@@ -82,8 +92,24 @@ export class FormerImports {
       await this.#record(batch.table, signal)
       if (progress && !isCurrent)
         await writer.store((each) => setProgress(each, id, undefined), signal)
-      return writer.write({ batch, id }, signal)
+      const answer = await writer.write({ batch, id }, signal)
+      const { at = 0 } = progressOf(database(), id) ?? {}
+      void batch.receipt?.then(() => remember(this.#received, id, at))
+      return answer
     })
+  }
+
+  /** Whether the command that has last written this batch may yet resend it. */
+  #isAwaited(id: BatchId): boolean {
+    const at = progressOf(this.#parts.database(), id)?.at ?? -Infinity
+    return this.#now <= at + resendMs && this.#received.get(id.digest) !== at
+  }
+
+  /** Whether a primary of release 0.5.0 may just have written it. Another command may have begun the recording. */
+  #mayBeUnrecorded(id: BatchId, recording: Recording | undefined): boolean {
+    if (recording === undefined) return true
+    if (this.#isPeerAfter05 || this.#now > recording.since + resendMs) return false
+    return (this.#checked.get(id.digest) ?? 0) < recording.since
   }
 
   async #record(table: string, signal: AbortSignal): Promise<void> {
@@ -100,7 +126,7 @@ export class FormerImports {
     const { member, database } = this.#parts
     const recording = recordingOf(database(), table)
     // Before the first frame of this epoch, it is as that frame will leave it.
-    const epoch = member.current?.state.rows?.isPeerAfter05() ? this.#announcedEpoch : member.epoch
+    const epoch = this.#isPeerAfter05 ? this.#announcedEpoch : member.epoch
     return recording?.epoch === epoch ? recording : undefined
   }
 
@@ -109,10 +135,14 @@ export class FormerImports {
     return bookkeepingOf(this.#parts.member.current?.state)?.rules?.epoch ?? 0
   }
 
-  #isRecent(progress: ImportProgress | undefined): boolean {
+  get #isPeerAfter05(): boolean {
+    return this.#parts.member.current?.state.rows?.isPeerAfter05() ?? false
+  }
+
+  /** In pair time. */
+  get #now(): number {
     const { member, clock } = this.#parts
-    const now = member.server.reads?.pairTime(clock.now()) ?? 0
-    return progress !== undefined && now <= progress.at + resendMs
+    return member.server.reads?.pairTime(clock.now()) ?? 0
   }
 
   #recentSearches(): number[] {
@@ -122,7 +152,13 @@ export class FormerImports {
   }
 }
 
-function idOf({ table, keys, columns, separator, records }: ImportBatch): ProgressId {
+function remember(known: Map<string, number>, { digest }: BatchId, time: number): void {
+  known.delete(digest)
+  const [oldest = ''] = known.set(digest, time).keys()
+  if (known.size > maxKnownBatches) known.delete(oldest)
+}
+
+function idOf({ table, keys, columns, separator, records }: ImportBatch): BatchId {
   const text = JSON.stringify([table, keys, columns, separator, records])
   return { digest: createHash('sha256').update(text).digest('base64url') }
 }
