@@ -154,6 +154,16 @@ t.test("an application's own conversions stay, and coercions within them are fou
     [z.number().transform(cents).catch(0), '12', 1_200],
     [z.coerce.number().transform(cents).catch(0), '12,5', 1_250, comma],
     [z.coerce.number().catch(0), '2027-01-31', 0],
+    [z.preprocess((cell) => Number(cell), z.number()).catch(0), '2027-01-31', 0],
+    [
+      z
+        .number()
+        .positive()
+        .nullable()
+        .transform((n) => n ?? 0),
+      '',
+      0,
+    ],
     [z.boolean().catch(false), '1', true],
     [text.transform((cell) => cents(Number.parseFloat(cell))), '1200', 120_000],
     [text.transform((cell) => Number(/\d{4}/.exec(cell))), 'INV-1042', 1_042],
@@ -325,6 +335,7 @@ t.test('a renamed field is read like any other', async (t) => {
     ]),
     [z.string().transform(Number.parseFloat), [['12,5', 12.5, comma]]],
     [z.array(z.object({ at: z.coerce.date() })), [['[{"at":"Dec-28"}]', /'Dec-28'/, jsonl]]],
+    [z.string().transform((cell) => (cell ? Number(cell) : 0)), [['', 0, {}, /becomes 0/]]],
     [z.string().transform(day), [['01.02.2027', /2027-01-31/]]],
   ]) {
     const row = z.object({ id: z.string(), x: field }).transform(({ x }) => ({ y: x }))
@@ -334,6 +345,23 @@ t.test('a renamed field is read like any other', async (t) => {
     Object.fromEntries(Object.entries(row).map(([name, x]) => [name.toLowerCase(), x]))
   const table = tableOf(t, { row: z.preprocess(lower, z.object({ on: z.coerce.boolean() })) })
   t.strictSame((await table.import('id,On\na,false')).entries, [['a', { on: false }]])
+})
+
+t.test('a field that a transform drops stops no import', async (t) => {
+  const [x, y] = [z.coerce.number(), z.coerce.boolean()]
+  const row = z.object({ x, y, n: x }).transform(({ n }) => ({ n }))
+  const { entries } = await tableOf(t, { row }).import('id,x,y,n\na,,bob,0')
+  t.strictSame(entries, [['a', { n: 0 }]])
+  const product = z.object({ x, n: x }).transform(({ x, n }) => ({ total: x * n }))
+  t.match(await tableOf(t, { row: product }).import('id,x,n\na,,'), { error: /is empty/ })
+})
+
+t.test('the key is in the named column, or where a preprocess has put it', async (t) => {
+  const row = z.object({ id: z.string().optional() })
+  const named = await tableOf(t, { row }).import('Id,ID\n1,2', { keys: ['ID'] })
+  const withId = z.preprocess((each) => Object.assign(each, { id: each.sku }), row)
+  const moved = await tableOf(t, { row: withId }).import('{"sku":"a"}', jsonl)
+  t.strictSame([named.entries[0][0], moved.entries[0][0]], ['2', 'a'])
 })
 
 t.test('a preprocess that changes its argument takes effect once', async (t) => {
@@ -409,7 +437,7 @@ t.test('a key follows the same rule', async (t) => {
   const numbered = tableOf(t, { row: z.object({ unitNo: z.number().nullable() }) })
   const keys = ['unitNo']
   t.match(await numbered.import('unitNo,x\nNULL,1', { keys }), { error: /key is empty/ })
-  await numbered.import('Unit no,x\n1,1', { keys })
+  await numbered.import('Unit no,x\n1,1', { keys: ['Unit no'] })
   const { entries } = await numbered.import('{"unit_no":2}', { ...jsonl, keys })
   t.strictSame(
     entries,

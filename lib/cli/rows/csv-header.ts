@@ -3,7 +3,7 @@
 import Papa from 'papaparse'
 import { PairError } from '../../api/errors.js'
 import { maxColumns } from '../../api/rows.js'
-import { looseNameOf, shortened } from '../../operator/text/cells.js'
+import { shortened } from '../../operator/text/cells.js'
 import { count } from '../../operator/text/format.js'
 import { unescapeFormula } from './formulas.js'
 import { countLines, LineError } from './text-file.js'
@@ -44,7 +44,7 @@ export function findHeader(text: string, { keys, delimiters, warn }: HeaderOptio
   })
   const matching = (fold: (name: string) => string) =>
     candidates.flatMap((each) => withKeys(each, keys, fold) ?? [])
-  const all = [String, (name: string) => name.toLowerCase(), looseNameOf].flatMap(matching)
+  const all = [...matching((name) => name), ...matching((name) => name.toLowerCase())]
   const header = all.find(({ places }) => places.length > 1) ?? all[0]
   if (header === undefined) throw noHeader(candidates, keys)
   const { names, line } = header

@@ -54,14 +54,3 @@ export function shortened(text: string, maxLength: number): string {
   if (text.length <= maxLength) return text
   return `${text.slice(0, maxLength - 1).replace(/\p{Surrogate}$/u, '')}…`
 }
-
-/** The form in which a column matches a field. `_id` is another name than `id`. */
-export function looseNameOf(name: string): string {
-  return (
-    name.slice(0, 1).toLowerCase() +
-    name
-      .slice(1)
-      .replace(/[-_\s]/g, '')
-      .toLowerCase()
-  )
-}

@@ -51,13 +51,13 @@ export class Conversions {
       length,
       kept,
       literal,
-      isRead: (field) => this.names?.mayRead(field) ?? true,
+      isRead: (field) => this.names?.has(field) ?? true,
     })
     for (const field of empty) fitting.offer(field, optionsFor?.(Object(input)[field], field) ?? [])
     const unfit = fitting.run(first)
     if (unfit) {
       const unused = Object.keys(isRecord(input) ? input : {}).filter(
-        (each) => !this.names?.mayRead(each),
+        (each) => !this.names?.has(each),
       )
       const text = describeUnfit(unfit, { label: this.#labelOf(unfit.path), mark, unused })
       throw new TableError(

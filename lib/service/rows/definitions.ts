@@ -7,6 +7,7 @@ import type { StandardSchema } from '../../api/service.js'
 import { fieldOf, isContainer } from '../../tables/checks.js'
 import { isEqual } from '../../tables/places.js'
 import { attempt } from '../../util/attempt.js'
+import { looseNameOf } from './field-names.js'
 import { type Coercion, copyOf } from './probes.js'
 
 /**
@@ -47,6 +48,7 @@ export class Definitions {
   readonly #root: Field
   /** By container and definition. Running a union or a preprocess for each value would take quadratic time. */
   readonly #results = new Map<unknown, Map<Definition, unknown>>()
+  readonly #names = new Map<object, ReadonlyMap<string, string>>()
 
   constructor(schema: StandardSchema, value: unknown) {
     this.#root = { schema, value }
@@ -62,12 +64,16 @@ export class Definitions {
     const [step, ...rest] = path
     if (schema === undefined) return undefined
     const def = definitionOf(schema)
+    if (kindOf(def) === 'never') return undefined
     const { transform } = def.effect?.type === 'preprocess' ? def.effect : definitionOf(def.in)
     if (typeof transform === 'function' && !coercions.has(transform)) {
       const prepared = this.#once(def, value, () => apply(transform, value))
-      const found = path.reduce<unknown>(fieldOf, prepared)
+      const next = step === undefined ? path : [this.#nameIn(prepared, step), ...rest]
+      const found = next.reduce<unknown>(fieldOf, prepared)
       const isKept = found === null || isEqual(found, path.reduce<unknown>(fieldOf, value))
-      return isKept ? this.#within(def.out ?? def.schema, { value: prepared, path }) : undefined
+      return isKept
+        ? this.#within(def.out ?? def.schema, { value: prepared, path: next })
+        : undefined
     }
     if (step === undefined) return { schema: Object(schema), value }
     const inner = this.#once(def, value, () => innerOf(def, value))
@@ -76,6 +82,15 @@ export class Definitions {
       return this.#within(fieldIn(def, step), { value: fieldOf(value, step), path: rest })
     const left = this.#within(def.left, place)
     return declaredOf(left) === 'unknown' ? (this.#within(def.right, place) ?? left) : left
+  }
+
+  /** A `preprocess` often changes the case or spacing of names. */
+  #nameIn(row: unknown, name: string): string {
+    if (!isContainer(row) || Object.hasOwn(row, name)) return name
+    const names =
+      this.#names.get(row) ?? new Map(Object.keys(row).map((each) => [looseNameOf(each), each]))
+    this.#names.set(row, names)
+    return names.get(looseNameOf(name)) ?? name
   }
 
   #once(def: Definition, value: unknown, find: () => unknown): unknown {

@@ -45,7 +45,7 @@ export class Doubts {
       doubt ? this.#ask(kind, given, source(), () => doubt) : undefined
     if (typeof given === 'string' && (output === given || given.trim() === '')) {
       const isZero = offered === given && (output === 0 || output === 0n)
-      add('zero', isZero && 'becomes 0; if that is wrong, write null')
+      add('zero', isZero && 'becomes 0; if that is wrong, give it a value')
       return this.onText(given, source, conversion)
     }
     if (offered === undefined)

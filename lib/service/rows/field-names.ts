@@ -4,7 +4,6 @@
  */
 
 import type { StandardSchema } from '../../api/service.js'
-import { looseNameOf } from '../../operator/text/cells.js'
 import { check } from '../../tables/checks.js'
 import { attempt } from '../../util/attempt.js'
 import { copyOf } from './probes.js'
@@ -28,9 +27,9 @@ export class FieldNames {
     this.#mayBeUnion = this.#fields.size === 1
   }
 
-  /** A schema that asks for no field lists those of the row, and so may read any. */
-  mayRead(name: string): boolean {
-    return this.#fields.size === 0 || this.#fields.has(name)
+  /** Whether the schema is known to read the field `name`. */
+  has(name: string): boolean {
+    return this.#fields.has(name)
   }
 
   /** The name under which the schema gets the column `name` of `row`. */
@@ -72,4 +71,15 @@ export class FieldNames {
     })
     attempt(() => check(this.#schema, watched))
   }
+}
+
+/** `_id` is another name than `id`. */
+export function looseNameOf(name: string): string {
+  return (
+    name.slice(0, 1).toLowerCase() +
+    name
+      .slice(1)
+      .replace(/[-_\s]/g, '')
+      .toLowerCase()
+  )
 }

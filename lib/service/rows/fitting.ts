@@ -9,9 +9,17 @@ import type { StandardSchema } from '../../api/service.js'
 import { type Checked, check, fieldOf, type Issue, isContainer } from '../../tables/checks.js'
 import { differencesOf, isEqual, stepsOf } from '../../tables/places.js'
 import { attempt } from '../../util/attempt.js'
-import { Definitions, declaredOf, type Field, hasFallback } from './definitions.js'
+import { Definitions, declaredOf, hasFallback } from './definitions.js'
 import { type Conversion, misreadingOf } from './misreadings.js'
-import { anyText, type Coercion, coercionOf, copyOf, refused, untried } from './probes.js'
+import {
+  anyText,
+  type Coercion,
+  coercionOf,
+  copyOf,
+  type Probe,
+  refused,
+  untried,
+} from './probes.js'
 import { isNullWord, meaningsOf } from './spellings.js'
 
 /** Each further run of the schema costs as much as the record is long. */
@@ -71,6 +79,16 @@ interface Place {
   readonly outer: Path | undefined
 }
 
+type Position = Pick<Slot, 'holder' | 'name' | 'path'>
+
+interface Result {
+  readonly output: unknown
+  /** Runs only the schema of a field that a transform has moved. */
+  readonly probeMoved?: Probe
+}
+
+/** Every coercion takes these, and a row that uses the result differs for one of them. */
+const extremes = [0, 1, -8e12, 8e12]
 const noPath: Path = []
 
 export class Fitting {
@@ -82,6 +100,8 @@ export class Fitting {
   #slots: Map<Holder, Map<string, Slot>> | undefined
   readonly #coercions = new Map<string, Coercion>()
   readonly #fallbacks = new Map<string, unknown>()
+  /** Misread values that may stay if the row does not depend on them. */
+  #dropped: Set<Slot> | undefined
   #probeCount = 0
 
   /** It changes `input`. */
@@ -116,10 +136,11 @@ export class Fitting {
         if (unfit.size === 0)
           return final ?? { path: [], misreadings: [], refusals: [checked.problem] }
       }
-      if (unfit.size === 0) return undefined
+      if (unfit.size === 0) return this.#dropped && this.#findUsed([...this.#dropped])
       for (const slot of unfit) {
-        if (++slot.at === slot.options.length || count > this.#maxRuns) return slot
-        put(slot)
+        if (count > this.#maxRuns) return slot
+        if (++slot.at < slot.options.length) put(slot)
+        else if (!this.#drop(slot)) return slot
       }
     }
   }
@@ -153,11 +174,17 @@ export class Fitting {
     const value = holder[name]
     const slot = this.#slots?.get(holder)?.get(name)
     if (!slot && isPlain(value, output, walk.selects)) return
-    if (!slot && output === undefined && outer?.length === 0 && !this.#rules.isRead?.(name)) return
+    if (slot && this.#dropped?.has(slot)) return
+    const isUnread =
+      !slot && output === undefined && outer?.length === 0 && !this.#rules.isRead?.(name)
+    if (isUnread && walk.definitions.fieldAt([name]) === undefined) return
     const path = outer ? [...outer, name] : noPath
     if (isContainer(value) && isContainer(output))
       return this.#visitFields(walk, { value, path }, output)
-    walk.visitor(this.#conversionOf(walk, { holder, name, path }, output), path)
+    const place = { holder, name, path }
+    const moved = output === undefined ? this.#moved(walk, place) : undefined
+    if (!slot && moved && isPlain(value, moved.output, walk.selects)) return
+    walk.visitor(this.#conversionOf(walk, place, moved ?? { output }), path)
     if (output === undefined) this.#visitMoved(walk, value, path)
   }
 
@@ -165,27 +192,21 @@ export class Fitting {
   #visitMoved(walk: Walk, holder: unknown, outer: Path): void {
     if (!isContainer(holder) || walk.definitions.fieldAt(outer) === undefined) return
     for (const name in holder) {
-      const path = [...outer, name]
-      const conversion = this.#conversionOf(walk, { holder, name, path }, undefined)
-      if (conversion.output === undefined) this.#visitMoved(walk, holder[name], path)
-      else walk.visitor(conversion, path)
+      const place = { holder, name, path: [...outer, name] }
+      const moved = this.#moved(walk, place)
+      if (moved) walk.visitor(this.#conversionOf(walk, place, moved), place.path)
+      else this.#visitMoved(walk, holder[name], place.path)
     }
   }
 
-  #conversionOf(
-    walk: Walk,
-    place: Pick<Slot, 'holder' | 'name' | 'path'>,
-    inPlace: unknown,
-  ): Conversion {
+  #conversionOf(walk: Walk, place: Position, { output, probeMoved }: Result): Conversion {
     const { holder, name, path } = place
     const slot = this.#slots?.get(holder)?.get(name)
     const [given, offered] = slot
       ? [slot.given, slot.options[slot.at]]
       : [holder[name], holder[name]]
     const field = () => walk.definitions.fieldAt(path)
-    const moved = inPlace === undefined ? this.#moved(walk, field(), offered) : undefined
-    const output = moved ? moved.output : inPlace
-    const probe = moved?.probe ?? ((other: unknown) => this.#probe(place, other))
+    const probe = probeMoved ?? ((other: unknown) => this.#probe(place, other))
     const isSame = output === undefined ? this.#isSameRow.bind(this) : isEqual
     const gives = (other: unknown) =>
       isSame(probe(other), output === undefined ? this.output : output)
@@ -193,7 +214,7 @@ export class Fitting {
     const findCoercion = () => {
       const found = coercionOf(offered, gives)
       if (found === 'none' && output === undefined && declared() === 'boolean') return 'boolean'
-      return !moved && this.#probeCount > this.#maxRuns ? 'unknown' : found
+      return !probeMoved && this.#probeCount > this.#maxRuns ? 'unknown' : found
     }
     let known: Coercion | undefined
     const coercion = () =>
@@ -201,20 +222,48 @@ export class Fitting {
     const fallback = () => this.#once(this.#fallbacks, path, () => probe(anyText))
     const wasMisread = slot !== undefined && slot.misreadings.length > 0
     const { mark, literal } = this.#rules
-    const isCell = literal !== undefined && path.length === 1
+    const isCell = literal !== undefined && path.length === 1 && !probeMoved
     return {
-      ...{ given, offered, output, mark, wasMisread, isCell },
-      ...{ probe, isSame, gives, coercion, fallback, declared },
+      given,
+      offered,
+      output,
+      mark,
+      wasMisread,
+      isCell,
+      probe,
+      isSame,
+      gives,
+      coercion,
+      fallback,
+      declared,
       hasFallback: () => hasFallback(field()),
     }
   }
 
+  /** The last resort for a value that the output lacks. */
+  #drop(slot: Slot): boolean {
+    const isStored = slot.path.reduce(fieldOf, this.output) !== undefined
+    if (isStored || slot.misreadings.length === 0 || this.#dropped?.has(slot)) return false
+    this.#dropped = (this.#dropped ?? new Set<Slot>()).add(slot)
+    slot.holder[slot.name] = slot.given
+    return true
+  }
+
+  /** They are changed one by one and together, because in `a || b` each hides the other. */
+  #findUsed(slots: readonly Slot[]): Slot | undefined {
+    const matters = (group: readonly Slot[]) =>
+      extremes.some((value) => {
+        for (const { holder, name } of group) holder[name] = value
+        const row = group[0] && this.#probe(group[0], value)
+        for (const { holder, name, given } of group) holder[name] = given
+        return !this.#isSameRow(row, this.output)
+      })
+    return slots.find((each) => matters([each])) ?? (matters(slots) ? slots[0] : undefined)
+  }
+
   /** If a transform has put a field's output elsewhere in the row, the field's own schema is judged. */
-  #moved(
-    walk: Walk,
-    field: Field | undefined,
-    offered: unknown,
-  ): Pick<Conversion, 'output' | 'probe'> | undefined {
+  #moved(walk: Walk, { holder, name, path }: Position): Result | undefined {
+    const [field, offered] = [walk.definitions.fieldAt(path), fieldOf(holder, name)]
     if (field === undefined || !isEqual(field.value, offered)) return undefined
     const probe = (value: unknown) => {
       const checked = attempt(() => check(field.schema, copyOf(value)))
@@ -223,7 +272,7 @@ export class Fitting {
     const output = probe(offered)
     if (output === undefined) return undefined
     walk.values ??= valuesIn(this.output)
-    return walk.values.has(identityOf(output)) ? { output, probe } : undefined
+    return walk.values.has(identityOf(output)) ? { output, probeMoved: probe } : undefined
   }
 
   #visitFields(
@@ -322,7 +371,7 @@ export class Fitting {
     return differing.length > 0 && differing.every((each) => each && generated.includes(each))
   }
 
-  #probe({ holder, name, path }: Pick<Slot, 'holder' | 'name' | 'path'>, value: unknown): unknown {
+  #probe({ holder, name, path }: Position, value: unknown): unknown {
     if (++this.#probeCount > this.#maxRuns || name === '__proto__') return untried
     const [before, isPresent] = [holder[name], Object.hasOwn(holder, name)]
     holder[name] = value

@@ -23,7 +23,7 @@ export interface Conversion {
   readonly mark: DecimalMark | undefined
   /** The schema has misread a value that it was offered before. */
   readonly wasMisread: boolean
-  /** It is a whole cell of a CSV file. */
+  /** It is a whole cell of a CSV file, whose field keeps its place. */
   readonly isCell: boolean
   readonly probe: Probe
   /** Compares the results of two probes. */
@@ -91,7 +91,8 @@ function isRightForNull(conversion: Conversion): boolean {
 /** The import has chosen null for a cell, and a function that reads text has made a value of it. */
 function takesNullForText({ given, output, probe }: Conversion): boolean {
   if (typeof output === 'string') return given === '' && probe('') === ''
-  return isNumeric(output) && !Number(output) && probe(output) === refused
+  if (!isNumeric(output) || Number(output) || probe(output) !== refused) return false
+  return probe(1) === refused && ['', '1', '2001-01-01'].some((text) => probe(text) !== refused)
 }
 
 function isNumeric(value: unknown): boolean {
@@ -105,9 +106,8 @@ function isSwallowed(conversion: Conversion, text: string): boolean {
   if (meanings.length === 0 || !isEqual(output, conversion.fallback())) return false
   if (!conversion.hasFallback())
     return coercion() === 'none' && meanings.some((each) => isEqual(probe(each), each))
-  const declared = conversion.declared()
   return meanings.some((each) => {
-    const isOwnType = ['unknown', types.isDate(each) ? 'date' : typeof each].includes(declared)
+    const isOwnType = ['none', types.isDate(each) ? 'date' : typeof each].includes(coercion())
     return isOwnType && typeof probe(each) !== 'symbol' && !conversion.gives(each)
   })
 }

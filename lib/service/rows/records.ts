@@ -5,7 +5,7 @@ import type { ImportBatch } from '../../api/rows.js'
 import type { StandardSchema } from '../../api/service.js'
 import type { ByteString } from '../../ports/rows.js'
 import { BoundTypes } from '../../tables/bound-types.js'
-import { describeKey, fieldOf, isRecord } from '../../tables/checks.js'
+import { check, describeKey, fieldOf, isRecord } from '../../tables/checks.js'
 import { encodeKey, keyError } from '../../tables/keys.js'
 import { type Place, stepsOf } from '../../tables/places.js'
 import { decodeRow, encodeRow, versionOfRow } from '../../tables/rows.js'
@@ -95,14 +95,28 @@ export class RecordReader {
   #withKey(named: unknown, given: RowInput): Converted {
     const { keys } = this.#batch
     const { names } = this.#conversions
-    const fields = keys.map((name) => names?.fieldOf(name, Object(named)) ?? name)
-    const inFile = keys.map((name) => {
-      const value = fieldOf(named, name)
-      return value === undefined ? fieldOf(given.input, name) : value
-    })
-    const { input, output } = this.#convert(given)
+    const fields = keys.map((name) =>
+      fieldOf(given.input, name) === undefined
+        ? (names?.fieldOf(name, Object(named)) ?? name)
+        : name,
+    )
+    const schema = this.#csv ? undefined : this.#rows.declared.row
+    const inFile = fields.map((field) => fieldOf(given.input, field))
+    let isFirst = true
+    // A `preprocess` may set the key in the line itself.
+    const run =
+      schema &&
+      ((line: unknown) => {
+        const checked = check(schema, line)
+        for (const [at, field] of isFirst ? fields.entries() : [])
+          inFile[at] = fieldOf(line, field) ?? inFile[at]
+        isFirst = false
+        return checked
+      })
+    const isText = inFile.map((each) => typeof each === 'string')
+    const { input, output } = this.#convert(run ? { ...given, check: run } : given)
     // The text of NULL is no key once the schema has got null, or no field, in its place.
-    if (fields.some((field, at) => inFile[at] && (fieldOf(input, field) ?? null) === null))
+    if (fields.some((field, at) => isText[at] && (fieldOf(input, field) ?? null) === null))
       throw keyError('the key is empty or missing')
     const converted = fields.map((field, at) => fieldOf(output, field) ?? inFile[at])
     return { key: this.#keyOf(converted, inFile), row: output, input }
