@@ -80,6 +80,8 @@ export interface ImportBatch {
   readonly nulls?: readonly number[] | undefined
   /** Otherwise, those that are empty or look like NULL, but have had quotes. */
   readonly quoted?: readonly number[] | undefined
+  /** Every cell has had quotes, so they may not tell text from NULL. */
+  readonly quotesAll?: boolean | undefined
   /** `open` answers with an `id` for the batches that follow, and `close` forgets that. Neither has records. */
   readonly step?: 'open' | 'close' | undefined
   readonly id?: string | undefined

@@ -290,6 +290,13 @@ t.test(
   },
 )
 
+t.test('a file that quotes every cell may mean NULL by empty text', async (t) => {
+  const table = tableOf(t, { row: z.object({ x: z.string().nullable(), y: z.string() }) })
+  const { entries, warnings } = await table.import('"id","x","y"\r\n"a","",""\r\n')
+  t.strictSame(entries, [['a', { x: '', y: '' }]])
+  t.match(warnings, { length: 1, 0: /^line 2: column "x": .*every cell has quotes/ })
+})
+
 t.test('a nullable field before a coercion makes no value of NULL', async (t) => {
   const row = (x) => v.object({ id: v.string(), x })
   const text = z.string().nullable()

@@ -112,9 +112,9 @@ export class BatchSender {
     }
   }
 
-  #batchOf({ lines, quoted, ...contents }: FileBatch, action: Action): ImportBatch {
+  #batchOf({ lines, quoted, quotesAll, ...contents }: FileBatch, action: Action): ImportBatch {
     const batch = { format: this.#format, ...this.#options, ...contents, ...action }
-    if (this.#format > 1) return { ...batch, quoted }
+    if (this.#format > 1) return { ...batch, quoted, quotesAll }
     if (batch.decimal === undefined && batch.nulls === undefined) return batch
     const text = "--decimal, --null and PostgreSQL's text format need a primary of release 0.6.0"
     throw new PairError('ERR_HOTPAIR_IMPORT', text)

@@ -5,7 +5,10 @@ import type { ImportBatch } from '../../api/rows.js'
 export const importFormats = ['jsonl', 'csv', 'tsv', 'postgres'] as const
 
 export interface FileBatch
-  extends Pick<ImportBatch, 'keys' | 'columns' | 'separator' | 'records' | 'nulls' | 'quoted'> {
+  extends Pick<
+    ImportBatch,
+    'keys' | 'columns' | 'separator' | 'records' | 'nulls' | 'quoted' | 'quotesAll'
+  > {
   /** The number of each record's first line. */
   readonly lines: readonly number[]
 }

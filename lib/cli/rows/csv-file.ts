@@ -65,6 +65,7 @@ function parseRecords(text: string, layout: Layout, firstLine: number) {
   const separator = text.includes('\x7f') ? '\0' : '\x7f'
   const quoteChar = layout.dialect === 'csv' ? '"' : '\0'
   let failure: LineError | undefined
+  let quotesAll = layout.hasQuotes
   Papa.parse<string[]>(input, {
     ...{ delimiter, quoteChar, newline: '\n', fastMode: false },
     step({ data: cells, errors: [error], meta: { cursor } }, parser) {
@@ -75,6 +76,7 @@ function parseRecords(text: string, layout: Layout, firstLine: number) {
       const raw = input.slice(end, cursor)
       if (!isBlank) {
         const quoted = raw.includes(quoteChar) ? quotedIn(raw, cells, delimiter) : undefined
+        quotesAll &&= quoted?.size === cells.length
         if (raw.endsWith('\r\n') && !quoted?.has(cells.length - 1))
           cells.push(cells.pop()?.replace(/\r{1,2}$/, '') ?? '')
         if (quoted || nullMark !== undefined)
@@ -87,7 +89,7 @@ function parseRecords(text: string, layout: Layout, firstLine: number) {
       end = cursor
     },
   })
-  const marks = nullMark === undefined ? { quoted: marked } : { nulls: marked }
+  const marks = nullMark === undefined ? { quoted: marked, quotesAll } : { nulls: marked }
   return { batch: { records, lines, separator, ...marks }, rest: input.slice(end), line, failure }
 }
 

@@ -38,7 +38,7 @@ const parameters: ReadonlySet<string> = new Set([
   ...rowQueryFlags,
 ])
 const batchFields =
-  'format table isDryRun keys columns separator records decimal nulls quoted step id first'.split(
+  'format table isDryRun keys columns separator records decimal nulls quoted quotesAll step id first'.split(
     ' ',
   )
 
@@ -133,6 +133,7 @@ function parseBatch(body: unknown): ImportBatch {
     table: checkString('table', given.table, 1, 64),
     separator: columns && checkString('separator', given.separator, 1, 1),
     isDryRun: checkBoolean('isDryRun', given.isDryRun),
+    quotesAll: checkBoolean('quotesAll', given.quotesAll ?? false),
     step: step === undefined ? step : checkOneOf('step', step, ['open', 'close']),
     id: id === undefined ? id : checkString('id', id, 1, 64),
     first: checkNumber('first', given.first ?? 0, 0, 2 ** 48, true),

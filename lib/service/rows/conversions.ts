@@ -106,10 +106,10 @@ export class Conversions {
   }
 
   sourceOf(path: readonly string[], isLiteral = false): Source {
-    const { columns, nulls, quoted } = this.#batch
+    const { columns, nulls, quoted, quotesAll = false } = this.#batch
     const quotesText = nulls !== undefined || Boolean(quoted?.length)
     const isCell = columns !== undefined && path.length === 1
-    return { label: this.#labelOf(path), isCell, isLiteral, quotesText }
+    return { label: this.#labelOf(path), isCell, isLiteral, quotesText, quotesAll }
   }
 
   keySource([part]: readonly string[] = []): Source {

@@ -24,6 +24,8 @@ export interface Source {
   readonly isLiteral: boolean
   /** The file is known to tell empty text from NULL. */
   readonly quotesText: boolean
+  /** See `ImportBatch`. */
+  readonly quotesAll: boolean
 }
 
 export class Doubts {
@@ -117,13 +119,15 @@ export class Doubts {
 
 function ofEmpty(
   { output, probe }: Pick<Conversion, 'output' | 'probe'>,
-  { isLiteral, quotesText }: Source,
+  { isLiteral, quotesText, quotesAll }: Source,
   isExported: boolean,
 ): string | false {
   const couldBe = (value: null | '') => output !== value && probe(value) === value
   const becomes = output === undefined ? 'is left out' : `becomes ${describeKey(output)}`
   if (isExported && (couldBe(null) || couldBe('')))
     return `${becomes}, but CSV writes null, empty text and a missing field alike; ${useJson}`
+  if (quotesAll && output === '' && couldBe(null))
+    return "is stored as text, but every cell has quotes; if it is NULL, remove its quotes and give --null ''"
   const isOpen =
     output === null
       ? !quotesText && couldBe('')
