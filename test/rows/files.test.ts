@@ -193,6 +193,7 @@ t.test('a file beyond the limits is refused', async (t) => {
   const guard = { read: () => 'interrupted' }
   t.match(await table.import(wide, { guard }), { error: /^line 2: .*hangAfterMs/ })
   t.match(await table.import(`[${'1,'.repeat(5e6)}1]`, { format: 'jsonl' }), { error: /array/ })
-  const repeated = { keys: ['a', 'b', 'a'], unique: [] }
-  t.throws(() => new Conflicts(1e9).add(repeated, [2, 3, 4]), { line: 4 })
+  const lines = Array.from({ length: 40_000 }, (_, at) => at + 2)
+  const repeated = { keys: lines.map((line) => 'ab'[line % 2]), unique: [] }
+  t.throws(() => new Conflicts(1e9).add(repeated, lines), { line: 4 })
 })
