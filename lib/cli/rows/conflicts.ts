@@ -24,9 +24,6 @@ type Note = readonly [line: number, id: string, index?: string, needs?: true]
 export class Conflicts {
   readonly #buckets: Note[][]
   #heldBytes = 0
-  /** Of the held notes. */
-  readonly #ids = new Set<string>()
-  #hasRepeat = false
   #folder: string | undefined
 
   constructor(fileBytes: number) {
@@ -41,13 +38,13 @@ export class Conflicts {
       this.#add([lines[at] ?? 0, JSON.stringify(index) + values, index])
       if (holder !== '') this.#add([lines[at] ?? 0, holder, index, true])
     }
-    // All notes of one ID go to one file, which must stay small.
-    if (this.#hasRepeat) this.check()
     if (this.#heldBytes < maxHeldBytes) return
-    this.#ids.clear()
+    // All notes of one ID go to one file, which must stay small.
+    const largest = this.#buckets.reduce((one, other) => (other.length > one.length ? other : one))
+    if (findConflict(largest.filter((note) => !note[3]))) this.check()
     this.#folder ??= mkdtempSync(join(tmpdir(), 'hotpair-import-'))
     for (const [at, notes] of this.#buckets.entries())
-      appendFileSync(join(this.#folder, `${at}`), `${JSON.stringify(notes.splice(0))},`)
+      appendFileSync(join(this.#folder, `${at}`), itemsOf(notes.splice(0)))
     this.#heldBytes = 0
   }
 
@@ -55,10 +52,10 @@ export class Conflicts {
   check(): void {
     let first: LineError | undefined
     for (const [at, held] of this.#buckets.entries()) {
-      const saved =
+      const text =
         this.#folder === undefined ? '' : readFileSync(join(this.#folder, `${at}`), 'utf8')
-      const parts: Note[][] = [...JSON.parse(`[${saved}[]]`), held]
-      const found = findConflict(parts.flat().sort((one, other) => one[0] - other[0]))
+      const saved: Note[] = JSON.parse(`[${text.slice(0, -1)}]`)
+      const found = findConflict(saved.concat(held).sort((one, other) => one[0] - other[0]))
       if (found && found.line < (first?.line ?? Infinity)) first = found
     }
     if (first) throw first
@@ -70,9 +67,13 @@ export class Conflicts {
 
   #add(note: Note): void {
     this.#buckets[crc32(note[1]) % this.#buckets.length]?.push(note)
-    if (!note[3] && this.#ids.size === this.#ids.add(note[1]).size) this.#hasRepeat = true
     this.#heldBytes += noteBytes + note[1].length
   }
+}
+
+/** As JSON, each followed by a comma. */
+function itemsOf(notes: readonly Note[]): string {
+  return notes.length === 0 ? '' : `${JSON.stringify(notes).slice(1, -1)},`
 }
 
 function findConflict(notes: readonly Note[]): LineError | undefined {

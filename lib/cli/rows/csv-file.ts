@@ -64,6 +64,12 @@ function parseRecords(text: string, layout: Layout, firstLine: number) {
   // Valid text has no NUL.
   const separator = text.includes('\x7f') ? '\0' : '\x7f'
   const quoteChar = layout.dialect === 'csv' ? '"' : '\0'
+  // Most files have no cell that `textAt` changes or moves.
+  const isVerbatim =
+    layout.dialect === 'csv' &&
+    !layout.isSpaced &&
+    !text.includes("'") &&
+    places.every((at, column) => at === column)
   let failure: LineError | undefined
   let quotesAll = layout.hasQuotes
   Papa.parse<string[]>(input, {
@@ -82,7 +88,11 @@ function parseRecords(text: string, layout: Layout, firstLine: number) {
         if (quoted || nullMark !== undefined)
           for (const at of markedIn(cells, layout, quoted))
             marked.push(records.length * places.length + at)
-        records.push(places.map((at) => textAt(cells, at, layout)).join(separator))
+        const texts =
+          isVerbatim && cells.length === places.length
+            ? cells
+            : places.map((at) => textAt(cells, at, layout))
+        records.push(texts.join(separator))
         lines.push(line)
       }
       line += countLines(raw)

@@ -24,6 +24,8 @@ export class CsvRecords {
   readonly #batch: ImportBatch
   readonly #columns: readonly string[]
   readonly #marked: ReadonlySet<number>
+  /** A copy of this is filled faster than an empty object. */
+  readonly #blank: Cells
 
   /** Throws ConfigError. */
   constructor(batch: ImportBatch, columns: readonly string[]) {
@@ -31,6 +33,8 @@ export class CsvRecords {
       throw new ConfigError('columns', `a file can have at most ${maxColumns} columns`)
     this.#batch = batch
     this.#columns = columns
+    const named = columns.slice(batch.keys.length === 0 ? 1 : 0)
+    this.#blank = Object.fromEntries(named.map((name) => [name, null]))
     this.#marked = new Set(batch.nulls ?? batch.quoted)
   }
 
@@ -38,20 +42,24 @@ export class CsvRecords {
   at(index: number): CsvRecord | undefined {
     const { records, separator = '', keys, nulls, format } = this.#batch
     const columns = this.#columns
-    const texts: (string | null)[] = records[index]?.split(separator) ?? []
-    if (texts.length !== columns.length) return undefined
+    const text = records[index]
+    if (text === undefined || columns.length === 0) return undefined
     const quoted = this.#marked.size > 0 && !nulls ? new Set<string>() : undefined
-    for (let at = 0; this.#marked.size > 0 && at < columns.length; at += 1) {
-      if (!this.#marked.has(index * columns.length + at)) continue
-      if (quoted) quoted.add(columns[at] ?? '')
-      else texts[at] = null
+    const cells = { ...this.#blank }
+    let key: CsvRecord['key']
+    for (let at = 0, start = 0; at < columns.length; at += 1) {
+      const end = text.indexOf(separator, start)
+      if (end < 0 !== (at === columns.length - 1)) return undefined
+      const isMarked = this.#marked.size > 0 && this.#marked.has(index * columns.length + at)
+      const cell = isMarked && nulls ? null : text.slice(start, end < 0 ? text.length : end)
+      if (isMarked) quoted?.add(columns[at] ?? '')
+      if (at === 0 && keys.length === 0) key = cell
+      else cells[columns[at] ?? ''] = cell
+      start = end + 1
     }
-    const cells: Cells = {}
-    for (let at = keys.length === 0 ? 1 : 0; at < columns.length; at += 1)
-      cells[columns[at] ?? ''] = texts[at] ?? null
     // Version 1 does not tell which cells have had quotes.
     const literal = nulls || format < 2 ? all : (quoted ?? none)
-    return { key: keys.length === 0 ? texts[0] : undefined, cells, literal }
+    return { key, cells, literal }
   }
 
   /** What the schema is offered for an empty cell, in order. Undefined is a missing field. */

@@ -138,7 +138,9 @@ function emptyFieldsOf(cells: Record<string, unknown>, kept: RowInput['kept']): 
   const empty: string[] = []
   for (const field in cells) {
     const cell = cells[field]
-    if (typeof cell === 'string' && cell.trim() === '' && !kept?.has(field)) empty.push(field)
+    // Only a character outside visible ASCII can be a space.
+    if (typeof cell !== 'string' || (cell.charCodeAt(0) > 32 && cell.charCodeAt(0) < 127)) continue
+    if (cell.trim() === '' && !kept?.has(field)) empty.push(field)
   }
   return empty
 }
