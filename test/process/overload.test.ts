@@ -28,7 +28,8 @@ async function create(t: Test, strict: boolean) {
   const pair = await ProcessPair.create(t, '', {
     service: {},
     operator: {},
-    storage: {},
+    // Otherwise a kill of both members may lose the last answered commands.
+    storage: { sync: 'always' },
     trap: 'off',
   })
   const log = pair.write('runs', '')
