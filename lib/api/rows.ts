@@ -29,7 +29,12 @@ export const rowQueryTexts = ['by', 'key', 'prefix', 'from', 'to', 'cursor', 'du
 export const rowQueryFlags = ['reverse', 'failed', 'columns'] as const
 
 /** The parameters of `GET /rows`. A bound is JSON, or else a string. */
-export type RowQuery = { readonly table: string; readonly limit?: number | undefined } & {
+export type RowQuery = {
+  readonly table: string
+  readonly limit?: number | undefined
+  /** Not a parameter. As in `ImportBatch`. */
+  readonly isFormer?: boolean
+} & {
   readonly [Name in (typeof rowQueryTexts)[number]]?: string | undefined
 } & { readonly [Name in (typeof rowQueryFlags)[number]]?: boolean | undefined }
 

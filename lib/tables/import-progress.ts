@@ -23,13 +23,15 @@ const sweptBatches = 16
 /** The keys sort as: the IDs of open imports, `[0, table]`, `[1, digest]`. */
 const [firstRecording, firstBatch] = [encodeKey([0]), encodeKey([1])]
 
+export const noCounts: ImportCounts = { added: 0, replaced: 0, unchanged: 0 }
+
 /** The ID of an open import, or one batch from the command of release 0.5.0. */
 export type ProgressId = string | { readonly digest: string }
 
 export interface ImportProgress extends ImportCounts {
   /** The pair time of its last frame. */
   readonly at: number
-  /** Another command has since checked an equal batch. */
+  /** A command has since checked an equal batch. If none has written it, the counts are 0. */
   readonly isChecked?: boolean
 }
 
@@ -41,6 +43,11 @@ export interface Recording {
 
 export function progressOf(database: Database, id: ProgressId): ImportProgress | undefined {
   return read(database, keyOf(id))
+}
+
+/** The number of records that are written. */
+export function positionOf({ added, replaced, unchanged }: ImportCounts): number {
+  return added + replaced + unchanged
 }
 
 export function recordingOf(database: Database, table: string): Recording | undefined {

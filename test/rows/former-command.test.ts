@@ -4,8 +4,10 @@
 import { once } from 'node:events'
 import { Agent, request as httpRequest } from 'node:http'
 import type { Socket } from 'node:net'
-import { json } from 'node:stream/consumers'
+import { json, text } from 'node:stream/consumers'
 import t from 'tap'
+import { rowsControl } from '#lib/api/rows.js'
+import { systemClock } from '#lib/runtime/clock.js'
 import { desk } from '../compat/0.5.0/support.js'
 import { skip } from '../process/former.js'
 import { MixedPair } from '../process/mixed-pair.js'
@@ -23,7 +25,7 @@ function commandOf(urlOf, table, accept = 'application/json, application/jsonl')
     const sent = httpRequest(new URL(path, await urlOf()), { agent, headers, method }).end(body)
     const [response] = await once(sent, 'response')
     socket = response.socket
-    return json(response)
+    return path.includes('?') ? text(response) : json(response)
   }
   const post = async (keys, isDryRun) => {
     const records = keys.map((key) => JSON.stringify({ key, row: 0 }))
@@ -32,50 +34,106 @@ function commandOf(urlOf, table, accept = 'application/json, application/jsonl')
     return failure ? [count, failure.code] : count
   }
   return {
-    async check(keys) {
+    async check(...batches) {
       await request('/rows')
-      for (const each of [[], keys]) await post(each, true)
+      for (const each of [[], ...batches]) await post(each, true)
     },
     write: (keys) => post(keys, false),
     /** To the member, that answer is lost. */
-    writeAndReset: (keys) => post(keys, false).then(() => once(socket.resetAndDestroy(), 'close')),
-    list: () => request('/rows'),
+    async writeAndReset(keys) {
+      const count = await post(keys, false)
+      await once(socket.resetAndDestroy(), 'close')
+      return count
+    },
+    export: () => request('/rows').then(() => request(`/rows?table=${table}`)),
     resend: (keys) => request('/rows').then(() => post(keys, false)),
   }
 }
 
-t.test('with members of this build', async (t) => {
+/** Row 2 is the one that calls change. */
+async function openCommand(t) {
   const { urls, servers, write, read } = await openRows(t)
   const primary = () => servers.findIndex(({ member }) => member.role === 'primary')
-  const command = commandOf(() => urls[primary()], 'rows')
-  const pay = () => write(({ rows }) => void rows.set(2, 'paid'))
-  const row = () => read(({ rows }) => rows.get(2))
-  await command.check([1, 2])
+  return {
+    command: commandOf(() => urls[primary()], 'rows'),
+    program: commandOf(() => urls[primary()], 'rows', '*/*'),
+    pay: () => write(({ rows }) => void rows.set(2, 'paid')),
+    row: (key = 2) => read(({ rows }) => rows.get(key)),
+    switchover: () => servers[primary()].member.switchover(),
+    searchLongAgo() {
+      const earlier = systemClock.now() - 60_000
+      const { restore } = t.capture(systemClock, 'now', () => earlier)
+      servers[primary()].member[rowsControl].list(true)
+      restore()
+    },
+  }
+}
+
+t.test('a resent batch is written once', async (t) => {
+  const { command, pay, row, switchover } = await openCommand(t)
+  await command.check([1, 2], [3])
   await command.write([1, 2])
   for (let count = 0; count < 3; count += 1) {
     await pay()
-    await servers[primary()].member.switchover()
+    await switchover()
   }
-  t.strictSame([await command.resend([1, 2]), await row()], [2, 'paid'], 'it is written once')
-  t.equal(await command.resend([3]), 1, 'a batch that has not arrived before is written')
+  t.strictSame([await command.resend([1, 2]), await row()], [2, 'paid'])
+  t.strictSame([await command.resend([3]), await row(3)], [1, 0], 'also one that had not arrived')
+})
+
+t.test('a new import writes its batches again', async (t) => {
+  const { command, program, pay, row } = await openCommand(t)
   await command.check([1, 2])
-  t.strictSame([await command.write([1, 2]), await row()], [2, 0], 'a new import writes it')
+  await command.write([1, 2])
   await pay()
   await command.check([1, 2])
-  await command.list()
-  t.strictSame([await command.write([1, 2]), await row()], [2, 0], 'also beside `hotpair rows`')
+  await command.export()
+  t.strictSame([await command.writeAndReset([1, 2]), await row()], [2, 0], 'beside an export')
   await pay()
+  await command.check([1, 2])
+  t.strictSame([await command.write([1, 2]), await row()], [2, 0], 'after an interrupted import')
+  await pay()
+  t.strictSame([await program.resend([1, 2]), await row()], [2, 0], 'a program may repeat a batch')
+})
+
+t.test("another command's dry run causes no repetition", async (t) => {
+  const { command, pay, row } = await openCommand(t)
+  await command.check([1, 2], [3, 4])
+  await command.write([3, 4])
+  await command.writeAndReset([1, 2])
+  await command.check([1, 2], [3, 4])
+  t.equal(await command.resend([3, 4]), 2, 'rows that no call has changed stop nothing')
+  await pay()
+  t.strictSame([await command.resend([1, 2]), await row()], [stoppedAt(1), 'paid'])
+  t.strictSame([await command.resend([1, 2]), await row()], [stoppedAt(1), 'paid'], 'or later')
+})
+
+t.test('nor does it if a proxy has got the answer', async (t) => {
+  const { command, pay, row } = await openCommand(t)
+  await command.check([1, 2])
+  await command.write([1, 2])
+  await pay()
+  await command.check([1, 2])
+  t.strictSame([await command.resend([1, 2]), await row()], [stoppedAt(1), 'paid'])
+})
+
+t.test('a batch that comes long after the search for the primary', async (t) => {
+  const { command, pay, row, searchLongAgo } = await openCommand(t)
   await command.check([1, 2])
   await command.writeAndReset([1, 2])
   await pay()
   await command.check([1, 2])
+  searchLongAgo()
   t.strictSame(
-    [await command.resend([1, 2]), await row()],
+    [await command.write([1, 2]), await row()],
     [stoppedAt(1), 'paid'],
-    "another command's dry run causes no repetition",
+    'after a dry run',
   )
-  const program = commandOf(() => urls[primary()], 'rows', '*/*')
-  t.strictSame([await program.resend([1, 2]), await row()], [2, 0], 'a program may repeat a batch')
+  t.strictSame(
+    [await command.write([2]), await row()],
+    [stoppedAt(0), 'paid'],
+    'that no member of this build has checked',
+  )
 })
 
 t.test('after a primary of 0.5.0', { skip }, async (t) => {
@@ -103,6 +161,14 @@ t.test('after a primary of 0.5.0', { skip }, async (t) => {
   await pair.switchTo('b')
   await command.check([5])
   t.strictSame([await command.resend([3, 4]), await row(4)], [stoppedAt(1), 'paid'], 'or repeated')
-  t.equal(await command.write([5]), 1, 'another import works meanwhile')
+  await command.check([3, 4], [5])
+  t.strictSame(
+    [await command.resend([3, 4]), await row(4)],
+    [stoppedAt(1), 'paid'],
+    'not after a dry run of the same file either',
+  )
+  await command.check([5])
+  await command.export()
+  t.equal(await command.write([5]), 1, 'another import works')
   t.same(pair.disagreements, [])
 })

@@ -88,7 +88,7 @@ export async function serveRows(
         ? undefined
         : once(response, 'drain', { signal })
     }
-    await control.export(parseQuery(url.searchParams), sink, signal)
+    await control.export({ ...parseQuery(url.searchParams), isFormer }, sink, signal)
     response.end()
   } catch (error) {
     if (!response.headersSent) return sendError(response, error)

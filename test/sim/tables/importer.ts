@@ -129,18 +129,23 @@ export class Importer implements Load {
       return answer
     }
     let lastRecords: readonly string[] | undefined
-    // Like the command of release 0.5.0, it begins with an empty check, and resends a batch without a position.
+    // Like the command of release 0.5.0, it checks an empty batch and then each other, and resends a batch without a position.
     const postAsFormer = async ({ step, id: _id, first: _first, ...batch }) => {
       if (step === 'close') return {}
-      if (!step && batch.records === lastRecords && this.#world.settings.seed % 18 === 17) {
+      const check = () => post({ ...batch, format: 1, isFormer, isDryRun: true })
+      const isResent = !step && batch.records === lastRecords
+      if (isResent && this.#world.settings.seed % 18 === 17) {
         this.#isInDoubt = true
-        post({ ...batch, format: 1, isFormer, isDryRun: true }).catch(() => {})
+        check().catch(() => {})
       }
+      if (!step && !isResent) await check()
       lastRecords = batch.records
       let confirm = () => {}
       const receipt = new Promise((resolve) => {
         confirm = resolve
       })
+      // A proxy gets each answer, also one that it then loses.
+      if (this.#world.settings.seed % 36 === 35) confirm()
       const answer = await post({ ...batch, format: 1, isFormer, receipt, isDryRun: Boolean(step) })
       confirm()
       return { ...answer, id: 'none', counts: undefined }

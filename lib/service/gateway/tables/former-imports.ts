@@ -8,6 +8,9 @@ import type { ImportBatch, WriteAnswer } from '../../../api/rows.js'
 import type { ClockPort } from '../../../ports/clock.js'
 import type { Database } from '../../../tables/database.js'
 import {
+  type ImportProgress,
+  noCounts,
+  positionOf,
   progressOf,
   type Recording,
   recordingOf,
@@ -20,11 +23,14 @@ import { bookkeepingOf } from '../../replicated/bookkeeping.js'
 import type { ServiceMember } from '../submissions.js'
 import type { ImportWriter } from './import-writer.js'
 
-/** A batch follows the command's search for the primary within this time. The other member gets 2 s of it. */
+/** A batch usually follows the command's search for the primary within this time. The other member gets 2 s of it. */
 const searchMs = 5_000
-const pollMs = millis(100)
+/** An export or an empty check usually follows its own search within this time. */
+const pollMs = millis(250)
+/** Only the newest that stays open matters, and few commands are between their first two requests at once. */
+const maxSearches = 64
 /** Those of a file of 2 GiB. A forgotten one can only stop an import. */
-const maxKnownBatches = 8_192
+const maxReceipts = 8_192
 
 type BatchId = { readonly digest: string }
 
@@ -38,11 +44,9 @@ interface FormerParts {
 
 export class FormerImports {
   readonly #parts: FormerParts
-  /** When commands have found this primary and begun no new import, oldest first. Each may resend a batch. */
-  #searches: number[] = []
-  /** By digest: when this member has checked a batch, in pair time. */
-  readonly #checked = new Map<string, number>()
-  /** By digest: the `at` of a position whose command has got the answer. */
+  /** When commands have found this primary and begun no import or export, oldest first. Each may resend a batch. */
+  readonly #searches: number[] = []
+  /** By digest: the `at` of a position whose answer the command, or a proxy, has got. */
   readonly #received = new Map<string, number>()
 
   constructor(parts: FormerParts) {
@@ -50,66 +54,75 @@ export class FormerImports {
   }
 
   onSearch(): void {
-    this.#recentSearches().push(this.#parts.clock.now())
+    if (this.#searches.push(this.#parts.clock.now()) > maxSearches) this.#searches.shift()
+  }
+
+  onExport(): void {
+    this.#searches.pop()
   }
 
   /** A command checks an empty batch first, and then every batch before it writes any. */
   async onCheck(batch: ImportBatch, signal: AbortSignal): Promise<void> {
-    const { writer, database, clock } = this.#parts
+    const { writer, clock } = this.#parts
+    if (batch.records.length === 0) return void this.#searches.pop()
     const [id, checkedAt] = [idOf(batch), clock.now()]
-    if (batch.records.length === 0) this.#searches.pop()
-    await writer.inTurn(async () => {
-      await this.#record(batch.table, signal)
-      const progress = progressOf(database(), id)
-      if (progress && !progress.isChecked)
-        await writer.store(
-          (each) => setProgress(each, id, { ...progress, isChecked: true }),
-          signal,
-        )
-      remember(this.#checked, id, this.#now)
-    })
-    // An earlier search, as by `hotpair rows`, would make this command's write look resent.
-    while (this.#isAwaited(id) && this.#recentSearches().some((at) => at <= checkedAt))
-      await new Promise<void>((done) => clock.setTimer(pollMs, done))
+    await writer.inTurn(() => this.#markChecked(batch.table, id, signal))
+    // An earlier search, as by a listing of the tables, would make this command's write look resent.
+    const doubtedAt = (searchAge: number) => this.#doubtedCount(batch, id, searchAge)
+    while (doubtedAt(this.#searchAgeAt(checkedAt)) > doubtedAt(searchMs)) await this.#pause()
   }
 
-  write(batch: ImportBatch, signal: AbortSignal): Promise<WriteAnswer> {
-    const { writer, database } = this.#parts
-    const [id, mayBeResent] = [idOf(batch), this.#recentSearches().length > 0]
+  async write(batch: ImportBatch, signal: AbortSignal): Promise<WriteAnswer> {
+    const { writer, database, clock } = this.#parts
+    const [id, arrivedAt] = [idOf(batch), clock.now()]
+    if (this.#searchAgeAt(arrivedAt) < pollMs) await this.#pause()
+    const searchAge = this.#searchAgeAt(arrivedAt)
     return writer.inTurn(async () => {
-      const [progress, recording] = [progressOf(database(), id), this.#recordingOf(batch.table)]
-      const isCurrent =
-        progress && recording && progress.at >= recording.since && !progress.isChecked
-      if (
-        !isCurrent &&
-        mayBeResent &&
-        (this.#isAwaited(id) || this.#mayBeUnrecorded(id, recording))
-      ) {
-        const answer = await writer.write({ batch, mayBeWritten: true }, signal)
-        if (answer.failure === undefined) await this.#record(batch.table, signal)
-        return answer
+      const progress = this.#progressSince(this.#recordingOf(batch.table), id)
+      if (progress === undefined || progress.isChecked) {
+        const records = batch.records.slice(0, this.#doubtedCount(batch, id, searchAge))
+        const equal = await writer.write(
+          { batch: { ...batch, records }, mayBeWritten: true },
+          signal,
+        )
+        if (equal.failure) return equal
+        await this.#record(batch.table, signal)
+        const counts = { ...noCounts, unchanged: records.length }
+        await writer.store((each, at) => setProgress(each, id, { ...counts, at }), signal)
       }
-      await this.#record(batch.table, signal)
-      if (progress && !isCurrent)
-        await writer.store((each) => setProgress(each, id, undefined), signal)
       const answer = await writer.write({ batch, id }, signal)
       const { at = 0 } = progressOf(database(), id) ?? {}
-      void batch.receipt?.then(() => remember(this.#received, id, at))
+      void batch.receipt?.then(() => this.#onReceipt(id, at))
       return answer
     })
   }
 
-  /** Whether the command that has last written this batch may yet resend it. */
-  #isAwaited(id: BatchId): boolean {
-    const at = progressOf(this.#parts.database(), id)?.at ?? -Infinity
-    return this.#now <= at + resendMs && this.#received.get(id.digest) !== at
+  async #markChecked(table: string, id: BatchId, signal: AbortSignal): Promise<void> {
+    const { writer, database } = this.#parts
+    await this.#record(table, signal)
+    const [recording, progress] = [this.#recordingOf(table), progressOf(database(), id)]
+    if (recording === undefined || (!progress && !this.#isRecent(recording.since))) return
+    const kept = progress && this.#isRecent(progress.at) ? progress : { ...noCounts, at: 0 }
+    const marked = { ...kept, at: Math.max(kept.at, recording.since), isChecked: true }
+    await writer.store((each) => setProgress(each, id, marked), signal)
   }
 
-  /** Whether a primary of release 0.5.0 may just have written it. Another command may have begun the recording. */
-  #mayBeUnrecorded(id: BatchId, recording: Recording | undefined): boolean {
-    if (recording === undefined) return true
-    if (this.#isPeerAfter05 || this.#now > recording.since + resendMs) return false
-    return (this.#checked.get(id.digest) ?? 0) < recording.since
+  /** How many of the first records may be written already, if the newest open search has that age. */
+  #doubtedCount({ table, records }: ImportBatch, id: BatchId, searchAge: number): number {
+    if (searchAge === Infinity) return 0
+    const isPrompt = searchAge < searchMs
+    const recording = this.#recordingOf(table)
+    const progress = this.#progressSince(recording, id)
+    // A primary of release 0.5.0 may have written it. A check since then may be another command's.
+    if (recording === undefined || this.#isRecent(recording.since))
+      if (progress === undefined || (isPrompt && !this.#isPeerAfter05)) return records.length
+    if (progress === undefined || !this.#isRecent(progress.at)) return 0
+    return isPrompt || this.#received.get(id.digest) !== progress.at ? positionOf(progress) : 0
+  }
+
+  #progressSince(recording: Recording | undefined, id: BatchId): ImportProgress | undefined {
+    const progress = progressOf(this.#parts.database(), id)
+    return progress && recording && progress.at >= recording.since ? progress : undefined
   }
 
   async #record(table: string, signal: AbortSignal): Promise<void> {
@@ -139,23 +152,27 @@ export class FormerImports {
     return this.#parts.member.current?.state.rows?.isPeerAfter05() ?? false
   }
 
-  /** In pair time. */
-  get #now(): number {
+  /** Whether a batch that was written at this pair time may yet be resent. */
+  #isRecent(at: number): boolean {
     const { member, clock } = this.#parts
-    return member.server.reads?.pairTime(clock.now()) ?? 0
+    return (member.server.reads?.pairTime(clock.now()) ?? 0) <= at + resendMs
   }
 
-  #recentSearches(): number[] {
-    const oldest = this.#parts.clock.now() - searchMs
-    this.#searches = this.#searches.filter((at) => at > oldest)
-    return this.#searches
+  /** The age of the newest search up to `until` that is still open. Infinite if there is none. */
+  #searchAgeAt(until: number): number {
+    return this.#parts.clock.now() - (this.#searches.findLast((at) => at <= until) ?? -Infinity)
   }
-}
 
-function remember(known: Map<string, number>, { digest }: BatchId, time: number): void {
-  known.delete(digest)
-  const [oldest = ''] = known.set(digest, time).keys()
-  if (known.size > maxKnownBatches) known.delete(oldest)
+  #onReceipt({ digest }: BatchId, at: number): void {
+    const received = this.#received
+    received.delete(digest)
+    const [oldest = ''] = received.set(digest, at).keys()
+    if (received.size > maxReceipts) received.delete(oldest)
+  }
+
+  #pause(): Promise<void> {
+    return new Promise((done) => this.#parts.clock.setTimer(pollMs, done))
+  }
 }
 
 function idOf({ table, keys, columns, separator, records }: ImportBatch): BatchId {

@@ -2,12 +2,18 @@
 
 import { PairError } from '../../../api/errors.js'
 import type { HandlerRun } from '../../../api/program.js'
-import type { ImportBatch, ImportCounts, WriteAnswer } from '../../../api/rows.js'
+import type { ImportBatch, WriteAnswer } from '../../../api/rows.js'
 import { callKinds, isFailure, readFailure } from '../../../calls/messages.js'
 import type { ClockPort } from '../../../ports/clock.js'
 import type { ByteString } from '../../../ports/rows.js'
 import type { Database } from '../../../tables/database.js'
-import { type ProgressId, progressOf, setProgress } from '../../../tables/import-progress.js'
+import {
+  noCounts,
+  type ProgressId,
+  positionOf,
+  progressOf,
+  setProgress,
+} from '../../../tables/import-progress.js'
 import { millis } from '../../../util/branded.js'
 import type { OwnCommand } from '../../replicated/runners/runner.js'
 import { RowImport } from '../../rows/import.js'
@@ -16,7 +22,6 @@ import { type OwnResults, OwnSession, type SessionParts } from '../own-session.j
 
 const frameMs = 8
 const retryMs = millis(100)
-const noCounts: ImportCounts = { added: 0, replaced: 0, unchanged: 0 }
 const opening: HandlerRun = { kind: 'command', name: '(import)', input: '' }
 
 interface WriterParts extends SessionParts {
@@ -112,9 +117,10 @@ export class ImportWriter {
       if (id === undefined) return { count: known }
       const progress = progressOf(database, id)
       const { added, replaced, unchanged } = progress ?? noCounts
-      const count = added + replaced + unchanged - first
+      const counts = { added, replaced, unchanged }
+      const count = positionOf(counts) - first
       const isKnown = count >= 0 && (progress !== undefined || typeof id !== 'string')
-      return isKnown ? { count, counts: { added, replaced, unchanged } } : undefined
+      return isKnown ? { count, counts } : undefined
     }
     const run = () => {
       const before = written()

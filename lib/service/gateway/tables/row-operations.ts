@@ -59,6 +59,7 @@ export class RowOperations implements RowsControl {
   }
 
   export(query: RowQuery, sink: LineSink, signal: AbortSignal): Promise<void> {
+    if (query.isFormer && this.#parts.member.role === 'primary') this.#former.onExport()
     return this.#limited(() => {
       this.#databaseOf(['primary', 'standby'])
       return this.#parts.readers.read({ signal }, (reading) => exportRows(reading, query, sink))
