@@ -15,10 +15,19 @@ const total = /^(grand )?(totals?|sum|summe):?\p{Cc}/iu
 const likeNull = /^(|NULL|null|\\N)$/
 /** More than a piece of the file and one record can have. */
 const maxDelimiters = 524_288
+const usualSeparator = '\x7f'
 
 interface Layout extends Header {
   readonly dialect: Dialect
   readonly nullMark: string | undefined
+}
+
+interface Parsed {
+  readonly batch: Omit<FileBatch, 'keys'>
+  /** A record whose quote is still open. It begins on `line`. */
+  readonly rest: string
+  readonly line: number
+  readonly failure?: LineError | undefined
 }
 
 export async function* readCsv(file: TextFile, options: ReadOptions): AsyncGenerator<FileBatch> {
@@ -27,7 +36,8 @@ export async function* readCsv(file: TextFile, options: ReadOptions): AsyncGener
   const columns = places.map((at) => names[at] ?? '')
   let [rest, line, last, start] = ['', layout.nextLine, '', layout.end]
   for await (const piece of file.read(options.maxLength)) {
-    const parsed = parseRecords(rest + piece.slice(start), layout, line)
+    const text = rest + piece.slice(start)
+    const parsed = splitRecords(text, layout, line) ?? parseRecords(text, layout, line)
     yield { ...parsed.batch, keys, columns }
     if (parsed.failure) throw parsed.failure
     last = parsed.batch.records.at(-1) ?? last
@@ -53,8 +63,27 @@ async function layoutOf(file: TextFile, options: ReadOptions): Promise<Layout> {
   throw new PairError('ERR_HOTPAIR_IMPORT', 'the file is empty')
 }
 
-/** `rest` is a record whose quote is still open. It begins on `line`. */
-function parseRecords(text: string, layout: Layout, firstLine: number) {
+/** Several times as fast as `parseRecords`. Undefined unless each line is a record with nothing to unquote or check. */
+function splitRecords(text: string, layout: Layout, firstLine: number): Parsed | undefined {
+  const { delimiter, names, places, nullMark } = layout
+  const separator = usualSeparator
+  if (nullMark !== undefined || places.length !== names.length || !isVerbatim(text, layout))
+    return undefined
+  if (['"', '\r', separator].some((each) => text.includes(each))) return undefined
+  const records = text.replaceAll(delimiter, separator).split('\n').slice(0, -1)
+  for (const record of records) {
+    const end = record.indexOf(separator)
+    const first = (end < 0 ? record : record.slice(0, end)).trim()
+    let count = 1
+    for (let at = end; at >= 0; at = record.indexOf(separator, at + 1)) count += 1
+    if (count !== names.length || first === '' || first === names[0]) return undefined
+  }
+  const lines = records.map((_, at) => firstLine + at)
+  const batch = { records, lines, separator, quoted: [], quotesAll: false }
+  return { batch, rest: '', line: firstLine + records.length }
+}
+
+function parseRecords(text: string, layout: Layout, firstLine: number): Parsed {
   const [records, lines, marked]: [string[], number[], number[]] = [[], [], []]
   const { delimiter, places, nullMark } = layout
   if (hasTooManyCells(text, layout)) throw tooWide(firstLine)
@@ -62,14 +91,9 @@ function parseRecords(text: string, layout: Layout, firstLine: number) {
   const input = `\n${text}`
   let [line, end] = [firstLine - 1, 0]
   // Valid text has no NUL.
-  const separator = text.includes('\x7f') ? '\0' : '\x7f'
+  const separator = text.includes(usualSeparator) ? '\0' : usualSeparator
   const quoteChar = layout.dialect === 'csv' ? '"' : '\0'
-  // Most files have no cell that `textAt` changes or moves.
-  const isVerbatim =
-    layout.dialect === 'csv' &&
-    !layout.isSpaced &&
-    !text.includes("'") &&
-    places.every((at, column) => at === column)
+  const keepsCells = isVerbatim(text, layout)
   let failure: LineError | undefined
   let quotesAll = layout.hasQuotes
   Papa.parse<string[]>(input, {
@@ -89,7 +113,7 @@ function parseRecords(text: string, layout: Layout, firstLine: number) {
           for (const at of markedIn(cells, layout, quoted))
             marked.push(records.length * places.length + at)
         const texts =
-          isVerbatim && cells.length === places.length
+          keepsCells && cells.length === places.length
             ? cells
             : places.map((at) => textAt(cells, at, layout))
         records.push(texts.join(separator))
@@ -101,6 +125,12 @@ function parseRecords(text: string, layout: Layout, firstLine: number) {
   })
   const marks = nullMark === undefined ? { quoted: marked, quotesAll } : { nulls: marked }
   return { batch: { records, lines, separator, ...marks }, rest: input.slice(end), line, failure }
+}
+
+/** Most files have no cell that `textAt` changes or moves. */
+function isVerbatim(text: string, { dialect, isSpaced, places }: Layout): boolean {
+  const isInOrder = places.every((at, column) => at === column)
+  return dialect === 'csv' && !isSpaced && isInOrder && !text.includes("'")
 }
 
 /** The parser would make an array of any length. */
