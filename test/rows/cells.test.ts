@@ -243,6 +243,7 @@ t.test('NULL becomes null or a missing field, and empty text stays', async (t) =
     [text, 'NULL', /is null/, { nullMark: 'NULL' }],
     [z.coerce.string().optional(), 'null', undefined, jsonl],
     [number.nullable(), '\\N', null],
+    [number.nullable(), '"\\N"', /without quotes and give --null '\\N'/],
     [number.optional(), 'null', undefined, jsonl],
     [number.nullable().default(100), '', 100, {}, /becomes 100/],
     [z.coerce.date().optional(), 'null', undefined, jsonl],
@@ -471,4 +472,7 @@ t.test('a column finds its field in another case or spacing', async (t) => {
   }
   const { error } = await tableOf(t, { row: kinds[0] }).import('id,type\np1,a')
   t.match(error, /column "kind": .* does not read 'type'$/)
+  const table = tableOf(t, { row: z.object({ unitNo: z.number() }) })
+  const { entries } = await table.import('Unit no\n7\n', { keys: ['unitNo'] })
+  t.strictSame(entries, [[7, { unitNo: 7 }]], 'so does that of the key')
 })

@@ -3,7 +3,7 @@
 import Papa from 'papaparse'
 import { PairError } from '../../api/errors.js'
 import { maxColumns } from '../../api/rows.js'
-import { shortened } from '../../operator/text/cells.js'
+import { looseNameOf, shortened } from '../../operator/text/cells.js'
 import { count } from '../../operator/text/format.js'
 import { unescapeFormula } from './formulas.js'
 import { countLines, LineError } from './text-file.js'
@@ -11,6 +11,10 @@ import { countLines, LineError } from './text-file.js'
 /** Titles and empty rows may precede the header. */
 const maxHeaderLine = 30
 const maxHeaderLength = 1_048_576
+/** How a column may match the name of a key, the closest first. */
+const folds: readonly Fold[] = [(name) => name, (name) => name.toLowerCase(), looseNameOf]
+
+type Fold = (name: string) => string
 
 export interface Header {
   readonly delimiter: string
@@ -42,9 +46,8 @@ export function findHeader(text: string, { keys, delimiters, warn }: HeaderOptio
     const start = lines.slice(0, at).reduce((sum, each) => sum + each.length + 1, 0)
     return delimiters.map((delimiter) => headerAt(text, { start, line: at + 1, delimiter }))
   })
-  const matching = (fold: (name: string) => string) =>
-    candidates.flatMap((each) => withKeys(each, keys, fold) ?? [])
-  const all = [...matching((name) => name), ...matching((name) => name.toLowerCase())]
+  const matching = (fold: Fold) => candidates.flatMap((each) => withKeys(each, keys, fold) ?? [])
+  const all = folds.flatMap(matching)
   const header = all.find(({ places }) => places.length > 1) ?? all[0]
   if (header === undefined) throw noHeader(candidates, keys)
   const { names, line } = header
@@ -65,11 +68,7 @@ export function tooWide(line: number): LineError {
   )
 }
 
-function withKeys(
-  header: Header,
-  keys: readonly string[],
-  fold: (name: string) => string,
-): Header | undefined {
+function withKeys(header: Header, keys: readonly string[], fold: Fold): Header | undefined {
   const { names, places } = header
   if (keys.length === 0) {
     const at = names.findIndex((name) => /^_*key$/.test(fold(name)))

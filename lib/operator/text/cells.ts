@@ -21,6 +21,17 @@ export function columnsOf({ fields, hasValues, hasErrors }: ExportHead): string[
   ]
 }
 
+/** A column matches a field with the same result. `_id` is another name than `id`. */
+export function looseNameOf(name: string): string {
+  return (
+    name.slice(0, 1).toLowerCase() +
+    name
+      .slice(1)
+      .replace(/[-_\s]/g, '')
+      .toLowerCase()
+  )
+}
+
 export function cellsOf({ key, row, error }: ExportedRow, head: ExportHead): Cell[] {
   const [type, content] = tagOf(row)
   const isPlain = type === undefined && typeof row === 'object' && !Array.isArray(row)

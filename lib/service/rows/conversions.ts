@@ -2,16 +2,19 @@
 
 import type { ImportBatch } from '../../api/rows.js'
 import type { StandardSchema } from '../../api/service.js'
-import { type Checked, check, isRecord } from '../../tables/checks.js'
+import { type Checked, check, fieldOf, isRecord } from '../../tables/checks.js'
 import { keyError } from '../../tables/keys.js'
+import { isEqual } from '../../tables/places.js'
 import { TableError } from '../../tables/table-error.js'
 import type { TableRows } from '../../tables/table-rows.js'
+import { attempt } from '../../util/attempt.js'
 import { type CsvRecord, valueColumnOf } from './cells.js'
 import { type Doubts, mayBeDoubted, type Source } from './doubts.js'
 import { FieldNames } from './field-names.js'
 import { areAllPlain, Fitting, type FittingRules } from './fitting.js'
 import { copyOf } from './probes.js'
 import { describeUnfit } from './refusals.js'
+import { TypedColumns } from './typed-columns.js'
 
 export interface RowInput extends Pick<FittingRules, 'length' | 'kept' | 'literal'> {
   /** It is changed. */
@@ -29,9 +32,13 @@ export class Conversions {
   readonly doubts: Doubts | undefined
   readonly #rows: TableRows
   readonly #batch: ImportBatch
+  /** Only for CSV. */
+  readonly #typed: TypedColumns | undefined
 
   constructor(rows: TableRows, batch: ImportBatch, doubts: Doubts | undefined) {
-    this.names = rows.declared.row && new FieldNames(rows.declared.row)
+    const { row } = rows.declared
+    this.names = row && new FieldNames(row)
+    this.#typed = row && batch.columns && new TypedColumns(row, batch.decimal)
     this.doubts = doubts
     this.#rows = rows
     this.#batch = batch
@@ -39,6 +46,13 @@ export class Conversions {
 
   /** Throws `ERR_HOTPAIR_ROW_INVALID`. */
   row(schema: StandardSchema, given: RowInput): Pick<Fitting, 'input' | 'output'> {
+    const typed = given.kept ? undefined : this.#typed?.convert(Object(given.input))
+    const fitted = typed && attempt(() => this.#fit(schema, { ...given, ...typed }))
+    const isStored = (field: string) => isEqual(fieldOf(fitted?.output, field), typed?.input[field])
+    return fitted && [...typed.kept].every(isStored) ? fitted : this.#fit(schema, given)
+  }
+
+  #fit(schema: StandardSchema, given: RowInput): Pick<Fitting, 'input' | 'output'> {
     const { input, length, kept, literal, optionsFor } = given
     const empty = optionsFor ? emptyFieldsOf(Object(input), kept) : []
     const run = (each: unknown) => given.check?.(copyOf(each)) ?? check(schema, copyOf(each))
@@ -59,7 +73,9 @@ export class Conversions {
       const unused = Object.keys(isRecord(input) ? input : {}).filter(
         (each) => !this.names?.has(each),
       )
-      const text = describeUnfit(unfit, { label: this.#labelOf(unfit.path), mark, unused })
+      const { path } = unfit
+      const isLiteral = path.length === 1 && literal?.has(path[0] ?? '')
+      const text = describeUnfit(unfit, { label: this.#labelOf(path), mark, unused, isLiteral })
       throw new TableError(
         'ERR_HOTPAIR_ROW_INVALID',
         `the row does not fit ${this.#rows.label}: ${text}`,

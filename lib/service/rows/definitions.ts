@@ -4,10 +4,10 @@
  */
 
 import type { StandardSchema } from '../../api/service.js'
+import { looseNameOf } from '../../operator/text/cells.js'
 import { fieldOf, isContainer } from '../../tables/checks.js'
 import { isEqual } from '../../tables/places.js'
 import { attempt } from '../../util/attempt.js'
-import { looseNameOf } from './field-names.js'
 import { type Coercion, copyOf } from './probes.js'
 
 /**
@@ -24,6 +24,8 @@ interface Place {
 type Definition = ReturnType<typeof definitionOf>
 
 const takingNull = /^(null|nullable|nullish)$/
+const wrappers = /^(optional|nullable|nullish|default)$/
+const strictTypes = /^(number|bigint|boolean|date)$/
 const coercions = new Map<unknown, Declared>([
   ['number', 'number'],
   ['bigint', 'number'],
@@ -103,6 +105,19 @@ export class Definitions {
 
 export function declaredOf(field: Field | undefined): Declared {
   return attempt(() => field && ofStages(field)) ?? 'unknown'
+}
+
+/** `number`, `bigint`, `boolean` or `date`, if a field of an object takes no other value but null or none. */
+export function strictTypeOf(row: StandardSchema, field: string): string | undefined {
+  return attempt(() => {
+    const root = definitionOf(row)
+    if (!/^(strict_|loose_)?object$/.test(kindOf(root)) || 'fallback' in root) return undefined
+    let def = definitionOf(fieldIn(root, field))
+    while (wrappers.test(kindOf(def)) && !('fallback' in def))
+      def = definitionOf(def.innerType ?? def.wrapped)
+    const isStrict = strictTypes.test(kindOf(def)) && !def.coerce && !('fallback' in def)
+    return isStrict ? kindOf(def) : undefined
+  })
 }
 
 /** Whether it gives a fixed value for whatever it refuses. */

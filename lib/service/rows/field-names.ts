@@ -4,6 +4,7 @@
  */
 
 import type { StandardSchema } from '../../api/service.js'
+import { looseNameOf } from '../../operator/text/cells.js'
 import { check } from '../../tables/checks.js'
 import { attempt } from '../../util/attempt.js'
 import { copyOf } from './probes.js'
@@ -71,15 +72,4 @@ export class FieldNames {
     })
     attempt(() => check(this.#schema, watched))
   }
-}
-
-/** `_id` is another name than `id`. */
-export function looseNameOf(name: string): string {
-  return (
-    name.slice(0, 1).toLowerCase() +
-    name
-      .slice(1)
-      .replace(/[-_\s]/g, '')
-      .toLowerCase()
-  )
 }

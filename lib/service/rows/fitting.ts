@@ -39,7 +39,7 @@ export interface FittingRules {
   isRead?(field: string): boolean
   /** Of the record. */
   readonly length: number
-  /** The top-level fields that hold stored values, which are not from the file. */
+  /** The top-level fields that hold stored or converted values, which are not judged. */
   readonly kept?: ReadonlySet<string> | undefined
   /** The top-level fields whose text is no NULL. Only CSV has it. */
   readonly literal?: Pick<ReadonlySet<string>, 'has'> | undefined

@@ -17,9 +17,12 @@ export interface Place {
   readonly mark: DecimalMark | undefined
   /** The file's columns that the schema does not read. */
   readonly unused: readonly string[]
+  /** The cell has had quotes, or the file has another mark for NULL. */
+  readonly isLiteral?: boolean | undefined
 }
 
-export function describeUnfit(unfit: Unfit, { label, mark, unused }: Place): string {
+export function describeUnfit(unfit: Unfit, place: Place): string {
+  const { label, unused } = place
   const { given, misreadings, refusals } = unfit
   const prefix = label && `${label}: `
   const reason = (refusals.find((each) => !wrongType.test(each)) ?? refusals[0] ?? '').slice(
@@ -34,15 +37,13 @@ export function describeUnfit(unfit: Unfit, { label, mark, unused }: Place): str
     return `${label} is ${given === null ? 'null' : 'empty'}, but needs a value`
   const isMisread = misreadings.length > 0 && refusals.every((each) => wrongType.test(each))
   const problem = isMisread ? misreadings[0] : `is refused (${reason})`
-  const advice = typeof given === 'string' ? adviceFor(given, mark, `${problem}`) : undefined
+  const advice = typeof given === 'string' ? adviceFor(given, place, `${problem}`) : undefined
   return `${prefix}${describeKey(given)} ${problem}${advice ? `; ${advice}` : ''}`
 }
 
-function adviceFor(
-  text: string,
-  mark: DecimalMark | undefined,
-  problem: string,
-): string | undefined {
+function adviceFor(text: string, { mark, isLiteral }: Place, problem: string): string | undefined {
+  if (isNullWord(text) && isLiteral)
+    return `if it stands for NULL, write it without quotes and give --null '${text}'`
   if (isNullWord(text)) return 'the schema allows neither null nor a missing field'
   if (/\b(true|boolean)\b/.test(problem))
     return 'write true or false, or name a mark for NULL with --null'
