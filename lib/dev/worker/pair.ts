@@ -180,15 +180,26 @@ export class DevPair {
   /** That of the primary. An import is answered once it is saved. */
   async rowsControl(): Promise<RowsControl | undefined> {
     await this.#until(() => this.primary !== undefined)
-    const control = this.#sites.get(this.primary?.id ?? 'a')?.gateway.rows?.control
-    return (
-      control && {
-        list: () => control.list(),
-        export: (...args) => control.export(...args),
-        import: (...args) =>
-          control.import(...args).then((answer) => this.#mayActOutside().then(() => answer)),
-      }
-    )
+    const site = this.#sites.get(this.primary?.id ?? 'a')
+    const control = site?.gateway.rows?.control
+    if (site === undefined || control === undefined) return undefined
+    // A killed member settles nothing.
+    const untilExit = <Result>(work: Promise<Result>) =>
+      new Promise<Result>((resolve, reject) => {
+        const reset = () =>
+          reject(new PairError('ERR_HOTPAIR_UNREACHABLE', 'the primary has ended'))
+        site.connections.add(reset)
+        void work.then(resolve, reject).finally(() => site.connections.delete(reset))
+      })
+    return {
+      list: (...args) => control.list(...args),
+      export: (...args) => untilExit(control.export(...args)),
+      import: async (...args) => {
+        const answer = await untilExit(control.import(...args))
+        await this.#mayActOutside()
+        return answer
+      },
+    }
   }
 
   /** Connects `link` to the member `id`, and calls `reset` if that is down or is killed. */
