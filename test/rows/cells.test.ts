@@ -243,7 +243,7 @@ t.test('NULL becomes null or a missing field, and empty text stays', async (t) =
     [text, 'NULL', /is null/, { nullMark: 'NULL' }],
     [z.coerce.string().optional(), 'null', undefined, jsonl],
     [number.nullable(), '\\N', null],
-    [number.nullable(), '"\\N"', /without quotes and give --null '\\N'/],
+    [number.nullable(), '"\\N"', /counts as text here; .*leave the cell empty/],
     [number.optional(), 'null', undefined, jsonl],
     [number.nullable().default(100), '', 100, {}, /becomes 100/],
     [z.coerce.date().optional(), 'null', undefined, jsonl],
@@ -475,4 +475,7 @@ t.test('a column finds its field in another case or spacing', async (t) => {
   const table = tableOf(t, { row: z.object({ unitNo: z.number() }) })
   const { entries } = await table.import('Unit no\n7\n', { keys: ['unitNo'] })
   t.strictSame(entries, [[7, { unitNo: 7 }]], 'so does that of the key')
+  const twice = await table.import('Unit no,UNITNO\n7,8\n', { keys: ['unitNo'] })
+  t.match(twice, { entries: { length: 1, 0: [7, { unitNo: 7 }] } }, 'both have one column')
+  t.match(await table.import('unit\tno\n7\t1\n', { keys: ['unitNo'] }), { error: /no header/ })
 })

@@ -52,6 +52,14 @@ for (const [name, { object, string, lazy, fields }] of Object.entries(libraries)
   })
 }
 
+t.test('a rule that blames a converted cell is not satisfied by empty text', async (t) => {
+  const row = z
+    .object({ n: z.number(), note: z.string().nullable() })
+    .refine(({ n, note }) => n === 0 || note !== null, { path: ['n'] })
+  const { error } = await tableOf(t, { row }).import('id,n,note\na,5,\n')
+  t.match(error, /^line 2: .*column "n"/)
+})
+
 t.test('lines without quotes are split as the parser would', async (t) => {
   const cell = fc.constantFrom('a', 'b', 'id', ' id', 'x', '', ' ', ' c', "'=1", 'é', '\x7f', 'd\r')
   const lines = fc.array(fc.array(cell, { minLength: 1, maxLength: 3 }), { maxLength: 3 })

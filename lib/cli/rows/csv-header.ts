@@ -11,8 +11,6 @@ import { countLines, LineError } from './text-file.js'
 /** Titles and empty rows may precede the header. */
 const maxHeaderLine = 30
 const maxHeaderLength = 1_048_576
-/** How a column may match the name of a key, the closest first. */
-const folds: readonly Fold[] = [(name) => name, (name) => name.toLowerCase(), looseNameOf]
 
 type Fold = (name: string) => string
 
@@ -47,7 +45,10 @@ export function findHeader(text: string, { keys, delimiters, warn }: HeaderOptio
     return delimiters.map((delimiter) => headerAt(text, { start, line: at + 1, delimiter }))
   })
   const matching = (fold: Fold) => candidates.flatMap((each) => withKeys(each, keys, fold) ?? [])
-  const all = folds.flatMap(matching)
+  // A tab within a name is rather the delimiter.
+  const loose: Fold = (name) =>
+    keys.length === 0 || name.includes('\t') ? name.toLowerCase() : looseNameOf(name)
+  const all = [...matching((name) => name), ...matching(loose)]
   const header = all.find(({ places }) => places.length > 1) ?? all[0]
   if (header === undefined) throw noHeader(candidates, keys)
   const { names, line } = header

@@ -14,7 +14,7 @@ import { FieldNames } from './field-names.js'
 import { areAllPlain, Fitting, type FittingRules } from './fitting.js'
 import { copyOf } from './probes.js'
 import { describeUnfit } from './refusals.js'
-import { TypedColumns } from './typed-columns.js'
+import { type TypedCells, TypedColumns } from './typed-columns.js'
 
 export interface RowInput extends Pick<FittingRules, 'length' | 'kept' | 'literal'> {
   /** It is changed. */
@@ -47,9 +47,21 @@ export class Conversions {
   /** Throws `ERR_HOTPAIR_ROW_INVALID`. */
   row(schema: StandardSchema, given: RowInput): Pick<Fitting, 'input' | 'output'> {
     const typed = given.kept ? undefined : this.#typed?.convert(Object(given.input))
-    const fitted = typed && attempt(() => this.#fit(schema, { ...given, ...typed }))
-    const isStored = (field: string) => isEqual(fieldOf(fitted?.output, field), typed?.input[field])
-    return fitted && [...typed.kept].every(isStored) ? fitted : this.#fit(schema, given)
+    const fitted = typed && attempt(() => this.#fitTyped(schema, given, typed))
+    return fitted ?? this.#fit(schema, given)
+  }
+
+  /** Throws, or returns undefined, unless the schema takes the converted cells as they are. */
+  #fitTyped(schema: StandardSchema, given: RowInput, { input, kept }: TypedCells) {
+    let isRefused = false
+    const run = (each: unknown) => {
+      const checked = check(schema, each)
+      isRefused ||= checked.problem !== undefined && checked.fields.some((name) => kept.has(name))
+      return checked
+    }
+    const fitted = this.#fit(schema, { ...given, input, kept, check: run })
+    const isStored = (field: string) => isEqual(fieldOf(fitted.output, field), input[field])
+    return !isRefused && [...kept].every(isStored) ? fitted : undefined
   }
 
   #fit(schema: StandardSchema, given: RowInput): Pick<Fitting, 'input' | 'output'> {

@@ -17,7 +17,7 @@ export interface Place {
   readonly mark: DecimalMark | undefined
   /** The file's columns that the schema does not read. */
   readonly unused: readonly string[]
-  /** The cell has had quotes, or the file has another mark for NULL. */
+  /** See `CsvRecord.literal`. */
   readonly isLiteral?: boolean | undefined
 }
 
@@ -43,7 +43,7 @@ export function describeUnfit(unfit: Unfit, place: Place): string {
 
 function adviceFor(text: string, { mark, isLiteral }: Place, problem: string): string | undefined {
   if (isNullWord(text) && isLiteral)
-    return `if it stands for NULL, write it without quotes and give --null '${text}'`
+    return 'it counts as text here; if it is NULL and the field allows that, leave the cell empty'
   if (isNullWord(text)) return 'the schema allows neither null nor a missing field'
   if (/\b(true|boolean)\b/.test(problem))
     return 'write true or false, or name a mark for NULL with --null'
