@@ -94,8 +94,6 @@ export interface ImportBatch {
   readonly first?: number | undefined
   /** Not in the body. The batch is from the command of release 0.5.0, which resends it without a position. */
   readonly isFormer?: boolean
-  /** With `isFormer`. It resolves once the command has the answer. */
-  readonly receipt?: Promise<void> | undefined
 }
 
 export type ImportCounts = Readonly<Record<'added' | 'replaced' | 'unchanged', number>>

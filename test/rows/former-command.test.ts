@@ -3,7 +3,6 @@
 
 import { once } from 'node:events'
 import { Agent, request as httpRequest } from 'node:http'
-import type { Socket } from 'node:net'
 import { json, text } from 'node:stream/consumers'
 import t from 'tap'
 import { rowsControl } from '#lib/api/rows.js'
@@ -20,11 +19,9 @@ function commandOf(urlOf, table, accept = 'application/json, application/jsonl')
   const headers = { accept, 'content-type': 'application/json' }
   const agent = new Agent({ keepAlive: true, maxSockets: 1 })
   t.teardown(() => agent.destroy())
-  let socket: Socket
   const request = async (path, { method, body } = {}) => {
     const sent = httpRequest(new URL(path, await urlOf()), { agent, headers, method }).end(body)
     const [response] = await once(sent, 'response')
-    socket = response.socket
     return path.includes('?') ? text(response) : json(response)
   }
   const post = async (keys, isDryRun) => {
@@ -39,13 +36,10 @@ function commandOf(urlOf, table, accept = 'application/json, application/jsonl')
       for (const each of [[], ...batches]) await post(each, true)
     },
     write: (keys) => post(keys, false),
-    /** To the member, that answer is lost. */
-    async writeAndReset(keys) {
-      const count = await post(keys, false)
-      await once(socket.resetAndDestroy(), 'close')
-      return count
-    },
+    list: () => request('/rows'),
     export: () => request('/rows').then(() => request(`/rows?table=${table}`)),
+    /** Its search has found this member as the standby. */
+    lateExport: () => request(`/rows?table=${table}`),
     resend: (keys) => request('/rows').then(() => post(keys, false)),
   }
 }
@@ -54,17 +48,28 @@ function commandOf(urlOf, table, accept = 'application/json, application/jsonl')
 async function openCommand(t) {
   const { urls, servers, write, read } = await openRows(t)
   const primary = () => servers.findIndex(({ member }) => member.role === 'primary')
+  const longAgo = (run, ms = 60_000) => {
+    const earlier = systemClock.now() - ms
+    const { restore } = t.capture(systemClock, 'now', () => earlier)
+    run(servers[primary()].member[rowsControl])
+    restore()
+  }
   return {
     command: commandOf(() => urls[primary()], 'rows'),
+    atStandby: commandOf(() => urls[1 - primary()], 'rows'),
     program: commandOf(() => urls[primary()], 'rows', '*/*'),
     pay: () => write(({ rows }) => void rows.set(2, 'paid')),
     row: (key = 2) => read(({ rows }) => rows.get(key)),
     switchover: () => servers[primary()].member.switchover(),
-    searchLongAgo() {
-      const earlier = systemClock.now() - 60_000
-      const { restore } = t.capture(systemClock, 'now', () => earlier)
-      servers[primary()].member[rowsControl].list(true)
+    longAgo,
+    /** As if the primary had taken over from a member of 0.5.0 that many ms ago. */
+    follow05(ms) {
+      const { member } = servers[primary()]
+      t.capture(member.current.state.rows, 'isPeerAfter05', () => false)
+      const { restore } = t.intercept(member, 'role', { value: 'standby' })
+      member[rowsControl].update()
       restore()
+      longAgo((control) => control.update(), ms)
     },
   }
 }
@@ -82,16 +87,17 @@ t.test('a resent batch is written once', async (t) => {
 })
 
 t.test('a new import writes its batches again', async (t) => {
-  const { command, program, pay, row } = await openCommand(t)
+  const { command, program, pay, row, longAgo } = await openCommand(t)
   await command.check([1, 2])
   await command.write([1, 2])
   await pay()
+  longAgo((control) => control.list(true))
   await command.check([1, 2])
-  await command.export()
-  t.strictSame([await command.writeAndReset([1, 2]), await row()], [2, 0], 'beside an export')
+  t.strictSame([await command.write([1, 2]), await row()], [2, 0], 'after a listing')
   await pay()
   await command.check([1, 2])
-  t.strictSame([await command.write([1, 2]), await row()], [2, 0], 'after an interrupted import')
+  await command.export()
+  t.strictSame([await command.write([1, 2]), await row()], [2, 0], 'beside an export')
   await pay()
   t.strictSame([await program.resend([1, 2]), await row()], [2, 0], 'a program may repeat a batch')
 })
@@ -99,8 +105,8 @@ t.test('a new import writes its batches again', async (t) => {
 t.test("another command's dry run causes no repetition", async (t) => {
   const { command, pay, row } = await openCommand(t)
   await command.check([1, 2], [3, 4])
+  await command.write([1, 2])
   await command.write([3, 4])
-  await command.writeAndReset([1, 2])
   await command.check([1, 2], [3, 4])
   t.equal(await command.resend([3, 4]), 2, 'rows that no call has changed stop nothing')
   await pay()
@@ -108,32 +114,25 @@ t.test("another command's dry run causes no repetition", async (t) => {
   t.strictSame([await command.resend([1, 2]), await row()], [stoppedAt(1), 'paid'], 'or later')
 })
 
-t.test('nor does it if a proxy has got the answer', async (t) => {
-  const { command, pay, row } = await openCommand(t)
-  await command.check([1, 2])
-  await command.write([1, 2])
+t.test('a batch that no member of this build has checked may be written already', async (t) => {
+  const { command, atStandby, pay, row, longAgo, switchover } = await openCommand(t)
   await pay()
-  await command.check([1, 2])
-  t.strictSame([await command.resend([1, 2]), await row()], [stoppedAt(1), 'paid'])
+  await atStandby.list()
+  await switchover()
+  longAgo((control) => control.list(true))
+  await command.lateExport()
+  await command.check([5])
+  t.strictSame([await command.write([2]), await row()], [stoppedAt(0), 'paid'])
 })
 
-t.test('a batch that comes long after the search for the primary', async (t) => {
-  const { command, pay, row, searchLongAgo } = await openCommand(t)
-  await command.check([1, 2])
-  await command.writeAndReset([1, 2])
-  await pay()
-  await command.check([1, 2])
-  searchLongAgo()
-  t.strictSame(
-    [await command.write([1, 2]), await row()],
-    [stoppedAt(1), 'paid'],
-    'after a dry run',
-  )
-  t.strictSame(
-    [await command.write([2]), await row()],
-    [stoppedAt(0), 'paid'],
-    'that no member of this build has checked',
-  )
+t.test('a listing stops a first import only just after a primary of 0.5.0', async (t) => {
+  const { command, follow05 } = await openCommand(t)
+  await command.check([1])
+  await command.list()
+  follow05(0)
+  t.strictSame(await command.write([1]), stoppedAt(0))
+  follow05(180_000)
+  t.equal(await command.write([1]), 1)
 })
 
 t.test('after a primary of 0.5.0', { skip }, async (t) => {

@@ -21,7 +21,6 @@ import {
 } from '../../config/check.js'
 import type { OperatorOptions } from '../options.js'
 import { readJson, sendError, sendJson } from './json.js'
-import { receiptOf } from './receipts.js'
 
 /** A client that reads nothing for this long loses its snapshot. */
 const idleMs = 600_000
@@ -69,14 +68,13 @@ export async function serveRows(
   response.setTimeout(idleMs, () => response.destroy()).once('close', () => closed.abort())
   const { signal } = closed
   const isFormer = response.req.headers.accept === formerAccept
-  const receipt = isFormer ? receiptOf(response) : undefined
   try {
     if (control === undefined)
       throw new PairError('ERR_HOTPAIR_OPERATOR', 'this pair has no tables')
     if (needed === 'write') {
       const body = await readJson(response, batchBytes + 2 * control.list().maxRecordLength)
       if (body === undefined) return
-      const batch = { ...parseBatch(body.value), isFormer, receipt }
+      const batch = { ...parseBatch(body.value), isFormer }
       if (!batch.isDryRun && !batch.step)
         parts.onImport?.(batch.table, response.socket?.remoteAddress)
       return sendJson(response, 200, await control.import(batch, signal))

@@ -158,7 +158,7 @@ function kindOf(before: ByteString | undefined, after: ByteString): keyof Import
 function uncertainError(): PairError {
   const text =
     'this line and some that follow may be written already, which the command of release 0.5.0 cannot tell; ' +
-    'look at their rows, and import the rest with a later release of the command'
+    'look at their rows, and import the rest with a later release of the command, or after 2 minutes'
   return new PairError('ERR_HOTPAIR_IMPORT', text)
 }
 

@@ -140,14 +140,7 @@ export class Importer implements Load {
       }
       if (!step && !isResent) await check()
       lastRecords = batch.records
-      let confirm = () => {}
-      const receipt = new Promise((resolve) => {
-        confirm = resolve
-      })
-      // A proxy gets each answer, also one that it then loses.
-      if (this.#world.settings.seed % 36 === 35) confirm()
-      const answer = await post({ ...batch, format: 1, isFormer, receipt, isDryRun: Boolean(step) })
-      confirm()
+      const answer = await post({ ...batch, format: 1, isFormer, isDryRun: Boolean(step) })
       return { ...answer, id: 'none', counts: undefined }
     }
     return {

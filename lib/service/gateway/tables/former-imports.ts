@@ -29,8 +29,6 @@ const searchMs = 5_000
 const pollMs = millis(250)
 /** Only the newest that stays open matters, and few commands are between their first two requests at once. */
 const maxSearches = 64
-/** Those of a file of 2 GiB. A forgotten one can only stop an import. */
-const maxReceipts = 8_192
 
 type BatchId = { readonly digest: string }
 
@@ -46,34 +44,50 @@ export class FormerImports {
   readonly #parts: FormerParts
   /** When commands have found this primary and begun no import or export, oldest first. Each may resend a batch. */
   readonly #searches: number[] = []
-  /** By digest: the `at` of a position whose answer the command, or a proxy, has got. */
-  readonly #received = new Map<string, number>()
+  #searchedAsStandbyAt = -Infinity
+  /** When a command has last begun an import. */
+  #begunAt = -Infinity
+  /** Infinite unless this member is the primary. */
+  #primarySince = Infinity
 
   constructor(parts: FormerParts) {
     this.#parts = parts
   }
 
+  /** Call after each change of the role. */
+  update(): void {
+    const { member, clock } = this.#parts
+    if (member.role !== 'primary') this.#primarySince = Infinity
+    else if (this.#primarySince === Infinity) this.#primarySince = clock.now()
+  }
+
   onSearch(): void {
-    if (this.#searches.push(this.#parts.clock.now()) > maxSearches) this.#searches.shift()
+    const { member, clock } = this.#parts
+    if (member.role !== 'primary') this.#searchedAsStandbyAt = clock.now()
+    else if (this.#searches.push(clock.now()) > maxSearches) this.#searches.shift()
   }
 
+  /** It must not close another command's search, if its own has come before a takeover. */
   onExport(): void {
-    this.#searches.pop()
+    if (this.#parts.clock.now() > this.#searchedAsStandbyAt + searchMs) this.#searches.pop()
   }
 
-  /** A command checks an empty batch first, and then every batch before it writes any. */
+  /** A command checks a batch without records or columns first, and then every batch before it writes any. */
   async onCheck(batch: ImportBatch, signal: AbortSignal): Promise<void> {
     const { writer, clock } = this.#parts
-    if (batch.records.length === 0) return void this.#searches.pop()
-    const [id, checkedAt] = [idOf(batch), clock.now()]
+    if (batch.records.length === 0 && batch.columns === undefined) {
+      this.#begunAt = clock.now()
+      return void this.#searches.pop()
+    }
+    const [id, begunAt] = [idOf(batch), this.#begunAt]
     await writer.inTurn(() => this.#markChecked(batch.table, id, signal))
     // An earlier search, as by a listing of the tables, would make this command's write look resent.
     const doubtedAt = (searchAge: number) => this.#doubtedCount(batch, id, searchAge)
-    while (doubtedAt(this.#searchAgeAt(checkedAt)) > doubtedAt(searchMs)) await this.#pause()
+    while (doubtedAt(this.#searchAgeAt(begunAt)) > doubtedAt(searchMs)) await this.#pause()
   }
 
   async write(batch: ImportBatch, signal: AbortSignal): Promise<WriteAnswer> {
-    const { writer, database, clock } = this.#parts
+    const { writer, clock } = this.#parts
     const [id, arrivedAt] = [idOf(batch), clock.now()]
     if (this.#searchAgeAt(arrivedAt) < pollMs) await this.#pause()
     const searchAge = this.#searchAgeAt(arrivedAt)
@@ -90,10 +104,7 @@ export class FormerImports {
         const counts = { ...noCounts, unchanged: records.length }
         await writer.store((each, at) => setProgress(each, id, { ...counts, at }), signal)
       }
-      const answer = await writer.write({ batch, id }, signal)
-      const { at = 0 } = progressOf(database(), id) ?? {}
-      void batch.receipt?.then(() => this.#onReceipt(id, at))
-      return answer
+      return writer.write({ batch, id }, signal)
     })
   }
 
@@ -109,15 +120,16 @@ export class FormerImports {
 
   /** How many of the first records may be written already, if the newest open search has that age. */
   #doubtedCount({ table, records }: ImportBatch, id: BatchId, searchAge: number): number {
-    if (searchAge === Infinity) return 0
-    const isPrompt = searchAge < searchMs
     const recording = this.#recordingOf(table)
     const progress = this.#progressSince(recording, id)
-    // A primary of release 0.5.0 may have written it. A check since then may be another command's.
-    if (recording === undefined || this.#isRecent(recording.since))
-      if (progress === undefined || (isPrompt && !this.#isPeerAfter05)) return records.length
-    if (progress === undefined || !this.#isRecent(progress.at)) return 0
-    return isPrompt || this.#received.get(id.digest) !== progress.at ? positionOf(progress) : 0
+    // A primary of release 0.5.0 may have written it.
+    const mayBeUnrecorded = recording === undefined || this.#isRecent(recording.since)
+    if (progress === undefined) return mayBeUnrecorded && searchAge < Infinity ? records.length : 0
+    // The check that has marked the position may be another command's.
+    if (searchAge >= searchMs) return 0
+    const isNewPrimary = this.#parts.clock.now() < this.#primarySince + resendMs
+    if (mayBeUnrecorded && isNewPrimary && !this.#isPeerAfter05) return records.length
+    return this.#isRecent(progress.at) ? positionOf(progress) : 0
   }
 
   #progressSince(recording: Recording | undefined, id: BatchId): ImportProgress | undefined {
@@ -161,13 +173,6 @@ export class FormerImports {
   /** The age of the newest search up to `until` that is still open. Infinite if there is none. */
   #searchAgeAt(until: number): number {
     return this.#parts.clock.now() - (this.#searches.findLast((at) => at <= until) ?? -Infinity)
-  }
-
-  #onReceipt({ digest }: BatchId, at: number): void {
-    const received = this.#received
-    received.delete(digest)
-    const [oldest = ''] = received.set(digest, at).keys()
-    if (received.size > maxReceipts) received.delete(oldest)
   }
 
   #pause(): Promise<void> {

@@ -47,9 +47,14 @@ export class RowOperations implements RowsControl {
     this.#former = new FormerImports({ ...parts, database, writer: this.#writer })
   }
 
+  /** Call after each change of the role. */
+  update(): void {
+    this.#former.update()
+  }
+
   list(isFormer = false): TableList {
     const database = this.#databaseOf(['primary', 'standby'])
-    if (isFormer && this.#parts.member.role === 'primary') this.#former.onSearch()
+    if (isFormer) this.#former.onSearch()
     return {
       role: this.#parts.member.role,
       tables: statusOfDatabase(database).tables,
@@ -59,7 +64,7 @@ export class RowOperations implements RowsControl {
   }
 
   export(query: RowQuery, sink: LineSink, signal: AbortSignal): Promise<void> {
-    if (query.isFormer && this.#parts.member.role === 'primary') this.#former.onExport()
+    if (query.isFormer) this.#former.onExport()
     return this.#limited(() => {
       this.#databaseOf(['primary', 'standby'])
       return this.#parts.readers.read({ signal }, (reading) => exportRows(reading, query, sink))

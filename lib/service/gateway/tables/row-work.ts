@@ -1,7 +1,6 @@
 /** What a gateway does with rows besides calls: long queries, expiry, exports and imports. */
 
 import type { ProblemMessages } from '../../../api/problems.js'
-import type { RowsControl } from '../../../api/rows.js'
 import { Background } from '../load/background.js'
 import type { Load } from '../load/load.js'
 import type { SessionParts } from '../own-session.js'
@@ -13,7 +12,7 @@ import { StepPacer } from './step-pacer.js'
 
 export class RowWork {
   readonly longQueries: LongQueries
-  readonly control: RowsControl
+  readonly control: RowOperations
   readonly steps: StepPacer
   readonly #readers: Readers
   readonly #expiry: ExpiryDriver | undefined
@@ -42,6 +41,7 @@ export class RowWork {
   /** Call after each change of the role or the rows. It may be called in a frame. */
   update(): void {
     this.#readers.check()
+    this.control.update()
     this.#expiry?.update()
   }
 
