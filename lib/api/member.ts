@@ -140,7 +140,7 @@ export interface Member<State> {
   /** Emits `error` as a `fault` event, for code that runs alongside the member. */
   report(error: PairError): void
   /**
-   * Closes the member. A primary waits up to `closeTimeoutMs` for a joining peer to receive the
+   * Closes the member. A primary waits up to `closeTimeoutMs` for its peer to be able to take the
    * state, lets running deliveries finish, and hands over: by a switchover if the peer runs another
    * version or other code. It emits the fault
    * `ERR_HOTPAIR_LAST_COPY` if the state is lost with it. With `storage`, it then writes a snapshot.

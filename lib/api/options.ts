@@ -165,8 +165,8 @@ export interface MemberOptions<State> {
    */
   readonly checkShape?: boolean
   /**
-   * How long `close()` on a primary waits for a joining peer to receive the state. Default 20,000,
-   * from 0 to 3,600,000.
+   * How long `close()` on a primary waits for a peer that is joining, blocked or briefly unreachable
+   * to take the state. Default 20,000, from 0 to 3,600,000.
    */
   readonly closeTimeoutMs?: number
   /**

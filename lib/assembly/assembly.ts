@@ -130,6 +130,7 @@ export class Assembly<State> implements LoopPort {
       ...parts,
       emit: owner.emit,
       peerLoopStallMs: () => this.#unit?.peerLoopStallMs ?? 0,
+      isPeerStandby: (epoch) => this.#unit?.isPeerStandby(epoch) === true,
     })
     this.negotiation = new Negotiation({
       ...parts,
@@ -308,7 +309,11 @@ export class Assembly<State> implements LoopPort {
   #linger(left: number, then: () => void): void {
     const { permit } = this.runtime.state
     const isLast = left === 1 || permit?.kind !== 'claim' || !permit.isRevoked
-    this.#clock.setTimer(lingerMs, isLast ? then : () => this.#linger(left - 1, then))
+    this.#clock.setTimer(lingerMs, () => {
+      if (!isLast) this.#linger(left - 1, then)
+      else if (this.handover.awaitsTakeover) this.#linger(1, then)
+      else then()
+    })
   }
 
   #ports(wraps: AssemblyWraps<State>): RuntimePorts {
@@ -321,6 +326,7 @@ export class Assembly<State> implements LoopPort {
       clock: this.#clock,
       emit: (event) => emit(event.type === 'switchover' ? this.handover.onOutcome(event) : event),
       trace: (...transition) => {
+        if (transition[1].type === 'found') this.handover.onPeerLost()
         trace(...transition)
         this.negotiation.check()
       },

@@ -13,15 +13,21 @@
  */
 
 import type { SwitchoverOutcome } from '../api/events.js'
-import { holdsLastCopy, isPeerJoining } from '../core/last-copy.js'
+import { holdsLastCopy, isPeerCutOff, isPeerJoining, isPeerReturning } from '../core/last-copy.js'
 import { noEpoch } from '../core/transition.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import type { Runtime } from '../runtime/runtime.js'
 import type { Server } from '../server/server.js'
 import { comparesBeforeAck, expectsEqualState } from '../server/verification/policy.js'
-import { millis } from '../util/branded.js'
-import { closingDrainMs, nextStopStep, type StopFacts, type StopPhase } from './stop-plan.js'
+import { type Epoch, millis } from '../util/branded.js'
+import {
+  closingDrainMs,
+  isStored,
+  nextStopStep,
+  type StopFacts,
+  type StopPhase,
+} from './stop-plan.js'
 
 const preparePollMs = millis(1)
 const closePollMs = millis(10)
@@ -41,6 +47,7 @@ interface HandoverParts<State> {
   readonly server: Server<State>
   readonly emit: (event: UntimedEvent) => void
   readonly peerLoopStallMs: () => number
+  readonly isPeerStandby: (epoch: Epoch) => boolean
 }
 
 export interface StopRequest {
@@ -100,6 +107,9 @@ export class Handover<State> {
   #stop: Stop | undefined
   /** The last attempt was a `step-down`. */
   #hasChecked = false
+  #peerLostAt = Number.NEGATIVE_INFINITY
+  /** Until when a member that has stepped down from `epoch` waits for the takeover. */
+  #takeover: { readonly epoch: Epoch; readonly deadline: number } | undefined
 
   constructor(parts: HandoverParts<State>) {
     this.#parts = parts
@@ -157,9 +167,26 @@ export class Handover<State> {
     return { ...event, tookMs: event.tookMs + attempt.preparedMs }
   }
 
+  /** Call it at each verdict on the peer. */
+  onPeerLost(): void {
+    this.#peerLostAt = this.#parts.clock.now()
+  }
+
   /** A clean stop has reached the point at which calls are refused. */
   get isClosing(): boolean {
     return this.#stop?.phase === 'closing'
+  }
+
+  /**
+   * The core has stopped, and its heartbeats must continue. Without an arbiter, a standby that stalls
+   * before it has taken over trusts the step-down only from a heartbeat that was sent after the stall.
+   */
+  get awaitsTakeover(): boolean {
+    const { clock, isPeerStandby } = this.#parts
+    const takeover = this.#takeover
+    return (
+      takeover !== undefined && clock.now() < takeover.deadline && isPeerStandby(takeover.epoch)
+    )
   }
 
   /** Stops the core, within this call if there is nothing to wait for. Idempotent. */
@@ -188,6 +215,9 @@ export class Handover<State> {
     stop.wake = undefined
     if (step === 'stop') {
       if (facts.isHandingOver && this.#preparing) this.#fail('standby-lost')
+      const { state, config } = runtime
+      if (state.role === 'primary' && this.#isPaired && !config.hasArbiter && !isStored(facts))
+        this.#takeover = { epoch: state.epoch, deadline: stop.since + request.timeoutMs }
       request.onStop?.(facts.isUnanswered)
       return runtime.post({ type: 'close-asked' })
     }
@@ -223,6 +253,7 @@ export class Handover<State> {
     const mayNeedCalls =
       server.isPrimary && versions.policy.handover !== 'drained' && !request.hasBrokerOutput
     const reliesOnStandby = this.isClosing && this.#isPaired && !holdsLastCopy(state)
+    const isLossRecent = clock.now() - this.#peerLostAt < request.timeoutMs
     return {
       waitedMs: stop.phase === 'serving' ? 0 : clock.now() - stop.since,
       timeoutMs: request.timeoutMs,
@@ -235,6 +266,8 @@ export class Handover<State> {
       isReady: this.#isReady,
       hasQueuedInput: counts.waiting > 0,
       isPeerJoining: isPeerJoining(state, config) && !sender.isStuck && !request.isPeerRefused?.(),
+      mayPeerReturn:
+        (isLossRecent && isPeerCutOff(state, config)) || isPeerReturning(state, config),
       isPeerStalled: clock.now() - stop.peerFitAt > maxUnfitMs,
       isUnanswered: reliesOnStandby && !this.#hasAnswered(stop.probeNo),
       ackTimeoutMs: config.ackTimeout,

@@ -7,6 +7,7 @@
  * 3. `closing`: calls are refused. A joining peer gets the state, that of a service is verified, and
  *    a peer with other code gets the primary role. Then the core stops, which is a step-down.
  *    A standby gets the role in neither way before its event loop has answered.
+ *    If the state is on no disk, a peer that has just become unreachable gets time to return.
  */
 
 export type StopPhase = 'serving' | 'passing' | 'closing'
@@ -32,6 +33,8 @@ export interface StopFacts {
   readonly hasQueuedInput: boolean
   /** The peer is on its way to becoming the standby, and has neither failed nor been refused. */
   readonly isPeerJoining: boolean
+  /** The peer has been unreachable for less than `timeoutMs`, or is back and the roles are not settled. */
+  readonly mayPeerReturn: boolean
   /** The peer is no standby, and has been unable to become one for a while. */
   readonly isPeerStalled: boolean
   /** This member has a standby whose event loop has not answered since calls were refused. */
@@ -54,12 +57,11 @@ export function nextStopStep(phase: StopPhase, facts: StopFacts): StopStep {
   const hasTime = waitedMs < timeoutMs
   if (phase === 'serving')
     return facts.hasOutputsToPass && hasTime ? 'pass-outputs' : 'refuse-calls'
-  // Without a working disk the state would be lost, so even a small chance is worth the wait.
-  const isStored = facts.hasStorage && !facts.isDiskFailing
-  if (phase === 'closing' && facts.isPeerStalled && isStored) return 'stop'
+  if (phase === 'closing' && facts.isPeerStalled && isStored(facts)) return 'stop'
   if (facts.isHandingOver) return 'wait'
   if (phase === 'passing')
     return facts.isFenced && hasTime && waitedMs < closingDrainMs ? 'wait' : 'refuse-calls'
+  if (facts.mayPeerReturn && hasTime && !isStored(facts)) return 'wait'
 
   const maySwitch = hasTried ? hasTime && !facts.isAcknowledged : hasTime || facts.isReady
   const isDue =
@@ -69,6 +71,11 @@ export function nextStopStep(phase: StopPhase, facts: StopFacts): StopStep {
   if (isDue) return facts.hasQueuedInput && waitedMs < closingQueueMs ? 'drain' : 'hand-over'
   if (facts.isUnanswered) return waitedMs < answerTimeoutMs(facts) ? 'wait' : 'stop'
   return hasTime && facts.isPeerJoining ? 'wait' : 'stop'
+}
+
+/** Without a working disk the state would be lost, so even a small chance is worth a wait. */
+export function isStored({ hasStorage, isDiskFailing }: StopFacts): boolean {
+  return hasStorage && !isDiskFailing
 }
 
 /** A standby may still resume, or be restarted and join. With storage, no state depends on that. */

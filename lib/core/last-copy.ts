@@ -1,7 +1,9 @@
 /** Whether closing a member would discard the only current copy of the state. */
 
+import { isForLostPeer } from './claims.js'
 import { isFromObserver } from './presence.js'
-import type { CoreConfig, State } from './state.js'
+import { isInSplitBrain } from './roles/split-brain.js'
+import type { CoreConfig, Presence, State } from './state.js'
 
 export function holdsLastCopy(state: State): boolean {
   const peer = state.peer?.condition === 'alive' ? state.peer.presence : undefined
@@ -14,10 +16,23 @@ export function holdsLastCopy(state: State): boolean {
 export function isPeerJoining(state: State, config: CoreConfig): boolean {
   const { role, peer } = state
   if (role !== 'primary' || peer?.condition !== 'alive' || !holdsLastCopy(state)) return false
-  const { presence } = peer
-  return (
-    presence.role !== 'stopped' &&
-    presence.settings === config.settings &&
-    !isFromObserver(presence)
-  )
+  return canHoldState(peer.presence, config)
+}
+
+/** Whether this primary's peer could take the state if it were not unreachable. */
+export function isPeerCutOff({ role, peer }: State, config: CoreConfig): boolean {
+  const isUnreachable = role === 'primary' && peer?.condition === 'unreachable'
+  return isUnreachable && canHoldState(peer.presence, config)
+}
+
+/** Whether a lost peer is back, but a claim or a split brain from that time is not decided yet. */
+export function isPeerReturning(state: State, config: CoreConfig): boolean {
+  const { peer } = state
+  if (peer?.condition !== 'alive' || !canHoldState(peer.presence, config)) return false
+  if (state.role === 'fenced') return isInSplitBrain(state)
+  return state.role === 'primary' && isForLostPeer(state.claim)
+}
+
+function canHoldState(presence: Presence, { settings }: CoreConfig): boolean {
+  return presence.role !== 'stopped' && presence.settings === settings && !isFromObserver(presence)
 }

@@ -123,6 +123,13 @@ export class Unit implements UnitPort {
     return this.#heartbeat.view().peerLoopStallMs
   }
 
+  /** Whether the peer was last heard as the standby of `epoch`, and may be alive. */
+  isPeerStandby(epoch: Epoch): boolean {
+    const { verdict, presence } = this.#heartbeat.view()
+    const peer = verdict === 'process-gone' ? undefined : decodePresence(presence)
+    return peer?.role === 'standby' && peer.epoch === epoch
+  }
+
   /** Checks at once whether the peer is gone, for example after the data link has ended. */
   probe(): void {
     this.#heartbeat.probe()

@@ -1,5 +1,5 @@
 // suite: integration, alone
-/** A standby whose event loop hangs, long before `hangAfterMs`, while its link's thread acknowledges. */
+/** A standby that is paused, or whose event loop hangs while its link's thread acknowledges. */
 
 import { existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -91,3 +91,20 @@ for (const isDropped of [true, false]) {
     t.equal(await client.call('add'), 2)
   })
 }
+
+t.test('a closing primary waits for a standby that is paused beyond the window', async (t) => {
+  const times = { windowMs: 1_000, closeTimeoutMs: 60_000 }
+  const { pair, block, unblock } = await pairOf(t, service, { service: {}, ...times })
+  const client = await connect({ endpoints: [pair.listen.a, pair.listen.b] })
+  t.teardown(() => void client.close())
+  await client.call('add')
+  // A signal takes effect later than it is sent, so the block keeps the standby from answering.
+  await block()
+  pair.running['b'].child.kill('SIGSTOP')
+  const stopped = pair.stop('a')
+  await pair.untilStatus('a', ({ mode }) => mode === 'solo')
+  unblock()
+  pair.running['b'].child.kill('SIGCONT')
+  await stopped
+  t.same([await client.call('add'), pair.faultCodes], [2, []])
+})

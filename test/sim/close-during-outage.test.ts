@@ -1,0 +1,180 @@
+// suite: integration, computing
+/**
+ * A primary whose state is on no disk is closed while its standby is briefly unreachable. The standby
+ * must continue with every answered input (docs/PROTOCOL.md#closing).
+ */
+
+import t from 'tap'
+import { millis } from '#lib/util/branded.js'
+import { createWorld, roleOf, storedPair, withApp } from './scripted.js'
+import { withStorage } from './settings.js'
+
+const outageMs = 500
+const closeTimeoutMs = 20_000
+const later = (world, ms, action) => world.clock.setTimer(millis(ms), action)
+
+const outages = {
+  'a stall': (world) => world.pause('b', outageMs),
+  'a partition': (world) => {
+    world.partition()
+    later(world, outageMs, () => world.reconnect())
+  },
+}
+
+const arbiters = {
+  'no arbiter': undefined,
+  'an arbiter': () => {},
+  'a claim that arrives after the outage': (world) => {
+    world.arbiter.hold('a', outageMs - 80)
+    later(world, outageMs - 200, () => world.arbiter.hold('a', 0))
+  },
+}
+
+/** `a` is the primary, and answers an input every 20 ms. While `isStuck`, no delivery ends. */
+async function counting(options = {}) {
+  const load = { answered: 0, isStuck: false }
+  const world = withApp({
+    ...{ nativeLinks: 1, pollsWhilePaused: false, ackTimeoutMs: 200, ...options },
+    app: () => ({
+      init: () => ({ count: 0 }),
+      process(state, { data }, ctx) {
+        state.count += 1
+        ctx.send(data)
+      },
+      deliver: () => (load.isStuck ? new Promise(() => {}) : undefined),
+    }),
+  })
+  const a = world.pair.start('a')
+  await world.run(300)
+  await world.pairUp()
+  const feed = () => {
+    if (world.pair.member('a') !== a) return
+    a.receive(Uint8Array.of(1)).then(
+      () => load.answered++,
+      () => {},
+    )
+    later(world, 20, feed)
+  }
+  feed()
+  await world.run(50)
+  return { world, load }
+}
+
+/** Closes `a` this long after the outage has begun, and lets the standby take over. */
+async function closeAt(world, ms, beginOutage) {
+  const steps = [beginOutage, () => world.beginClose('a')]
+  const [first, second] = ms < 0 ? steps.reverse() : steps
+  first()
+  await world.run(Math.abs(ms))
+  second()
+  await world.until(() => !world.pair.member('a') && roleOf(world, 'b') === 'primary', 8_000)
+}
+
+function assertTakenOver(t, world, answered, what) {
+  const isWhole = world.stateOf(world.pair.member('b')).count >= answered
+  t.same([roleOf(world, 'a'), roleOf(world, 'b'), isWhole], [undefined, 'primary', true], what)
+}
+
+for (const [outage, begin] of Object.entries(outages)) {
+  for (const [arbiter, disturb] of Object.entries(arbiters)) {
+    t.test(`the standby takes over after ${outage}, with ${arbiter}`, async (t) => {
+      for (const ms of [-0.2, 50, 300, outageMs + 0.2, outageMs + 10]) {
+        const { world, load } = await counting({ hasArbiter: disturb !== undefined })
+        await closeAt(world, ms, () => [begin, disturb].map((inject) => inject?.(world)))
+        assertTakenOver(t, world, load.answered, `closed after ${ms} ms`)
+      }
+    })
+  }
+}
+
+t.test('a standby that stalls while the last deliveries end takes over', async (t) => {
+  for (const unitA of [false, true]) {
+    const { world, load } = await counting({ unitA })
+    load.isStuck = true
+    await world.run(30)
+    await closeAt(world, -1_900, () => {
+      t.equal(roleOf(world, 'b'), 'standby')
+      world.pause('b', outageMs)
+    })
+    assertTakenOver(t, world, load.answered, `with a unit process: ${unitA}`)
+  }
+})
+
+t.test('a split brain with slow heartbeats is decided before the primary stops', async (t) => {
+  const { world, load } = await counting({ heartbeatDelayMs: 12 })
+  await closeAt(world, 300, () => outages['a partition'](world))
+  assertTakenOver(t, world, load.answered, 'the inputs of the closing primary are kept')
+})
+
+t.test('a claim that waits for the arbiter is decided before the primary stops', async (t) => {
+  for (const ms of [50, 300, outageMs + 1]) {
+    const { world, load } = await counting({ hasArbiter: true })
+    load.isStuck = true
+    await world.run(30)
+    await closeAt(world, ms, () => {
+      world.pair.cutFrom('a')
+      later(world, outageMs, () => world.reconnect())
+      world.arbiter.restart(900)
+    })
+    assertTakenOver(t, world, load.answered, `closed after ${ms} ms`)
+  }
+})
+
+for (const release of ['first', 'migrated', 'fee-always']) {
+  t.test(`a service whose receiver is down hands over to the release ${release}`, async (t) => {
+    const service = { kind: 'service', sync: undefined, deploys: true, paceMs: 30 }
+    const world = createWorld({ ...withStorage, ...service, hasArbiter: true, nativeLinks: 1 })
+    world.start('a')
+    await world.run(300)
+    world.install('b', release)
+    world.start('b')
+    await world.run(200)
+    world.sink.isDown = true
+    await world.run(60)
+    await closeAt(world, -140, () => world.pause('b', outageMs))
+    t.same([roleOf(world, 'b'), world.judge.newHistories], ['primary', 0])
+  })
+}
+
+for (const [lostMs, waitMs] of [
+  [0, closeTimeoutMs],
+  [15_000, 5_000],
+  [25_000, 0],
+]) {
+  t.test(`a peer that is unreachable for ${lostMs} ms is awaited for ${waitMs} ms`, async (t) => {
+    const { world } = await counting({ heartbeatMs: 100, windowMs: 300 })
+    world.pause('b', 60_000)
+    await world.until(() => world.pair.member('a').state.mode === 'solo')
+    await world.run(lostMs)
+    const closedAt = world.clock.now()
+    await world.close('a')
+    t.equal(Math.round((world.clock.now() - closedAt) / 200) * 200, waitMs)
+  })
+}
+
+t.test('a peer that has died is not awaited', async (t) => {
+  const { world } = await counting()
+  world.pause('b', 60_000)
+  await world.run(300)
+  world.beginClose('a')
+  await world.run(1_000)
+  world.kill('b')
+  await world.run(300)
+  t.equal(roleOf(world, 'a'), undefined)
+})
+
+for (const [disk, role] of [
+  [undefined, undefined],
+  ['full', 'primary'],
+]) {
+  t.test(`with storage, only a failing disk is a reason to wait: ${disk}`, async (t) => {
+    const world = await storedPair({ nativeLinks: 1 }, 20)
+    world.pause('b', 3_000)
+    await world.run(200)
+    world.failDisk('a', disk, 10_000)
+    await world.run(1_000)
+    world.beginClose('a')
+    await world.run(1_000)
+    t.equal(roleOf(world, 'a'), role)
+  })
+}
