@@ -1,13 +1,10 @@
 /** `hotpair archive`: lists the moments that an archive can restore, or the calls around one. */
 
 import { ConfigError, isPairError, reasonOf } from '../../api/errors.js'
-import { Damage } from '../../archive/format.js'
 import { sectionsOf } from '../../archive/plan.js'
 import { type Archive, chooseTimeline, describeSpan, isoTime } from '../../archive/read/choice.js'
-import { readFrames } from '../../archive/read/frames.js'
 import type { Timeline } from '../../archive/timelines.js'
 import { counted } from '../../operator/text/format.js'
-import { type Cause, FrameRecorder } from '../../replay/frame-recorder.js'
 import { printable } from '../../util/printable.js'
 import { integerFlag, parseFlags, parseOrExit } from '../args.js'
 import {
@@ -16,14 +13,8 @@ import {
   openArchiveAt,
   parseArchiveRequest,
 } from '../backup/archive.js'
-import {
-  alignColumns,
-  exitOnClosedOutput,
-  print,
-  printError,
-  printJson,
-  printWarning,
-} from '../output.js'
+import { type CallSearch, printCalls } from '../backup/call-list.js'
+import { exitOnClosedOutput, print, printError, printJson, printWarning } from '../output.js'
 
 const usage = `usage: hotpair archive URL [--at TIME] [--name NAME] [--json]
 
@@ -46,24 +37,8 @@ exit codes:
   1  the archive cannot be read, or several timelines have that moment
   2  invalid arguments`
 
-const maxShownArgs = 200
-/** A busy pair has enough calls this close to the moment. */
-const firstWindowMs = 1_000
-
-interface Options extends ArchiveRequest {
-  readonly name: string | undefined
-  readonly windowMs: number
-  readonly limit: number
+interface Options extends ArchiveRequest, CallSearch {
   readonly listsCalls: boolean
-  readonly isJson: boolean
-}
-
-interface Call extends Cause {
-  /** Pair time, in Unix milliseconds. */
-  readonly at: number
-  /** Counted since `init()`. */
-  readonly frame: number
-  readonly caller?: string
 }
 
 export async function archiveCommand(args: readonly string[]): Promise<void> {
@@ -73,7 +48,7 @@ export async function archiveCommand(args: readonly string[]): Promise<void> {
   try {
     const archive = await openArchiveAt(options.url)
     for (const { message } of archive.damaged) printWarning(message)
-    if (options.listsCalls) await printCalls(archive, options)
+    if (options.listsCalls) await printCalls(archive, chooseTimeline(archive, options), options)
     else printTimelines(archive, options)
   } catch (error) {
     printError(printable(`${reasonOf(error)}${isPairError(error) ? ` (${error.code})` : ''}`))
@@ -110,47 +85,6 @@ function printTimelines(archive: Archive, { url, isJson }: Options): void {
       print(`  restorable  ${describeSpan(span)}`)
     }
   }
-}
-
-async function printCalls(archive: Archive, options: Options): Promise<void> {
-  const timeline = chooseTimeline(archive, options)
-  const { at = timeline.to, windowMs, limit, name } = options
-  const recorder = new FrameRecorder()
-  async function* callsIn(from: number, to: number): AsyncGenerator<readonly Call[]> {
-    for await (const piece of readFrames(archive, timeline, { from, to })) {
-      if (piece instanceof Damage) printWarning(piece.message)
-      else
-        yield piece.frames.flatMap((frame) =>
-          recorder
-            .causesOf(frame, piece.isService)
-            .filter((cause) => name === undefined || cause.name === name)
-            .map((cause) => ({ at: frame.stamp, frame: frame.position, ...cause })),
-        )
-    }
-  }
-  let [before, after]: [Call[], Call[]] = [[], []]
-  for (let doneMs = 0; doneMs < windowMs && before.length < limit; ) {
-    const nextMs = Math.min(windowMs, Math.max(firstWindowMs, 8 * doneMs))
-    let earlier: Call[] = []
-    for await (const calls of callsIn(at - nextMs + 1, at - doneMs))
-      earlier = earlier.concat(calls).slice(-limit)
-    before = earlier.concat(before).slice(-limit)
-    doneMs = nextMs
-  }
-  for await (const calls of callsIn(at + 1, at + windowMs)) {
-    after = after.concat(calls).slice(0, limit)
-    if (after.length === limit) break
-  }
-  const calls = before.concat(after)
-  if (options.isJson) return printJson({ timeline: timeline.id, calls })
-  if (calls.length > 0) return print(...alignColumns(calls.map(cellsOf)))
-  const span = describeSpan({ from: at - windowMs, to: at + windowMs })
-  print(`timeline ${timeline.id} has no such call from ${span}; try another --at or more --minutes`)
-}
-
-function cellsOf({ at, frame, kind, name, args, caller }: Call): readonly string[] {
-  const shown = args.length > maxShownArgs ? `${args.slice(0, maxShownArgs)}…` : args
-  return [isoTime(at), `frame ${frame}`, `${kind} ${name}${caller ? ` by ${caller}` : ''}`, shown]
 }
 
 function parseOptions(args: readonly string[]): Options | 'help' {
