@@ -10,11 +10,13 @@ import { attempt } from '../util/attempt.js'
 import { openStore } from './stores/open.js'
 import type { ArchiverJob, ArchiverMessage } from './system.js'
 import { Archiver } from './write/archiver.js'
+import { folderMemory } from './write/memory.js'
 
 function start({ url, keepDays, folder, head }: ArchiverJob): Archiver {
   const parts = {
     ...{ keepDays, head, disk: systemDisk, clock: systemClock },
     store: openStore(url, folder),
+    memory: folderMemory(folder, url),
     crc32c: loadBinding().crc32c,
     randomId: () => randomBytes(6).toString('hex'),
   }
@@ -25,6 +27,7 @@ process.once('message', (first: ArchiverMessage) => {
   const archiver = first.type === 'start' ? start(first.job) : undefined
   process.on('message', (message: ArchiverMessage) => {
     if (message.type === 'update') archiver?.update(message.files)
+    else if (message.type === 'check') archiver?.check(message.check)
     else archiver?.releaseFiles()
   })
 })

@@ -7,12 +7,16 @@ import {
   epochOfGeneration,
   groupFolder,
   groupOf,
+  isNote,
   type Manifest,
+  manifestKey,
+  type Note,
   type Piece,
   type Point,
   parsePiece,
   parseSnapshot,
   readManifest,
+  readNote,
   type Snapshot,
   type StoredObject,
 } from './format.js'
@@ -31,8 +35,11 @@ export interface Generation extends Manifest {
   /** The number of pieces that were written. */
   readonly pieceCount: number
   readonly end: Point
-  /** The time of its last upload, on the store's clock. */
+  /** The times of its manifest and of its last upload, on the store's clock. */
+  readonly createdAt: number
   readonly modifiedAt: number
+  /** The last one. */
+  readonly note: Note | undefined
 }
 
 export interface Catalog extends ArchivePlace {
@@ -71,7 +78,12 @@ async function readGeneration(
   const groups = await listNumbers(store, `${id}/log/`)
   const snapshots = parsed(objects, parseSnapshot)
   let last: readonly StoredPiece[] = []
-  for (const group of groups.toReversed()) {
+  // A versioned bucket may list expired groups for ever. Without a manifest, any piece is damage.
+  const lastSeq = (snapshots.at(-1)?.seq ?? 0) - 1
+  const createdAt = objects.find(({ key }) => key === manifestKey(id))?.modifiedAt
+  const needed =
+    createdAt === undefined ? groups.slice(-1) : groups.filter((each) => each >= groupOf(lastSeq))
+  for (const group of needed.toReversed()) {
     if (last.length === 0) last = await listGroup(store, id, group)
   }
   const piece = last.at(-1)
@@ -84,7 +96,10 @@ async function readGeneration(
     const end = snapshot && snapshot.frames > logged.frames ? { ...snapshot, checksum: 0 } : logged
     const modifiedAt = [...objects, ...last].reduce((at, each) => Math.max(at, each.modifiedAt), 0)
     const hasStart = pieceCount === 0 || first[0]?.seq === 0
-    return { ...manifest, id, snapshots, groups, hasStart, pieceCount, end, modifiedAt }
+    const lastNote = objects.findLast(({ name }) => isNote(name))
+    const note = lastNote && (await readNote(place, lastNote.key))
+    const times = { createdAt: createdAt ?? modifiedAt, modifiedAt }
+    return { ...manifest, ...times, id, snapshots, groups, hasStart, pieceCount, end, note }
   } catch (error) {
     if (!(error instanceof Damage)) throw error
     // Some stores keep empty folders.

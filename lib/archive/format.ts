@@ -3,17 +3,19 @@
  * what one process has archived without a break. Nobody else writes to its folder.
  *
  *     archive.json
+ *     archive.id
  *     EPOCH-HISTORY-RANDOM/manifest
+ *                          SEQ.note
  *                          SEQ-EPOCH-FRAMEEPOCH-FRAMES-TIME-PARTS.snapshot
  *                          parts/SEQ/INDEX
  *                          log/GROUP/SEQ-FRAMEEPOCH-AFTER-FRAMES-FIRSTTIME-TIME-CHECKSUM.log
  *
- * All but the first hold blocks of the storage format, and end with an entry that has their key.
+ * All but the first two hold blocks of the storage format, and end with an entry that has their key.
  */
 
 import { PairError } from '../api/errors.js'
 import { bodyOf } from '../files/log-file.js'
-import type { ListedObject, ObjectStore, Term } from '../ports/archive.js'
+import type { Closing, ListedObject, ObjectStore, Term } from '../ports/archive.js'
 import type { FileBlock } from '../storage/read-blocks.js'
 import { attempt } from '../util/attempt.js'
 import type { MemberId } from '../util/branded.js'
@@ -27,8 +29,11 @@ import {
 
 /** Increment this when an older reader would misread the format. */
 export const archiveVersion = 1
+/** Of the additions that a reader of that version may ignore: `Lineage` and notes. */
+export const lineageVersion = 1
 
 export const ownerKey = 'archive.json'
+export const idKey = 'archive.id'
 /** An object ends with the block that reaches this size. */
 export const objectBytes = 4_194_304
 /** One page of an S3 listing. */
@@ -47,6 +52,19 @@ export interface Point extends Pick<LogPosition, 'frameEpoch' | 'frames'> {
   readonly checksum: number
 }
 
+/** What a writer has found in the archive. It orders the runs of a pair without a clock. */
+export interface Lineage {
+  readonly version: number
+  /** The histories of all generations. */
+  readonly seen: readonly string[]
+}
+
+/** Written when a writer finds another history, and when its member stops cleanly. */
+export interface Note extends Lineage {
+  /** Set only if the generation has every committed frame. */
+  readonly closing?: Closing | undefined
+}
+
 export interface Manifest extends Term {
   readonly version: number
   readonly pair: string
@@ -56,6 +74,10 @@ export interface Manifest extends Term {
   readonly base: Point
   /** The generation that has the frames up to `base`. Without one, snapshot 0 has them. */
   readonly parent?: string | undefined
+  /** As of its start. A generation of 0.5.0 has none, and no notes. */
+  readonly lineage?: Lineage | undefined
+  /** Its writer has found that an earlier object is missing. */
+  readonly followsDamage?: true | undefined
 }
 
 /** A part of a generation's log. */
@@ -99,6 +121,18 @@ export function generationId({ epochs, history }: Term, random: string): string 
 /** Undefined if `name` is not that of a generation. */
 export function epochOfGeneration(name: string): number | undefined {
   return /^\d{15}-[0-9a-f]{32}-[0-9a-f]+$/.test(name) ? Number.parseInt(name, 10) : undefined
+}
+
+export function historyOfGeneration(id: string): string {
+  return id.split('-')[1] ?? ''
+}
+
+export function noteKey(id: string, seq: number): string {
+  return `${id}/${padded(seq)}.note`
+}
+
+export function isNote(name: string): boolean {
+  return /^\d{10}\.note$/.test(name)
 }
 
 export function manifestKey(id: string): string {
@@ -190,9 +224,17 @@ export function decodeObject(
   return blocks
 }
 
-export function writeManifest(place: ArchivePlace, id: string, manifest: Manifest): Promise<void> {
-  const bytes = Buffer.from(JSON.stringify(manifest))
-  return writeObject(place, manifestKey(id), [bodyOf({ type: 'part', bytes })])
+export function writeJson(place: ArchivePlace, key: string, value: Manifest | Note): Promise<void> {
+  const bytes = Buffer.from(JSON.stringify(value))
+  return writeObject(place, key, [bodyOf({ type: 'part', bytes })])
+}
+
+/** Undefined if it is damaged, so that its generation counts as unfinished. */
+export async function readNote(place: ArchivePlace, key: string): Promise<Note | undefined> {
+  const bytes = await place.store.get(key)
+  const entry = attempt(() => decodeObject(place, key, bytes))?.[0]?.entries[0]
+  const note = entry?.type === 'part' && attempt(() => JSON.parse(`${Buffer.from(entry.bytes)}`))
+  return note?.version === lineageVersion ? note : undefined
 }
 
 /** Rejects with `Damage` or `ERR_HOTPAIR_STORAGE_FORMAT`. */
@@ -205,8 +247,18 @@ export async function readManifest(place: ArchivePlace, id: string): Promise<Man
   return manifest
 }
 
-/** Makes the archive that of `pair`, unless it has an owner. Rejects if that is another. */
-export async function claimArchive(store: ObjectStore, pair: string): Promise<void> {
+/** Empty if it has none, as long as only 0.5.0 has written to it. */
+export async function readArchiveId(store: ObjectStore): Promise<string> {
+  const bytes = await store.get(idKey)
+  const id = bytes && attempt(() => JSON.parse(`${Buffer.from(bytes)}`).id)
+  return typeof id === 'string' && /^[0-9a-f]{1,64}$/.test(id) ? id : ''
+}
+
+/**
+ * Makes the archive that of `pair`, unless it has an owner. Rejects if that is another, and otherwise
+ * resolves with the contents of `ownerKey`.
+ */
+export async function claimArchive(store: ObjectStore, pair: string): Promise<Uint8Array> {
   let bytes = await store.get(ownerKey)
   if (bytes === undefined) {
     const owner = { format: 'hotpair archive', version: archiveVersion, pair }
@@ -215,7 +267,8 @@ export async function claimArchive(store: ObjectStore, pair: string): Promise<vo
   }
   const path = `${store.url}/${ownerKey}`
   const owner = bytes && parseVersioned<Pick<Manifest, 'version' | 'pair'>>(path, bytes)
-  if (owner) return checkPair(store.url, { found: owner.pair, expected: pair })
+  if (owner) checkPair(store.url, { found: owner.pair, expected: pair })
+  if (owner && bytes) return bytes
   const text = `${path} is damaged, or belongs to another program; delete it, or use another URL`
   throw new PairError('ERR_HOTPAIR_STORAGE_DAMAGED', text)
 }

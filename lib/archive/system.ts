@@ -7,7 +7,7 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { reasonOf } from '../api/errors.js'
 import type { ArchiveConfig } from '../config/archive.js'
-import type { ArchiverPort, ArchiverReport, TermFiles } from '../ports/archive.js'
+import type { ArchiveCheck, ArchiverPort, ArchiverReport, TermFiles } from '../ports/archive.js'
 import type { Timer } from '../ports/clock.js'
 import type { StorageOptions, StoragePlace } from '../ports/storage.js'
 import { systemClock } from '../runtime/clock.js'
@@ -30,6 +30,7 @@ export type ArchiverJob = ArchiveConfig & Pick<StoragePlace, 'folder' | 'head'>
 export type ArchiverMessage =
   | { readonly type: 'start'; readonly job: ArchiverJob }
   | { readonly type: 'update'; readonly files: TermFiles }
+  | { readonly type: 'check'; readonly check: ArchiveCheck }
   | { readonly type: 'release' }
 
 export function withArchive(
@@ -51,6 +52,7 @@ class ArchiverProcess implements ArchiverPort {
   #restartMs = firstRestartMs
   /** The last update, until its term is archived. */
   #files: TermFiles | undefined
+  #check: ArchiveCheck | undefined
   #doneUpdateNo = 0
   /** Each replaces an earlier one of its key, so that a stopped process fills no memory. */
   readonly #unsent = new Map<unknown, ArchiverMessage>()
@@ -67,6 +69,11 @@ class ArchiverProcess implements ArchiverPort {
     this.#files = files
     this.#unsent.delete(files.termNo - 2)
     this.#send(files.termNo, { type: 'update', files })
+  }
+
+  check(check: ArchiveCheck): void {
+    this.#check = check
+    this.#send('check', { type: 'check', check })
   }
 
   releaseFiles(): void {
@@ -109,6 +116,7 @@ class ArchiverProcess implements ArchiverPort {
       })
       this.#send('start', { type: 'start', job: this.#job })
       if (this.#files) this.update(this.#files)
+      if (this.#check) this.check(this.#check)
     } catch (error) {
       this.#onEnd(reasonOf(error), startedAt)
     }

@@ -6,6 +6,7 @@
 import type { Term } from '../ports/archive.js'
 import type { Catalog, Generation } from './catalog.js'
 import type { Point } from './format.js'
+import { hasSeen, mayLackFrames, type Run, runsOf } from './runs.js'
 
 /** In pair time, with both ends. */
 export interface Span {
@@ -18,13 +19,14 @@ export interface Coverage extends Span {
   readonly generation: Generation
 }
 
-/** It spans the time in which its pair ran. Its first snapshot may reach further back. */
+/** It spans the time in which its pair ran. Its first snapshot may reach further back, and a clean stop further on. */
 export interface Timeline extends Span {
   /** That of its first generation. */
   readonly id: string
   /** Those of its last state, since `init()`. */
   readonly frames: number
   readonly generations: readonly Generation[]
+  readonly runs: readonly Run[]
   /** Of the generations that have a snapshot to start from. */
   readonly coverage: readonly Coverage[]
   /** The restorable moments. Between two spans is a gap. */
@@ -59,7 +61,7 @@ export function timelinesOf(catalog: Pick<Catalog, 'generations'>): readonly Tim
   for (const next of [...catalog.generations.values()].sort(byProgress)) {
     starts.set(next.id, startOf(next, starts.get(next.parent ?? '')))
     const line = lines
-      .filter(({ furthest }) => precedes(furthest, next))
+      .filter(({ furthest, all }) => precedes(furthest, next) && !isCopyOf(all, next))
       .sort((one, other) => one.furthest.end.frames - other.furthest.end.frames)
       .at(-1)
     if (line === undefined) lines.push({ furthest: next, all: [next] })
@@ -67,6 +69,12 @@ export function timelinesOf(catalog: Pick<Catalog, 'generations'>): readonly Tim
     line?.all.push(next)
   }
   return lines.map(({ all }) => timelineOf(all, starts)).sort((one, other) => one.from - other.from)
+}
+
+/** Whether the pair of `line` was still running when `next` began from its backup. */
+function isCopyOf(line: readonly Generation[], next: Generation): boolean {
+  const others = line.filter(({ history }) => history !== next.history)
+  return next.isRestored === true && others.length === line.length && hasSeen(others, next)
 }
 
 /** Clocks may differ, but a later generation never has a lower epoch. */
@@ -90,13 +98,34 @@ function timelineOf(
   generations: readonly Generation[],
   starts: ReadonlyMap<string, Start | undefined>,
 ): Timeline {
-  const coverage = generations.flatMap((generation, index) => {
-    const { id, end, snapshots } = generation
-    const from = starts.get(id)?.at
-    if (from === undefined) return []
+  const runs = runsOf(generations)
+  const coverage = runs.flatMap((run, index) => coverageOf(run, runs[index + 1], starts))
+  const [first = { id: '', startedAt: 0 }] = generations
+  const to = runs.reduce((at, { activeAt }) => Math.max(at, activeAt), first.startedAt)
+  const frames = generations.reduce((most, { end }) => Math.max(most, end.frames), 0)
+  const span = { from: first.startedAt, to }
+  const spans = merged(coverage)
+  return { id: shortIdOf(first), frames, ...span, generations, runs, coverage, spans }
+}
+
+function coverageOf(
+  run: Run,
+  next: Run | undefined,
+  starts: ReadonlyMap<string, Start | undefined>,
+): Coverage[] {
+  // Between a backup and its restore, the pair may have answered calls that the archive lacks.
+  const isQuiet = next !== undefined && !mayLackFrames(run)
+  const generations = [...run.generations, ...(isQuiet ? next.generations : [])]
+  return run.generations.flatMap((generation, index) => {
+    const { id, end, snapshots, note } = generation
+    const startAt = starts.get(id)?.at
+    if (startAt === undefined) return []
+    const from = run.isRestored ? Math.max(startAt, run.from) : startAt
     let to = Math.max(from, end.at, snapshots.at(-1)?.at ?? 0)
     // Its last state holds until any later moment at which the pair had no more frames.
     if (generation.startFrames <= end.frames) to = Math.max(to, generation.startedAt)
+    const nextAt = generations[index + 1]?.startedAt ?? Number.POSITIVE_INFINITY
+    if (note?.closing?.isSolo) to = Math.max(to, Math.min(note.closing.at, nextAt))
     for (const later of generations.slice(index + 1)) {
       const start = starts.get(later.id)
       if (start && start.frames <= end.frames) to = Math.max(to, start.at)
@@ -105,15 +134,10 @@ function timelineOf(
     }
     return [{ generation, from, to }]
   })
-  const [first = { id: '', startedAt: 0 }] = generations
-  const times = [...coverage.map(({ to }) => to), ...generations.map(({ end }) => end.at)]
-  const to = times.reduce((one, other) => Math.max(one, other), first.startedAt)
-  const spans = merged(coverage)
-  const frames = generations.reduce((most, { end }) => Math.max(most, end.frames), 0)
-  return { id: shortIdOf(first), frames, from: first.startedAt, to, generations, coverage, spans }
 }
 
-function merged(spans: readonly Span[]): Span[] {
+/** In order, with overlapping ones joined. */
+export function merged(spans: readonly Span[]): Span[] {
   const result: { from: number; to: number }[] = []
   for (const { from, to } of spans.toSorted((one, other) => one.from - other.from)) {
     const last = result.at(-1)

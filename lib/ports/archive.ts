@@ -47,6 +47,16 @@ export interface Term {
   readonly epochs: readonly { readonly epoch: number; readonly at: number }[]
   /** The frames since `init()` that have been committed. */
   readonly committed: number
+  /** Its history has begun with a restored backup. */
+  readonly isRestored?: true | undefined
+}
+
+/** The clean stop of a primary. */
+export interface Closing {
+  /** In pair time. */
+  readonly at: number
+  /** It had no standby, so nobody has continued. */
+  readonly isSolo: boolean
 }
 
 /** What there is to archive. */
@@ -61,6 +71,8 @@ export interface TermFiles {
   readonly logs: readonly StoredFile[]
   /** The term has ended. */
   readonly isLast: boolean
+  /** Set if that is why it has ended. */
+  readonly closing?: Closing | undefined
   /** The files are being replaced, and only fill the gap before the snapshot of the next term. */
   readonly isBridge: boolean
 }
@@ -77,6 +89,24 @@ export interface TermProgress {
   readonly wantsSnapshot: boolean
   /** One of the member's files cannot be read. */
   readonly suspectsDamage: boolean
+  /** Names the last object that the archive was found to lack. */
+  readonly damage?: string | undefined
+}
+
+/** What a member wants to know of the archive at its URL. */
+export interface ArchiveCheck {
+  /** The ID of the peer's archive, or empty. */
+  readonly peerId: string
+  /** Frames that a primary which cannot name its archive should have uploaded by now. */
+  readonly expected: { readonly history: string; readonly frames: number } | undefined
+}
+
+export interface ArchiveFindings extends Pick<ArchiveCheck, 'peerId'> {
+  /** Read after `peerId` was known. Empty if the archive has none yet. */
+  readonly id: string
+  /** The member has used another archive at this URL. */
+  readonly isReplaced: boolean
+  readonly lacksFrames: boolean
 }
 
 export interface ArchiverReport {
@@ -84,11 +114,13 @@ export interface ArchiverReport {
   readonly doneUpdateNo: number
   readonly failure: string | undefined
   readonly progress: TermProgress | undefined
+  readonly findings?: ArchiveFindings | undefined
 }
 
 /** Copies a member's files to the archive. No method waits for it. */
 export interface ArchiverPort {
   update(files: TermFiles): void
+  check(check: ArchiveCheck): void
   /** Closes the files that it keeps open, because the disk may be full. */
   releaseFiles(): void
   close(): void

@@ -42,7 +42,7 @@ import { type Epoch, type Incarnation, millis } from '../util/branded.js'
 import { supports } from '../wire/capabilities.js'
 import type { Message } from '../wire/message.js'
 import { readMessage } from '../wire/read-message.js'
-import type { TurnMessage } from '../wire/storage-messages.js'
+import type { ArchiveMessage, TurnMessage } from '../wire/storage-messages.js'
 import { maxNames, type RelayMessage } from '../wire/upgrade-messages.js'
 import { PeerConnection, type ServerContext } from './context.js'
 import { type Durability, memoryOnly } from './durability.js'
@@ -85,6 +85,7 @@ export interface RelayListener {
 export interface StoragePort<State> extends Durability, TransferStorage<State> {
   readonly place: StoragePlace
   readonly turns: { onMessage(message: TurnMessage): void }
+  readonly peerArchive: { onMessage(message: ArchiveMessage): void }
   readonly status: StorageStatus
   readonly problems: ProblemMessages
   /** The log still ends with a clean close. If solo, it starts alone even without a record. */
@@ -392,6 +393,9 @@ export class Server<State> implements ServerPort {
         return true
       case 'turn':
         this.storage?.turns.onMessage(message)
+        return true
+      case 'archive':
+        this.storage?.peerArchive.onMessage(message)
         return true
       case 'numbers':
         this.switchover.onNumbers(message)

@@ -11,14 +11,14 @@ import type {
   ArchiveOptions,
   ArchiverPort,
   ArchiverReport,
+  Closing,
   StoredFile,
   Term,
   TermFiles,
 } from '../ports/archive.js'
-import type { ClockPort } from '../ports/clock.js'
-import type { Replica } from '../server/replica/replica.js'
 import { millis } from '../util/branded.js'
 import type { LogPosition } from '../wire/storage-entries.js'
+import { ArchiveWatch, type WatchParts } from './archive-watch.js'
 import type { StorageFile } from './folder.js'
 import type { StoredFiles } from './log-feed.js'
 
@@ -29,9 +29,7 @@ const closeTimeoutMs = millis(5_000)
 /** Later updates are merged, which overstates the lag until the archive has caught up. */
 const maxBacklog = 3_600
 
-interface FeedParts extends StoredFiles {
-  readonly clock: ClockPort
-  readonly replica: Replica<unknown>
+interface FeedParts extends StoredFiles, WatchParts {
   fault(error: PairError): void
   requestSnapshot(): void
   verifyFiles(): void
@@ -45,6 +43,7 @@ interface OpenTerm {
   committed: number
   /** See `TermFiles`. Its frames are committed with the snapshot that replaces them. */
   isBridge?: true
+  closing?: Closing
   sent?: TermFiles
 }
 
@@ -52,6 +51,9 @@ export class ArchiveFeed {
   readonly #options: ArchiveOptions
   readonly #parts: FeedParts
   readonly #archiver: ArchiverPort
+  readonly #watch: ArchiveWatch
+  /** Since when it is unknown whether the pair's calls are archived. */
+  #unknownSince: number | undefined
   #term: OpenTerm | undefined
   #termNo = 0
   /** A term lasts beyond this until the disk has all its frames. */
@@ -63,12 +65,15 @@ export class ArchiveFeed {
   /** The committed frames that the archive lacks, oldest first. */
   #backlog: { frames: number; readonly since: number }[] = []
   #isBacklogSent = true
+  /** The history that has begun with a restored backup, or `true` until it has. */
+  #restored: string | boolean = false
   #onDone: (() => void) | undefined
 
   constructor(options: ArchiveOptions, parts: FeedParts) {
     this.#options = options
     this.#parts = parts
     this.#archiver = options.open((report) => this.#onReport(report))
+    this.#watch = new ArchiveWatch(options.url, parts, this.#archiver)
   }
 
   /** Call on the primary when it has committed its history up to `frameNo`. */
@@ -98,13 +103,14 @@ export class ArchiveFeed {
   }
 
   #beginTerm(): OpenTerm {
-    const { replica, log, clock } = this.#parts
+    const { replica, log } = this.#parts
     this.endTerm()
     const { history, origin, formerFrames, frames: startFrames } = replica
-    const wall = clock.wall()
-    const pairTime = Math.floor(wall + replica.clock.offsetFrom(clock.now(), wall))
-    const startedAt = Math.max(pairTime, replica.clock.last)
-    const start = { startedAt, startFrames, history, origin, formerFrames, epochs: [] }
+    if (this.#restored === true) this.#restored = history
+    const start = {
+      ...{ startedAt: this.#pairTime, startFrames, history, origin, formerFrames, epochs: [] },
+      ...(this.#restored === history && { isRestored: true as const }),
+    }
     this.#backlog = this.#backlog.slice(0, 1).map(({ since }) => ({ frames: startFrames, since }))
     this.#termNo += 1
     this.#isFollowing = false
@@ -116,6 +122,18 @@ export class ArchiveFeed {
       committed: -1,
     }
     return this.#term
+  }
+
+  get #pairTime(): number {
+    const { replica, clock } = this.#parts
+    const wall = clock.wall()
+    const pairTime = Math.floor(wall + replica.clock.offsetFrom(clock.now(), wall))
+    return Math.max(pairTime, replica.clock.last)
+  }
+
+  /** Call when the member has recovered a restored backup. */
+  onRestored(): void {
+    this.#restored = true
   }
 
   /** Call before a new primary replaces the log that it has recovered, whose end the archive may lack. */
@@ -133,10 +151,16 @@ export class ArchiveFeed {
 
   onFollowing(): void {
     this.#isFollowing = true
+    if (this.#restored === true) this.#restored = false
     this.#trimBacklog()
   }
 
-  /** Call before the log is replaced, and when the member closes. */
+  /** Call when the member closes, after its last frame. */
+  onClosing(isSolo: boolean): void {
+    if (this.#term && !this.#isFollowing) this.#term.closing = { at: this.#pairTime, isSolo }
+  }
+
+  /** Call before the log is replaced, and when the member has closed it. */
   endTerm(): void {
     if (this.#term) this.#send(this.#term, true)
     this.#term = undefined
@@ -151,6 +175,10 @@ export class ArchiveFeed {
     if (term && (isWritten || term.logGeneration !== log.generation)) this.endTerm()
     else if (term && this.#isDue(term)) this.#send(term, false)
     if (log.failure !== undefined) this.#archiver.releaseFiles()
+    this.#watch.update(this.#isFollowing)
+    this.#unknownSince = this.#isUnknown
+      ? (this.#unknownSince ?? this.#parts.clock.now())
+      : undefined
   }
 
   #isDue({ sent, committed }: OpenTerm): boolean {
@@ -168,7 +196,8 @@ export class ArchiveFeed {
     if (files === undefined) return
     const updateNo = this.#sent.updateNo + 1
     const { no: termNo, start, committed, isBridge = false } = term
-    term.sent = { ...files, updateNo, termNo, term: { ...start, committed }, isLast, isBridge }
+    const end = { isLast, isBridge, closing: isLast ? term.closing : undefined }
+    term.sent = { ...files, updateNo, termNo, term: { ...start, committed }, ...end }
     this.#sent = { updateNo, at: clock.now(), writes: log.writes }
     if (log.durable.frames >= this.#urgentFrames) this.#urgentFrames = Number.POSITIVE_INFINITY
     this.#isBacklogSent = true
@@ -186,10 +215,16 @@ export class ArchiveFeed {
   #onReport(report: ArchiverReport): void {
     const before = this.#report.progress
     this.#report = report
+    this.#watch.findings = report.findings ?? this.#watch.findings
     this.#trimBacklog()
     const progress = this.#progress
     if (progress?.wantsSnapshot && this.#term) this.#parts.requestSnapshot()
     if (progress?.suspectsDamage && !before?.suspectsDamage) this.#parts.verifyFiles()
+    const damage = report.progress?.damage
+    if (damage !== undefined && damage !== before?.damage) {
+      const text = `${damage}, so the archive continues from a new snapshot; hotpair archive lists the moments that are lost`
+      this.#parts.fault(new PairError('ERR_HOTPAIR_ARCHIVE', text))
+    }
     if (this.#isDone) this.#onDone?.()
   }
 
@@ -211,22 +246,31 @@ export class ArchiveFeed {
     this.#backlog = this.#isActive ? this.#backlog.filter(({ frames }) => frames > archived) : []
   }
 
+  get #isUnknown(): boolean {
+    const isBlind = this.#isFollowing && this.#report.failure !== undefined
+    return isBlind || this.#watch.doubtOf(this.#isFollowing)?.isLatent === false
+  }
+
   get status(): ArchiveStatus {
     const now = this.#parts.clock.now()
-    const lagMs = Math.round(now - (this.#backlog[0]?.since ?? now))
+    const isUnknown = this.#isUnknown
+    const unknownMs = isUnknown ? Math.max(1, now - (this.#unknownSince ?? now)) : 0
+    const lagMs = Math.round(Math.max(unknownMs, now - (this.#backlog[0]?.since ?? now)))
     const isActive = this.#isActive
     const { newestAt, oldestAt, gaps } = (isActive && this.#progress) || {}
     const working = lagMs > maxLagMs ? 'behind' : isActive ? 'ok' : 'standby'
-    const state = this.#report.failure === undefined ? working : 'failing'
+    const state = this.#report.failure === undefined && !isUnknown ? working : 'failing'
     return { url: this.#options.url, state, lagMs, oldestAt, newestAt, gaps }
   }
 
   get problems(): ProblemMessages {
     const { url, state } = this.status
-    if (state === 'failing') return { 'archive-failing': this.#report.failure }
-    if (state !== 'behind') return {}
+    const failure = this.#report.failure ?? this.#watch.doubtOf(this.#isFollowing)?.text
     const text = `the archive ${url} lacks frames that are more than ${maxLagMs / 1_000} s old`
-    return { 'archive-behind': text }
+    return {
+      ...(failure !== undefined && { 'archive-failing': failure }),
+      ...(state === 'behind' && { 'archive-behind': text }),
+    }
   }
 
   /** Gives the archiver a few seconds for the rest. The next primary can also archive it. */

@@ -38,6 +38,7 @@ import { LogReceiver } from './log-transfer.js'
 import { type LoggedResults, ResultRecorder } from './logged-results.js'
 import { StateRecorder } from './logged-states.js'
 import { OutgoingTransfers } from './outgoing-transfers.js'
+import { PeerArchive } from './peer-archive.js'
 import { captureSnapshot, type LogPlayer } from './player.js'
 import type { Recovery } from './recovery.js'
 import type { StateSnapshot } from './snapshot-file.js'
@@ -69,6 +70,7 @@ export class Storage<State> implements StoragePort<State> {
   readonly folder: StorageFolder
   readonly log: StorageLog
   readonly turns: CompactionTurns
+  readonly peerArchive: PeerArchive
   readonly #options: StorageOptions
   readonly #server: ServerOptions<State>
   readonly #events: ServerEvents
@@ -142,6 +144,7 @@ export class Storage<State> implements StoragePort<State> {
     })
     this.#states = states
     this.turns = new CompactionTurns(options.head.member, owner.peer, clock)
+    this.peerArchive = new PeerArchive(owner.peer, options.archive !== undefined)
     this.#upkeep = new Upkeep({
       ...{ folder, log, flags, clock, room: owner.room },
       hasState: () => replica.current !== undefined && !replica.isReleased && !this.#isAltered,
@@ -228,6 +231,7 @@ export class Storage<State> implements StoragePort<State> {
     if (archive === undefined || this.#isClosing) return
     this.#archive = new ArchiveFeed(archive, {
       ...{ folder: this.folder, log: this.log, clock: this.#server.clock, replica: this.#replica },
+      peerArchive: this.peerArchive,
       fault: (error) => this.#events.fault(error),
       requestSnapshot: () => this.#compaction.request(),
       verifyFiles: () => this.#upkeep.scrubber.hurry('all'),
@@ -253,6 +257,7 @@ export class Storage<State> implements StoragePort<State> {
   #onRecovered(recovery: Recovery<State>, player: LogPlayer<State>): void {
     this.#isAltered = player.isAltered || recovery.isSalvaged
     this.#isRecoveredWhole = !recovery.isSalvaged
+    if (this.folder.isRestored) this.#archive?.onRestored()
     this.#isAfterCrash = !recovery.flags.isClosed
     this.#forgetDeliveries()
     if (!this.#isAltered) this.#unloggedResults = player.results.unverified
@@ -806,6 +811,7 @@ export class Storage<State> implements StoragePort<State> {
     const isReplaceable = this.#startup.isIdle && this.#replica.current !== undefined
     this.#startup.cancel()
     this.#phase = { type: 'closing', wasLogging }
+    if (isClean) this.#archive?.onClosing(this.#flags.current.isSolo)
     this.#flags.beginClose(isClean)
     if (wasLogging && this.#isAlways && this.#acceptedFrames !== undefined)
       this.#committed.advance(Math.min(this.#acceptedFrames, this.log.frames))

@@ -29,10 +29,13 @@ const firstVersions = {
   /** A diverged standby answers a probe, instead of stepping down as for a check. */
   loopProbes: 5,
   rulesV3: 5,
+  /** A member may have an archive. */
+  archive: 5,
   /** A channel's unsent outputs may belong to several series. */
   splitSeries: 6,
   /** A member lists its running long queries, and takes their repetitions. */
   longQueries: 6,
+  archiveIds: 6,
 } as const
 
 export type Capability = keyof typeof firstVersions

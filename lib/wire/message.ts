@@ -51,7 +51,7 @@ export const messageType = {
 
 /**
  * The messages that a standby's thread may acknowledge past. None of them ends a stream or changes a
- * role. The numbers are `results`, `compare`, `turn`, `ask-index`, `index`, `long-queries` and `long-claim`.
+ * role. The numbers are `results`, `compare`, `turn`, `ask-index`, `index`, `long-queries`, `long-claim` and `archive`.
  */
 export const streamTypes: readonly number[] = [
   messageType.frame,
@@ -60,7 +60,7 @@ export const streamTypes: readonly number[] = [
   messageType.digestSlice,
   messageType.said,
   messageType.problems,
-  ...[41, 48, 52, 53, 54, 57, 58],
+  ...[41, 48, 52, 53, 54, 57, 58, 59],
 ]
 
 /** The maximum length of an error code or reason, in UTF-8 bytes. */

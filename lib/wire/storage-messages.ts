@@ -1,4 +1,4 @@
-/** The data link's messages about `storage` (docs/PROTOCOL.md#storage). All need protocol version 2, those about files 3, `turn` and `rows` 4, and `held` 5. */
+/** The data link's messages about `storage` (docs/PROTOCOL.md#storage). All need protocol version 2, those about files 3, `turn` and `rows` 4, `held` 5, and `archive` 6. */
 
 import { type Epoch, epochOf, type HistoryId } from '../util/branded.js'
 import type { BodyReader } from './body.js'
@@ -16,6 +16,7 @@ const messageType = {
   turn: 52,
   rows: 55,
   held: 56,
+  archive: 59,
 } as const
 
 /**
@@ -83,6 +84,15 @@ export interface BeginFilesMessage {
   readonly epochs: readonly (EpochMarks & { readonly epoch: number; readonly at: number })[]
 }
 
+/** Which archive the sender uses. Its `id` is empty while that is unknown. */
+export interface ArchiveMessage {
+  readonly type: 'archive'
+  readonly hasArchive: boolean
+  readonly id: string
+}
+
+const maxArchiveIdBytes = 64
+
 /** Asks the peer for the turn to compact, or grants its request. */
 export interface TurnMessage {
   readonly type: 'turn'
@@ -113,12 +123,14 @@ export type StorageMessage =
   | EndLogMessage
   | BeginFilesMessage
   | TurnMessage
+  | ArchiveMessage
   | RowsMessage
   | { readonly type: 'files'; readonly ask: number; readonly step: (typeof fileSteps)[number] }
 
 export function writeStorageMessage(writer: PacketWriter, message: StorageMessage): void {
   writer.begin(messageType[message.type])
   if (message.type === 'durable') writer.u48(message.epoch).u48(message.frameNo)
+  else if (message.type === 'archive') writer.u8(Number(message.hasArchive)).string(message.id)
   else writer.u48(message.ask)
   if (message.type === 'position') {
     writer.raw(historyToBytes(message.history)).raw(historyToBytes(message.series))
@@ -142,6 +154,8 @@ export function writeStorageMessage(writer: PacketWriter, message: StorageMessag
 }
 
 export function readStorageMessage(type: number, reader: BodyReader): StorageMessage | undefined {
+  if (type === messageType.archive)
+    return { type: 'archive', hasArchive: reader.u8() === 1, id: reader.string(maxArchiveIdBytes) }
   const first = reader.u48()
   switch (type) {
     case messageType.durable:

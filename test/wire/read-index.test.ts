@@ -1,4 +1,4 @@
-/** The messages that confirm reads or concern long queries: fixed bytes, and wrong lengths. */
+/** The messages that confirm reads or concern long queries or the archive: fixed bytes, and wrong lengths. */
 
 import t from 'tap'
 import { writeMessage } from '#lib/wire/message.js'
@@ -16,6 +16,7 @@ for (const [message, hex] of [
     { type: 'long-claim', id: 258, action: 'answer', text: 'q', bytes: Buffer.of(7) },
     '3a 020100000000 04 0100 71 01000000 07',
   ],
+  [{ type: 'archive', hasArchive: true, id: 'ab' }, '3b 01 0200 6162'],
 ]) {
   t.test(`${message.type} has fixed bytes and a fixed length`, async (t) => {
     const body = Buffer.from(hex.replaceAll(' ', ''), 'hex')

@@ -1,8 +1,9 @@
-/** Chooses the timeline for a moment. It never guesses between two that ran at the same time. */
+/** Chooses the timeline for a moment. It never guesses between two that may both have been the pair. */
 
 import { PairError } from '../../api/errors.js'
 import { type Catalog, readCatalog } from '../catalog.js'
 import { type ArchivePlace, checkPair, ownerKey } from '../format.js'
+import { beganBefore, isUnfinished, type Run, runUntil, supersedes } from '../runs.js'
 import { type Span, shortIdOf, type Timeline, timelinesOf } from '../timelines.js'
 
 export interface Archive extends Catalog {
@@ -47,26 +48,64 @@ export function chooseTimeline({ timelines }: Archive, { at, timeline: id }: Mom
     const named = timelines.find(({ generations }) => generations.map(shortIdOf).includes(id))
     return named ?? refuse(`the archive has no timeline ${JSON.stringify(id)}`, timelines)
   }
-  const moment = at ?? Math.max(...timelines.map(({ to }) => to))
-  // Until a restored pair starts, the state is that of the pair before it.
-  const begun = timelines.filter(({ from }) => from <= moment)
-  const chosen = begun.toSorted((one, other) => one.to - other.to).at(-1) ?? timelines[0]
-  // The older timeline may be that of an idle or lost original, and the newer that of its copy.
-  const rivals = begun.filter(
-    (each) =>
-      each === chosen || each.to >= moment || (each.from < chosen.from && each.to > chosen.from),
-  )
+  const begun = begunBy(timelines, at ?? Number.POSITIVE_INFINITY)
+  const rivals = rivalsOf(begun, at).map(({ timeline }) => timeline)
+  const [chosen = timelines[0], rival] = rivals
   // After the loss of both disks, a pair may have started empty before anyone restored it.
   const originOf = ({ generations }: Timeline) => generations[0]?.origin
-  const larger = begun.filter(
+  const larger = timelines.filter(
     (each) => originOf(each) !== originOf(chosen) && each.frames > chosen.frames,
   )
+  if (rival !== undefined) {
+    const text =
+      'several timelines may be that of the pair: they ran at once, or one did not stop cleanly before a restore, or a clock was wrong'
+    return refuse(text, rivals)
+  }
   if (at === undefined && larger.length > 0)
     refuse('the pair has started again from an empty state', [...larger, chosen])
-  if (rivals.length <= 1) return chosen
-  return refuse(
-    'several primaries have used this archive at once, as a copy of the pair or in a split brain',
-    rivals,
+  return chosen
+}
+
+interface Candidate {
+  readonly timeline: Timeline
+  readonly runs: readonly Run[]
+  /** The last of them. */
+  readonly run: Run
+}
+
+/** Until a restored pair starts, the state is that of the pair before it. */
+function begunBy(timelines: readonly Timeline[], at: number): Candidate[] {
+  return timelines.flatMap((timeline) => {
+    const runs = timeline.runs.flatMap((run) => runUntil(run, at) ?? [])
+    const run = runs.at(-1)
+    return run ? [{ timeline, runs, run }] : []
+  })
+}
+
+function rivalsOf(begun: readonly Candidate[], at: number | undefined): readonly Candidate[] {
+  const current = begun.filter(
+    (one) =>
+      !begun.some((other) => other !== one && other.runs.some((run) => supersedes(run, one.run))),
+  )
+  const running = begun.filter(({ runs }) =>
+    runs.some(({ uptimes }) => uptimes.some(({ to }) => at !== undefined && to >= at)),
+  )
+  const [known] = running
+  if (known === undefined) return current.length > 0 ? current : begun
+  // An older pair may have been idle beside its copy.
+  return begun.filter(
+    (each) =>
+      running.includes(each) || (current.includes(each) && beganBefore(each.run, known.run)),
+  )
+}
+
+/**
+ * The runs that a restore of their last state has followed by `at`, although they had not stopped. The
+ * archive cannot tell a lost site and its replacement from an idle pair and its copy.
+ */
+export function unfinishedRuns({ timelines }: Archive, at: number | undefined): Run[] {
+  return begunBy(timelines, at ?? Number.POSITIVE_INFINITY).flatMap(({ runs }) =>
+    runs.slice(0, -1).filter((run) => isUnfinished(run)),
   )
 }
 

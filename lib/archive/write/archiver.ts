@@ -1,18 +1,21 @@
 /** Archives the terms of one member. A former primary finishes its term beside its successor. */
 
-import type { ArchiverPort, ArchiverReport, TermFiles } from '../../ports/archive.js'
-import { claimArchive } from '../format.js'
+import type { ArchiveCheck, ArchiverPort, ArchiverReport, TermFiles } from '../../ports/archive.js'
+import { ArchiveIdentity } from './identity.js'
 import { type ArchiverParts, TermSource } from './source.js'
 import { Tasks } from './tasks.js'
 import { TermWriter } from './term.js'
 
 /** Each may keep a removed snapshot on the disk while the store is down. */
 const maxTerms = 2
+const writeCheckEveryMs = 3_600_000
 
 export class Archiver implements ArchiverPort {
   readonly #parts: ArchiverParts
   readonly #onReport: (report: ArchiverReport) => void
   readonly #tasks: Tasks
+  readonly #identity: ArchiveIdentity
+  #isCheckDue = false
   #terms: TermWriter[] = []
   #latest: TermWriter | undefined
   #doneUpdateNo = 0
@@ -22,15 +25,33 @@ export class Archiver implements ArchiverPort {
     this.#parts = parts
     this.#onReport = onReport
     this.#tasks = new Tasks(parts.clock, this.#report)
-    // This shows wrong credentials on a standby before it needs them.
-    this.#tasks.retry(() => claimArchive(parts.store, parts.head.pair)).then(this.#report, () => {})
+    this.#identity = new ArchiveIdentity(parts, this.#report)
+    this.#keepChecking().catch(() => {})
+  }
+
+  check(request: ArchiveCheck): void {
+    this.#identity.request = request
+    this.#isCheckDue = true
+    this.#tasks.wake()
+  }
+
+  /** This shows missing permissions on a standby before it needs them. Rejects when it is closed. */
+  async #keepChecking(): Promise<never> {
+    const { clock } = this.#parts
+    for (let writeAt: number = clock.now(); ; ) {
+      const purpose = clock.now() >= writeAt ? 'write' : 'read'
+      this.#isCheckDue = false
+      await this.#tasks.retry(() => this.#identity.check(purpose))
+      if (purpose === 'write') writeAt = clock.now() + writeCheckEveryMs
+      if (!this.#isCheckDue) await this.#tasks.untilWoken(writeAt - clock.now())
+    }
   }
 
   update(files: TermFiles): void {
     if (this.#isClosed) return
     const source = this.#latest?.source
     if (source?.latest.termNo === files.termNo) return source.update(files)
-    const term = new TermWriter(new TermSource(this.#parts, files, this.#report))
+    const term = new TermWriter(new TermSource(this.#parts, files, this.#report), this.#identity)
     const end = () => {
       term.source.close()
       this.#terms = this.#terms.filter((each) => each !== term)
@@ -60,6 +81,7 @@ export class Archiver implements ArchiverPort {
       this.#doneUpdateNo = latest.source.latest.updateNo
     const failures = [this.#tasks.failure, ...terms.map(({ source }) => source.tasks.failure)]
     const failure = failures.find((each) => each !== undefined)
-    this.#onReport({ doneUpdateNo: this.#doneUpdateNo, failure, progress: latest?.progress })
+    const [progress, { findings }] = [latest?.progress, this.#identity]
+    this.#onReport({ doneUpdateNo: this.#doneUpdateNo, failure, progress, findings })
   }
 }

@@ -8,6 +8,7 @@ import type { StoredFile, TermProgress } from '../../ports/archive.js'
 import { DataTime } from '../../storage/data-time.js'
 import { readSnapshotFile } from '../../storage/read-blocks.js'
 import { hasTables } from '../../wire/settings.js'
+import { findBreaks } from '../breaks.js'
 import { type Catalog, readCatalog } from '../catalog.js'
 import {
   archiveVersion,
@@ -23,11 +24,12 @@ import {
   pieceKey,
   type Snapshot,
   snapshotKey,
-  writeManifest,
+  writeJson,
   writeObject,
 } from '../format.js'
 import { bytesOf, planOf } from '../plan.js'
 import { timelinesOf } from '../timelines.js'
+import { LineageWriter } from './lineage.js'
 import { LogCursor } from './log-cursor.js'
 import { dayMs, removeExpired } from './retention.js'
 import type { TermSource } from './source.js'
@@ -35,14 +37,18 @@ import type { TermSource } from './source.js'
 /** A restore reads about this many times the snapshot's size in pieces, or those of a day. */
 const maxLogGrowth = 2
 const inspectEveryMs = 3_600_000
-/** A busy pair notices this soon that the archive was emptied or unmounted. */
-const probeEveryMs = 60_000
+const inspectAgainMs = 60_000
+/** A busy pair notices this soon that the archive was emptied or unmounted, or has another writer. */
+const probeEveryMs = 30_000
 
 export class GenerationWriter {
   readonly #source: TermSource
   readonly #cursor: LogCursor
-  readonly #manifest: Manifest
+  #manifest: Manifest
   readonly #id: string
+  readonly #lineage: LineageWriter
+  /** The folders that retention has found empty. */
+  readonly #emptied = new Set<string>()
   /** What the store has confirmed. */
   #end: Point
   #logBytes = 0
@@ -71,8 +77,10 @@ export class GenerationWriter {
       ...term,
       base: cursor.end,
       parent,
+      ...(source.damage && { followsDamage: true }),
     }
     this.#id = generationId(term, source.parts.randomId())
+    this.#lineage = new LineageWriter(source, this.#id)
     this.#probed = { at: clock.now(), failureCount: source.tasks.failureCount }
   }
 
@@ -80,7 +88,7 @@ export class GenerationWriter {
     return this.#base !== undefined && this.#copiedUpdateNo === this.#source.latest.updateNo
   }
 
-  get progress(): Omit<TermProgress, 'termNo' | 'suspectsDamage'> {
+  get progress(): Omit<TermProgress, 'termNo' | 'suspectsDamage' | 'damage'> {
     const [base, { frames, at }] = [this.#base, this.#end]
     if (base === undefined) return { wantsSnapshot: false }
     const hasNewer = (this.#source.latest.snapshot?.position.frames ?? frames) > base.frames
@@ -90,7 +98,8 @@ export class GenerationWriter {
 
   /** Resolves with `'broken'` if the term needs another generation. */
   async run(): Promise<'complete' | 'broken'> {
-    await writeManifest(this.#source, this.#id, this.#manifest)
+    this.#manifest = { ...this.#manifest, lineage: await this.#lineage.begin() }
+    await writeJson(this.#source, manifestKey(this.#id), this.#manifest)
     const tasks = [this.#copyLog(), this.#maintain()].map((task) =>
       task.catch((error: unknown) => {
         this.#finish('broken')
@@ -111,14 +120,16 @@ export class GenerationWriter {
   async #copyLog(): Promise<void> {
     const source = this.#source
     while (this.#outcome === undefined) {
-      const { updateNo, isLast } = source.latest
+      const { updateNo, isLast, closing, term } = source.latest
       const piece = await source.read(
         () => this.#cursor.next(source.latest),
         () => this.#outcome === undefined,
       )
       if (piece === undefined || piece === 'ended') return this.#finish('broken')
-      if (piece === 'idle') this.#copiedUpdateNo = updateNo
-      else {
+      if (piece === 'idle') {
+        if (closing && this.#end.frames >= term.committed) await this.#lineage.update(closing)
+        this.#copiedUpdateNo = updateNo
+      } else {
         await writeObject(source, pieceKey(this.#id, piece), piece.bodies)
         this.#end = this.#cursor.end
         for (const { length } of piece.bodies) this.#logBytes += length
@@ -138,6 +149,7 @@ export class GenerationWriter {
     if (parts.clock.now() - at < probeEveryMs && failureCount === tasks.failureCount) return
     if ((await store.get(manifestKey(this.#id))) === undefined)
       this.#inspectAt = Number.NEGATIVE_INFINITY
+    else await this.#lineage.update()
     this.#probed = { at: parts.clock.now(), failureCount: tasks.failureCount }
   }
 
@@ -235,16 +247,17 @@ export class GenerationWriter {
       this.#base = undefined
       this.#finish('broken')
       // Pieces without a manifest would count as damage, and never expire.
-      return writeManifest(source, this.#id, this.#manifest)
+      return writeJson(source, manifestKey(this.#id), this.#manifest)
     }
-    this.#summarize(catalog)
+    await this.#lineage.update()
+    await this.#summarize(catalog)
     try {
-      if (await removeExpired(catalog, { keepDays, wall: clock.wall() }))
-        this.#summarize(await readCatalog(source))
+      if (await removeExpired(catalog, { keepDays, wall: clock.wall(), emptied: this.#emptied }))
+        await this.#summarize(await readCatalog(source))
       source.tasks.setFailure(removeExpired, undefined)
     } catch (error) {
       source.tasks.setFailure(removeExpired, `expired objects remain: ${reasonOf(error)}`)
-      this.#inspectAt = clock.now() + probeEveryMs
+      this.#inspectAt = clock.now() + inspectAgainMs
     }
   }
 
@@ -258,20 +271,24 @@ export class GenerationWriter {
       this.#base ??= { ...snapshot, logBytes }
       return true
     } catch (error) {
-      if (error instanceof Damage) return false
-      throw error
+      if (!(error instanceof Damage)) throw error
+      this.#source.damage = error.message
+      return false
     }
   }
 
-  #summarize(catalog: Catalog): void {
+  async #summarize(catalog: Catalog): Promise<void> {
+    const timeline = timelinesOf(catalog).find(({ generations }) =>
+      generations.some(({ id }) => id === this.#id),
+    )
+    // Listing every piece is too costly without a reason.
+    const isDamaged = timeline?.generations.some(({ followsDamage }) => followsDamage)
     const { spans = [] } =
-      timelinesOf(catalog).find(({ generations }) =>
-        generations.some(({ id }) => id === this.#id),
-      ) ?? {}
+      (timeline && isDamaged ? await findBreaks(catalog, timeline) : timeline) ?? {}
     const gaps = Math.max(0, spans.length - 1)
     // The former primary may still be filling a new gap.
     if (gaps > (this.#summary.gaps ?? 0))
-      this.#inspectAt = this.#source.parts.clock.now() + probeEveryMs
+      this.#inspectAt = this.#source.parts.clock.now() + inspectAgainMs
     this.#summary = { oldestAt: spans[0]?.from, gaps }
     this.#source.changed()
   }

@@ -5,7 +5,7 @@
 
 import type { ObjectStore } from '../../ports/archive.js'
 import { type Catalog, type Generation, listNumbers, listSorted } from '../catalog.js'
-import { groupFolder, groupOf, manifestKey, parsePiece, partsFolder } from '../format.js'
+import { groupFolder, groupOf, isNote, manifestKey, parsePiece, partsFolder } from '../format.js'
 import { type Section, sectionsOf } from '../plan.js'
 import { loadAll } from '../prefetch.js'
 import { timelinesOf } from '../timelines.js'
@@ -16,11 +16,14 @@ interface Policy {
   readonly keepDays: number
   /** This host's clock. */
   readonly wall: number
+  /** Remembers the folders that are empty, because a versioned bucket may list them for ever. */
+  readonly emptied?: Set<string>
 }
 
 /** Resolves with whether it has removed anything. It may be interrupted at any point. */
 export async function removeExpired(catalog: Catalog, policy: Policy): Promise<boolean> {
   const needed = neededSections(catalog, policy)
+  const store = skippingEmpty(catalog.store, policy.emptied ?? new Set())
   let hasRemoved = false
   const remove = async (objects: readonly { readonly key: string }[]) => {
     await loadAll(objects, ({ key }) => catalog.store.remove(key))
@@ -28,10 +31,19 @@ export async function removeExpired(catalog: Catalog, policy: Policy): Promise<b
   }
   for (const generation of catalog.generations.values()) {
     const sections = needed.get(generation) ?? []
-    for await (const objects of expiredObjects(catalog.store, generation, sections))
-      await remove(objects)
+    for await (const objects of expiredObjects(store, generation, sections)) await remove(objects)
   }
   return hasRemoved
+}
+
+/** Only for the groups and parts before a snapshot, to which nothing is added. */
+function skippingEmpty(store: ObjectStore, emptied: Set<string>): ObjectStore {
+  async function list(folder: string): ReturnType<ObjectStore['list']> {
+    const objects = emptied.has(folder) ? [] : await store.list(folder)
+    if (objects.length === 0 && /\/\d{10}\/$/.test(folder)) emptied.add(folder)
+    return objects
+  }
+  return { ...store, list }
 }
 
 function neededSections(catalog: Catalog, { keepDays, wall }: Policy): Map<Generation, Section[]> {
@@ -91,5 +103,7 @@ async function* expiredObjects(
       return sections.every((each) => piece.seq < firstSeqOf(each) || piece.after >= each.frames)
     })
   }
-  if (sections.length === 0) yield [{ key: manifestKey(id) }]
+  if (sections.length > 0) return
+  yield (await listSorted(store, `${id}/`)).filter(({ name }) => isNote(name))
+  yield [{ key: manifestKey(id) }]
 }

@@ -5,6 +5,7 @@ import type { ClockPort } from '../../ports/clock.js'
 import type { StorageDisk, StoragePlace } from '../../ports/storage.js'
 import type { ArchivePlace } from '../format.js'
 import { HeldFiles } from './held-files.js'
+import type { ArchiveMemory } from './memory.js'
 import { Tasks } from './tasks.js'
 
 const heldLogBytes = 16_777_216
@@ -14,12 +15,15 @@ export interface ArchiverParts extends ArchivePlace, Pick<StoragePlace, 'head'> 
   readonly disk: Pick<StorageDisk, 'open'>
   readonly clock: ClockPort
   readonly keepDays: number
+  readonly memory: ArchiveMemory
   /** Returns hexadecimal digits that no other generation has. */
   randomId(): string
 }
 
 export class TermSource implements ArchivePlace {
   latest: TermFiles
+  /** The last object that was found missing. */
+  damage: string | undefined
   /** The reads that are being repeated. */
   readonly unreadable: Set<unknown> = new Set()
   readonly parts: ArchiverParts

@@ -61,9 +61,9 @@ export class Tasks {
     }
   }
 
-  /** Resolves at the next `wake`. */
-  untilWoken(): Promise<void> {
-    return this.#wait(undefined, true)
+  /** Resolves at the next `wake`, or after `ms`. */
+  untilWoken(ms?: number): Promise<void> {
+    return this.#wait(ms && Math.max(1, ms), true)
   }
 
   wake(): void {

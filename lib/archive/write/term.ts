@@ -3,9 +3,10 @@
 import type { TermProgress } from '../../ports/archive.js'
 import { hasTables } from '../../wire/settings.js'
 import { type Generation, listGenerations, readCatalog } from '../catalog.js'
-import { claimArchive, epochOfGeneration } from '../format.js'
+import { epochOfGeneration } from '../format.js'
 import { precedes } from '../timelines.js'
 import { GenerationWriter } from './generation.js'
+import type { ArchiveIdentity } from './identity.js'
 import { LogCursor } from './log-cursor.js'
 import type { TermSource } from './source.js'
 
@@ -14,11 +15,13 @@ const maxCandidates = 8
 
 export class TermWriter {
   readonly source: TermSource
+  readonly #identity: ArchiveIdentity
   #generation: GenerationWriter | undefined
   #mayContinue = true
 
-  constructor(source: TermSource) {
+  constructor(source: TermSource, identity: ArchiveIdentity) {
     this.source = source
+    this.#identity = identity
   }
 
   get isDone(): boolean {
@@ -26,12 +29,13 @@ export class TermWriter {
   }
 
   get progress(): TermProgress {
-    const { latest, unreadable, tasks } = this.source
+    const { latest, unreadable, tasks, damage } = this.source
     const suspectsDamage = unreadable.size > 0 && tasks.failure !== undefined
     return {
       termNo: latest.termNo,
       wantsSnapshot: false,
       suspectsDamage,
+      damage,
       ...this.#generation?.progress,
     }
   }
@@ -45,8 +49,7 @@ export class TermWriter {
   /** Resolves with whether the term needs no other. */
   async #writeGeneration(): Promise<boolean> {
     const { source } = this
-    const { store, head } = source.parts
-    await source.tasks.retry(() => claimArchive(store, head.pair))
+    await source.tasks.retry(() => this.#identity.check('primary'))
     const { isBridge } = source.latest
     while (isBridge && !source.latest.isLast) await source.tasks.untilWoken()
     const continued = this.#mayContinue ? await this.#continue() : undefined

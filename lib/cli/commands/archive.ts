@@ -1,7 +1,9 @@
 /** `hotpair archive`: lists the moments that an archive can restore, or the calls around one. */
 
 import { ConfigError, isPairError, reasonOf } from '../../api/errors.js'
+import { findBreaks } from '../../archive/breaks.js'
 import { sectionsOf } from '../../archive/plan.js'
+import { loadAll } from '../../archive/prefetch.js'
 import { type Archive, chooseTimeline, describeSpan, isoTime } from '../../archive/read/choice.js'
 import type { Timeline } from '../../archive/timelines.js'
 import { counted } from '../../operator/text/format.js'
@@ -49,7 +51,7 @@ export async function archiveCommand(args: readonly string[]): Promise<void> {
     const archive = await openArchiveAt(options.url)
     for (const { message } of archive.damaged) printWarning(message)
     if (options.listsCalls) await printCalls(archive, chooseTimeline(archive, options), options)
-    else printTimelines(archive, options)
+    else await printTimelines(archive, options)
   } catch (error) {
     printError(printable(`${reasonOf(error)}${isPairError(error) ? ` (${error.code})` : ''}`))
     process.exitCode = 1
@@ -64,10 +66,12 @@ function foldersOf(archive: Archive, timeline: Timeline): string[] {
   return timeline.generations.filter((each) => !shared.includes(each)).map(({ id }) => id)
 }
 
-function printTimelines(archive: Archive, { url, isJson }: Options): void {
+async function printTimelines(archive: Archive, { url, isJson }: Options): Promise<void> {
   const { pair } = archive
-  const timelines = archive.timelines.map((timeline) => {
-    const { id, from: startedAt, frames, spans, generations } = timeline
+  const timelines = await loadAll(archive.timelines, async (timeline) => {
+    const { id, from: startedAt, frames, generations } = timeline
+    const { spans, missing } = await findBreaks(archive, timeline)
+    for (const { message } of missing) printWarning(message)
     const folders = foldersOf(archive, timeline)
     return { id, startedAt, history: generations.at(-1)?.history, frames, spans, folders }
   })

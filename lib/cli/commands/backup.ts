@@ -4,8 +4,9 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, rmSync, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { ConfigError, isPairError, PairError, reasonOf } from '../../api/errors.js'
-import { describeTimeline, isoTime } from '../../archive/read/choice.js'
+import { describeTimeline, isoTime, unfinishedRuns } from '../../archive/read/choice.js'
 import { readMoment } from '../../archive/read/moment.js'
+import { shortIdOf } from '../../archive/timelines.js'
 import { systemDisk } from '../../files/disk.js'
 import { counted, dayAndTime, duration, percent, size } from '../../operator/text/format.js'
 import { createFolder } from '../../partitions/folder.js'
@@ -153,6 +154,10 @@ async function copyFromArchive(options: ArchiveOptions, onProgress: OnProgress):
         ({ kind: 'damaged', message: `${text}; the backup is complete without it` }) as const,
     ),
     ...(others.length > 0 ? [{ kind: 'timeline', message: choice } as const] : []),
+    ...unfinishedRuns(archive, request.at).map(({ activeAt, last }) => {
+      const message = `a restored pair has followed one that did not stop cleanly; if the former was still running and the restored one is a copy, pass --at ${isoTime(activeAt)} --timeline ${shortIdOf(last)}`
+      return { kind: 'timeline', message } as const
+    }),
   ]
   const details = { url: request.url, pair, timeline: timeline.id }
   return {

@@ -3,7 +3,7 @@
  * changes, and each moment that it promises restores the state of that moment.
  */
 
-import { decodeObject, ownerKey, parseSnapshot } from '#lib/archive/format.js'
+import { decodeObject, idKey, ownerKey, parseSnapshot } from '#lib/archive/format.js'
 import { type Moment, openArchive } from '#lib/archive/read/choice.js'
 import { readMoment } from '#lib/archive/read/moment.js'
 import { Archiver } from '#lib/archive/write/archiver.js'
@@ -25,6 +25,8 @@ export class ArchiveCheck {
   /** Read whenever a member starts. */
   keepMs = 30 * dayMs
   minKeptBytes = 1_048_576
+  /** By member, what its `archive.note` says. */
+  readonly knownIds = {}
   /** A planted bug may change what the archiver is told. */
   changeUpdate = (files) => files
   readonly #world: World
@@ -74,7 +76,12 @@ export class ArchiveCheck {
     this.#processes.set(incarnation, process)
     const store = this.store.storeOf(clock, (key, bytes) => this.#checkObject(process, key, bytes))
     const randomId = () => Math.floor(this.#dice.upTo(2 ** 48)).toString(16)
-    const parts = { ...storage.place, store, clock, randomId, keepDays: this.keepMs / dayMs }
+    const memory = {
+      read: async () => this.knownIds[member.id],
+      write: async (id) => void Object.assign(this.knownIds, { [member.id]: id }),
+    }
+    const keepDays = this.keepMs / dayMs
+    const parts = { ...storage.place, store, clock, randomId, memory, keepDays }
     const archiver = new Archiver(parts, (report) => clock.defer(() => onReport(report)))
     const update = archiver.update.bind(archiver)
     return Object.assign(archiver, { update: (files) => update(this.changeUpdate(files)) })
@@ -92,6 +99,8 @@ export class ArchiveCheck {
   }
 
   #checkObject({ committed }, key: string, bytes: Uint8Array): void {
+    // Two primaries may each offer an ID. The store keeps the first.
+    if (key === idKey) return
     const former = this.store.everWritten.get(key)
     if (former && Buffer.compare(former.bytes, bytes) !== 0) this.#report(`${key} has changed`)
     if (key === ownerKey) return

@@ -1,0 +1,116 @@
+/**
+ * A *run* is the life of one pair, from its first start or a restore, through failovers and restarts.
+ * This orders runs by what their writers have seen, and by pair time only where that says nothing
+ * (docs/PROTOCOL.md#archive-format). It does no I/O.
+ */
+
+import type { Generation } from './catalog.js'
+import type { Span } from './timelines.js'
+
+/** An idle primary finds another history within an hour. */
+const maxUnseenMs = 7_200_000
+/** Between pair time and the store's clock. */
+const maxSkewMs = 300_000
+
+export interface Run {
+  readonly generations: readonly Generation[]
+  readonly first: Generation
+  readonly last: Generation
+  readonly isRestored: boolean
+  readonly from: number
+  /** Its last frame or start. An idle pair may have run on. */
+  readonly activeAt: number
+  /** The times in which it is known to have run. */
+  readonly uptimes: readonly Span[]
+}
+
+/** `generations` are those of one timeline, in order. */
+export function runsOf(generations: readonly Generation[]): Run[] {
+  const groups: [Generation, ...Generation[]][] = []
+  for (const next of generations) {
+    const group = groups.at(-1)
+    const isNew = next.isRestored && !group?.some(({ history }) => history === next.history)
+    if (group && !isNew) group.push(next)
+    else groups.push([next])
+  }
+  return groups.map(runOf)
+}
+
+/** The part that had begun by `at`, if any. */
+export function runUntil(run: Run, at: number): Run | undefined {
+  const uptimes = run.uptimes.filter(({ from }) => from <= at)
+  const end = uptimes.at(-1)?.to
+  if (end === undefined) return undefined
+  const [first = run.first, ...others] = run.generations.filter((each) => each.startedAt <= end)
+  return runOf([first, ...others])
+}
+
+function runOf(generations: readonly [Generation, ...Generation[]]): Run {
+  const [first] = generations
+  const uptimes: { readonly from: number; to: number }[] = []
+  let [last, activeAt] = [first, first.startedAt]
+  for (const generation of generations) {
+    const { startedAt, end, snapshots, note, history } = generation
+    activeAt = Math.max(activeAt, startedAt, end.at, snapshots.at(-1)?.at ?? 0)
+    const to = Math.max(activeAt, note?.closing?.at ?? 0)
+    const uptime = uptimes.at(-1)
+    if (uptime && history === last.history && !last.note?.closing) uptime.to = to
+    else uptimes.push({ from: startedAt, to })
+    last = generation
+  }
+  const isRestored = first.isRestored === true
+  return { generations, first, last, isRestored, from: first.startedAt, activeAt, uptimes }
+}
+
+/** Whether one of `generations` was written to after the history of `other` had begun. */
+export function hasSeen(generations: readonly Generation[], { history }: Generation): boolean {
+  return generations.some(({ lineage, note }) => (note ?? lineage)?.seen.includes(history))
+}
+
+/** Whether the run would have recorded a clean stop, and has not. */
+export function isUnfinished({ last }: Run): boolean {
+  return last.lineage !== undefined && last.note?.closing === undefined
+}
+
+/** Even after a clean stop, a standby may have continued without reaching the archive. */
+export function mayLackFrames({ last }: Run): boolean {
+  return last.lineage !== undefined && !last.note?.closing?.isSolo
+}
+
+export function beganBefore(one: Run, other: Run): boolean {
+  if (!areRelated(one, other)) {
+    if (other.first.lineage) return other.first.lineage.seen.includes(one.first.history)
+    if (one.first.lineage) return !one.first.lineage.seen.includes(other.first.history)
+  }
+  return one.from < other.from
+}
+
+/** Whether `later` is the pair and `earlier` is not: it has taken its place, or has outlived its copy. */
+export function supersedes(later: Run, earlier: Run): boolean {
+  const canTell = !areRelated(later, earlier)
+  if (beganBefore(later, earlier)) {
+    // With a clock that is behind, a successor would look like a copy that has ended.
+    const isWitness = !canTell || !later.last.lineage || hasSeen(later.generations, earlier.first)
+    return isWitness && later.activeAt > earlier.activeAt && !isAhead(later, earlier)
+  }
+  if (canTell && earlier.last.lineage) {
+    const hasOverlapped = hasSeen(earlier.generations, later.first)
+    if (!hasOverlapped && !isUnfinished(earlier)) return true
+    if (later.isRestored)
+      return !hasOverlapped && later.last.modifiedAt - later.first.createdAt > maxUnseenMs
+  }
+  return earlier.activeAt <= later.from && !isAhead(later, earlier)
+}
+
+/** They share a history, as after a split brain, so each has seen the other's. */
+function areRelated(one: Run, other: Run): boolean {
+  const has = ({ generations }: Run, { first }: Run) =>
+    generations.some(({ history }) => history === first.history)
+  return has(one, other) || has(other, one)
+}
+
+/** Copying an archive only makes the store's times later, so only a lead of pair time counts. */
+function isAhead(one: Run, other: Run): boolean {
+  const leadOf = ({ activeAt, last }: Run) => activeAt - last.modifiedAt
+  return leadOf(one) > Math.max(0, leadOf(other)) + maxSkewMs
+}
