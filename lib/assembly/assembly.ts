@@ -326,8 +326,8 @@ export class Assembly<State> implements LoopPort {
       clock: this.#clock,
       emit: (event) => emit(event.type === 'switchover' ? this.handover.onOutcome(event) : event),
       trace: (...transition) => {
-        if (transition[1].type === 'found') this.handover.onPeerLost()
         trace(...transition)
+        this.handover.onStep(transition[1], transition[2])
         this.negotiation.check()
       },
       entropy,

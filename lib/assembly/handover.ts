@@ -13,7 +13,10 @@
  */
 
 import type { SwitchoverOutcome } from '../api/events.js'
+import type { CoreInput } from '../core/event.js'
 import { holdsLastCopy, isPeerCutOff, isPeerJoining, isPeerReturning } from '../core/last-copy.js'
+import { isInSplitBrain } from '../core/roles/split-brain.js'
+import type { State as CoreState } from '../core/state.js'
 import { noEpoch } from '../core/transition.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import type { UntimedEvent } from '../ports/runtime.js'
@@ -97,8 +100,8 @@ interface Stop {
   peerFitAt: number
   /** An attempt has ended. */
   hasTried: boolean
-  /** Continues as soon as an attempt has ended, or the standby has answered. */
-  wake?: (() => void) | undefined
+  /** For the next step. Undefined once the core has been asked to stop. */
+  timer?: Timer | undefined
 }
 
 export class Handover<State> {
@@ -167,9 +170,15 @@ export class Handover<State> {
     return { ...event, tookMs: event.tookMs + attempt.preparedMs }
   }
 
-  /** Call it at each verdict on the peer. */
-  onPeerLost(): void {
-    this.#peerLostAt = this.#parts.clock.now()
+  /** Call it after each step of the core, before its effects. */
+  onStep(input: CoreInput, to: CoreState): void {
+    if (input.type === 'found') this.#peerLostAt = this.#parts.clock.now()
+    // A closing member leaves a split brain before it has announced its work. Otherwise the peer
+    // might yield to it, or halt, and nobody would serve.
+    const hasMetRival = to.role === 'fenced' && isInSplitBrain(to) && to.weight === undefined
+    if (!hasMetRival || !this.isClosing || !this.#stop?.timer) return
+    if (this.#preparing) this.#fail('standby-lost')
+    this.#continueStop(this.#stop)
   }
 
   /** A clean stop has reached the point at which calls are refused. */
@@ -207,12 +216,13 @@ export class Handover<State> {
     const { clock, runtime, server } = this.#parts
     const { request } = stop
     const next = () => this.#continueStop(this.#stop ?? stop)
+    stop.timer?.clear()
+    stop.timer = undefined
     const isSolo = runtime.state.role === 'primary' && !this.#isPaired
     if (!isSolo || !(this.#isPeerBlocked || request.isArbiterUnavailable()))
       stop.peerFitAt = clock.now()
     const facts = this.#stopFacts(stop)
     const step = nextStopStep(stop.phase, facts)
-    stop.wake = undefined
     if (step === 'stop') {
       if (facts.isHandingOver && this.#preparing) this.#fail('standby-lost')
       const { state, config } = runtime
@@ -237,11 +247,7 @@ export class Handover<State> {
         facts.timeoutMs - facts.waitedMs,
         server.versions.policy.mode === 'results-after-ack' ? 'step-down' : 'prepared',
       )
-    const timer = clock.setTimer(step === 'drain' ? preparePollMs : closePollMs, next)
-    stop.wake = () => {
-      timer.clear()
-      clock.defer(next)
-    }
+    stop.timer = clock.setTimer(step === 'drain' ? preparePollMs : closePollMs, next)
   }
 
   #stopFacts(stop: Stop): StopFacts {
@@ -460,10 +466,11 @@ export class Handover<State> {
     this.#wakeStop()
   }
 
+  /** Continues as soon as an attempt has ended, or the standby has answered. */
   #wakeStop(): void {
-    if (this.#stop === undefined) return
-    const { wake } = this.#stop
-    this.#stop.wake = undefined
-    wake?.()
+    const stop = this.#stop
+    const timer = stop?.timer
+    if (stop && timer)
+      this.#parts.clock.defer(() => stop.timer === timer && this.#continueStop(stop))
   }
 }

@@ -9,7 +9,7 @@ export function holdsLastCopy(state: State): boolean {
   const peer = state.peer?.condition === 'alive' ? state.peer.presence : undefined
   if (state.role === 'primary') return state.mode !== 'paired' || peer?.role !== 'standby'
   if (state.role !== 'standby' && state.role !== 'fenced') return false
-  return peer === undefined || peer.isBlank
+  return peer === undefined || peer.isBlank || (state.role === 'fenced' && isInSplitBrain(state))
 }
 
 /** Whether a primary with the last copy has a peer that is on its way to becoming the standby. */
@@ -25,11 +25,14 @@ export function isPeerCutOff({ role, peer }: State, config: CoreConfig): boolean
   return isUnreachable && canHoldState(peer.presence, config)
 }
 
-/** Whether a lost peer is back, but a claim or a split brain from that time is not decided yet. */
+/**
+ * Whether a lost peer is back, but a claim from that time is not decided yet, or a split brain in which
+ * the peer may already have yielded.
+ */
 export function isPeerReturning(state: State, config: CoreConfig): boolean {
   const { peer } = state
   if (peer?.condition !== 'alive' || !canHoldState(peer.presence, config)) return false
-  if (state.role === 'fenced') return isInSplitBrain(state)
+  if (state.role === 'fenced') return isInSplitBrain(state) && state.weight !== undefined
   return state.role === 'primary' && isForLostPeer(state.claim)
 }
 

@@ -476,7 +476,10 @@ export class Host<State> {
     const { heartbeat, state } = this
     if (!this.#expectsTakeover || heartbeat === undefined || state.role !== 'stopped') return false
     const peer = decodePresence(heartbeat.presence)
-    return peer?.epoch === state.epoch && (peer.isBlank || heartbeat.verdict === 'process-gone')
+    const { verdict } = heartbeat
+    // Without an arbiter, a standby that has stalled through the step-down is fenced.
+    const isMissed = verdict === 'unreachable' && !this.#assembly.runtime.config.hasArbiter
+    return peer?.epoch === state.epoch && (peer.isBlank || verdict === 'process-gone' || isMissed)
   }
 
   #reportLastCopy(cause = 'no peer is in sync'): void {

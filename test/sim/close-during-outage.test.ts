@@ -77,6 +77,7 @@ function assertTakenOver(t, world, answered, what) {
 
 for (const [outage, begin] of Object.entries(outages)) {
   for (const [arbiter, disturb] of Object.entries(arbiters)) {
+    if (outage === 'a partition' && !disturb) continue
     t.test(`the standby takes over after ${outage}, with ${arbiter}`, async (t) => {
       for (const ms of [-0.2, 50, 300, outageMs + 0.2, outageMs + 10]) {
         const { world, load } = await counting({ hasArbiter: disturb !== undefined })
@@ -100,9 +101,25 @@ t.test('a standby that stalls while the last deliveries end takes over', async (
   }
 })
 
-t.test('a split brain with slow heartbeats is decided before the primary stops', async (t) => {
+for (const reunion of ['more-work', 'halt']) {
+  t.test(`a closing primary leaves a split brain to its peer: ${reunion}`, async (t) => {
+    const { world } = await counting({ reunion })
+    outages['a partition'](world)
+    await world.run(300)
+    const b = world.pair.member('b')
+    await Promise.all([b.receive(Uint8Array.of(1)), world.run(10)])
+    const { count } = world.stateOf(b)
+    await world.close('a')
+    await world.run(outageMs)
+    t.same([b.role, world.stateOf(b).count], ['primary', count])
+  })
+}
+
+t.test('a split brain that began before the close is decided first', async (t) => {
   const { world, load } = await counting({ heartbeatDelayMs: 12 })
-  await closeAt(world, 300, () => outages['a partition'](world))
+  outages['a partition'](world)
+  await world.until(() => roleOf(world, 'a') === 'fenced', 1_000, 1)
+  await closeAt(world, 0, () => {})
   assertTakenOver(t, world, load.answered, 'the inputs of the closing primary are kept')
 })
 
