@@ -16,6 +16,20 @@ const module = fileURLToPath(new URL('programs/bookings.js', import.meta.url))
 export const iso = (at: number) => new Date(at).toISOString()
 export const folderUrl = (t) => pathToFileURL(join(temporaryFolder(t), 'line 4')).href
 
+/** With these, the SDK reaches no other host than `endpoint`, and reads no profile. */
+export const awsVariables = (endpoint: string) => ({
+  AWS_ENDPOINT_URL_S3: endpoint,
+  AWS_ENDPOINT_URL: '',
+  AWS_REGION: 'us-east-1',
+  AWS_ACCESS_KEY_ID: 'fake-key-for-tests-only',
+  AWS_SECRET_ACCESS_KEY: 'fake-secret-for-tests-only',
+  AWS_SESSION_TOKEN: '',
+  AWS_PROFILE: '',
+  AWS_EC2_METADATA_DISABLED: 'true',
+  AWS_CONFIG_FILE: '/dev/null',
+  AWS_SHARED_CREDENTIALS_FILE: '/dev/null',
+})
+
 export function createPair(t, url: string, settings = {}): Promise<ProcessPair> {
   const storage = { compactBytes: 65_536, archive: { url } }
   return ProcessPair.create(t, module, {

@@ -19,6 +19,8 @@ import type { ListedObject, ObjectStore } from '../../ports/archive.js'
 
 /** With twice the member's files, what an archive leaves free on the member's own file system. */
 const reservedBytes = 268_435_456
+/** Likewise, but at most half of all inodes. */
+const reservedInodes = 4_096
 
 export function folderStore(url: string, storageFolder?: string): ObjectStore {
   const root = fileURLToPath(url)
@@ -26,8 +28,8 @@ export function folderStore(url: string, storageFolder?: string): ObjectStore {
     url,
     async put(key, bytes) {
       const path = join(root, key)
-      await createFolders(dirname(path))
       if (storageFolder !== undefined) await checkRoom(root, { storageFolder, bytes: bytes.length })
+      await createFolders(dirname(path))
       await createFile(path, bytes)
     },
     get: (key) => readFile(join(root, key)).catch(ignoreMissing),
@@ -62,12 +64,17 @@ async function checkRoom(
   root: string,
   { storageFolder, bytes }: { readonly storageFolder: string; readonly bytes: number },
 ): Promise<void> {
+  await createFolders(root)
   const [archive, storage] = [await stat(root), await stat(storageFolder).catch(() => undefined)]
   if (archive.dev !== storage?.dev) return
-  const { bavail, bsize } = await statfs(root)
-  const storedBytes = (await list(storageFolder)).reduce((sum, file) => sum + file.bytes, 0)
-  if (bavail * bsize - bytes >= reservedBytes + 2 * storedBytes) return
-  throw new Error('it shares a file system with storage.folder, which needs the remaining space')
+  const { bavail, bsize, files, ffree } = await statfs(root)
+  const stored = await list(storageFolder)
+  const storedBytes = stored.reduce((sum, file) => sum + file.bytes, 0)
+  const refusal = 'it shares a file system with storage.folder, which needs the remaining'
+  if (bavail * bsize - bytes < reservedBytes + 2 * storedBytes) throw new Error(`${refusal} space`)
+  // A file system without a limit, such as Btrfs, reports 0. If none is really left, the write fails.
+  if (ffree > 0 && ffree <= Math.min(files / 2, reservedInodes + 2 * stored.length))
+    throw new Error(`${refusal} inodes`)
 }
 
 async function createFolders(folder: string): Promise<void> {

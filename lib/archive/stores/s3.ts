@@ -6,22 +6,20 @@ import {
   GetObjectCommand,
   PutObjectCommand,
   paginateListObjectsV2,
-  S3Client,
+  type S3Client,
 } from '@aws-sdk/client-s3'
 import type { ListedObject, ObjectStore } from '../../ports/archive.js'
-import { timeoutSignal } from '../../runtime/clock.js'
+import { failureOf, type StoreFailure } from './failure.js'
+import { requestLimit, S3Connection } from './s3-connection.js'
 
-/** The SDK has no timeouts by default. The second limits the silence of a connection. */
-const requestHandler = { connectionTimeout: 5_000, socketTimeout: 30_000 }
-const maxRequestMs = 300_000
 /** The SDK repeats a request, but not the download of its body. */
 const downloadAttempts = 3
 
-export async function s3Store(url: string): Promise<ObjectStore> {
+/** Its methods reject with a `StoreFailure`. */
+export function s3Store(url: string): ObjectStore {
   const { hostname: Bucket, pathname } = new URL(url)
   const prefix = decodeURIComponent(`${pathname}/`).slice(1)
-  const client = await createClient()
-  const limit = () => ({ abortSignal: timeoutSignal(maxRequestMs) })
+  const connection = new S3Connection({ Bucket, Prefix: prefix })
   let hasConditions = true
 
   async function put(key: string, Body: Uint8Array): Promise<void> {
@@ -43,11 +41,12 @@ export async function s3Store(url: string): Promise<ObjectStore> {
       { step: 'build' },
     )
     try {
-      await client.send(command, limit())
+      await connection.send((client) => client.send(command, requestLimit()))
     } catch (error) {
+      const { status } = failureOf(error)
       // An earlier attempt has succeeded. After a 409, the caller tries again.
-      if (statusOf(error) === 412) return
-      if (statusOf(error) !== 501 || !condition) throw withoutSecrets(error)
+      if (status === 412) return
+      if (status !== 501 || !condition) throw error
       // The keys are unique even without conditional writes, except for that of the owner.
       hasConditions = false
       await put(key, Body)
@@ -56,75 +55,53 @@ export async function s3Store(url: string): Promise<ObjectStore> {
 
   async function get(key: string, attempt = 1): Promise<Uint8Array | undefined> {
     const command = new GetObjectCommand({ Bucket, Key: prefix + key })
-    const object = await client.send(command, limit()).catch((error: Error) => {
-      if (error.name !== 'NoSuchKey') throw withoutSecrets(error)
-    })
+    const object = await connection
+      .send((client) => client.send(command, requestLimit()))
+      .catch((failure: StoreFailure) => {
+        if (failure.code !== 'NoSuchKey') throw failure
+      })
     return object?.Body?.transformToByteArray().catch((error: unknown) => {
-      if (attempt === downloadAttempts) throw withoutSecrets(error)
+      if (attempt === downloadAttempts) throw failureOf(error)
       return get(key, attempt + 1)
     })
   }
 
-  async function list(folder: string): Promise<ListedObject[]> {
-    const input = { Bucket, Prefix: prefix + folder, Delimiter: '/' }
-    const { length } = input.Prefix
-    const objects: ListedObject[] = []
-    for await (const page of paginateListObjectsV2({ client }, input, limit())) {
-      for (const { Prefix = '' } of page.CommonPrefixes ?? [])
-        objects.push({ name: Prefix.slice(length, -1), bytes: 0, modifiedAt: 0 })
-      for (const { Key = '', Size = 0, LastModified } of page.Contents ?? [])
-        objects.push({
-          name: Key.slice(length),
-          bytes: Size,
-          modifiedAt: LastModified?.getTime() ?? 0,
-        })
+  const list = (folder: string) =>
+    connection.send((client) => listFolder(client, { Bucket, Prefix: prefix + folder }))
+
+  async function remove(key: string): Promise<void> {
+    const command = new DeleteObjectCommand({ Bucket, Key: prefix + key })
+    try {
+      await connection.send((client) => client.send(command, requestLimit()))
+    } catch (error) {
+      // Amazon answers 204 for a missing object, but some stores answer 404.
+      const { code, status } = failureOf(error)
+      if (status !== 404 || code === 'NoSuchBucket') throw error
+      // Without a known code, only a listing shows that the bucket exists.
+      if (code !== 'NoSuchKey') await list(`${key}/`)
     }
-    // A console creates a folder as an object with the key of the prefix.
-    return objects.filter(({ name }) => name !== '')
   }
 
-  const reject = (error: unknown) => Promise.reject(withoutSecrets(error))
-  return {
-    ...{ url, put, get },
-    list: (folder) => list(folder).catch(reject),
-    async remove(key) {
-      await client
-        .send(new DeleteObjectCommand({ Bucket, Key: prefix + key }), limit())
-        .catch(reject)
-    },
+  return { url, put, get, list, remove }
+}
+
+async function listFolder(
+  client: S3Client,
+  folder: { readonly Bucket: string; readonly Prefix: string },
+): Promise<ListedObject[]> {
+  const input = { ...folder, Delimiter: '/' }
+  const { length } = input.Prefix
+  const objects: ListedObject[] = []
+  for await (const page of paginateListObjectsV2({ client }, input, requestLimit())) {
+    for (const { Prefix = '' } of page.CommonPrefixes ?? [])
+      objects.push({ name: Prefix.slice(length, -1), bytes: 0, modifiedAt: 0 })
+    for (const { Key = '', Size = 0, LastModified } of page.Contents ?? [])
+      objects.push({
+        name: Key.slice(length),
+        bytes: Size,
+        modifiedAt: LastModified?.getTime() ?? 0,
+      })
   }
-}
-
-async function createClient(): Promise<S3Client> {
-  const { env } = process
-  const options = {
-    requestHandler,
-    followRegionRedirects: true,
-    // Other stores rarely have a host name for each bucket, and many refuse the SDK's own checksums.
-    forcePathStyle: Boolean(env['AWS_ENDPOINT_URL_S3'] || env['AWS_ENDPOINT_URL']),
-    requestChecksumCalculation: 'WHEN_REQUIRED',
-    responseChecksumValidation: 'WHEN_REQUIRED',
-  } as const
-  const client = new S3Client(options)
-  return client.config.region().then(
-    () => client,
-    () => new S3Client({ ...options, region: env['AWS_DEFAULT_REGION'] || 'us-east-1' }),
-  )
-}
-
-function statusOf(error: unknown): number | undefined {
-  return Object(error).$metadata?.httpStatusCode
-}
-
-/** The message of a store or a credential helper may quote a key or a token, so only codes are kept. */
-function withoutSecrets(error: unknown): Error {
-  const { name, code = name } = Object(error)
-  const status = statusOf(error)
-  if (name === 'CredentialsProviderError') {
-    return new Error(
-      'no credentials were found; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use a profile or role',
-    )
-  }
-  const text = /^[A-Za-z_]{1,50}$/.test(code) ? code : 'an unknown error'
-  return new Error(status === undefined ? text : `${text} (HTTP ${status})`)
+  // A console creates a folder as an object with the key of the prefix.
+  return objects.filter(({ name }) => name !== '')
 }

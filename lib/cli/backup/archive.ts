@@ -2,10 +2,13 @@
 
 import { ConfigError } from '../../api/errors.js'
 import { type Archive, type Moment, openArchive } from '../../archive/read/choice.js'
-import { openStore } from '../../archive/stores/open.js'
+import { openRetryingStore } from '../../archive/stores/open.js'
+import { maxOutageMs } from '../../archive/stores/retries.js'
 import { parseArchiveUrl } from '../../config/archive.js'
 import { invalidValue } from '../../config/check.js'
 import { loadBinding } from '../../native/load.js'
+import { systemClock } from '../../runtime/clock.js'
+import { printWarning } from '../output.js'
 
 export interface ArchiveRequest extends Moment {
   readonly url: string
@@ -36,5 +39,10 @@ function parseTime(text: string): number {
 }
 
 export function openArchiveAt(url: string, expectedPair?: string): Promise<Archive> {
-  return openArchive({ store: openStore(url), crc32c: loadBinding().crc32c }, expectedPair)
+  const onRetry = (reason: string) =>
+    printWarning(
+      `the archive ${url} cannot be read: ${reason}; trying again for up to ${maxOutageMs / 1_000} s`,
+    )
+  const store = openRetryingStore(url, { clock: systemClock, onRetry })
+  return openArchive({ store, crc32c: loadBinding().crc32c }, expectedPair)
 }
