@@ -20,12 +20,13 @@ import { exitOnClosedOutput, print, printError, printJson, printWarning } from '
 
 const usage = `usage: hotpair archive URL [--at TIME] [--name NAME] [--json]
 
-List the moments that the archive at URL can restore. With --at or --name, list the commands, timers
-and other inputs around a moment instead, to find a mistake. Then use 'hotpair backup --from'.
+List the moments that the archive at URL can restore. With --at or --name, list the commands, other
+inputs, deployments, rewrites and imports around a moment instead, to find a mistake. Then use
+'hotpair backup --from'.
 
 options:
   --at TIME      The moment, such as 2027-01-05T09:41:00Z (default: the latest)
-  --name NAME    Only the command, timer, topic or source of this name
+  --name NAME    Only the command, timer, topic, source or rewritten table of this name
   --minutes N    How far to search on each side (default: 10)
   --limit N      The most calls to list on each side (default: 20)
   --timeline ID  The timeline, if several have that moment
