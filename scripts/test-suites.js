@@ -181,6 +181,7 @@ export const suites = {
       ),
       command('200 generated programs', `${differential}/simulated.test.js 200`),
       command('50 generated stores', `${differential}/stored.test.js 25`),
+      command('recovery from MinIO', 'build-dev/test/archive/procedures.test.js minio'),
       command('1,000 viewers over HTTP', 'build-dev/test/process/viewers.test.js 1'),
       command('Firefox behind nginx', 'build-dev/test/examples/nginx.test.js firefox'),
       ...withNewerNats,

@@ -1,13 +1,18 @@
 // suite: integration, alone
-/** Runs the two procedures of docs/RECOVERY.md that use an archive, with the commands of that page. */
+/**
+ * Runs the two procedures of docs/RECOVERY.md that use an archive, with the commands of that page.
+ * The archive is a folder or, with the argument `minio`, a bucket with versioning.
+ */
 
 import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
+import { openStore } from '#lib/archive/stores/open.js'
 import { ids } from '../support/process-pair.js'
 import { cli, startProcess } from '../support/processes.js'
 import { eventually } from '../support/timing.js'
+import { startMinio } from './minio.js'
 import {
   backUp,
   clientOf,
@@ -33,12 +38,15 @@ async function run(pair, script: string, { at = 0, id = 'a' } = {}): Promise<str
     .replaceAll('/var/lib/line-4/data', join(pair.diskOf(id), 'storage'))
     .replace('a.jsonc', pair.configOf('a'))
     .replace(/--at \S+/, `--at ${iso(at)}`)
-  const { code, out, err } = await startProcess(t, ['sh', '-ec', local], { cwd: pair.folder }).ended
+  const { code, out, err } = await startProcess(t, ['sh', '-ec', local], { cwd: pair.folder, env })
+    .ended
   if (code !== 0) throw new Error(`${local}: ${err}`)
   return out
 }
 
-const url = folderUrl(t)
+const minio = process.argv[2] === 'minio' ? await startMinio(t) : undefined
+const { url, env } = minio ?? { url: folderUrl(t), env: {} }
+Object.assign(process.env, env)
 const pair = await createPair(t, url)
 const caughtUp = ({ state, lagMs }) => state === 'ok' && lagMs === 0
 
@@ -48,7 +56,7 @@ t.test('a wrong command is undone, and the archive keeps what was undone', async
   const sent = () => readFileSync(mails, 'utf8').split('\n').slice(0, -1)
   t.same(others, [])
   await pair.startWitness()
-  await pair.startBoth()
+  await pair.startBoth({ env })
   let client = await clientOf(t, pair)
   for (const number of [1, 2]) await client.call('book', number)
   await client.call('remind', mails)
@@ -66,7 +74,7 @@ t.test('a wrong command is undone, and the archive keeps what was undone', async
   for (const id of ids) await run(pair, move, { id })
   await run(pair, restore)
   const { length } = sent()
-  await pair.startBoth()
+  await pair.startBoth({ env })
   client = await clientOf(t, pair)
   t.same(await client.query('keys'), [1, 2])
   const keys = await eventually(sent, 'the effect runs again', {
@@ -97,7 +105,7 @@ t.test(
     const site = await createPair(t, url)
     await site.startWitness()
     for (const script of blocksOf('Rebuild a lost site')) await run(site, script)
-    await site.startBoth()
+    await site.startBoth({ env })
     const client = await clientOf(t, site)
     t.same(await client.query('keys'), [1, 2, 4, 5])
 
@@ -119,3 +127,22 @@ t.test(
     t.match(await backUp(t, [url, '--config', site.configOf('a')]), { code: 1, err: '_FOREIGN' })
   },
 )
+
+if (minio) {
+  t.test(
+    'the bucket keeps a deleted object, and has the lifecycle rule of the manual',
+    async (t) => {
+      const store = openStore(url)
+      for (const text of ['first', 'second']) await store.put('probe', Buffer.from(text))
+      t.equal(`${Buffer.from(await store.get('probe'))}`, 'first')
+      for (const _ of [1, 2]) await store.remove('probe')
+      t.same([await store.get('probe'), await minio.countVersions('probe')], [undefined, 1])
+      t.match(await minio.rules(), [
+        {
+          Expiration: { ExpiredObjectDeleteMarker: true },
+          NoncurrentVersionExpiration: { NoncurrentDays: Number },
+        },
+      ])
+    },
+  )
+}
