@@ -1,6 +1,7 @@
 // suite: integration, alone
 /** The deployments, rewrites and imports that `hotpair archive` lists. */
 
+import { cpSync, readdirSync, rmSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { cli, startProcess } from '../support/processes.js'
@@ -69,7 +70,17 @@ t.test('each has one line, at the moment before which it can be undone', async (
   t.same(await callsOf(url, '--at', iso(deployed.at - 1), '--limit', '1'), [imported, deployed])
 })
 
-t.test('an import in an archive of release 0.5.0 has its table', async (t) => {
-  const url = new URL('../../../test/kept/0.5.0/data/shop/archive', import.meta.url).href
-  t.same((await callsOf(url, '--name', '(import)')).map(textOf), ['command (import) into visits'])
-})
+t.test(
+  'an import in an archive of release 0.5.0 has its table, if its snapshot is left',
+  async (t) => {
+    const url = folderUrl(t)
+    cpSync(new URL('../../../test/kept/0.5.0/data/shop/archive', import.meta.url), new URL(url), {
+      recursive: true,
+    })
+    const imports = async () => (await callsOf(url, '--name', '(import)')).map(textOf)
+    t.same(await imports(), ['command (import) into visits'])
+    for (const name of readdirSync(new URL(url)).filter((name) => name !== 'archive.json'))
+      rmSync(new URL(`${url}/${name}/parts`), { recursive: true, force: true })
+    t.same(await imports(), ['command (import) into an unknown table'])
+  },
+)
