@@ -253,7 +253,10 @@ type Archive = {
    * - `failing`: `problems` says why.
    */
   readonly state: 'ok' | 'standby' | 'behind' | 'failing'
-  /** The age of the oldest frame that this member has committed and the archive lacks, or 0. */
+  /**
+   * The age of the oldest frame that this member has committed and the archive lacks, or 0. While it is
+   * unknown whether the pair's calls are archived, at least the age of that problem.
+   */
   readonly lagMs: number
   /** On the primary: the first and last moment that can be restored, in Unix milliseconds. */
   readonly oldestAt: number | undefined

@@ -78,11 +78,15 @@ export function mayLackFrames({ last }: Run): boolean {
 }
 
 export function beganBefore(one: Run, other: Run): boolean {
-  if (!areRelated(one, other)) {
-    if (other.first.lineage) return other.first.lineage.seen.includes(one.first.history)
-    if (one.first.lineage) return !one.first.lineage.seen.includes(other.first.history)
-  }
-  return one.from < other.from
+  const [isFirst, isSecond] = [wasSeenAtStart(one, other), wasSeenAtStart(other, one)]
+  // Both hold if the history of one has been resumed after the other began.
+  if (areRelated(one, other) || (isFirst && isSecond)) return one.from < other.from
+  return isFirst ?? (isSecond === undefined ? one.from < other.from : !isSecond)
+}
+
+/** Undefined if 0.5.0 has written the start of `by`. */
+function wasSeenAtStart({ first }: Run, by: Run): boolean | undefined {
+  return by.first.lineage?.seen.includes(first.history)
 }
 
 /** Whether `later` is the pair and `earlier` is not: it has taken its place, or has outlived its copy. */
@@ -90,8 +94,9 @@ export function supersedes(later: Run, earlier: Run): boolean {
   const canTell = !areRelated(later, earlier)
   if (beganBefore(later, earlier)) {
     // With a clock that is behind, a successor would look like a copy that has ended.
-    const isWitness = !canTell || !later.last.lineage || hasSeen(later.generations, earlier.first)
-    return isWitness && later.activeAt > earlier.activeAt && !isAhead(later, earlier)
+    const hasFound = hasSeen(later.generations, earlier.first) && !wasSeenAtStart(earlier, later)
+    const hasRunOn = hasFound || !canTell || !later.last.lineage
+    return hasRunOn && later.activeAt > earlier.activeAt && !isAhead(later, earlier)
   }
   if (canTell && earlier.last.lineage) {
     const hasOverlapped = hasSeen(earlier.generations, later.first)

@@ -92,10 +92,10 @@ function rivalsOf(begun: readonly Candidate[], at: number | undefined): readonly
   )
   const [known] = running
   if (known === undefined) return current.length > 0 ? current : begun
-  // An older pair may have been idle beside its copy.
+  // Another pair may have been idle then, unless it is a later one that has stopped.
+  const mayBeIdle = ({ run }: Candidate) => isUnfinished(run) || beganBefore(run, known.run)
   return begun.filter(
-    (each) =>
-      running.includes(each) || (current.includes(each) && beganBefore(each.run, known.run)),
+    (each) => running.includes(each) || (current.includes(each) && mayBeIdle(each)),
   )
 }
 

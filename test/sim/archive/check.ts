@@ -27,6 +27,8 @@ export class ArchiveCheck {
   minKeptBytes = 1_048_576
   /** By member, what its `archive.note` says. */
   readonly knownIds = {}
+  /** A member may have another URL. */
+  storeOf = (_id: string): SimStore => this.store
   /** A planted bug may change what the archiver is told. */
   changeUpdate = (files) => files
   readonly #world: World
@@ -74,7 +76,9 @@ export class ArchiveCheck {
       onCommitted(frameNo)
     }
     this.#processes.set(incarnation, process)
-    const store = this.store.storeOf(clock, (key, bytes) => this.#checkObject(process, key, bytes))
+    const store = this.storeOf(member.id).storeOf(clock, (key, bytes) =>
+      this.#checkObject(process, key, bytes),
+    )
     const randomId = () => Math.floor(this.#dice.upTo(2 ** 48)).toString(16)
     const memory = {
       read: async () => this.knownIds[member.id],

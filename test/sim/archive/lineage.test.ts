@@ -5,7 +5,8 @@
  */
 
 import t from 'tap'
-import { unfinishedRuns } from '#lib/archive/read/choice.js'
+import { chooseTimeline, unfinishedRuns } from '#lib/archive/read/choice.js'
+import { timelinesOf } from '#lib/archive/timelines.js'
 import { streamOf } from '../random.js'
 import { Dice } from '../storage/dice.js'
 import { ids } from '../world.js'
@@ -15,6 +16,12 @@ const yearMs = 365 * 86_400_000
 const [firstSeed, seedCount] = (process.env.LINEAGE_SEEDS ?? '1,24').split(',').map(Number)
 const idsOf = (calls) => calls.map(({ id }) => id).join()
 
+/** Reads the pair time of a primary, also after it has stopped. */
+function pairTimeOf({ clock, server }) {
+  const offsetMs = server.replica.clock.offsetFrom(clock.now(), clock.wall())
+  return () => Math.floor(clock.wall() + offsetMs)
+}
+
 class Story {
   readonly trail: string[] = []
   /** The times in which the real pair ran, with its calls, and how a backup of its end is built. */
@@ -23,6 +30,7 @@ class Story {
   readonly lookalikes = new Set()
   /** Only the procedures of the manual were used. */
   isDocumented = true
+  hasWrongClock = false
   readonly sites: Sites
   readonly dice: Dice
   #real
@@ -32,10 +40,20 @@ class Story {
     this.dice = new Dice(streamOf(seed, 'story'))
   }
 
-  async play(steps?: readonly string[]): Promise<void> {
+  async play(): Promise<void> {
     await this.#live(await this.sites.open())
-    const kinds = ['undo', 'undo', 'goBack', 'rebuild', 'restart', 'failOver', 'copy', 'crash']
-    for (const step of steps ?? Array.from({ length: 4 }, () => this.dice.oneOf(...kinds))) {
+    const kinds = [
+      'undo',
+      'undo',
+      'goBack',
+      'rebuild',
+      'restart',
+      'failOver',
+      'copy',
+      'crash',
+      'copyWhileDown',
+    ]
+    for (const step of Array.from({ length: 4 }, () => this.dice.oneOf(...kinds))) {
       this.trail.push(step)
       await this[step]()
     }
@@ -105,9 +123,22 @@ class Story {
     else this.#note()
   }
 
+  /** The real pair then starts again from its own disks, while the copy goes on. */
+  async copyWhileDown() {
+    const timeline = await this.#timelineOf(this.lives.at(-1))
+    await this.#stop()
+    const copy = await this.sites.open(await this.sites.backUp({ timeline }))
+    this.isDocumented = false
+    await this.sites.start(this.#real, this.#offMs())
+    await this.#live(this.#real)
+    await this.#work(copy)
+    await this.sites.catchUp(copy)
+  }
+
   #offMs(): number {
     const offMs = this.dice.oneOf(0, 0, 0, yearMs, -yearMs)
     if (offMs !== 0) this.trail.push(offMs > 0 ? '(ahead)' : '(behind)')
+    this.hasWrongClock ||= offMs !== 0
     return offMs
   }
 
@@ -143,15 +174,15 @@ class Story {
   }
 
   #note() {
-    const { replica } = this.#real.pair.primary.server
-    const { clock } = this.#real.pair.primary
-    const to = Math.floor(clock.wall() + replica.clock.offsetFrom(clock.now(), clock.wall()))
+    const to = pairTimeOf(this.#real.pair.primary)()
     Object.assign(this.lives.at(-1), { calls: [...this.#real.stateOf().calls], to })
   }
 
   async #stop() {
+    const pairTime = pairTimeOf(this.#real.pair.primary)
     this.#note()
     await this.sites.stop(this.#real, this.dice.oneOf(false, true))
+    this.lives.at(-1).stoppedBy = pairTime()
   }
 
   #kill() {
@@ -168,14 +199,18 @@ async function faultsOf(story: Story, choose = (_archive, _at) => undefined) {
   const within = ({ from, to }) => Math.round(from + dice.upTo(to - from))
   for (const at of [undefined, ...lives.flatMap((life) => [within(life), within(life)])]) {
     const report = (text) => faults.push(`${trail.join(' ')}: ${at ?? 'latest'} ${text}`)
-    const then = at ? lives.filter(({ from, to }) => from <= at && at <= to) : lives.slice(-1)
+    const then = at
+      ? lives.filter((each) => each.from <= at && at <= (each.stoppedBy ?? each.to))
+      : lives.slice(-1)
     const real = then.map(({ calls }) => idsOf(calls.filter(({ now }) => !(Math.floor(now) > at))))
     const found = await sites.backUp({ at, timeline: choose(archive, at) }).catch((error) => error)
     if (found instanceof Error) {
       const isChoice = /--timeline with one of \w+ \(.*\), \w+ \(/.test(found.message)
-      const isMissing = at !== undefined && / is (in a gap|after the last frame)/.test(found.message)
+      const isMissing =
+        at !== undefined && / is (in a gap|after the last frame)/.test(found.message)
       if (!isChoice && !isMissing) report(`fails: ${found.message}`)
-      if (isChoice && isDocumented && at === undefined) report('needs a flag')
+      const mayOverlap = at !== undefined && story.hasWrongClock
+      if (isChoice && isDocumented && !mayOverlap) report('needs a flag')
     } else if (!real.includes(idsOf(found.calls))) {
       // Nothing tells an idle pair and a copy of its last state from a lost site and its replacement.
       const isWarned = unfinishedRuns(archive, at).length > 0
@@ -202,3 +237,87 @@ t.test('a backup has the state of the real pair, or names the choices', async (t
   }
   t.ok(canaries > 0, 'a choice by pair time is found to be wrong')
 })
+
+/** A pair with one call, and a second one that has been restored from the moment before or after it. */
+async function withCopy(ofLatest: boolean) {
+  const sites = new Sites(1)
+  const original = await sites.open()
+  for (const _ of [1, 2]) await sites.call(original)
+  await sites.catchUp(original)
+  const at = ofLatest ? undefined : Math.floor(original.stateOf().calls[0].now)
+  const copy = await sites.open(await sites.backUp({ at }))
+  await sites.call(copy)
+  await sites.catchUp(copy)
+  return { sites, original, copy }
+}
+
+t.test(
+  'a copy of the latest state is warned of, and refused once its original has seen it',
+  async (t) => {
+    const { sites, original, copy } = await withCopy(true)
+    await sites.stop(copy, true)
+    const [{ activeAt: at }] = unfinishedRuns(await sites.archive(), undefined)
+    t.equal(idsOf((await sites.backUp({ at })).calls), '1,2')
+    await sites.stop(original, true)
+    await t.rejects(sites.backUp({}), { code: 'ERR_HOTPAIR_ARCHIVE_MOMENT' })
+    await sites.start(original)
+    await sites.catchUp(original)
+    t.equal(idsOf((await sites.backUp({})).calls), '1,2', 'the original has outlived it')
+  },
+)
+
+t.test(
+  'a restore after a crash needs no flag once the former pair would have seen it',
+  async (t) => {
+    const { sites, original } = await withCopy(false)
+    for (const id of ids) original.kill(id)
+    await t.rejects(sites.backUp({}), { code: 'ERR_HOTPAIR_ARCHIVE_MOMENT' })
+    const { objects } = sites.store
+    objects.get([...objects.keys()].at(-1)).modifiedAt += 3 * 3_600_000
+    t.equal(idsOf((await sites.backUp({})).calls), '1,3')
+  },
+)
+
+for (const [end, spanCount] of [
+  ['stop', 1],
+  ['kill', 2],
+]) {
+  t.test(`the time before a restore of the last state after a ${end}`, async (t) => {
+    const sites = new Sites(1)
+    const former = await sites.open()
+    await sites.call(former)
+    await sites.catchUp(former)
+    if (end === 'stop') await sites.stop(former, true)
+    else for (const id of ids) former.kill(id)
+    await sites.run(1_000)
+    await sites.catchUp(await sites.open(await sites.backUp({})))
+    const { timelines } = await sites.archive()
+    t.same(
+      timelines.map(({ spans }) => spans.length),
+      [spanCount],
+    )
+  })
+}
+
+t.test(
+  'in an archive of 0.5.0, a timeline from the future does not pass for the latest',
+  async (t) => {
+    const sites = new Sites(1)
+    const former = await sites.open()
+    await sites.call(former)
+    const at = Math.floor(former.stateOf().calls[0].now)
+    await sites.stop(former, true)
+    await sites.start(former, yearMs)
+    await sites.call(former)
+    await sites.stop(former, true)
+    const restored = await sites.open(await sites.backUp({ at }))
+    await sites.call(restored)
+    await sites.catchUp(restored)
+    const archive = await sites.archive()
+    t.equal(idsOf((await sites.backUp({})).calls), '1,3')
+    for (const each of archive.generations.values())
+      Object.assign(each, { lineage: undefined, note: undefined, isRestored: undefined })
+    const timelines = timelinesOf(archive)
+    t.throws(() => chooseTimeline({ timelines }, {}), { code: 'ERR_HOTPAIR_ARCHIVE_MOMENT' })
+  },
+)

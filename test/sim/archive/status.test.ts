@@ -1,0 +1,180 @@
+// suite: integration, computing
+/** A member reports whenever the pair's calls do not reach the archive, or moments are lost from it. */
+
+import t from 'tap'
+import { findBreaks } from '#lib/archive/breaks.js'
+import { readCatalog } from '#lib/archive/catalog.js'
+import { removeExpired } from '#lib/archive/write/retention.js'
+import { crc32c } from '#lib/wire/crc32c.js'
+import { faultsOf, started, storageOf, stored } from '../scripted.js'
+import { ids } from '../world.js'
+import { ArchiveCheck } from './check.js'
+import { directStore, SimStore } from './store.js'
+
+const tables = { kind: 'service', isStrict: true, tables: 'always' }
+
+/** `a` is the primary. `prepare` runs before the members start. */
+async function archived(prepare = (_world, _archive) => {}, settings = {}) {
+  const world = stored({ paceMs: 500, compactBytes: 1e7, ...settings })
+  const archive = new ArchiveCheck(world)
+  prepare(world, archive)
+  await started(world, 500)
+  const switchTo = async (id) => {
+    if (world.pair.primary.id !== id) world.switchover(1_000)
+    await world.run(1_500)
+  }
+  await switchTo('a')
+  /** Whether it has the problem, and whether its lag shows that. */
+  const reportOf = (id) => {
+    const { problems, status } = storageOf(world, id)
+    return [problems['archive-failing'] !== undefined, status.archive.state === 'failing']
+  }
+  const lagOf = (id) => storageOf(world, id).status.archive.lagMs
+  return { world, archive, switchTo, reportOf, lagOf }
+}
+
+function withoutArchive(world, id) {
+  const { storage } = world.pair.options
+  world.pair.options.storage = (each) => ({
+    ...storage(each),
+    ...(each === id && { archive: undefined }),
+  })
+}
+
+const [fine, latent, failing] = [
+  [false, false],
+  [true, false],
+  [true, true],
+]
+
+t.test(
+  'a peer without an archive is a problem, and the lag grows while it is primary',
+  async (t) => {
+    const { world, switchTo, reportOf, lagOf } = await archived((world) =>
+      withoutArchive(world, 'b'),
+    )
+    t.same(reportOf('a'), latent)
+    await switchTo('b')
+    await world.run(2_000)
+    t.same([reportOf('a'), lagOf('a') > 3_000], [failing, true])
+    await switchTo('a')
+    t.same(reportOf('a'), latent)
+  },
+)
+
+t.test('so is a peer with another archive', async (t) => {
+  const other = new SimStore(Date.now, () => 1)
+  const { world, switchTo, reportOf } = await archived((_, archive) => {
+    archive.storeOf = (id) => (id === 'b' ? other : archive.store)
+  })
+  t.same(reportOf('b'), failing)
+  await switchTo('b')
+  await world.run(1_000)
+  t.same(ids.map(reportOf), [failing, latent])
+})
+
+for (const hasArchive of [true, false]) {
+  t.test(
+    `a primary of 0.5.0 is checked by its uploads; it has an archive: ${hasArchive}`,
+    async (t) => {
+      const { world, reportOf } = await archived((world) => {
+        if (!hasArchive) withoutArchive(world, 'a')
+      })
+      for (const { server } of world.pair.members) {
+        const { link } = server.peer
+        // Forgets what the peer has said, as if it had never sent that message.
+        server.storage.peerArchive.onMessage({ type: 'archive', hasArchive: true, id: '' })
+        Object.defineProperty(link, 'hello', { value: { ...link.hello, protocol: 5 } })
+      }
+      await world.run(60_000)
+      t.same(reportOf('b'), hasArchive ? fine : failing)
+    },
+  )
+}
+
+t.test('a standby that may only read finds that out before a failover', async (t) => {
+  const { world, archive, reportOf, lagOf } = await archived()
+  await world.close('b')
+  archive.store.fault = 'full'
+  await world.pairUp()
+  await world.run(2_000)
+  t.same([reportOf('b'), lagOf('b') > 0], [failing, true])
+  archive.store.fault = undefined
+  await world.run(6_000)
+  t.same([reportOf('b'), lagOf('b')], [fine, 0])
+})
+
+for (const remedy of ['the volume returns', 'the operator accepts the new one']) {
+  t.test(`a missing archive is a problem within a minute, until ${remedy}`, async (t) => {
+    const { world, archive, reportOf, lagOf } = await archived()
+    const { objects } = archive.store
+    const volume = [...objects]
+    objects.clear()
+    archive.store.everWritten.clear()
+    await world.run(35_000)
+    t.same(ids.map(reportOf), [failing, failing])
+    await world.close(...ids)
+    await world.pairUp()
+    await world.run(2_000)
+    t.same([ids.map(reportOf), lagOf('a') > 1_000], [[failing, failing], true], 'after a restart')
+    if (remedy === 'the volume returns') {
+      objects.clear()
+      for (const [key, object] of volume) objects.set(key, object)
+    } else for (const id of ids) delete archive.knownIds[id]
+    await world.run(35_000)
+    t.same(ids.map(reportOf), [fine, fine])
+    await archive.catchUp()
+    t.ok((await archive.restore()).frames > world.pair.primary.server.replica.frames - 10)
+  })
+}
+
+t.test('a missing piece is a fault and a gap, and no listed moment needs it', async (t) => {
+  const { world, archive } = await archived(undefined, { ...tables, sync: 'always' })
+  await world.run(5_000)
+  const { objects } = archive.store
+  objects.delete([...objects.keys()].filter((key) => key.endsWith('.log')).at(-3))
+  await world.close(...ids)
+  await world.pairUp()
+  await world.run(2_000)
+  const { id } = world.pair.primary
+  t.same(
+    [
+      faultsOf(world).filter((each) => /ARCHIVE/.test(each)),
+      storageOf(world, id).status.archive.gaps,
+    ],
+    [[`${id} ERR_HOTPAIR_ARCHIVE`], 1],
+  )
+  const catalog = await archive.open()
+  const { spans, missing } = await findBreaks(catalog, catalog.timelines[0])
+  t.same([spans.length, missing.length], [2, 1])
+  for (const { from, to } of spans) for (const at of [from, to]) await archive.restore({ at })
+  await t.rejects(archive.restore({ at: spans[0].to + 1 }), { code: 'ERR_HOTPAIR_STORAGE_DAMAGED' })
+})
+
+t.test('folders that a versioned bucket still lists cost no request each', async (t) => {
+  const { archive } = await archived()
+  const direct = directStore(archive.store.objects)
+  const expired = `${'1'.padStart(15, '0')}-${'a'.repeat(32)}-b`
+  const groups = Array.from({ length: 500 }, (_, at) => ({ name: `${at}`.padStart(10, '0') }))
+  let listings = 0
+  async function list(folder) {
+    listings += 1
+    if (folder === `${expired}/log/`) return groups
+    return [...(await direct.list(folder)), ...(folder === '' ? [{ name: expired }] : [])]
+  }
+  const catalog = await readCatalog({ store: { ...direct, list }, crc32c })
+  t.ok(listings < 20)
+
+  const [own] = catalog.generations.values()
+  const old = { ...own, id: expired, groups: groups.map(({ name }) => Number(name)) }
+  const seq = 500_000
+  old.snapshots = [{ ...own.snapshots[0], seq, modifiedAt: 0, at: 0 }]
+  const policy = { keepDays: 0, wall: Number.POSITIVE_INFINITY, emptied: new Set() }
+  const counts = []
+  for (const _ of [1, 2]) {
+    listings = 0
+    await removeExpired({ ...catalog, generations: new Map([[expired, old]]) }, policy)
+    counts.push(listings > 400)
+  }
+  t.same(counts, [true, false])
+})
