@@ -1,9 +1,10 @@
 /** Finds the moments of a timeline that a missing object has made useless. It reads no object. */
 
 import type { Catalog, Generation } from './catalog.js'
+import type { Span } from './format.js'
 import { Damage } from './format.js'
 import { planOf } from './plan.js'
-import { merged, type Span, type Timeline } from './timelines.js'
+import { merged, type Timeline } from './timelines.js'
 
 export interface Breaks {
   /** Those of the timeline, without these moments. */

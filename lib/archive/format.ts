@@ -44,6 +44,12 @@ export interface ArchivePlace {
   readonly crc32c: (data: Uint8Array) => number
 }
 
+/** In pair time, with both ends. */
+export interface Span {
+  readonly from: number
+  readonly to: number
+}
+
 /** The end of a sequence of frames. */
 export interface Point extends Pick<LogPosition, 'frameEpoch' | 'frames'> {
   /** The pair time of the last frame, or 0 if it is unknown. */

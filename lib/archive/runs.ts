@@ -5,7 +5,7 @@
  */
 
 import type { Generation } from './catalog.js'
-import type { Span } from './timelines.js'
+import type { Span } from './format.js'
 
 /** An idle primary finds another history within an hour. */
 const maxUnseenMs = 7_200_000

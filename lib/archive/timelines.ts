@@ -5,14 +5,8 @@
 
 import type { Term } from '../ports/archive.js'
 import type { Catalog, Generation } from './catalog.js'
-import type { Point } from './format.js'
+import type { Point, Span } from './format.js'
 import { hasSeen, mayLackFrames, type Run, runsOf } from './runs.js'
-
-/** In pair time, with both ends. */
-export interface Span {
-  readonly from: number
-  readonly to: number
-}
 
 /** The moments that a generation can restore. */
 export interface Coverage extends Span {

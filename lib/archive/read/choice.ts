@@ -2,9 +2,10 @@
 
 import { PairError } from '../../api/errors.js'
 import { type Catalog, readCatalog } from '../catalog.js'
+import type { Span } from '../format.js'
 import { type ArchivePlace, checkPair, ownerKey } from '../format.js'
 import { beganBefore, isUnfinished, type Run, runUntil, supersedes } from '../runs.js'
-import { type Span, shortIdOf, type Timeline, timelinesOf } from '../timelines.js'
+import { shortIdOf, type Timeline, timelinesOf } from '../timelines.js'
 
 export interface Archive extends Catalog {
   readonly pair: string

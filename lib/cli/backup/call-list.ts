@@ -1,7 +1,8 @@
 /** Lists the calls around a moment of an archive, for `hotpair archive`. */
 
+import type { Span } from '../../archive/format.js'
 import { type Archive, describeSpan, isoTime } from '../../archive/read/choice.js'
-import type { Span, Timeline } from '../../archive/timelines.js'
+import type { Timeline } from '../../archive/timelines.js'
 import { alignColumns, print, printJson } from '../output.js'
 import { type Call, CallReader, type FoundCall } from './call-reader.js'
 

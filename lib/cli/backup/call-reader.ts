@@ -2,6 +2,7 @@
 
 import { otherFingerprint } from '../../api/fingerprint.js'
 import type { Generation } from '../../archive/catalog.js'
+import type { Span } from '../../archive/format.js'
 import { Damage } from '../../archive/format.js'
 import type { Archive } from '../../archive/read/choice.js'
 import {
@@ -12,7 +13,7 @@ import {
   readFrames,
   readSettings,
 } from '../../archive/read/frames.js'
-import type { Span, Timeline } from '../../archive/timelines.js'
+import type { Timeline } from '../../archive/timelines.js'
 import { type Cause, FrameRecorder } from '../../replay/frame-recorder.js'
 import {
   batchIn,

@@ -220,10 +220,12 @@ async function faultsOf(story: Story, choose = (_archive, _at) => undefined) {
   return faults
 }
 
-/** The choice of 0.5.0, where it did not refuse. */
-function byPairTime({ timelines }, at = Number.POSITIVE_INFINITY) {
+/** The choice of 0.5.0, or undefined where that refused. */
+function byPairTime({ timelines }, at = Math.max(...timelines.map(({ to }) => to))) {
   const begun = timelines.filter(({ from }) => from <= at)
-  return begun.toSorted((one, other) => one.to - other.to).at(-1)?.id
+  const chosen = begun.toSorted((one, other) => one.to - other.to).at(-1)
+  const isRival = ({ from, to }) => to >= at || (from < chosen.from && to > chosen.from)
+  return begun.some((each) => each !== chosen && isRival(each)) ? undefined : chosen?.id
 }
 
 t.setTimeout(3_600_000)
@@ -233,7 +235,7 @@ t.test('a backup has the state of the real pair, or names the choices', async (t
     const story = new Story(seed)
     await story.play().catch(({ message }) => t.fail(`seed ${seed}, ${story.trail}: ${message}`))
     t.same(await faultsOf(story), [], `seed ${seed}`)
-    if (story.isDocumented && (await faultsOf(story, byPairTime)).length > 0) canaries += 1
+    if ((await faultsOf(story, byPairTime)).some((text) => / has /.test(text))) canaries += 1
   }
   t.ok(canaries > 0, 'a choice by pair time is found to be wrong')
 })
