@@ -1,8 +1,7 @@
 /** Finds the moments of a timeline that a missing object has made useless. It reads no object. */
 
 import type { Catalog, Generation } from './catalog.js'
-import type { Span } from './format.js'
-import { Damage } from './format.js'
+import { Damage, type Span } from './format.js'
 import { planOf } from './plan.js'
 import { merged, type Timeline } from './timelines.js'
 

@@ -25,6 +25,7 @@ export class ArchiveWatch {
   readonly #url: string
   readonly #parts: WatchParts
   readonly #archiver: ArchiverPort
+  #frames = 0
   #asked: { readonly at: number; readonly peerId: string; readonly held: ArchiveCheck['expected'] }
 
   constructor(url: string, parts: WatchParts, archiver: ArchiverPort) {
@@ -39,9 +40,11 @@ export class ArchiveWatch {
     const { clock, replica, peerArchive } = this.#parts
     const asked = this.#asked
     const peerId = peerArchive.id || asked.peerId
+    // Only a frame that has just arrived counts, so that an idle pair sends no request.
+    const hasFrames = isFollowing && replica.frames !== this.#frames
+    this.#frames = replica.frames
     peerArchive.tell(this.findings?.id ?? '')
     if (peerId === asked.peerId && clock.now() - asked.at < checkEveryMs) return
-    const hasFrames = isFollowing && replica.frames !== asked.held?.frames
     if (peerId === asked.peerId && !hasFrames && !this.doubtOf(isFollowing)) return
     const held = { history: replica.history, frames: replica.frames }
     const isExpected = isFollowing && peerArchive.isSilent && asked.held?.history === held.history

@@ -3,6 +3,7 @@
 import type { PeerLink } from '../ports/peer.js'
 import type { PeerConnection } from '../server/context.js'
 import { supports } from '../wire/capabilities.js'
+import { isObserver } from '../wire/settings.js'
 import type { ArchiveMessage } from '../wire/storage-messages.js'
 
 export class PeerArchive {
@@ -36,10 +37,10 @@ export class PeerArchive {
     return this.#message?.id ?? ''
   }
 
-  /** The peer is linked, and known to have no archive. */
+  /** The peer is linked, may become primary, and is known to have no archive. */
   get isMissing(): boolean {
     const hello = this.#peer.link?.hello
-    if (hello === undefined) return false
+    if (hello === undefined || isObserver(hello)) return false
     const mayHaveOne = supports(hello, 'archive') && hello.settings['storage'] !== undefined
     return !mayHaveOne || this.#message?.hasArchive === false
   }

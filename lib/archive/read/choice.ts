@@ -2,8 +2,7 @@
 
 import { PairError } from '../../api/errors.js'
 import { type Catalog, readCatalog } from '../catalog.js'
-import type { Span } from '../format.js'
-import { type ArchivePlace, checkPair, ownerKey } from '../format.js'
+import { type ArchivePlace, checkPair, ownerKey, type Span } from '../format.js'
 import { beganBefore, isUnfinished, type Run, runUntil, supersedes } from '../runs.js'
 import { shortIdOf, type Timeline, timelinesOf } from '../timelines.js'
 

@@ -3,8 +3,14 @@
 import { codeKey, hasTables, type Settings } from '../../wire/settings.js'
 import type { InputEntry, StorageEntry } from '../../wire/storage-entries.js'
 import { type Catalog, type Generation, listPieces, type StoredPiece } from '../catalog.js'
-import type { Span } from '../format.js'
-import { type ArchivePlace, Damage, decodeObject, padded, partsFolder } from '../format.js'
+import {
+  type ArchivePlace,
+  Damage,
+  decodeObject,
+  padded,
+  partsFolder,
+  type Span,
+} from '../format.js'
 import { planOf } from '../plan.js'
 import { prefetch } from '../prefetch.js'
 import type { Timeline } from '../timelines.js'

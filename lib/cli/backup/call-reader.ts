@@ -2,8 +2,7 @@
 
 import { otherFingerprint } from '../../api/fingerprint.js'
 import type { Generation } from '../../archive/catalog.js'
-import type { Span } from '../../archive/format.js'
-import { Damage } from '../../archive/format.js'
+import { Damage, type Span } from '../../archive/format.js'
 import type { Archive } from '../../archive/read/choice.js'
 import {
   type ArchivedFrames,

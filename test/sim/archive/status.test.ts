@@ -62,7 +62,19 @@ t.test(
   },
 )
 
-t.test('so is a peer with another archive', async (t) => {
+t.test('an observer needs none', async (t) => {
+  const world = stored({ observer: 'b' })
+  new ArchiveCheck(world)
+  world.hasStorage.b = false
+  world.start(...ids)
+  await world.run(2_000)
+  t.same(
+    [world.pair.primary.isLinked, storageOf(world, 'a').problems['archive-failing']],
+    [true, undefined],
+  )
+})
+
+t.test('a peer with another archive is a problem', async (t) => {
   const other = new SimStore(Date.now, () => 1)
   const { world, switchTo, reportOf } = await archived((_, archive) => {
     archive.storeOf = (id) => (id === 'b' ? other : archive.store)
