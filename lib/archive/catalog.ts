@@ -110,7 +110,7 @@ async function readGeneration(
 /** The pieces from `seq` on, up to the end that the catalog has found. */
 export async function* listPieces(
   store: ObjectStore,
-  { id, groups, pieceCount }: Generation,
+  { id, groups, pieceCount }: Pick<Generation, 'id' | 'groups' | 'pieceCount'>,
   seq: number,
 ): AsyncGenerator<StoredPiece> {
   const later = groups.filter((group) => group >= groupOf(seq))

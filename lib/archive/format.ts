@@ -15,7 +15,7 @@
 
 import { PairError } from '../api/errors.js'
 import { bodyOf } from '../files/log-file.js'
-import type { Closing, ListedObject, ObjectStore, Term } from '../ports/archive.js'
+import type { ListedObject, ObjectStore, Term, TermEnd } from '../ports/archive.js'
 import type { FileBlock } from '../storage/read-blocks.js'
 import { attempt } from '../util/attempt.js'
 import type { MemberId } from '../util/branded.js'
@@ -65,11 +65,8 @@ export interface Lineage {
   readonly seen: readonly string[]
 }
 
-/** Written when a writer finds another history, and when its member stops cleanly. */
-export interface Note extends Lineage {
-  /** Set only if the generation has every committed frame. */
-  readonly closing?: Closing | undefined
-}
+/** Written when a writer finds another history, and when its term ends. */
+export interface Note extends Lineage, TermEnd {}
 
 export interface Manifest extends Term {
   readonly version: number

@@ -72,9 +72,10 @@ export function isUnfinished({ last }: Run): boolean {
   return last.lineage !== undefined && last.note?.closing === undefined
 }
 
-/** Even after a clean stop, a standby may have continued without reaching the archive. */
-export function mayLackFrames({ last }: Run): boolean {
-  return last.lineage !== undefined && !last.note?.closing?.isSolo
+/** Whether a solo primary has stopped only after `next` began, by both clocks. So `next` is another pair. */
+export function hasStoppedAfter({ note, modifiedAt }: Generation, next: Generation): boolean {
+  const { isSolo = false, at = 0 } = note?.closing ?? {}
+  return isSolo && at > next.startedAt && modifiedAt > next.createdAt
 }
 
 export function beganBefore(one: Run, other: Run): boolean {
@@ -89,22 +90,47 @@ function wasSeenAtStart({ first }: Run, by: Run): boolean | undefined {
   return by.first.lineage?.seen.includes(first.history)
 }
 
-/** Whether `later` is the pair and `earlier` is not: it has taken its place, or has outlived its copy. */
-export function supersedes(later: Run, earlier: Run): boolean {
-  const canTell = !areRelated(later, earlier)
-  if (beganBefore(later, earlier)) {
-    // With a clock that is behind, a successor would look like a copy that has ended.
-    const hasFound = hasSeen(later.generations, earlier.first) && !wasSeenAtStart(earlier, later)
-    const hasRunOn = hasFound || !canTell || !later.last.lineage
-    return hasRunOn && later.activeAt > earlier.activeAt && !isAhead(later, earlier)
-  }
-  if (canTell && earlier.last.lineage) {
-    const hasOverlapped = hasSeen(earlier.generations, later.first)
-    if (!hasOverlapped && !isUnfinished(earlier)) return true
-    if (later.isRestored)
-      return !hasOverlapped && later.last.modifiedAt - later.first.createdAt > maxUnseenMs
-  }
-  return earlier.activeAt <= later.from && !isAhead(later, earlier)
+/** Whether `one` is the pair and `other` is not. */
+export function supersedes(one: Run, other: Run): boolean {
+  if (hasYieldedTo(one, other)) return false
+  if (hasYieldedTo(other, one)) return true
+  return beganBefore(one, other) ? hasOutlived(one, other) : hasReplaced(one, other)
+}
+
+/** After a split brain, or beside a forced member, the last primary of `run` has followed its peer. */
+function hasYieldedTo(run: Run, other: Run): boolean {
+  const hasMet = areRelated(run, other) || (!other.isRestored && hasFound(run, other))
+  return run.last.note?.hasYielded === true && hasMet
+}
+
+/** Whether `run` was still writing when `other` had begun after it. */
+function hasFound(run: Run, other: Run): boolean {
+  return hasSeen(run.generations, other.first) && !wasSeenAtStart(other, run)
+}
+
+function hasOutlived(original: Run, copy: Run): boolean {
+  // With a clock that is behind, a successor would look like a copy that has ended.
+  const hasRunOn = hasFound(original, copy) || areRelated(original, copy) || !original.last.lineage
+  // Old hosts that merely start once more must not win against an idle successor.
+  const lastFrameAt = original.generations.reduce((at, { end }) => Math.max(at, end.at), 0)
+  const activeAt = isUnfinished(copy) ? lastFrameAt : original.activeAt
+  return hasRunOn && activeAt > copy.activeAt && !isAhead(original, copy)
+}
+
+function hasReplaced(later: Run, earlier: Run): boolean {
+  const isInOrder = earlier.activeAt <= later.from && !isAhead(later, earlier)
+  if (earlier.last.lineage === undefined) return isInOrder
+  const isRelated = areRelated(later, earlier)
+  const isClosed = !isUnfinished(earlier)
+  const hasOverlapped = isRelated
+    ? hasStoppedAfter(earlier.last, later.first)
+    : hasSeen(earlier.generations, later.first)
+  const since = Math.max(later.first.createdAt, earlier.last.modifiedAt)
+  const hasWaited = later.last.modifiedAt - since > maxUnseenMs
+  if (hasOverlapped && isClosed) return hasWaited
+  if (isRelated) return isInOrder
+  if (later.isRestored) return !hasOverlapped && (isClosed || hasWaited)
+  return isInOrder || (!hasOverlapped && (isClosed || hasWaited))
 }
 
 /** They share a history, as after a split brain, so each has seen the other's. */

@@ -6,7 +6,7 @@
 import type { Term } from '../ports/archive.js'
 import type { Catalog, Generation } from './catalog.js'
 import type { Point, Span } from './format.js'
-import { hasSeen, mayLackFrames, type Run, runsOf } from './runs.js'
+import { hasSeen, hasStoppedAfter, type Run, runsOf } from './runs.js'
 
 /** The moments that a generation can restore. */
 export interface Coverage extends Span {
@@ -65,8 +65,9 @@ export function timelinesOf(catalog: Pick<Catalog, 'generations'>): readonly Tim
   return lines.map(({ all }) => timelineOf(all, starts)).sort((one, other) => one.from - other.from)
 }
 
-/** Whether the pair of `line` was still running when `next` began from its backup. */
+/** Whether the pair of `line` was still running when `next` began from its backup or its files. */
 function isCopyOf(line: readonly Generation[], next: Generation): boolean {
+  if (line.some((each) => hasStoppedAfter(each, next))) return true
   const others = line.filter(({ history }) => history !== next.history)
   return next.isRestored === true && others.length === line.length && hasSeen(others, next)
 }
@@ -93,7 +94,7 @@ function timelineOf(
   starts: ReadonlyMap<string, Start | undefined>,
 ): Timeline {
   const runs = runsOf(generations)
-  const coverage = runs.flatMap((run, index) => coverageOf(run, runs[index + 1], starts))
+  const coverage = runs.flatMap((run, index) => coverageOf(run, starts, runs[index + 1]?.from))
   const [first = { id: '', startedAt: 0 }] = generations
   const to = runs.reduce((at, { activeAt }) => Math.max(at, activeAt), first.startedAt)
   const frames = generations.reduce((most, { end }) => Math.max(most, end.frames), 0)
@@ -102,14 +103,13 @@ function timelineOf(
   return { id: shortIdOf(first), frames, ...span, generations, runs, coverage, spans }
 }
 
+/** It ends with the run: before a restore, the pair may have answered calls that the archive lacks. */
 function coverageOf(
   run: Run,
-  next: Run | undefined,
   starts: ReadonlyMap<string, Start | undefined>,
+  restoredAt: number = Number.POSITIVE_INFINITY,
 ): Coverage[] {
-  // Between a backup and its restore, the pair may have answered calls that the archive lacks.
-  const isQuiet = next !== undefined && !mayLackFrames(run)
-  const generations = [...run.generations, ...(isQuiet ? next.generations : [])]
+  const { generations } = run
   return run.generations.flatMap((generation, index) => {
     const { id, end, snapshots, note } = generation
     const startAt = starts.get(id)?.at
@@ -118,7 +118,7 @@ function coverageOf(
     let to = Math.max(from, end.at, snapshots.at(-1)?.at ?? 0)
     // Its last state holds until any later moment at which the pair had no more frames.
     if (generation.startFrames <= end.frames) to = Math.max(to, generation.startedAt)
-    const nextAt = generations[index + 1]?.startedAt ?? Number.POSITIVE_INFINITY
+    const nextAt = generations[index + 1]?.startedAt ?? restoredAt
     if (note?.closing?.isSolo) to = Math.max(to, Math.min(note.closing.at, nextAt))
     for (const later of generations.slice(index + 1)) {
       const start = starts.get(later.id)

@@ -59,6 +59,12 @@ export interface Closing {
   readonly isSolo: boolean
 }
 
+export interface TermEnd {
+  readonly closing?: Closing | undefined
+  /** The member follows its peer. */
+  readonly hasYielded?: true | undefined
+}
+
 /** What there is to archive. */
 export interface TermFiles {
   /** Rises with each of these objects. */
@@ -71,8 +77,8 @@ export interface TermFiles {
   readonly logs: readonly StoredFile[]
   /** The term has ended. */
   readonly isLast: boolean
-  /** Set if that is why it has ended. */
-  readonly closing?: Closing | undefined
+  /** Why it has ended, if that is worth a note. */
+  readonly end?: TermEnd | undefined
   /** The files are being replaced, and only fill the gap before the snapshot of the next term. */
   readonly isBridge: boolean
 }
@@ -97,7 +103,7 @@ export interface TermProgress {
 export interface ArchiveCheck {
   /** The ID of the peer's archive, or empty. */
   readonly peerId: string
-  /** Frames that a primary which cannot name its archive should have uploaded by now. */
+  /** Frames that the primary should have uploaded by now. */
   readonly expected: { readonly history: string; readonly frames: number } | undefined
 }
 

@@ -14,6 +14,7 @@ import type {
   Closing,
   StoredFile,
   Term,
+  TermEnd,
   TermFiles,
 } from '../ports/archive.js'
 import { millis } from '../util/branded.js'
@@ -196,8 +197,8 @@ export class ArchiveFeed {
     if (files === undefined) return
     const updateNo = this.#sent.updateNo + 1
     const { no: termNo, start, committed, isBridge = false } = term
-    const end = { isLast, isBridge, closing: isLast ? term.closing : undefined }
-    term.sent = { ...files, updateNo, termNo, term: { ...start, committed }, ...end }
+    const ending = { isLast, isBridge, end: isLast ? this.#endOf(term) : undefined }
+    term.sent = { ...files, updateNo, termNo, term: { ...start, committed }, ...ending }
     this.#sent = { updateNo, at: clock.now(), writes: log.writes }
     if (log.durable.frames >= this.#urgentFrames) this.#urgentFrames = Number.POSITIVE_INFINITY
     this.#isBacklogSent = true
@@ -212,12 +213,27 @@ export class ArchiveFeed {
     this.#archiver.update(term.sent)
   }
 
+  #endOf({ closing, isBridge }: OpenTerm): TermEnd | undefined {
+    if (closing) return { closing }
+    return this.#isFollowing && !isBridge ? { hasYielded: true } : undefined
+  }
+
   #onReport(report: ArchiverReport): void {
     const before = this.#report.progress
     this.#report = report
     this.#watch.findings = report.findings ?? this.#watch.findings
-    this.#trimBacklog()
     const progress = this.#progress
+    // The archive has lost frames that it had.
+    if (
+      progress &&
+      before?.termNo === progress.termNo &&
+      (before.frames ?? -1) > (progress.frames ?? -1)
+    )
+      this.#backlog.unshift({
+        frames: before.frames ?? 0,
+        since: this.#backlog[0]?.since ?? this.#parts.clock.now(),
+      })
+    this.#trimBacklog()
     if (progress?.wantsSnapshot && this.#term) this.#parts.requestSnapshot()
     if (progress?.suspectsDamage && !before?.suspectsDamage) this.#parts.verifyFiles()
     const damage = report.progress?.damage

@@ -47,7 +47,7 @@ export class ArchiveWatch {
     if (peerId === asked.peerId && clock.now() - asked.at < checkEveryMs) return
     if (peerId === asked.peerId && !hasFrames && !this.doubtOf(isFollowing)) return
     const held = { history: replica.history, frames: replica.frames }
-    const isExpected = isFollowing && peerArchive.isSilent && asked.held?.history === held.history
+    const isExpected = isFollowing && asked.held?.history === held.history
     this.#asked = { at: clock.now(), peerId, held }
     this.#archiver.check({ peerId, expected: isExpected ? asked.held : undefined })
   }
@@ -66,8 +66,9 @@ export class ArchiveWatch {
       return { text, isLatent }
     }
     const isOther = peerId !== '' && peerId === peerArchive.id && peerId !== id
-    if (!isOther && !(lacksFrames && isFollowing && peerArchive.isSilent)) return undefined
-    const text = `the peer does not write to the archive that this member finds at ${url}; ${remedy}, and check that its volume is mounted`
+    if (!isOther && !(lacksFrames && isFollowing)) return undefined
+    const found = isOther ? 'the peer does not write to' : "the primary's recent calls are not in"
+    const text = `${found} the archive that this member finds at ${url}; ${remedy}, and check that its volume is mounted`
     return { text, isLatent }
   }
 }

@@ -45,12 +45,6 @@ export class PeerArchive {
     return !mayHaveOne || this.#message?.hasArchive === false
   }
 
-  /** The peer runs 0.5.0, which does not say. */
-  get isSilent(): boolean {
-    const hello = this.#peer.link?.hello
-    return supports(hello, 'archive') && !supports(hello, 'archiveIds')
-  }
-
   get #message(): ArchiveMessage | undefined {
     return this.#heard?.link === this.#peer.link ? this.#heard : undefined
   }

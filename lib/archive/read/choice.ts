@@ -100,12 +100,12 @@ function rivalsOf(begun: readonly Candidate[], at: number | undefined): readonly
 }
 
 /**
- * The runs that a restore of their last state has followed by `at`, although they had not stopped. The
+ * The runs that a restore of their last state has followed by `at`, without a known clean stop. The
  * archive cannot tell a lost site and its replacement from an idle pair and its copy.
  */
 export function unfinishedRuns({ timelines }: Archive, at: number | undefined): Run[] {
   return begunBy(timelines, at ?? Number.POSITIVE_INFINITY).flatMap(({ runs }) =>
-    runs.slice(0, -1).filter((run) => isUnfinished(run)),
+    runs.slice(0, -1).filter(({ last }) => last.note?.closing === undefined),
   )
 }
 

@@ -25,7 +25,10 @@ export class Archiver implements ArchiverPort {
     this.#parts = parts
     this.#onReport = onReport
     this.#tasks = new Tasks(parts.clock, this.#report)
-    this.#identity = new ArchiveIdentity(parts, this.#report)
+    this.#identity = new ArchiveIdentity(parts, (isOther) => {
+      if (isOther) for (const term of this.#terms) term.inspectSoon()
+      this.#report()
+    })
     this.#keepChecking().catch(() => {})
   }
 

@@ -9,11 +9,12 @@ import { DataTime } from '../../storage/data-time.js'
 import { readSnapshotFile } from '../../storage/read-blocks.js'
 import { hasTables } from '../../wire/settings.js'
 import { findBreaks } from '../breaks.js'
-import { type Catalog, readCatalog } from '../catalog.js'
+import { type Catalog, listPieces, readCatalog } from '../catalog.js'
 import {
   archiveVersion,
   Damage,
   generationId,
+  groupOf,
   isFraming,
   type Manifest,
   manifestKey,
@@ -42,6 +43,8 @@ const inspectAgainMs = 60_000
 const probeEveryMs = 30_000
 
 export class GenerationWriter {
+  /** It has ended because the archive lacks an object, and not because of the member's files. */
+  isLost = false
   readonly #source: TermSource
   readonly #cursor: LogCursor
   #manifest: Manifest
@@ -59,7 +62,7 @@ export class GenerationWriter {
   #snapshotSeq = -1
   #summary: Pick<TermProgress, 'oldestAt' | 'gaps'> = {}
   #inspectAt = Number.NEGATIVE_INFINITY
-  #probed: { readonly at: number; readonly failureCount: number }
+  #probed: { readonly at: number; readonly failureCount: number; readonly nextSeq: number }
   #outcome: 'complete' | 'broken' | undefined
 
   constructor(source: TermSource, cursor: LogCursor, parent: string | undefined) {
@@ -81,7 +84,7 @@ export class GenerationWriter {
     }
     this.#id = generationId(term, source.parts.randomId())
     this.#lineage = new LineageWriter(source, this.#id)
-    this.#probed = { at: clock.now(), failureCount: source.tasks.failureCount }
+    this.#probed = { at: clock.now(), failureCount: source.tasks.failureCount, nextSeq: 0 }
   }
 
   get isDone(): boolean {
@@ -120,20 +123,22 @@ export class GenerationWriter {
   async #copyLog(): Promise<void> {
     const source = this.#source
     while (this.#outcome === undefined) {
-      const { updateNo, isLast, closing, term } = source.latest
+      const { updateNo, isLast, end, term } = source.latest
       const piece = await source.read(
         () => this.#cursor.next(source.latest),
         () => this.#outcome === undefined,
       )
       if (piece === undefined || piece === 'ended') return this.#finish('broken')
       if (piece === 'idle') {
-        if (closing && this.#end.frames >= term.committed) await this.#lineage.update(closing)
+        // A clean stop counts only with all its frames.
+        if (end?.hasYielded || (end && this.#end.frames >= term.committed))
+          await this.#lineage.update(end)
         this.#copiedUpdateNo = updateNo
       } else {
         await writeObject(source, pieceKey(this.#id, piece), piece.bodies)
         this.#end = this.#cursor.end
         for (const { length } of piece.bodies) this.#logBytes += length
-        await this.#probe()
+        await this.#probe(piece.seq)
       }
       source.changed()
       source.tasks.wake()
@@ -143,14 +148,26 @@ export class GenerationWriter {
     }
   }
 
-  async #probe(): Promise<void> {
+  /** Checks that the archive still leads to this generation's end. */
+  inspectSoon(): void {
+    this.#inspectAt = Number.NEGATIVE_INFINITY
+    this.#source.tasks.wake()
+  }
+
+  /** A volume that was away for a moment lacks the pieces of that time, up to `seq`. */
+  async #probe(seq: number): Promise<void> {
     const { store, tasks, parts } = this.#source
-    const { at, failureCount } = this.#probed
+    const { at, failureCount, nextSeq } = this.#probed
     if (parts.clock.now() - at < probeEveryMs && failureCount === tasks.failureCount) return
-    if ((await store.get(manifestKey(this.#id))) === undefined)
-      this.#inspectAt = Number.NEGATIVE_INFINITY
-    else await this.#lineage.update()
-    this.#probed = { at: parts.clock.now(), failureCount: tasks.failureCount }
+    const first = groupOf(nextSeq)
+    const groups = Array.from({ length: groupOf(seq) - first + 1 }, (_, index) => first + index)
+    let found = 0
+    for await (const _ of listPieces(store, { id: this.#id, groups, pieceCount: seq + 1 }, nextSeq))
+      found += 1
+    const isWhole = nextSeq + found > seq && (await store.get(manifestKey(this.#id))) !== undefined
+    if (isWhole) await this.#lineage.update()
+    else this.inspectSoon()
+    this.#probed = { at: parts.clock.now(), failureCount: tasks.failureCount, nextSeq: seq + 1 }
   }
 
   async #maintain(): Promise<void> {
@@ -245,6 +262,8 @@ export class GenerationWriter {
     const catalog = await source.tasks.retry(() => readCatalog(source))
     if (!(await this.#findBase(catalog, frames))) {
       this.#base = undefined
+      this.isLost = true
+      source.changed()
       this.#finish('broken')
       // Pieces without a manifest would count as damage, and never expire.
       return writeJson(source, manifestKey(this.#id), this.#manifest)

@@ -16,11 +16,12 @@ export class ArchiveIdentity {
   /** What the next attempts check. */
   request: ArchiveCheck = { peerId: '', expected: undefined }
   readonly #parts: ArchiverParts
-  readonly #onChange: () => void
+  readonly #onChange: (isOther: boolean) => void
   /** One attempt at a time, so that no earlier result replaces a later one. */
   #running: Promise<unknown> = Promise.resolve()
 
-  constructor(parts: ArchiverParts, onChange: () => void) {
+  /** `isOther`: the URL leads to another archive than at the last check. */
+  constructor(parts: ArchiverParts, onChange: (isOther: boolean) => void) {
     this.#parts = parts
     this.#onChange = onChange
   }
@@ -48,14 +49,18 @@ export class ArchiveIdentity {
     const known = await memory.read()
     if (known === undefined && id !== '') await memory.write(id)
     const lacksFrames = expected !== undefined && !(await this.#has(expected))
+    const before = this.findings?.id || id
     this.findings = { id, isReplaced: known !== undefined && known !== id, peerId, lacksFrames }
-    this.#onChange()
+    this.#onChange(before !== id)
   }
 
   async #has({ history, frames }: NonNullable<ArchiveCheck['expected']>): Promise<boolean> {
     const all = await listGenerations(this.#parts.store)
     const ids = all.filter((id) => historyOfGeneration(id) === history).slice(-maxGenerationsRead)
-    const { generations } = await readCatalog(this.#parts, ids)
-    return [...generations.values()].some(({ end }) => end.frames >= frames)
+    for (const id of ids.reverse()) {
+      const { end } = (await readCatalog(this.#parts, [id])).generations.get(id) ?? {}
+      if (end && end.frames >= frames) return true
+    }
+    return false
   }
 }

@@ -1,6 +1,6 @@
-/** Records which other histories a generation's writer has found, and its clean stop (`../runs.ts`). */
+/** Records which other histories a generation's writer has found, and how its term ends (`../runs.ts`). */
 
-import type { Closing } from '../../ports/archive.js'
+import type { TermEnd } from '../../ports/archive.js'
 import { listGenerations } from '../catalog.js'
 import {
   type ArchivePlace,
@@ -15,7 +15,7 @@ export class LineageWriter {
   readonly #place: ArchivePlace
   readonly #id: string
   readonly #seen = new Set<string>()
-  #closing: Closing | undefined
+  #end: TermEnd | undefined
   #noteCount = 0
 
   constructor(place: ArchivePlace, id: string) {
@@ -30,12 +30,12 @@ export class LineageWriter {
   }
 
   /** Writes a note if there is news. Each note has all that the earlier ones have. */
-  async update(closing?: Closing): Promise<void> {
+  async update(end?: TermEnd): Promise<void> {
     const hasNews = await this.#look()
-    if (!hasNews && closing === undefined) return
-    this.#closing ??= closing
+    if (!hasNews && end === undefined) return
+    this.#end ??= end
     const key = noteKey(this.#id, this.#noteCount++)
-    await writeJson(this.#place, key, { ...this.#lineage, closing: this.#closing })
+    await writeJson(this.#place, key, { ...this.#lineage, ...this.#end })
   }
 
   get #lineage(): Lineage {

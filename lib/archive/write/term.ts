@@ -40,6 +40,10 @@ export class TermWriter {
     }
   }
 
+  inspectSoon(): void {
+    this.#generation?.inspectSoon()
+  }
+
   /** Rejects only if it is cancelled. */
   async run(): Promise<void> {
     const { source } = this
@@ -59,7 +63,7 @@ export class TermWriter {
     this.#generation = generation
     const files = source.latest
     if ((await generation.run()) === 'complete') return true
-    if (continued) return false
+    if (continued || generation.isLost) return false
     // The same files would fail in the same way.
     while (source.latest === files && !files.isLast) await source.tasks.untilWoken()
     return files.isLast

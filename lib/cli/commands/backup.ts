@@ -155,7 +155,7 @@ async function copyFromArchive(options: ArchiveOptions, onProgress: OnProgress):
     ),
     ...(others.length > 0 ? [{ kind: 'timeline', message: choice } as const] : []),
     ...unfinishedRuns(archive, request.at).map(({ activeAt, last }) => {
-      const message = `a restored pair has followed one that did not stop cleanly; if the former was still running and the restored one is a copy, pass --at ${isoTime(activeAt)} --timeline ${shortIdOf(last)}`
+      const message = `a restored pair has followed one that has recorded no clean stop; if the former was still running and the restored one is a copy, pass --at ${isoTime(activeAt)} --timeline ${shortIdOf(last)}`
       return { kind: 'timeline', message } as const
     }),
   ]

@@ -280,24 +280,70 @@ t.test(
   },
 )
 
-for (const [end, spanCount] of [
-  ['stop', 1],
-  ['kill', 2],
-]) {
-  t.test(`the time before a restore of the last state after a ${end}`, async (t) => {
+t.test('calls that a restarted pair could not archive leave a gap after its rebuild', async (t) => {
+  const sites = new Sites(1)
+  const former = await sites.open()
+  await sites.call(former)
+  await sites.stop(former, true)
+  sites.store.fault = 'down'
+  await sites.start(former)
+  await sites.call(former)
+  const at = Math.ceil(former.stateOf().calls[1].now)
+  for (const id of ids) former.kill(id)
+  sites.store.fault = undefined
+  await sites.run(500)
+  await sites.catchUp(await sites.open(await sites.backUp({})))
+  await t.rejects(sites.backUp({ at }), { code: 'ERR_HOTPAIR_ARCHIVE_MOMENT', message: /gap/ })
+})
+
+t.test('a pair that has moved needs no flag two hours after the old one has stopped', async (t) => {
+  const { sites, original, copy } = await withCopy(true)
+  await sites.stop(original, true)
+  await sites.call(copy)
+  await sites.catchUp(copy)
+  await t.rejects(sites.backUp({}), { code: 'ERR_HOTPAIR_ARCHIVE_MOMENT' })
+  const { objects } = sites.store
+  objects.get([...objects.keys()].at(-1)).modifiedAt += 3 * 3_600_000
+  t.equal(idsOf((await sites.backUp({})).calls), '1,2,3,4')
+})
+
+t.test('old hosts that only start again do not replace an idle successor', async (t) => {
+  const { sites, original } = await withCopy(true)
+  await sites.stop(original, true)
+  await sites.start(original)
+  await sites.stop(original, true)
+  await t.rejects(sites.backUp({}), { code: 'ERR_HOTPAIR_ARCHIVE_MOMENT' })
+})
+
+t.test('a copy of the storage folders is found when the original stops', async (t) => {
+  const sites = new Sites(1)
+  const original = await sites.open()
+  await sites.call(original)
+  await sites.catchUp(original)
+  const copy = await sites.open({ disksOf: original })
+  await sites.call(copy)
+  await sites.stop(copy, true)
+  await sites.stop(original, true)
+  await t.rejects(sites.backUp({}), { code: 'ERR_HOTPAIR_ARCHIVE_MOMENT' })
+})
+
+for (const winner of ['primary', 'standby']) {
+  t.test(`the latest state after a split brain is that of its winner: ${winner}`, async (t) => {
     const sites = new Sites(1)
-    const former = await sites.open()
-    await sites.call(former)
-    await sites.catchUp(former)
-    if (end === 'stop') await sites.stop(former, true)
-    else for (const id of ids) former.kill(id)
+    const world = await sites.open()
+    await sites.call(world)
+    await sites.catchUp(world)
+    const { primary, members } = world.pair
+    const sides = [primary, members.find((each) => each !== primary)]
+    const [more, less] = winner === 'primary' ? sides : sides.reverse()
+    world.partition()
     await sites.run(1_000)
-    await sites.catchUp(await sites.open(await sites.backUp({})))
-    const { timelines } = await sites.archive()
-    t.same(
-      timelines.map(({ spans }) => spans.length),
-      [spanCount],
-    )
+    for (const member of [more, more, less]) await sites.call(world, member)
+    await sites.run(2_000)
+    world.reconnect()
+    await sites.until(() => world.pair.isPaired)
+    await sites.run(2_000)
+    t.equal(idsOf((await sites.backUp({})).calls), '1,2,3')
   })
 }
 

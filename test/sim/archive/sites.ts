@@ -46,8 +46,8 @@ export class Sites {
     }
   }
 
-  /** A new pair, which is empty or has the restored `blocks`. Its clocks are wrong by `offMs`. */
-  async open({ blocks, offMs = 0 } = {}): Promise<World> {
+  /** A new pair, which is empty, has the restored `blocks`, or a copy of another's disks. Its clocks are wrong by `offMs`. */
+  async open({ blocks, disksOf, offMs = 0 } = {}): Promise<World> {
     const seed = Math.floor(this.#random() * 2 ** 30)
     const times = { heartbeatMs: 100, windowMs: 300, ackTimeoutMs: 300 }
     const world = new World({ seed, app, sync: 'always', ...times })
@@ -57,6 +57,7 @@ export class Sites {
       return { ...storage(id), archive: { url: 'sim://archive', minKeptBytes: 1e6, open } }
     }
     if (blocks) await restoreTo(world, blocks)
+    if (disksOf) for (const id of ids) world.disks[id].revert(disksOf.disks[id].image())
     this.#worlds.push(world)
     await this.start(world, offMs)
     this.#reader ??= world.pair.primary.server
@@ -82,9 +83,9 @@ export class Sites {
     await this.until(() => world.pair.members.length === 0)
   }
 
-  async call(world: World): Promise<void> {
+  async call(world: World, member = world.pair.primary): Promise<void> {
     let isAnswered = false
-    void world.pair.primary.receive(Buffer.from(`${++this.#callCount}`)).then(() => {
+    void member.receive(Buffer.from(`${++this.#callCount}`)).then(() => {
       isAnswered = true
     })
     await this.until(() => isAnswered)

@@ -85,24 +85,27 @@ t.test('a peer with another archive is a problem', async (t) => {
   t.same(ids.map(reportOf), [failing, latent])
 })
 
-for (const hasArchive of [true, false]) {
-  t.test(
-    `a primary of 0.5.0 is checked by its uploads; it has an archive: ${hasArchive}`,
-    async (t) => {
-      const { world, reportOf } = await archived((world) => {
-        if (!hasArchive) withoutArchive(world, 'a')
-      })
-      for (const { server } of world.pair.members) {
-        const { link } = server.peer
-        // Forgets what the peer has said, as if it had never sent that message.
-        server.storage.peerArchive.onMessage({ type: 'archive', hasArchive: true, id: '' })
-        Object.defineProperty(link, 'hello', { value: { ...link.hello, protocol: 5 } })
-      }
-      await world.run(60_000)
-      t.same(reportOf('b'), hasArchive ? fine : failing)
-    },
-  )
-}
+t.test('a peer that writes to a copy of the archive is found by its uploads', async (t) => {
+  const { world, archive, reportOf } = await archived()
+  const copy = new SimStore(Date.now, () => 1)
+  await world.run(61_000)
+  t.same(reportOf('b'), fine)
+  for (const [key, object] of archive.store.objects) copy.objects.set(key, object)
+  archive.storeOf = (id) => (id === 'b' ? copy : archive.store)
+  await world.close('b')
+  await world.pairUp()
+  await world.run(62_000)
+  t.same(reportOf('b'), failing)
+})
+
+t.test('a busy pair repairs an archive that has missed some pieces', async (t) => {
+  const { world, archive } = await archived()
+  const { objects } = archive.store
+  await world.run(3_000)
+  objects.delete([...objects.keys()].findLast((key) => key.endsWith('.log')))
+  await world.run(35_000)
+  t.ok((await archive.restore()).frames > world.pair.primary.server.replica.frames - 10)
+})
 
 t.test('a standby that may only read finds that out before a failover', async (t) => {
   const { world, archive, reportOf, lagOf } = await archived()
@@ -129,14 +132,15 @@ for (const remedy of ['the volume returns', 'the operator accepts the new one'])
     await world.pairUp()
     await world.run(2_000)
     t.same([ids.map(reportOf), lagOf('a') > 1_000], [[failing, failing], true], 'after a restart')
+    world.isFeeding = false
+    await world.run(3_000)
     if (remedy === 'the volume returns') {
       objects.clear()
       for (const [key, object] of volume) objects.set(key, object)
     } else for (const id of ids) delete archive.knownIds[id]
-    await world.run(35_000)
+    await world.run(65_000)
     t.same(ids.map(reportOf), [fine, fine])
-    await archive.catchUp()
-    t.ok((await archive.restore()).frames > world.pair.primary.server.replica.frames - 10)
+    t.equal((await archive.restore()).hash, world.stateOf().hash, 'although the pair is idle')
   })
 }
 
