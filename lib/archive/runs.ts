@@ -20,6 +20,8 @@ export interface Run {
   readonly from: number
   /** Its last frame or start. An idle pair may have run on. */
   readonly activeAt: number
+  /** Its last upload, on the store's clock. */
+  readonly modifiedAt: number
   /** The times in which it is known to have run. */
   readonly uptimes: readonly Span[]
 }
@@ -42,7 +44,7 @@ export function runUntil(run: Run, at: number): Run | undefined {
   const end = uptimes.at(-1)?.to
   if (end === undefined) return undefined
   const [first = run.first, ...others] = run.generations.filter((each) => each.startedAt <= end)
-  return runOf([first, ...others])
+  return { ...runOf([first, ...others]), modifiedAt: run.modifiedAt }
 }
 
 function runOf(generations: readonly [Generation, ...Generation[]]): Run {
@@ -59,7 +61,8 @@ function runOf(generations: readonly [Generation, ...Generation[]]): Run {
     last = generation
   }
   const isRestored = first.isRestored === true
-  return { generations, first, last, isRestored, from: first.startedAt, activeAt, uptimes }
+  const times = { from: first.startedAt, activeAt, modifiedAt: last.modifiedAt, uptimes }
+  return { generations, first, last, isRestored, ...times }
 }
 
 /** Whether one of `generations` was written to after the history of `other` had begun. */
@@ -125,12 +128,23 @@ function hasReplaced(later: Run, earlier: Run): boolean {
   const hasOverlapped = isRelated
     ? hasStoppedAfter(earlier.last, later.first)
     : hasSeen(earlier.generations, later.first)
-  const since = Math.max(later.first.createdAt, earlier.last.modifiedAt)
-  const hasWaited = later.last.modifiedAt - since > maxUnseenMs
+  const since = Math.max(later.first.createdAt, earlier.modifiedAt)
+  const hasWaited = later.modifiedAt - since > maxUnseenMs
+  if (resumesBefore(later, earlier))
+    return hasWaited || (isClosed && !hasStoppedAfter(earlier.last, later.first))
   if (hasOverlapped && isClosed) return hasWaited
   if (isRelated) return isInOrder
   if (later.isRestored) return !hasOverlapped && (isClosed || hasWaited)
   return isInOrder || (!hasOverlapped && (isClosed || hasWaited))
+}
+
+/** Whether `later` has started from disks that were in use before `restored` began. */
+function resumesBefore(later: Run, restored: Run): boolean {
+  const { epochs } = later.first
+  const { epoch: own = 0 } = restored.first.epochs.at(-1) ?? {}
+  const lacksIt =
+    epochs.some(({ epoch }) => epoch < own) && !epochs.some(({ epoch }) => epoch === own)
+  return restored.isRestored && !later.isRestored && lacksIt
 }
 
 /** They share a history, as after a split brain, so each has seen the other's. */

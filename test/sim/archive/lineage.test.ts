@@ -304,12 +304,20 @@ t.test('a pair that has moved needs no flag two hours after the old one has stop
   await t.rejects(sites.backUp({}), { code: 'ERR_HOTPAIR_ARCHIVE_MOMENT' })
   const { objects } = sites.store
   objects.get([...objects.keys()].at(-1)).modifiedAt += 3 * 3_600_000
-  t.equal(idsOf((await sites.backUp({})).calls), '1,2,3,4')
+  const { calls } = await sites.backUp({})
+  t.equal(idsOf(calls), '1,2,3,4')
+  t.equal(idsOf((await sites.backUp({ at: Math.floor(calls[2].now) })).calls), '1,2,3')
 })
 
 t.test('old hosts that only start again do not replace an idle successor', async (t) => {
-  const { sites, original } = await withCopy(true)
-  await sites.stop(original, true)
+  const sites = new Sites(1)
+  const original = await sites.open()
+  await sites.call(original)
+  await sites.catchUp(original)
+  for (const id of ids) original.kill(id)
+  const rebuilt = await sites.open(await sites.backUp({}))
+  await sites.call(rebuilt)
+  await sites.catchUp(rebuilt)
   await sites.start(original)
   await sites.stop(original, true)
   await t.rejects(sites.backUp({}), { code: 'ERR_HOTPAIR_ARCHIVE_MOMENT' })
