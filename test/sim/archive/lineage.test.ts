@@ -142,9 +142,11 @@ class Story {
     return offMs
   }
 
-  async #timelineOf({ history }): Promise<string> {
+  async #timelineOf({ history, archivedAt }): Promise<string> {
     const { generations } = await this.sites.archive()
-    const own = [...generations.values()].findLast((each) => each.history === history)
+    const own = [...generations.values()].findLast(
+      (each) => each.history === history && each.startedAt <= archivedAt,
+    )
     return own.id.split('-')[2]
   }
 
@@ -300,13 +302,15 @@ t.test('a pair that has moved needs no flag two hours after the old one has stop
   const { sites, original, copy } = await withCopy(true)
   await sites.stop(original, true)
   await sites.call(copy)
+  await sites.stop(copy, true)
+  await sites.start(copy)
   await sites.catchUp(copy)
   await t.rejects(sites.backUp({}), { code: 'ERR_HOTPAIR_ARCHIVE_MOMENT' })
   const { objects } = sites.store
   objects.get([...objects.keys()].at(-1)).modifiedAt += 3 * 3_600_000
   const { calls } = await sites.backUp({})
   t.equal(idsOf(calls), '1,2,3,4')
-  t.equal(idsOf((await sites.backUp({ at: Math.floor(calls[2].now) })).calls), '1,2,3')
+  t.equal(idsOf((await sites.backUp({ at: Math.floor(calls[3].now) })).calls), '1,2,3,4')
 })
 
 t.test('old hosts that only start again do not replace an idle successor', async (t) => {
