@@ -118,8 +118,9 @@ function coverageOf(
     let to = Math.max(from, end.at, snapshots.at(-1)?.at ?? 0)
     // Its last state holds until any later moment at which the pair had no more frames.
     if (generation.startFrames <= end.frames) to = Math.max(to, generation.startedAt)
-    const nextAt = generations[index + 1]?.startedAt ?? restoredAt
-    if (note?.closing?.isSolo) to = Math.max(to, Math.min(note.closing.at, nextAt))
+    // After a stop, a successor whose clock is behind may give the same moments other frames.
+    const { isSolo = false, at: closedAt = 0 } = note?.closing ?? {}
+    if (isSolo && generation === run.last && closedAt < restoredAt) to = Math.max(to, closedAt)
     for (const later of generations.slice(index + 1)) {
       const start = starts.get(later.id)
       if (start && start.frames <= end.frames) to = Math.max(to, start.at)

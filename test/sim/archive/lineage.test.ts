@@ -381,3 +381,24 @@ t.test(
     t.throws(() => chooseTimeline({ timelines }, {}), { code: 'ERR_HOTPAIR_ARCHIVE_MOMENT' })
   },
 )
+
+t.test('a clean stop claims no moment that a slower clock has used again', async (t) => {
+  const sites = new Sites(1)
+  const world = await sites.open()
+  await sites.call(world)
+  await sites.run(2_000)
+  await sites.stop(world, true)
+  await sites.start(world, -yearMs)
+  await sites.call(world)
+  await sites.catchUp(world)
+  const { generations } = await sites.archive()
+  // Timers that are overdue get their frames before the term has begun.
+  const last = [...generations.values()].at(-1)
+  Object.assign(last, { startedAt: last.end.at + 10, startFrames: last.end.frames })
+  const [{ coverage }] = timelinesOf({ generations })
+  const covering = coverage.filter(({ from, to }) => from <= last.end.at && last.end.at <= to)
+  t.same(
+    covering.map(({ generation }) => generation.id),
+    [last.id],
+  )
+})
