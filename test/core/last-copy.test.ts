@@ -1,7 +1,7 @@
 /** When closing a member would discard the state, and when it is worth waiting for the peer. */
 
 import t from 'tap'
-import { holdsLastCopy, isPeerJoining } from '#lib/core/last-copy.js'
+import { holdsLastCopy, isPeerCutOff, isPeerJoining, isPeerReturning } from '#lib/core/last-copy.js'
 import { observerDraw } from '#lib/core/presence.js'
 import {
   a,
@@ -34,7 +34,32 @@ for (const [name, state, isLast, waits] of [
   ['a standby', standby(), false, false],
   ['a standby of a dead primary', standby({ peer: dead }), true, false],
   ['fenced beside an empty peer', fenced({ peer: peer(presence()) }), true, false],
+  ['in a split brain', fenced({ peer: peer(followingPresence()), met: 8 }), true, false],
   ['an empty member', starting(), false, false],
 ] as const) {
   t.strictSame([holdsLastCopy(state), isPeerJoining(state, a)], [isLast, waits], name)
+}
+
+const alive = peer(followingPresence())
+const silent = (heard) => peer(heard, { condition: 'unreachable' })
+const claim = { purpose: { type: 'go-solo' } }
+
+for (const [name, state, isCutOff, isReturning] of [
+  ['an unreachable standby', primary({ peer: silent(followingPresence()) }), true, false],
+  [
+    'a peer that had stopped',
+    primary({ peer: silent(presence({ role: 'stopped' })) }),
+    false,
+    false,
+  ],
+  ['a dead peer', primary({ peer: dead }), false, false],
+  ['no peer', primary({ peer: undefined }), false, false],
+  ['the primary of a standby', standby({ peer: silent(followingPresence()) }), false, false],
+  ['a peer that is back during a claim', primary({ peer: alive, claim }), false, true],
+  ['a peer without a claim', primary({ peer: alive }), false, false],
+  ['a rival that knows the work', fenced({ peer: alive, met: 8, weight: {} }), false, true],
+  ['a rival that does not', fenced({ peer: alive, met: 8 }), false, false],
+  ['the peer of a fenced member', fenced({ peer: alive }), false, false],
+] as const) {
+  t.strictSame([isPeerCutOff(state, a), isPeerReturning(state, a)], [isCutOff, isReturning], name)
 }
