@@ -35,7 +35,7 @@ export class ArchiveWatch {
     this.#asked = { at: parts.clock.now(), peerId: '', held: undefined }
   }
 
-  /** Call repeatedly. A primary's own uploads show it what a standby needs a check for. */
+  /** Call repeatedly. A primary needs no regular check, because its uploads show the same problems. */
   update(isFollowing: boolean): void {
     const { clock, replica, peerArchive } = this.#parts
     const asked = this.#asked
