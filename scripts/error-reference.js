@@ -60,6 +60,7 @@ const links = {
   STORAGE_IN_USE: 'STORAGE.md#refused-folders',
   STORAGE_LOSS: 'STORAGE.md#history-and-output-numbers',
   STORAGE_NEWER: 'STORAGE.md#a-primary-with-an-older-state',
+  STORAGE_SET_ASIDE: 'STORAGE.md#files-that-are-set-aside',
   STORAGE_VERSION: 'STORAGE.md#versions',
   STORAGE_WAITING: 'STORAGE.md#when-a-member-waits',
   SUSPECT: 'HANGS.md',

@@ -34,6 +34,8 @@ export const errorCodes = {
     'the pair continues from disk under a new history; the last inputs may be lost',
   ERR_HOTPAIR_STORAGE_NEWER:
     'the member has accepted frames that its primary lacks; both states are kept for an operator',
+  ERR_HOTPAIR_STORAGE_SET_ASIDE:
+    'the member was away too long to compare its frames; it joins and keeps its former files',
   ERR_HOTPAIR_STORAGE_WAITING:
     'the stored state may be outdated; the member waits for its peer or `force()`',
   ERR_HOTPAIR_NOT_A_BACKUP: 'the file to restore is missing or not a backup; nothing was changed',

@@ -6,7 +6,7 @@
 import { asPairError, type PairError } from '../api/errors.js'
 import type { Orphans } from '../api/events.js'
 import type { CallbackOwner, Following, HandlerRun, NamedCall } from '../api/program.js'
-import { positionSwap } from '../core/claims.js'
+import { pairingRecord, positionSwap } from '../core/claims.js'
 import type { CoreInput } from '../core/event.js'
 import type { CoreConfig } from '../core/state.js'
 import { step } from '../core/step.js'
@@ -329,6 +329,8 @@ export class Assembly<State> implements LoopPort {
         trace(...transition)
         this.handover.onStep(transition[1], transition[2])
         this.negotiation.check()
+        const expected = pairingRecord(transition[0], transition[2], this.runtime.config)
+        if (expected) this.#claims?.expect(expected)
       },
       entropy,
       store: wraps.store?.(store) ?? store,

@@ -27,7 +27,7 @@ export function coreInputsFromServer(
     ackTimeout: () => post({ type: 'ack-timeout' }),
     deliveryStuck: (hasDelivered) => post({ type: 'stuck', hasDelivered }),
     recovered: (stored) => post({ type: 'recovered', stored }),
-    recoveryStalled: (isStalled) => post({ type: 'recovering', isStalled }),
+    recovering: (isStalled, end) => post({ type: 'recovering', isStalled, ...(end && { end }) }),
     diverged: (isDiverged) => post({ type: 'diverged', isDiverged }),
     stored: (epoch) => post({ type: 'stored', epoch }),
     diskChanged: () => post({ type: 'disk-changed' }),

@@ -7,7 +7,7 @@
  * the arbiter holds a different one, it refuses the claim and the member decides again.
  */
 
-import { type Epoch, epochOf, type Millis, millis } from '../util/branded.js'
+import { type Epoch, epochOf, type Millis, millis, peerOf } from '../util/branded.js'
 import { claimId, diskEpochOf, positionId, positionOf } from '../util/claim-id.js'
 import type { Transition } from './effect.js'
 import type { EventContext } from './event.js'
@@ -57,8 +57,13 @@ function claimedDiskEpoch(state: State, purpose: ClaimPurpose): Epoch | undefine
   if (replaced && purpose.type === 'retire') return diskEpochOf(replaced.claim) || undefined
   // A member that is forced from an outdated or empty disk gives up the epochs that it has lost.
   const own = state.outdated ?? state.stored
-  if (own?.kind === 'recovered') return own.epoch
   const isForced = purpose.type === 'begin' && purpose.cause === 'forced'
+  if (own?.kind === 'recovered') {
+    // An epoch that a power cut can still undo would make this disk look like an old copy.
+    const recorded = (replaced && !isForced && diskEpochOf(replaced.claim)) || 0
+    const synced = Math.max(own.syncedEpoch ?? own.epoch, Math.min(recorded, own.epoch))
+    return epochOf(synced) || undefined
+  }
   return !isForced && (replaced === undefined || isFirstRecord(replaced)) ? epochOf(0) : undefined
 }
 
@@ -84,6 +89,21 @@ export function positionSwap(
     expected.epoch === epoch && expected.history === history && namesSelf(expected, config)
   if (!isOwn || diskEpoch !== epoch || position <= positionOf(expected.claim)) return undefined
   return { expected, next: { ...expected, claim: positionId(epoch, position) } }
+}
+
+/** If a step has ended a join, the record that the primary has stored for it, without its claim ID. */
+export function pairingRecord(
+  from: State,
+  to: State,
+  config: CoreConfig,
+): ArbiterRecord | undefined {
+  if (from.role !== 'loading' || to.role !== 'standby') return undefined
+  const primary = peerOf(config.self)
+  const inSync = [
+    { member: primary, incarnation: to.primary },
+    { member: config.self, incarnation: config.incarnation },
+  ]
+  return { history: to.history, epoch: to.epoch, primary, inSync, claim: 0n }
 }
 
 /** Reads the arbiter's record if it is still unknown. The reply makes the member decide again. */
@@ -155,7 +175,7 @@ export function isOutranked(state: PrimaryState): boolean {
   return isUnpairedPrimary(state) && (arbiterRecord(state)?.epoch ?? 0) > state.epoch
 }
 
-function namesSelf({ inSync }: PairRecord, { self, incarnation }: CoreConfig): boolean {
+export function namesSelf({ inSync }: PairRecord, { self, incarnation }: CoreConfig): boolean {
   return inSync.some((holder) => holder.member === self && holder.incarnation === incarnation)
 }
 

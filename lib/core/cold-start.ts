@@ -126,6 +126,24 @@ function compareRecovered(
   return lead > 0 ? 'wins' : 'loses'
 }
 
+/**
+ * Whether a starting peer has nothing newer, but cannot follow yet: it still reads its disk, or has
+ * other settings.
+ */
+export function isPeerBehind(state: StartingState, config: CoreConfig): boolean {
+  const { stored: own, peer } = state
+  if (own?.kind !== 'recovered' || peer?.presence.role !== 'starting') return false
+  const { stored: other, settings } = peer.presence
+  if (other?.kind !== 'recovering')
+    return settings !== config.settings && compareStored(state, config) === 'wins'
+  const { end } = other
+  if (end === undefined || end.epoch > own.epoch) return false
+  const isShorter = end.frames <= own.frames
+  if (end.isSolo) return end.epoch < own.epoch && isShorter && config.reunion !== 'halt'
+  // A standby of the same epoch shows a solo log to be an old copy.
+  return end.epoch < own.epoch || (own.isSolo ? !end.areAccepted : isShorter)
+}
+
 /** Whether a starting member waits because the records show a newer state than any disk has. */
 export function lacksRecordedState(state: State, config: CoreConfig): boolean {
   if (state.role !== 'starting' || state.stored === undefined) return false
@@ -260,11 +278,12 @@ function wasPrimary({ epoch }: RecoveredState, member: MemberId): boolean {
 
 /**
  * Whether `force()` may prefer this member's state to that of its starting peer, which will not
- * continue by itself: it is unusable or outdated, or waits for an operator too.
+ * continue by itself: it is unusable, outdated or refused, or waits for an operator too.
  */
-export function mayOverrulePeer(state: State): boolean {
+export function mayOverrulePeer(state: State, config: CoreConfig | undefined): boolean {
   const other = state.peer?.presence.stored
   if (state.role !== 'starting') return true
+  if (config && other?.kind === 'recovered' && isPeerBehind(state, config)) return true
   const own = state.outdated ?? state.stored ?? empty
   // A peer that reports an empty disk here has an outdated state.
   if (other?.kind === 'unusable' || other?.kind === 'empty') return own.kind !== 'empty'

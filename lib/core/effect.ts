@@ -113,11 +113,13 @@ export type InstantEffect =
       readonly epoch: Epoch
       readonly verdict: Verdict | 'renounced'
       readonly suspect: Suspect | undefined
+      /** Forced over a lost record, which may have let the peer use later output numbers. */
+      readonly mayFork?: true
     }
   /** Process the frames before `frameNo`, then stop and report the suspect frame. */
   | { readonly type: 'halt'; readonly frameNo: number }
-  /** Release outputs without acknowledgement, in a new epoch. */
-  | { readonly type: 'go-solo'; readonly epoch: Epoch }
+  /** Release outputs without acknowledgement, in a new epoch. `mayFork`: see `take-over`. */
+  | { readonly type: 'go-solo'; readonly epoch: Epoch; readonly mayFork?: true }
   /** Stop creating frames, and report `drained` once all existing ones are settled. */
   | { readonly type: 'pause-input' }
   /** Create frames again, starting with the waiting inputs. */

@@ -10,7 +10,14 @@
 
 import type { SplitBrainWork } from '../api/events.js'
 import type { Epoch, HistoryId, Incarnation, Instant, Millis } from '../util/branded.js'
-import type { ArbiterRecord, Permit, PersistedState, Presence, StoredState } from './state.js'
+import type {
+  AnnouncedEnd,
+  ArbiterRecord,
+  Permit,
+  PersistedState,
+  Presence,
+  StoredState,
+} from './state.js'
 
 /** What the runtime adds to every input. */
 export interface EventContext {
@@ -29,8 +36,8 @@ export type CoreInput =
   | { readonly type: 'opened'; readonly remembered?: PersistedState; readonly permit?: Permit }
   /** The answer to the effect `recover`. */
   | { readonly type: 'recovered'; readonly stored: StoredState }
-  /** The recovery has stopped or resumed reading the disk. */
-  | { readonly type: 'recovering'; readonly isStalled: boolean }
+  /** The recovery has found the end of the log, or has stopped or resumed reading the disk. */
+  | { readonly type: 'recovering'; readonly isStalled: boolean; readonly end?: AnnouncedEnd }
   /** This follower has found that it differs from the primary, or its state has been replaced since. */
   | { readonly type: 'diverged'; readonly isDiverged: boolean }
   /** A newer state than the recovered one has appeared on the disk, as when a volume is mounted. */

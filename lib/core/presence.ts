@@ -87,7 +87,10 @@ function storedPresence(state: StartingState, config: CoreConfig): Partial<Prese
     stored,
     renounced,
     isBlank: stored.kind === 'empty' && state.outdated === undefined,
-    epoch: 'epoch' in stored ? stored.epoch : none,
+    epoch:
+      'epoch' in stored
+        ? stored.epoch
+        : (stored.kind === 'recovering' && stored.end?.epoch) || none,
     history: 'history' in stored ? stored.history : undefined,
   }
 }

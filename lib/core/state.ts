@@ -89,12 +89,26 @@ export interface Repair {
 }
 
 /** What a starting member has on its disk (docs/PROTOCOL.md#storage). */
-export type StoredState =
-  /** `isStalled`: it has read nothing for some windows, although its event loop runs. */
-  | { readonly kind: 'recovering'; readonly isStalled?: true }
-  | EmptyState
-  | RecoveredState
-  | UnusableState
+export type StoredState = RecoveringState | EmptyState | RecoveredState | UnusableState
+
+/** A disk that is still being read. */
+export interface RecoveringState {
+  readonly kind: 'recovering'
+  /** It has read nothing for some windows, although its event loop runs. */
+  readonly isStalled?: true
+  /** Missing until it has been read, and before release 0.6.0. */
+  readonly end?: AnnouncedEnd
+}
+
+/** Where a log ends according to its last mark, which is read before the replay. */
+export interface AnnouncedEnd {
+  readonly epoch: Epoch
+  /** The number of frames since `init()`, without those that are known to be uncertain. */
+  readonly frames: number
+  readonly isSolo: boolean
+  /** The member was solo or in sync. */
+  readonly areAccepted: boolean
+}
 
 /** A disk without a state, or with one that the member knows to be outdated. */
 export interface EmptyState {
@@ -129,6 +143,8 @@ export interface RecoveredState extends LogEnd {
   readonly isRestored?: true
   /** The member was primary with this state, and has given way to its peer's. */
   readonly hasGivenWay?: true
+  /** Set if `epoch` stems from a write that a power cut may still undo. Heartbeats omit it. */
+  readonly syncedEpoch?: Epoch
 }
 
 /** A log that is damaged, of another version or halted before a suspect frame. */

@@ -104,7 +104,7 @@ function decide(state: State, event: LiveEvent, config: CoreConfig): Transition<
   if (isTimer(event, 'permit')) return onPermitOverdue(state, event, config)
   if (isTimer(event, 'retire'))
     return state.role === 'starting' ? retireFormerProcess(state, event, config) : stay(state)
-  if (event.type === 'recovering') return onRecovering(state, event.isStalled)
+  if (event.type === 'recovering') return onRecovering(state, event)
   if (event.type === 'diverged') {
     const { isDiverged: _, ...rest } = state
     return stay(event.isDiverged ? { ...rest, isDiverged: true } : rest)

@@ -5,6 +5,7 @@
 
 import { PairError } from '../api/errors.js'
 import type { ForceOptions } from '../api/member.js'
+import { compareStored } from '../core/cold-start.js'
 import { isDiskInTheWay, isWaiting, mayBeForced } from '../core/roles/force.js'
 import { awaitsConsent } from '../core/roles/outage.js'
 import type { State as CoreState } from '../core/state.js'
@@ -46,8 +47,8 @@ export async function force<State>(
     !isInterrupted(host.state, {}) &&
     (!arbitration.isRecordLost || host.state.mode !== 'paired')
   if (isRestoring) return isDryRun ? undefined : untilRestored(host, signal)
-  if (!mayBeForced(host.state) && !awaitsConsent(host.state)) {
-    throw refusal(host.state, refusalReason(host.state, host.arbitration.isRecordLost))
+  if (!mayBeForced(host.state, host.coreConfig) && !awaitsConsent(host.state)) {
+    throw refusal(host.state, refusalReason(host))
   }
   if (isDryRun) return
   signal?.throwIfAborted()
@@ -113,8 +114,9 @@ function refusal({ role }: CoreState, reason: string): PairError {
   return new PairError('ERR_HOTPAIR_FORCE', `this member is ${role} and was not forced: ${reason}`)
 }
 
-function refusalReason(state: CoreState, isRecordLost: boolean): string {
-  const isStranded = isRecordLost && (state.role === 'primary' || state.role === 'standby')
+function refusalReason<State>({ state, coreConfig, arbitration }: Host<State>): string {
+  const isStranded =
+    arbitration.isRecordLost && (state.role === 'primary' || state.role === 'standby')
   if (state.outage && isInterrupted(state, {})) {
     return 'it needs its peer or the arbiter, which is unreachable; start or restart one of them'
   }
@@ -128,6 +130,8 @@ function refusalReason(state: CoreState, isRecordLost: boolean): string {
   if (isStranded) {
     return 'it does not need the arbiter yet; the primary restores the record, at the latest when the standby is stopped'
   }
+  const isWinning = state.role === 'starting' && compareStored(state, coreConfig) === 'wins'
+  if (isWinning) return 'it has the better stored state, and needs only its arbiter to continue'
   if (state.peer?.presence.stored?.kind === 'recovered') {
     return 'its peer has a better stored state; force that member, or stop it and move its files away'
   }

@@ -19,7 +19,7 @@ import type { Config } from '../config/index.js'
 import { lacksRecordedState } from '../core/cold-start.js'
 import type { CoreInput } from '../core/event.js'
 import { holdsLastCopy } from '../core/last-copy.js'
-import type { State as CoreState, StartingState } from '../core/state.js'
+import type { CoreConfig, State as CoreState, StartingState } from '../core/state.js'
 import { systemDisk } from '../files/disk.js'
 import { Journal } from '../files/journal.js'
 import { coldStartReason } from '../health/readiness.js'
@@ -184,6 +184,10 @@ export class Host<State> {
 
   get state(): CoreState {
     return this.#assembly.runtime.state
+  }
+
+  get coreConfig(): CoreConfig {
+    return this.#assembly.runtime.config
   }
 
   get isClosing(): boolean {

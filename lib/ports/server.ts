@@ -16,7 +16,7 @@ import type { CallbackOwner, Following, HandlerRun, NamedCall } from '../api/pro
 import type { Agreement } from '../api/status.js'
 import type { HistoryStart, Suspect } from '../core/effect.js'
 import type { SyncLossReason } from '../core/event.js'
-import type { StoredState } from '../core/state.js'
+import type { AnnouncedEnd, StoredState } from '../core/state.js'
 import type { Epoch, HistoryId, Incarnation, Instant } from '../util/branded.js'
 import type { ClockPort } from './clock.js'
 import type { CallMark, MarksPort } from './heartbeat.js'
@@ -139,8 +139,8 @@ export interface ServerEvents {
   handedOver(from: Incarnation, former: Epoch, epoch: Epoch, isExact: boolean): void
   /** Answers `ServerPort.recover`. */
   recovered(stored: StoredState): void
-  /** The recovery has stopped or resumed reading the disk. */
-  recoveryStalled(isStalled: boolean): void
+  /** The recovery has found the end of the log, or has stopped or resumed reading the disk. */
+  recovering(isStalled: boolean, end: AnnouncedEnd | undefined): void
   /** A service's follower has found that it differs, or has another state since. */
   diverged(isDiverged: boolean): void
   /** A newer state has appeared in the folder of a member that has only recovered so far. */
@@ -172,12 +172,13 @@ export interface ServerPort {
   /** Starts a history, with this member as its solo primary. */
   beginHistory(start: HistoryStart): void
   /** Continues as primary in a new epoch, without waiting for acknowledgements. */
-  goSolo(epoch: Epoch): void
+  goSolo(epoch: Epoch, mayFork?: true): void
   takeOver(
     epoch: Epoch,
     verdict: Verdict | 'renounced',
     times: TakeoverTimes,
     suspect: Suspect | undefined,
+    mayFork?: true,
   ): void
   /** Processes the frames before the suspect frame `frameNo`, then stops and reports a fault. */
   halt(frameNo: number): void

@@ -138,6 +138,11 @@ export class ArbiterClaims {
     )
   }
 
+  /** See `RecordAudit.expect`. */
+  expect(record: ArbiterRecord): void {
+    this.#audit.expect(record)
+  }
+
   /** Swaps `expected` for `next`. `delay` is the peer's head start. */
   claim(expected: ArbiterRecord | undefined, next: ArbiterRecord, delay: Millis): void {
     const { arbiter, post } = this.#options

@@ -54,11 +54,11 @@ export function applyServerEffect(
     case 'recover':
       return server.recover(effect)
     case 'take-over':
-      return server.takeOver(effect.epoch, effect.verdict, times, effect.suspect)
+      return server.takeOver(effect.epoch, effect.verdict, times, effect.suspect, effect.mayFork)
     case 'halt':
       return server.halt(effect.frameNo)
     case 'go-solo':
-      return server.goSolo(effect.epoch)
+      return server.goSolo(effect.epoch, effect.mayFork)
     case 'demote':
       return server.demote()
     case 'give-way':

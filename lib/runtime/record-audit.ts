@@ -1,6 +1,7 @@
 /**
  * Detects that the arbiter has lost its record while the pair is healthy, for example a witness
- * whose disk was not mounted, or an etcd restored from a snapshot.
+ * whose disk was not mounted, or an etcd restored from a snapshot. To a standby, an arbiter other than
+ * its primary's looks the same.
  *
  * A claim would reveal the loss only after a member has died, which is too late to repair it. A watch
  * may lag behind a granted claim, so an old record seen there is confirmed by a linearizable read.
@@ -55,6 +56,13 @@ export class RecordAudit {
     if (isOlder(record, this.#newest)) return this.#read()
     this.#newest = record
     this.#options.onResult(record, undefined)
+  }
+
+  /** The arbiter must have stored `record`, although this process may not have seen it. Read it next. */
+  expect(record: ArbiterRecord): void {
+    if (!isOlder(this.#newest, record)) return
+    this.#newest = record
+    this.#cancelRead()
   }
 
   #read(): void {

@@ -140,8 +140,12 @@ export class Primary<State> {
 
   /** The last frame whose input is accepted and whose outputs may be delivered. */
   get committed(): number {
-    const replicated = this.isSolo ? this.#lastNumbered : this.#acked
-    return Math.min(replicated, this.#durability.durableFrameNo)
+    return Math.min(this.replicated, this.#durability.durableFrameNo)
+  }
+
+  /** The last frame that waits for no standby. */
+  get replicated(): number {
+    return this.isSolo ? this.#lastNumbered : this.#acked
   }
 
   /** Whether a switchover is being prepared, or is draining. */

@@ -490,9 +490,8 @@ export class Server<State> implements ServerPort {
     this.takeover.takeOver(...args)
   }
 
-  goSolo(epoch: Epoch): void {
-    this.#primary.beginEpoch(epoch, 'solo', 'failover')
-    this.#primary.commit()
+  goSolo(epoch: Epoch, mayFork?: true): void {
+    this.takeover.goSolo(epoch, mayFork)
   }
 
   openGate(): void {

@@ -67,6 +67,7 @@ export class Takeover<State> {
     verdict: Verdict | 'renounced',
     { decidedAt, recordedAt }: TakeoverTimes,
     suspect: Suspect | undefined,
+    mayFork?: true,
   ): void {
     const { replica, options, events } = this.#context
     const { clock } = options
@@ -90,7 +91,7 @@ export class Takeover<State> {
     const reconciledAt = clock.now()
 
     const uncomparedFrames = this.#standby.verification.onPromotion()
-    this.#becomePrimary(epoch, 'failover')
+    this.#becomePrimary(epoch, 'failover', mayFork && !mustRenumber)
     const doneAt = clock.now()
     events.takeover({
       epoch,
@@ -107,6 +108,14 @@ export class Takeover<State> {
       suspect: suspect?.frameNo,
       ...(uncomparedFrames > 0 && { uncomparedFrames }),
     })
+  }
+
+  /** A primary continues without its standby. */
+  goSolo(epoch: Epoch, mayFork?: true): void {
+    const { replicated } = this.#primary
+    this.#primary.beginEpoch(epoch, 'solo', 'failover')
+    if (mayFork) this.#changeSeriesNow(epoch, replicated)
+    this.#primary.commit()
   }
 
   /** Starts a history from the application's `init()` or from the existing state. */
@@ -132,7 +141,7 @@ export class Takeover<State> {
     // Only a snapshot keeps the epoch's cause, which the peer needs however late it returns.
     if (isUncompared) durability.mark('altered')
     if (isUncompared && isSameHistory && !hasNewSeries)
-      this.#primary.seriesChange = this.#changeSeries(epoch)
+      this.#primary.seriesChange = this.#changeSeries(epoch, replica.frameNo)
     const isChosen = over === 'state' || start.isOverriding
     this.#becomePrimary(epoch, isChosen ? 'override' : isUncompared ? 'uncompared' : undefined)
   }
@@ -162,9 +171,18 @@ export class Takeover<State> {
     return true
   }
 
-  #changeSeries(epoch: Epoch): SeriesChange {
+  /** The peer may have numbered other outputs after `frameNo`. */
+  #changeSeriesNow(epoch: Epoch, frameNo: number): void {
+    const primary = this.#primary
+    primary.flushOutputs()
+    primary.seriesChange?.close()
+    primary.seriesChange = this.#changeSeries(epoch, frameNo)
+    primary.seriesChange.settle(true)
+  }
+
+  #changeSeries(epoch: Epoch, frameNo: number): SeriesChange {
     const { replica, durability, options } = this.#context
-    const { ledger, frameNo } = replica
+    const { ledger } = replica
     const { delivery } = this.#primary
     const id = deriveSeries(replica.history, epoch)
     return new SeriesChange({
@@ -237,9 +255,10 @@ export class Takeover<State> {
     return this.#standby.epoch === undefined ? this.#context.replica.frameNo : this.#standby.acked
   }
 
-  #becomePrimary(epoch: Epoch, cause: EpochCause | undefined): void {
+  #becomePrimary(epoch: Epoch, cause: EpochCause | undefined, mayFork = false): void {
     this.#primary.beginEpoch(epoch, 'solo', cause)
     this.#primary.flushOutputs()
+    if (mayFork) this.#changeSeriesNow(epoch, this.#context.replica.frameNo)
     for (const input of this.#standby.takeBufferedInputs()) this.#primary.receive(input)
     this.#primary.commit()
   }

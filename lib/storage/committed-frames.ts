@@ -10,6 +10,7 @@ import { decodeCommitted, encodeCommitted } from '../wire/committed-position.js'
 import type { StorageEntry } from '../wire/storage-entries.js'
 import type { StorageFolder } from './folder.js'
 import type { StorageLog } from './log.js'
+import type { FileBlock } from './read-blocks.js'
 
 export class CommittedFrames {
   /** A position since `init()`. */
@@ -59,12 +60,14 @@ export class CommittedFrames {
   }
 }
 
-/** For files that cannot be replayed. Damage in the last logs gives a lower position, or none. */
-export async function findCommittedFrames(folder: StorageFolder): Promise<number | undefined> {
+/** For files that are not replayed. Damage in the last logs gives a lower position, or none. */
+export async function findCommittedFrames(
+  folder: StorageFolder,
+  blocks: AsyncIterable<FileBlock> = folder.readLastLogs(2),
+): Promise<number | undefined> {
   const committed = new CommittedFrames()
   try {
-    for await (const { entries } of folder.readLastLogs(2))
-      for (const entry of entries) committed.add(entry)
+    for await (const { entries } of blocks) for (const entry of entries) committed.add(entry)
   } catch {
     // What was read so far still holds.
   }

@@ -70,7 +70,7 @@ interface FileReceiverOptions<State> {
   readonly spare: SpareReplica<State>
   readonly mode: VerificationMode
   readonly maxStateBytes: number
-  readonly store: (files: ReceivedFiles, hasOrphans: boolean) => void
+  readonly store: (files: ReceivedFiles, keepsFiles: boolean) => void
 }
 
 const loggedTypes: readonly StorageEntry['type'][] = ['input', 'epoch', 'sent', 'renumber', 'part']
@@ -191,10 +191,10 @@ export class FileReceiver<State> implements IncomingFiles<State> {
     return replica
   }
 
-  store(hasOrphans: boolean): void {
+  store(keepsFiles: boolean): void {
     if (this.#saved === undefined)
       throw new PairError('ERR_HOTPAIR_INVARIANT', 'no state was saved')
-    this.#options.store(this.#saved, hasOrphans)
+    this.#options.store(this.#saved, keepsFiles)
   }
 
   close(): void {

@@ -109,6 +109,11 @@ export class StorageFolder {
     return (this.#tail?.bodies.length ?? 0) > 0
   }
 
+  /** The last epoch that is certainly on the disk, while there are such entries. */
+  get provenEpoch(): number | undefined {
+    return this.hasUnprovenEntries ? this.#tail?.proven?.mark.epoch : undefined
+  }
+
   /** What the recovered log would say if its last write turned out not to be on the disk. */
   get provenFlags(): LogFlags | undefined {
     const mark = this.#tail?.proven?.mark
@@ -294,7 +299,8 @@ export class StorageFolder {
 
   async #lastFoundMark(): Promise<MarkEntry | undefined> {
     const log = this.chain.at(-1)
-    if (log !== undefined) return this.#lastMark(log, 0)
+    // A torn write can leave more than the edge after the last mark.
+    if (log !== undefined) return (await this.markAtEnd(log)) ?? this.#lastMark(log, 0)
     return this.snapshot && this.markAtEnd(this.snapshot)
   }
 

@@ -6,7 +6,7 @@
 
 import { PairError } from '../api/errors.js'
 import type { RecoveryProgress, StorageStatus } from '../api/status.js'
-import type { StoredState } from '../core/state.js'
+import type { AnnouncedEnd, StoredState } from '../core/state.js'
 import type { Timer } from '../ports/clock.js'
 import type { StorageOptions } from '../ports/storage.js'
 import type { ServerContext } from '../server/context.js'
@@ -17,6 +17,7 @@ import { findCommittedFrames } from './committed-frames.js'
 import type { Flags } from './flags.js'
 import { StorageFolder } from './folder.js'
 import type { StorageLog } from './log.js'
+import { findLogEnd } from './log-end.js'
 import { LogPlayer } from './player.js'
 import { continuedCodes, Recovery } from './recovery.js'
 
@@ -66,6 +67,8 @@ export class Startup<State> {
   /** The member has offered its state to a cold start, perhaps after following, and begun no epoch since. */
   #isOffered = false
   #progressTimer: Timer | undefined
+  /** What the running recovery has announced. */
+  #end: AnnouncedEnd | undefined
   /** The last result of `findNewerFiles`. */
   #newerBytes: number | undefined
 
@@ -184,10 +187,23 @@ export class Startup<State> {
     })
     this.#phase = { type: 'recovering', recovery }
     folder.beginRecovery()
+    this.#end = undefined
     this.#watchProgress(recovery, { blocks: -1, idleChecks: 0 })
-    void recovery.run().then((isDone) => {
-      if (isDone) clock.defer(() => this.#onRecovered(recovery, player))
+    void this.#run(recovery, player)
+  }
+
+  /** The end is announced first, because the replay may take long or kill the process. */
+  async #run(recovery: Recovery<State>, player: LogPlayer<State>): Promise<void> {
+    const { context, folder } = this.#parts
+    const { clock } = context.options
+    const end = await findLogEnd(folder)
+    clock.defer(() => {
+      if (end === undefined || recovery !== this.#recovery) return
+      this.#end = end
+      context.events.recovering(false, end)
     })
+    if (recovery !== this.#recovery) return
+    if (await recovery.run()) clock.defer(() => this.#onRecovered(recovery, player))
   }
 
   /** The peer waits for a recovery only while it advances. A busy event loop delays these checks too. */
@@ -197,7 +213,7 @@ export class Startup<State> {
     const blocks = recovery.blocksRead
     const idleChecks = blocks === last.blocks && !this.blocked ? last.idleChecks + 1 : 0
     const isStalled = idleChecks >= stalledChecks
-    if (isStalled !== last.idleChecks >= stalledChecks) events.recoveryStalled(isStalled)
+    if (isStalled !== last.idleChecks >= stalledChecks) events.recovering(isStalled, this.#end)
     const next = () => this.#watchProgress(recovery, { blocks, idleChecks })
     this.#progressTimer = options.clock.setTimer(millis(options.windowMs), next, 'periodic')
   }
@@ -226,12 +242,13 @@ export class Startup<State> {
   }
 
   #report(): void {
-    const { context, folder, flags } = this.#parts
+    const { context, folder, log, flags } = this.#parts
     const { replica, events } = context
     this.#isOffered = true
     this.#parts.watchFiles()
     if (replica.current === undefined) return events.recovered({ kind: 'empty' })
     const { isSolo, isComplete, isClosed, areAccepted, isUnmatched } = flags.ofReplica
+    const syncedEpoch = epochOf(folder.provenEpoch ?? log.durable.epoch)
     events.recovered({
       kind: 'recovered',
       history: replica.history,
@@ -242,6 +259,7 @@ export class Startup<State> {
       ...((isSolo || areAccepted) && { areAccepted: true }),
       ...(isClosed && { isClosed }),
       ...(flags.isDormant && folder.isRestored && { isRestored: true }),
+      ...(syncedEpoch < replica.epoch && { syncedEpoch }),
     })
   }
 

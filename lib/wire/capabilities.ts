@@ -36,6 +36,8 @@ const firstVersions = {
   /** A member lists its running long queries, and takes their repetitions. */
   longQueries: 6,
   archiveIds: 6,
+  /** A follower sets aside its uncertain frames before an uncompared epoch. */
+  keptUncertainFrames: 6,
 } as const
 
 export type Capability = keyof typeof firstVersions

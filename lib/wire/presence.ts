@@ -21,6 +21,9 @@
  *      48 u48 lost epoch, if the disk is empty and flag 1 is set
  *      16 u48 epoch of the last frame, if the state is unusable
  *
+ * While it recovers, flag 4 says that the epoch, the frames and flags 2 and 16 are those of its log's
+ * end. Releases before 0.6.0 read only that epoch.
+ *
  * Version 1 of the quorum fields (docs/PROTOCOL.md#two-of-three) uses bytes that 0.3.0 ignores in each role:
  *
  *     starting:  88 u48 epoch of the consent   96 u48 highest epoch   104 u8 version
@@ -131,7 +134,14 @@ function writeStored(bytes: Buffer, stored: StoredState): void {
     bytes.writeUIntLE(Math.min(stored.lostEpoch, maxU48), 48, 6)
     bytes.writeUInt8(1, 55)
   }
-  if ('isStalled' in stored) bytes.writeUInt8(1, 55)
+  if (stored.kind === 'recovering') {
+    const { isStalled, end } = stored
+    bytes.writeUIntLE(end?.frames ?? 0, 48, 6)
+    bytes.writeUInt8(
+      bitsOf([isStalled, end?.isSolo, end !== undefined, false, end?.areAccepted]),
+      55,
+    )
+  }
   if (!('frames' in stored)) return
   const flags =
     stored.kind === 'recovered'
@@ -158,9 +168,12 @@ function storedAt(bytes: Buffer, epoch: Epoch): Partial<Presence> {
   if (kind === 'empty' && has(1)) {
     return { stored: { kind, lostEpoch: epochOf(end.frames) }, inSync: undefined }
   }
-  if (kind === 'recovering' && has(1))
-    return { stored: { kind, isStalled: true }, inSync: undefined }
-  if (kind === 'recovering' || kind === 'empty') return { stored: { kind }, inSync: undefined }
+  if (kind === 'empty') return { stored: { kind }, inSync: undefined }
+  if (kind === 'recovering') {
+    const announced = { epoch, frames: end.frames, isSolo: hasFlag, areAccepted: has(16) }
+    const notes = { ...(has(1) && { isStalled: true as const }), ...(has(4) && { end: announced }) }
+    return { stored: { kind, ...notes }, inSync: undefined }
+  }
   if (kind === undefined || history === undefined) return {}
   const notes = {
     ...(has(4) && { isClosed: true as const }),

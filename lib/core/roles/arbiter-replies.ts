@@ -14,7 +14,7 @@ import {
   mayClaim,
   startsEpoch,
 } from '../claims.js'
-import type { Transition } from '../effect.js'
+import type { Effect, Transition } from '../effect.js'
 import type { ArbiterEvent, Event } from '../event.js'
 import type { Claim, CoreConfig, PairRecord, PrimaryState, StandbyState, State } from '../state.js'
 import { chain, drawFrom, go, hasSteppedDown, stay } from '../transition.js'
@@ -42,7 +42,7 @@ export function onArbiterEvent(
   if (event.type === 'kept') {
     // Only a `force()` that can proceed clears `lost`. Otherwise it stays, so that the operator can
     // force again.
-    const isForced = 'isForced' in state && state.isForced === true && mayBeForced(state)
+    const isForced = 'isForced' in state && state.isForced === true && mayBeForced(state, config)
     const before = isForced ? { ...state, kept: undefined } : state
     const read = applyRead(before, event.kept, config)
     return reconsider(drawAgain(state, read, event, config), event, config)
@@ -51,7 +51,9 @@ export function onArbiterEvent(
   if (claim?.record.claim !== event.claim) return stay(state)
   if (event.type === 'granted') {
     const granted: State = { ...state, kept: claim.record, claim: undefined }
-    return useGrant(granted, claim, config) ?? discardGrant(granted, claim, event, config)
+    const used = useGrant(granted, claim, config)
+    if (used === undefined) return discardGrant(granted, claim, event, config)
+    return claim.isOverLost && config.hasStorage ? allowForFork(used) : used
   }
   if (event.type === 'withdrawn') {
     const kept = claim.isOverLost ? 'lost' : state.kept
@@ -106,7 +108,7 @@ function useGrant(
     case 'begin':
       if (purpose.cause === 'forced') {
         // The replaced record may be the reason why both members were waiting.
-        const isDue = isWaiting(state) && mayBeForced({ ...state, kept: expected })
+        const isDue = isWaiting(state) && mayBeForced({ ...state, kept: expected }, config)
         return isDue ? beginForced(state, record, config) : undefined
       }
       if (state.role === 'fenced') return beginFromState(state, record, config)
@@ -134,6 +136,13 @@ function useGrant(
     case 'hand-over':
       return state.role === 'primary' ? onHandoverGranted(state, record, config) : undefined
   }
+}
+
+/** The lost record may have been a grant to the peer. */
+function allowForFork({ state, effects }: Transition<State>): Transition<State> {
+  const mark = (effect: Effect): Effect =>
+    effect.type === 'take-over' || effect.type === 'go-solo' ? { ...effect, mayFork: true } : effect
+  return { state, effects: effects.map(mark) }
 }
 
 /** A peer with a state may have been heard while the claim for a new pair was pending. */

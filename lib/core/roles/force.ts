@@ -35,7 +35,7 @@ type InSync = StandbyState | PrimaryState
 
 export function onForceAsked(state: State, event: Event, config: CoreConfig): Transition<State> {
   if (awaitsConsent(state)) return continueUnclaimed(state, config)
-  if (!mayBeForced(state) || isPeerWinning(state, config)) return stay(state)
+  if (!mayBeForced(state, config) || isPeerWinning(state, config)) return stay(state)
   // Before `opened`, nothing says yet that the files are unread.
   if (config.hasStorage && state.role === 'starting' && !state.stored) return stay(state)
   if (state.role === 'starting' && state.stored?.kind === 'unusable') {
@@ -73,7 +73,7 @@ export function claimForced(
   config: CoreConfig,
 ): Transition<State> {
   const next: Waiting | InSync = { ...state, isForced: false }
-  if (next.claim !== undefined || mayPeerBePrimary(next)) return stay(next)
+  if (next.claim !== undefined || mayPeerBePrimary(next, config)) return stay(next)
   if (isWaiting(next)) {
     const record = forcedRecord(next, event, config)
     return claim(next, { type: 'begin', cause: 'forced' }, record, event)
@@ -112,11 +112,15 @@ function isInSync(state: State): state is InSync {
 
 /**
  * Whether the member is waiting or blocked by a lost record, and no claim or peer is in the way.
+ * Without `config`, the peer counts as having the same settings.
  */
-export function mayBeForced(state: State): boolean {
+export function mayBeForced(state: State, config?: CoreConfig): boolean {
   const isBlocked = isWaiting(state) || (isInSync(state) && state.kept === 'lost')
   return (
-    isBlocked && state.claim === undefined && !isDiskInTheWay(state) && !mayPeerBePrimary(state)
+    isBlocked &&
+    state.claim === undefined &&
+    !isDiskInTheWay(state) &&
+    !mayPeerBePrimary(state, config)
   )
 }
 
@@ -127,11 +131,11 @@ export function isDiskInTheWay(state: State): boolean {
 }
 
 /** Whether a live peer holds state and is or may become primary. */
-function mayPeerBePrimary(state: State): boolean {
+function mayPeerBePrimary(state: State, config: CoreConfig | undefined): boolean {
   const { peer, role } = state
   if (peer?.condition !== 'alive' || peer.presence.isBlank) return false
   const { role: peerRole } = peer.presence
-  if (peerRole === 'starting') return !mayOverrulePeer(state)
+  if (peerRole === 'starting') return !mayOverrulePeer(state, config)
   // A peer that loads from this primary holds nothing that the primary lacks.
   if (peerRole === 'loading') return role !== 'primary'
   // A fenced peer will load from the forced member.

@@ -6,7 +6,7 @@
  */
 
 import { epochOf } from '../../util/branded.js'
-import { claim, isSuperseded, partnerOf } from '../claims.js'
+import { arbiterRecord, claim, isSuperseded, namesSelf, partnerOf } from '../claims.js'
 import type { Transition } from '../effect.js'
 import type { Event } from '../event.js'
 import { revokePermit } from '../permits.js'
@@ -16,6 +16,7 @@ import type {
   CoreConfig,
   PairRecord,
   PrimaryState,
+  StandbyState,
   StartingState,
   State,
 } from '../state.js'
@@ -30,7 +31,11 @@ export function onRecordLost(
 ): Transition<State> {
   const { found, newest } = event
   if (state.role === 'starting') return doWithoutRecord(state, event, config)
-  if (state.role !== 'primary' || state.claim !== undefined) return stay(state)
+  if (state.claim !== undefined) return stay(state)
+  // Such a standby makes no claim, whose refusal would let an operator force it.
+  if (state.role === 'standby' && !isRecorded(state, config))
+    return stay({ ...state, kept: 'lost' })
+  if (state.role !== 'primary') return stay(state)
   if (isSuperseded({ ...state, kept: newest }, config)) return stay(state)
   if (state.mode === 'paired') {
     const nonce = state.repair?.nonce ?? Number(BigInt.asUintN(32, event.entropy) | 1n)
@@ -40,6 +45,12 @@ export function onRecordLost(
   const highest = epochOf(Math.max(state.highest, newest.epoch))
   const record = recordOf(state.history, nextOwnEpoch({ ...state, highest }, config), config)
   return replace(state, { found, record, purpose: { type: 'go-solo' } }, event)
+}
+
+/** Whether the standby has seen the record of its pairing, or a later one. */
+function isRecorded(state: StandbyState, config: CoreConfig): boolean {
+  const record = arbiterRecord(state)
+  return record !== undefined && (record.epoch > state.epoch || namesSelf(record, config))
 }
 
 /** Consent replaces the record. A claim permit is of no use now, and would only hold that back. */

@@ -17,6 +17,7 @@ import {
   compareStored,
   hasEverything,
   isOverriding,
+  isPeerBehind,
   isPeerGranted,
   isPermitted,
   mayBeginEmpty,
@@ -74,8 +75,7 @@ export function onStarting(
     case 'heard':
       return decideFromPeer(state, event, config)
     case 'found':
-      // An observer in a restart loop must not restart the start window forever.
-      return state.peer && isFromObserver(state.peer.presence) ? stay(state) : listen(state, config)
+      return onPeerLost(state, event, config)
     case 'stalled':
       // Draw again: an echo from before the stall must not decide the draw.
       return go({ ...state, draw: drawFrom(event, config) })
@@ -151,9 +151,15 @@ function recoverAgain(from: StartingState): Transition<State> {
   return go({ ...state, stored: recovering }, { type: 'recover' })
 }
 
-export function onRecovering(state: State, isStalled: boolean): Transition<State> {
+export function onRecovering(
+  state: State,
+  { isStalled, end }: Extract<Event, { type: 'recovering' }>,
+): Transition<State> {
   if (state.role !== 'starting' || state.stored?.kind !== 'recovering') return stay(state)
-  return go({ ...state, stored: isStalled ? { kind: 'recovering', isStalled } : recovering })
+  // The folder shows that this disk is an old copy, so the newer one may be brought back.
+  const isCurrent = end !== undefined && end.epoch >= (state.diskEpoch ?? 0)
+  const notes = { ...(isStalled && { isStalled }), ...(isCurrent && { end }) }
+  return go({ ...state, stored: { kind: 'recovering', ...notes } })
 }
 
 /** The start window begins anew, because it may have passed during the recovery. */
@@ -181,16 +187,38 @@ function recoveryTimer({ startWindow }: CoreConfig): Effect {
   return { type: 'set-timer', name: 'recovery', delay: millis(5 * startWindow) }
 }
 
-/** A peer that hangs or cannot read its disk counts as absent. One that is still reading it does not. */
+/** A peer that hangs or cannot read its disk counts as absent. So does one that has nothing newer. */
 function onPeerSlow(state: StartingState, event: Event, config: CoreConfig): Transition<State> {
-  const { peer, stored } = state
+  const { peer } = state
   const waiting = go(state, recoveryTimer(config))
   const other = peer?.presence.stored
   const isStalled = other?.kind === 'recovering' && other.isStalled
   const isSlow = peer?.hungIn !== undefined || isStalled || other?.kind === 'unusable'
-  if (!isSlow || config.isObserver || stored?.kind !== 'recovered') return waiting
-  if (!mayResumeAlone(state, stored, config)) return waiting
-  return chain(waiting, (next) => tryResume(next, stored, event, config))
+  if (!isSlow && !isPeerBehind(state, config)) return waiting
+  return chain(waiting, (next) => tryResumeAlone(next, event, config))
+}
+
+/** A peer in a restart loop must not restart the start window forever, unless it may be newer. */
+function onPeerLost(
+  state: StartingState,
+  event: Extract<Event, { type: 'found' }>,
+  config: CoreConfig,
+): Transition<State> {
+  const presence = state.peer?.presence
+  if (presence && isFromObserver(presence)) return stay(state)
+  const listening = listen(state, config)
+  if (event.verdict !== 'process-gone' || presence?.stored?.kind !== 'recovering') return listening
+  if (presence.stored.end && !isPeerBehind(state, config)) return listening
+  return chain(listening, (next) => tryResumeAlone(next, event, config))
+}
+
+/** Continues as if the peer were absent, if that is allowed. */
+function tryResumeAlone(state: StartingState, event: Event, config: CoreConfig): Transition<State> {
+  const { stored } = state
+  if (config.isObserver || stored?.kind !== 'recovered') return stay(state)
+  return mayResumeAlone(state, stored, config)
+    ? tryResume(state, stored, event, config)
+    : stay(state)
 }
 
 export function startTimer({ startWindow }: CoreConfig): Effect {
@@ -232,7 +260,12 @@ export function decideFromPeer(
     const timer: Effect = { type: 'set-timer', name: 'retire', delay: config.window }
     return chain(wait(state), (next) => go(next, timer))
   }
-  if (role !== 'starting' || settings !== config.settings) return wait(state)
+  if (role !== 'starting') return wait(state)
+  // The comparison of the disks would tell a member that ran alone nothing more.
+  const isSolo = stored?.kind === 'recovered' && stored.isSolo
+  if (isSolo && drawEcho === state.draw && isPeerBehind(state, config) && !isPeerGranted(state))
+    return chain(wait(state), (next) => tryResumeAlone(next, event, config))
+  if (settings !== config.settings) return wait(state)
   if (draw === 0n || drawEcho !== state.draw) return go({ ...state, phase: 'drawing' })
   const comparison = compareStored(state, config)
   if (comparison === 'wins' && stored?.kind === 'recovered' && !config.isObserver) {
@@ -279,7 +312,7 @@ function listen(state: StartingState, config: CoreConfig): Transition<StartingSt
 }
 
 /** The peer is or may become primary, so there is nothing to decide until it is lost. */
-function wait(state: StartingState): Transition<State> {
+function wait(state: StartingState): Transition<StartingState> {
   if (state.phase === 'waiting') return stay(state)
   return go({ ...state, phase: 'waiting' }, { type: 'clear-timer', name: 'start' })
 }

@@ -34,6 +34,13 @@ export interface LostFrames {
   readonly needsOperator: boolean
 }
 
+export interface OlderPrimary {
+  /** The frames that both have. */
+  readonly common: number
+  /** The follower is known to have committed frames after these. */
+  readonly hasCommitted: boolean
+}
+
 /** Where two sequences of frames part. */
 interface Fork {
   /** The frames that both have. */
@@ -61,19 +68,18 @@ export function findLostFrames(own: HeldFrames, primary: FrameLine): LostFrames 
   const wasPrimary = nextEpoch(epochOf(last.epoch), own.member) === last.epoch + 2
   const wasCompared = isSameHistory && !isChosen && !isUncompared
   if (isTail && wasPrimary && (isFailover || wasCompared)) return undefined
-  if (isTail && own.committed !== undefined && isSameHistory && !isChosen) return undefined
+  // An uncompared disk may be an old copy, and the log of `own` may have missed the last commits.
+  if (isTail && own.committed !== undefined && wasCompared) return undefined
   return { count: own.frames - common, needsOperator: !isTail && !isChosen }
 }
 
-/**
- * The number of frames that both have, if the primary had better give way to `own`. That includes
- * frames whose commit the log may have missed, because giving way costs little.
- */
-export function findOlderPrimary(own: HeldFrames, primary: FrameLine): number | undefined {
+/** Undefined unless `own` has frames that the primary lacks, and that may have been committed. */
+export function findOlderPrimary(own: HeldFrames, primary: FrameLine): OlderPrimary | undefined {
   const fork = findFork(own, primary)
   if (fork === undefined || fork.isChosen) return undefined
+  const hasCommitted = findLostFrames(own, primary)?.needsOperator === true
   const isInDoubt = fork.isUncompared && !own.isUnread
-  return isInDoubt || findLostFrames(own, primary)?.needsOperator ? fork.common : undefined
+  return hasCommitted || isInDoubt ? { common: fork.common, hasCommitted } : undefined
 }
 
 /** Undefined unless `own` has frames that the primary lacks. */
@@ -101,8 +107,11 @@ function findFork(own: HeldFrames, primary: FrameLine): Fork | undefined {
   return { common, last, isLastKnown, isFailover, isChosen, isUncompared }
 }
 
-/** Whether `own` ends before everything that the primary remembers of its epochs. */
-function isForgotten(own: EpochHistory, { epochs }: EpochHistory): boolean {
+/**
+ * Whether `own` ends before everything that the primary remembers of its epochs. Nothing shows then
+ * whether the primary has its frames.
+ */
+export function isForgotten(own: EpochHistory, { epochs }: EpochHistory): boolean {
   const [oldest] = epochs
   if (oldest === undefined || epochs.length < maxEpochs) return false
   return own.frames <= oldest.at && own.epochs.every(({ epoch }) => epoch < oldest.epoch)

@@ -15,6 +15,8 @@ import { type Epoch, elapsed, type HistoryId } from '../../util/branded.js'
 import { supports } from '../../wire/capabilities.js'
 import type { BeginLoadMessage, Message } from '../../wire/message.js'
 import type { ServerContext } from '../context.js'
+import { maxEpochs } from '../replica/epoch-history.js'
+import { isForgotten } from '../replica/lost-frames.js'
 import { replaceState } from '../replica/solo-log.js'
 import { expectsEqualState } from '../verification/policy.js'
 import type { PageReceiver } from './method.js'
@@ -231,7 +233,7 @@ export class TransferReceiver<State> {
 
   /** Replaces the state. Throws if the snapshot cannot be used. */
   #install(snapshot: Uint8Array, header: Installed): Installed {
-    const { replica, soloLog, versions, events, options } = this.#context
+    const { replica, versions, options } = this.#context
     const startedAt = options.clock.now()
     const pages = this.#pages?.pagesFor(this.#requestNo)
     const { peerProgram } = versions
@@ -239,16 +241,32 @@ export class TransferReceiver<State> {
     // No file keeps the state, so it stays until nothing is likely to fail.
     if (!this.#storage && expectsEqualState(mode)) this.#makeRoom(snapshot.length)
     const restore = () => replica.restore(snapshot, header, startedAt, pages, peerProgram)
-    const orphans = replaceState(replica, soloLog, restore, this.#storage?.held)
-    replica.clock.synchronize(replica.clock.last, this.#stampWindow)
     const isUnchanged = pages === undefined && peerProgram.version === undefined
-    this.#storage?.onInstalled(isUnchanged ? snapshot : undefined, mode, orphans !== undefined)
-    if (orphans) events.orphaned(orphans)
+    this.#replaceState(restore, (keepsFiles) => {
+      replica.clock.synchronize(replica.clock.last, this.#stampWindow)
+      this.#storage?.onInstalled(isUnchanged ? snapshot : undefined, mode, keepsFiles)
+    })
     const tookMs = elapsed(startedAt, options.clock.now())
     // From a version 1 peer, the digest accounts for about a third of that time.
     replica.digests.estimate(tookMs / 3)
     replica.expectCollections(tookMs / 2)
     return header
+  }
+
+  /** `store` is told whether the former files may have frames that the new state lacks. */
+  #replaceState(restore: () => void, store: (keepsFiles: boolean) => void): void {
+    const { replica, soloLog, events } = this.#context
+    const held = this.#storage?.held
+    const orphans = replaceState(replica, soloLog, restore, held)
+    const isUnknown = held && held.frames > 0 && isForgotten(held, replica.epochHistory)
+    store(orphans !== undefined || isUnknown === true)
+    if (orphans) events.orphaned(orphans)
+    if (!isUnknown) return
+    const text =
+      `the primary has begun ${maxEpochs} or more epochs since this member stored its ` +
+      `${held.frames} frames, so nothing shows whether it has all of them; this member joins, and ` +
+      'keeps its former storage files as *.replaced'
+    events.fault(new PairError('ERR_HOTPAIR_STORAGE_SET_ASIDE', text))
   }
 
   #takeLog(message: Extract<Message, { type: 'log' | 'end-log' }>): Installed | undefined {
@@ -284,7 +302,7 @@ export class TransferReceiver<State> {
   }
 
   #takeFiles(message: TransferMessage, files: IncomingFiles<State>): Installed | undefined {
-    const { replica, soloLog, room, peer, events, options } = this.#context
+    const { replica, room, peer, options } = this.#context
     // The primary's log may make the new state much larger than the own.
     if (replica.hasState && room.isHeapOrMemoryShort) this.#makeRoom()
     if (message.type === 'log') files.push(message.bytes, (bytes) => this.#makeRoom(bytes))
@@ -296,9 +314,7 @@ export class TransferReceiver<State> {
       return void peer.send({ type: 'log-read', ask: this.#requestNo })
     const built = files.end(message)
     const adopt = () => replica.adopt(built, options.clock.now())
-    const orphans = replaceState(replica, soloLog, adopt, this.#storage?.held)
-    files.store(orphans !== undefined)
-    if (orphans) events.orphaned(orphans)
+    this.#replaceState(adopt, (keepsFiles) => files.store(keepsFiles))
     return this.#afterLog(message)
   }
 

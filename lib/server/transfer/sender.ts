@@ -13,7 +13,7 @@ import type { Message } from '../../wire/message.js'
 import type { HeldMessage, PositionMessage } from '../../wire/storage-messages.js'
 import type { ServerContext } from '../context.js'
 import type { Primary } from '../primary.js'
-import { findOlderPrimary } from '../replica/lost-frames.js'
+import { findOlderPrimary, type OlderPrimary } from '../replica/lost-frames.js'
 import type { OutboundStream, StreamStart } from '../replication/outbound.js'
 import { expectsEqualState } from '../verification/policy.js'
 import type { Transfer, TransferMethod } from './method.js'
@@ -111,15 +111,24 @@ export class TransferSender<State> implements SenderPort {
         current.method.onApplied?.(message.type === 'files')
     } else if (message.type === 'ask-load') {
       this.#requestNo = message.ask
-      const { events, soloLog } = this.#context
-      const isAhead = soloLog.workFrames <= (this.#findFork(message.ask) ?? -1)
-      events.transferRequested(from, message.highest, isAhead)
+      this.#context.events.transferRequested(from, message.highest, this.#isAhead(message.ask))
     } else return undefined
     return true
   }
 
-  /** The frames that both have, if the follower has later ones that may be committed. */
-  #findFork(requestNo: number): number | undefined {
+  /**
+   * Whether to give way to the follower. Its uncertain frames are no reason, because a query may have
+   * shown them as not run. It sets those aside, unless it is of a release that would delete them.
+   */
+  #isAhead(requestNo: number): boolean {
+    const { soloLog, versions } = this.#context
+    const fork = this.#findFork(requestNo)
+    if (fork === undefined || soloLog.workFrames > fork.common) return false
+    return fork.hasCommitted || !versions.peerSupports('keptUncertainFrames')
+  }
+
+  /** Set if the follower has later frames that may be committed. */
+  #findFork(requestNo: number): OlderPrimary | undefined {
     const { replica, peer, options } = this.#context
     const member = peer.link?.hello.member
     if (this.#held?.ask !== requestNo || !member || !this.#primary.isActive) return undefined

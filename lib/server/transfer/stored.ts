@@ -33,7 +33,7 @@ export interface IncomingFiles<State> {
   /** Returns it, or throws unless it is where the primary's stream begins. */
   end(message: EndLogMessage): Replica<State>
   /** The member has adopted it. */
-  store(hasOrphans: boolean): void
+  store(keepsFiles: boolean): void
   close(): void
 }
 
@@ -81,5 +81,5 @@ export interface TransferStorage<State> {
   /** Writes a snapshot now, because the log cannot record a change of the replica's limits. */
   replaceLog(): void
   /** A transfer has replaced the replica. `snapshot` is given if it can be stored as it is. */
-  onInstalled(snapshot: Uint8Array | undefined, mode: VerificationMode, hasOrphans: boolean): void
+  onInstalled(snapshot: Uint8Array | undefined, mode: VerificationMode, keepsFiles: boolean): void
 }

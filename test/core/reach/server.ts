@@ -367,7 +367,8 @@ class Server {
   /** Whether the requester has frames that this primary lacks, and this primary has no others. */
   #isBehind(held: HeldFrames | undefined): boolean {
     const own = this.#held
-    return held !== undefined && own !== undefined && findOlderPrimary(held, own) === own.frames
+    const fork = held && own && findOlderPrimary(held, own)
+    return fork?.hasCommitted === true && fork.common === own?.frames
   }
 
   #execute(effect: Effect): void {

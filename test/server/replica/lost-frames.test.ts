@@ -35,12 +35,13 @@ for (const member of ['a', 'b']) {
 
   t.test(`a start by permit does not let ${member} give up a committed frame`, async (t) => {
     t.same(findLostFrames(held(21), alone), { count: 1, needsOperator: true })
-    t.equal(findOlderPrimary(held(21), alone), 20)
+    t.same(findOlderPrimary(held(21), alone), { common: 20, hasCommitted: true })
   })
 
-  t.test(`a frame of ${member} that was never committed is no loss`, async (t) => {
-    t.equal(findLostFrames(held(20), alone), undefined)
-    t.equal(findOlderPrimary(held(20), alone), 20, 'but an idle primary gives way to be sure')
+  t.test(`a frame of ${member} that is not known to be committed is set aside`, async (t) => {
+    t.same(findLostFrames(held(20), alone), { count: 1, needsOperator: false })
+    t.equal(findLostFrames(held(20), line(22, { epoch: 105, at: 20 })), undefined, 'compared')
+    t.same(findOlderPrimary(held(20), alone), { common: 20, hasCommitted: false })
     t.equal(findOlderPrimary({ ...held(20), isUnread: true }, alone), undefined)
     t.equal(findOlderPrimary(held(20), line(22, { epoch: 105, at: 20 })), undefined)
   })
@@ -57,5 +58,5 @@ t.test('with an arbiter, a failover past solo frames needs an operator', async (
 
 t.test('a primary does not give way against the choice of an operator', async (t) => {
   t.equal(findOlderPrimary(solo, line(20, { epoch: 104, at: 20, cause: 'override' })), undefined)
-  t.equal(findOlderPrimary(solo, line(20, { epoch: 104, at: 20 })), 20)
+  t.equal(findOlderPrimary(solo, line(20, { epoch: 104, at: 20 })).common, 20)
 })

@@ -1,0 +1,196 @@
+// suite: integration, computing
+/** A host that returns, or keeps failing, neither harms nor holds up the member that can serve. */
+
+import t from 'tap'
+import { maxEpochs } from '#lib/server/replica/epoch-history.js'
+import { peerOf } from '#lib/util/branded.js'
+import { diskEpochOf } from '#lib/util/claim-id.js'
+import { ReferenceArbiter } from '../arbiter.js'
+import {
+  assertNothingLost,
+  faultsOf,
+  roleOf,
+  storageOf,
+  storedPair,
+  windowMs,
+} from '../scripted.js'
+import { ids } from '../world.js'
+
+const durable = { kind: 'plain', sync: 'always', hasArbiter: true }
+const serves = (world, id, ms = 5_000) => world.until(() => roleOf(world, id) === 'primary', ms)
+const setAside = (world, id) =>
+  [...world.disks[id].files.keys()].filter((path) => path.endsWith('.replaced'))
+
+async function rest(world) {
+  world.workload.isIdle = true
+  await world.run(1_500)
+}
+
+for (const id of ids) {
+  const peer = peerOf(id)
+
+  t.test(`${id} keeps serving when its peer returns with an unanswered frame`, async (t) => {
+    const world = await storedPair(durable, 300)
+    await rest(world)
+    const { frames } = storageOf(world, id).log.durable
+    world.disks[id].fault = 'stalled'
+    world.workload.isIdle = false
+    await world.until(() => storageOf(world, peer).log.durable.frames > frames, 1_000, 0.1)
+    world.workload.isIdle = true
+    for (const each of ids) world.cutPower(each)
+    world.disks[id].fault = undefined
+    world.start(id)
+    t.ok(await serves(world, id))
+    const { epoch } = world.pair.member(id).state
+    t.ok(await world.pairUp())
+    t.match(world.pair.member(id).state, { role: 'primary', epoch })
+    t.equal(world.orphans.length, 1, 'the frame is reported')
+    await world.run(500)
+    t.not(setAside(world, peer).length, 0)
+    world.workload.isIdle = false
+    await assertNothingLost(t, world)
+  })
+}
+
+t.test('a member whose epochs the primary has forgotten keeps its files', async (t) => {
+  const world = await storedPair(durable, 300)
+  await rest(world)
+  await world.close('b')
+  for (let count = 0; count <= maxEpochs; count += 1) {
+    await world.close('a')
+    world.start('a')
+    await serves(world, 'a')
+  }
+  t.ok(await world.pairUp())
+  await world.run(500)
+  t.ok(faultsOf(world).includes('b ERR_HOTPAIR_STORAGE_SET_ASIDE'))
+  t.not(setAside(world, 'b').length, 0)
+})
+
+/** The replay of `id` takes a minute, after it has read the end of its log. */
+async function startSlowly(world, id) {
+  world.start(id)
+  await world.until(() => world.pair.member(id).state.stored?.end, 1_000, 0.05)
+  Object.assign(world.disks[id], { fault: 'slow', slowMs: 2 * windowMs })
+}
+
+function repair(world, id) {
+  Object.assign(world.disks[id], { fault: undefined, slowMs: 0 })
+}
+
+for (const hasArbiter of [true, false]) {
+  const where = hasArbiter ? 'with an arbiter' : 'without an arbiter'
+
+  t.test(`a solo primary does not wait for the replay of an older peer, ${where}`, async (t) => {
+    const world = await storedPair({ ...durable, hasArbiter }, 300)
+    await world.close('b')
+    await world.run(300)
+    world.kill('a')
+    await startSlowly(world, 'b')
+    world.start('a')
+    t.ok(await serves(world, 'a'))
+    t.equal(world.pair.member('b').state.stored.kind, 'recovering')
+    repair(world, 'b')
+    await assertNothingLost(t, world)
+  })
+
+  t.test(`a solo primary does not wait for a peer in a crash loop, ${where}`, async (t) => {
+    const world = await storedPair({ ...durable, hasArbiter }, 300)
+    await world.close('b')
+    await world.run(300)
+    world.kill('a')
+    // It dies before it has read anything.
+    world.disks.b.fault = 'stalled'
+    world.start('a')
+    for (let lives = 0; lives < 20 && roleOf(world, 'a') !== 'primary'; lives += 1) {
+      world.start('b')
+      await world.run(windowMs / 2)
+      world.kill('b')
+    }
+    t.equal(roleOf(world, 'a'), 'primary')
+    repair(world, 'b')
+    await assertNothingLost(t, world)
+  })
+}
+
+t.test('an old copy of a solo primary waits for the replay of a newer peer', async (t) => {
+  const world = await storedPair({ ...durable, hasArbiter: false }, 300)
+  await world.close('b')
+  await world.run(300)
+  const image = world.disks.a.image()
+  t.ok(await world.pairUp())
+  await world.run(300)
+  for (const id of ids) world.kill(id)
+  world.disks.a.revert(image)
+  world.onDiskLost('a')
+  await startSlowly(world, 'b')
+  world.start('a')
+  await world.until(() => world.pair.primary)
+  t.equal(world.pair.primary.id, 'b')
+  repair(world, 'b')
+  await assertNothingLost(t, world)
+})
+
+t.test('a member claims no epoch as stored that a power cut can undo', async (t) => {
+  const world = await storedPair(durable, 300)
+  const { epoch } = world.pair.member('b').state
+  world.kill('a')
+  await world.until(() => roleOf(world, 'b') === 'primary', 1_000, 0.05)
+  world.disks.b.fault = 'writeback'
+  await world.run(20)
+  world.kill('b')
+  world.disks.b.fault = 'full'
+  world.start('b')
+  await world.until(() => world.pair.member('b').state.stored?.kind === 'recovered', 1_000, 0.05)
+  t.ok(world.pair.member('b').state.stored.epoch > epoch, 'it reads the new epoch from the cache')
+  const { swaps } = world.arbiter
+  t.ok(await world.until(() => world.arbiter.swaps > swaps, 5_000, 0.05))
+  t.equal(diskEpochOf(world.arbiter.record.claim), epoch)
+  world.cutPower('b')
+  repair(world, 'b')
+  await assertNothingLost(t, world)
+})
+
+for (const id of ids) {
+  const peer = peerOf(id)
+
+  t.test(`${id} uses no output number again when it is forced over a lost grant`, async (t) => {
+    const world = await storedPair(durable, 300)
+    await rest(world)
+    world.arbiter.cut(id, true)
+    world.partition()
+    world.workload.isIdle = false
+    await world.until(() => world.pair.member(peer).state.mode === 'solo')
+    await world.run(600)
+    world.kill(peer)
+    world.disks[peer].wipe()
+    world.onDiskLost(peer)
+    world.loseRecord()
+    world.judge.maySetBack = true
+    world.arbiter.cut(id, false)
+    world.reconnect()
+    t.ok(await world.until(() => world.pair.member(id).state.kept === 'lost'))
+    const before = new Set(world.sink.streams.keys())
+    world.force(id)
+    t.ok(await world.until(() => world.pair.member(id).state.mode === 'solo'))
+    await world.run(1_000)
+    t.ok(
+      [...world.sink.streams.keys()].some((key) => !before.has(key)),
+      'a new series',
+    )
+    t.same(world.findings.violations, [])
+  })
+}
+
+t.test('a standby whose own arbiter has no record knows it, and can be forced', async (t) => {
+  const world = await storedPair(durable, 300)
+  await world.close('b')
+  const [client, other] = [world.arbiter.client.bind(world.arbiter), new ReferenceArbiter()]
+  world.arbiter.client = (id) => (id === 'b' ? other.client(world.clock) : client(id))
+  t.ok(await world.pairUp())
+  t.ok(await world.until(() => world.pair.member('b').state.kept === 'lost', 500))
+  world.kill('a')
+  await world.run(2 * windowMs)
+  world.force('b')
+  t.ok(await serves(world, 'b'))
+})
