@@ -173,10 +173,18 @@ const recovered: StoredState = {
 t.test('a stored state has fixed bytes', async (t) => {
   const zeros = '0'.repeat(32)
   const frameEpoch = epochOf(99)
+  const { epoch, frames } = storedEnd
+  const announced = { epoch, frames, isSolo: false, areAccepted: false }
   // Bytes 16 to 31, and 48 to 55.
   const golden: readonly (readonly [StoredState, string, string])[] = [
     [{ kind: 'recovering' }, zeros, '0000000000000100'],
     [{ kind: 'recovering', isStalled: true }, zeros, '0000000000000101'],
+    [{ kind: 'recovering', end: announced }, zeros, '0102030405060104'],
+    [
+      { kind: 'recovering', end: { ...announced, isSolo: true, areAccepted: true } },
+      zeros,
+      '0102030405060116',
+    ],
     [{ kind: 'empty' }, zeros, '0000000000000200'],
     [{ kind: 'empty', lostEpoch: frameEpoch }, zeros, '6300000000000201'],
     [recovered, storedHistory, '0102030405060301'],

@@ -234,7 +234,7 @@ export class FollowerVerification<State> {
       policy.handover !== 'drained' && policy.mode !== 'transfer-only'
         ? ". To fail over anyway, set onResultsDiffer: 'continue' for a new version with migrate"
         : ''
-    return `${difference} differs from the primary's, so this member is not in sync and does not take over after a failure; ${remedy}${option}`
+    return `${difference} differs from the primary's, so this member is not in sync and does not take over while the primary is down; ${remedy}${option}`
   }
 
   // States
