@@ -15,7 +15,7 @@
 import type { SwitchoverOutcome } from '../api/events.js'
 import type { CoreInput } from '../core/event.js'
 import { holdsLastCopy, isPeerCutOff, isPeerJoining, isPeerReturning } from '../core/last-copy.js'
-import { isInSplitBrain } from '../core/roles/split-brain.js'
+import { isInSplitBrain, isRivalIdle } from '../core/roles/split-brain.js'
 import type { State as CoreState } from '../core/state.js'
 import { noEpoch } from '../core/transition.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
@@ -46,7 +46,7 @@ type SwitchoverEvent = Extract<UntimedEvent, { type: 'switchover' }>
 
 interface HandoverParts<State> {
   readonly clock: ClockPort
-  readonly runtime: Pick<Runtime, 'state' | 'config' | 'post'>
+  readonly runtime: Pick<Runtime, 'state' | 'config' | 'post' | 'reconfigure'>
   readonly server: Server<State>
   readonly emit: (event: UntimedEvent) => void
   readonly peerLoopStallMs: () => number
@@ -173,10 +173,12 @@ export class Handover<State> {
   /** Call it after each step of the core, before its effects. */
   onStep(input: CoreInput, to: CoreState): void {
     if (input.type === 'found') this.#peerLostAt = this.#parts.clock.now()
-    // A closing member leaves a split brain before it has announced its work. Otherwise the peer
-    // might yield to it, or halt, and nobody would serve.
+    // A closing member leaves a split brain before it has announced its work. Otherwise a peer with
+    // answered calls of its own might yield to it, or halt.
     const hasMetRival = to.role === 'fenced' && isInSplitBrain(to) && to.weight === undefined
     if (!hasMetRival || !this.isClosing || !this.#stop?.timer) return
+    const { server } = this.#parts
+    if (isRivalIdle(to, server.work) && !isStored(this.#stopFacts(this.#stop))) return
     if (this.#preparing) this.#fail('standby-lost')
     this.#continueStop(this.#stop)
   }
@@ -234,6 +236,7 @@ export class Handover<State> {
     if (step === 'refuse-calls') {
       this.#enter('closing', request)
       request.refuseCalls()
+      runtime.reconfigure({ isClosing: true })
       return next()
     }
     if (step === 'pass-outputs') {

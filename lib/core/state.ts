@@ -484,6 +484,8 @@ export interface CoreConfig {
   readonly hasStorage?: boolean
   /** The permit that the member can store: none without a disk, `claim` with `sync: 'always'`. */
   readonly permitKind?: Permit['kind'] | undefined
+  /** A clean stop has begun, and inputs are refused. */
+  readonly isClosing?: boolean
   /** Digest of the settings that must match. */
   readonly settings: bigint
   /** How long a starting member listens for its peer before it may begin a history. */

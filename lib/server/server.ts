@@ -534,12 +534,14 @@ export class Server<State> implements ServerPort {
     this.#events.fault(new PairError('ERR_HOTPAIR_SUSPECT', text), frameNo)
   }
 
+  /** What this member would count in a split brain. */
+  get work(): Parameters<ServerEvents['workCounted']>[0] {
+    const { inputCount: alone, startFrames: from } = this.#soloLog
+    return { alone, from, whole: this.#replica.epochHistory.frames }
+  }
+
   countWork(): void {
-    this.#events.workCounted({
-      alone: this.#soloLog.inputCount,
-      from: this.#soloLog.startFrames,
-      whole: this.#replica.epochHistory.frames,
-    })
+    this.#events.workCounted(this.work)
   }
 
   async readOut(timeoutMs: number): Promise<void> {

@@ -8,6 +8,7 @@ import type { SplitBrainWork } from '#lib/api/events.js'
 import type { Effect } from '#lib/core/effect.js'
 import type { CoreInput } from '#lib/core/event.js'
 import { presenceOf } from '#lib/core/presence.js'
+import { isRivalIdle } from '#lib/core/roles/split-brain.js'
 import type { CoreConfig, FencedState, Presence, State } from '#lib/core/state.js'
 import { epochOf, historyId } from '#lib/util/branded.js'
 import {
@@ -389,4 +390,19 @@ t.test('a late heartbeat from before the pairing starts no split brain', async (
   const after = (late: Presence) => decide(state, heard(late), configOf('b')).state.role
   t.equal(after(solo), 'primary')
   t.equal(after({ ...solo, epoch: epochOf(baseEpoch + 2) }), 'fenced')
+})
+
+t.test('a closing primary lets its rival count first', async (t) => {
+  const closing = { ...a, isClosing: true }
+  t.equal(decide(primary(), heard(rival), closing).state.role, 'primary')
+  t.equal(decide(primary(), heard(counted(0)), closing).state.role, 'fenced')
+})
+
+t.test('a rival is idle if it has no frame that this member lacks', async (t) => {
+  const own = weight(5)
+  t.ok(isRivalIdle(met(counted(0)), own))
+  t.notOk(isRivalIdle(met(counted(1)), own))
+  t.notOk(isRivalIdle(met(counted(0)), { ...own, from: 89 }), 'a frame that was in flight')
+  t.notOk(isRivalIdle(met(counted(0, { history: historyId('f'.repeat(32)) })), own))
+  t.notOk(isRivalIdle(met(rival), own), 'it has not counted')
 })

@@ -77,7 +77,6 @@ function assertTakenOver(t, world, answered, what) {
 
 for (const [outage, begin] of Object.entries(outages)) {
   for (const [arbiter, disturb] of Object.entries(arbiters)) {
-    if (outage === 'a partition' && !disturb) continue
     t.test(`the standby takes over after ${outage}, with ${arbiter}`, async (t) => {
       for (const ms of [-0.2, 50, 300, outageMs + 0.2, outageMs + 10]) {
         const { world, load } = await counting({ hasArbiter: disturb !== undefined })
@@ -112,6 +111,16 @@ for (const reunion of ['more-work', 'halt']) {
     await world.close('a')
     await world.run(outageMs)
     t.same([b.role, world.stateOf(b).count], ['primary', count])
+  })
+}
+
+for (const reunion of ['more-work', 'halt']) {
+  t.test(`a closing primary hands its inputs to an idle rival: ${reunion}`, async (t) => {
+    for (const heartbeatDelayMs of [0.1, 3, 12]) {
+      const { world, load } = await counting({ reunion, heartbeatDelayMs })
+      await closeAt(world, 300, () => outages['a partition'](world))
+      assertTakenOver(t, world, load.answered, `heartbeats take ${heartbeatDelayMs} ms`)
+    }
   })
 }
 

@@ -154,6 +154,8 @@ function onHeard(
   if (isPairOlder(state)) return giveWay(state, event, config)
   if (willPeerGiveWay(state)) return stay(state)
   const rival = rivalOf(state, config)
+  // A closing member accepts nothing, so it can let the rival count first. See `isRivalIdle`.
+  if (config.isClosing && rival && rival.presence.weight === undefined) return stay(state)
   // A hung rival could not take part. When it recovers, it announces the split brain itself.
   if (rival !== undefined && rival.hungIn === undefined)
     return enterSplitBrain(state, rival, config)

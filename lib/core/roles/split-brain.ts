@@ -15,6 +15,7 @@ import type { CoreConfig, FencedState, PeerView, PrimaryState, State } from '../
 import { chain, demotion, fence, go, loadFrom, primaryPeer, stay } from '../transition.js'
 import { resumeAsPrimary } from './takeover.js'
 
+type Work = Omit<SplitBrainWork, 'against'>
 type SplitBrainState = FencedState & { readonly met: Epoch }
 
 /**
@@ -52,7 +53,7 @@ export function isInSplitBrain(state: FencedState): state is SplitBrainState {
 
 export function onWorkCounted(
   state: SplitBrainState,
-  { alone, from, whole }: Omit<SplitBrainWork, 'against'>,
+  { alone, from, whole }: Work,
   config: CoreConfig,
 ): Transition<State> {
   return compare({ ...state, weight: { against: state.met, alone, from, whole } }, config)
@@ -89,10 +90,20 @@ function compare(state: SplitBrainState, config: CoreConfig): Transition<State> 
 }
 
 /**
+ * Whether the rival has counted no work. Only then does a closing member announce its own: the rival
+ * loses nothing by yielding, and can take the state over afterwards.
+ */
+export function isRivalIdle({ peer, history }: FencedState, own: Work): boolean {
+  const weight = peer?.presence.weight
+  if (weight === undefined) return false
+  return (peer?.presence.history === history ? workOf(weight, own) : weight.whole) === 0
+}
+
+/**
  * The frames that `one` has and `other` lacks. Frames in flight at the partition are common to both
  * as far as both had them when they went solo.
  */
-function workOf(one: SplitBrainWork, other: SplitBrainWork): number {
+function workOf(one: Work, other: Work): number {
   return one.alone + Math.max(0, one.from - other.from)
 }
 
