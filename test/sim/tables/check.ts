@@ -67,7 +67,7 @@ export class TableCheck {
   async inspect(): Promise<void> {
     const world = this.#world
     const { pair, findings } = world
-    if (!(await world.until(() => this.#areLevel, 200, 1))) return
+    if (!(await this.#untilLevel())) return
     this.counts.comparisons += 1
     const roots = pair.members.map(rootOf)
     const [one, other] = roots.map(({ rows }) => contentsOf(rows.database.store))
@@ -85,11 +85,11 @@ export class TableCheck {
   }
 
   async finish(): Promise<void> {
-    const world = this.#world
-    const { pair, findings } = world
+    const { pair, findings } = this.#world
     const database = rootOf(pair.primary).rows?.database
     if (!database) return
-    if (!this.#areLevel) findings.report('S5', 'the members end at different frames')
+    // A timer may have fired a moment ago.
+    if (!(await this.#untilLevel())) findings.report('S5', 'the members end at different frames')
     await this.inspect()
     if ([...database.catalog.tables.values()].some(isInMaintenance))
       findings.report('S6', 'the maintenance has not ended')
@@ -119,6 +119,10 @@ export class TableCheck {
     if (view.rowsOf('holds').length > 0) findings.report('S6', 'a hold has not expired')
     else if (!isDeepStrictEqual(view.rowsOf('released'), expected))
       findings.report('S2', 'a hold has expired twice, or without onExpire')
+  }
+
+  #untilLevel(): Promise<boolean> {
+    return this.#world.until(() => this.#areLevel, 200, 1)
   }
 
   get #areLevel(): boolean {
