@@ -38,6 +38,8 @@ export class StepRunner {
   readonly #downUntil = new Map<MemberId, number>()
   /** Whom a member last knew to hold the state with it, and since when. */
   readonly #known = new Map<MemberId, { incarnation: Incarnation; at: number }>()
+  /** The last period in which cuts may have dropped every heartbeat of a member. */
+  readonly #silences = new Map<MemberId, { from: number; to: number }>()
   /** From then on a record may not have been kept. */
   #hasDiskFailed = false
   /** Until this time a server is blocked in a call, and sends no heartbeats. */
@@ -223,13 +225,14 @@ export class StepRunner {
 
   #reject(from: Who | 'both', forMs: number): void {
     // The verdict comes at once, so no such cut is too short to cause a split brain.
-    this.#cut('both', forMs, false)
+    this.#cut('both', forMs, 0)
     for (const id of this.#findAll(from)) this.#world.pair.reject(id)
   }
 
-  #cut(from: Who | 'both', forMs: number, isShort = forMs <= this.#harmlessCutMs): void {
+  #cut(from: Who | 'both', forMs: number, harmlessMs = this.#harmlessCutMs): void {
     const { pair, clock, findings, settings } = this.#world
     const ways = this.#findAll(from)
+    const isShort = Math.max(...ways.map((way) => this.#extendSilence(way, forMs))) <= harmlessMs
     const isHarmless = settings.hasArbiter || isShort || this.#isOneHeldBack()
     if (!isHarmless) findings.allowSplitBrain()
     for (const way of ways) pair.cutFrom(way)
@@ -238,6 +241,16 @@ export class StepRunner {
     })
     // Kernels give up on a connection through which nothing has gone for long.
     if (forMs > 2 * settings.windowMs) clock.setTimer(millis(forMs / 2), () => pair.breakLink())
+  }
+
+  /** Returns the length of the silence. Cuts count as one unless a heartbeat must pass between them. */
+  #extendSilence(way: MemberId, forMs: number): number {
+    const { heartbeatMs, heartbeatDelayMs, maxHeartbeatsLostInRow } = this.#world.settings
+    const gapMs = (1 + maxHeartbeatsLostInRow) * heartbeatMs + 1.5 * heartbeatDelayMs
+    const last = this.#silences.get(way)
+    const from = last && this.#now < last.to + gapMs ? last.from : this.#now
+    this.#silences.set(way, { from, to: this.#now + forMs })
+    return this.#now - from + forMs
   }
 
   /** Only one member holds the state, and its peer knows that it may. */
