@@ -82,6 +82,7 @@ export class Excuses {
   /** Both disks have everything that is older than an interval. */
   clear(): void {
     this.#periods = []
+    this.isInDoubt = false
   }
 
   /**
