@@ -17,6 +17,8 @@ const nothing = new Uint8Array(0)
 
 export class SimDisk {
   isFailing = false
+  /** The paths of the files that were ever flipped. */
+  readonly damaged = new Set<string>()
   readonly #wait: (clock: ClockPort, isWrite: boolean) => Promise<void>
   #names = new Map<string, Content>()
   #durableNames = new Map<string, Content>()
@@ -33,6 +35,7 @@ export class SimDisk {
 
   /** Inverts one bit of a file. Copies keep their content. */
   flip(path: string, bit: number): void {
+    this.damaged.add(path)
     const content = this.#names.get(path)
     const flipped = (bytes: Uint8Array) =>
       Uint8Array.from(bytes, (byte, at) => (at === bit >> 3 ? byte ^ (1 << (bit & 7)) : byte))
@@ -85,6 +88,7 @@ export class SimDisk {
         await step()
         const content = this.#names.get(from)
         if (content === undefined) throw new Error(`ENOENT: ${from}`)
+        if (this.damaged.has(from)) this.damaged.add(to)
         this.#names.delete(from)
         this.#names.set(to, content)
       },

@@ -54,10 +54,13 @@ export class Sink {
     if (this.reported.size > 0 && this.reported.has(keyOf(output))) {
       this.#world.findings.report('S3', `${keyOf(output)} was resent although the receiver has it`)
     }
-    if (this.cutOff.has(member.id)) return new Promise(() => {})
+    if (this.cutOff.has(member.id)) {
+      this.#world.alarms.onFailure('delivery', member.id)
+      return new Promise(() => {})
+    }
     const kind = settings.throwing + settings.synchronous > 0 ? this.#random() : 1
     if (kind < settings.throwing) {
-      outputs.failed(by, output)
+      this.#fail(output, member)
       throw new Error('thrown in the call')
     }
     if (kind < settings.throwing + settings.synchronous && !this.stuck.has(output.channel)) {
@@ -65,7 +68,7 @@ export class Sink {
         doubts.sent(by, output)
         return undefined
       }
-      outputs.failed(by, output)
+      this.#fail(output, member)
       throw new Error('refused in the call')
     }
     return this.#send(output, member)
@@ -81,7 +84,7 @@ export class Sink {
   }
 
   #send(output: Output, member: SimMember<State>): Promise<void> {
-    const { clock, settings, outputs, doubts } = this.#world
+    const { clock, settings, doubts } = this.#world
     const by = member.name
     const delay = () => settings.deliverMs * (0.5 + this.#random())
     const key = `${by} ${output.channel}`
@@ -90,7 +93,8 @@ export class Sink {
     this.#arrivals.set(key, arrival)
     return new Promise((resolve, reject) => {
       clock.setQuietTimer(millis(arrival - now), () => {
-        if (this.stuck.has(output.channel)) return
+        if (this.stuck.has(output.channel))
+          return this.#world.alarms.onFailure('delivery', member.id)
         const isLost = !member.isAlive && this.#random() < 0.5
         const isTaken = !isLost && this.#take(output) && this.#random() >= settings.lost
         clock.setTimer(millis(delay()), () =>
@@ -99,12 +103,17 @@ export class Sink {
               doubts.sent(by, output)
               return resolve()
             }
-            outputs.failed(by, output)
+            this.#fail(output, member)
             reject(new Error('not confirmed'))
           }),
         )
       })
     })
+  }
+
+  #fail(output: Output, { id, name }: SimMember<State>): void {
+    this.#world.outputs.failed(name, output)
+    this.#world.alarms.onFailure('delivery', id)
   }
 
   /** True: confirmed. */

@@ -3,12 +3,13 @@
 import type { PairError } from '#lib/api/errors.js'
 import type { App } from '#lib/api/options.js'
 import type { SimMember } from '#lib/sim/member.js'
+import type { MemberId } from '#lib/util/branded.js'
 import type { World } from './world.js'
 
 export interface Workload<State> {
   app(member: SimMember<State>): App<State>
   /** Whether the workload or the injected faults explain an error that a member reports. */
-  isExpected(error: PairError): boolean
+  isExpected(error: PairError, id: MemberId): boolean
   readonly frames?: number
   /** How often each situation of this workload has come about. */
   readonly counts?: Readonly<Record<string, number>>

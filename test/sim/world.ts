@@ -22,6 +22,7 @@ import { SimArbiter } from './arbiter.js'
 import { AvailabilityCheck, restoreMsOf } from './check/availability.js'
 import { BoundCheck } from './check/bounds.js'
 import { DoubtCheck } from './check/doubts.js'
+import { FaultCheck } from './check/faults.js'
 import { checkFence } from './check/fence.js'
 import { OutputCheck } from './check/outputs.js'
 import { ReplayCheck } from './check/replays.js'
@@ -94,6 +95,7 @@ export class World<State = unknown> extends EventEmitter {
   readonly doubts = new DoubtCheck(this.findings)
   readonly roles = new RoleCheck(this)
   readonly availability = new AvailabilityCheck(this)
+  readonly alarms = new FaultCheck(this)
   readonly judge: Judge
   readonly #bounds: BoundCheck
   readonly #replays: ReplayCheck<State>
@@ -123,13 +125,17 @@ export class World<State = unknown> extends EventEmitter {
     super()
     const settings = { ...calm, ...options }
     const { seed, diskMs } = settings
-    const disk = (use: string) =>
-      new SimStorageDisk(this.#delay(use, diskMs), streamOf(seed, `${use} cut`))
+    const disk = (id: MemberId) => {
+      const use = `storage of ${id}`
+      const created = new SimStorageDisk(this.#delay(use, diskMs), streamOf(seed, `${use} cut`))
+      created.onChanged = () => this.alarms.onCause('changed files', id)
+      return created
+    }
     this.settings = settings
     this.largest = { ...settings }
     this.random = streamOf(seed, 'test')
     this.changeApp = options.wraps?.app
-    this.disks = { a: disk('storage of a'), b: disk('storage of b') }
+    this.disks = { a: disk('a'), b: disk('b') }
     this.arbiter = settings.hasArbiter ? this.#arbiterAt('witness') : undefined
     this.sink = new Sink(this)
     this.pair = new SimPair({ ...this.#pairOptions(), ...this.#callbacks() })
@@ -218,6 +224,10 @@ export class World<State = unknown> extends EventEmitter {
   onFault(action: Action, who?: MemberId): void {
     this.roles.onFault(action, who)
     this.availability.onFault(action, who)
+    if (action.do === 'stop' || action.do === 'block')
+      this.alarms.onCause('pause', who, action.forMs)
+    if (action.do === 'cut' || action.do === 'break')
+      this.alarms.onCause('lost contact', undefined, action.forMs)
   }
 
   /** Without `downMs`, the member stays down. */
@@ -241,6 +251,8 @@ export class World<State = unknown> extends EventEmitter {
   /** `undefined` repairs the disk. `ms` is how long the fault may last. */
   failDisk(id: MemberId, fault: SimStorageDisk['fault'], ms = 0): void {
     this.note(`the disk of ${id} is ${fault ?? 'repaired'}`)
+    if ([fault, this.disks[id].fault].includes('broken')) this.alarms.onCause('broken disk', id)
+    this.alarms.onCause('failing disk', id, diskRecoveryMs)
     this.disks[id].fault = fault
     this.judge.excuses.onDiskFault(id, ms)
     this.roles.onUnsteady(ms + diskRecoveryMs)
@@ -263,6 +275,7 @@ export class World<State = unknown> extends EventEmitter {
     this.note('the arbiter loses its record')
     this.roles.onUnsteady(restoreMsOf(this.largest))
     this.availability.onRecordLost()
+    this.alarms.onCause('lost record')
     for (const arbiter of this.arbiters.values()) arbiter.forget()
   }
 
@@ -447,7 +460,7 @@ export class World<State = unknown> extends EventEmitter {
         if (!/_(DELIVER|EFFECT)$/.test(error.code))
           this.note(`${id} ${error.code} ${error.message}`)
         this.faults.push({ id, error })
-        if (!this.workload.isExpected(error)) this.findings.reportFault(id, error)
+        if (!this.workload.isExpected(error, id)) this.findings.reportFault(id, error)
         this.emit('fault', member, error)
       },
       onTakeover: (member, report) => {

@@ -19,6 +19,9 @@ import { directStore, SimStore } from './store.js'
 /** The most by which pair time differs from the store's clock. */
 const skewMs = 2_500
 
+/** The longest fault of the store, and the time to catch up after it. */
+const storeFaultMs = 10_000
+
 export class ArchiveCheck {
   readonly store: SimStore
   readonly counts = { moments: 0, generations: 0, continued: 0, gaps: 0, expired: 0 }
@@ -129,6 +132,7 @@ export class ArchiveCheck {
       this.store.fault = isFaulty
         ? dice.oneOf('down', 'full', 'lossy', 'stalled', 'slow')
         : undefined
+      if (isFaulty) world.alarms.onCause('failing store', undefined, storeFaultMs)
       world.note(`the store is ${this.store.fault ?? 'repaired'}`)
       if (world.isFeeding) world.clock.setTimer(dice.upTo(isFaulty ? 300 : 8_000, 4_000), change)
     }

@@ -23,6 +23,7 @@ export type Promised =
   | 'order'
   | 'pair time'
   | 'timers'
+  | 'false alarm'
   | 'invariants'
 
 export interface Violation {
@@ -56,9 +57,9 @@ export class Findings {
   }
 
   /** The member `id` has reported an error that nothing explains. */
-  reportFault(id: string, { code, message, cause }: PairError): void {
+  reportFault(id: string, { code, message, cause }: PairError, as: Promised = 'invariants'): void {
     const text = `${id} ${code} ${message}${cause instanceof Error ? ` (${cause.stack})` : ''}`
-    this.report(code === 'ERR_HOTPAIR_DIVERGED' ? 'S5' : 'invariants', text)
+    this.report(code === 'ERR_HOTPAIR_DIVERGED' ? 'S5' : as, text)
   }
 
   isVoid(promise: Promised): boolean {

@@ -158,6 +158,7 @@ export class Harm {
       if (ids.every((id) => arbiter.serves(id))) arbiter.restart(5)
     this.counts['old records'] += 1
     this.victims.add('arbiter')
+    this.#world.alarms.onCause('lost record')
     judge.maySetBack = true
     judge.excuses.isInDoubt = true
   }

@@ -11,7 +11,6 @@ import { Deployments } from '../storage/deployments.js'
 import { Dice } from '../storage/dice.js'
 import { Faults } from '../storage/faults.js'
 import { settingsOf, shareProblems } from '../storage/trial.js'
-import { flakyText } from '../tables/service.js'
 import { type Outcome, World } from '../world.js'
 import { Harm } from './harm.js'
 import { Operator } from './operator.js'
@@ -19,12 +18,6 @@ import { excuseReusedNumbers } from './reused-numbers.js'
 import * as rounds from './rounds.js'
 
 const roundsPerSeed = 4
-
-/** Faults that the injected ones cause. */
-const expectedCodes =
-  /^ERR_HOTPAIR_(DELIVER|EFFECT|RESYNC|LOAD|FOLDER|STORAGE(_LOSS|_NEWER|_FOREIGN|_DAMAGED)?)$/
-/** Faults that changed code causes. */
-const deployCodes = /^ERR_HOTPAIR_(RESULTS_DIFFER|STORAGE_VERSION)$/
 
 function diskSettingsOf(seed: number): Partial<Settings> {
   const dice = new Dice(streamOf(seed, 'disk settings'))
@@ -49,7 +42,6 @@ export async function runDisks(seed: number, canary?: Canary): Promise<Outcome> 
   const [harm, operator] = [new Harm(world, dice, check), new Operator(world, dice, check)]
   const reuses = excuseReusedNumbers(world, harm)
   await run({ world, dice, check, harm, operator, faults: new Faults(world, dice) })
-  checkFaults(world)
   const { outcome, judge } = world
   const yields = world.eventsOf('role').filter(({ cause }) => cause === 'reunion').length
   const counts = {
@@ -69,6 +61,7 @@ async function run(parts: rounds.Parts): Promise<void> {
   const { world, dice, check, harm, operator, faults } = parts
   const { judge, findings, settings, workload } = world
   const deployments = new Deployments(world, dice, faults)
+  world.alarms.start()
   shareProblems(world)
   // A state that has lost all inputs of a source lets it start at any number.
   workload.onPromotion = (member) => {
@@ -126,13 +119,4 @@ async function untilSound({ world, check, harm }: rounds.Parts): Promise<boolean
   check.onRepaired()
   harm.victims.clear()
   return findings.violations.length === 0
-}
-
-function checkFaults({ faults, findings, settings }: World): void {
-  for (const { id, error } of faults) {
-    const { code, message } = error
-    if (expectedCodes.test(code) || (settings.deploys && deployCodes.test(code))) continue
-    if (code === 'ERR_HOTPAIR_NO_MEMORY' && /the disk cannot keep/.test(message)) continue
-    if (!settings.tables || !message.includes(flakyText)) findings.reportFault(id, error)
-  }
 }

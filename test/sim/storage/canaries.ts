@@ -175,6 +175,23 @@ function raiseFalseAlarm(world: World): void {
   })
 }
 
+/** The scrubber, which alone drops the cache, misreads intact files. */
+function misreadInScrubber({ disks }: World): void {
+  const misreading = (reader) => {
+    let isScrubbing = false
+    const read = async (at, length) =>
+      (await reader.read(at, length)).map((byte) => byte ^ isScrubbing)
+    return { ...reader, read, dropCache: async () => (isScrubbing = true) }
+  }
+  for (const disk of Object.values(disks)) {
+    const diskOf = disk.diskOf.bind(disk)
+    disk.diskOf = (clock) => {
+      const own = diskOf(clock)
+      return { ...own, open: (path) => own.open(path).then(misreading) }
+    }
+  }
+}
+
 function leakOutbox({ pair }: World): void {
   pair.options.openOutbox = (limit) => over(openReferenceOutbox(limit), { bytes: 2 * limit })
 }
@@ -254,6 +271,7 @@ export const storageCanaries: Readonly<Record<string, Canary>> = {
   'output-skipped': { breaks: 'S4', mode: 'hidden', wraps: { app: outputSkipped } },
   'standby-state-altered': { breaks: 'S5', mode: 'deploy', plant: alterStandby },
   'false-alarm': { breaks: 'S6', plant: raiseFalseAlarm },
+  'intact-file-reported': { breaks: 'false alarm', plant: misreadInScrubber },
   'old-heartbeats-believed': {
     breaks: 'S7',
     mode: 'hidden',

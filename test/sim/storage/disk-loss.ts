@@ -70,10 +70,10 @@ export class DiskLoss {
     for (const each of ids) world.cutPower(each)
     // The tail of the last log cannot be told from a torn one.
     const files = [...world.disks[id].files].filter(([path]) => /\.(log|snapshot)$/.test(path))
-    const [path, bytes] = this.#dice.oneOf(...files)
+    const [path] = this.#dice.oneOf(...files)
     const at = 12 + Math.floor(this.#dice.upTo(100))
     world.note(`damage ${path} of ${id} at ${at}`)
-    bytes[at] ^= 16
+    world.disks[id].flip(path, 8 * at + 4)
     world.onDiskLost(id)
     await this.#startBoth()
     if (await this.#waits()) await this.#force(peerOf(id))

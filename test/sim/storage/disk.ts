@@ -39,6 +39,10 @@ export class SimStorageDisk {
   slowMs = 0
   /** A planted bug: appends after a file's first resolve without reaching the disk. */
   skipsSync = false
+  /** The paths of the files that were ever flipped, truncated or deleted. */
+  readonly damaged = new Set<string>()
+  /** Something other than the member has changed its files. */
+  onChanged = () => {}
   /** The permit file of a member without a record folder, which shares this disk's faults. */
   readonly permits = new SimDisk((clock, isWrite) =>
     this.#step(clock, () => {
@@ -93,16 +97,19 @@ export class SimStorageDisk {
 
   /** Deletes one file, for good. */
   delete(path: string): void {
+    this.#onDamage(path)
     for (const names of [this.#names, ...this.#unsyncedNames]) names.delete(path)
   }
 
   /** Inverts one bit of a file. */
   flip(path: string, bit: number): void {
+    this.#onDamage(path)
     this.#find(path).bytes[bit >> 3] ^= 1 << (bit & 7)
   }
 
   /** Drops the end of a file, synced or not. */
   truncate(path: string, length: number): void {
+    this.#onDamage(path)
     const file = this.#find(path)
     Object.assign(file, { length, syncedLength: Math.min(length, file.syncedLength) })
   }
@@ -118,6 +125,7 @@ export class SimStorageDisk {
   revert(image: DiskImage): void {
     const revertPermits = this.#revertPermits.get(image) ?? this.#wipePermits
     revertPermits()
+    this.onChanged()
     this.#names = new Map([...image].map(([path, bytes]) => [path, this.#contentOf(bytes)]))
     this.#unsyncedNames = [new Map(this.#names)]
   }
@@ -137,6 +145,7 @@ export class SimStorageDisk {
       rename: (from, to) =>
         step(() => {
           const file = this.#find(from)
+          if (this.damaged.has(from)) this.damaged.add(to)
           this.#changeNames((names) => names.set(to, file).delete(from))
         }),
       sync: (path) =>
@@ -162,6 +171,11 @@ export class SimStorageDisk {
           return { id: file.id, size: file.length, read, close: async () => {} }
         }),
     }
+  }
+
+  #onDamage(path: string): void {
+    this.damaged.add(path)
+    this.onChanged()
   }
 
   async #step<Result>(clock: ClockPort, run: () => Result): Promise<Result> {

@@ -49,6 +49,7 @@ export class Judge {
   setbacks = 0
   onAccepted: (input: string, acceptance: Acceptance) => void = () => {}
   readonly #findings: Findings
+  readonly #alarms: World['alarms']
   readonly #clock: VirtualClock
   /** For each state that was ever computed: the one before, and the input that led to it. */
   readonly #links = new Map<string, { before: string; input: string | undefined }>()
@@ -66,6 +67,7 @@ export class Judge {
 
   constructor(world: World) {
     this.#clock = world.clock
+    this.#alarms = world.alarms
     this.#findings = world.findings
     this.excuses = new Excuses(world.clock, world.settings)
     world.on('takeover', (_, report) => this.#onTakeover(report))
@@ -89,6 +91,7 @@ export class Judge {
   /** The members have been paired with working disks for some time, so both have everything. */
   onSound(): void {
     this.excuses.clear()
+    this.#alarms.onSound()
     this.maySetBack = false
     for (const acceptance of this.#accepted.values()) acceptance.holders = this.holders
   }

@@ -54,9 +54,12 @@ export class Orders implements Load {
   /** Charges, and then answers, fails or times out. Each attempt gives another receipt. */
   async provide(id, { key, sleep }) {
     this.#keys.set(id, (this.#keys.get(id) ?? new Set()).add(key))
-    await sleep(this.#random() ** 4 * 400)
-    if (this.#random() < 0.2) throw new Error('the provider is busy')
-    return `${key} ${this.#random()}`
+    const ms = this.#random() ** 4 * 400
+    if (ms > charge.timeoutMs) this.#world.alarms.onFailure('effect')
+    await sleep(ms)
+    if (this.#random() >= 0.2) return `${key} ${this.#random()}`
+    this.#world.alarms.onFailure('effect')
+    throw new Error('the provider is busy')
   }
 
   feed(): void {

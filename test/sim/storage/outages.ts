@@ -231,9 +231,12 @@ export class Outages {
   }
 
   #pause(id: MemberId, begin: 'block' | 'stop', end: 'unblock' | 'wake'): void {
-    const { pair, judge } = this.#world
+    const { pair, judge, alarms } = this.#world
     const member = pair.member(id)
-    this.#renew(() => judge.excuses.onStall(id, leaseMs))
+    this.#renew(() => {
+      judge.excuses.onStall(id, leaseMs)
+      alarms.onCause('pause', id, leaseMs)
+    })
     this.#begin(`${begin} ${id}`, (isOn) => {
       if (member?.isAlive) member[isOn ? begin : end]()
       if (!isOn) pair.dial()
@@ -249,11 +252,13 @@ export class Outages {
     this.#repairs.push(() => world.failDisk(id, undefined))
     const folder = world.pair.diskOf(id)
     // Its permit can then be neither stored nor removed.
-    if (folder && fault === 'broken')
-      this.#begin(`the folder of ${id} is broken`, (isOn) => (folder.isFailing = isOn))
+    if (!folder || fault !== 'broken') return
+    world.alarms.onCause('broken folder', id)
+    this.#begin(`the folder of ${id} is broken`, (isOn) => (folder.isFailing = isOn))
   }
 
   #partition(id: MemberId): void {
+    this.#world.alarms.onCause('lost contact')
     for (const from of this.#dice.oneOf([id], ids)) {
       this.#begin(`${from} is not heard`, (isOn) =>
         this.#world.pair[isOn ? 'cutFrom' : 'heal'](from),

@@ -14,7 +14,6 @@ import { ArchiveCheck } from '../archive/check.js'
 import { streamOf } from '../random.js'
 import type { Mode } from '../seeds.js'
 import { nativeLinksOf, type Settings, withStorage } from '../settings.js'
-import { flakyText } from '../tables/service.js'
 import { ids, type Outcome, World } from '../world.js'
 import type { Canary } from './canaries.js'
 import { Deployments } from './deployments.js'
@@ -28,19 +27,6 @@ const roundsPerSeed = 7
 const costlyRounds = 4
 /** A seed with tables ends after two rounds, or as soon as it has enough faults. */
 const tableRounds = 2
-
-/** Faults that the injected ones cause. */
-const expectedCodes = new Set(
-  ['ARCHIVE', 'DELIVER', 'EFFECT', 'RESYNC', 'STORAGE', 'STORAGE_LOSS', 'STORAGE_NEWER'].map(
-    (code) => `ERR_HOTPAIR_${code}`,
-  ),
-)
-
-/** Faults that changed code causes. */
-const deployCodes = ['ERR_HOTPAIR_RESULTS_DIFFER', 'ERR_HOTPAIR_STORAGE_VERSION']
-
-/** Faults that hidden input causes. */
-const hiddenCodes = ['ERR_HOTPAIR_DIVERGED', 'ERR_HOTPAIR_RESULTS_DIFFER', 'ERR_HOTPAIR_LOAD']
 
 /** A joiner must drop its state, and half of the processes have no room for a replay. */
 const littleMemory = (random: () => number) => () => {
@@ -148,6 +134,7 @@ class Rounds {
     this.#deployments = new Deployments(world, this.#dice, this.#faults)
     world.roles.isActive = true
     world.availability.start()
+    world.alarms.start()
   }
 
   async run(): Promise<void> {
@@ -173,7 +160,6 @@ class Rounds {
     if (sync && (!isStrict || isShort || seed % (tables ? 6 : 3) === 0)) await this.#injectOutages()
     if (tables) await world.until(() => judge.acceptedCount >= 20)
     if (findings.violations.length === 0) await world.finish()
-    this.#checkFaults()
   }
 
   async #injectOutages(): Promise<void> {
@@ -284,30 +270,5 @@ class Rounds {
     world.start(dice.oneOf(...ids))
     await world.run(dice.upTo(0, 50, 800))
     world.start(...ids)
-  }
-
-  #checkFaults(): void {
-    const { faults, findings, settings, trail } = this.#world
-    const isUnreadable = trail.some((line) => /^\S+ damage|is broken/.test(line))
-    const isFolderBroken = trail.some((line) => /folder of . is broken/.test(line))
-    const differed = new Set()
-    for (const { id, error } of faults) {
-      const { code, message } = error
-      if (code === 'ERR_HOTPAIR_RESULTS_DIFFER' && /from the primary's/.test(message))
-        differed.add(id)
-      // A pause of the process can make a write of its record seem slow.
-      if (code === 'ERR_HOTPAIR_FOLDER' && /has taken more/.test(message)) continue
-      if (code === 'ERR_HOTPAIR_FOLDER' && isFolderBroken) continue
-      if (code === 'ERR_HOTPAIR_NO_MEMORY' && /the disk cannot keep/.test(message)) continue
-      if (settings.deploys && settings.tables !== 'always' && deployCodes.includes(code)) continue
-      if (settings.deploys && /continues although/.test(message) && differed.has(id)) continue
-      if (settings.tables && message.includes(flakyText)) continue
-      if (settings.hiddenInput && hiddenCodes.includes(code)) continue
-      const isSideBroken = settings.kind === 'shared' && !/log/.test(message)
-      if (code === 'ERR_HOTPAIR_LOAD' && (isSideBroken || isUnreadable)) continue
-      if (expectedCodes.has(code) || (code === 'ERR_HOTPAIR_STORAGE_DAMAGED' && isUnreadable))
-        continue
-      findings.reportFault(id, error)
-    }
   }
 }

@@ -107,7 +107,7 @@ export class ChainWorkload implements Workload<State> {
     return this.#loads.every((load) => load.isDone)
   }
 
-  /** Which other errors are expected depends on the faults, so their injector checks them. */
+  /** Which other errors are expected depends on the faults, so `FaultCheck` judges them. */
   isExpected({ code }: PairError): boolean {
     return code !== 'ERR_HOTPAIR_INVARIANT'
   }

@@ -6,7 +6,7 @@
 import type { PairError } from '#lib/api/errors.js'
 import type { App } from '#lib/api/options.js'
 import type { SimMember } from '#lib/sim/member.js'
-import { peerOf } from '#lib/util/branded.js'
+import { type MemberId, peerOf } from '#lib/util/branded.js'
 import { InputCheck, type Line } from '../check/inputs.js'
 import { hasAsked } from '../check/roles.js'
 import { checkFinalStates, checkLogs } from '../check/state.js'
@@ -58,10 +58,10 @@ export class LogWorkload implements Workload<State> {
     return make(this.#world, this.inputs, member)
   }
 
-  isExpected(error: PairError): boolean {
-    const { settings } = this.#world
+  isExpected(error: PairError, id: MemberId): boolean {
+    const { settings, alarms } = this.#world
+    if (error.code === 'ERR_HOTPAIR_DELIVER') return alarms.takeFailure('delivery', id)
     const expected = {
-      ERR_HOTPAIR_DELIVER: true,
       // The ports of a dead unit stay bound for longer than the server retries silently.
       ERR_HOTPAIR_ADDRESS_IN_USE: settings.portsMs > 250,
       ERR_HOTPAIR_LOAD: settings.corruptChunks + settings.failedRestores > 0,
