@@ -40,7 +40,10 @@ export class Records {
   }
 }
 
-/** What is wrong with `operations`, given the final list. Failures count unless `mayFail`. */
+/**
+ * What is wrong with `operations`, given the final list. Failures count unless `mayFail`, which an
+ * operation may also have.
+ */
 export function violations(operations, ids, { mayFail = false } = {}) {
   const found = []
   const appends = operations.filter(({ id }) => id !== undefined)
@@ -50,9 +53,9 @@ export function violations(operations, ids, { mayFail = false } = {}) {
     if (!byId.has(id)) found.push(`${id} was never called`)
     else if (byId.get(id).outcome === 'not-executed') found.push(`${id} ran, but is "not executed"`)
   }
-  for (const { id, value, code, ended } of operations) {
+  for (const { id, value, code, ended, mayFail: isAllowed = mayFail } of operations) {
     if (ended === undefined) found.push(`${id ?? 'a query'} is unanswered`)
-    else if (code !== undefined && !mayFail) found.push(`${id ?? 'a query'} failed with ${code}`)
+    else if (code !== undefined && !isAllowed) found.push(`${id ?? 'a query'} failed with ${code}`)
     else if (id !== undefined && code === undefined && ids[value - 1] !== id) {
       found.push(`${id} was answered with ${value}, where it is not`)
     }

@@ -127,6 +127,8 @@ export const calm = {
   hasOrders: false,
   /** The service is strict, and each member has a client that queries only it. */
   isStrict: false,
+  /** Clients subscribe and watch. Their polls add frames even while the load pauses. */
+  hasSubscribers: true,
   /** The service has tables, from its start or from its first deployment. */
   tables: undefined as 'always' | 'later' | undefined,
   /** A connector's inputs come beside the others. */

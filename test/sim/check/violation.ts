@@ -7,7 +7,7 @@
 
 import type { PairError } from '#lib/api/errors.js'
 
-/** The checked properties. docs/TESTING.md defines S1 to S11. */
+/** The checked properties. docs/TESTING.md defines S1 to S12. */
 export type Promised =
   | 'S1'
   | 'S2'
@@ -20,6 +20,7 @@ export type Promised =
   | 'S9'
   | 'S10'
   | 'S11'
+  | 'S12'
   | 'order'
   | 'pair time'
   | 'timers'
@@ -51,9 +52,9 @@ export class Findings {
     for (const promise of promises) this.#void.add(promise)
   }
 
-  /** Two primaries break S1 to S4 by design (docs/PROTOCOL.md#split-brain). */
+  /** Two primaries break S1 to S4 and S12 by design (docs/PROTOCOL.md#split-brain). */
   allowSplitBrain(): void {
-    this.makeVoid('S1', 'S2', 'S3', 'S4')
+    this.makeVoid('S1', 'S2', 'S3', 'S4', 'S12')
   }
 
   /** The member `id` has reported an error that nothing explains. */

@@ -3,6 +3,7 @@
 import { InputError } from '#lib/api/errors.js'
 import type { SimMember } from '#lib/sim/member.js'
 import { Records, violations } from '../../service/ledger.js'
+import { DenialCheck } from '../check/denials.js'
 import type { World } from '../world.js'
 import { withoutBroker } from './broker.js'
 import type { State } from './judge.js'
@@ -104,6 +105,7 @@ export class ServiceClients implements Load {
   readonly #random: () => number
   readonly #clients
   readonly #records = new Records()
+  readonly #denials: DenialCheck
   readonly #events: string[] = []
   /** The fee in the reply to each call. */
   readonly #fees = new Map<string, number>()
@@ -122,10 +124,11 @@ export class ServiceClients implements Load {
     const connect = () => world.network.connect(world.clock, 120_000)
     this.#world = world
     this.#random = random
+    this.#denials = new DenialCheck(world)
     this.#clients = Array.from({ length: 6 }, connect)
     this.#watcher = connect()
     // A new history ends the subscription.
-    this.#subscribe(connect()).catch(() => {})
+    if (world.settings.hasSubscribers) this.#subscribe(connect()).catch(() => {})
   }
 
   get isDone(): boolean {
@@ -133,14 +136,26 @@ export class ServiceClients implements Load {
   }
 
   feed(): void {
-    if (!this.#world.isFeeding || !this.#isSubscribed || this.#unanswered >= ahead) return
-    if (this.#feeds++ % 20 === 0) void this.#watch()
+    const { isFeeding, settings } = this.#world
+    const isReady = this.#isSubscribed || !settings.hasSubscribers
+    if (!isFeeding || !isReady || this.#unanswered >= ahead) return
+    if (this.#isSubscribed && this.#feeds++ % 20 === 0) void this.#watch()
     const below = (bound: number) => Math.floor(this.#random() * bound)
     const client = this.#clients[below(this.#clients.length)]
     for (let burst = 1 + below(3); burst > 0; burst -= 1) {
       const isHasty = this.#world.settings.isTight && below(5) === 0
       void this.#call(client, below(10) < 3, isHasty ? 1 + below(100) : undefined, below(5) === 0)
     }
+  }
+
+  /** Sends one call, which may time out. */
+  callBriefly(client, timeoutMs: number): void {
+    void this.#call(client, false, timeoutMs, false)
+    this.#records.operations.at(-1).mayFail = true
+  }
+
+  query(client): void {
+    void this.#call(client, true, undefined, false)
   }
 
   onPromotion(inputs: () => readonly string[], isNewHistory: boolean, altered): void {
@@ -158,6 +173,7 @@ export class ServiceClients implements Load {
   }
 
   check(all: readonly string[], state: State): readonly string[] {
+    this.#denials.check(state)
     const inputs = withoutBroker(all)
     const mayFail = this.#world.settings.isTight || this.#hasLostState || this.#mayLackSession
     const found = violations(this.#records.operations, inputs, { mayFail })
@@ -170,6 +186,7 @@ export class ServiceClients implements Load {
     if (this.#views.some(isWrong))
       found.push('a watch did not get exactly the events after its state')
     found.push(...this.#watchFaults)
+    if (!this.#world.settings.hasSubscribers) return found
     if (this.#hasLostState || this.#events.join() === inputs.join()) return found
     return [...found, 'the subscriber did not get each event once, in order']
   }
@@ -187,7 +204,8 @@ export class ServiceClients implements Load {
   }
 
   async #call(client, isQuery: boolean, timeoutMs: number | undefined, hasKey: boolean) {
-    const { judge, availability } = this.#world
+    const { judge, availability, clock } = this.#world
+    const beganAt = clock.now()
     const { operations } = this.#records
     const [at, id] = [operations.length, `call ${operations.length}`]
     const options = { timeoutMs, idempotencyKey: hasKey ? id : undefined }
@@ -197,9 +215,14 @@ export class ServiceClients implements Load {
     await (isQuery
       ? this.#records.query(client)
       : this.#records.append(this.#callerOf(client), id, options))
-    if (!isQuery && operations[at].value !== undefined) {
+    const { value } = operations[at]
+    if (isQuery) {
+      if (value !== undefined) this.#denials.onQuery(beganAt, value)
+    } else if (value === undefined) {
+      this.#denials.onFailed(id)
+    } else {
       judge.accepted(id)
-      this.#world.workload.readers?.onAppended(operations[at].value)
+      this.#world.workload.readers?.onAppended(value)
     }
     this.#unanswered -= 1
     availability.onAnswer(id)

@@ -53,6 +53,10 @@ export class Excuses {
     return this.#periods.some(isLost)
   }
 
+  get hasLostDisk(): boolean {
+    return this.#periods.some(({ excuse }) => excuse !== 'crash')
+  }
+
   /** The process writes nothing for `ms`. That loses nothing unless it also dies. */
   onStall(id: MemberId, ms: number): void {
     const to = Math.max(this.#behind[id].to, this.#clock.now() + ms + this.#lossMs)

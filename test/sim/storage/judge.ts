@@ -51,8 +51,8 @@ export class Judge {
   readonly #findings: Findings
   readonly #alarms: World['alarms']
   readonly #clock: VirtualClock
-  /** For each state that was ever computed: the one before, and the input that led to it. */
-  readonly #links = new Map<string, { before: string; input: string | undefined }>()
+  /** For each state that was ever computed: the one before, the input that led to it, and when. */
+  readonly #links = new Map<string, { before: string; input: string | undefined; at: number }>()
   /** When each unanswered input was first sent. */
   readonly #offered = new Map<string, number>()
   readonly #accepted = new Map<string, Acceptance>()
@@ -98,8 +98,15 @@ export class Judge {
 
   /** Returns the output of the frame. */
   processed(before: Link, after: Link, input: string | undefined): string {
-    this.#links.set(keyOf(after), { before: keyOf(before), input })
-    return keyOf(after)
+    const key = keyOf(after)
+    const at = this.computedAt(key) ?? this.#clock.now()
+    this.#links.set(key, { before: keyOf(before), input, at })
+    return key
+  }
+
+  /** When any member has first computed the frame. */
+  computedAt(key: string): number | undefined {
+    return this.#links.get(key)?.at
   }
 
   offered(input: string): void {

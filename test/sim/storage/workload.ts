@@ -37,6 +37,7 @@ const layout = sharedState({
 })
 
 export class ChainWorkload implements Workload<State> {
+  readonly clients: ServiceClients | undefined
   readonly quotes: Quotes | undefined
   readonly readers: Readers | undefined
   readonly tables: TableCheck | undefined
@@ -67,9 +68,8 @@ export class ChainWorkload implements Workload<State> {
     world.network = new ClientNetwork(this.service(this.firstRelease, 'a'), { seed, effects })
     world.network.services.b = this.service(this.firstRelease, 'b')
     const isService = kind === 'service'
-    const clients = isService
-      ? [create(ServiceClients, 'clients')]
-      : [0, 1].map((index) => new Source(world, index))
+    this.clients = isService ? create(ServiceClients, 'clients') : undefined
+    const clients = isService ? [this.clients] : [0, 1].map((index) => new Source(world, index))
     const orders = isService && hasOrders && create(Orders, 'orders')
     const connector =
       broker && create(broker === 'stream' ? BrokerStream : BrokerMessages, 'broker')
