@@ -38,6 +38,8 @@ export class CopyCheck {
   readonly #harmed = new Set<MemberId>()
   /** The frames with which the last primary has begun, and whether it has gone beyond them. */
   #promotion = { member: undefined, frames: 0, hasWorked: false, isOver: false }
+  /** How many reports of orphans precede the present join. */
+  #seenOrphans = 0
 
   constructor(world: World<State>) {
     this.#world = world
@@ -143,6 +145,7 @@ export class CopyCheck {
       id,
       dropped.filter(({ holders }) => holders.size === 0),
     )
+    if (role === 'standby') this.#seenOrphans = this.#world.orphans.length
     if (role !== 'primary') return
     const hasWorked = former.hasWorked && !former.isOver && former.member.id === id
     this.#promotion = { member, frames: server.replica.frames, hasWorked, isOver: false }
@@ -151,7 +154,8 @@ export class CopyCheck {
   #onGivenUp(id: MemberId, lost: readonly Answer[]): void {
     const [first] = lost
     if (first === undefined) return
-    if (lost.every(({ unaware }) => unaware.has(id)) && this.hasPrimaryWorked) {
+    const isReported = this.#world.orphans.slice(this.#seenOrphans).some((each) => each.id === id)
+    if (lost.every(({ unaware }) => unaware.has(id)) && isReported) {
       this.counts['unlogged-commit'] += lost.length
       this.#world.note(`${id} drops ${lost.length} inputs that its log does not show as committed`)
     } else {
