@@ -96,7 +96,9 @@ export class CopyCheck {
       return key ? [{ member, key }] : []
     })
     // A deposed primary that has not heard of it may have numbered the same input, but cannot answer.
-    holding.sort((one, other) => other.member.state.epoch - one.member.state.epoch)
+    // Nor can one that has begun a second state, and has stored no frame of it.
+    const rank = ({ server, state }) => (server.storage?.durableFrameNo === 0 ? 0 : state.epoch)
+    holding.sort((one, other) => rank(other.member) - rank(one.member))
     for (const { member, key } of holding.slice(0, 1)) {
       if (this.#answers.has(key)) continue
       const peer = pair.member(peerOf(member.id))
