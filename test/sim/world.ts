@@ -234,6 +234,7 @@ export class World<State = unknown> extends EventEmitter {
   kill(id: MemberId, downMs?: number): void {
     this.note(`kill ${id}`)
     this.onFault({ do: 'kill' }, id)
+    this.#noteStaleSoloFlag(id)
     this.#isKilling = true
     this.pair.kill(id)
     this.#isKilling = false
@@ -499,6 +500,17 @@ export class World<State = unknown> extends EventEmitter {
     if (event.role !== 'primary') return
     this.doubts.becamePrimary(name)
     if (event.cause === 'recovered') this.outputs.onColdStart()
+  }
+
+  /** A failed disk that has missed a pairing and the loss of that standby looks like an old copy. */
+  #noteStaleSoloFlag(id: MemberId): void {
+    const { mode, server, state } = this.pair.member(id) ?? {}
+    if (mode === undefined || !server.storage?.isSoloOnDisk) return
+    const { epoch } = server.storage.log.durable
+    const isSoloAgain = state.epoch > epoch || state.claim?.purpose.type === 'go-solo'
+    const hasPaired = (event) => event.mode === 'paired' && event.epoch >= epoch
+    if (isSoloAgain && this.eventsOf('mode', id).some(hasPaired))
+      this.judge.excuses.isInDoubt = true
   }
 
   /** The disk of a member that has closed before its epoch as primary looks like an old copy. */

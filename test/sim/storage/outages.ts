@@ -181,14 +181,7 @@ export class Outages {
     this.#failDisk(id)
     if (dice.oneOf(false, true)) return
     await world.run(dice.upTo(1_000, 3_000))
-    const member = world.pair.member(id)
-    const { mode, server, state } = member
-    const hasStaleFlag = mode !== undefined && server.storage.isSoloOnDisk
     await this.#cutPower()
-    // If it has outlived its standby, its disk looks like an old copy, so the history may change.
-    const isSoloAgain =
-      member.state.epoch > state.epoch || member.state.claim?.purpose.type === 'go-solo'
-    if (hasStaleFlag && isSoloAgain) world.judge.excuses.isInDoubt = true
   }
 
   /** Returns soon after a step-down or a claim, which the arbiter may get late or never. */
