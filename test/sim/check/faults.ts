@@ -56,9 +56,12 @@ export const causes: Readonly<Record<string, (report: Report) => boolean>> = {
   DELIVER: ({ check, id }) => check.takeFailure('delivery', id),
 
   // ERRORS.md: "outputs, replies or states differ under equal code"
+  // RECOVERY.md: "After a crash with `sync: 'interval'`, the primary's disk may have fewer calls"
   DIVERGED: (report) =>
     hasHiddenInput(report) ||
-    (/continues although/.test(report.message) && hasDifferedFromPrimary(report)),
+    (/continues although/.test(report.message) &&
+      report.world.settings.sync === 'interval' &&
+      hasDifferedFromPrimary(report)),
 
   // ERRORS.md: "an effect's `run` failed"
   EFFECT: ({ check }) => check.takeFailure('effect'),
