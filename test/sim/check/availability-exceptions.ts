@@ -152,14 +152,6 @@ export const delays: Readonly<Record<string, (world: World) => boolean>> = {
     return counts?.outboxBytes >= settings.outboxBytes / 2 && counts.unacknowledged === 0
   },
 
-  'peer-replaying': ({ pair, disks, availability }) => {
-    const isReading = ({ id, state: { stored } }) =>
-      availability.health.isReplaying(id) ||
-      (disks[id].fault === 'slow' && stored?.kind === 'recovering' && !stored.isStalled)
-    const starting = pair.members.filter(({ role }) => role === 'starting')
-    return starting.length === 2 && starting.some(isReading)
-  },
-
   'closing-primary': ({ pair }) =>
     pair.members.some(
       ({ role, server }) => role === 'stopped' && server.isPrimary && server.counts.pending > 0,
