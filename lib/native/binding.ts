@@ -32,7 +32,7 @@ export type FileCall = readonly [
 export type FileFacts = readonly [descriptor: number, device: bigint, inode: bigint, size: number]
 
 /** The required `Binding.abi`. Raise it, here and in C++, with every incompatible change. */
-export const bindingAbi = 20
+export const bindingAbi = 21
 
 /**
  * The addon's exports. Methods of the handles that it returns throw a TypeError if `this` is not
@@ -101,8 +101,11 @@ export interface Binding {
   reapOrphans(): boolean
   /** Calls _exit(2) with a code from 0 to 255. */
   exitNow(code: number): never
-  /** From now on, SIGTERM and SIGINT call _exit(2) with 128 plus their number, and no listener. */
-  exitOnSignal(): void
+  /**
+   * From now on, SIGTERM and SIGINT call no listener. They are ignored for `ignoreMs`, at most 60,000,
+   * and then end the process. Process 1 exits with 128 plus their number.
+   */
+  exitOnSignal(ignoreMs: number): void
   /**
    * Makes one call of native/disk/file_call.hpp on `thread`, which is below `facts.diskThreads` and
    * idle. The process stays alive until `done`, whose result is a number, names, or `FileFacts`.

@@ -82,18 +82,15 @@ export class Supervisor {
     this.#file = options.file
   }
 
-  /**
-   * Resolves with the exit code after a signal; `early` aborts for one that precedes this class's
-   * handlers. Rejects if a member cannot start.
-   */
-  async run(early: AbortSignal): Promise<number> {
+  /** Resolves with the exit code after `signal` has aborted. Rejects if a member cannot start. */
+  async run(signal: AbortSignal): Promise<number> {
     const { folders, layout, probes } = this.#file
     if (probes)
       await serveChecks(
         probes,
         checkProcess(() => this.#isReady()),
       )
-    if (early.aborted) return 0
+    if (signal.aborted) return 0
     for (const folder of folders) {
       createFolder(folder)
       checkFolder(folder, layout)
@@ -101,8 +98,7 @@ export class Supervisor {
     for (const folder of folders) rememberPlacement(folder, layout)
     const failure = await new Promise<StartFailure | undefined>((resolve) => {
       this.#stop = resolve
-      for (const signal of ['SIGTERM', 'SIGINT'] as const)
-        process.on(signal, () => this.#onSignal(signal))
+      signal.addEventListener('abort', () => resolve(undefined))
       process.on('SIGHUP', () => this.#reload())
       this.#assign(true)
     })
@@ -120,11 +116,9 @@ export class Supervisor {
     return (await this.#readiness) && !this.#isStopping
   }
 
-  /** A second signal ends everything at once. A hung worker would otherwise keep its ports. */
-  #onSignal(signal: NodeJS.Signals): void {
-    if (!this.#isStopping) return this.#stop()
+  /** Call before this process is killed. A hung worker would otherwise keep its ports. */
+  killWorkers(): void {
     for (const { child } of this.#workers) child?.kill('SIGKILL')
-    process.removeAllListeners(signal).kill(process.pid, signal)
   }
 
   #assign(isFirst: boolean): void {

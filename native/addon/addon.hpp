@@ -12,7 +12,7 @@
 namespace hotpair::addon {
 
 // The contract of lib/native/binding.ts (`bindingAbi`) that this addon carries out.
-inline constexpr int kAbi = 20;
+inline constexpr int kAbi = 21;
 
 struct DiskThreads;
 class HeartbeatThread;

@@ -1,13 +1,17 @@
 // `reapOrphans`, `exitNow` and `exitOnSignal` in lib/native/binding.ts: what Node.js lacks to be
-// process 1.
+// process 1, and to end at a signal while its event loop is blocked.
 #include <signal.h>
 #include <sys/wait.h>
 #include <unistd.h>
 #include <uv.h>
 
+#include <atomic>
+#include <cstdint>
+
 #include "addon/addon.hpp"
 #include "addon/args.hpp"
 #include "base/check.hpp"
+#include "base/clock.hpp"
 
 namespace hotpair::addon {
 namespace {
@@ -58,9 +62,28 @@ Napi::Value exit_now(const Napi::CallbackInfo& info) {
   ::_exit(static_cast<int>(*code));
 }
 
-Napi::Value exit_on_signal(const Napi::CallbackInfo&) {
+constexpr std::uint64_t kMaxIgnoreMs = 60'000;
+constexpr std::int64_t kNanosPerMs = 1'000'000;
+
+// Monotonic time in ns. Written by exit_on_signal, and read by the handler on any thread.
+std::atomic<std::int64_t> ignore_until{0};
+
+void on_stop_signal(int number) {
+  if (monotonic_nanos() < ignore_until.load(std::memory_order_seq_cst)) return;
+  ::signal(number, SIG_DFL);
+  ::kill(::getpid(), number);
+  // Process 1 survives that.
+  ::_exit(128 + number);
+}
+
+Napi::Value exit_on_signal(const Napi::CallbackInfo& info) {
+  const auto ignore_ms = whole_argument(info, 0, 0, kMaxIgnoreMs);
+  if (!ignore_ms) return {};
+  ignore_until.store(monotonic_nanos() + static_cast<std::int64_t>(*ignore_ms) * kNanosPerMs,
+                     std::memory_order_seq_cst);
   struct sigaction action{};
-  action.sa_handler = [](int number) { ::_exit(128 + number); };
+  action.sa_handler = on_stop_signal;
+  action.sa_flags = SA_RESTART | SA_NODEFER;
   CHECK(::sigaction(SIGTERM, &action, nullptr) == 0);
   CHECK(::sigaction(SIGINT, &action, nullptr) == 0);
   return {};

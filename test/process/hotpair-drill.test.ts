@@ -47,6 +47,15 @@ t.test('an interrupted drill restores the primary', async (t) => {
   t.equal(first.role, 'primary')
 })
 
+t.test('a signal that a launcher forwards does not cut a round short', async (t) => {
+  const { first, urls } = await openOperated(t)
+  const NODE_OPTIONS = `--import=${new URL('programs/forwarded-signal.js', import.meta.url)}`
+  const running = start(t, ['drill', ...urls, '--rounds', '100000'], { NODE_OPTIONS })
+  await eventually(() => first.role === 'standby', 'it has begun')
+  running.child.kill('SIGTERM')
+  t.match([(await running.ended).code, first.role], [1, 'primary'])
+})
+
 t.test('a drill does not start without a standby', async (t) => {
   const { first, second, urls } = await openOperated(t)
   await second.close()

@@ -13,6 +13,7 @@ import { connectTo } from '../call/connect.js'
 import { findTarget, type Target } from '../call/target.js'
 import { print, printError } from '../output.js'
 import { queryFlags, unreachableExitCode } from '../query.js'
+import { onStop, stopCleanly } from '../signals.js'
 
 const clientUsage = `\
   --url URL              A member's service.listen (host:port), or the URL of its service.http.
@@ -218,7 +219,8 @@ function interruption(): AbortSignal {
   const controller = new AbortController()
   const abort = () =>
     controller.abort(new CallError('ERR_HOTPAIR_ABORTED', 'not-executed', 'interrupted'))
-  process.once('SIGINT', abort).once('SIGTERM', abort)
+  stopCleanly()
+  onStop(abort)
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code !== 'EPIPE' && error.code !== 'ECONNRESET') {
       printError(`cannot write the answer: ${reasonOf(error)}`)

@@ -19,6 +19,7 @@ import {
   queryUsage,
   reportUnreachable,
 } from '../query.js'
+import { stopCleanly, stopSignal } from '../signals.js'
 import { deadlineBounds, requestMarginMs } from './switchover.js'
 
 const usage = `usage: hotpair drill [URL [URL]] [OPTION...]
@@ -130,16 +131,11 @@ async function runRounds(pair: PairStatus, plan: Plan): Promise<Outcome> {
   if (pair.outlook.state !== 'ok') return { steps, because: pair.outlook.because }
   const oneWay = findOneWayChange(pair)
   if (oneWay !== undefined) return { steps, because: oneWay }
-  let isInterrupted = false
-  for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-    process.once(signal, () => {
-      isInterrupted = true
-    })
-  }
+  stopCleanly()
   try {
     for (let round = 1; round <= plan.rounds; round += 1) {
       if (process.stderr.isTTY) process.stderr.write(`\rround ${round} of ${plan.rounds}\r`)
-      if (isInterrupted) return { steps, because: 'interrupted' }
+      if (stopSignal.aborted) return { steps, because: 'interrupted' }
       for (const to of [peerOf(primary.member), primary.member]) {
         const { tookMs, silentMs } = await switchWhenReady(plan, to, `drill, round ${round}`)
         steps.push({ to, tookMs: tookMs ?? 0, silentMs: silentMs ?? tookMs ?? 0 })

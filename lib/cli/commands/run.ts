@@ -15,7 +15,7 @@ import { checkMemberFile } from '../member-config.js'
 import { ignoreOutputErrors, print, printError, printJson, printWarning } from '../output.js'
 import { checkPartitionsFile, hostNameOf, isPartitionsFile } from '../partitions-file.js'
 import { RunningMember, type RunOptions } from '../running-member.js'
-import { onStop, stopSignal } from '../signals.js'
+import { beforeSecondSignal, onStop, stopSignal } from '../signals.js'
 
 /** `config` is the path of the partitions file. */
 type HostFlags = HostOptions & { readonly config: string }
@@ -94,7 +94,7 @@ function runHost({ config, ...options }: HostFlags): Promise<number> {
   ignoreOutputErrors()
   // A spare host has nothing else to keep it running.
   const keepAlive = setInterval(() => {}, 2 ** 30)
-  return new Supervisor(options, {
+  const supervisor = new Supervisor(options, {
     workerProgram: new URL('../partitions-worker.js', import.meta.url),
     reload: () => readSettings(config, checkPartitionsFile),
     warn: printWarning,
@@ -105,8 +105,8 @@ function runHost({ config, ...options }: HostFlags): Promise<number> {
       print(`${host} runs ${names}; worker pids: ${pids.join(' ') || 'none'}`)
     },
   })
-    .run(stopSignal)
-    .finally(() => clearInterval(keepAlive))
+  beforeSecondSignal(() => supervisor.killWorkers())
+  return supervisor.run(stopSignal).finally(() => clearInterval(keepAlive))
 }
 
 function parseOptions(args: readonly string[]): RunOptions | HostFlags | 'help' {
