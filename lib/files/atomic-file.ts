@@ -12,7 +12,7 @@
 import { open, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { reasonOf } from '../api/errors.js'
-import { createFile } from './own-folder.js'
+import { createFile, syncFile } from './own-folder.js'
 
 /** A file that is open for writing. */
 export interface FileWriter {
@@ -45,7 +45,7 @@ export const systemFiles: Files = {
     const file = await createFile(path)
     return {
       write: (bytes) => file.writeFile(bytes),
-      sync: () => file.sync(),
+      sync: () => syncFile(file),
       close: () => file.close(),
     }
   },
@@ -53,7 +53,7 @@ export const systemFiles: Files = {
   async sync(path) {
     const file = await open(path, 'r')
     try {
-      await file.sync()
+      await syncFile(file)
     } finally {
       await file.close()
     }

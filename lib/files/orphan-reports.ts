@@ -14,7 +14,7 @@ import type { OrphanedFrame, Orphans } from '../api/events.js'
 import type { MemberId } from '../util/branded.js'
 import { type Files, systemFiles } from './atomic-file.js'
 import { fileStem } from './file-name.js'
-import { createFile, ensureFolder } from './own-folder.js'
+import { createFile, ensureFolder, syncFile } from './own-folder.js'
 
 export interface OrphanReportsOptions {
   readonly folder: string
@@ -51,7 +51,7 @@ export async function writeOrphanReport(
   const file = await createFile(tempPath)
   try {
     await writeLines(file, reportLines({ pair, member, at }, orphans))
-    await file.sync()
+    await syncFile(file)
   } catch (error) {
     await file.close()
     await unlink(tempPath)

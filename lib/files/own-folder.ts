@@ -2,7 +2,7 @@
  * Creates the folders that hotpair stores files in, and checks who else can write to them.
  */
 
-import { constants, type Stats } from 'node:fs'
+import { constants, fsync, type Stats } from 'node:fs'
 import { type FileHandle, mkdir, open, stat } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, isAbsolute, join } from 'node:path'
@@ -48,7 +48,7 @@ export async function ensureDurableFolder(folder: string): Promise<void> {
   await ensureFolder(folder)
   // Also if it existed, because its creator may have been killed. The parent may not be readable.
   const parent = await open(dirname(folder), 'r').catch(() => undefined)
-  await parent?.sync().catch(() => {})
+  if (parent) await syncFile(parent).catch(() => {})
   await parent?.close()
 }
 
@@ -66,4 +66,14 @@ export const createFlags: number =
 /** Opens `path` with `createFlags`. A new file gets mode 0600. */
 export function createFile(path: string): Promise<FileHandle> {
   return open(path, createFlags, 0o600)
+}
+
+/**
+ * Use this instead of `FileHandle.sync`. Yarn's Plug'n'Play replaces that class with one whose `sync`,
+ * `datasync`, `readv` and `utimes` throw. The caller must not close `file` before this settles.
+ */
+export function syncFile(file: FileHandle): Promise<void> {
+  return new Promise((resolve, reject) => {
+    fsync(file.fd, (error) => (error ? reject(error) : resolve()))
+  })
 }

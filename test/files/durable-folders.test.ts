@@ -1,7 +1,6 @@
 /** A new folder survives a power cut only if its parent is synced. */
 
 import fs, { mkdtempSync, readlinkSync, realpathSync, rmSync } from 'node:fs'
-import { open } from 'node:fs/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -12,10 +11,9 @@ import { createFolder } from '#lib/partitions/folder.js'
 
 const synced = []
 const record = (fd) => synced.push(readlinkSync(`/proc/self/fd/${fd}`))
-const handle = await open(tmpdir(), 'r')
-await handle.close()
-Object.getPrototypeOf(handle).sync = async function () {
-  record(this.fd)
+fs.fsync = (fd, done) => {
+  record(fd)
+  done(null)
 }
 fs.fsyncSync = record
 syncBuiltinESMExports()

@@ -15,6 +15,7 @@ import {
 } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { syncFile } from '../../files/own-folder.js'
 import type { ListedObject, ObjectStore } from '../../ports/archive.js'
 
 /** With twice the member's files, what an archive leaves free on the member's own file system. */
@@ -89,7 +90,7 @@ async function createFile(path: string, bytes: Uint8Array): Promise<void> {
     const file = await open(temporary, 'wx', 0o600)
     await file
       .writeFile(bytes)
-      .then(() => file.sync())
+      .then(() => syncFile(file))
       .finally(() => file.close())
     // Unlike a rename, a link never replaces a file. But some file systems have no links.
     await link(temporary, path).catch(async () => {
@@ -103,8 +104,7 @@ async function createFile(path: string, bytes: Uint8Array): Promise<void> {
 
 async function sync(folder: string): Promise<void> {
   const handle = await open(folder)
-  await handle
-    .sync()
+  await syncFile(handle)
     .catch((error: NodeJS.ErrnoException) => {
       // Some network file systems cannot sync a folder.
       if (error.code !== 'EINVAL' && error.code !== 'ENOTSUP') throw error

@@ -8,6 +8,7 @@ import { ConfigError, PairError } from '../../api/errors.js'
 import type { ExportEnd, RowQuery } from '../../api/rows.js'
 import type { TableStatus } from '../../api/service-status.js'
 import { checkOneOf } from '../../config/check.js'
+import { syncFile } from '../../files/own-folder.js'
 import { count, counted } from '../../operator/text/format.js'
 import { printable } from '../../util/printable.js'
 import { integerFlag, parseFlags, parseOrExit } from '../args.js'
@@ -184,7 +185,7 @@ async function saveRows(
       })
       .finally(() => progress.clear())
     const end = formatter.finish()
-    await file.sync()
+    await syncFile(file)
     checkIsNew(path)
     await rename(temporary, path)
     print(`exported ${counted(formatter.rowCount, 'row')} to ${path}`)

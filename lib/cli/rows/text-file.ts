@@ -2,7 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import type { Stats } from 'node:fs'
-import { type FileHandle, open, rm, stat, writeFile } from 'node:fs/promises'
+import { type FileHandle, open, rm, stat } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type ErrorCode, PairError, reasonOf } from '../../api/errors.js'
@@ -122,7 +122,8 @@ async function spool(input: AsyncIterable<Uint8Array>): Promise<FileHandle> {
   const path = join(tmpdir(), `hotpair-import-${randomBytes(8).toString('hex')}`)
   const handle = await open(path, 'wx+', 0o600)
   await rm(path)
-  await writeFile(handle, input)
+  // Under Yarn's Plug'n'Play, `writeFile` takes no iterable.
+  for await (const chunk of input) await handle.appendFile(chunk)
   return handle
 }
 
