@@ -22,7 +22,6 @@ import { agree } from '../api/agreement.js'
 import { ClosedError, InputError, PairError } from '../api/errors.js'
 import type { SkippedFrame } from '../api/events.js'
 import type { ProblemMessages } from '../api/problems.js'
-import { nameOfCall } from '../api/program.js'
 import type {
   Agreement,
   MixedStatus,
@@ -59,6 +58,14 @@ import { Room } from './replica/room.js'
 import { SoloLog } from './replica/solo-log.js'
 import { Replicator } from './replicator.js'
 import { Standby } from './standby.js'
+import {
+  awaitsHandover,
+  causesOf,
+  countsOf,
+  mixedStatusOf,
+  type StatusParts,
+  sharedStatusOf,
+} from './status.js'
 import { createStepDownWatches, type StepDownWatch } from './step-down-watch.js'
 import { Switchover } from './switchover.js'
 import { Takeover } from './takeover.js'
@@ -66,13 +73,6 @@ import type { TransferSender } from './transfer/sender.js'
 import type { TransferStorage } from './transfer/stored.js'
 import { expectsEqualState } from './verification/policy.js'
 import { VersionComparison } from './versions/version-comparison.js'
-
-/** Pair time is reported as off beyond this. Hosts with any time synchronization are far closer. */
-const maxClockOffsetMs = 5_000
-
-const tooFarBehind =
-  'the joining member stays more than ackTimeoutMs behind; ' +
-  'check its load, its disk and the network, or raise ackTimeoutMs'
 
 /** Takes what the link carries for a service's relayed calls. */
 export interface RelayListener {
@@ -145,6 +145,7 @@ export class Server<State> implements ServerPort {
   readonly room: Room
   readonly storage: StoragePort<State> | undefined
   readonly versions: VersionComparison
+  /** Set by a service. Without it, relayed calls are not handled. */
   relayListener: RelayListener | undefined
   readonly longQueries: LongQueryGuard = new LongQueryGuard({
     loop: () => this.#options.loop,
@@ -157,9 +158,9 @@ export class Server<State> implements ServerPort {
   })
   /** Called when the peer names the arbiter that it uses. */
   onPeerArbiter: ((identity: string) => void) | undefined
-  /** The problems that the peer has reported over the current link. */
+  /** The problems that the peer has reported over the current link. Empty without a link. */
   peerCauses: ProblemMessages = {}
-  /** This member cannot use its broker, and its peer has a connector too. */
+  /** This member cannot use its broker, and its peer has a connector too. Set by the member's `Health`. */
   isBrokerLost = false
   readonly #options: ServerOptions<State>
   readonly #events: ServerEvents
@@ -169,13 +170,18 @@ export class Server<State> implements ServerPort {
   readonly #agreed: { current: Agreement }
   readonly #primary: Primary<State>
   readonly #watches: readonly StepDownWatch<State>[]
+  readonly #statusParts: StatusParts<State>
+  /** All problems of this member, as of the last `shareProblems`. They outlast a link. */
   #sharedCauses: ProblemMessages = {}
-  /** The problems that this member has reported over the current link, as JSON. */
+  /** What the peer's `peerCauses` will be, as JSON. It is `'{}'` without a link. */
   #sentCauses = '{}'
+  /** Pending from the construction until `close`. */
   #timeoutCheck: Timer | undefined
+  /** Never reset. While it is set, no input is queued or buffered anew. */
   #isInputStopped = false
-  /** The outbox may be accessed only while the server is open. */
+  /** It only advances. The outbox may be accessed only while the server is open. */
   #stage: 'open' | 'closed' | 'released' = 'open'
+  /** Set by the first `closeStorage`, so that the storage closes once. */
   #storageClosed: Promise<boolean> | undefined
 
   constructor(
@@ -233,6 +239,11 @@ export class Server<State> implements ServerPort {
       hasPendingOutputs: () => this.counts.pending > 0,
       peerProblems: () => this.peerCauses,
     })
+    this.#statusParts = {
+      ...{ options, replica, versions, storage, peer: this.peer },
+      ...{ primary: this.#primary, standby: this.standby, sender: this.sender },
+      isOpen: () => this.#stage === 'open',
+    }
     this.#scheduleTimeoutCheck()
   }
 
@@ -327,6 +338,15 @@ export class Server<State> implements ServerPort {
     this.relayListener?.onLinkDown()
     this.suspects.peerQueries.onLinkDown()
     this.longQueries.onPeerLost()
+  }
+
+  /** Sends all problems of this member to the peer, if they have changed. */
+  shareProblems(causes: ProblemMessages): void {
+    this.#sharedCauses = causes
+    const json = JSON.stringify(causes)
+    if (json === this.#sentCauses || !supports(this.peer.link?.hello, 'problems')) return
+    this.#sentCauses = json
+    this.peer.send({ type: 'problems', causes })
   }
 
   /** The link's socket accepts writes again. */
@@ -428,7 +448,11 @@ export class Server<State> implements ServerPort {
     return this.peer.link !== undefined && !prevented.some((prevents) => prevents('resync'))
   }
 
-  /** The record of the configured arbiter, which a restart asks, outdates the disk (docs/PROTOCOL.md#storage). */
+  /**
+   * A failed disk cannot withdraw its solo flag, with which a restart could continue alone from an old
+   * state. Pairing is safe anyway if that restart must ask the arbiter that both members use, because its
+   * record outdates the flag (docs/PROTOCOL.md#storage). After a clean close, a restart needs no record.
+   */
   get #mayAbandonDisk(): boolean {
     if (!this.storage?.isBlocked || !this.versions.peerSupports('staleSoloFlags')) return false
     if (this.storage.isClosedOnDisk) return false
@@ -589,7 +613,7 @@ export class Server<State> implements ServerPort {
     this.#stage = 'released'
   }
 
-  // Status
+  // What the rest of the member reads
 
   /** See `Assembly.brokenInvariant`. */
   brokenInvariant(): string | undefined {
@@ -687,48 +711,6 @@ export class Server<State> implements ServerPort {
     return this.#replica.suspects
   }
 
-  /** The most recent frames of this history that a takeover has skipped. */
-  get skipped(): readonly SkippedFrame[] {
-    return this.#replica.skipped
-  }
-
-  /** Undefined unless the state is a shared one. */
-  get shared(): SharedStatus | undefined {
-    const sending = this.sender.pageProgress
-    const receiving = this.standby.receiver.pageProgress
-    const incoming = receiving && ({ direction: 'in', ...receiving } as const)
-    const load = sending ? ({ direction: 'out', ...sending } as const) : incoming
-    return this.#replica.machine.status?.(load)
-  }
-
-  /** Undefined unless the peer runs different versions. */
-  get mixed(): MixedStatus | undefined {
-    const { differences: versions, peerNames } = this.versions
-    if (versions === undefined) return undefined
-    const { compared } = this.standby.verification
-    const prefix = nameOfCall('command', '')
-    const missingCommands = this.#replica.machine.names
-      .filter((name) => name.startsWith(prefix) && peerNames?.has(name) === false)
-      .map((name) => name.slice(prefix.length))
-    const { awaitsHandover, isPrimary } = this
-    const runsFrames = !isPrimary && this.#replica.machine.traits.replicates === 'inputs'
-    return {
-      versions,
-      compared: runsFrames ? compared : undefined,
-      awaitsHandover,
-      missingCommands,
-    }
-  }
-
-  /** See `MixedStatus.awaitsHandover`. */
-  get awaitsHandover(): boolean {
-    const { versions, standby, sender } = this
-    if (versions.hasObserver) return false
-    if (this.isPrimary) return sender.isFollowerWaiting && !versions.migrationError
-    const isWaiting = standby.verification.difference !== undefined && this.peer.link !== undefined
-    return isWaiting && versions.canTakeState && standby.receiver.failure === undefined
-  }
-
   /** The values that this member uses for the options that members agree on. */
   get agreement(): Agreement {
     return this.#agreed.current
@@ -744,66 +726,31 @@ export class Server<State> implements ServerPort {
     return this.peer.link?.hello
   }
 
+  // Status, computed in status.ts
+
   get counts(): ServerCounts {
-    const now = this.#options.clock.now()
-    const replica = this.#replica
-    const primary = this.#primary
-    const { standby } = this
-    const { ledger } = replica
-    const { isActive, queue, outbound, delivery } = primary
-    return {
-      frameNo: replica.frameNo,
-      whole: replica.epochHistory.frames + standby.backlog.length,
-      committed: isActive ? primary.committed : standby.acked,
-      unacknowledged: outbound?.unacknowledgedCount ?? 0,
-      unacknowledgedMs: now - (outbound?.waitingSince ?? now),
-      lag: standby.backlog.length,
-      lagMs: standby.backlog.spanMs,
-      comparedAt: isActive ? primary.verification.digests.comparedAt : standby.verification.equalAt,
-      waiting: queue.waitingCount,
-      waitingBytes: queue.waitingBytes,
-      unacknowledgedBytes: outbound?.unacknowledgedBytes ?? 0,
-      heldBytes: standby.bufferedInputBytes,
-      outboxBytes: this.#stage === 'open' ? ledger.bytes : 0,
-      pending: delivery.count('pending'),
-      begun: delivery.count('begun'),
-      unsent: ledger.channels.pendingCount,
-      suppressed: ledger.suppressedCount,
-      repeated: delivery.repeatCount,
-    }
+    return countsOf(this.#statusParts)
   }
 
-  /** The problems that replication has found. */
   get causes(): ProblemMessages {
-    const { clock } = this.#options
-    const { isActive, outbound, verification } = this.#primary
-    const transfer = (isActive ? this.sender : this.standby.receiver).failure
-    const lag = outbound?.isTooFarBehind && !this.isPeerObserver ? tooFarBehind : undefined
-    const digest = isActive
-      ? outbound && verification.digests.failure
-      : this.standby.verification.failure
-    const cause = this.standby.verification.divergence.found?.cause
-    const offsetMs = isActive ? this.#replica.clock.offsetFrom(clock.now(), clock.wall()) : 0
-    const seconds = Math.round(Math.abs(offsetMs) / 1_000)
-    const offset = `ctx.now is ${seconds} s ${offsetMs > 0 ? 'ahead of' : 'behind'} the wall clock`
-    return {
-      ...this.storage?.problems,
-      'transfer-failing': transfer ? `the state transfer failed: ${transfer}` : lag,
-      'comparison-stopped': digest && `state comparison has stopped: ${digest}`,
-      'results-differ': isActive ? undefined : this.standby.verification.differenceText,
-      diverged: cause && `${cause}; a failover before the resync would keep that difference`,
-      'deliveries-overdue': this.#primary.delivery.overdue,
-      'clock-offset': Math.abs(offsetMs) > maxClockOffsetMs ? offset : undefined,
-    }
+    return causesOf(this.#statusParts)
   }
 
-  /** Sends all problems of this member to the peer, if they have changed. */
-  shareProblems(causes: ProblemMessages): void {
-    this.#sharedCauses = causes
-    const json = JSON.stringify(causes)
-    if (json === this.#sentCauses || !supports(this.peer.link?.hello, 'problems')) return
-    this.#sentCauses = json
-    this.peer.send({ type: 'problems', causes })
+  get shared(): SharedStatus | undefined {
+    return sharedStatusOf(this.#statusParts)
+  }
+
+  get mixed(): MixedStatus | undefined {
+    return mixedStatusOf(this.#statusParts)
+  }
+
+  get awaitsHandover(): boolean {
+    return awaitsHandover(this.#statusParts)
+  }
+
+  /** The most recent frames of this history that a takeover has skipped. */
+  get skipped(): readonly SkippedFrame[] {
+    return this.#replica.skipped
   }
 
   get timers(): Usage {

@@ -1,3 +1,9 @@
+/**
+ * The data path of a member that follows a primary. It receives and acknowledges frames, processes each
+ * after the primary has, and buffers its own copies of inputs, which it forwards if they are overdue.
+ * A takeover continues from its backlog and those inputs.
+ */
+
 import { asPairError } from '../api/errors.js'
 import type { SyncLossReason } from '../core/event.js'
 import type { PeerLink } from '../ports/peer.js'

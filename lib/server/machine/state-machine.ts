@@ -2,7 +2,9 @@
  * Everything that differs between the kinds of state. `createMachine` chooses one implementation, and
  * the rest of the server and the storage use only this class (docs/ARCHITECTURE.md#kinds-of-state).
  *
- * The `Replica` holds the state itself. A method with a body is what a kind needs that has nothing to add.
+ * A machine has no state of the application: the `Replica` holds that, and passes it to each method.
+ * Every kind implements the abstract methods. The others are optional, or have a default that a kind
+ * overrides only if it needs more.
  */
 
 import { PairError, reasonOf } from '../../api/errors.js'
