@@ -36,6 +36,14 @@ interface FeedParts extends StoredFiles, WatchParts {
   verifyFiles(): void
 }
 
+interface EpochStart {
+  readonly isPrimary: boolean
+  /** The log continues. Otherwise a snapshot replaces it. */
+  readonly keepsLog: boolean
+  /** The log has been written since it was read. */
+  readonly hasLogged: boolean
+}
+
 interface OpenTerm {
   readonly no: number
   readonly logGeneration: number
@@ -55,19 +63,27 @@ export class ArchiveFeed {
   readonly #watch: ArchiveWatch
   /** Since when it is unknown whether the pair's calls are archived. */
   #unknownSince: number | undefined
+  /** The term whose last update has not been sent. Its `no` is `#termNo`. */
   #term: OpenTerm | undefined
+  /** Counts the terms of this process. A report's progress in an earlier one is ignored. */
   #termNo = 0
   /** A term lasts beyond this until the disk has all its frames. */
   #isFollowing = true
+  /** The last update, and `log.writes` at that time. */
   #sent = { updateNo: 0, at: Number.NEGATIVE_INFINITY, writes: 0 }
   /** The next update is sent as soon as the disk has so many frames. */
   #urgentFrames = Number.POSITIVE_INFINITY
+  /** The latest one. Its `doneUpdateNo` is at most that of `#sent`. */
   #report: ArchiverReport = { doneUpdateNo: 0, failure: undefined, progress: undefined }
   /** The committed frames that the archive lacks, oldest first. */
   #backlog: { frames: number; readonly since: number }[] = []
+  /** An update covers the last entry of the backlog, so further frames begin a new one. */
   #isBacklogSent = true
   /** The history that has begun with a restored backup, or `true` until it has. */
   #restored: string | boolean = false
+  /** The last recovery has given up no frame. */
+  #isRecoveredWhole = false
+  /** Set once `close` waits for the archiver. */
   #onDone: (() => void) | undefined
 
   constructor(options: ArchiveOptions, parts: FeedParts) {
@@ -105,7 +121,7 @@ export class ArchiveFeed {
 
   #beginTerm(): OpenTerm {
     const { replica, log } = this.#parts
-    this.endTerm()
+    this.#endTerm()
     const { history, origin, formerFrames, frames: startFrames } = replica
     if (this.#restored === true) this.#restored = history
     const start = {
@@ -132,13 +148,24 @@ export class ArchiveFeed {
     return Math.max(pairTime, replica.clock.last)
   }
 
-  /** Call when the member has recovered a restored backup. */
-  onRestored(): void {
-    this.#restored = true
+  /** Call after each recovery. It `isWhole` if it has given up no frame. */
+  onRecovered(isWhole: boolean): void {
+    this.#isRecoveredWhole = isWhole
+    if (this.#parts.folder.isRestored) this.#restored = true
   }
 
-  /** Call before a new primary replaces the log that it has recovered, whose end the archive may lack. */
-  bridgeRecoveredLog(): void {
+  /** Call before the log begins an epoch, or is replaced for it. */
+  onEpoch({ isPrimary, keepsLog, hasLogged }: EpochStart): void {
+    const { replica, log } = this.#parts
+    if (!isPrimary) this.onFollowing()
+    if (keepsLog) return
+    const isRecovered = !hasLogged && log.frames === replica.frames
+    if (isPrimary && isRecovered && this.#isRecoveredWhole) this.#bridgeRecoveredLog()
+    else this.#endTerm()
+  }
+
+  /** A new primary is about to replace the log that it has recovered, whose end the archive may lack. */
+  #bridgeRecoveredLog(): void {
     const { replica, log } = this.#parts
     const term = this.#beginTerm()
     const epochs = replica.epochHistory.epochs.filter(({ epoch }) => epoch <= log.epoch)
@@ -146,10 +173,11 @@ export class ArchiveFeed {
   }
 
   /** Call when a peer gets the state. After a failover, it could not supply the earlier frames. */
-  hurry(): void {
+  onPeerJoining(): void {
     this.#urgentFrames = this.#parts.log.frames
   }
 
+  /** Call when the member begins to follow a primary. */
   onFollowing(): void {
     this.#isFollowing = true
     if (this.#restored === true) this.#restored = false
@@ -161,8 +189,18 @@ export class ArchiveFeed {
     if (this.#term && !this.#isFollowing) this.#term.closing = { at: this.#pairTime, isSolo }
   }
 
-  /** Call before the log is replaced, and when the member has closed it. */
-  endTerm(): void {
+  /** Call before the log is replaced by the primary's state. */
+  onInstalled(): void {
+    this.onFollowing()
+    this.#endTerm()
+  }
+
+  /** Call before the log is replaced, stopped or closed, and when its files are lost. */
+  onLogEnding(): void {
+    this.#endTerm()
+  }
+
+  #endTerm(): void {
     if (this.#term) this.#send(this.#term, true)
     this.#term = undefined
     this.#trimBacklog()
@@ -173,7 +211,7 @@ export class ArchiveFeed {
     const { log } = this.#parts
     const term = this.#term?.isBridge && !this.#isFollowing ? undefined : this.#term
     const isWritten = term && this.#isFollowing && log.durable.frames >= term.committed
-    if (term && (isWritten || term.logGeneration !== log.generation)) this.endTerm()
+    if (term && (isWritten || term.logGeneration !== log.generation)) this.#endTerm()
     else if (term && this.#isDue(term)) this.#send(term, false)
     if (log.failure !== undefined) this.#archiver.releaseFiles()
     this.#watch.update(this.#isFollowing)

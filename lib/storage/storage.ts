@@ -2,8 +2,8 @@
  * Keeps a member's replica on its disk (docs/PROTOCOL.md#storage). The primary logs each frame when it
  * numbers it, and a follower when it arrives. Both log the epochs and deliveries in between.
  *
- * `Storage` tells the roles what is durable, and keeps the log whole when the disk fails or its files
- * are lost. The log stays untouched until the member becomes primary or follows one.
+ * `Storage` tells the roles what is durable, and has `Upkeep` repair the log when the disk fails or its
+ * files are lost. The log stays untouched until the member becomes primary or follows one.
  */
 
 import { PairError, reasonOf } from '../api/errors.js'
@@ -49,9 +49,6 @@ import { Upkeep } from './upkeep.js'
 const intervalMs = millis(100)
 /** A closing member gives up on a disk that completes no write for this many intervals. */
 const closeTicks = 50
-/** The wait between attempts to close a gap, in intervals. It doubles while they fail. */
-const minGapTicks = 10
-const maxGapTicks = 600
 /** Between two checks that the files are still there. */
 const checkEveryMs = millis(500)
 
@@ -82,35 +79,40 @@ export class Storage<State> implements StoragePort<State> {
   readonly #compaction: Compaction
   readonly #upkeep: Upkeep
   readonly #outgoing: OutgoingTransfers<State>
-  #archive: ArchiveFeed | undefined
   readonly #results = new ResultRecorder((bytes) => this.log.append({ type: 'part', bytes }))
   readonly #states: StateRecorder
   readonly #committed = new CommittedFrames()
   readonly #logsResults: boolean
   readonly #isAlways: boolean
+  /** Set by `open` if there is an archive, and never replaced. */
+  #archive: ArchiveFeed | undefined
   /** The member has recovered from a crash, and has had no peer since. A frame may have caused it. */
   #isAfterCrash = false
-  /** The last recovery has given up no frame. */
-  #isRecoveredWhole = false
+  /** The last time that this process continued without some accepted inputs. Only for the status. */
   #loss: StorageStatus['loss']
-  /** The log does not reproduce the replica, or the replica may differ from the peer's. */
+  /**
+   * The log does not reproduce the replica, or the replica may differ from the peer's. While it is set,
+   * no snapshot is taken and no result is logged. Only a recovery or a new log resets it.
+   */
   #isAltered = false
-  /** That of the stream whose frames are logged. */
+  /** That of the stream whose frames are logged. It changes only with an epoch or an installed state. */
   #mode: VerificationMode = 'state-only'
-  /** The frames that had matched, according to the recovered log. */
+  /** The frames that had matched, according to the recovered log. Used while nothing is compared. */
   #recoveredMatches = 0
-  /** The newest snapshot has at least this many frames. */
+  /** The newest snapshot has at least this many frames. A compaction does not raise it. */
   #snapshotFrames = 0
-  /** The last epoch that the core knows to be on the disk. */
+  /** The last epoch that the core knows to be on the disk. It follows `log.durable.epoch`. */
   #storedEpoch = 0
-  /** Per channel, the last delivery that the log has. */
+  /** Per channel, the last delivery that the log has. Emptying it makes the next write repeat all. */
   #loggedSent: number[] = []
-  /** The results of the last recovered frames, which the log lacks. */
+  /** The results of the last recovered frames, which the log lacks. Empty once the log continues. */
   #unloggedResults: readonly LoggedResults[] = []
+  /** It only advances, except from `logging` to `waiting` when a released state is read again. */
   #phase: Phase = { type: 'starting' }
+  /** The next interval. It is pending exactly while `#isLogging`. */
   #timer: Timer | undefined
+  /** The next check of the files. Checks run one at a time, from `waiting` until `closing`. */
   #checkTimer: Timer | undefined
-  #gap = { ticks: 0, waitTicks: minGapTicks, isProbing: false }
 
   constructor(options: StorageOptions, owner: StorageOwner<State>) {
     const { replica } = owner
@@ -146,10 +148,12 @@ export class Storage<State> implements StoragePort<State> {
     this.turns = new CompactionTurns(options.head.member, owner.peer, clock)
     this.peerArchive = new PeerArchive(owner.peer, options.archive !== undefined)
     this.#upkeep = new Upkeep({
-      ...{ folder, log, flags, clock, room: owner.room },
+      ...{ folder, log, flags, clock, room: owner.room, segmentBytes: options.segmentBytes },
       hasState: () => replica.current !== undefined && !replica.isReleased && !this.#isAltered,
       isWaiting: () => this.#startup.isIdle,
       capture: () => this.#capture(),
+      cancelCompaction: () => void this.#compaction.cancel(),
+      replaceLog: () => this.#tryRebase(() => this.#capture(), log.end),
       fault: (error) => this.#events.fault(error),
     })
     const onReplayFailed = () => this.#upkeep.scrubber.hurry('all')
@@ -250,14 +254,13 @@ export class Storage<State> implements StoragePort<State> {
     this.#timer?.clear()
     if (this.#isLogging) this.#phase = { type: 'waiting' }
     this.#results.clear()
-    this.#archive?.endTerm()
+    this.#archive?.onLogEnding()
     await this.log.stop()
   }
 
   #onRecovered(recovery: Recovery<State>, player: LogPlayer<State>): void {
     this.#isAltered = player.isAltered || recovery.isSalvaged
-    this.#isRecoveredWhole = !recovery.isSalvaged
-    if (this.folder.isRestored) this.#archive?.onRestored()
+    this.#archive?.onRecovered(!recovery.isSalvaged)
     this.#isAfterCrash = !recovery.flags.isClosed
     this.#forgetDeliveries()
     if (!this.#isAltered) this.#unloggedResults = player.results.unverified
@@ -381,7 +384,7 @@ export class Storage<State> implements StoragePort<State> {
   }
 
   replaceLog(): void {
-    this.#archive?.endTerm()
+    this.#archive?.onLogEnding()
     this.#rebase()
   }
 
@@ -397,8 +400,7 @@ export class Storage<State> implements StoragePort<State> {
     this.#mode = mode
     this.#committed.reset()
     if (hasOrphans) this.log.keepFiles(true)
-    this.#archive?.onFollowing()
-    this.#archive?.endTerm()
+    this.#archive?.onInstalled()
     this.#rebase(received)
     this.#beginLogging()
   }
@@ -532,7 +534,10 @@ export class Storage<State> implements StoragePort<State> {
     this.#flags.beginEpoch(as === 'solo', mode)
     this.#startup.onEpoch()
     if (as === 'standby') this.#flags.setMatched(true)
-    if (this.#archive) this.#prepareArchive(this.#archive, as === 'solo' || as === 'paired')
+    const isPrimary = as === 'solo' || as === 'paired'
+    // The archive may lack deliveries that this log has before the frame at which it continues.
+    if (this.#archive && isPrimary) this.#loggedSent = []
+    this.#archive?.onEpoch({ isPrimary, keepsLog: this.#isLogCurrent, hasLogged: this.#isLogging })
     this.#mode = mode
     this.#logRecoveredResults()
     if (this.#isLogCurrent) this.log.beginEpoch(this.#replica.epoch)
@@ -541,20 +546,10 @@ export class Storage<State> implements StoragePort<State> {
     this.log.flush()
   }
 
-  #prepareArchive(archive: ArchiveFeed, isPrimary: boolean): void {
-    // The archive may lack deliveries that this log has before the frame at which it continues.
-    if (isPrimary) this.#loggedSent = []
-    else archive.onFollowing()
-    if (this.#isLogCurrent) return
-    const isRecovered = !this.#isLogging && this.log.frames === this.#replica.frames
-    if (isPrimary && isRecovered && this.#isRecoveredWhole) archive.bridgeRecoveredLog()
-    else archive.endTerm()
-  }
-
   setSolo(isSolo: boolean): void {
     this.#flags.setSolo(isSolo)
     this.#isAfterCrash &&= isSolo
-    if (!isSolo) this.#archive?.hurry()
+    if (!isSolo) this.#archive?.onPeerJoining()
     this.#beginLogging()
     this.log.flush()
   }
@@ -597,7 +592,11 @@ export class Storage<State> implements StoragePort<State> {
     this.#loggedSent = []
   }
 
-  /** Only these may count against the disk of the primary, which may have answered later ones. */
+  /**
+   * A cold start prefers the disk with more frames. If this follower's results may differ from the
+   * primary's, it reports only the frames that have matched. Otherwise its state could win, and
+   * contradict the answers that the primary has given for the later ones.
+   */
   get #matchedFrames(): number {
     const matched = this.#owner.matched()
     return Number.isFinite(matched) ? this.#replica.formerFrames + matched : this.#recoveredMatches
@@ -675,7 +674,7 @@ export class Storage<State> implements StoragePort<State> {
     this.#loggedSent = Array.from(this.#replica.ledger.channels, ({ sent }) => sent)
   }
 
-  // Lost files and failed writes
+  // Periodic work
 
   #scheduleInterval(): void {
     this.#timer = this.#server.clock.setTimer(
@@ -687,7 +686,7 @@ export class Storage<State> implements StoragePort<State> {
         this.log.tick()
         this.#archive?.update()
         if (this.#isClosing || this.#replica.isReleased) return
-        if (this.log.hasGap) this.#tryToCloseGap()
+        if (this.log.hasGap) this.#upkeep.tryToCloseGap()
         else this.#compaction.check()
       },
       'periodic',
@@ -715,45 +714,11 @@ export class Storage<State> implements StoragePort<State> {
     return this.folder.check(scope).catch(() => {})
   }
 
-  /**
-   * The state is in memory only, as after a gap, and a snapshot is due at once. A member that is
-   * still waiting writes nothing yet, because an operator may be bringing back a newer disk.
-   */
   #onFilesLost(change: string): void {
     if (this.#replica.current === undefined) return
     void this.#compaction.cancel()
-    this.#archive?.endTerm()
-    this.log.openGap(change)
-    this.#gap.ticks = this.#gap.waitTicks
-    const remedy = this.#startup.isIdle
-      ? 'this member reads a newer state from there, and otherwise writes its own when it continues or closes'
-      : 'this member writes it again from memory'
-    const text = `the storage folder ${this.#options.folder} has lost the state: ${change}; ${remedy}`
-    this.#server.clock.defer(() => this.#events.fault(new PairError('ERR_HOTPAIR_STORAGE', text)))
-  }
-
-  /** A snapshot pauses the member, so it is taken only if the disk has room for the last one. */
-  #tryToCloseGap(): void {
-    const gap = this.#gap
-    gap.ticks += 1
-    if (gap.ticks < gap.waitTicks || gap.isProbing || this.log.isWriting) return
-    gap.isProbing = true
-    void this.#compaction.cancel()
-    const done = (failure?: string) =>
-      this.#server.clock.defer(() => {
-        const hasRoom = failure === undefined
-        if (!hasRoom && this.log.hasGap) this.log.openGap(failure)
-        if (hasRoom && this.log.hasGap && !this.#isClosing) {
-          this.#tryRebase(() => this.#capture(), this.log.end)
-        }
-        const isInVain = hasRoom && this.log.hasGap
-        const waitTicks = isInVain ? Math.min(maxGapTicks, 2 * gap.waitTicks) : minGapTicks
-        this.#gap = { ticks: 0, waitTicks, isProbing: false }
-      })
-    this.folder.probe(Math.min(this.#options.segmentBytes, this.folder.snapshot?.bytes ?? 1)).then(
-      () => done(),
-      (error: unknown) => done(reasonOf(error)),
-    )
+    this.#archive?.onLogEnding()
+    this.#upkeep.onFilesLost(change)
   }
 
   // Status and shutdown
@@ -837,7 +802,7 @@ export class Storage<State> implements StoragePort<State> {
     void this.#compaction.cancel()
     this.#timer?.clear()
     this.#phase = { type: 'closed' }
-    this.#archive?.endTerm()
+    this.#archive?.onLogEnding()
     await this.log.close()
     if (this.#archive) await this.#archive.close()
     return isSaved

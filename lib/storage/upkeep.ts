@@ -1,11 +1,13 @@
 /**
- * The background work on a member's files: the scrubber, the repair of what it finds, and the end note.
+ * The background work on a member's files: the scrubber, the repair of damage and gaps, and the end note.
  *
- * A member that logs is repaired by its `Compaction`, which makes the damaged file obsolete while the
- * log continues. One that waits at a cold start has no log yet, so its snapshot is written here.
+ * Damage: a member that logs is repaired by its `Compaction`, which makes the damaged file obsolete while
+ * the log continues. One that waits at a cold start has no log yet, so its snapshot is written here.
+ *
+ * A gap: the log lacks entries after failed writes or lost files, so it begins again with a snapshot.
  */
 
-import { PairError } from '../api/errors.js'
+import { PairError, reasonOf } from '../api/errors.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { Room } from '../server/replica/room.js'
 import { EndNoteWriter } from './end-note-writer.js'
@@ -17,6 +19,9 @@ import { blocksOf, type StateSnapshot, writeSnapshotFile } from './snapshot-file
 
 /** Between two attempts to repair. The snapshot of each pauses the member. */
 const retryTicks = 60
+/** The wait between attempts to close a gap, in intervals of the log. It doubles while they fail. */
+const minGapTicks = 10
+const maxGapTicks = 600
 
 interface UpkeepParts {
   readonly folder: StorageFolder
@@ -24,12 +29,16 @@ interface UpkeepParts {
   readonly flags: Flags
   readonly clock: ClockPort
   readonly room: Room
+  readonly segmentBytes: number
   /** Whether the replica has a state that the files are meant to reproduce. */
   hasState(): boolean
   /** Nothing is being recovered, and nothing has been logged. */
   isWaiting(): boolean
   /** The state as of the end of the log. May throw. */
   capture(): StateSnapshot | undefined
+  cancelCompaction(): void
+  /** Begins a new log with a snapshot as of the end of the present one. The gap stays if that fails. */
+  replaceLog(): void
   fault(error: PairError): void
 }
 
@@ -39,9 +48,14 @@ export class Upkeep {
   readonly scrubber: Scrubber
   readonly endNote: EndNoteWriter
   readonly #parts: UpkeepParts
+  /** As of the last tick. */
   #wasSolo = false
+  /** Set while damage is being repaired, so that repairs do not overlap. It never rejects. */
   #repairing: Promise<void> | undefined
+  /** A repair of damage is due when this is not positive. */
   #waitTicks = 0
+  /** An attempt is due when `ticks` reaches `waitTicks`, unless the previous one `isProbing` the disk. */
+  #gap = { ticks: 0, waitTicks: minGapTicks, isProbing: false }
 
   constructor(parts: UpkeepParts) {
     this.#parts = parts
@@ -71,6 +85,47 @@ export class Upkeep {
     await this.#repairing
     this.#repair()
     await this.#repairing
+  }
+
+  /**
+   * The state is in memory only, as after a gap, and a snapshot is due at once. A member that is
+   * still waiting writes nothing yet, because an operator may be bringing back a newer disk.
+   */
+  onFilesLost(change: string): void {
+    const { folder, log, clock, isWaiting, fault } = this.#parts
+    log.openGap(change)
+    this.#gap.ticks = this.#gap.waitTicks
+    const remedy = isWaiting()
+      ? 'this member reads a newer state from there, and otherwise writes its own when it continues or closes'
+      : 'this member writes it again from memory'
+    const text = `the storage folder ${folder.place.folder} has lost the state: ${change}; ${remedy}`
+    clock.defer(() => fault(new PairError('ERR_HOTPAIR_STORAGE', text)))
+  }
+
+  /**
+   * Call at each interval of the log while it has a gap. A snapshot pauses the member, so it is taken
+   * only if the disk has room for the last one.
+   */
+  tryToCloseGap(): void {
+    const { folder, log, flags, clock, segmentBytes, cancelCompaction, replaceLog } = this.#parts
+    const gap = this.#gap
+    gap.ticks += 1
+    if (gap.ticks < gap.waitTicks || gap.isProbing || log.isWriting) return
+    gap.isProbing = true
+    cancelCompaction()
+    const done = (failure?: string) =>
+      clock.defer(() => {
+        const hasRoom = failure === undefined
+        if (!hasRoom && log.hasGap) log.openGap(failure)
+        if (hasRoom && log.hasGap && !flags.isClosing) replaceLog()
+        const isInVain = hasRoom && log.hasGap
+        const waitTicks = isInVain ? Math.min(maxGapTicks, 2 * gap.waitTicks) : minGapTicks
+        this.#gap = { ticks: 0, waitTicks, isProbing: false }
+      })
+    folder.probe(Math.min(segmentBytes, folder.snapshot?.bytes ?? 1)).then(
+      () => done(),
+      (error: unknown) => done(reasonOf(error)),
+    )
   }
 
   get #areFilesCurrent(): boolean {
