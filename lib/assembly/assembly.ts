@@ -28,6 +28,7 @@ import { type CallMark, frameOf } from '../wire/call-mark.js'
 import { supports } from '../wire/capabilities.js'
 import { coreInputsFromServer } from './core-inputs.js'
 import { Handover } from './handover.js'
+import { InvariantWatch } from './invariant-watch.js'
 import { LoopMarks } from './loop-marks.js'
 import { headStartHeartbeats, Negotiation } from './negotiation.js'
 
@@ -71,7 +72,10 @@ export interface AssemblyWraps<State> {
 
 export interface AssemblyOptions<State> {
   readonly core: CoreSettings
-  readonly server: Omit<ServerOptions<State>, 'isGateOpen' | 'loop' | 'sharesArbiter'>
+  readonly server: Omit<
+    ServerOptions<State>,
+    'isGateOpen' | 'loop' | 'sharesArbiter' | 'checkInvariants'
+  >
   readonly wraps?: AssemblyWraps<State> | undefined
 }
 
@@ -104,12 +108,17 @@ export class Assembly<State> implements LoopPort {
     this.#blocks = new AnnouncedBlocks(server.clock, (ms) => this.#heartbeat?.announceBlock(ms))
     const { storage } = server
     const isGateOpen = () => this.#unit?.isGateOpen() ?? false
+    const invariants = new InvariantWatch(server.clock, {
+      brokenInvariant: () => this.brokenInvariant(),
+      fault: owner.fault,
+    })
     this.server = new Server(
       {
         ...server,
         loop: this,
         isGateOpen: wraps.isGateOpen?.(isGateOpen) ?? isGateOpen,
         sharesArbiter: () => this.negotiation.sharesArbiter,
+        checkInvariants: () => invariants.check(),
       },
       {
         ...coreInputsFromServer(core.incarnation, this.post),
@@ -182,7 +191,7 @@ export class Assembly<State> implements LoopPort {
 
   /**
    * Describes the first invariant of the data path that does not hold. They hold between any two
-   * callbacks of the event loop, and the simulator checks them there.
+   * callbacks of the event loop, and the simulator checks them there. Every member also samples them.
    */
   brokenInvariant(): string | undefined {
     return this.server.brokenInvariant() ?? this.handover.brokenInvariant()

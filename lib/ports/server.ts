@@ -79,6 +79,8 @@ export interface ServerOptions<State> {
   readonly configured: Agreement
   /** Whether the peer uses the same arbiter. Default: always. */
   readonly sharesArbiter?: () => boolean
+  /** Called with each periodic check of the timeouts. */
+  readonly checkInvariants?: () => void
   readonly inFlight: number
   readonly deliverTimeoutMs: number
   readonly askReceiverTimeoutMs: number

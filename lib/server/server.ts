@@ -479,7 +479,7 @@ export class Server<State> implements ServerPort {
     return waits.some((since) => since !== undefined && since < dueBefore)
   }
 
-  /** Periodically forwards overdue inputs, and reports a follower, disk or broker that has failed. */
+  /** Periodically forwards overdue inputs, and reports a failed follower, disk, broker or invariant. */
   #scheduleTimeoutCheck(): void {
     const { clock, windowMs, ackTimeoutMs } = this.#options
     const periodMs = Math.min(windowMs, ackTimeoutMs) / 4
@@ -487,6 +487,7 @@ export class Server<State> implements ServerPort {
     this.#timeoutCheck = clock.setTimer(
       millis(periodMs),
       () => {
+        this.#options.checkInvariants?.()
         this.standby.forwardOverdue()
         this.reads.update()
         // If this timer fired late, acknowledgements may be unread in the socket buffer. Skip the

@@ -301,7 +301,8 @@ export class Stage {
       this.gates.onTakeover(event.epoch, event.inDoubt)
     }
     const isFatal = event.type === 'trouble' && fatalCodes.includes(event.code)
-    if (isFatal && !this.isSplit) {
+    // A split brain explains the other codes.
+    if (isFatal && (!this.isSplit || event.code === 'ERR_HOTPAIR_INVARIANT')) {
       this.problems.push(`member ${member}: ${event.code} ${event.message}`)
     }
     if (event.type === 'exit' && !event.isExpected) {

@@ -13,7 +13,7 @@ import type { Output } from 'hotpair'
 import { createReceiver, type Verdict } from 'hotpair/receiver'
 import type { Test } from 'tap'
 import { optionsOf, type Ports, portsOfPair, textOf } from '../member/support.js'
-import { type Running, startProcess } from '../support/processes.js'
+import { failOnBrokenInvariant, type Running, startProcess } from '../support/processes.js'
 import { soon } from '../support/timing.js'
 import {
   type Delays,
@@ -245,6 +245,7 @@ export class Driver {
     switch (report.type) {
       case 'event':
         node.events.push(report.event)
+        failOnBrokenInvariant(this.#t, JSON.stringify(report.event))
         node.running.out += `${JSON.stringify(report.event)}\n`
         break
       case 'output':

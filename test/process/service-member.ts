@@ -1,5 +1,6 @@
 /** One member of a service, as a process that a test can kill or freeze. */
 
+import assert from 'node:assert'
 import type { Member } from 'hotpair'
 import { openService } from 'hotpair/service'
 import { serve } from '../../benchmarks/support/serve.js'
@@ -24,7 +25,11 @@ let member: Member<unknown>
 serve({
   async open({ service, options }) {
     member = (await openService(services[service], options)).member
-    member.on('fault', ({ error }) => faults.push(error.code))
+    member.on('fault', ({ error }) => {
+      faults.push(error.code)
+      // The uncaught exception ends this process, which fails the test.
+      if (error.code === 'ERR_HOTPAIR_INVARIANT') process.nextTick(assert.ifError, error)
+    })
   },
   status() {
     const { role, epoch, readiness, counts } = member.status()

@@ -9,7 +9,7 @@ import { soon } from './timing.js'
 export const cli = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url))
 
 /** The owner of processes and folders: a test, or a run of the nemesis. */
-export type Scope = Pick<Test, 'teardown' | 'passing' | 'comment'>
+export type Scope = Pick<Test, 'teardown' | 'passing' | 'comment' | 'fail'>
 
 export interface Running {
   readonly child: ChildProcess
@@ -37,6 +37,14 @@ process.on('exit', () => {
   for (const child of children) child.kill('SIGKILL')
 })
 
+/** The fault as JSON, in a line of the log, as a process warning, and with `--quiet`, which omits codes. */
+const brokenInvariant = /(?:"code":"|[([])ERR_HOTPAIR_INVARIANT\b|an internal check has failed/
+
+/** A member keeps running after a broken invariant, so nothing else might fail the test. */
+export function failOnBrokenInvariant(t: Scope, line: string): void {
+  if (brokenInvariant.test(line)) t.fail(`a member has broken an invariant: ${line}`)
+}
+
 export function startProcess(
   t: Scope,
   command: readonly string[],
@@ -50,8 +58,13 @@ export function startProcess(
   const ended = once(child, 'close').then(([code]) => ({ code, out: run.out, err: run.err }))
   const run: Running = { child, out: '', err: '', ended }
   for (const name of ['out', 'err'] as const) {
+    let unfinished = ''
     child[`std${name}`]?.setEncoding('utf8').on('data', (text) => {
       run[name] += text
+      const lines = text.split('\n')
+      lines[0] = unfinished + lines[0]
+      unfinished = lines.pop()
+      for (const line of lines) failOnBrokenInvariant(t, line)
     })
   }
   t.teardown(async () => {

@@ -39,7 +39,7 @@ const compactBytes = 262_144
 export class Cluster {
   /** Aborted, with the reason, when a member exits by itself. */
   readonly failure = new AbortController()
-  /** Clean stops that did not end with exit code 0. */
+  /** Clean stops that did not end with exit code 0, and broken invariants. */
   readonly problems: string[] = []
   /** When each `ERR_HOTPAIR_STORAGE_LOSS` arrived, from `performance.now()`. */
   readonly lossReports: number[] = []
@@ -70,6 +70,7 @@ export class Cluster {
       teardown: (end) => this.#teardowns.unshift(end),
       passing: () => true,
       comment() {},
+      fail: (problem) => void this.problems.push(problem),
     }
     const { isStrict, hasTables } = this.#settings
     const app = hasTables ? 'tables-app' : isStrict ? 'strict-app' : 'app'
