@@ -16,6 +16,9 @@ export interface Program {
   readonly tables?: TableProgram | undefined
 }
 
+/** The client protocol, the marks of running calls and the replay note leave room for no more. */
+export const maxCallsPerFrame = 64
+
 /** The setting `state` of a service with tables. It has the version of all their formats. */
 export const tablesSetting = 'tables 1'
 

@@ -5,6 +5,7 @@
  */
 
 import { CallError, type CallOutcome, type ErrorCode, isErrorCode } from '../api/errors.js'
+import { maxCallsPerFrame } from '../api/program.js'
 import { checkString, invalidValue } from '../config/check.js'
 import type { Codec } from './codec.js'
 import { FieldReader } from './field-reader.js'
@@ -18,7 +19,8 @@ export const statusIntervalMs = 500
 
 /** The most calls that a client has sent and not seen answered. */
 export const maxPendingCalls = 1_024
-export const maxCallsPerMessage = 64
+/** A message becomes one frame. */
+export const maxCallsPerMessage: number = maxCallsPerFrame
 /** The largest message in which a client sends several calls. */
 export const maxSharedMessageBytes = 131_072
 /** The longest name of a command, query or topic, and the longest idempotency key. */

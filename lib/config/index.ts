@@ -102,6 +102,9 @@ type Bounds<Default = number> = readonly [defaultValue: Default, min: number, ma
 
 const MiB = 1_048_576
 
+/** Unless `windowMs` is longer. */
+export const defaultHangAfterMs = 500
+
 /** The numeric options. An undefined default is derived from another option. */
 export const numberBounds: Readonly<Record<NumberKey, Bounds<number | undefined>>> = {
   heartbeatMs: [100, 1, 10_000],
@@ -313,7 +316,7 @@ function parseDetectionTiming<State>(options: MemberOptions<State>) {
   if (startWindowMs < windowMs) {
     throw invalidValue('startWindowMs', `must be at least windowMs = ${windowMs}`, startWindowMs)
   }
-  const hangAfterMs = parseNumber(options, 'hangAfterMs', Math.max(500, windowMs))
+  const hangAfterMs = parseNumber(options, 'hangAfterMs', Math.max(defaultHangAfterMs, windowMs))
   if (hangAfterMs < windowMs) {
     throw invalidValue('hangAfterMs', `must be at least windowMs = ${windowMs}`, hangAfterMs)
   }

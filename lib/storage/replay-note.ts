@@ -16,8 +16,8 @@ const version = 2
 const checkedVersion = 3
 const checkedVersionIndex = 7
 const checksumIndex = 8
-/** A query is noted as its frame's position times this, plus its index. */
-const callsPerFrame = 64
+/** A query is noted as its frame's position times this, plus its index. It is part of the stored format. */
+export const callsPerFrame = 64
 
 export class ReplayNote {
   /** The frame in which a second process died, or 0. */

@@ -205,6 +205,7 @@ const table: Readonly<Record<string, Allowed>> = {
       'runtime/replicated-globals',
       'runtime/stray-rejections',
       'runtime/volatile-reads',
+      'server/input/flow-control',
       'server/inspect/clone-check',
       'server/replica/application',
       policy,

@@ -1,14 +1,13 @@
 /** Takes the place of a member's watchdog, and reports the handlers that would come near a hang. */
 
 import { type HandlerRun, labelOf, type NamedCall } from '../../api/program.js'
+import { defaultHangAfterMs } from '../../config/index.js'
 import type { WatchdogPort } from '../../ports/server.js'
 import { systemClock } from '../../runtime/clock.js'
 import { attempt } from '../../util/attempt.js'
 import { RepeatFilter } from '../../util/repeat-filter.js'
 
-/** With the default settings. */
-const hangAfterMs = 500
-const slowMs = 0.75 * hangAfterMs
+const slowMs = 0.75 * defaultHangAfterMs
 
 type Handler = Pick<NamedCall | HandlerRun, 'kind' | 'name'>
 
@@ -40,7 +39,7 @@ export class HandlerTimer implements WatchdogPort {
     const effect =
       handler.kind === 'query'
         ? `a query is interrupted after ${slowMs} ms, or causes a failover. Read less, use a longQuery on tables`
-        : `${hangAfterMs} ms cause a failover. Split the work into several calls`
+        : `${defaultHangAfterMs} ms cause a failover. Split the work into several calls`
     this.#note(
       `${labelOf(handler)} took ${Math.round(tookMs)} ms. In production, ${effect}, or raise hangAfterMs`,
     )

@@ -25,7 +25,7 @@ const framesPerClockRead = 16
  * they make one write of 36 KiB. Half as many would double the system calls here and the wake-ups
  * at the follower, and twice as many gain nothing.
  */
-const maxFramesPerBatch = 128
+export const maxFramesPerBatch = 128
 /** Both limits, until the application's speed and output size have been measured. */
 const initialFrames = 16
 /** A write that is still buffered after this many turns waits for the peer, not for TLS. */

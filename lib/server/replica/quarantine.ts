@@ -1,12 +1,12 @@
 /** The calls that a member refuses for a while, because they have hung or crashed a member. */
 
-import type { NamedCall } from '../../api/program.js'
+import { maxCallsPerFrame, type NamedCall } from '../../api/program.js'
 import { digestOf } from '../../wire/call-mark.js'
 
 /** Long enough for a supervisor to replace the failed member, and for clients to give up. */
 export const quarantineMs = 600_000
 /** The calls of two full frames. */
-export const maxEntries = 128
+export const maxEntries: number = 2 * maxCallsPerFrame
 
 /** A call that has ended after all is refused for this many times its duration. */
 export const pauseFactor = 10

@@ -19,6 +19,7 @@ import {
   shedsFeature,
   waitsFeature,
 } from '../../calls/messages.js'
+import { maxFramesPerBatch } from '../../server/input/flow-control.js'
 import {
   type AdmissionOptions,
   type AdmissionShared,
@@ -45,9 +46,9 @@ import type { TurnBudget } from './turn-budget.js'
 const maxSubmittedPerClient = 32
 /**
  * A member processes what it is given without yielding, so this bounds the stall if cheap calls
- * suddenly become slow. It equals the member's own bound on the frames of a batch.
+ * suddenly become slow. More would not fit into one batch of frames anyway.
  */
-const maxCallsPerTurn = 128
+const maxCallsPerTurn = maxFramesPerBatch
 /** A connection with this many messages per interval gets its status only once in `busyIntervals`. */
 const busyMessages = 4
 const busyIntervals = 8
