@@ -252,7 +252,8 @@ export class SimDetector {
 /**
  * Measures how long the member's own event loop has stalled, not counting announced blocks, and
  * steps down on its behalf. When the peer requests a step-down from the armed epoch, a follower
- * complies at once and a primary only if its loop hangs (docs/PROTOCOL.md#stalls-and-hangs).
+ * complies at once, and a primary only to its standby and if its loop hangs
+ * (docs/PROTOCOL.md#stalls-and-hangs).
  */
 export class SimLoopWatch {
   readonly #hangLimit: SimHangLimit
@@ -333,7 +334,7 @@ export class SimLoopWatch {
   }
 
   arm(epoch: bigint): void {
-    this.#armed = epoch
+    if (!this.isFenced) this.#armed = epoch
   }
 
   disarm(): bigint {
@@ -349,7 +350,9 @@ export class SimLoopWatch {
     if (read64(peer, askStepDownAt) !== this.#armed) return false
     // A peer that has itself stepped down from this epoch cannot take over.
     if (read64(peer, steppedDownAt) === this.#armed) return false
-    if (own[roleAt] === primaryRole && !this.isHung) return false
+    if (read64(own, epochAt) !== this.#armed) return false
+    const isByStandby = read64(peer, epochAt) === this.#armed && peer[roleAt] !== primaryRole
+    if (own[roleAt] === primaryRole && !(isByStandby && this.isHung)) return false
     this.steppedDown = this.#armed
     this.#uncollected = this.#armed
     this.#armed = 0n

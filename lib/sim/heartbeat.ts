@@ -346,9 +346,7 @@ export class SimHeartbeat implements Heartbeat {
       const due = this.#loopWatch.hungAt
       if (due === undefined || this.#isClosed || this.#isGone) return
       if (due > this.#now + 1e-6) return this.#watchLoop()
-      if (this.#isStopped) return
       this.#sendHeartbeat()
-      this.#stepDownIfRequested()
     })
   }
 
