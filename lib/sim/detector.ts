@@ -381,11 +381,13 @@ export class SimLoopWatch {
     this.#stalledSince = undefined
   }
 
-  /** Returns `presence` with this thread's step-down written into it. */
+  /** Returns `presence` with this thread's step-down written into it, if it is of that epoch. */
   overlay(presence: Uint8Array): Uint8Array {
-    if (this.#uncollected === 0n) return presence
+    const epoch = this.steppedDown
+    if (epoch === 0n || read64(presence, epochAt) !== epoch) return presence
+    if (read64(presence, steppedDownAt) >= epoch) return presence
     const copy = presence.slice()
-    new DataView(copy.buffer).setBigUint64(steppedDownAt, this.#uncollected, true)
+    new DataView(copy.buffer).setBigUint64(steppedDownAt, epoch, true)
     return copy
   }
 }
