@@ -173,7 +173,7 @@ export class SimHeartbeat implements Heartbeat {
   setCounters(): void {}
 
   openGate(): void {
-    if (!this.#loopWatch.isFenced) this.#gate.open()
+    this.#gate.open()
   }
 
   closeGate(): void {
@@ -181,7 +181,7 @@ export class SimHeartbeat implements Heartbeat {
   }
 
   isGateOpen(): boolean {
-    return this.#gate.isOpen
+    return this.#gate.isOpen && !this.#loopWatch.isFenced
   }
 
   arm(epoch: bigint): void {
@@ -189,6 +189,7 @@ export class SimHeartbeat implements Heartbeat {
   }
 
   disarm(): bigint {
+    if (this.#loopWatch.isFenced) this.#gate.close()
     return this.#loopWatch.disarm()
   }
 
@@ -353,7 +354,6 @@ export class SimHeartbeat implements Heartbeat {
   /** Steps down if the peer requests it and that is allowed, and reports it at once. */
   #stepDownIfRequested(): boolean {
     if (!this.#loopWatch.tryStepDown(this.#presence, this.#detector.presence)) return false
-    this.#gate.close()
     this.#sendHeartbeat()
     this.#options.ring()
     return true
@@ -367,7 +367,7 @@ export class SimHeartbeat implements Heartbeat {
       if (result === 'ignored') continue
       hasChanged = this.#stepDownIfRequested() || result === 'changed' || hasChanged
       const own = this.#presence
-      if (own && this.#loopWatch.isSuperseded(own, this.#detector, this.#gate.isOpen))
+      if (own && this.#loopWatch.isSuperseded(own, this.#detector, this.isGateOpen()))
         this.#options.superseded()
     }
     return hasChanged
