@@ -209,7 +209,9 @@ export class SimDetector {
       reply({ of: packet.from, seq: packet.seq })
       return 'ignored'
     }
-    if (isKnown && this.verdict === 'process-gone' && !this.#isRejected) return 'ignored'
+    // The C++ would revoke the verdict and probe again, but the model learns of refusals only once.
+    const isDead = isKnown && this.verdict === 'process-gone' && !this.#isRejected
+    if (isDead && !packet.isGone) return 'ignored'
     this.#isRejected = false
     this.echo = { of: packet.from, seq: packet.seq }
     const verdict = verdictOf(packet, this.#options.hangLimit.ms)
@@ -221,7 +223,7 @@ export class SimDetector {
     if (!isKnown && this.known) highestSeq.set(this.known, Number.POSITIVE_INFINITY)
     this.known = packet.from
     highestSeq.set(packet.from, packet.seq)
-    this.#answeredSeq = packet.echo.seq
+    this.#answeredSeq = Math.max(isKnown ? this.#answeredSeq : 0, packet.echo.seq)
     this.#echoFloor = this.#options.ownSeq()
     this.presence = packet.presence
     this.#heardAt = this.#options.now()
@@ -233,7 +235,7 @@ export class SimDetector {
     // A native peer with a shorter interval would find this member late, probe it and be answered.
     if (!isKnown || packet.intervalMs < this.#timing.heartbeatMs) reply()
     if (verdict === 'none') this.verdict = 'none'
-    else if (this.verdict !== verdict) this.#setVerdict(verdict)
+    else if (this.verdict !== verdict || !isKnown) this.#setVerdict(verdict)
     return hasChanged ? 'changed' : 'fresh'
   }
 
