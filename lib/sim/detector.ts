@@ -23,8 +23,14 @@ const primaryRole = 3
 export interface SimPacket {
   readonly from: Incarnation
   readonly seq: number
+  /** On the sender's clock. */
+  readonly sentAt: number
   /** The last heartbeat received from the peer. `of` is undefined before the first. */
-  readonly echo: { readonly of: Incarnation | undefined; readonly seq: number }
+  readonly echo: {
+    readonly of: Incarnation | undefined
+    readonly seq: number
+    readonly sentAt: number
+  }
   readonly presence: Uint8Array
   /** The state of the sender's event loop; see `HeartbeatState`. */
   readonly loopStallMs: number
@@ -102,7 +108,7 @@ export class SimDetector {
   /** The peer incarnation that has echoed one of this member's heartbeats. */
   known: Incarnation | undefined
   presence: Uint8Array = nothing
-  echo: SimPacket['echo'] = { of: undefined, seq: 0 }
+  echo: SimPacket['echo'] = { of: undefined, seq: 0, sentAt: 0 }
   marks: PeerMarks | undefined
   verdict: HeartbeatState['verdict'] = 'none'
   #suspicion: 'alive' | 'late' = 'alive'
@@ -116,15 +122,14 @@ export class SimDetector {
   #silentSince = 0
   #verdictAt = 0
   /** A new peer incarnation must echo a sequence number above this one (freshness.cpp). */
-  #echoFloor: number
+  #echoFloor = 0
 
   constructor(options: SimDetectorOptions) {
     this.#options = options
     this.#timing = options.timing
     this.known = options.known
-    this.echo = { of: options.known, seq: 0 }
+    this.echo = { of: options.known, seq: 0, sentAt: 0 }
     this.#silentSince = options.now()
-    this.#echoFloor = options.ownSeq()
   }
 
   view(): PeerView {
@@ -204,16 +209,17 @@ export class SimDetector {
     const isKnown = packet.from === this.known
     // A reordered or replayed heartbeat proves nothing.
     if (packet.seq <= (highestSeq.get(packet.from) ?? 0)) return 'ignored'
-    const isProof = packet.echo.of === self && (isKnown || packet.echo.seq > this.#echoFloor)
-    if (!isProof) {
-      reply({ of: packet.from, seq: packet.seq })
+    const isFirst = !isKnown || this.echo.seq === 0
+    const echo = { of: packet.from, seq: packet.seq, sentAt: packet.sentAt }
+    if (packet.echo.of !== self || (isFirst && !this.#isRecent(packet.echo))) {
+      reply(echo)
       return 'ignored'
     }
     // The C++ would revoke the verdict and probe again, but the model learns of refusals only once.
     const isDead = isKnown && this.verdict === 'process-gone' && !this.#isRejected
     if (isDead && !packet.isGone) return 'ignored'
     this.#isRejected = false
-    this.echo = { of: packet.from, seq: packet.seq }
+    this.echo = echo
     const verdict = verdictOf(packet, this.#options.hangLimit.ms)
     const hasChanged =
       !isKnown ||
@@ -233,10 +239,15 @@ export class SimDetector {
     this.#isBusy = packet.isBusy
     this.#inFrame = packet.frameNo
     // A native peer with a shorter interval would find this member late, probe it and be answered.
-    if (!isKnown || packet.intervalMs < this.#timing.heartbeatMs) reply()
+    if (isFirst || packet.intervalMs < this.#timing.heartbeatMs) reply()
     if (verdict === 'none') this.verdict = 'none'
     else if (this.verdict !== verdict || !isKnown) this.#setVerdict(verdict)
     return hasChanged ? 'changed' : 'fresh'
+  }
+
+  /** True if `echo` proves that its packet was made now, so that the sender may be adopted. */
+  #isRecent({ seq, sentAt }: SimPacket['echo']): boolean {
+    return seq > this.#echoFloor && sentAt + this.#timing.windowMs >= this.#options.now()
   }
 
   /** Delivery marks neither identify a peer nor count as a sign of life. */

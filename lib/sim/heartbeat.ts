@@ -395,6 +395,7 @@ export class SimHeartbeat implements Heartbeat {
     return {
       from: this.#options.self,
       seq: this.#ownSeq,
+      sentAt: this.#now,
       echo,
       presence: this.#loopWatch.overlay(presence),
       loopStallMs: this.#crash?.loopStallMs ?? this.#loopWatch.stallMs,
