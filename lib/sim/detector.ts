@@ -339,7 +339,9 @@ export class SimLoopWatch {
 
   /** Discounts `ms` for which the heartbeat thread itself was stalled. */
   discountStall(ms: number): void {
-    if (this.#stalledSince !== undefined) this.#stalledSince += ms
+    if (this.#stalledSince === undefined) return
+    const since = Math.max(this.#stalledSince, this.#blockUntil)
+    this.#stalledSince = Math.max(this.#stalledSince, Math.min(since + ms, this.#now()))
   }
 
   announceBlock(ms: number): void {

@@ -83,8 +83,9 @@ export class SimHeartbeat implements Heartbeat {
   #isGone = false
   #hasReportedGone = false
   #crash: Pick<SimPacket, 'loopStallMs' | 'frameNo'> | undefined
-  #due = 0
-  #lastWork = 0
+  /** When the thread should work next. It stays in the past while the thread is stopped. */
+  #due: number
+  #nextTickAt = 0
   #ownSeq: number
   #stallCount = 0
   /** A peer incarnation that ended while this thread was stopped, to be probed on `wake`. */
@@ -109,9 +110,8 @@ export class SimHeartbeat implements Heartbeat {
       reply: (echo) => this.#sendHeartbeat(echo),
       ownSeq: () => this.#ownSeq,
     })
-    this.#due = this.#now + startsInMs
-    this.#lastWork = this.#due
-    this.#gate = new SimGate(now, timing, this.#due)
+    this.#due = this.#now + startsInMs + timing.heartbeatMs
+    this.#gate = new SimGate(now, timing, this.#now + startsInMs)
     this.#isStopped = startsInMs > 0
     if (!this.#isStopped) this.#tick()
     else
@@ -260,7 +260,7 @@ export class SimHeartbeat implements Heartbeat {
   /** The clock has skipped `ms`, in which every heartbeat counts as punctual. */
   onSkipped(ms: number): void {
     this.#due += ms
-    this.#lastWork += ms
+    this.#nextTickAt += ms
     this.#gate.onSkipped(ms)
     this.#detector.discountStall(ms)
   }
@@ -299,10 +299,11 @@ export class SimHeartbeat implements Heartbeat {
   #tick(): void {
     this.#ticks += 1
     const tick = this.#ticks
+    this.#nextTickAt = this.#now + this.#timing.heartbeatMs
     this.#options.time.setQuietTimer(millis(this.#timing.heartbeatMs), () => {
       if (this.#isClosed || tick !== this.#ticks) return
-      if (!this.#isStopped) this.#work()
       this.#tick()
+      if (!this.#isStopped) this.#work()
     })
   }
 
@@ -310,19 +311,19 @@ export class SimHeartbeat implements Heartbeat {
     if (this.#isClosed) return
     const { ring } = this.#options
     const { heartbeatMs: intervalMs, windowMs } = this.#timing
-    const now = this.#now
-    const lateness = now - this.#due
+    const lateness = this.#now - this.#due
+    // `Timing::lateness_tolerance`
+    const toleranceMs = intervalMs / 8
     const stalls = this.#stallCount + this.#gate.lapses
-    if (lateness > intervalMs / 2) this.#detector.discountStall(lateness - intervalMs / 2)
-    if (now - this.#lastWork >= windowMs) this.#stallCount += 1
-    if (lateness > intervalMs / 2) this.#loopWatch.discountStall(lateness)
+    if (lateness > toleranceMs) this.#detector.discountStall(lateness - toleranceMs)
+    if (lateness >= windowMs) this.#stallCount += 1
+    if (lateness > 0) this.#loopWatch.discountStall(lateness)
     // The time before a change is judged by the previous timing.
     this.#applyTiming()
     const hasChanged = this.#read()
     const isSilent = this.#detector.checkSilence()
     this.#gate.renew()
-    this.#lastWork = now
-    this.#due = now + this.#timing.heartbeatMs
+    this.#due = this.#nextTickAt
     this.#sendHeartbeat()
     if (hasChanged || isSilent || stalls !== this.#stallCount + this.#gate.lapses) ring()
   }
