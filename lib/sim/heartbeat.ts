@@ -82,7 +82,7 @@ export class SimHeartbeat implements Heartbeat {
   /** The server is dead, and heartbeats report that. */
   #isGone = false
   #hasReportedGone = false
-  #crash: Pick<SimPacket, 'loopStallMs' | 'frameNo'> | undefined
+  #crash: Pick<SimPacket, 'loopStallMs' | 'isBusy' | 'frameNo'> | undefined
   /** When the thread should work next. It stays in the past while the thread is stopped. */
   #due: number
   #nextTickAt = 0
@@ -287,6 +287,7 @@ export class SimHeartbeat implements Heartbeat {
   reportCrash(isOutOfMemory = false): void {
     this.#crash = {
       loopStallMs: isOutOfMemory ? growthAgeMs : crashAgeMs,
+      isBusy: isOutOfMemory,
       frameNo: this.#loopWatch.frameNo,
     }
     this.#sendHeartbeat()
@@ -400,7 +401,7 @@ export class SimHeartbeat implements Heartbeat {
       echo,
       presence: this.#loopWatch.overlay(presence),
       loopStallMs: this.#crash?.loopStallMs ?? this.#loopWatch.stallMs,
-      isBusy: this.#loopWatch.isBusy,
+      isBusy: this.#crash?.isBusy ?? this.#loopWatch.isBusy,
       frameNo: this.#crash?.frameNo ?? this.#loopWatch.frameNo,
       intervalMs: this.#timing.heartbeatMs,
       isGone: this.#isGone,
