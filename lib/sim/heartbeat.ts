@@ -74,6 +74,8 @@ export class SimHeartbeat implements Heartbeat {
   #requested: HeartbeatTiming | undefined
   /** The number of ticks scheduled. Only the last of them runs. */
   #ticks = 0
+  /** The same for the timers of `#watchLoop`. */
+  #watches = 0
   #presence: Uint8Array | undefined
   #isStopped = false
   #isClosed = false
@@ -254,6 +256,7 @@ export class SimHeartbeat implements Heartbeat {
     this.#isStopped = false
     this.#reportGone()
     this.#work()
+    if (!this.#loopWatch.isHung) this.#watchLoop()
     if (this.#refused !== undefined) this.onRefused(this.#refused)
   }
 
@@ -345,9 +348,11 @@ export class SimHeartbeat implements Heartbeat {
   #watchLoop(): void {
     const at = this.#loopWatch.hungAt
     if (at === undefined) return
+    this.#watches += 1
+    const watch = this.#watches
     this.#options.time.setQuietTimer(millis(Math.max(0, at - this.#now)), () => {
       const due = this.#loopWatch.hungAt
-      if (due === undefined || this.#isClosed || this.#isGone) return
+      if (due === undefined || watch !== this.#watches || this.#isClosed || this.#isGone) return
       if (due > this.#now + 1e-6) return this.#watchLoop()
       this.#sendHeartbeat()
     })
