@@ -191,14 +191,15 @@ export class SimDetector {
     return true
   }
 
-  /** Declares the peer late, and unreachable after a window of silence. True if either is new. */
+  /** Declares the peer late, and unreachable after a window of silence. True if either changed. */
   checkSilence(): boolean {
     const isUndecided = this.verdict === 'none' || this.verdict === 'hung'
     if (this.known === undefined || !isUndecided) return false
     const silenceMs = this.#options.now() - this.#silentSince
-    if (silenceMs >= this.#timing.windowMs) this.#setVerdict('unreachable')
-    else if (this.#suspicion === 'late' || silenceMs < 1.5 * this.#timing.heartbeatMs) return false
-    this.#suspicion = 'late'
+    const previous = this.#suspicion
+    this.#suspicion = silenceMs >= 1.5 * this.#timing.heartbeatMs ? 'late' : 'alive'
+    if (silenceMs < this.#timing.windowMs) return this.#suspicion !== previous
+    this.#setVerdict('unreachable')
     return true
   }
 
