@@ -361,6 +361,8 @@ class ReferenceSending implements OutgoingTransfer {
     if (want.ask !== this.#requestNo)
       return this.#fail(transferError('the receiver expects another transfer'))
     const own = want.mark === 0 ? undefined : this.#region.changedSince(want.mark)
+    if (want.mark !== 0 && own === undefined)
+      return this.#fail(transferError("the changes since the receiver's mark are unknown"))
     const changed = new Set([...(own ?? []), ...want.changed])
     for (let index = 0; index < this.#region.pageCount; index += 1) {
       const bytes = this.#region.page(index)
