@@ -78,6 +78,11 @@ export class ReferenceRegion implements RegionPort {
   /** Received pages that are not yet installed, by index. */
   readonly staged: Map<number, Uint8Array> = new Map()
   #marks: { readonly number: number; readonly bytes: Uint8Array }[] = []
+  /**
+   * Whether marks are kept. A transfer that ignores the live pages closes the addon's page tracker,
+   * and only `send` or an `install` of most pages opens it again.
+   */
+  #isTracking = true
   #transfer: { cancel(): void } | undefined
   #isClosed = false
 
@@ -105,6 +110,7 @@ export class ReferenceRegion implements RegionPort {
 
   mark(number: number): void {
     this.#checkOpen()
+    if (!this.#isTracking) return
     const others = this.#marks.filter((mark) => mark.number !== number)
     this.#marks = [{ number, bytes: this.bytes.slice() }, ...others].slice(0, maxMarks)
   }
@@ -126,6 +132,7 @@ export class ReferenceRegion implements RegionPort {
 
   send(ask: number, side: SideStream, handlers: RegionHandlers): OutgoingTransfer {
     this.#begin()
+    this.#isTracking = true
     const sending = new ReferenceSending(this, ask, side, handlers)
     this.#transfer = sending
     return sending
@@ -138,6 +145,10 @@ export class ReferenceRegion implements RegionPort {
     handlers: RegionHandlers,
   ): IncomingTransfer {
     this.#begin()
+    if (!usesLive(basis)) {
+      this.#isTracking = false
+      this.#marks = []
+    }
     const arrival = new ReferenceArrival(this, { ask, side, basis, handlers })
     this.#transfer = arrival
     return arrival
@@ -145,6 +156,7 @@ export class ReferenceRegion implements RegionPort {
 
   /** Copies the staged pages into the live region. */
   install(): void {
+    if (2 * this.staged.size > this.pageCount) this.#isTracking = true
     for (const [index, bytes] of this.staged) this.page(index).set(bytes)
     this.staged.clear()
     this.#marks = []
@@ -185,7 +197,7 @@ class ReferenceArrival implements IncomingTransfer {
     this.#handlers = to
     const changed = basis.type === 'changed' ? region.changedSince(basis.mark) : undefined
     const isChanged = basis.type === 'changed' && changed !== undefined
-    this.#usesLive = basis.type === 'changed' || (basis.type === 'digests' && basis.withLive)
+    this.#usesLive = usesLive(basis)
     // Pages staged by an earlier transfer do not match the mark.
     if (basis.type === 'nothing' || isChanged) region.staged.clear()
     const mark = isChanged ? basis.mark : 0
@@ -436,6 +448,10 @@ class ReferenceSending implements OutgoingTransfer {
     this.#side.close()
     this.#handlers.failed(error)
   }
+}
+
+function usesLive(basis: RegionBasis): boolean {
+  return basis.type === 'changed' || (basis.type === 'digests' && basis.withLive)
 }
 
 function digestOfBytes(bytes: Uint8Array): bigint {
