@@ -3,7 +3,8 @@
  * `SimLoopWatch` watches the member's own event loop. Neither sends anything. Times are host times.
  *
  * Models freshness.cpp, suspicion.cpp, beat_receive.cpp and beat_vouch.cpp in `native/heartbeat`,
- * and must change with them.
+ * and must change with them. `test/native/heartbeat-model.test.ts` compares both, and lists the
+ * known differences.
  */
 
 import type { HeartbeatView } from '../native/heartbeat.js'
