@@ -10,8 +10,8 @@
 #include <cstdlib>
 #include <iostream>
 #include <list>
-#include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "hand_loop.hpp"
@@ -292,8 +292,9 @@ Result<Thread> Thread::start(const char*, Body body, void*) {
   heartbeat::world().run = body;
   return Thread(0);
 }
-Thread::Thread(Thread&& other) noexcept : handle_(other.handle_), is_running_(other.is_running_) {}
-Thread::~Thread() = default;
+Thread::Thread(Thread&& other) noexcept
+    : handle_(other.handle_), is_running_(std::exchange(other.is_running_, false)) {}
+Thread::~Thread() { CHECK(!is_running_); }
 void Thread::join() noexcept {}
 
 }  // namespace hotpair
