@@ -170,7 +170,8 @@ Instant BeatLoop::work_all() noexcept {
     planned = std::min(planned, pair->deadline);
   }
   if (has_news) bell_.ring(bell_.context);
-  return planned;
+  // A deadline that has already passed, as after a round of probes, does not make this thread late.
+  return std::max(planned, now);
 }
 
 }  // namespace hotpair::heartbeat

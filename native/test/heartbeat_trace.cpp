@@ -84,7 +84,6 @@ struct World {
   Instant ticked_at;
   bool is_superseded = false;
   // The thread has planned a wake-up in the past, which it then takes for its own lateness.
-  bool has_planned_past = false;
   std::uint64_t collected = 0;
 
   void post(Commands commands) { loop->post(*places.back().pair, commands); }
@@ -189,7 +188,6 @@ void World::report() {
   show("steppedDownEpoch", view.renounced_natively);
   show("collectedEpoch", collected);
   show("isSuperseded", is_superseded);
-  show("hasPlannedPast", has_planned_past);
   show_time("nowMs", now.nanos);
   show_time("tickedAtMs", ticked_at.nanos);
   show_time("saidAtMs", said.sent_at);
@@ -221,7 +219,7 @@ bool Poller::add(int, void* token, Interest) noexcept {
 
 std::span<void*> Poller::wait(Instant deadline, Batch& batch) noexcept {
   World& w = world();
-  if (deadline < w.now) w.has_planned_past = true;
+  CHECK(deadline >= w.now);
   for (std::string name;; w.step(name)) {
     const bool is_ready = !w.inbox.empty() || w.has_udp_refusal;
     if (!w.is_stopped && (std::exchange(w.is_woken, false) || is_ready)) {

@@ -133,8 +133,6 @@ async function compare({ steps }: Trace): Promise<State[]> {
   assert.equal(native.length, steps.length)
   let wasUnreachable = false
   for (const [at, real] of native.entries()) {
-    // See the first of `differences`.
-    if (real.hasPlannedPast) return native.slice(0, at)
     wasUnreachable ||= real.verdict === 'unreachable'
     const before = model[steps[at][0] === 'open' ? at : at - 1]
     const skipped = notModelled(real, model[at], before, wasUnreachable)
@@ -239,16 +237,13 @@ for (const [name, [trace, expected]] of Object.entries(edges)) {
   })
 }
 
+t.test('a round of probes that times out does not delay the verdict', async (t) => {
+  const states = await compare(heard().wait(29).hear({ echoStep: 4 }).wait(windowMs))
+  t.match(states.at(-1), { verdict: 'unreachable', stallCount: 0 })
+})
+
 /** The known differences: a field, and its last value in the model and in the C++. */
 const differences: Record<string, readonly [Trace, keyof State, unknown, unknown]> = {
-  // A defect of the C++. When a round of probes times out while the peer is late, the next deadline
-  // lies in the past, and the thread discounts the silence since then as its own lateness.
-  'silence after unanswered probes': [
-    heard().wait(29).hear({ echoStep: 4 }).wait(windowMs),
-    'verdict',
-    'unreachable',
-    'none',
-  ],
   'a window that ends between two ticks': [
     heard().wait(windowMs),
     'verdict',

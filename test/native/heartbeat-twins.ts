@@ -29,7 +29,7 @@ export type Step =
 
 /** The state after a step. Fields that start with `said` describe the newest packet sent. */
 export type State = ReturnType<Model['state']> & NativeOnly
-type NativeOnly = Partial<Record<'nowMs' | 'tickedAtMs' | 'saidAnswer' | 'hasPlannedPast', number>>
+type NativeOnly = Partial<Record<'nowMs' | 'tickedAtMs' | 'saidAnswer', number>>
 
 export const self = 1
 export const startMs = 1_000
