@@ -83,6 +83,14 @@ const consentAssumed =
     )
   }
 
+/** A recovering member announces no end, and its death only restarts its peer's start window. */
+const crashLoopAwaited =
+  (own: Step): Step =>
+  (state, event, config) =>
+    state.role === 'starting' && event.type === 'found'
+      ? own(state, { ...event, verdict: 'unreachable' }, config)
+      : own(state, event.type === 'recovering' ? { ...event, end: undefined } : event, config)
+
 /** A replaced primary takes frames for acknowledged that are not, and sends their outputs. */
 function acknowledgeAll(world: World): void {
   world.workload.onPromotion = (promoted) => {
@@ -281,6 +289,7 @@ export const storageCanaries: Readonly<Record<string, Canary>> = {
   },
   'outbox-leaks': { breaks: 'S8', plant: leakOutbox },
   'hung-joiner-kept': { breaks: 'S9', wraps: canaries['hung-joiner-kept']() },
+  'crash-loop-awaited': { breaks: 'S9', wraps: { step: crashLoopAwaited } },
   'consent-ignored': { breaks: 'S9', firstSeed: 27, wraps: withoutHeard('consent') },
   'step-down-despite-permit': {
     breaks: 'S2',

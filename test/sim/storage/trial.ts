@@ -16,6 +16,7 @@ import type { Mode } from '../seeds.js'
 import { nativeLinksOf, type Settings, withStorage } from '../settings.js'
 import { ids, type Outcome, World } from '../world.js'
 import type { Canary } from './canaries.js'
+import { injectCrashLoop } from './crash-loop.js'
 import { Deployments } from './deployments.js'
 import { Dice } from './dice.js'
 import { DiskLoss } from './disk-loss.js'
@@ -158,6 +159,7 @@ class Rounds {
     }
     const isShort = world.injectedFaults <= rounds
     if (sync && (!isStrict || isShort || seed % (tables ? 6 : 3) === 0)) await this.#injectOutages()
+    if (sync) await this.#injectCrashLoop()
     if (tables) await world.until(() => judge.acceptedCount >= 20)
     if (findings.violations.length === 0) await world.finish()
   }
@@ -174,6 +176,18 @@ class Rounds {
       world.injectedFaults += 1
       if (quotes) await this.#forceIfBlocked()
     }
+  }
+
+  /** In a quarter of the seeds. */
+  async #injectCrashLoop(): Promise<void> {
+    const world = this.#world
+    const dice = new Dice(streamOf(world.settings.seed, 'crash loop'))
+    if (dice.upTo(4) >= 1 || world.findings.violations.length > 0) return
+    if (!(await this.#untilSound())) return
+    if (world.workload.quotes) world.workload.quotes.isPlanned = false
+    await injectCrashLoop(world, dice)
+    world.injectedFaults += 1
+    if (world.workload.quotes) await this.#forceIfBlocked()
   }
 
   /** Resolves with the number of faults. */
@@ -242,6 +256,7 @@ class Rounds {
     if (!isBlocked || world.pair.primary) return
     if (world.workload.quotes.isPlanned)
       world.judge.report('S6', 'a planned stop needs an operator')
+    // STORAGE.md: "Force the member to accept the new results under a new history."
     world.judge.excuses.isInDoubt = true
     const lead = (one, other) => one.epoch - other.epoch || one.frames - other.frames
     world.force(members.toSorted((one, other) => lead(endOf(other), endOf(one)))[0].id)
