@@ -509,6 +509,8 @@ export class World<State = unknown> extends EventEmitter {
     const { epoch } = server.storage.log.durable
     const isSoloAgain = state.epoch > epoch || state.claim?.purpose.type === 'go-solo'
     const hasPaired = (event) => event.mode === 'paired' && event.epoch >= epoch
+    // PROTOCOL.md: "provided that the winner was solo, or its peer's disk or the arbiter confirms that
+    // nothing is missing"
     if (isSoloAgain && this.eventsOf('mode', id).some(hasPaired))
       this.judge.excuses.isInDoubt = true
   }
@@ -518,6 +520,8 @@ export class World<State = unknown> extends EventEmitter {
     const last = this.eventsOf('role', id).at(-1)
     const isMissed = ({ role, cause, epoch }) =>
       role === 'standby' && cause === 'switchover' && epoch === last.epoch + 1
+    // PROTOCOL.md: "provided that the winner was solo, or its peer's disk or the arbiter confirms that
+    // nothing is missing"
     if (last?.cause === 'closed' && this.eventsOf('role', peerOf(id)).some(isMissed))
       this.judge.excuses.isInDoubt = true
   }

@@ -41,6 +41,8 @@ export function judge(
     inWindow(each) && (each.id === undefined ? each.value !== undefined : isMissing(each))
   const remaining = operations.filter((each) => !isUndone(each))
   // A new history evicts sessions. No other failure is allowed, as calls have no timeout.
+  // FAILURE-MODEL.md: "After a new history, unanswered calls of `hotpair/client` fail with
+  // `ERR_HOTPAIR_EVICTED`."
   const isEvicted = ({ code, endedAt = 0 }: Operation) =>
     code === 'ERR_HOTPAIR_EVICTED' && windows.some(({ from }) => endedAt >= from)
   const failed = remaining.filter((each) => each.code !== undefined && !isEvicted(each))

@@ -139,7 +139,8 @@ class ServiceNemesis {
     await this.#untilInSync()
     await this.#within('an answer to each client', (signal) => load.untilAnswered(signal))
 
-    // Only a loss that the sync mode allows, and that the pair has reported, is excused.
+    // FAILURE-MODEL.md: "a crash of both members can lose about the last 100 ms of answered calls"
+    // The pair must have reported the loss.
     const mayLose = this.#settings.storage === 'interval' && mayCrashLastCopy(round)
     if (mayLose && pair.lossReports.some((reportedAt) => reportedAt > at)) {
       this.#lossWindows.push({ from: at - lossMs, until: killedAt })

@@ -30,7 +30,12 @@ const commitLagSteps = 40
 
 export class CopyCheck {
   /** Answered inputs, by how they have left the pair. */
-  readonly counts = { destroyed: 0, 'given up by operator': 0, 'unlogged-commit': 0 }
+  readonly counts = {
+    destroyed: 0,
+    'given up by operator': 0,
+    'unlogged-commit': 0,
+    'set aside': 0,
+  }
   readonly #world: World<State>
   /** By the key of their frames. */
   readonly #answers = new Map<string, Answer>()
@@ -73,8 +78,14 @@ export class CopyCheck {
     for (const key of this.#answers.keys()) {
       if (frames.has(key)) continue
       this.#answers.delete(key)
+      // FAILURE-MODEL.md: "only if an operator or a policy has chosen another state"
       this.counts['given up by operator'] += 1
     }
+  }
+
+  hasSetAside(id: MemberId): boolean {
+    const isReport = ({ error }) => error.code === 'ERR_HOTPAIR_STORAGE_SET_ASIDE'
+    return this.#world.faults.some((fault) => fault.id === id && isReport(fault))
   }
 
   atEnd(): void {
@@ -83,6 +94,7 @@ export class CopyCheck {
     const frames = this.#framesOf(primary)
     for (const [key, { input, at, holders }] of this.#answers) {
       if (frames.has(key)) continue
+      // FAILURE-MODEL.md: "An accepted input survives while a member that holds it is primary or in sync."
       if (holders.size === 0) this.counts.destroyed += 1
       else this.#report(`the run ends without ${input}, answered at ${at.toFixed(1)} ms`)
     }
@@ -157,7 +169,11 @@ export class CopyCheck {
     const [first] = lost
     if (first === undefined) return
     const isReported = this.#world.orphans.slice(this.#seenOrphans).some((each) => each.id === id)
-    if (lost.every(({ unaware }) => unaware.has(id)) && isReported) {
+    if (this.hasSetAside(id)) {
+      // FAILURE-MODEL.md: "That member has then begun 64 epochs before its peer returns"
+      this.counts['set aside'] += lost.length
+    } else if (lost.every(({ unaware }) => unaware.has(id)) && isReported) {
+      // FAILURE-MODEL.md: "One disk loses exactly the calls of the last 100 ms"
       this.counts['unlogged-commit'] += lost.length
       this.#world.note(`${id} drops ${lost.length} inputs that its log does not show as committed`)
     } else {

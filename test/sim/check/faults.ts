@@ -10,6 +10,8 @@ import { type MemberId, peerOf } from '#lib/util/branded.js'
 import { flakyText } from '../tables/service.js'
 import type { World } from '../world.js'
 
+export const rememberedEpochs = 64
+
 type Cause =
   | 'pause'
   | 'failing disk'
@@ -121,6 +123,16 @@ export const causes: Readonly<Record<string, (report: Report) => boolean>> = {
   // frames that it lacks."
   // ARBITERS.md: "The peer ran alone during a partition."
   STORAGE_NEWER: (report) => hadEither(report, 'changed files') || report.had('lost record'),
+
+  // STORAGE.md: "A primary remembers its last 64 epochs. A member that has been away for longer cannot
+  // tell whether the primary has all its calls."
+  STORAGE_SET_ASIDE: ({ world, id }) => {
+    const leftAt = world
+      .eventsOf('role', id)
+      .findLast(({ role }) => /primary|standby/.test(role)).at
+    const since = world.eventsOf('mode', peerOf(id)).filter(({ at }) => at > leftAt)
+    return new Set(since.map(({ epoch }) => epoch)).size >= rememberedEpochs
+  },
 
   // ERRORS.md: "another application version wrote the stored log"
   STORAGE_VERSION: runsOtherCode,

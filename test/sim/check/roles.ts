@@ -19,7 +19,7 @@ const turnsMs = 15
 const arbiterMs = 1_500
 /** How long a member that was closed waits for its receivers and for the other one. */
 const settleMs = 2_000
-/** Before that, a service with pending outputs tries a switchover for this long (docs/TIMING.md). */
+// PROTOCOL.md: "2 s more for each of up to two switchovers that cannot drain"
 const passingMs = 2_000
 
 /**

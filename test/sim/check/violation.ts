@@ -52,7 +52,7 @@ export class Findings {
     for (const promise of promises) this.#void.add(promise)
   }
 
-  /** Two primaries break S1 to S4 and S12 by design (docs/PROTOCOL.md#split-brain). */
+  // FAILURE-MODEL.md: "These need a surviving in-sync member and no split brain"
   allowSplitBrain(): void {
     this.makeVoid('S1', 'S2', 'S3', 'S4', 'S12')
   }

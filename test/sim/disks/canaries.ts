@@ -3,6 +3,7 @@
 import type { Effect } from '#lib/core/effect.js'
 import type { SimWraps } from '#lib/sim/member.js'
 import { millis } from '#lib/util/branded.js'
+import { rememberedEpochs } from '../check/faults.js'
 import type { Canary } from '../storage/canaries.js'
 import type { State } from '../storage/judge.js'
 import { changing } from '../swarm/availability-canaries.js'
@@ -30,6 +31,15 @@ const permitOverrides: Wraps = {
 /** A primary that has not compared the disks continues the output numbers of its own. */
 const seriesKept: Wraps = changingEffects(({ isUncompared: _, ...effect }) => effect)
 
+/** A member reports that it keeps its files, and prunes them. */
+const filesPruned: Wraps['server'] = (server) => {
+  const { log } = server.storage
+  const keepFiles = log.keepFiles.bind(log)
+  log.keepFiles = (isWanted) =>
+    keepFiles(isWanted && server.replica.epochHistory.epochs.length < rememberedEpochs)
+  return server
+}
+
 export const diskCanaries: Readonly<Record<string, Canary>> = {
   'permit-overrides-peer': { breaks: 'S10', mode: 'disks', wraps: permitOverrides },
   'primary-never-gives-way': {
@@ -37,6 +47,12 @@ export const diskCanaries: Readonly<Record<string, Canary>> = {
     firstSeed: 31,
     mode: 'disks',
     wraps: changing(({ isAhead: _, ...event }) => event),
+  },
+  'uncompared-files-pruned': {
+    breaks: 'S10',
+    firstSeed: 3,
+    mode: 'disks',
+    wraps: { server: filesPruned },
   },
   'series-kept-after-permit': { breaks: 'S3', mode: 'disks', wraps: seriesKept },
 }

@@ -135,8 +135,8 @@ export class Harm {
   }
 
   /** The arbiter restarts with an earlier record. */
-  revertRecord(): void {
-    const { at, arbiter } = this.#someCopy()
+  revertRecord(which?: 'latest'): void {
+    const { at, arbiter } = which ? this.#copies.at(-1) : this.#someCopy()
     this.#world.note(`the arbiter returns to its record of ${at.toFixed(1)} ms`)
     arbiter()
     this.#onRecordHarm()
@@ -159,6 +159,7 @@ export class Harm {
     this.counts['old records'] += 1
     this.victims.add('arbiter')
     this.#world.alarms.onCause('lost record')
+    // STORAGE.md: "It may also be an old copy itself."
     judge.maySetBack = true
     judge.excuses.isInDoubt = true
   }
@@ -169,6 +170,7 @@ export class Harm {
     this.counts[kind] += 1
     this.victims.add(id)
     this.#check.onHarm(id)
+    // STORAGE.md: "The arbiter cannot reveal every old copy."
     judge.maySetBack = true
     judge.excuses.isInDoubt = true
   }

@@ -120,6 +120,7 @@ export class Operator {
   }
 
   #onDoubt(): void {
+    // STORAGE.md: "The arbiter cannot reveal every old copy."
     this.#world.judge.maySetBack = true
     this.#world.judge.excuses.isInDoubt = true
   }

@@ -5,6 +5,7 @@
 
 import { type MemberId, peerOf } from '#lib/util/branded.js'
 import type { CopyCheck } from '../check/copies.js'
+import { rememberedEpochs } from '../check/faults.js'
 import type { Dice } from '../storage/dice.js'
 import type { Faults } from '../storage/faults.js'
 import { ids, type World } from '../world.js'
@@ -253,7 +254,7 @@ export async function replaceInPartition(parts: Parts): Promise<void> {
   cut(true)
   harm.wipe(id)
   harm.loseRecord()
-  // Nothing can keep the empty member from beginning a second state.
+  // PROTOCOL.md: "An empty member starts a history only if no record shows an earlier one"
   world.findings.makeVoid('S1', 'S2', 'S4')
   world.workload.isIdle = dice.oneOf(false, true)
   world.start(id)
@@ -264,6 +265,53 @@ export async function replaceInPartition(parts: Parts): Promise<void> {
     await world.run(dice.upTo(0, 50, 1_000))
   }
   await operator.restore()
+}
+
+/**
+ * A member starts from an old copy, and restarts until it has forgotten all epochs of its peer, which is
+ * away with answered calls. The peer must refuse that state, or keep its files and report that.
+ */
+export async function forgetEpochs(parts: Parts): Promise<void> {
+  const { world, dice, harm, operator } = parts
+  const { workload, pair } = world
+  const id = dice.oneOf(...ids)
+  const away = peerOf(id)
+  // Without an arbiter, only a copy that says solo starts alone.
+  if (world.arbiter === undefined) await runAlone(parts, id)
+  await world.run(300)
+  harm.takeCopy()
+  await operator.restore('a restart')
+  await serves(world)
+  await world.run(300)
+  const { frames } = pair.member(away).server.replica
+  for (const each of ids) world.cutPower(each)
+  harm.revert(id, 'latest')
+  if (world.arbiter) harm.revertRecord('latest')
+  const files = newestFilesOf(world, away)
+  world.start(id)
+  await world.until(() => pair.primary?.server.replica.frames > frames, 5_000)
+  workload.isIdle = true
+  for (let left = rememberedEpochs + 1; left > 0 && pair.primary; left -= 1) {
+    await world.close(id)
+    world.start(id)
+    await world.until(() => pair.primary, startMs)
+  }
+  await operator.restore()
+  if (!parts.check.hasSetAside(away)) return
+  const isKept = (bytes) =>
+    [...world.disks[away].files].some(
+      ([path, kept]) => isSetAside(path) && Buffer.compare(kept, bytes) === 0,
+    )
+  if (!(await world.until(() => files.every(isKept), repairMs, 100)))
+    world.findings.report('S10', `${away} has not kept the files that it could not compare`)
+}
+
+/** The contents of what a recovery reads. */
+function newestFilesOf({ disks }: World, id: MemberId): Uint8Array[] {
+  const files = [...disks[id].image()].filter(([path]) => /\.(log|snapshot)$/.test(path))
+  const snapshots = files.map(([path]) => path).filter((path) => path.endsWith('.snapshot'))
+  const first = snapshots.sort().at(-1).replace('snapshot', 'log')
+  return files.filter(([path]) => path >= first).map(([, bytes]) => bytes)
 }
 
 /** Resumes the load, and resolves with whether it is answered. */

@@ -63,7 +63,7 @@ async function run(parts: rounds.Parts): Promise<void> {
   const deployments = new Deployments(world, dice, faults)
   world.alarms.start()
   shareProblems(world)
-  // A state that has lost all inputs of a source lets it start at any number.
+  // PROTOCOL.md: "The primary accepts the next number (any from a new source)"
   workload.onPromotion = (member) => {
     const inputs = judge.inputsOf(world.stateOf(member))
     const knowsSources = [0, 1].every((index) => inputs.includes(`source ${index} 1`))
@@ -86,6 +86,14 @@ async function run(parts: rounds.Parts): Promise<void> {
     await round(parts)
   }
   if (!(await untilSound(parts))) return
+  const epochs = new Dice(streamOf(settings.seed, 'epochs'))
+  // No copy from before it may return afterwards, so it comes last.
+  if (epochs.upTo(8) < 1 && settings.sync === 'always') {
+    world.note('round: forgetEpochs')
+    world.injectedFaults += 1
+    await rounds.forgetEpochs({ ...parts, dice: epochs })
+    if (!(await untilSound(parts))) return
+  }
   await world.until(() => judge.acceptedCount >= 20)
   await world.finish()
   if (findings.violations.length === 0) check.atEnd()

@@ -72,6 +72,7 @@ export class Excuses {
   onExit(id: MemberId, isClean: boolean): void {
     const to = this.#clock.now()
     if (this.#isAlways || (isClean && to > this.#failingUntil[id])) return
+    // STORAGE.md: "The last 100 ms plus one write, or more with failing disks"
     this.isInDoubt = true
     this.#periods.push({ id, excuse: 'crash', from: this.#unwrittenSince(id), to })
   }
@@ -79,6 +80,9 @@ export class Excuses {
   /** The disk was wiped, damaged or replaced by an old copy. */
   onDiskLost(id: MemberId, isRecorded = false): void {
     const excuse = isRecorded ? 'recorded-disk' : 'disk'
+    // STORAGE.md: "If they are lost, force the member with the better state, or restore a backup. Later
+    // calls are then lost."
+    // STORAGE.md: "Without either, a member continues beside an empty disk"
     this.isInDoubt = true
     this.#periods.push({ id, excuse, from: 0, to: this.#clock.now() })
   }

@@ -163,7 +163,7 @@ export class Judge {
   /** Returns whether a new history has begun, or the state has been set back. */
   becamePrimary({ name, state, history, cause, altered }: Promotion): boolean {
     const held = new Set(this.inputsOf(state).filter((input) => !altered.includes(input)))
-    // It is in the state, and `atEnd` demands that its handler runs.
+    // TABLES.md: "So hotpair keeps those". `atEnd` demands that its handler runs.
     if (state.keptMessage !== undefined) held.add(state.keptMessage)
     const lost = [...this.#accepted].filter(([input]) => !held.has(input))
     const isNew = this.#history !== undefined && history !== this.#history

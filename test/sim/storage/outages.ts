@@ -68,6 +68,7 @@ export class Outages {
     const chosen =
       members.find(({ role }) => role !== 'starting') ??
       members.find(({ state, runtime }) => compareStored(state, runtime.config) === 'wins')
+    // FAILURE-MODEL.md: "The primary restores it; a failover before that needs an operator"
     world.judge.excuses.isInDoubt = true
     world.roles.disturbed()
     if (stale) await this.#restart(stale.id)

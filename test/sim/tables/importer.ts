@@ -135,6 +135,7 @@ export class Importer implements Load {
       const check = () => post({ ...batch, format: 1, isFormer, isDryRun: true })
       const isResent = !step && batch.records === lastRecords
       if (isResent && this.#world.settings.seed % 18 === 17) {
+        // ROWS.md: "That of 0.5.0 resends a batch after a failover"
         this.#isInDoubt = true
         check().catch(() => {})
       }
