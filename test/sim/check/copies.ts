@@ -126,6 +126,7 @@ export class CopyCheck {
   #onExit(id: MemberId, isClean: boolean): void {
     const { judge, clock, settings } = this.#world
     const isHarmed = this.#harmed.delete(id)
+    this.#promotion.hasWorked = this.hasPrimaryWorked
     const loggedBy = clock.now() - commitLagMs - commitLagSteps * settings.diskMs
     for (const { at, holders, unaware } of this.#answers.values()) {
       if (!holders.has(id)) continue
