@@ -20,7 +20,7 @@ interface Answer {
   readonly at: number
   /** For each member that holds it, the period in which it has got it. */
   readonly holders: Map<MemberId, Pick<Acceptance, 'from' | 'to'>>
-  /** The holders that crashed too soon after the answer to have logged that it is committed. */
+  /** The members whose logs cannot show it as committed: they crashed too soon, or were loading. */
   readonly unaware: Set<MemberId>
 }
 
@@ -133,6 +133,8 @@ export class CopyCheck {
       if (!isClean && at > loggedBy) unaware.add(id)
       const isUnwritten = judge.excuses.find({ ...holders.get(id), holders: [id] }) === 'crash'
       if (isHarmed || isUnwritten) holders.delete(id)
+      // STORAGE.md: "like the last ones of a crashed primary or loading member"
+      if (isUnwritten && !holders.has(peerOf(id))) unaware.add(peerOf(id))
     }
   }
 

@@ -97,3 +97,19 @@ for (const stop of ['cutPower', 'close']) {
     t.same(applied.filter((frame) => !sent.has(frame)).sort(), added.sort())
   })
 }
+
+t.test('an old copy that has stored a call does not give way after a restart', async (t) => {
+  const world = await startFromCopy('a')
+  const stored = () => world.pair.member('a').server.storage.log.durable.frames
+  await world.run(300)
+  const frames = stored()
+  world.workload.isIdle = false
+  t.ok(await world.until(() => stored() > frames, 5_000, 0.1))
+  world.workload.isIdle = true
+  world.cutPower('a')
+  world.start('a')
+  await world.until(() => roleOf(world, 'a') === 'primary', 5_000)
+  world.start('b')
+  t.ok(await world.until(() => codesOf(world).includes('ERR_HOTPAIR_STORAGE_NEWER'), 5_000))
+  t.equal(roleOf(world, 'a'), 'primary')
+})

@@ -194,3 +194,23 @@ t.test('a standby whose own arbiter has no record knows it, and can be forced', 
   world.force('b')
   t.ok(await serves(world, 'b'))
 })
+
+t.test('a loading member keeps the calls that the crash of a solo primary has lost', async (t) => {
+  const world = await storedPair({ ...durable, sync: 'interval' }, 300)
+  await world.close('b')
+  await world.run(500)
+  // It cannot withdraw its solo flag, so its peer keeps loading.
+  world.failDisk('a', 'stalled')
+  world.start('b')
+  await world.until(() => roleOf(world, 'b') === 'loading')
+  const framesOf = (id) => storageOf(world, id).log.durable.frames
+  t.ok(await world.until(() => framesOf('b') > framesOf('a'), 1_000))
+  t.equal(roleOf(world, 'b'), 'loading')
+  for (const id of ids) world.cutPower(id)
+  world.failDisk('a', undefined)
+  t.ok(await world.pairUp())
+  await world.run(500)
+  t.ok(faultsOf(world).includes('a ERR_HOTPAIR_STORAGE_LOSS'))
+  t.match(world.orphans, [{ id: 'b' }])
+  t.not(setAside(world, 'b').length, 0)
+})
