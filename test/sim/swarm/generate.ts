@@ -276,7 +276,10 @@ class Episodes {
     this.#at(lastFaultMs + 1_500, { do: 'heal' })
     this.#steps.push(...outagesOf(this.#settings))
     const hasSplits = this.#kinds.includes('split') || this.#kinds.includes('reject')
-    if (!hasSplits && this.#settings.diverges === 0 && chance(0.3)) this.#end()
+    const { diverges, unitA, unitB } = this.#settings
+    if (hasSplits || diverges > 0) return this.#steps
+    if (chance(0.3)) this.#end()
+    else if ((unitA || unitB) && chance(0.35)) this.#endInMove()
     return this.#steps
   }
 
@@ -356,6 +359,16 @@ class Episodes {
     this.#after(between(0, 5), { do: 'unit-kill', who: 'victim', ifSpare: false })
     this.#after(1, { do: 'feed', count: 10 })
     this.#after(between(0, 50), { do: 'both-kill', who: 'other', forMs: undefined, ifSpare: false })
+  }
+
+  /** The primary dies while the standby's heartbeat moves from its dead unit to its server. */
+  #endInMove(): void {
+    const { between } = this.#draw
+    const { heartbeatMs, windowMs } = this.#settings
+    this.#after(10, { do: 'unit-kill', who: 'standby', ifSpare: true })
+    const delayMs = between(0, heartbeatMs)
+    this.#after(delayMs, { do: 'both-kill', who: 'primary', forMs: undefined, ifSpare: false })
+    this.#after(4 * windowMs, { do: 'rest' })
   }
 
   #at(ms: number, action: Action): void {
