@@ -108,11 +108,12 @@ function findFork(own: HeldFrames, primary: FrameLine): Fork | undefined {
 }
 
 /**
- * Whether `own` ends before everything that the primary remembers of its epochs. Nothing shows then
- * whether the primary has its frames.
+ * Whether the committed frames of `own` end before everything that the primary remembers of its
+ * epochs. Nothing shows then whether the primary has them.
  */
-export function isForgotten(own: EpochHistory, { epochs }: EpochHistory): boolean {
+export function isForgotten(own: HeldFrames, { epochs }: EpochHistory): boolean {
   const [oldest] = epochs
   if (oldest === undefined || epochs.length < maxEpochs) return false
-  return own.frames <= oldest.at && own.epochs.every(({ epoch }) => epoch < oldest.epoch)
+  const committed = own.committed ?? own.frames
+  return committed <= oldest.at && own.epochs.every(({ epoch }) => epoch < oldest.epoch)
 }

@@ -26,20 +26,25 @@ async function rest(world) {
   await world.run(1_500)
 }
 
+/** Cuts the power when the peer has stored a frame that `id` has not, and starts `id` again. */
+async function restartWithoutFrame(world, id) {
+  await rest(world)
+  const { frames } = storageOf(world, id).log.durable
+  world.disks[id].fault = 'stalled'
+  world.workload.isIdle = false
+  await world.until(() => storageOf(world, peerOf(id)).log.durable.frames > frames, 1_000, 0.1)
+  world.workload.isIdle = true
+  for (const each of ids) world.cutPower(each)
+  world.disks[id].fault = undefined
+  world.start(id)
+}
+
 for (const id of ids) {
   const peer = peerOf(id)
 
   t.test(`${id} keeps serving when its peer returns with an unanswered frame`, async (t) => {
     const world = await storedPair(durable, 300)
-    await rest(world)
-    const { frames } = storageOf(world, id).log.durable
-    world.disks[id].fault = 'stalled'
-    world.workload.isIdle = false
-    await world.until(() => storageOf(world, peer).log.durable.frames > frames, 1_000, 0.1)
-    world.workload.isIdle = true
-    for (const each of ids) world.cutPower(each)
-    world.disks[id].fault = undefined
-    world.start(id)
+    await restartWithoutFrame(world, id)
     t.ok(await serves(world, id))
     const { epoch } = world.pair.member(id).state
     t.ok(await world.pairUp())
@@ -52,20 +57,32 @@ for (const id of ids) {
   })
 }
 
-t.test('a member whose epochs the primary has forgotten keeps its files', async (t) => {
-  const world = await storedPair(durable, 300)
-  await rest(world)
-  await world.close('b')
-  for (let count = 0; count <= maxEpochs; count += 1) {
-    await world.close('a')
-    world.start('a')
+const departures = {
+  'a clean stop': async (world) => {
+    await rest(world)
+    await world.close('b')
+  },
+  'a power cut with an unanswered frame': async (world) => {
+    await restartWithoutFrame(world, 'a')
     await serves(world, 'a')
-  }
-  t.ok(await world.pairUp())
-  await world.run(500)
-  t.ok(faultsOf(world).includes('b ERR_HOTPAIR_STORAGE_SET_ASIDE'))
-  t.not(setAside(world, 'b').length, 0)
-})
+  },
+}
+
+for (const [departure, leave] of Object.entries(departures)) {
+  t.test(`a member with forgotten epochs joins and keeps its files: ${departure}`, async (t) => {
+    const world = await storedPair(durable, 300)
+    await leave(world)
+    for (let count = 0; count <= maxEpochs; count += 1) {
+      await world.close('a')
+      world.start('a')
+      await serves(world, 'a')
+    }
+    t.ok(await world.pairUp())
+    await world.run(500)
+    t.ok(faultsOf(world).includes('b ERR_HOTPAIR_STORAGE_SET_ASIDE'))
+    t.not(setAside(world, 'b').length, 0)
+  })
+}
 
 /** The replay of `id` takes a minute, after it has read the end of its log. */
 async function startSlowly(world, id) {
