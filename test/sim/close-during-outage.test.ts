@@ -124,6 +124,20 @@ for (const reunion of ['more-work', 'halt']) {
   })
 }
 
+t.test('a rival that yields just before the deadline gets the state', async (t) => {
+  for (const leftMs of [60, 90]) {
+    const { world, load } = await counting({ linkDelayMs: 15 })
+    world.partition()
+    await world.until(() => world.pair.member('a').mode === 'solo', 1_000, 1)
+    await world.run(25)
+    world.beginClose('a')
+    await world.run(closeTimeoutMs - leftMs)
+    world.reconnect()
+    await world.until(() => !world.pair.member('a') && roleOf(world, 'b') === 'primary', 8_000)
+    assertTakenOver(t, world, load.answered, `${leftMs} ms are left`)
+  }
+})
+
 t.test('a split brain that began before the close is decided first', async (t) => {
   const { world, load } = await counting({ heartbeatDelayMs: 12 })
   outages['a partition'](world)
