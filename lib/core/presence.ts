@@ -99,7 +99,8 @@ function storedPresence(state: StartingState, config: CoreConfig): Partial<Prese
 function quorumPresence(state: State, config: CoreConfig): Partial<Presence> {
   const partner = config.hasArbiter ? partnerOf(state) : undefined
   // A pending claim may have been granted before the record was lost.
-  const echo = state.claim === undefined ? partner?.repairNonce : undefined
+  const mayEcho = state.claim === undefined && (state.kept === 'lost' || state.outage !== undefined)
+  const echo = mayEcho ? partner?.repairNonce : undefined
   const repairNonce = state.role === 'primary' ? state.repair?.nonce : echo
   return {
     ...(state.permit?.kind === 'claim' && { hasClaimPermit: true }),

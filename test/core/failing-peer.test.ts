@@ -122,7 +122,7 @@ t.test('a claim names the last epoch that is certainly on the disk', async (t) =
   t.equal(claimed(0, undefined), undefined, 'zero would mean a new pair')
 })
 
-t.test('a standby that has not seen the record of its pairing has lost it', async (t) => {
+t.test('a standby notes a lost record, unless it knows that it is superseded', async (t) => {
   const config = withStorage('b', arbitrated)
   const expected = pairingRecord(loading(), standby({ primary: self }), config)
   t.match(expected, { epoch: baseEpoch, inSync: [{ incarnation: self }, { incarnation: other }] })
@@ -131,7 +131,18 @@ t.test('a standby that has not seen the record of its pairing has lost it', asyn
     new Core(config, standby({ kept })).apply({ type: 'record-lost', newest: expected }).state.kept
   t.equal(afterLoss('nothing'), 'lost')
   t.equal(afterLoss(soloRecord('a', baseEpoch)), 'lost')
-  for (const kept of [expected, soloRecord('a', baseEpoch + 2)]) t.equal(afterLoss(kept), kept)
+  t.equal(afterLoss(expected), 'lost')
+  const later = soloRecord('a', baseEpoch + 2)
+  t.equal(afterLoss(later), later)
+})
+
+t.test('a standby agrees to a repair unless its own arbiter holds the record', async (t) => {
+  const asking = peer(primaryPresence({ mode: 'paired', repairNonce: 7 }))
+  const echoOf = (fields) =>
+    presenceOf(standby({ peer: asking, ...fields }), withStorage('b', arbitrated)).repairNonce
+  t.equal(echoOf({ kept: both }), undefined)
+  t.equal(echoOf({ kept: 'lost' }), 7)
+  t.equal(echoOf({ kept: both, outage: 'new' }), 7)
 })
 
 t.test('a member with storage that is forced over a lost record allows for a fork', async (t) => {

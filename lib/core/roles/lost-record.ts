@@ -2,11 +2,12 @@
  * A primary restores the record that its arbiter has lost (docs/PROTOCOL.md#two-of-three).
  *
  * The lost record may have made the standby primary. A paired primary therefore first needs a
- * heartbeat from after the loss, in which the standby is still in sync and has no claim pending.
+ * heartbeat from after the loss, in which the standby is still in sync and has no claim pending. The
+ * standby must have lost the record too: otherwise two arbiters could each hold one.
  */
 
 import { epochOf } from '../../util/branded.js'
-import { arbiterRecord, claim, isSuperseded, namesSelf, partnerOf } from '../claims.js'
+import { claim, isSuperseded, partnerOf } from '../claims.js'
 import type { Transition } from '../effect.js'
 import type { Event } from '../event.js'
 import { revokePermit } from '../permits.js'
@@ -16,7 +17,6 @@ import type {
   CoreConfig,
   PairRecord,
   PrimaryState,
-  StandbyState,
   StartingState,
   State,
 } from '../state.js'
@@ -32,8 +32,8 @@ export function onRecordLost(
   const { found, newest } = event
   if (state.role === 'starting') return doWithoutRecord(state, event, config)
   if (state.claim !== undefined) return stay(state)
-  // Such a standby makes no claim, whose refusal would let an operator force it.
-  if (state.role === 'standby' && !isRecorded(state, config))
+  // A standby that is superseded must not forget that.
+  if (state.role === 'standby' && !isSuperseded(state, config))
     return stay({ ...state, kept: 'lost' })
   if (state.role !== 'primary') return stay(state)
   if (isSuperseded({ ...state, kept: newest }, config)) return stay(state)
@@ -45,12 +45,6 @@ export function onRecordLost(
   const highest = epochOf(Math.max(state.highest, newest.epoch))
   const record = recordOf(state.history, nextOwnEpoch({ ...state, highest }, config), config)
   return replace(state, { found, record, purpose: { type: 'go-solo' } }, event)
-}
-
-/** Whether the standby has seen the record of its pairing, or a later one. */
-function isRecorded(state: StandbyState, config: CoreConfig): boolean {
-  const record = arbiterRecord(state)
-  return record !== undefined && (record.epoch > state.epoch || namesSelf(record, config))
 }
 
 /** Consent replaces the record. A claim permit is of no use now, and would only hold that back. */

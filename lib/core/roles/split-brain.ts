@@ -91,7 +91,7 @@ function compare(state: SplitBrainState, config: CoreConfig): Transition<State> 
 
 /**
  * Whether the rival has counted no work. Only then does a closing member announce its own: the rival
- * loses nothing by yielding, and can take the state over afterwards.
+ * loses no call by yielding, and can take the state over afterwards.
  */
 export function isRivalIdle({ peer, history }: FencedState, own: Work): boolean {
   const weight = peer?.presence.weight

@@ -65,7 +65,9 @@ function repairs(model: Model, { startsInOutage }: Bounds): Transition[] {
     {
       name: 'finds the record lost',
       when: ({ member }, _, world) =>
-        ['primary', 'starting'].includes(member.role) && member.isRunning && isRecordLost(world),
+        ['primary', 'standby', 'starting'].includes(member.role) &&
+        member.isRunning &&
+        isRecordLost(world),
       run: (side, world) => {
         const { state } = side.member.data
         const newest = arbiterRecord(state) ?? state.record

@@ -199,12 +199,32 @@ for (const id of ids) {
   })
 }
 
-t.test('a standby whose own arbiter has no record knows it, and can be forced', async (t) => {
+/** The standby `b` reaches another arbiter, which is empty. */
+async function withTwoArbiters() {
   const world = await storedPair(durable, 300)
   await world.close('b')
   const [client, other] = [world.arbiter.client.bind(world.arbiter), new ReferenceArbiter()]
   world.arbiter.client = (id) => (id === 'b' ? other.client(world.clock) : client(id))
-  t.ok(await world.pairUp())
+  await world.pairUp()
+  return { world, other }
+}
+
+t.test("a primary restores no record while its standby's arbiter has one", async (t) => {
+  const { world, other } = await withTwoArbiters()
+  world.switchover(1_000)
+  t.ok(await serves(world, 'b'))
+  await world.run(5_000)
+  t.equal(other.read(), undefined)
+  world.partition()
+  await world.run(2_000)
+  t.same(
+    ids.filter((id) => world.pair.member(id).mode === 'solo'),
+    ['a'],
+  )
+})
+
+t.test('a standby whose own arbiter has no record knows it, and can be forced', async (t) => {
+  const { world } = await withTwoArbiters()
   t.ok(await world.until(() => world.pair.member('b').state.kept === 'lost', 500))
   world.kill('a')
   await world.run(2 * windowMs)
