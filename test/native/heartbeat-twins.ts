@@ -39,10 +39,10 @@ const root = fileURLToPath(new URL('../../../', import.meta.url))
 const env = { PATH: process.env['PATH'] }
 const program = build()
 
-/** Compiles native/test/heartbeat_trace.cpp, unless that was done with the same sources. */
+/** Compiles heartbeat_trace.cpp, unless that was done with the same sources. */
 function build(): string {
   const filesIn = (folder: string) => readdirSync(root + folder).map((name) => `${folder}/${name}`)
-  const main = 'native/test/heartbeat_trace.cpp'
+  const main = 'native/test/programs/heartbeat_trace.cpp'
   const library = [...filesIn('native/base'), ...filesIn('native/heartbeat')]
   const hash = createHash('sha256')
   for (const path of [main, 'native/test/hand_loop.hpp', ...library])

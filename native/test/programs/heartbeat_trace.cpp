@@ -14,9 +14,9 @@
 #include <utility>
 #include <vector>
 
-#include "hand_loop.hpp"
 #include "heartbeat/beat_loop.hpp"
 #include "heartbeat/presence_layout.hpp"
+#include "test/hand_loop.hpp"
 
 namespace hotpair::heartbeat {
 namespace {
