@@ -93,10 +93,7 @@ interface Attempt {
 interface Stop {
   readonly phase: StopPhase
   readonly request: StopRequest
-  /** The timeout counts from here. */
-  since: number
-  /** A serving peer yields to this member, and cannot continue without its state. */
-  hasDisplacedPeer?: boolean
+  readonly since: number
   /** The first probe whose answer counts. */
   readonly probeNo: number
   /** When the peer was last able to become the standby. */
@@ -180,12 +177,8 @@ export class Handover<State> {
     // answered calls of its own might yield to it, or halt.
     const hasMetRival = to.role === 'fenced' && isInSplitBrain(to) && to.weight === undefined
     if (!hasMetRival || !this.isClosing || !this.#stop?.timer) return
-    const { clock, server } = this.#parts
-    if (isRivalIdle(to, server.work) && !isStored(this.#stopFacts(this.#stop))) {
-      this.#stop.hasDisplacedPeer = true
-      this.#stop.since = clock.now()
-      return
-    }
+    const { server } = this.#parts
+    if (isRivalIdle(to, server.work) && !isStored(this.#stopFacts(this.#stop))) return
     if (this.#preparing) this.#fail('standby-lost')
     this.#continueStop(this.#stop)
   }
@@ -230,8 +223,6 @@ export class Handover<State> {
     const isSolo = runtime.state.role === 'primary' && !this.#isPaired
     if (!isSolo || !(this.#isPeerBlocked || request.isArbiterUnavailable()))
       stop.peerFitAt = clock.now()
-    if (stop.hasDisplacedPeer && server.sender.isSending && !this.#isPeerBlocked)
-      stop.since = clock.now()
     const facts = this.#stopFacts(stop)
     const step = nextStopStep(stop.phase, facts)
     if (step === 'stop') {

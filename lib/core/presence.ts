@@ -99,7 +99,7 @@ function storedPresence(state: StartingState, config: CoreConfig): Partial<Prese
 function quorumPresence(state: State, config: CoreConfig): Partial<Presence> {
   const partner = config.hasArbiter ? partnerOf(state) : undefined
   // A pending claim may have been granted before the record was lost.
-  const mayEcho = state.claim === undefined && (state.kept === 'lost' || state.outage !== undefined)
+  const mayEcho = state.claim === undefined && state.kept === 'lost'
   const echo = mayEcho ? partner?.repairNonce : undefined
   const repairNonce = state.role === 'primary' ? state.repair?.nonce : echo
   return {
@@ -128,6 +128,7 @@ export function presenceOf(state: State, config: CoreConfig): Presence {
     weight: undefined,
     settings: config.settings,
     ...quorumPresence(state, config),
+    ...(config.isClosing && !config.hasArbiter && state.role !== 'starting' && { isClosing: true }),
   } satisfies Presence
   switch (state.role) {
     case 'starting':

@@ -59,6 +59,8 @@ export interface Presence {
   readonly honoursPermit?: true
   /** A primary's `Repair.nonce`, or its standby's echo. */
   readonly repairNonce?: number
+  /** `CoreConfig.isClosing`. Announced only without an arbiter. */
+  readonly isClosing?: true
   readonly consent?: Consent
 }
 
@@ -336,6 +338,8 @@ export interface LoadingState extends CommonState {
   readonly history: HistoryId
   /** The member holds a complete state, possibly outdated, and so is not empty. */
   readonly hasState: boolean
+  /** As in `FencedState`. */
+  readonly isDisplaced?: true
   /** The epoch from which this member has stepped down. */
   readonly renounced: Epoch
   /** Failed transfers, installed or not, since loading began. Determines the retry delay. */
@@ -451,6 +455,8 @@ export interface FencedState extends ForceableState {
   readonly isHalted: boolean
   /** The frame in which its primary hung, if any. */
   readonly suspect?: number
+  /** It has yielded to a closing rival, and serves again if that one ends before the transfer. */
+  readonly isDisplaced?: true
   /** The epoch of the rival primary, while a split brain is unresolved. */
   readonly met?: Epoch
   /** This member's work in a split brain, once the server has counted it. */

@@ -168,6 +168,7 @@ export function loadFrom(
       state.role === 'fenced' ||
       state.role === 'primary' ||
       (state.role === 'loading' && state.hasState),
+    ...('isDisplaced' in state && peer.presence.isClosing && { isDisplaced: true }),
     renounced,
     failures: 0,
     lost: previous?.lost,
@@ -219,9 +220,10 @@ export function fence(
     renounced,
     isHalted: suspect !== undefined && config.onSuspect === 'halt',
     ...(suspect !== undefined && { suspect }),
+    ...('isDisplaced' in state && { isDisplaced: true }),
   }
   const effects: Effect[] = [announce(next, config), emitRole(state, next, cause)]
-  if (config.onLoss === 'go')
+  if (config.onLoss === 'go' || next.isDisplaced)
     effects.push({ type: 'set-timer', name: 'start', delay: config.startWindow })
   return { state: next, effects }
 }

@@ -136,13 +136,13 @@ t.test('a standby notes a lost record, unless it knows that it is superseded', a
   t.equal(afterLoss(later), later)
 })
 
-t.test('a standby agrees to a repair unless its own arbiter holds the record', async (t) => {
+t.test('a standby agrees to a repair only if it has lost the record too', async (t) => {
   const asking = peer(primaryPresence({ mode: 'paired', repairNonce: 7 }))
   const echoOf = (fields) =>
     presenceOf(standby({ peer: asking, ...fields }), withStorage('b', arbitrated)).repairNonce
   t.equal(echoOf({ kept: both }), undefined)
   t.equal(echoOf({ kept: 'lost' }), 7)
-  t.equal(echoOf({ kept: both, outage: 'new' }), 7)
+  t.equal(echoOf({ kept: both, outage: 'lasting' }), undefined)
 })
 
 t.test('a member with storage that is forced over a lost record allows for a fork', async (t) => {

@@ -398,6 +398,25 @@ t.test('a closing primary lets its rival count first', async (t) => {
   t.equal(decide(primary(), heard(counted(0)), closing).state.role, 'fenced')
 })
 
+t.test('a member that yields to a closing rival continues if that one ends', async (t) => {
+  const stopped = heard({ ...rival, role: 'stopped' })
+  const winner = { ...rival, epoch: epochOf(rival.epoch + 10) }
+  for (const closing of [{ isClosing: true }, {}]) {
+    const own = { ...met(counted(5, closing)), weight: undefined }
+    const yielded = decide(own, { type: 'weighed', ...weight(0) }, a).state
+    const loading = decide(yielded, heard({ ...winner, ...closing }), a).state
+    t.equal(loading.role, 'loading')
+    for (const state of [yielded, loading]) {
+      const alone = decide(state, stopped, a).state
+      const { role } = decide(alone, { type: 'timer', name: 'start' }, a).state
+      t.equal(role, closing.isClosing ? 'primary' : 'fenced')
+    }
+  }
+  const isAnnounced = (config) => presenceOf(primary(), { ...a, ...config }).isClosing
+  t.ok(isAnnounced({ isClosing: true }))
+  t.notOk(isAnnounced({ isClosing: true, hasArbiter: true }))
+})
+
 t.test('a rival is idle if it has no frame that this member lacks', async (t) => {
   const own = weight(5)
   t.ok(isRivalIdle(met(counted(0)), own))

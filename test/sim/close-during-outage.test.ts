@@ -124,19 +124,31 @@ for (const reunion of ['more-work', 'halt']) {
   })
 }
 
-t.test('a rival that yields just before the deadline gets the state', async (t) => {
-  for (const leftMs of [60, 90]) {
-    const { world, load } = await counting({ linkDelayMs: 15 })
-    world.partition()
-    await world.until(() => world.pair.member('a').mode === 'solo', 1_000, 1)
-    await world.run(25)
+/** What keeps a closing primary from completing the transfer. */
+const interruptions = {
+  'a kill': (world) => world.kill('a'),
+  'a link that keeps breaking': function again(world) {
+    if (!world.pair.member('a')) return
+    world.pair.breakLink()
+    later(world, 40, () => again(world))
+  },
+  'another partition': (world) => world.partition(),
+}
+
+for (const [name, interrupt] of Object.entries(interruptions)) {
+  t.test(`a rival that has yielded to a closing primary serves again after ${name}`, async (t) => {
+    const { world } = await counting({ linkDelayMs: 15 })
+    outages['a partition'](world)
+    await world.run(300)
+    const { count } = world.stateOf(world.pair.member('b'))
     world.beginClose('a')
-    await world.run(closeTimeoutMs - leftMs)
-    world.reconnect()
-    await world.until(() => !world.pair.member('a') && roleOf(world, 'b') === 'primary', 8_000)
-    assertTakenOver(t, world, load.answered, `${leftMs} ms are left`)
-  }
-})
+    t.ok(await world.until(() => roleOf(world, 'b') === 'loading', 1_000, 1))
+    interrupt(world)
+    const isOver = () => !world.pair.member('a') && roleOf(world, 'b') === 'primary'
+    await world.until(isOver, closeTimeoutMs + 3_000)
+    assertTakenOver(t, world, count, 'it has at least its own state')
+  })
+}
 
 t.test('a split brain that began before the close is decided first', async (t) => {
   const { world, load } = await counting({ heartbeatDelayMs: 12 })

@@ -167,7 +167,7 @@ export function resume(state: FencedState, event: Event, config: CoreConfig): Tr
 
 /** A halted member never continues on its own: it might run into the suspect frame. */
 export function mayBeginOnLoss(state: FencedState, config: CoreConfig): boolean {
-  return config.onLoss === 'go' && !state.isHalted
+  return (config.onLoss === 'go' || state.isDisplaced === true) && !state.isHalted
 }
 
 /** Applies `onLoss: 'go'`. The history is new because nothing proves that the state is current. */

@@ -13,6 +13,7 @@ import type { Epoch } from '../../util/branded.js'
 import type { Effect, Transition } from '../effect.js'
 import type { CoreConfig, FencedState, PeerView, PrimaryState, State } from '../state.js'
 import { chain, demotion, fence, go, loadFrom, primaryPeer, stay } from '../transition.js'
+import { startTimer } from './starting.js'
 import { resumeAsPrimary } from './takeover.js'
 
 type Work = Omit<SplitBrainWork, 'against'>
@@ -62,7 +63,7 @@ export function onWorkCounted(
 export function onRivalHeard(state: SplitBrainState, config: CoreConfig): Transition<State> {
   const livePrimary = primaryPeer(state, config)
   if (livePrimary !== undefined && livePrimary.presence.epoch > state.met) {
-    const loading = loadFrom(state, livePrimary, config, 'reunion', state.renounced)
+    const loading = loadFrom(yielded(state), livePrimary, config, 'reunion', state.renounced)
     return chain(go(state, emitOutcome('yields', state)), () => loading)
   }
   const role = state.peer?.presence.role
@@ -84,9 +85,14 @@ function compare(state: SplitBrainState, config: CoreConfig): Transition<State> 
     return go({ ...resolved(state), isHalted: true }, emitOutcome('halts', state))
   }
   const isWinner = own === other ? epoch > met : own > other
-  return isWinner
-    ? continueAsWinner(state, config)
-    : go(resolved(state), emitOutcome('yields', state))
+  if (isWinner) return continueAsWinner(state, config)
+  const next = yielded(state)
+  const timers = next.isDisplaced ? [startTimer(config)] : []
+  return go(next, emitOutcome('yields', state), ...timers)
+}
+
+function yielded(state: SplitBrainState): FencedState {
+  return { ...resolved(state), ...(state.peer?.presence.isClosing && { isDisplaced: true }) }
 }
 
 /**

@@ -67,13 +67,9 @@ export class TransferSender<State> implements SenderPort {
     this.#snapshots = new Snapshots(context.replica, context.options.clock)
   }
 
-  get isSending(): boolean {
-    return this.#current?.type === 'running'
-  }
-
   /** No transfer is under way, and more than one has failed. */
   get isStuck(): boolean {
-    return this.failureCount > 1 && !this.#primary.outbound && !this.isSending
+    return this.failureCount > 1 && !this.#primary.outbound && this.#current?.type !== 'running'
   }
 
   /** The follower's results have differed, and it waits for a switchover to get the state. */
