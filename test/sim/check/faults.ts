@@ -66,7 +66,9 @@ export const causes: Readonly<Record<string, (report: Report) => boolean>> = {
       hasDifferedFromPrimary(report)),
 
   // ERRORS.md: "an effect's `run` failed"
-  EFFECT: ({ check }) => check.takeFailure('effect'),
+  // EFFECTS.md: "Aborts an attempt, which fails with `ERR_HOTPAIR_TIMEOUT`"
+  EFFECT: ({ check, had, message }) =>
+    check.takeFailure('effect') || (had('pause') && message.includes('did not settle')),
 
   // ERRORS.md: "the folder is unusable, or its record is damaged"
   FOLDER: (report) =>
