@@ -57,7 +57,7 @@ export class EndNoteWriter {
     const claim = claimOf(note)
     const isCurrent = claim === this.#written && (await readEndNote(place)) !== undefined
     if (folder.hasLoss) return
-    if (!isCurrent) await writeEndNote(place, note)
+    if (!isCurrent) await writeEndNote(place, note, () => folder.verify())
     this.#written = claim
     this.#seen = ends
   }

@@ -68,8 +68,15 @@ async function read(place: StoragePlace): Promise<EndNote | undefined> {
   return note.version === version && isReliable ? note : undefined
 }
 
-/** A crash leaves the former note or this one. Calls must not overlap. */
-export async function writeEndNote(place: StoragePlace, note: EndNote): Promise<void> {
+/**
+ * A crash leaves the former note or this one. Calls must not overlap. `verify` rejects if the folder
+ * has been replaced. After it, a replacement makes the rename fail.
+ */
+export async function writeEndNote(
+  place: StoragePlace,
+  note: EndNote,
+  verify: () => Promise<void>,
+): Promise<void> {
   const { disk, folder } = place
   const path = join(folder, noteName)
   const temporary = `${path}.tmp`
@@ -83,6 +90,7 @@ export async function writeEndNote(place: StoragePlace, note: EndNote): Promise<
     }))
     const fields = { version, inode: stats && inodeOf(stats), snapshot, log, mark: note.mark }
     await file.append([withChecksum(place, Buffer.from(`${JSON.stringify(fields)}\n`))])
+    await verify()
     await disk.rename(temporary, path)
     await disk.sync(folder)
   } catch (error) {

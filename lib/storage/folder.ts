@@ -367,7 +367,7 @@ export class StorageFolder {
   }
 
   /** Rejects if there is a loss, or if there was one since `#losses` was `losses`. */
-  async #verify(losses = this.#losses): Promise<void> {
+  async verify(losses: number = this.#losses): Promise<void> {
     await this.check('ends')
     this.#throwIfLost(losses)
   }
@@ -417,7 +417,7 @@ export class StorageFolder {
   ): Promise<LogFile> {
     const losses = this.#losses
     await this.#rewriting
-    await this.#verify()
+    await this.verify()
     const previous = this.chain.at(-1)
     const no = previous === undefined ? (this.snapshot?.no ?? 0) : previous.no + 1
     const path = this.pathOf(no, 'log')
@@ -466,10 +466,10 @@ export class StorageFolder {
     // A compaction process of a killed member may still be writing its own file.
     const temporary = `${path}.${head.incarnation.toString(36)}.tmp`
     const losses = this.#losses
-    await this.#verify()
+    await this.verify()
     try {
       await write(temporary)
-      await this.#verify(losses)
+      await this.verify(losses)
       const { id, size } = await this.#publish(temporary, path, losses)
       if (no > (this.snapshot?.no ?? 0))
         this.snapshot = { no, path, id, bytes: size, writer: writerOf(head) }
@@ -501,7 +501,7 @@ export class StorageFolder {
 
   async #prune(keptBytes: number): Promise<void> {
     const { disk, folder } = this.place
-    await this.#verify()
+    await this.verify()
     const base = this.snapshot?.no ?? 0
     const earlier = this.segments.filter(({ no, isDamaged }) => no < base && !isDamaged)
     while (earlier.length > 0 && sizeOf(earlier) > keptBytes) earlier.shift()
@@ -543,7 +543,7 @@ export class StorageFolder {
 
   async #createEmptyFile(name: string): Promise<void> {
     const { disk, folder } = this.place
-    await this.#verify()
+    await this.verify()
     await (await disk.createSynced(join(folder, name))).close()
     await disk.sync(folder)
   }
@@ -561,7 +561,7 @@ export class StorageFolder {
   /** Resolves if the disk takes `bytes` more. */
   async probe(bytes: number): Promise<void> {
     await this.reclaim()
-    await this.#verify()
+    await this.verify()
     const path = `${this.pathOf(0, 'log')}.tmp`
     const file = await this.place.disk.createSynced(path)
     try {

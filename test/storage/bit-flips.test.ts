@@ -65,7 +65,7 @@ async function filledFolder() {
     Object.assign(folder.segments[index] ?? {}, { bytes: file.bytes })
   }
   const [{ snapshot }, log, mark] = [folder, folder.chain.at(-1), await folder.lastMark()]
-  if (snapshot && log && mark) await writeEndNote(place, { snapshot, log, mark })
+  if (snapshot && log && mark) await writeEndNote(place, { snapshot, log, mark }, async () => {})
   return { files, place }
 }
 

@@ -2,7 +2,7 @@
 /** The end note tells a log that has lost its end from a torn write, and causes no other damage. */
 
 import t from 'tap'
-import { assertNothingLost, codesOf, started, storageOf, stored } from '../scripted.js'
+import { assertNothingLost, codesOf, started, storageOf, stored, storedPair } from '../scripted.js'
 import { ids } from '../world.js'
 
 const notePath = '/data/log-end.note'
@@ -105,4 +105,22 @@ t.test('an idle member writes its note again only if that is damaged', async (t)
   const damaged = text()
   t.ok(await world.until(() => text() !== damaged, 6_500))
   t.same(codesOf(world), [])
+})
+
+t.test('no note is written into a folder that has just been replaced', async (t) => {
+  const world = await storedPair({ kind: 'plain' }, 1_500)
+  const { disk } = storageOf(world, 'a').place
+  const createSynced = disk.createSynced.bind(disk)
+  const noteOf = () => Buffer.from(world.disks.a.files.get(notePath))
+  let foreign: Buffer | undefined
+  disk.createSynced = (path) => {
+    if (path.endsWith('log-end.note.tmp') && !foreign) {
+      world.disks.a.revert(world.disks.b.image())
+      foreign = noteOf()
+    }
+    return createSynced(path)
+  }
+  t.ok(await world.until(() => foreign, 2_000))
+  await world.run(100)
+  t.same(noteOf(), foreign)
 })
