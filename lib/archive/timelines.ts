@@ -110,6 +110,7 @@ function coverageOf(
   restoredAt: number = Number.POSITIVE_INFINITY,
 ): Coverage[] {
   const { generations } = run
+  const startedAt = startTimesOf(generations)
   return run.generations.flatMap((generation, index) => {
     const { id, end, snapshots, note } = generation
     const startAt = starts.get(id)?.at
@@ -117,18 +118,30 @@ function coverageOf(
     const from = run.isRestored ? Math.max(startAt, run.from) : startAt
     let to = Math.max(from, end.at, snapshots.at(-1)?.at ?? 0)
     // Its last state holds until any later moment at which the pair had no more frames.
-    if (generation.startFrames <= end.frames) to = Math.max(to, generation.startedAt)
+    if (generation.startFrames <= end.frames) to = Math.max(to, startedAt.get(id) ?? 0)
     // After a stop, a successor whose clock is behind may give the same moments other frames.
     const { isSolo = false, at: closedAt = 0 } = note?.closing ?? {}
     if (isSolo && generation === run.last && closedAt < restoredAt) to = Math.max(to, closedAt)
     for (const later of generations.slice(index + 1)) {
       const start = starts.get(later.id)
       if (start && start.frames <= end.frames) to = Math.max(to, start.at)
-      if (later.startFrames <= end.frames) to = Math.max(to, later.startedAt)
+      if (later.startFrames <= end.frames) to = Math.max(to, startedAt.get(later.id) ?? 0)
       if (start && later.end.frames >= end.frames) break
     }
     return [{ generation, from, to }]
   })
+}
+
+/** By ID. Leaves out a time that a successor with a slower clock may have given to other frames. */
+function startTimesOf(generations: readonly Generation[]): ReadonlyMap<string, number> {
+  const times = new Map<string, number>()
+  let earliest = Number.POSITIVE_INFINITY
+  for (const { id, startedAt } of generations.toReversed()) {
+    if (startedAt > earliest) continue
+    earliest = startedAt
+    times.set(id, startedAt)
+  }
+  return times
 }
 
 /** In order, with overlapping ones joined. */

@@ -402,3 +402,24 @@ t.test('a clean stop claims no moment that a slower clock has used again', async
     [last.id],
   )
 })
+
+t.test('an idle term claims no moment that a slower clock has used again', async (t) => {
+  const sites = new Sites(1)
+  const world = await sites.open()
+  await sites.call(world)
+  for (const offsetMs of [0, -yearMs]) {
+    await sites.run(2_000)
+    await sites.stop(world, true)
+    await sites.start(world, offsetMs)
+    await sites.catchUp(world)
+  }
+  await sites.call(world)
+  await sites.catchUp(world)
+  const { generations, timelines } = await sites.archive()
+  const { end } = [...generations.values()].at(-1)
+  const covering = timelines[0].coverage.filter(({ from, to }) => from <= end.at && end.at < to)
+  t.same(
+    covering.filter(({ generation }) => generation.end.frames < end.frames),
+    [],
+  )
+})
