@@ -30,6 +30,18 @@ export function assumesNewPair({ role, draw }: Presence): boolean {
   return role === 'primary' && draw === newPairDraw
 }
 
+/** The draw that announces `CoreConfig.isClosing`. Only a split brain needs it. */
+const closingDraw = 3n
+
+/** Whether the sender, a primary or fenced member without an arbiter, has begun a clean stop. */
+export function isClosing({ role, draw }: Presence): boolean {
+  return role !== 'starting' && draw === closingDraw
+}
+
+function holderDraw(config: CoreConfig): bigint {
+  return config.isClosing && !config.hasArbiter ? closingDraw : 0n
+}
+
 /**
  * The epoch from which the heartbeat thread may step down on its own, or 0. This is allowed only
  * while both members are in sync, so that the peer can continue (docs/PROTOCOL.md#stalls-and-hangs).
@@ -128,7 +140,6 @@ export function presenceOf(state: State, config: CoreConfig): Presence {
     weight: undefined,
     settings: config.settings,
     ...quorumPresence(state, config),
-    ...(config.isClosing && !config.hasArbiter && state.role !== 'starting' && { isClosing: true }),
   } satisfies Presence
   switch (state.role) {
     case 'starting':
@@ -160,7 +171,7 @@ export function presenceOf(state: State, config: CoreConfig): Presence {
       return {
         ...base,
         mode: state.mode === 'paired' ? 'paired' : 'solo',
-        draw: state.assumesNewPair ? newPairDraw : 0n,
+        draw: state.assumesNewPair ? newPairDraw : holderDraw(config),
         isBlank: false,
         epoch: state.epoch,
         history: state.history,
@@ -170,6 +181,7 @@ export function presenceOf(state: State, config: CoreConfig): Presence {
     case 'fenced':
       return {
         ...base,
+        draw: base.draw || holderDraw(config),
         isBlank: false,
         epoch: state.epoch,
         history: state.history,

@@ -59,8 +59,6 @@ export interface Presence {
   readonly honoursPermit?: true
   /** A primary's `Repair.nonce`, or its standby's echo. */
   readonly repairNonce?: number
-  /** `CoreConfig.isClosing`. Announced only without an arbiter. */
-  readonly isClosing?: true
   readonly consent?: Consent
 }
 

@@ -279,7 +279,6 @@ function isSamePresence(one: Presence, other: Presence): boolean {
     one.hasClaimPermit === other.hasClaimPermit &&
     one.honoursPermit === other.honoursPermit &&
     one.repairNonce === other.repairNonce &&
-    one.isClosing === other.isClosing &&
     one.consent === other.consent
   )
 }

@@ -11,7 +11,7 @@ import {
 } from '../util/branded.js'
 import type { Effect, Transition } from './effect.js'
 import type { EventContext } from './event.js'
-import { assumesNewPair, observerDraw, presenceOf } from './presence.js'
+import { assumesNewPair, isClosing, observerDraw, presenceOf } from './presence.js'
 import type {
   CommonState,
   CoreConfig,
@@ -168,7 +168,7 @@ export function loadFrom(
       state.role === 'fenced' ||
       state.role === 'primary' ||
       (state.role === 'loading' && state.hasState),
-    ...('isDisplaced' in state && peer.presence.isClosing && { isDisplaced: true }),
+    ...('isDisplaced' in state && isClosing(peer.presence) && { isDisplaced: true }),
     renounced,
     failures: 0,
     lost: previous?.lost,

@@ -29,7 +29,6 @@
  *     starting:  88 u48 epoch of the consent   96 u48 highest epoch   104 u8 version
  *                flag 32 at 55: claim permit
  *     others:    40 u8 version   41 u8 flags (1: claim permit, 2: honours it)   44 u32 repair nonce
- *                flag 4 at 41: closing, which releases before 0.6.0 ignore
  *
  * Little-endian. Reserved bytes must be zero, so that a later version can use them.
  */
@@ -101,7 +100,7 @@ export function encodePresence(presence: Presence): Uint8Array {
 function writeQuorum(bytes: Buffer, presence: Presence): void {
   const { role, stored, consent, hasClaimPermit, honoursPermit, repairNonce = 0 } = presence
   if (role !== 'starting') {
-    const flags = bitsOf([hasClaimPermit, honoursPermit, presence.isClosing])
+    const flags = bitsOf([hasClaimPermit, honoursPermit])
     if (flags === 0 && repairNonce === 0) return
     bytes.set([quorumVersion, flags], 40)
     bytes.writeUInt32LE(repairNonce, 44)
@@ -125,7 +124,6 @@ function quorumAt(bytes: Buffer, role: Role): Partial<Presence> {
     drawEcho: 0n,
     ...(flags & 1 && { hasClaimPermit: true }),
     ...(flags & 2 && { honoursPermit: true }),
-    ...(flags & 4 && { isClosing: true }),
     ...(repairNonce && { repairNonce }),
   }
 }

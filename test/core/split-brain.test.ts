@@ -7,7 +7,7 @@ import t from 'tap'
 import type { SplitBrainWork } from '#lib/api/events.js'
 import type { Effect } from '#lib/core/effect.js'
 import type { CoreInput } from '#lib/core/event.js'
-import { presenceOf } from '#lib/core/presence.js'
+import { isClosing, presenceOf } from '#lib/core/presence.js'
 import { isRivalIdle } from '#lib/core/roles/split-brain.js'
 import type { CoreConfig, FencedState, Presence, State } from '#lib/core/state.js'
 import { epochOf, historyId } from '#lib/util/branded.js'
@@ -401,7 +401,7 @@ t.test('a closing primary lets its rival count first', async (t) => {
 t.test('a member that yields to a closing rival continues if that one ends', async (t) => {
   const stopped = heard({ ...rival, role: 'stopped' })
   const winner = { ...rival, epoch: epochOf(rival.epoch + 10) }
-  for (const closing of [{ isClosing: true }, {}]) {
+  for (const closing of [{ draw: 3n }, {}]) {
     const own = { ...met(counted(5, closing)), weight: undefined }
     const yielded = decide(own, { type: 'weighed', ...weight(0) }, a).state
     const loading = decide(yielded, heard({ ...winner, ...closing }), a).state
@@ -409,10 +409,10 @@ t.test('a member that yields to a closing rival continues if that one ends', asy
     for (const state of [yielded, loading]) {
       const alone = decide(state, stopped, a).state
       const { role } = decide(alone, { type: 'timer', name: 'start' }, a).state
-      t.equal(role, closing.isClosing ? 'primary' : 'fenced')
+      t.equal(role, closing.draw ? 'primary' : 'fenced')
     }
   }
-  const isAnnounced = (config) => presenceOf(primary(), { ...a, ...config }).isClosing
+  const isAnnounced = (config) => isClosing(presenceOf(primary(), { ...a, ...config }))
   t.ok(isAnnounced({ isClosing: true }))
   t.notOk(isAnnounced({ isClosing: true, hasArbiter: true }))
 })

@@ -333,7 +333,6 @@ t.test('the quorum fields round-trip', async (t) => {
     { ...some, drawEcho: 0n, hasClaimPermit: true },
     { ...some, drawEcho: 0n, honoursPermit: true, repairNonce: 2 ** 32 - 1 },
     { ...some, drawEcho: 0n, repairNonce: 1 },
-    { ...some, drawEcho: 0n, isClosing: true },
     { ...starting, hasClaimPermit: true },
     { ...starting, consent },
   ]

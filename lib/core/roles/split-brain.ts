@@ -11,6 +11,7 @@
 import type { ReunionOutcome, SplitBrainWork } from '../../api/events.js'
 import type { Epoch } from '../../util/branded.js'
 import type { Effect, Transition } from '../effect.js'
+import { isClosing } from '../presence.js'
 import type { CoreConfig, FencedState, PeerView, PrimaryState, State } from '../state.js'
 import { chain, demotion, fence, go, loadFrom, primaryPeer, stay } from '../transition.js'
 import { startTimer } from './starting.js'
@@ -92,7 +93,8 @@ function compare(state: SplitBrainState, config: CoreConfig): Transition<State> 
 }
 
 function yielded(state: SplitBrainState): FencedState {
-  return { ...resolved(state), ...(state.peer?.presence.isClosing && { isDisplaced: true }) }
+  const isDisplaced = state.peer !== undefined && isClosing(state.peer.presence)
+  return { ...resolved(state), ...(isDisplaced && { isDisplaced }) }
 }
 
 /**
