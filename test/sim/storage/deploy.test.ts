@@ -129,9 +129,8 @@ t.test('nor does it once the crashed primary has the new code too', async (t) =>
   // The difference comes while `b` catches up, so `a` answers that call alone, and `b` has it.
   world.isFeeding = false
   await world.run(1_000)
-  world.pause('a', 200, 'block')
   world.start('b')
-  await world.run(150)
+  await world.until(() => world.pair.member('b').role === 'loading', 1_000, 0.1)
   world.disks.b.fault = 'stalled'
   await world.until(() => world.pair.member('b').state.phase === 'catching-up')
   world.isFeeding = true
@@ -157,8 +156,11 @@ for (const stop of ['kill', 'close']) {
     const world = await running({ sync: 'interval', hasArbiter: false })
     await world.close('b')
     world.install('b', 'fee-rarely')
+    // No call may differ before the pairing.
+    world.workload.isIdle = true
     world.start('b')
     t.ok(await world.until(() => world.pair.isPaired))
+    world.workload.isIdle = false
     world.failDisk('a', 'full', 5_000)
     await world.until(() => faultsOf(world, differs).length > 0)
     const { matched } = world.pair.member('b').server.standby.verification

@@ -116,16 +116,20 @@ for (const hasArbiter of [true, false]) {
     await world.close('b')
     await world.run(300)
     world.kill('a')
-    // It dies before it has read anything.
-    world.disks.b.fault = 'stalled'
     world.start('a')
-    for (let lives = 0; lives < 20 && roleOf(world, 'a') !== 'primary'; lives += 1) {
+    for (let lives = 0; lives < 60 && roleOf(world, 'a') !== 'primary'; lives += 1) {
       world.start('b')
+      await world.until(() => world.pair.member('b')?.isBegun, 1_000, 0.05)
+      // It is heard, and dies before it has read anything.
+      world.failDisk('b', 'stalled')
       await world.run(windowMs / 2)
       world.kill('b')
+      world.failDisk('b', undefined)
     }
-    t.equal(roleOf(world, 'a'), 'primary')
-    repair(world, 'b')
+    t.match(world.pair.member('a').state, {
+      role: 'primary',
+      peer: { presence: { stored: { kind: 'recovering' } } },
+    })
     await assertNothingLost(t, world)
   })
 }
