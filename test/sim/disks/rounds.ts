@@ -54,6 +54,7 @@ export async function cutPower(parts: Parts): Promise<void> {
     return paths.filter((path) => path < first).map((path) => `${id}${path}.replaced`)
   })
   const before = [...traces(), ...obsolete]
+  const epoch = world.pair.primary?.state.epoch
   const first = dice.oneOf(...ids)
   world.cutPower(first)
   await world.run(dice.upTo(0, 0, 3, 100))
@@ -62,7 +63,10 @@ export async function cutPower(parts: Parts): Promise<void> {
   await operator.restore('a power cut')
   await world.run(300)
   const trace = traces().find((each) => !before.includes(each))
-  if (trace && world.settings.sync === 'always')
+  // PROTOCOL.md: "Other uncertain frames are orphans"
+  const { epochs = [] } = world.pair.primary?.server.replica.epochHistory ?? {}
+  const hasStartedAlone = epochs.some((start) => start.isUncompared && start.epoch > epoch)
+  if (trace && world.settings.sync === 'always' && !hasStartedAlone)
     world.findings.report('S10', `a power cut has lost nothing, and has left ${trace}`)
 }
 
