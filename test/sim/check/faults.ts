@@ -61,12 +61,10 @@ export const causes: Readonly<Record<string, (report: Report) => boolean>> = {
   DELIVER: ({ check, id }) => check.takeFailure('delivery', id),
 
   // ERRORS.md: "outputs, replies or states differ under equal code"
-  // RECOVERY.md: "After a crash with `sync: 'interval'`, the primary's disk may have fewer calls"
+  // RECOVERY.md: "After a crash, the primary's disk may have fewer calls"
   DIVERGED: (report) =>
     hasHiddenInput(report) ||
-    (/continues although/.test(report.message) &&
-      report.world.settings.sync === 'interval' &&
-      hasDifferedFromPrimary(report)),
+    (/continues although/.test(report.message) && hasDifferedFromPrimary(report)),
 
   // ERRORS.md: "an effect's `run` failed"
   // EFFECTS.md: "Aborts an attempt, which fails with `ERR_HOTPAIR_TIMEOUT`"

@@ -173,6 +173,30 @@ for (const stop of ['kill', 'close']) {
   })
 }
 
+t.test("with 'always', a differing member that wins contradicts no answer", async (t) => {
+  const world = await running({ hasArbiter: false })
+  await world.close('b')
+  world.install('b', 'fee-rarely')
+  const callsOf = (id) => world.pair.member(id).server.current.state.state.calls
+  await world.until(() => callsOf('a') % 23 === 1, 5_000, 0.1)
+  world.workload.isIdle = true
+  t.ok(await world.pairUp())
+  world.workload.isIdle = false
+  await world.until(() => callsOf('a') % 23 === 20, 5_000, 0.1)
+  world.failDisk('a', 'stalled')
+  t.ok(await world.until(() => faultsOf(world, differs).length > 0, 1_000, 0.1))
+  world.alarms.start()
+  world.cutPower('a')
+  world.failDisk('a', undefined)
+  await world.close('b')
+  world.start(...ids)
+  t.ok(await world.until(() => world.pair.primary?.id === 'b'))
+  t.equal(faultsOf(world, 'ERR_HOTPAIR_DIVERGED').length, 1)
+  await restart(world, 'a', 'fee-rarely')
+  await world.finish()
+  t.same([world.findings.violations, world.judge.lostInputs], [[], 0])
+})
+
 async function crashedAndChanged() {
   const world = await running()
   for (const id of ids) world.cutPower(id)
