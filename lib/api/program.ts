@@ -92,6 +92,8 @@ export interface ProgramCalls {
   readonly queries: readonly string[]
   /** A call that has no handler is undefined. */
   list(data: Uint8Array): readonly (NamedCall | undefined)[]
+  /** Whether `data` consists of calls, and `state` has run all of them. */
+  haveRun(data: Uint8Array, state: unknown): boolean
   /** Returns undefined if it has removed no call. */
   remove(
     data: Uint8Array,

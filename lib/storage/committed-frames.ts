@@ -6,6 +6,7 @@
  * release or another sync mode, and makes the position unknown.
  */
 
+import type { UncertainFrame } from '../server/replica/lost-frames.js'
 import { decodeCommitted, encodeCommitted } from '../wire/committed-position.js'
 import type { StorageEntry } from '../wire/storage-entries.js'
 import type { StorageFolder } from './folder.js'
@@ -15,6 +16,8 @@ import type { FileBlock } from './read-blocks.js'
 export class CommittedFrames {
   /** A position since `init()`. */
   frames: number | undefined
+  /** The frames after it that a recovery has read. */
+  uncertain: UncertainFrame[] = []
   /** While reading: frames or an epoch have followed the last position. */
   #isBehind = false
   /** While writing: the position that the log has, and where it ended then. */
@@ -25,14 +28,21 @@ export class CommittedFrames {
     const position = entry.type === 'part' ? decodeCommitted(entry.bytes) : undefined
     if (position !== undefined) {
       this.frames = position
+      this.uncertain = this.uncertain.filter((frame) => frame.position > position)
       this.#isBehind = false
     } else if (entry.type === 'input' || entry.type === 'epoch') this.#isBehind = true
-    else if (entry.type === 'mark' && this.#isBehind) this.frames = undefined
+    else if (entry.type === 'mark' && this.#isBehind) this.reset()
+    if (entry.type !== 'input' || this.frames === undefined) return
+    const { kind, source, seq, stamp } = entry
+    // The reader may use its buffer again.
+    const data = new Uint8Array(entry.data)
+    this.uncertain.push({ position: entry.position, kind, source, seq, stamp, data })
   }
 
   /** The log begins anew, or has been recovered with this position. */
-  reset(frames?: number): void {
+  reset(frames?: number, uncertain: UncertainFrame[] = []): void {
     this.frames = frames
+    this.uncertain = uncertain
     this.repeat()
   }
 

@@ -5,6 +5,7 @@ import type { StorageOptions } from '../ports/storage.js'
 import { type FrameLine, findLostFrames, type HeldFrames } from '../server/replica/lost-frames.js'
 import type { Replica } from '../server/replica/replica.js'
 import { peerOf } from '../util/branded.js'
+import type { CommittedFrames } from './committed-frames.js'
 import type { Flags } from './flags.js'
 import type { StorageLog } from './log.js'
 import type { Startup } from './startup.js'
@@ -17,8 +18,7 @@ export interface HeldParts<State> {
   readonly startup: Startup<State>
   /** Known only to a former primary that has not restarted since. */
   acceptedFrames(): number | undefined
-  /** See `CommittedFrames`. */
-  committedFrames(): number | undefined
+  committed(): CommittedFrames
 }
 
 /** See `TransferStorage.held`. */
@@ -48,7 +48,8 @@ export function heldFramesOf<State>(parts: HeldParts<State>): HeldFrames | undef
   const frames = accepted ?? Math.max(epochHistory.frames, log.frames)
   const { isSolo, areAccepted = false } = flags.current
   if (accepted !== undefined || isSolo) return { ...own, epochs, frames, areAccepted: true }
-  return { ...own, epochs, frames, areAccepted, committed: parts.committedFrames() }
+  const { frames: committed, uncertain } = parts.committed()
+  return { ...own, epochs, frames, areAccepted, committed, uncertain }
 }
 
 /** Throws `ERR_HOTPAIR_STORAGE_NEWER` if only an operator may replace the stored frames by `next`. */

@@ -267,7 +267,8 @@ export class Storage<State> implements StoragePort<State> {
     this.#snapshotFrames = this.#replica.frames - recovery.progress.frames
     this.#compaction.workMs = recovery.workMs
     this.#recoveredMatches = player.results.matchedFrames
-    this.#committed.reset(recovery.isSalvaged ? undefined : recovery.committed.frames)
+    if (recovery.isSalvaged) this.#committed.reset()
+    else this.#committed.reset(recovery.committed.frames, recovery.committed.uncertain)
   }
 
   resume(hasLoss: boolean): boolean {
@@ -302,9 +303,9 @@ export class Storage<State> implements StoragePort<State> {
       flags: this.#flags,
       startup: this.#startup,
       acceptedFrames: () => this.#acceptedFrames,
-      committedFrames: () => {
+      committed: () => {
         this.#noteCommitted()
-        return this.#committed.frames
+        return this.#committed
       },
     }
   }

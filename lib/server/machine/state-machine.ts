@@ -162,6 +162,11 @@ export abstract class StateMachine<State> {
   /** With this, even equal programs exchange their names. They are undefined while unknown. */
   onPeerNames?(names: ReadonlySet<string> | undefined): void
 
+  /** Whether `data` consists of a service's calls, and `state` has run all of them. */
+  hasRunCalls(data: Uint8Array, state: State | undefined): boolean {
+    return programOf(this.app)?.calls.haveRun(data, state) === true
+  }
+
   createSuspects(options: Omit<SuspectsOptions, 'calls'>): Suspects {
     return new Suspects({ ...options, calls: programOf(this.app)?.calls })
   }

@@ -6,11 +6,15 @@
 
 import { epochOf, type HistoryId, type MemberId, nextEpoch } from '../../util/branded.js'
 import { commonFrames, type EpochHistory, type EpochStart, maxEpochs } from './epoch-history.js'
+import type { LoggedFrame } from './frame-log.js'
 
 /** A sequence of frames, and the history at its end. */
 export interface FrameLine extends EpochHistory {
   readonly history: HistoryId | undefined
 }
+
+/** Its `position` is the number of frames since `init()`, including this one. */
+export type UncertainFrame = Omit<LoggedFrame, 'frameNo'> & { readonly position: number }
 
 /** What a member with `storage` holds, in memory or in its files. */
 export interface HeldFrames extends FrameLine {
@@ -22,6 +26,8 @@ export interface HeldFrames extends FrameLine {
   readonly areAccepted: boolean
   /** How many of them are known to be committed. If the log says so, `areAccepted` does not count. */
   readonly committed?: number | undefined
+  /** The later ones, as far as a recovery has read them. */
+  readonly uncertain?: readonly UncertainFrame[]
   /** Only the end of the files is known. */
   readonly isUnread?: boolean
   /** A failover past committed frames is then no split brain, but shows an old copy of the record. */

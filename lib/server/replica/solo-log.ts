@@ -13,7 +13,7 @@ import { Deque } from '../../util/deque.js'
 import type { OutputItem } from '../output/channels.js'
 import { commonFrames } from './epoch-history.js'
 import type { LoggedFrame } from './frame-log.js'
-import { findLostFrames, type HeldFrames } from './lost-frames.js'
+import { findLostFrames, type HeldFrames, type UncertainFrame } from './lost-frames.js'
 import type { Replica } from './replica.js'
 
 /** Estimated memory per frame or output in addition to its data. */
@@ -176,8 +176,9 @@ function sizeOf({ data, source }: LoggedFrame): number {
  * work in it was abandoned. Frames still in the log are listed with their outputs, and the rest are
  * counted.
  *
- * Returns undefined if nothing was lost. If `restore` throws, nothing has changed. `held` replaces
- * the replica's own frames for a member with `storage`, whose files may have more.
+ * Returns undefined if nothing was lost, as when the new state has the inputs of all uncertain frames.
+ * If `restore` throws, nothing has changed. `held` replaces the replica's own frames for a member with
+ * `storage`, whose files may have more.
  */
 export function replaceState<State>(
   replica: Replica<State>,
@@ -200,6 +201,10 @@ export function replaceState<State>(
     : commonFrames(former, next)
   const epoch = former.epochs.at(-1)?.epoch
   if (epoch === undefined || common >= accepted) return undefined
+  const repeated = held?.uncertain?.filter(
+    (frame) => frame.position > common && isRepeated(replica, frame),
+  )
+  if (held && repeated?.length === held.frames - common) return undefined
   const frames = logged.filter(({ position }) => position >= common && position < accepted)
   return {
     history: history ?? next.history,
@@ -216,10 +221,16 @@ export function replaceState<State>(
   }
 }
 
+/** Whether the frame's sender has repeated it. A service's clients do so through either member. */
+function isRepeated<State>(replica: Replica<State>, frame: UncertainFrame): boolean {
+  if (frame.kind !== 'input') return false
+  return isTaken(replica, frame) || replica.machine.hasRunCalls(frame.data, replica.current?.state)
+}
+
 /** Whether the new state has also accepted this input. Undefined if the frame has no identity. */
 function isTaken<State>(
   { sources }: Replica<State>,
-  { kind, source, seq }: LoggedFrame,
+  { kind, source, seq }: Omit<LoggedFrame, 'frameNo'>,
 ): boolean | undefined {
   if (kind !== 'input' || source === '') return undefined
   return sources.classify(source, seq).type === 'known'

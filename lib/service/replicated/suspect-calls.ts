@@ -18,7 +18,7 @@ import {
 } from '../../calls/messages.js'
 import { attempt } from '../../util/attempt.js'
 import type { ParsedService } from '../definition.js'
-import type { Bookkeeping } from './bookkeeping.js'
+import { type Bookkeeping, nextSeq } from './bookkeeping.js'
 
 const codec = new Codec()
 
@@ -42,6 +42,13 @@ export function callsOf<State>({
     queries: [...queries.keys()],
     list: (data) =>
       requestOf(data)?.calls.map((call) => (hasHandler(call) ? namedCall(call) : undefined)) ?? [],
+    haveRun(data, root) {
+      const request = requestOf(data)
+      const { sessions }: Bookkeeping = Reflect.get(Object(root), 'tables')
+      const session = request && sessions.get(request.client)
+      if (!request || session?.id !== request.session) return false
+      return request.first + request.calls.length <= nextSeq(session)
+    },
     remove(data, root, judge) {
       const request = requestOf(data)
       const { keys }: Bookkeeping = Reflect.get(Object(root), 'tables')

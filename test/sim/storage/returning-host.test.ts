@@ -57,6 +57,20 @@ for (const id of ids) {
   })
 }
 
+for (const kind of ['plain', 'service']) {
+  t.test(`an unanswered frame that was sent again leaves no trace: ${kind}`, async (t) => {
+    const world = await storedPair({ ...durable, kind }, 300)
+    await restartWithoutFrame(world, 'a')
+    t.ok(await serves(world, 'a'))
+    world.workload.isIdle = false
+    await world.run(2_000)
+    t.ok(await world.pairUp())
+    await world.run(500)
+    t.same([world.orphans, setAside(world, 'b')], [[], []])
+    await assertNothingLost(t, world)
+  })
+}
+
 const departures = {
   'a clean stop': async (world) => {
     await rest(world)
