@@ -33,10 +33,9 @@ export class CommittedFrames {
     } else if (entry.type === 'input' || entry.type === 'epoch') this.#isBehind = true
     else if (entry.type === 'mark' && this.#isBehind) this.reset()
     if (entry.type !== 'input' || this.frames === undefined) return
-    const { kind, source, seq, stamp } = entry
     // The reader may use its buffer again.
     const data = new Uint8Array(entry.data)
-    this.uncertain.push({ position: entry.position, kind, source, seq, stamp, data })
+    this.uncertain.push({ position: entry.position, kind: entry.kind, data })
   }
 
   /** The log begins anew, or has been recovered with this position. */

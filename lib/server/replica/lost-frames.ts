@@ -14,7 +14,7 @@ export interface FrameLine extends EpochHistory {
 }
 
 /** Its `position` is the number of frames since `init()`, including this one. */
-export type UncertainFrame = Omit<LoggedFrame, 'frameNo'> & { readonly position: number }
+export type UncertainFrame = Pick<LoggedFrame, 'kind' | 'data'> & { readonly position: number }
 
 /** What a member with `storage` holds, in memory or in its files. */
 export interface HeldFrames extends FrameLine {

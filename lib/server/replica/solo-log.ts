@@ -176,7 +176,7 @@ function sizeOf({ data, source }: LoggedFrame): number {
  * work in it was abandoned. Frames still in the log are listed with their outputs, and the rest are
  * counted.
  *
- * Returns undefined if nothing was lost, as when the new state has the inputs of all uncertain frames.
+ * Returns undefined if nothing was lost, as when the new state has the calls of all uncertain frames.
  * If `restore` throws, nothing has changed. `held` replaces the replica's own frames for a member with
  * `storage`, whose files may have more.
  */
@@ -221,16 +221,18 @@ export function replaceState<State>(
   }
 }
 
-/** Whether the frame's sender has repeated it. A service's clients do so through either member. */
-function isRepeated<State>(replica: Replica<State>, frame: UncertainFrame): boolean {
-  if (frame.kind !== 'input') return false
-  return isTaken(replica, frame) || replica.machine.hasRunCalls(frame.data, replica.current?.state)
+/**
+ * Whether the frame's client has repeated its calls, which shows that they had no answer. The sender
+ * of a plain input may also repeat an accepted one, to fill a gap.
+ */
+function isRepeated<State>({ machine, current }: Replica<State>, frame: UncertainFrame): boolean {
+  return frame.kind === 'input' && machine.hasRunCalls(frame.data, current?.state)
 }
 
 /** Whether the new state has also accepted this input. Undefined if the frame has no identity. */
 function isTaken<State>(
   { sources }: Replica<State>,
-  { kind, source, seq }: Omit<LoggedFrame, 'frameNo'>,
+  { kind, source, seq }: LoggedFrame,
 ): boolean | undefined {
   if (kind !== 'input' || source === '') return undefined
   return sources.classify(source, seq).type === 'known'

@@ -57,8 +57,8 @@ for (const id of ids) {
   })
 }
 
-for (const kind of ['plain', 'service']) {
-  t.test(`an unanswered frame that was sent again leaves no trace: ${kind}`, async (t) => {
+for (const [kind, reports] of Object.entries({ plain: 1, service: 0 })) {
+  t.test(`a repeated frame is reported unless it is a client's call: ${kind}`, async (t) => {
     const world = await storedPair({ ...durable, kind }, 300)
     await restartWithoutFrame(world, 'a')
     t.ok(await serves(world, 'a'))
@@ -66,7 +66,7 @@ for (const kind of ['plain', 'service']) {
     await world.run(2_000)
     t.ok(await world.pairUp())
     await world.run(500)
-    t.same([world.orphans, setAside(world, 'b')], [[], []])
+    t.same([world.orphans.length, setAside(world, 'b').length > 0], [reports, reports > 0])
     await assertNothingLost(t, world)
   })
 }
