@@ -94,8 +94,10 @@ export class ArchiveCheck {
     return Object.assign(archiver, { update: (files) => update(this.changeUpdate(files)) })
   }
 
-  #noteCommitted({ server, incarnation }): void {
+  #noteCommitted({ server, incarnation, state }): void {
     const process = this.#processes.get(incarnation)
+    // A transfer may replace the frames that a former primary has numbered.
+    if (state.role === 'loading' && state.phase === 'asking') process?.stamps.clear()
     if (!process || !server.maySend || !server.storage.mayCommit) return
     const committed = server.replica.formerFrames + server.counts.committed
     process.committed = Math.max(process.committed, committed)
