@@ -26,7 +26,7 @@ const serial = { fields: ['serial'], unique: true }
 export const tableReleases = {
   tables: { indexes: { place: ['shelf'] } },
   'other-replies': { indexes: {}, command: 'add', version: '2', minFee: 2 ** 30 },
-  'other-limits': { indexes: {}, limits: { keys: 400, keyRetentionMs: 30_000, sessions: 40 } },
+  'other-limits': { indexes: {}, limits: { keys: 4_000, keyRetentionMs: 30_000, sessions: 40 } },
   'new-table': { indexes: { place: ['shelf'], serial: ['serial'] }, hasNotes: true },
   'unique-index': { indexes: { place: ['shelf'], serial } },
   'changed-index': { indexes: { place: ['amount', 'shelf'], serial: null } },
