@@ -194,8 +194,8 @@ export const errorCodes = {
     'a message or output is too large, in the wrong partition or has an unusable ID or header; later ones go on',
   ERR_HOTPAIR_PARTITIONS:
     'the partition count or placement differs from that of the streams, the storage or another host',
-  ERR_HOTPAIR_INVARIANT:
-    'an internal check failed; this member has stopped sending, unless the message says that it keeps running',
+  ERR_HOTPAIR_INVARIANT: 'an internal check failed; this member has stopped sending',
+  ERR_HOTPAIR_INVARIANT_WARNING: 'an internal check failed; this member keeps running',
 } as const
 
 /** A stable error code; `errorCodes` describes each. */

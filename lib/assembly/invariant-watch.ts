@@ -36,6 +36,6 @@ export class InvariantWatch {
     this.#phase = broken === undefined ? 'watching' : 'reported'
     if (broken === undefined) return
     const text = `an internal check has failed: ${broken}; this member keeps running; restart it while its peer is in sync, and report this as a bug`
-    this.#owner.fault(new PairError('ERR_HOTPAIR_INVARIANT', text))
+    this.#owner.fault(new PairError('ERR_HOTPAIR_INVARIANT_WARNING', text))
   }
 }

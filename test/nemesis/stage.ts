@@ -302,7 +302,8 @@ export class Stage {
     }
     const isFatal = event.type === 'trouble' && fatalCodes.includes(event.code)
     // A split brain explains the other codes.
-    if (isFatal && (!this.isSplit || event.code === 'ERR_HOTPAIR_INVARIANT')) {
+    const isBroken = event.type === 'trouble' && event.code.startsWith('ERR_HOTPAIR_INVARIANT')
+    if (isBroken || (isFatal && !this.isSplit)) {
       this.problems.push(`member ${member}: ${event.code} ${event.message}`)
     }
     if (event.type === 'exit' && !event.isExpected) {

@@ -28,7 +28,7 @@ serve({
     member.on('fault', ({ error }) => {
       faults.push(error.code)
       // The uncaught exception ends this process, which fails the test.
-      if (error.code === 'ERR_HOTPAIR_INVARIANT') process.nextTick(assert.ifError, error)
+      if (error.code.startsWith('ERR_HOTPAIR_INVARIANT')) process.nextTick(assert.ifError, error)
     })
   },
   status() {

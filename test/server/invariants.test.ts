@@ -26,6 +26,6 @@ t.test(
       watch.check()
       await clock.run(until)
     }
-    t.same(codes, ['ERR_HOTPAIR_INVARIANT'])
+    t.same(codes, ['ERR_HOTPAIR_INVARIANT_WARNING'])
   },
 )

@@ -41,7 +41,7 @@ export class CustomWorkload<State> implements Workload<State> {
   }
 
   isExpected({ code }: PairError): boolean {
-    return code !== 'ERR_HOTPAIR_INVARIANT'
+    return !code.startsWith('ERR_HOTPAIR_INVARIANT')
   }
 
   /** Sends `<seq>:<text>` to both members, and returns `seq`. */

@@ -38,7 +38,7 @@ process.on('exit', () => {
 })
 
 /** The fault as JSON, in a line of the log, as a process warning, and with `--quiet`, which omits codes. */
-const brokenInvariant = /(?:"code":"|[([])ERR_HOTPAIR_INVARIANT\b|an internal check has failed/
+const brokenInvariant = /(?:"code":"|[([])ERR_HOTPAIR_INVARIANT|an internal check has failed/
 
 /** A member keeps running after a broken invariant, so nothing else might fail the test. */
 export function failOnBrokenInvariant(t: Scope, line: string): void {

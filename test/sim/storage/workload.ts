@@ -109,7 +109,7 @@ export class ChainWorkload implements Workload<State> {
 
   /** Which other errors are expected depends on the faults, so `FaultCheck` judges them. */
   isExpected({ code }: PairError): boolean {
-    return code !== 'ERR_HOTPAIR_INVARIANT'
+    return !code.startsWith('ERR_HOTPAIR_INVARIANT')
   }
 
   compare(primary: State, standby: State, when: string): void {
