@@ -46,10 +46,11 @@ export interface Durability {
   /**
    * - `in-sync`: the member has become the standby.
    * - `differing`: the replica has results that the primary does not give.
+   * - `diverged`: the same, but the member remains the standby and acknowledges those frames.
    * - `altered`: a replay would not lead to the replica's state, so the next epoch needs a snapshot.
    *   The replica reports its own such changes, by `onAltered`.
    */
-  mark(condition: 'in-sync' | 'differing' | 'altered'): void
+  mark(condition: 'in-sync' | 'differing' | 'diverged' | 'altered'): void
   /** Call before the change. */
   logRenumbering(entry: RenumberEntry): void
   /** Resolves with whether everything so far has reached the disk. */

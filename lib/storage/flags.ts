@@ -17,6 +17,16 @@ export type RevocableFlag = 'isSolo' | 'isComplete'
 /** A change of one of these is worth a write. */
 const urgentFlags = ['isSolo', 'isComplete', 'areAccepted', 'isUnmatched', 'isWithholding'] as const
 
+/**
+ * The frames with which a log competes in a cold start. If its results have differed, those after
+ * `matched` could contradict the primary's answers, so they count only where an answered call depends on them.
+ */
+export function countedFrames(flags: LogFlags, frames: number, matched: number): number {
+  if (!flags.isUnmatched) return frames
+  // A complete log would win a tie, although the primary's then has the same calls and the right results.
+  return flags.hasDiverged ? Math.max(matched, frames - Number(flags.isComplete)) : matched
+}
+
 export class Flags {
   isWithholding = false
   readonly #isAlways: boolean
@@ -28,6 +38,7 @@ export class Flags {
   /** The replica has everything that this member has accepted or sent in its history. */
   #isComplete = false
   #isUnmatched = false
+  #hasDiverged = false
   /** The pair has accepted every frame in the log, or any successor of its primary must have it. */
   #isInSync = false
   #isDormant = false
@@ -49,6 +60,7 @@ export class Flags {
       areAccepted: this.#isInSync || this.#isCommitted(),
       isUnmatched: this.#isUnmatched,
       ...(this.isWithholding && { isWithholding: true }),
+      ...(this.#hasDiverged && { hasDiverged: true }),
     }
   }
 
@@ -80,6 +92,7 @@ export class Flags {
     this.#wasClosed = isClosed
     this.#isInSync = rest.areAccepted === true
     this.#isUnmatched = rest.isUnmatched === true
+    this.#hasDiverged = rest.hasDiverged === true
     this.isWithholding = rest.isWithholding === true
     this.#isDormant = true
     this.#stored = {
@@ -99,6 +112,7 @@ export class Flags {
     this.#isSolo = isSolo
     this.#isComplete = mode !== 'outputs-may-differ'
     this.#isUnmatched = comparesBeforeAck(mode)
+    this.#hasDiverged = false
     this.#wasClosed = false
   }
 
@@ -111,10 +125,11 @@ export class Flags {
     this.#isSolo = isSolo
   }
 
-  /** A follower has become the standby, or has lost sync because its results differ. */
-  setMatched(isMatched: boolean): void {
-    this.#isInSync = isMatched
-    this.#isUnmatched = !isMatched
+  /** See `Durability.mark`. With `'always'`, the primary's disk has every answered call. */
+  setCondition(condition: 'in-sync' | 'differing' | 'diverged'): void {
+    this.#isInSync = condition === 'in-sync'
+    this.#isUnmatched = !this.#isInSync
+    this.#hasDiverged = condition === 'diverged' && !this.#isAlways
   }
 
   /** After an internal failure nothing vouches for the replica, so `isClean` is false. */

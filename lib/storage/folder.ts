@@ -262,6 +262,7 @@ export class StorageFolder {
       ...(areAccepted && { areAccepted }),
       ...(isUnmatched && { isUnmatched }),
       ...(isWithholding && { isWithholding }),
+      ...(mark.hasDiverged && { hasDiverged: true }),
     }
   }
 

@@ -14,7 +14,7 @@ import { epochOf, millis } from '../util/branded.js'
 import { maxU48 } from '../wire/packet.js'
 import type { LogFlags, LogPosition } from '../wire/storage-entries.js'
 import { findCommittedFrames } from './committed-frames.js'
-import type { Flags } from './flags.js'
+import { countedFrames, type Flags } from './flags.js'
 import { StorageFolder } from './folder.js'
 import type { StorageLog } from './log.js'
 import { findLogEnd } from './log-end.js'
@@ -247,13 +247,13 @@ export class Startup<State> {
     this.#isOffered = true
     this.#parts.watchFiles()
     if (replica.current === undefined) return events.recovered({ kind: 'empty' })
-    const { isSolo, isComplete, isClosed, areAccepted, isUnmatched } = flags.ofReplica
+    const { isSolo, isComplete, isClosed, areAccepted } = flags.ofReplica
     const syncedEpoch = epochOf(folder.provenEpoch ?? log.durable.epoch)
     events.recovered({
       kind: 'recovered',
       history: replica.history,
       epoch: replica.epoch,
-      frames: isUnmatched ? this.#parts.matchedFrames() : replica.frames,
+      frames: countedFrames(flags.ofReplica, replica.frames, this.#parts.matchedFrames()),
       isSolo,
       isComplete,
       ...((isSolo || areAccepted) && { areAccepted: true }),
@@ -270,7 +270,7 @@ export class Startup<State> {
     const found = await folder.lastMark().catch(() => undefined)
     const mark = found && { ...found, ...folder.validFlags(found) }
     const { epoch = 0, isComplete = false } = mark ?? {}
-    const frames = mark?.isUnmatched ? 0 : (mark?.frames ?? maxU48)
+    const frames = mark ? countedFrames(mark, mark.frames, 0) : maxU48
     // A peer with other code may have the frames that this member answered alone, but other results.
     const isIrreplaceable = mark?.isSolo && otherCodeErrors.includes(error.code)
     const frameEpoch = mark === undefined || isIrreplaceable ? maxU48 : mark.frameEpoch

@@ -534,7 +534,7 @@ export class Storage<State> implements StoragePort<State> {
   ): void {
     this.#flags.beginEpoch(as === 'solo', mode)
     this.#startup.onEpoch()
-    if (as === 'standby') this.#flags.setMatched(true)
+    if (as === 'standby') this.#flags.setCondition('in-sync')
     const isPrimary = as === 'solo' || as === 'paired'
     // The archive may lack deliveries that this log has before the frame at which it continues.
     if (this.#archive && isPrimary) this.#loggedSent = []
@@ -559,10 +559,10 @@ export class Storage<State> implements StoragePort<State> {
     this.#flags.isWithholding = isWithholding
   }
 
-  mark(condition: 'in-sync' | 'differing' | 'altered'): void {
+  mark(condition: 'in-sync' | 'differing' | 'diverged' | 'altered'): void {
     if (condition === 'altered') this.#isAltered = true
-    else this.#flags.setMatched(condition === 'in-sync')
-    if (condition !== 'differing') return
+    else this.#flags.setCondition(condition)
+    if (condition === 'altered' || condition === 'in-sync') return
     this.#logMatchedFrames()
     this.log.flush()
   }
@@ -593,11 +593,7 @@ export class Storage<State> implements StoragePort<State> {
     this.#loggedSent = []
   }
 
-  /**
-   * A cold start prefers the disk with more frames. If this follower's results may differ from the
-   * primary's, it reports only the frames that have matched. Otherwise its state could win, and
-   * contradict the answers that the primary has given for the later ones.
-   */
+  /** The frames whose results are known to be the primary's; see `countedFrames`. */
   get #matchedFrames(): number {
     const matched = this.#owner.matched()
     return Number.isFinite(matched) ? this.#replica.formerFrames + matched : this.#recoveredMatches

@@ -55,6 +55,8 @@ export interface LogFlags {
   readonly isUnmatched?: boolean
   /** No output of a frame since the last uncompared start has begun, because it awaits a new series. */
   readonly isWithholding?: boolean
+  /** Set with `isUnmatched` if the log may have answered calls that the primary's disk lacks. */
+  readonly hasDiverged?: boolean
 }
 
 /** Ends each write, in a block of its own. */
@@ -214,7 +216,7 @@ export function decodeResults(bytes: Uint8Array): { first: number; frames: numbe
 function flagBitsOf(mark: MarkEntry): number {
   const { isSolo, isComplete, isClosed, areAccepted, isProcessed, isUnmatched } = mark
   const flags = [isSolo, isComplete, isClosed, areAccepted, isProcessed, isUnmatched]
-  return bitsOf([...flags, mark.isWithholding])
+  return bitsOf([...flags, mark.isWithholding, mark.hasDiverged])
 }
 
 function writePosition(writer: PacketWriter, position: LogPosition): PacketWriter {
@@ -294,6 +296,7 @@ function readMark(reader: BodyReader): MarkEntry {
     ...(has(8) && { areAccepted: true }),
     ...(has(32) && { isUnmatched: true }),
     ...(has(64) && { isWithholding: true }),
+    ...(has(128) && { hasDiverged: true }),
     ...(has(16) && { isProcessed: true }),
   }
 }

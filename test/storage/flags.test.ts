@@ -89,6 +89,6 @@ t.test('a follower of other code is unmatched unless it is in sync', async (t) =
   const flags = new Flags('always', () => false)
   flags.beginEpoch(false, 'results-before-ack')
   t.hasStrict(flags.current, { isUnmatched: true, areAccepted: false })
-  flags.setMatched(true)
+  flags.setCondition('in-sync')
   t.hasStrict(flags.current, { isUnmatched: false, areAccepted: true })
 })

@@ -64,6 +64,7 @@ const golden: readonly (readonly [StorageEntry, string])[] = [
   [{ ...mark, isProcessed: true }, `${markHex} 10`],
   [{ ...mark, isUnmatched: true }, `${markHex} 20`],
   [{ ...mark, isWithholding: true }, `${markHex} 40`],
+  [{ ...mark, hasDiverged: true }, `${markHex} 80`],
   [{ type: 'pages', offset: 4_096, bytes: Uint8Array.of(0xaa, 0xbb) }, '26 001000000000 aabb'],
   [{ type: 'end', reason: 'x' }, '09 010078'],
 ]

@@ -79,7 +79,7 @@ export class Divergence<State> {
   report(found: Finding): void {
     const { durability, events, replica } = this.#context
     this.found = found
-    durability.mark('differing')
+    durability.mark('diverged')
     events.diverged(true)
     this.#scheduleRepair()
     const text = `${found.cause}; the standby will resynchronize, and a failover until then keeps its own results. ${serviceAdvice}`
