@@ -304,6 +304,8 @@ export class World<State = unknown> extends EventEmitter {
     this.note(`force ${id}`)
     this.availability.onForce()
     const member = this.pair.member(id)
+    const isInSync = member?.role === 'primary' || member?.role === 'standby'
+    if (isInSync && this.settings.sync) this.outputs.onForceInSync(member.name)
     member?.act(() => member.runtime.post({ type: 'force-asked' }))
   }
 
