@@ -113,7 +113,7 @@ export type InstantEffect =
       readonly epoch: Epoch
       readonly verdict: Verdict | 'renounced'
       readonly suspect: Suspect | undefined
-      /** Forced over a lost record, which may have let the peer use later output numbers. */
+      /** Forced without the record, which may have let the peer send pending outputs and later ones. */
       readonly mayFork?: true
     }
   /** Process the frames before `frameNo`, then stop and report the suspect frame. */

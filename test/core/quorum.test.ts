@@ -149,6 +149,7 @@ for (const [name, stored] of Object.entries(doubtful)) {
     meet(restart(b, stored), a.apply(down))
     t.notOk(isSolo(a))
     t.ok(isSolo(a.apply(force)), 'an operator can decide')
+    t.equal(a.last('go-solo').mayFork, true)
   })
 }
 

@@ -14,12 +14,19 @@ import {
   mayClaim,
   startsEpoch,
 } from '../claims.js'
-import type { Effect, Transition } from '../effect.js'
+import type { Transition } from '../effect.js'
 import type { ArbiterEvent, Event } from '../event.js'
 import type { Claim, CoreConfig, PairRecord, PrimaryState, StandbyState, State } from '../state.js'
 import { chain, drawFrom, go, hasSteppedDown, stay } from '../transition.js'
 import { beginFromState, mayBeginOnLoss, mayResume, resume } from './fenced.js'
-import { beginForced, claimForced, isDiskInTheWay, isWaiting, mayBeForced } from './force.js'
+import {
+  allowForFork,
+  beginForced,
+  claimForced,
+  isDiskInTheWay,
+  isWaiting,
+  mayBeForced,
+} from './force.js'
 import { isPairOlder } from './give-way.js'
 import { hasForeignRecord } from './new-arbiter.js'
 import { claimPair, pair } from './pairing.js'
@@ -53,7 +60,7 @@ export function onArbiterEvent(
     const granted: State = { ...state, kept: claim.record, claim: undefined }
     const used = useGrant(granted, claim, config)
     if (used === undefined) return discardGrant(granted, claim, event, config)
-    return claim.isOverLost && config.hasStorage ? allowForFork(used) : used
+    return claim.isOverLost ? allowForFork(used, config) : used
   }
   if (event.type === 'withdrawn') {
     const kept = claim.isOverLost ? 'lost' : state.kept
@@ -136,13 +143,6 @@ function useGrant(
     case 'hand-over':
       return state.role === 'primary' ? onHandoverGranted(state, record, config) : undefined
   }
-}
-
-/** The lost record may have been a grant to the peer. */
-function allowForFork({ state, effects }: Transition<State>): Transition<State> {
-  const mark = (effect: Effect): Effect =>
-    effect.type === 'take-over' || effect.type === 'go-solo' ? { ...effect, mayFork: true } : effect
-  return { state, effects: effects.map(mark) }
 }
 
 /** A peer with a state may have been heard while the claim for a new pair was pending. */

@@ -14,7 +14,7 @@
 import { epochOf, nextEpoch } from '../../util/branded.js'
 import { claim, isSuperseded } from '../claims.js'
 import { compareStored, mayOverrulePeer } from '../cold-start.js'
-import type { Transition } from '../effect.js'
+import type { Effect, Transition } from '../effect.js'
 import type { Event } from '../event.js'
 import type {
   CoreConfig,
@@ -34,7 +34,7 @@ type Waiting = StartingState | FencedState
 type InSync = StandbyState | PrimaryState
 
 export function onForceAsked(state: State, event: Event, config: CoreConfig): Transition<State> {
-  if (awaitsConsent(state)) return continueUnclaimed(state, config)
+  if (awaitsConsent(state)) return allowForFork(continueUnclaimed(state, config), config)
   if (!mayBeForced(state, config) || isPeerWinning(state, config)) return stay(state)
   // Before `opened`, nothing says yet that the files are unread.
   if (config.hasStorage && state.role === 'starting' && !state.stored) return stay(state)
@@ -47,6 +47,13 @@ export function onForceAsked(state: State, event: Event, config: CoreConfig): Tr
   // Read the record again. `lost` is kept until the reply, so that it survives a cancellation.
   const kept = state.kept === 'lost' ? state.kept : undefined
   return go({ ...state, isForced: true, kept }, { type: 'read-arbiter' })
+}
+
+/** The record that a forced member could not read may have been a grant to its peer. */
+export function allowForFork(forced: Transition<State>, config: CoreConfig): Transition<State> {
+  const mark = (effect: Effect): Effect =>
+    effect.type === 'take-over' || effect.type === 'go-solo' ? { ...effect, mayFork: true } : effect
+  return config.hasStorage ? { ...forced, effects: forced.effects.map(mark) } : forced
 }
 
 /** After a split brain, the winner begins by itself unless `reunion` is `'halt'`. */

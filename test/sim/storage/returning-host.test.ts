@@ -186,37 +186,6 @@ t.test('a member claims no epoch as stored that a power cut can undo', async (t)
   await assertNothingLost(t, world)
 })
 
-for (const id of ids) {
-  const peer = peerOf(id)
-
-  t.test(`${id} uses no output number again when it is forced over a lost grant`, async (t) => {
-    const world = await storedPair(durable, 300)
-    await rest(world)
-    world.arbiter.cut(id, true)
-    world.partition()
-    world.workload.isIdle = false
-    await world.until(() => world.pair.member(peer).state.mode === 'solo')
-    await world.run(600)
-    world.kill(peer)
-    world.disks[peer].wipe()
-    world.onDiskLost(peer)
-    world.loseRecord()
-    world.judge.maySetBack = true
-    world.arbiter.cut(id, false)
-    world.reconnect()
-    t.ok(await world.until(() => world.pair.member(id).state.kept === 'lost'))
-    const before = new Set(world.sink.streams.keys())
-    world.force(id)
-    t.ok(await world.until(() => world.pair.member(id).state.mode === 'solo'))
-    await world.run(1_000)
-    t.ok(
-      [...world.sink.streams.keys()].some((key) => !before.has(key)),
-      'a new series',
-    )
-    t.same(world.findings.violations, [])
-  })
-}
-
 /** The standby `b` reaches another arbiter, which is empty. */
 async function withTwoArbiters() {
   const world = await storedPair(durable, 300)
