@@ -205,7 +205,7 @@ export class ArchiveCheck {
         ...moments.filter((each) => each >= promised),
         spans.at(-1)?.to ?? [],
       ].flat()) {
-        const state = await this.#checkMoment({ at, timeline }, timelines.length === 1 && line)
+        const state = await this.checkMoment({ at, timeline }, timelines.length === 1 && line)
         hasLatest ||= state?.frames === replica.frames && line.has(`${state.count}:${state.hash}`)
       }
       this.counts.gaps += Math.max(0, spans.length - 1)
@@ -217,7 +217,7 @@ export class ArchiveCheck {
   }
 
   /** `line` has the states that led to the present one, if all archived ones must be among them. */
-  async #checkMoment(moment: Moment, line: ReadonlySet<string> | false) {
+  async checkMoment(moment: Moment, line: ReadonlySet<string> | false) {
     const report = (text) => this.#report(`the moment ${moment.at} ${text}`)
     const state = await this.restore(moment).catch(({ message }) => report(`fails: ${message}`))
     this.counts.moments += 1

@@ -348,3 +348,27 @@ t.test('the clock of a standby does not date its empty state after the first fra
   )
   t.ok(from <= Number(first.split('-').at(-3)))
 })
+
+t.test('frames that a former primary never committed are no part of any moment', async (t) => {
+  const settings = { kind: 'plain', sendsFiles: true, paceMs: 5, wallA: 0, wallB: 0 }
+  const { world, archive, primary, settle } = await archived(settings)
+  const former = primary()
+  world.arbiter.cut(former, true)
+  world.partition()
+  await world.run(60)
+  // The successor's first frames have the positions of the lost ones, and later times.
+  const at = Math.round(world.clock.wall())
+  world.workload.isIdle = true
+  await world.run(500)
+  world.arbiter.cut(former, false)
+  world.reconnect()
+  await rejoin(world)
+  world.switchover(1_000)
+  await rejoin(world)
+  t.equal(primary(), former)
+  world.workload.isIdle = false
+  await world.run(500)
+  await settle(t)
+  t.ok(await archive.checkMoment({ at }, world.judge.framesOf(world.stateOf())))
+  t.same(world.findings.violations, [])
+})

@@ -2,7 +2,8 @@
 
 import assert from 'node:assert/strict'
 import t from 'tap'
-import { storedPair, tapLink } from '../scripted.js'
+import { assertClean, started, stored, storedPair, tapLink } from '../scripted.js'
+import { ids } from '../world.js'
 
 /** Returns while the primary is a frame ahead, as just after a timer has fired. */
 async function withFrameInTransit(onMessage?) {
@@ -26,4 +27,11 @@ t.test('a frame that never arrives is one', async (t) => {
   const world = await withFrameInTransit(() => false)
   await world.workload.tables.finish()
   t.match(world.findings.violations.splice(0), [{ promise: 'S5', text: /different frames/ }])
+})
+
+t.test('the lower limits leave room for the keys of a long run', async (t) => {
+  const world = stored({ kind: 'service', tables: 'always', isStrict: true, paceMs: 3 })
+  for (const id of ids) world.install(id, 'other-limits')
+  await started(world, 5_000)
+  await assertClean(t, world)
 })
