@@ -22,7 +22,7 @@ import { drawFrom } from '../core/transition.js'
 import type { Timer } from '../ports/clock.js'
 import type { RuntimePorts } from '../ports/runtime.js'
 import type { TakeoverTimes } from '../ports/server.js'
-import { after, elapsed, instant, type Millis, millis } from '../util/branded.js'
+import { after, type Epoch, elapsed, instant, type Millis, millis } from '../util/branded.js'
 import { applyServerEffect, emitResync, emitSplitBrain } from './effects.js'
 
 /** Limit for reading what remains on a lost primary's link. This normally takes one turn. */
@@ -50,6 +50,8 @@ export class Runtime {
   #isRunning = false
   /** A barrier is pending: inputs are still decided, but their effects wait. */
   #isAtBarrier = false
+  /** What was armed before a close. The peer sees a paired primary until that has settled. */
+  #closingEpoch: Epoch | undefined
   /** The timestamps of the effects being executed, for the takeover report. */
   #times: TakeoverTimes = { decidedAt: instant(0), recordedAt: instant(0) }
   readonly #step: typeof step
@@ -93,7 +95,8 @@ export class Runtime {
       if (input === undefined) break
       this.#decide(input)
     }
-    if (!this.#isAtBarrier) this.#ports.unit.arm(armedEpoch(this.#state))
+    const armed = this.#isAtBarrier ? this.#closingEpoch : armedEpoch(this.#state)
+    if (armed !== undefined) this.#ports.unit.arm(armed)
     this.#isRunning = false
   }
 
@@ -124,6 +127,8 @@ export class Runtime {
       return
     }
     this.#state = state
+    if (!this.#isAtBarrier && effects.some(({ type }) => type === 'settle'))
+      this.#closingEpoch = armedEpoch(from)
     if (this.#effects.length === 0) this.#times = { decidedAt: event.now, recordedAt: event.now }
     this.#effects.push(...effects)
     if (state !== from) {

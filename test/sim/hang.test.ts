@@ -6,7 +6,7 @@
 
 import t from 'tap'
 import { assertClean, faultsOf, hangAfterMs, paired, roleOf, windowMs } from './scripted.js'
-import { logOf } from './swarm/app.js'
+import { channelName, logOf } from './swarm/app.js'
 import { idOf } from './swarm/order.js'
 import type { World, WorldOptions } from './world.js'
 
@@ -167,3 +167,21 @@ t.test('a hang or death outside a frame makes no frame suspect', async (t) => {
     t.same(world.pair.primary.server.skipped, [])
   }
 })
+
+for (const hasArbiter of [false, true]) {
+  t.test(`a primary that hangs in its close is replaced (arbiter: ${hasArbiter})`, async (t) => {
+    const world = await paired({ pace: 0.3, hasArbiter })
+    // The last step of the close waits for these deliveries.
+    world.sink.stuck.add(channelName(0))
+    await world.run(5)
+    world.beginClose('a')
+    t.ok(await world.until(() => roleOf(world, 'a') === 'stopped', 30_000, 0.5))
+    world.sink.stuck.clear()
+    world.pair.block('a', 10 * hangAfterMs)
+    await world.run(hangAfterMs + findingMs)
+    t.match(world.takeovers, [{ verdict: 'hung' }])
+    await world.until(() => world.pair.member('a') === undefined)
+    world.start('a')
+    await assertClean(t, world)
+  })
+}
