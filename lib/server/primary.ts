@@ -239,17 +239,10 @@ export class Primary<State> {
     const inDoubt = new Map(
       Array.from(ledger.channels, (each) => [each.name, this.delivery.countInDoubt(each)]),
     )
-    this.restartDeliveries(() => {
-      change()
-      for (const channel of ledger.channels)
-        this.delivery.inherit(channel, inDoubt.get(channel.name) ?? 0)
-    })
-  }
-
-  /** Aborts the running deliveries. `requeue` must hand every pending output to `delivery` again. */
-  restartDeliveries(requeue: () => void): void {
     this.delivery.clear()
-    requeue()
+    change()
+    for (const channel of ledger.channels)
+      this.delivery.inherit(channel, inDoubt.get(channel.name) ?? 0)
     this.#beginDeliveries()
     if (this.#options.isGateOpen()) this.delivery.open()
   }

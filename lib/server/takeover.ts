@@ -72,10 +72,8 @@ export class Takeover<State> {
     const { replica, options, events } = this.#context
     const { clock } = options
     const formerEpoch = this.#standby.epoch
-    const released = this.#lastReleasedFrame()
+    const acked = this.#lastReleasedFrame()
     this.#standby.finish(suspect?.isSkipped ? { skip: suspect.frameNo } : {})
-    // A peer that ran alone has waited for no acknowledgement.
-    const acked = mayFork ? replica.frameNo : released
     const drainedAt = clock.now()
 
     const { ledger } = replica
@@ -83,7 +81,7 @@ export class Takeover<State> {
     const mustRenumber = formerEpoch !== undefined && mixedOutputs?.peerMayHaveSent(acked) === true
     const inDoubt = queuePending(ledger, this.#primary.delivery, {
       // `inFlight` counted the other version's outputs, so it does not bound those of this one.
-      inFlight: mustRenumber || mayFork ? Number.POSITIVE_INFINITY : this.#inFlight,
+      inFlight: mustRenumber ? Number.POSITIVE_INFINITY : this.#inFlight,
       acked,
       policies: options.inDoubt,
       lastStarted: mustRenumber
@@ -116,21 +114,8 @@ export class Takeover<State> {
   goSolo(epoch: Epoch, mayFork?: true): void {
     const { replicated } = this.#primary
     this.#primary.beginEpoch(epoch, 'solo', 'failover')
-    if (mayFork) {
-      this.#changeSeriesNow(epoch, replicated)
-      this.#primary.restartDeliveries(() => this.#doubtAllPending())
-    }
+    if (mayFork) this.#changeSeriesNow(epoch, replicated)
     this.#primary.commit()
-  }
-
-  #doubtAllPending(): void {
-    const { replica, options } = this.#context
-    queuePending(replica.ledger, this.#primary.delivery, {
-      inFlight: Number.POSITIVE_INFINITY,
-      acked: replica.frameNo,
-      policies: options.inDoubt,
-      lastStarted: () => undefined,
-    })
   }
 
   /** Starts a history from the application's `init()` or from the existing state. */

@@ -53,6 +53,7 @@ export class RoleCheck {
   #excusedUntil = 0
   /** Until then, no role may change. */
   #stableUntil = 0
+  readonly #closing = new WeakSet()
 
   constructor(world: World) {
     this.#world = world
@@ -69,6 +70,8 @@ export class RoleCheck {
     const endsMs = action.do === 'close' ? settleMs : (action.withinMs ?? 0)
     this.disturbed(lastsMs + endsMs + this.findsMs)
     if (this.isActive && this.isSteady) this.#expectTakeover(action, who)
+    const closing = action.do === 'close' && this.#world.pair.member(who)
+    if (closing) this.#closing.add(closing)
     if (lastsMs > 0) this.unsteadyUntil = Math.max(this.unsteadyUntil, this.#now + lastsMs)
   }
 
@@ -166,6 +169,8 @@ export class RoleCheck {
     if (pair.members.some(({ state }) => hasAsked(state))) return
     const trips = this.#tripsMs
     const successor = peerOf(who)
+    // A closing primary that has handed its role over is the standby for a moment.
+    if (this.#closing.has(pair.member(successor))) return
     const expect = (ms: number, why: string) => this.#expectPrimary(successor, ms, why)
     const lossMs = settings.heartbeatLoss > 0 ? settings.maxHeartbeatsLostInRow * heartbeatMs : 0
     if (action.do === 'close') {
