@@ -19,12 +19,13 @@ const urgentFlags = ['isSolo', 'isComplete', 'areAccepted', 'isUnmatched', 'isWi
 
 /**
  * The frames with which a log competes in a cold start. If its results have differed, those after
- * `matched` could contradict the primary's answers, so they count only where an answered call depends on them.
+ * `matched` could contradict the primary's answers, so they count only if the member has not crashed and has
+ * acknowledged them: the crash of one member must not lose an answered call.
  */
 export function countedFrames(flags: LogFlags, frames: number, matched: number): number {
   if (!flags.isUnmatched) return frames
-  // A complete log would win a tie, although the primary's then has the same calls and the right results.
-  return flags.hasDiverged ? Math.max(matched, frames - Number(flags.isComplete)) : matched
+  // It would win a tie, although the primary's log then has the same calls and the right results.
+  return flags.hasDiverged && flags.isComplete ? Math.max(matched, frames - 1) : matched
 }
 
 export class Flags {

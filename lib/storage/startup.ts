@@ -270,7 +270,7 @@ export class Startup<State> {
     const found = await folder.lastMark().catch(() => undefined)
     const mark = found && { ...found, ...folder.validFlags(found) }
     const { epoch = 0, isComplete = false } = mark ?? {}
-    const frames = mark ? countedFrames(mark, mark.frames, 0) : maxU48
+    const frames = mark?.isUnmatched ? 0 : (mark?.frames ?? maxU48)
     // A peer with other code may have the frames that this member answered alone, but other results.
     const isIrreplaceable = mark?.isSolo && otherCodeErrors.includes(error.code)
     const frameEpoch = mark === undefined || isIrreplaceable ? maxU48 : mark.frameEpoch

@@ -1,13 +1,13 @@
 // suite: integration, computing
-/** In a cold start, the disk of a diverged standby wins only if it has calls that the primary's lacks. */
+/** In a cold start, the disk of a diverged standby wins only if a clean close has left it with more calls. */
 
 import t from 'tap'
 import { peerOf } from '#lib/util/branded.js'
 import { codesOf, storedPair } from '../scripted.js'
 import { ids } from '../world.js'
 
-/** The members quote different prices. The standby closes at the moment of the primary's power cut. */
-async function divergeAndStop(sync, { isDiskBehind }) {
+/** The members quote different prices. The standby stops at the moment of the primary's power cut. */
+async function divergeAndStop(sync, { isDiskBehind, stop = 'close' }) {
   const settings = { seed: 4, kind: 'service', hiddenInput: 'host', hasArbiter: false, sync }
   const world = await storedPair({ ...settings, windowMs: 500, hangAfterMs: 2_000 }, 400)
   const primary = world.lastPrimary
@@ -16,9 +16,9 @@ async function divergeAndStop(sync, { isDiskBehind }) {
   await world.run(100)
   if (isDiskBehind) world.failDisk(primary, 'stalled')
   else world.workload.isIdle = true
-  await world.run(300)
+  await world.run(stop === 'close' ? 300 : 110)
   world.cutPower(primary)
-  await world.close(peerOf(primary))
+  await world[stop](peerOf(primary))
   world.failDisk(primary, undefined)
   world.start(...ids)
   await world.until(() => world.pair.isPaired, 5_000)
@@ -48,4 +48,9 @@ t.test('it loses a tie, although only its log is complete', async (t) => {
 t.test("with 'always', its further calls were not answered, and it loses", async (t) => {
   const outcome = await divergeAndStop('always', { isDiskBehind: true })
   t.same(outcome, { winner: 'primary', reports: 0, ...whole })
+})
+
+t.test('it loses after a crash of both, which may cost the last interval', async (t) => {
+  const outcome = await divergeAndStop('interval', { isDiskBehind: true, stop: 'kill' })
+  t.match(outcome, { winner: 'primary', reports: 0 })
 })
