@@ -178,7 +178,8 @@ export class Handover<State> {
     const hasMetRival = to.role === 'fenced' && isInSplitBrain(to) && to.weight === undefined
     if (!hasMetRival || !this.isClosing || !this.#stop?.timer) return
     const { server } = this.#parts
-    if (isRivalIdle(to, server.work) && !isStored(this.#stopFacts(this.#stop))) return
+    const mayYield = server.versions.peerSupports('displacedRivals') && isRivalIdle(to, server.work)
+    if (mayYield && !isStored(this.#stopFacts(this.#stop))) return
     if (this.#preparing) this.#fail('standby-lost')
     this.#continueStop(this.#stop)
   }

@@ -38,6 +38,8 @@ const firstVersions = {
   archiveIds: 6,
   /** A follower sets aside its uncertain frames before an uncompared epoch. */
   keptUncertainFrames: 6,
+  /** A rival that has yielded to a closing member serves again if the transfer does not finish. */
+  displacedRivals: 6,
 } as const
 
 export type Capability = keyof typeof firstVersions

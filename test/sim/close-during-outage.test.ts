@@ -5,9 +5,10 @@
  */
 
 import t from 'tap'
-import { millis } from '#lib/util/branded.js'
+import { millis, peerOf } from '#lib/util/branded.js'
 import { createWorld, roleOf, storedPair, withApp } from './scripted.js'
 import { withStorage } from './settings.js'
+import { over } from './swarm/over.js'
 
 const outageMs = 500
 const closeTimeoutMs = 20_000
@@ -124,6 +125,21 @@ for (const reunion of ['more-work', 'halt']) {
   })
 }
 
+t.test('a rival of a former release keeps serving, because it could not resume', async (t) => {
+  const link = (end) => over(end, { hello: { ...end.hello, protocol: 5 } })
+  const { world } = await counting({ wraps: { link } })
+  outages['a partition'](world)
+  await world.run(300)
+  await world.close('a')
+  await world.run(outageMs)
+  t.equal(roleOf(world, 'b'), 'primary')
+  t.notOk(
+    world
+      .eventsOf('role', 'b')
+      .some(({ role, cause }) => role === 'loading' && cause === 'reunion'),
+  )
+})
+
 /** What keeps a closing primary from completing the transfer. */
 const interruptions = {
   'a kill': (world) => world.kill('a'),
@@ -230,3 +246,18 @@ for (const [disk, role] of [
     t.equal(roleOf(world, 'a'), role)
   })
 }
+
+t.test('two closing members pass the role on, and neither owes a takeover', async (t) => {
+  const world = await storedPair({ kind: 'service', sync: 'always', hasArbiter: false }, 300)
+  world.roles.isActive = true
+  world.sink.isDown = true
+  await world.run(100)
+  const [first, second] = [world.lastPrimary, peerOf(world.lastPrimary)]
+  world.beginClose(first)
+  world.sink.isDown = false
+  t.ok(await world.until(() => roleOf(world, second) === 'primary', 3_000, 0.01))
+  t.equal(roleOf(world, first), 'standby')
+  await world.close(second)
+  await world.run(10_000)
+  t.same(world.findings.violations, [])
+})
