@@ -171,10 +171,11 @@ export class Takeover<State> {
     return true
   }
 
-  /** The peer may have numbered other outputs after `frameNo`. */
+  /** The peer may have sent any pending output, and numbered other outputs after `frameNo`. */
   #changeSeriesNow(epoch: Epoch, frameNo: number): void {
     const primary = this.#primary
     primary.flushOutputs()
+    for (const channel of this.#context.replica.ledger.channels) primary.delivery.doubtAll(channel)
     primary.seriesChange?.close()
     primary.seriesChange = this.#changeSeries(epoch, frameNo)
     primary.seriesChange.settle(true)

@@ -305,7 +305,7 @@ export class World<State = unknown> extends EventEmitter {
     this.availability.onForce()
     const member = this.pair.member(id)
     const isInSync = member?.role === 'primary' || member?.role === 'standby'
-    if (isInSync && this.settings.sync) this.outputs.onForceInSync(member.name)
+    if (isInSync && this.settings.sync) this.outputs.onForceInSync()
     member?.act(() => member.runtime.post({ type: 'force-asked' }))
   }
 

@@ -178,6 +178,13 @@ export class Delivery {
     this.#queueOf(channel).lastInDoubt = channel.sent + inDoubt
   }
 
+  /** Marks every unsent output of `channel` as a repeat. */
+  doubtAll(channel: Channel): void {
+    const queue = this.#queueOf(channel)
+    queue.lastInDoubt = channel.produced
+    for (const item of queue.items) item.isRepeat = true
+  }
+
   /**
    * The delivery marks of `channel` at the start of an epoch. Outputs inherited in doubt count as
    * started: they remain in doubt for the next primary, even if this one never sends them.

@@ -58,8 +58,6 @@ export class OutputCheck {
   /** Per history, the highest epoch that has started a delivery. */
   readonly #highestEpochs = new Map<string, number>()
   #coldStartAt = -1
-  /** The incarnation whose next takeover is forced. */
-  #forced: string | undefined
   count = 0
   /** Outputs begun once more, by whomever. */
   repeats = 0
@@ -119,10 +117,8 @@ export class OutputCheck {
       this.#listed.add(`${channel} ${number}`)
       counts.set(channel, (counts.get(channel) ?? 0) + 1)
     }
-    const isForced = this.#forced === by
-    this.#forced = undefined
     for (const [channel, count] of counts) {
-      if (isForced || count <= this.#world.largest.inFlight) continue
+      if (count <= this.#world.largest.inFlight) continue
       this.#findings.report('S3', `${by} lists ${count} of ${channel} in doubt in epoch ${epoch}`)
     }
   }
@@ -132,9 +128,8 @@ export class OutputCheck {
     this.#coldStartAt = this.#world.clock.now()
   }
 
-  /** PROTOCOL.md: "All its pending outputs are in doubt, however many they are." */
-  onForceInSync(by: string): void {
-    this.#forced = by
+  /** PROTOCOL.md: "It marks all its pending outputs as repeats." */
+  onForceInSync(): void {
     this.onColdStart()
   }
 
