@@ -228,6 +228,9 @@ export class AvailabilityCheck {
     const [health, { id, isAlive }] = [this.health, holder]
     const hasState = isAlive || this.#world.settings.sync !== undefined
     if (!hasState || !health.isHealthy(id) || !health.areClientsConnected) return false
+    // FAILURE-MODEL.md: "Short or announced stalls and an addon's nested event loop cause no failover. Nor do
+    // many slow frames"
+    if (health.isPrimaryBusy) return false
     if (health.areBothHealthy || (isAlive && holder === this.#solo)) return true
     // Without an arbiter, not even the last step of a join may block the primary.
     const isBeingJoined = isAlive && this.#upToDate.size === 1 && this.#world.pair.net.isConnected

@@ -64,6 +64,13 @@ export class Health {
     return member.server.storage?.status.state === 'recovering'
   }
 
+  /** The primary's code is slow, and nothing else is wrong. */
+  get isPrimaryBusy(): boolean {
+    const { primary } = this.#world.pair
+    if (!primary?.isSendingHeartbeats || this.#closing.has(primary)) return false
+    return this.faults === `the process of ${primary.id}`
+  }
+
   hasDiskFault(id: MemberId): boolean {
     const { disks, pair } = this.#world
     return disks[id].fault !== undefined || pair.diskOf(id)?.isFailing === true
