@@ -63,7 +63,7 @@ export async function cutPower(parts: Parts): Promise<void> {
   await operator.restore('a power cut')
   await world.run(300)
   const trace = traces().find((each) => !before.includes(each))
-  // PROTOCOL.md: "Other uncertain frames are orphans, unless a service's clients have repeated all their calls"
+  // PROTOCOL.md: "Other uncertain frames are orphans, unless the primary has settled each of a service's calls"
   const { epochs = [] } = world.pair.primary?.server.replica.epochHistory ?? {}
   const hasStartedAlone = epochs.some((start) => start.isUncompared && start.epoch > epoch)
   if (trace && world.settings.sync === 'always' && !hasStartedAlone)

@@ -53,3 +53,14 @@ t.test(
     await assertClean(t, world)
   },
 )
+
+t.test('a primary whose code is slow is not replaced, however long its calls wait', async (t) => {
+  const world = await solo({ hasArbiter: true, inputs: 200, pace: 2, rate: 1 })
+  world.availability.start()
+  await world.pairUp()
+  world.onFault({ do: 'slow', forMs: 1_000 }, 'a')
+  world.pair.slow('a', 60, 1_000)
+  await world.run(1_000)
+  t.equal(world.pair.primary.id, 'a')
+  await assertClean(t, world)
+})
