@@ -83,6 +83,10 @@ export class ArchiveFeed {
   #restored: string | boolean = false
   /** The last recovery has given up no frame. */
   #isRecoveredWhole = false
+  /** The last argument of `onCommitted`. */
+  #committedNo = 0
+  /** Set when a primary closes cleanly. */
+  #closing: OpenTerm['closing']
   /** Set once `close` waits for the archiver. */
   #onDone: (() => void) | undefined
 
@@ -97,6 +101,7 @@ export class ArchiveFeed {
   onCommitted(frameNo: number): void {
     const { replica, clock } = this.#parts
     const term = this.#currentTerm()
+    this.#committedNo = frameNo
     if (term.epoch !== replica.epoch) {
       term.epoch = replica.epoch
       term.start = { ...term.start, epochs: replica.epochHistory.epochs }
@@ -186,7 +191,15 @@ export class ArchiveFeed {
 
   /** Call when the member closes, after its last frame. */
   onClosing(isSolo: boolean): void {
-    if (this.#term && !this.#isFollowing) this.#term.closing = { at: this.#pairTime, isSolo }
+    if (!this.#isFollowing) this.#closing = { at: this.#pairTime, isSolo }
+  }
+
+  /** Call when the close has written its last file. If it has replaced the log, that needs a term. */
+  onClosed(): void {
+    const closing = this.#closing
+    if (closing && this.#parts.log.hasWritten) this.onCommitted(this.#committedNo)
+    if (closing && this.#term) this.#term.closing = closing
+    this.#endTerm()
   }
 
   /** Call before the log is replaced by the primary's state. */
@@ -195,7 +208,7 @@ export class ArchiveFeed {
     this.#endTerm()
   }
 
-  /** Call before the log is replaced, stopped or closed, and when its files are lost. */
+  /** Call before the log is replaced or stopped, and when its files are lost. */
   onLogEnding(): void {
     this.#endTerm()
   }

@@ -799,7 +799,7 @@ export class Storage<State> implements StoragePort<State> {
     void this.#compaction.cancel()
     this.#timer?.clear()
     this.#phase = { type: 'closed' }
-    this.#archive?.onLogEnding()
+    this.#archive?.onClosed()
     await this.log.close()
     if (this.#archive) await this.#archive.close()
     return isSaved

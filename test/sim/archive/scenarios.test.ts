@@ -4,7 +4,7 @@
 import t from 'tap'
 import { dayMs, removeExpired } from '#lib/archive/write/retention.js'
 import { peerOf } from '#lib/util/branded.js'
-import { assertClean, started, storageOf, stored } from '../scripted.js'
+import { assertClean, codesOf, started, storageOf, stored } from '../scripted.js'
 import { ids } from '../world.js'
 import { ArchiveCheck } from './check.js'
 
@@ -372,3 +372,21 @@ t.test('frames that a former primary never committed are no part of any moment',
   t.ok(await archive.checkMoment({ at }, world.judge.framesOf(world.stateOf())))
   t.same(world.findings.violations, [])
 })
+
+const logLosses = {
+  'its files were deleted': (world, id) => world.disks[id].wipe(),
+  'its disk was too slow': (world, id) => storageOf(world, id).log.openGap('the disk is too slow'),
+}
+for (const [cause, loseLog] of Object.entries(logLosses)) {
+  t.test(`a closing primary archives the log that it has rewritten because ${cause}`, async (t) => {
+    const { world, archive, primary } = await archived({ kind: 'plain' })
+    const id = primary()
+    await world.close(peerOf(id))
+    await world.run(700)
+    const { replica } = world.pair.primary.server
+    loseLog(world, id)
+    await world.close(id)
+    t.notOk(codesOf(world).includes('ERR_HOTPAIR_ARCHIVE'))
+    t.equal((await archive.restore()).frames, replica.frames)
+  })
+}

@@ -52,10 +52,7 @@ const hasHiddenInput = ({ world }: Report) => world.settings.hiddenInput !== und
 /** By code, without `ERR_HOTPAIR_`. */
 export const causes: Readonly<Record<string, (report: Report) => boolean>> = {
   // ERRORS.md: "the archive cannot be read or written, or is behind"
-  ARCHIVE: ({ had, message }) =>
-    had('failing store') ||
-    had('failing disk') ||
-    (had('changed files') && message.includes('closes before the archive')),
+  ARCHIVE: ({ had }) => had('failing store') || had('failing disk'),
 
   // ERRORS.md: "`deliver` failed and is retried"
   DELIVER: ({ check, id }) => check.takeFailure('delivery', id),
