@@ -1,8 +1,10 @@
-/** `crowd`: deployed services with many clients, beside Redis, `node:http` and the last release. */
+/** `crowd`: deployed services with many clients, beside Redis, PostgreSQL, `node:http` and the last release. */
 
 import { mkdirSync } from 'node:fs'
+import { postgresObstacle } from '../data/postgres.js'
 import {
   formerOf,
+  missingForRedis,
   names,
   type Service,
   startService,
@@ -26,6 +28,7 @@ import { installRelease, lastRelease, releaseObstacle } from '../support/release
 import { median, summarize } from '../support/statistics.js'
 import { withFolders } from '../support/storage.js'
 import { figure, table } from '../support/table.js'
+import type { Command } from './callers.js'
 import { idle } from './idle.js'
 import { compareRates, cpuColumns, type Rates, wrkOf } from './rates.js'
 import type { Audience } from './viewers.js'
@@ -34,22 +37,30 @@ interface Run {
   readonly stage: Stage
   readonly services: readonly Service[]
   readonly folder: string
+  readonly sync?: 'always' | undefined
   readonly scale: Scale
   readonly signal: AbortSignal
 }
 
 interface Case {
   readonly sync?: 'always'
+  /** The one service to measure. Default: all. */
+  readonly only?: string
   readonly hasRelease?: boolean
   measure(run: Run): Promise<(Part | Rates)[]>
 }
 
-const missingForRedis = () => ['redis-server', 'openssl'].find((each) => !isInstalled(each))
+interface Commands {
+  readonly command: Command
+  readonly connections: number
+  /** The least ratios that meet the targets. PostgreSQL takes part only in synced transfers. */
+  readonly redis: number
+  readonly postgres?: number
+}
 
-async function commands(
-  { stage, services, scale, signal }: Run,
-  { connections, bound, sync }: { connections: number; bound: number; sync?: 'always' },
-): Promise<Rates[]> {
+async function commands(run: Run, wanted: Commands): Promise<Rates> {
+  const { stage, services, sync, scale, signal } = run
+  const { command, connections } = wanted
   const load = async (name: string, pids: object | undefined, target: [string, unknown]) => {
     const client = await stage.child('../crowd/callers.js', target)
     const setConnected = (isConnected: boolean) =>
@@ -57,21 +68,49 @@ async function commands(
     const run = (seconds: number) => client.ask<number>('run', 1_000 * seconds)
     return { name, run, setConnected, pids: { ...pids, client: client.pid } }
   }
-  const loadRedis = async () => {
+  const loadRedis = async (bound: number) => {
     const redis = stage.redis()
     const port = await redis.start({ isDurable: true, fsync: sync ?? 'everysec', hasTls: true })
     const pids = { primary: redis.pidOf('primary'), standby: redis.pidOf('replica') }
-    return await load(names.deployedRedis, pids, ['redis', port])
+    return { ...(await load(names.deployedRedis, pids, ['redis', { port, command }])), bound }
   }
+  const loadPostgres = async (bound: number) => {
+    const postgres = stage.postgres()
+    const port = await postgres.start()
+    return { ...(await load(names.postgres, postgres.pids, ['postgres', port])), bound }
+  }
+  const from = connections === 1 ? 'one connection' : `${figure(connections)} connections`
   const comparison = {
-    what: `${figure(connections)} connections${sync ? ', sync always' : ''}`,
+    what: sync ? `synced ${command}s, ${from}` : from,
     services: await Promise.all(
-      services.map(({ name, pids, endpoints }) => load(name, pids, ['hotpair', endpoints])),
+      services.map(({ name, pids, endpoints }) =>
+        load(name, pids, ['hotpair', { endpoints, command }]),
+      ),
     ),
-    peer: missingForRedis() ? undefined : await loadRedis(),
-    bound,
+    peers: [
+      ...(missingForRedis() ? [] : [await loadRedis(wanted.redis)]),
+      ...(wanted.postgres && !postgresObstacle ? [await loadPostgres(wanted.postgres)] : []),
+    ],
   }
-  return [await compareRates(comparison, scale, signal)]
+  return await compareRates(comparison, scale, signal)
+}
+
+function payments(connections: (scale: Scale) => number, redis: number): Case {
+  return {
+    measure: async (run) => [
+      await commands(run, { command: 'pay', connections: connections(run.scale), redis }),
+    ],
+  }
+}
+
+function syncedTransfers(connections: number, postgres: number): Case {
+  return {
+    sync: 'always',
+    only: names.tables,
+    measure: async (run) => [
+      await commands(run, { command: 'transfer', connections, redis: 1, postgres }),
+    ],
+  }
 }
 
 async function http({ stage, services, folder, scale, signal }: Run): Promise<Rates[]> {
@@ -90,12 +129,14 @@ async function http({ stage, services, folder, scale, signal }: Run): Promise<Ra
     const comparison = {
       what: `HTTP ${kind}`,
       services: await Promise.all(services.map(load)),
-      peer: {
-        name: 'empty node:http',
-        pids: { primary: empty.pid },
-        run: wrk(`127.0.0.1:${port}`),
-      },
-      bound: 0.5,
+      peers: [
+        {
+          name: 'empty node:http',
+          pids: { primary: empty.pid },
+          run: wrk(`127.0.0.1:${port}`),
+          bound: 0.5,
+        },
+      ],
     }
     found.push(await compareRates(comparison, scale, signal))
   }
@@ -135,14 +176,10 @@ async function viewers({ stage, services, scale, signal }: Run): Promise<Part[]>
 
 export const cases: Readonly<Record<string, Case>> = {
   viewers: { measure: viewers },
-  few: { measure: (run) => commands(run, { connections: 64, bound: 1.5 }) },
-  many: {
-    measure: (run) => commands(run, { connections: run.scale.isQuick ? 100 : 1_000, bound: 2 }),
-  },
-  synced: {
-    sync: 'always',
-    measure: (run) => commands(run, { connections: 64, bound: 1, sync: 'always' }),
-  },
+  few: payments(() => 64, 1.5),
+  many: payments(({ isQuick }) => (isQuick ? 100 : 1_000), 2),
+  syncedAlone: syncedTransfers(1, 1.3),
+  synced: syncedTransfers(64, 3),
   http: { measure: http },
   idle: {
     hasRelease: true,
@@ -151,19 +188,24 @@ export const cases: Readonly<Record<string, Case>> = {
 }
 
 /** Each case has its own processes, so that those of the others take no time from it. */
-async function runCase({ sync, hasRelease, measure }: Case, run: Omit<Run, 'services'>) {
+export async function runCase(
+  { sync, only, hasRelease, measure }: Case,
+  run: Omit<Run, 'services'>,
+) {
   const { stage, folder } = run
   const options = { http: '127.0.0.1:0', maxClients: 2_000, ...(sync && { sync }) }
   const services: Service[] = []
   mkdirSync(folder, { recursive: true })
-  for (const store of stores) services.push(await startService(stage, store, options))
+  for (const store of stores) {
+    if ((only ?? store[0]) === store[0]) services.push(await startService(stage, store, options))
+  }
   if (hasRelease && releaseObstacle === undefined) {
     stage.base = new URL('service/', installRelease(folder)).href
     for (const [name, store] of stores)
       services.push(await startService(stage, [formerOf(name), store], options))
   }
   const checkRoles = await watchRoles(services)
-  return { parts: await measure({ ...run, services }), notes: await checkRoles() }
+  return { parts: await measure({ ...run, services, sync }), notes: await checkRoles() }
 }
 
 async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
@@ -177,7 +219,8 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
   }
   const parts = results.flatMap(({ parts }) => parts)
   const obstacles = {
-    Redis: missingForRedis()?.concat(' is not installed'),
+    Redis: missingForRedis(),
+    [names.postgres]: postgresObstacle,
     HTTP: isInstalled('wrk') ? undefined : 'wrk is not installed',
     [lastRelease]: releaseObstacle,
   }

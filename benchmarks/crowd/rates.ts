@@ -29,9 +29,8 @@ export interface Loaded {
 interface Comparison {
   readonly what: string
   readonly services: readonly Loaded[]
-  readonly peer: Loaded | undefined
-  /** The least ratio to `peer` that meets the target. */
-  readonly bound: number
+  /** Each with the least ratio to it that meets the target. */
+  readonly peers: readonly (Loaded & { readonly bound: number })[]
 }
 
 export interface Rates extends Part {
@@ -46,11 +45,11 @@ async function inBlock({ setConnected }: Loaded, run: () => Promise<unknown>): P
 }
 
 export async function compareRates(
-  { what, services, peer, bound }: Comparison,
+  { what, services, peers }: Comparison,
   scale: Scale,
   signal: AbortSignal,
 ): Promise<Rates> {
-  const all = services.concat(peer ?? []).map((subject) => {
+  const all = services.concat(peers).map((subject) => {
     return { ...subject, rates: [] as number[], cpuMs: roles.map(() => 0) }
   })
   for (const each of scale.isQuick ? [] : all) {
@@ -76,16 +75,22 @@ export async function compareRates(
       })
     }
   }
-  const other = peer && all.at(-1)
+  const ratesOf = (wanted: string) => all.find(({ name }) => name === wanted)?.rates ?? []
   return {
     rows: all.map(
       ({ name, rates }): Row => ({ subject: name, case: what, unit: '/s', ...summarize(rates) }),
     ),
-    targets: all.flatMap(({ name, rates }) =>
-      other && isOwn(name)
-        ? atLeast(`${what}: ${name} / ${other.name}`, pairedRatio(rates, other.rates), bound)
-        : [],
-    ),
+    targets: all
+      .filter(({ name }) => isOwn(name))
+      .flatMap(({ name, rates }) =>
+        peers.map((peer) =>
+          atLeast(
+            `${what}: ${name} / ${peer.name}`,
+            pairedRatio(rates, ratesOf(peer.name)),
+            peer.bound,
+          ),
+        ),
+      ),
     cpu: all.map(({ name, rates, cpuMs }) => {
       const calls = seconds * rates.reduce((sum, rate) => sum + rate)
       return [what, name, ...cpuMs.map((ms) => (ms ? figure((1_000 * ms) / calls) : ''))]

@@ -54,16 +54,19 @@ export function pipeline(
 
 /**
  * Calls at a fixed rate, whether or not earlier calls are answered. The result stops that, and
- * resolves with the longest call in milliseconds.
+ * resolves with the longest call in milliseconds. `call` gets the time at which it was due.
  */
-export function steadily(call: () => Promise<unknown>, perSecond: number): () => Promise<number> {
+export function steadily(
+  call: (dueAt: number) => Promise<unknown>,
+  perSecond: number,
+): () => Promise<number> {
   const began = performance.now()
   let [count, longest] = [0, 0]
   let last: Promise<unknown> | undefined
   const timer = setInterval(() => {
     const now = performance.now()
     for (; count < ((now - began) * perSecond) / 1_000; count++) {
-      last = call().then(() => {
+      last = call(began + (1_000 * count) / perSecond).then(() => {
         longest = Math.max(longest, performance.now() - now)
       })
     }

@@ -13,6 +13,7 @@ export const names = {
   deployedRedis: 'deployed Redis',
   bareRedis: 'bare Redis',
   rawSocket: 'bare Redis, raw socket',
+  postgres: 'PostgreSQL',
   relay: 'bare Node.js relay',
 } as const
 
@@ -20,6 +21,11 @@ export const stores: ReadonlyMap<string, StoreSettings> = new Map([
   [names.strict, { queryMode: 'read-only' }],
   [names.tables, { hasTables: true }],
 ])
+
+/** Why deployed Redis cannot run here. */
+export function missingForRedis(): string | undefined {
+  return ['redis-server', 'openssl'].find((each) => !isInstalled(each))?.concat(' is not installed')
+}
 
 /** Whether it is a service of this build. */
 export function isOwn(name: string): boolean {
@@ -62,7 +68,6 @@ export async function startService(
     ...options
   }: { readonly sync?: 'always'; readonly http?: string; readonly maxClients?: number } = {},
 ): Promise<Service> {
-  stage.hasModule = !store.hasTables
   const pair = await stage.deployedPair(options, store, sync)
   const { client, members } = pair
   const [primary, standby] =
@@ -106,13 +111,13 @@ export async function startSubjects(stage: Stage, folder: string): Promise<Subje
     relay: { name: names.relay, client: await stage.relay() },
     skipped: [],
   }
-  const missing = ['redis-server', 'openssl'].find((program) => !isInstalled(program))
+  const missing = missingForRedis()
   if (missing === undefined) {
     const bare = await startRedis(stage, names.bareRedis)
     subjects.redis.push(await startRedis(stage, names.deployedRedis), bare)
     const client = await stage.child('../data/redis-client.js', ['connect', bare.port])
     subjects.rawSocket.push({ name: names.rawSocket, client })
-  } else subjects.skipped.push({ subject: 'Redis', reason: `${missing} is not installed` })
+  } else subjects.skipped.push({ subject: 'Redis', reason: missing })
   if (releaseObstacle === undefined) {
     stage.base = new URL('service/', installRelease(folder)).href
     for (const [name, store] of stores) {

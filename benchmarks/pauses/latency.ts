@@ -5,13 +5,21 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Child } from '../support/child.js'
-import { atMost, type Benchmark, type Findings, type Row, type Scale } from '../support/findings.js'
+import {
+  atMost,
+  type Benchmark,
+  type Findings,
+  joined,
+  type Row,
+  type Scale,
+} from '../support/findings.js'
 import { unpin } from '../support/machine.js'
 import { percentile, summarize } from '../support/statistics.js'
 import { HandRolledPair } from '../takeover/hand-rolled-pair.js'
 import { withPair, withWorld } from '../takeover/stage.js'
 import { subjects } from '../takeover/targets.js'
 import type { World } from '../takeover/world.js'
+import { firstCalls } from './first-calls.js'
 
 const rate = 1_000
 /** Long enough to include the periodic warm-up. */
@@ -87,11 +95,12 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
     atMost('100,000 entries / 10 entries, p99.9', large / tiny, 1.5),
     atMost('with / without warm-up, p99.9', tiny / cold, 1.2),
   ]
-  return { rows, targets, skipped: [], notes: [] }
+  const calls = await firstCalls(scale, signal)
+  return { ...calls, ...joined([calls, { rows, targets }]) }
 }
 
 export const latency: Benchmark = {
   name: 'latency',
-  what: 'time from an input to its output at a fixed rate, by the size of the state',
+  what: 'time of calls and from an input to its output, at a fixed rate',
   run,
 }

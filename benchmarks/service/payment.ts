@@ -9,13 +9,13 @@ export interface Payment {
 }
 
 /** A `Map` or a table. */
-interface Balances {
-  get(account: string): number | undefined
-  set(account: string, balance: number): unknown
+export interface Balances<Key = string> {
+  get(account: Key): number | undefined
+  set(account: Key, balance: number): unknown
 }
 
 export const feeAccount = 'fees'
-const creditLimit = 1_000_000_000
+export const creditLimit = 1_000_000_000
 
 const anyAccount = () => `account:${Math.floor(Math.random() * defaultEntries)}`
 export const nextPayment = (): Payment => ({ from: anyAccount(), to: anyAccount(), amount: 250 })

@@ -2,6 +2,7 @@
 
 import { join } from 'node:path'
 import type { ServiceOptions } from 'hotpair/service'
+import { Postgres } from '../data/postgres.js'
 import { Redis } from '../data/redis.js'
 import { Child, type ChildOptions } from '../support/child.js'
 import type { Namespace } from '../support/namespace.js'
@@ -73,6 +74,12 @@ export class Stage {
     return redis
   }
 
+  postgres(): Postgres {
+    const postgres = new Postgres()
+    this.#running.push(postgres)
+    return postgres
+  }
+
   /** Returns the client of a relay and an echo. */
   async relay(): Promise<Child> {
     const [port, next] = [await onePort(), await onePort()]
@@ -95,7 +102,7 @@ export class Stage {
       folder: join(root, `record-${member}`),
       storage: {
         folder: folderOf(member),
-        ...(this.hasModule && { module: new URL('store.js', this.base).href }),
+        ...(this.hasModule && !store.hasTables && { module: new URL('store.js', this.base).href }),
         ...(sync && { sync }),
         ...(this.archive && { archive: { url: this.archive } }),
       },

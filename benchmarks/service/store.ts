@@ -19,6 +19,8 @@ export interface StoreSettings {
   readonly isChanged?: boolean
   /** For `tables/member.ts`: its table has schemas. */
   readonly isChecked?: boolean
+  /** For `tables/member.ts`: its table has an index. */
+  readonly hasIndex?: boolean
   /** For tables: a further table with a schema and an index, and a long query. */
   readonly isIndexed?: boolean
 }

@@ -1,7 +1,8 @@
-/** `get`, `set` and `pay` of `store.ts` on tables, and the tasks that viewers follow. */
+/** `get`, `set` and `pay` of `store.ts` on tables, `transfer`, and the tasks that viewers follow. */
 
 import { defineService, table } from 'hotpair/service'
 import { type Payment, pay } from './payment.js'
+import { type Transfer, transfer } from './transfer.js'
 
 interface Task {
   readonly id: number
@@ -13,6 +14,7 @@ export const tableStore = defineService({
   tables: {
     values: table<string, string>(),
     balances: table<number, string>(),
+    accounts: table<number, number>(),
     tasks: table<Task, number>({ indexes: { user: ['user'] } }),
   },
   queries: {
@@ -25,6 +27,7 @@ export const tableStore = defineService({
       return 'OK'
     },
     pay: ({ balances }, payment: Payment) => pay(balances, payment),
+    transfer: ({ accounts }, order: Transfer) => transfer(accounts, order),
     save: ({ tasks }, task: Task) => tasks.set(task.id, task),
     saveAndPublish({ tasks }, task: Task, ctx) {
       tasks.set(task.id, task)

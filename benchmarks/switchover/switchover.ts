@@ -1,17 +1,18 @@
 /**
- * `switchover`: the gap in outputs during a switchover, at 5,000 inputs per second with one output
- * each.
+ * `switchover`: the pauses of `calls.ts`, and the gap in outputs during a switchover, at 5,000 inputs per
+ * second with one output each.
  *
- * Each value is the longest gap between the call and the new primary's outputs. About a millisecond
+ * Each gap is the longest gap between the call and the new primary's outputs. About a millisecond
  * of it comes from the source, which sends once per millisecond.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Benchmark, countOf, type Findings, type Scale } from '../support/findings.js'
+import { type Benchmark, countOf, type Findings, joined, type Scale } from '../support/findings.js'
 import { pin, twoProcessors, unpin } from '../support/machine.js'
 import { summarize } from '../support/statistics.js'
 import { HotpairPair } from '../takeover/hotpair-pair.js'
 import { World } from '../takeover/world.js'
+import { plannedPauses } from './calls.js'
 
 const usualCount = 1_000
 /** Time for the new primary's outputs to flow. */
@@ -20,7 +21,7 @@ const limitMs = 5_000
 /** Switchovers that may end as they began, on a machine too busy to drain in time. */
 const mostRolledBack = 3
 
-async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
+async function outputGaps(scale: Scale, signal: AbortSignal): Promise<Findings> {
   const world = new World()
   const port = await world.listen()
   const [, far] = twoProcessors()
@@ -89,6 +90,9 @@ async function measure(
 
 export const switchover: Benchmark = {
   name: 'switchover',
-  what: 'output gap at the receiver during a switchover',
-  run,
+  what: 'the pause of a switchover or a deployment, for clients and for a receiver',
+  async run(scale, signal) {
+    const [calls, outputs] = [await plannedPauses(scale, signal), await outputGaps(scale, signal)]
+    return { ...outputs, ...joined([calls, outputs]) }
+  },
 }

@@ -6,12 +6,20 @@ import { pipeline, steadily } from '../data/work.js'
 import { serve } from '../support/serve.js'
 import { anyBelow, createOrder, keyOf } from './rows.js'
 
+interface SteadyLoad {
+  readonly rows: number
+  readonly perSecond: number
+  /** A write's time includes its wait for this process. */
+  readonly isFromDue?: boolean
+}
+
 const fillRows = 1_000
 
 let client: Client
 let set: (index: number) => Promise<unknown>
 let fill: (first: number, end: number) => Promise<unknown>
 let stop: () => Promise<Float64Array>
+let longest = 0
 
 serve({
   async hotpair(endpoints: readonly string[]) {
@@ -37,14 +45,22 @@ serve({
   set: () => set(0),
   sum: () => client.query('sum'),
   size: () => client.query('size'),
-  start({ rows, perSecond }: Record<'rows' | 'perSecond', number>) {
+  start({ rows, perSecond, isFromDue }: SteadyLoad) {
     const times: number[] = []
-    const end = steadily(async () => {
-      const began = performance.now()
+    const end = steadily(async (dueAt) => {
+      const began = isFromDue ? dueAt : performance.now()
       await set(anyBelow(rows))
-      times.push(performance.now() - began)
+      const ms = performance.now() - began
+      times.push(ms)
+      longest = Math.max(longest, ms)
     }, perSecond)
     stop = () => end().then(() => Float64Array.from(times))
+  },
+  /** The longest write that has ended since the last such request. */
+  takeLongest() {
+    const ms = longest
+    longest = 0
+    return ms
   },
   /** Returns how many milliseconds each write has taken. */
   stop: () => stop(),

@@ -25,6 +25,7 @@ const {
   isChanged,
   isChecked,
   isIndexed,
+  hasIndex,
 } = settings
 
 /** It is only rehearsed, so the handlers need not know its rows. */
@@ -71,6 +72,8 @@ async function readingParts() {
 
 const reading = isIndexed ? await readingParts() : undefined
 const tables = { orders: table<Order, string>() }
+if (hasIndex)
+  Object.assign(tables, { orders: table<Order, string>({ indexes: { customer: ['customer'] } }) })
 if (isChanged) Object.assign(tables, { orders: await changedOrders() })
 if (isChecked) Object.assign(tables, { orders: await checkedOrders() })
 Object.assign(tables, reading?.tables)
@@ -111,14 +114,16 @@ const withMap = defineService({
 })
 
 let member: Member<unknown> | undefined
+let close: () => Promise<void>
 let roleChanges = 0
 
 serve({
   async open(given: ServiceOptions) {
     // A late write must count as late, as it does for Redis, and not be refused.
     const options = { ...given, maxQueueMs: Infinity }
-    member = (await (atomic ? openService(withMap, options) : openService(withTables, options)))
-      .member
+    const server = await (atomic ? openService(withMap, options) : openService(withTables, options))
+    member = server.member
+    close = () => server.close()
     // The benchmark kills both members.
     member.on(
       'fault',
@@ -132,6 +137,7 @@ serve({
     return member && (await serveOperator(member, { listen: '127.0.0.1:0', rows: 'write' })).url
   },
   archive: () => member?.status().storage?.archive,
+  close: () => close(),
   switchover: () => member?.switchover(),
   async rehearsed() {
     for (;;) {

@@ -5,12 +5,15 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ServiceOptions } from 'hotpair/service'
+import { formerOf } from '../deployed/subjects.js'
 import { deployed, type ServicePair, Stage, withoutDisk } from '../service/stage.js'
 import {
   atMost,
   type Benchmark,
   countOf,
   type Findings,
+  joined,
+  type Part,
   type Row,
   type Scale,
 } from '../support/findings.js'
@@ -23,6 +26,7 @@ import { withFolders } from '../support/storage.js'
 
 const sentinel = 'Sentinel at 100 ms, ioredis'
 const [killed, frozen] = ['longest call at kill -9', 'longest call at SIGSTOP']
+const withTables = `${deployed}, tables`
 const lost = 'longest call at host loss, 10/30 ms'
 const short = { heartbeatMs: 10, windowMs: 30 } satisfies Partial<ServiceOptions>
 /** Time for a restarted member's warm-up, and for clients to reconnect to it. */
@@ -86,16 +90,21 @@ async function firstReplies(pairs: readonly ServicePair[], run: Run) {
   return kills
 }
 
-/** Runs a deployed pair of this build and, where it can run, one of the last release. */
+/** With tables, and with `init`. */
+async function ownPairs(stage: Stage): Promise<ServicePair[]> {
+  return [await stage.deployedPair({}, { hasTables: true }), await stage.deployedPair()]
+}
+
+/** Runs the deployed pairs of this build and then, where they can run, those of the last release. */
 function withPairs<Result>(measure: (pairs: ServicePair[]) => Promise<Result>): Promise<Result> {
-  const addFormer = (own: ServicePair, folder: string) =>
+  const addFormer = (own: ServicePair[], folder: string) =>
     Stage.use(async (stage) => {
       stage.base = new URL('service/', installRelease(folder)).href
-      return await measure([own, await stage.deployedPair()])
+      return await measure([...own, ...(await ownPairs(stage))])
     })
   return Stage.use(async (stage) => {
-    const own = await stage.deployedPair()
-    return releaseObstacle ? measure([own]) : withFolders((next) => addFormer(own, next()))
+    const own = await ownPairs(stage)
+    return releaseObstacle ? measure(own) : withFolders((next) => addFormer(own, next()))
   })
 }
 
@@ -149,23 +158,43 @@ export async function measureCalls(scale: Scale, signal: AbortSignal): Promise<F
   }
   const hasRedis = isInstalled('redis-server')
   const kills = await Stage.use(async (stage) =>
-    signalled([await stage.deployedPair(), await stage.pair({ secret })], 'SIGKILL', 15, run),
+    signalled([...(await ownPairs(stage)), await stage.pair({ secret })], 'SIGKILL', 15, run),
   )
-  const [own, bare] = [add(killed, deployed, kills[0]), add(killed, withoutDisk, kills[1])]
+  add(killed, withTables, kills[0])
+  const [own, bare] = [add(killed, deployed, kills[1]), add(killed, withoutDisk, kills[2])]
   const targets = [atMost(`${killed}: deployed / no arbiter or disk`, own / bare, 1.3)]
   if (hasRedis) {
     const peer = add(killed, sentinel, await sentinelPauses('SIGKILL', run))
     targets.push(atMost(`${killed}, deployed: % of Sentinel's`, (100 * own) / peer, 0.4))
   }
   if (!scale.isQuick) {
-    const [stops] = await Stage.use(async (stage) =>
-      signalled([await stage.deployedPair()], 'SIGSTOP', 5, run),
+    const stops = await Stage.use(async (stage) =>
+      signalled(await ownPairs(stage), 'SIGSTOP', 5, run),
     )
-    add(frozen, deployed, stops)
+    add(frozen, withTables, stops[0])
+    add(frozen, deployed, stops[1])
     if (hasRedis) add(frozen, sentinel, await sentinelPauses('SIGSTOP', run))
   }
   const skipped = hasRedis ? [] : [{ subject: sentinel, reason: 'redis-server is not installed' }]
   return { rows, targets, skipped, notes: [] }
+}
+
+type Kills = Awaited<ReturnType<typeof firstReplies>>[number]
+
+function replyPart(subject: string, own: Kills | undefined, former: Kills | undefined): Part {
+  const reply = rowOf('first reply after kill -9', subject, own?.replies ?? [])
+  const exit = rowOf(reply.case, 'the parent seeing its exit', own?.exits ?? [])
+  const before = former && rowOf(reply.case, formerOf(subject), former.replies)
+  const against = (row: Row, bound: number) =>
+    atMost(
+      `first reply: ${subject} / ${row === exit ? 'its exit' : lastRelease}`,
+      reply.p50 / row.p50,
+      bound,
+    )
+  return {
+    rows: [reply, exit, ...(before ? [before] : [])],
+    targets: [against(exit, 2.5), ...(before ? [against(before, 1)] : [])],
+  }
 }
 
 export const failover: Benchmark = {
@@ -173,20 +202,14 @@ export const failover: Benchmark = {
   what: 'the pause of a deployed service after kill -9 and after the loss of a host',
   async run(scale, signal) {
     const run = { scale, signal }
-    const [own, former] = await withPairs((pairs) => firstReplies(pairs, run))
-    const reply = rowOf('first reply after kill -9', deployed, own?.replies ?? [])
-    const exit = rowOf(reply.case, 'the parent seeing the exit', own?.exits ?? [])
-    const rows = [reply, exit]
-    const targets = [atMost(`${reply.case} / ${exit.subject}`, reply.p50 / exit.p50, 2.5)]
-    if (former) {
-      const row = rowOf(reply.case, `hotpair ${lastRelease}, deployed`, former.replies)
-      rows.push(row)
-      targets.push(atMost(`${reply.case} / ${row.subject}`, reply.p50 / row.p50, 1))
-    }
+    const kills = await withPairs((pairs) => firstReplies(pairs, run))
+    const { rows, targets } = joined(
+      [withTables, deployed].map((subject, at) => replyPart(subject, kills[at], kills[at + 2])),
+    )
     const reason = scale.isQuick ? 'a quick run has no timeouts' : Namespace.obstacle
     if (reason) return { rows, targets, skipped: [{ subject: lost, reason }], notes: [] }
     const loss = rowOf(lost, deployed, await hostLosses(run))
-    targets.push(atMost('loss of a host at 10/30 ms / windowMs', loss.p50 / short.windowMs, 1.4))
-    return { rows: [...rows, loss], targets, skipped: [], notes: [] }
+    const target = atMost('loss of a host at 10/30 ms / windowMs', loss.p50 / short.windowMs, 1.4)
+    return { rows: [...rows, loss], targets: [...targets, target], skipped: [], notes: [] }
   },
 }
