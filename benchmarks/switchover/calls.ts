@@ -8,12 +8,15 @@ import { onStage } from '../tables/plan.js'
 
 export const perSecond = 5_000
 
-export const events = [
+/** *Back*: the successor has been primary before, so its code is optimized for that role. */
+const events = [
   'undisturbed',
   'kill -9',
   'switchover',
   'deployment: stop of the standby',
   'deployment: stop of the primary',
+  'kill -9, back',
+  'switchover, back',
 ] as const
 
 type Event = (typeof events)[number]
@@ -50,6 +53,8 @@ async function measure(stage: Stage, plan: Plan): Promise<ReadonlyMap<Event, num
   for (let round = 0; round < rounds; round++) {
     await during('undisturbed', async () => {})
     await during('switchover', (id) => members[id].ask('switchover'))
+    await during('switchover, back', (id) => members[id].ask('switchover'))
+    await during('kill -9, back', (id) => members[id].end())
     await during('kill -9', (id) => members[id].end())
     version += 1
     await during('deployment: stop of the standby', stop)
@@ -75,10 +80,10 @@ export async function plannedPauses(scale: Scale, signal: AbortSignal): Promise<
         ...summarize(values),
       }),
     ),
-    targets: events
-      .slice(2)
-      .map((event) =>
-        atMost(`longest call: ${event} / kill -9`, typical(event) / typical('kill -9'), 1.5),
-      ),
+    targets: events.flatMap((event) => {
+      if (!/^(switchover|deployment)/.test(event)) return []
+      const crash = event.endsWith('back') ? 'kill -9, back' : 'kill -9'
+      return atMost(`longest call: ${event} / ${crash}`, typical(event) / typical(crash), 1.5)
+    }),
   }
 }
