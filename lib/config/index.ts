@@ -74,8 +74,6 @@ export interface Config<State> extends Policies, UnitConfig {
   readonly deliverBatch: DeliverBatch | undefined
   readonly limits: Limits
   readonly signal: AbortSignal | undefined
-  /** A service's part of the warm-up. */
-  readonly warmUpMore?: () => Promise<void>
   readonly serviceStatus?: () => ServiceStatus
   readonly serviceProblems?: () => ProblemMessages
   /** How clients reach a service, as `describeAccess` gives it. */

@@ -73,10 +73,12 @@ import { RejectionReporter } from './rejections.js'
 import { Resources, readStarvedMs } from './resources.js'
 import { Secrets } from './secrets.js'
 import { hasBegunToWait, StateLoss } from './state-loss.js'
-import { Warmup } from './warmup.js'
+import { Warmup, type WarmupParts } from './warmup.js'
 
 /** The core's inputs that come from the user. */
 type UserRequest = Extract<CoreInput, { type: 'force-asked' | 'force-cancelled' }>
+
+export type HostConfig<State> = Config<State> & Pick<WarmupParts, 'loadSimulation'>
 
 /** Construct it, await `open()`, and end it with `close()`. */
 export class Host<State> {
@@ -130,7 +132,7 @@ export class Host<State> {
    * @throws NativeError if the shared state or the outbox cannot be allocated.
    */
   constructor(
-    config: Config<State>,
+    config: HostConfig<State>,
     publish: (event: UntimedEvent) => void,
     deliver?: App<State>['deliver'],
   ) {
@@ -152,7 +154,7 @@ export class Host<State> {
       hasUnit: config.unit === 'process',
       hasArbiter: config.arbiter.kind !== 'none',
       openLink: config.nativeLink ? nativeLinks(config.secrets.length > 0) : undefined,
-      more: config.warmUpMore,
+      loadSimulation: config.loadSimulation,
     })
     this.#resolver = new PeerResolver(config.addresses.peer, systemResolve)
     // The region is the likeliest to fail, so it comes first and leaves nothing behind.

@@ -36,7 +36,7 @@ import { BatchAnswer } from './batch.js'
 import { connectorHostOf } from './connector-host.js'
 import { Emitter } from './emitter.js'
 import { force } from './force.js'
-import { Host } from './host.js'
+import { Host, type HostConfig } from './host.js'
 import { PrimaryWork } from './primary-work.js'
 import { statusOf } from './status.js'
 import { Switchovers } from './switchover.js'
@@ -99,7 +99,7 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
   #closed: Promise<void> | undefined
 
   /** `onClosing` is called when `close` is, by whichever way. */
-  constructor(config: Config<State>, select: (state: State) => Shown, onClosing?: () => void) {
+  constructor(config: HostConfig<State>, select: (state: State) => Shown, onClosing?: () => void) {
     config.signal?.throwIfAborted()
     this.#onClosing = onClosing
     this.#config = config

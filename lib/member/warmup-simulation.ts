@@ -1,15 +1,17 @@
 /** The simulated pair of the warm-up. It is loaded on demand, together with `lib/sim`. */
 
+import type { PlainApp } from '../api/options.js'
 import { openOutbox } from '../native/outbox.js'
 import type { ArbiterNotice, ArbiterPort, ArbiterRecord } from '../ports/arbiter.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { OutboxPort } from '../ports/outbox.js'
+import type { UntimedEvent } from '../ports/runtime.js'
 import { VirtualClock } from '../sim/clock.js'
 import type { SimUnitOptions } from '../sim/host.js'
-import type { SimOptions } from '../sim/member.js'
+import type { SimMember, SimOptions } from '../sim/member.js'
 import { SimPair } from '../sim/pair.js'
 import { referenceSnapshot } from '../sim/snapshot.js'
-import { elapsed, type Instant, millis, peerOf } from '../util/branded.js'
+import { elapsed, type Instant, type MemberId, millis, peerOf } from '../util/branded.js'
 
 /** The simulation yields to the event loop after this long, at the end of a step. */
 const sliceMs = 0.25
@@ -17,7 +19,6 @@ const sliceMs = 0.25
 const stepMs = 0.5
 /** Virtual time after which a run gives up waiting for a role change. */
 const timeoutMs = 2_000
-const framesPerPhase = 8
 const MiB = 1_048_576
 const simulatedUnit: SimUnitOptions = {
   deathMs: 0.05,
@@ -29,26 +30,73 @@ const simulatedUnit: SimUnitOptions = {
   killsHung: false,
 }
 
+/** What the simulated members run, and their inputs. */
+export interface WarmupWorkload<State> {
+  readonly burstsPerPhase: number
+  appOf(member: SimMember<State>): PlainApp<State>
+  onEvent?(member: SimMember<State>, event: UntimedEvent): void
+  onExit?(id: MemberId): void
+  /** Sends one or more inputs. */
+  send(members: readonly SimMember<State>[]): void
+  close?(): void
+}
+
+/** The real member's side of a run. */
+export interface SimulationHost {
+  readonly clock: Pick<ClockPort, 'now' | 'nextTurn'>
+  readonly isCancelled: () => boolean
+  readonly hasUnit?: boolean
+  readonly hasArbiter?: boolean
+}
+
+export type CreateSimulation = (host: SimulationHost) => Pick<Simulation<never>, 'run' | 'close'>
+
+export const simulateApp: CreateSimulation = (host) => new Simulation(host, plainWorkload)
+
+function plainWorkload(): WarmupWorkload<{ frames: number }> {
+  let seq = 0
+  return {
+    burstsPerPhase: 8,
+    appOf: () => ({
+      init: () => ({ frames: 0 }),
+      process(state, { data }, ctx) {
+        state.frames += 1
+        ctx.send(data)
+      },
+      deliver: () => Promise.resolve(),
+    }),
+    send(members) {
+      seq += 1
+      const data = Uint8Array.of(seq)
+      for (const member of members) member.receive(data, 'warm-up', seq).catch(() => {})
+    },
+  }
+}
+
 /** One run: a takeover, a switchover and another takeover. */
-export class Simulation {
+export class Simulation<State> {
   readonly #clock: Pick<ClockPort, 'now' | 'nextTurn'>
   readonly #isCancelled: () => boolean
   readonly #virtualClock = new VirtualClock()
-  readonly #pair: SimPair<{ frames: number }>
+  readonly #pair: SimPair<State>
+  readonly #workload: WarmupWorkload<State>
   readonly #outboxes: OutboxPort[] = []
   #sliceStart: Instant
-  #seq = 0
 
   constructor(
-    clock: Pick<ClockPort, 'now' | 'nextTurn'>,
-    isCancelled: () => boolean,
-    { hasUnit, hasArbiter }: { readonly hasUnit?: boolean; readonly hasArbiter?: boolean },
+    { clock, isCancelled, hasUnit, hasArbiter }: SimulationHost,
+    createWorkload: (clock: ClockPort) => WarmupWorkload<State>,
   ) {
     this.#clock = clock
     this.#isCancelled = isCancelled
     this.#sliceStart = clock.now()
-    this.#pair = new SimPair({
-      ...simulationOptions(this.#virtualClock),
+    const workload = createWorkload(this.#virtualClock)
+    this.#workload = workload
+    this.#pair = new SimPair<State>({
+      ...simulationOptions<State>(this.#virtualClock),
+      app: (member) => workload.appOf(member),
+      onEvent: (member, event) => workload.onEvent?.(member, event),
+      onExit: (id) => workload.onExit?.(id),
       units: hasUnit ? { a: simulatedUnit, b: simulatedUnit } : {},
       ...(hasArbiter && { arbiter: arbiterOn(this.#virtualClock) }),
       openOutbox: (limitBytes) => {
@@ -60,6 +108,7 @@ export class Simulation {
   }
 
   close(): void {
+    this.#workload.close?.()
     for (const outbox of this.#outboxes) outbox.close()
   }
 
@@ -73,8 +122,10 @@ export class Simulation {
       () => this.#takeover(),
     ]) {
       if (!(await this.#until(() => this.#pair.isPaired))) return false
-      for (let i = 0; i < framesPerPhase; i += 1) this.#sendInput()
-      await this.#advance(stepMs)
+      for (let burst = 0; burst < this.#workload.burstsPerPhase; burst += 1) {
+        this.#sendInput()
+        await this.#advance(stepMs)
+      }
       if (!(await phase())) return false
     }
     return true
@@ -103,11 +154,7 @@ export class Simulation {
   }
 
   #sendInput(): void {
-    this.#seq += 1
-    const data = Uint8Array.of(this.#seq)
-    for (const member of this.#pair.members) {
-      member.receive(data, 'warm-up', this.#seq).catch(() => {})
-    }
+    this.#workload.send(this.#pair.members)
   }
 
   async #until(condition: () => boolean): Promise<boolean> {
@@ -152,7 +199,7 @@ function arbiterOn(clock: VirtualClock): () => ArbiterPort {
   return () => port
 }
 
-function simulationOptions(clock: VirtualClock): SimOptions<{ frames: number }> {
+function simulationOptions<State>(clock: VirtualClock): Omit<SimOptions<State>, 'app'> {
   let seed = 1
   return {
     clock,
@@ -161,23 +208,15 @@ function simulationOptions(clock: VirtualClock): SimOptions<{ frames: number }> 
       seed = (seed * 48_271) % 2_147_483_647
       return seed / 2_147_483_647
     },
-    app: () => ({
-      init: () => ({ frames: 0 }),
-      process(state, { data }, ctx) {
-        state.frames += 1
-        ctx.send(data)
-      },
-      deliver: () => Promise.resolve(),
-    }),
     limits: {
-      inputBytes: 1_024,
+      inputBytes: 4_096,
       queueBytes: MiB,
       unacknowledgedBytes: MiB,
       lagFrames: 1_024,
       outboxBytes: 2 * MiB,
       orphanBytes: 0,
       stateBytes: MiB,
-      sources: 4,
+      sources: 16,
       channels: 4,
       timers: 4,
     },

@@ -12,6 +12,7 @@ import type { ClockPort, Timer } from '../ports/clock.js'
 import type { OpenLink } from '../ports/link.js'
 import { millis } from '../util/branded.js'
 import { loseLinks } from './warmup-links.js'
+import type { CreateSimulation } from './warmup-simulation.js'
 
 /** The least time between runs, short enough that V8 keeps the compiled code. */
 const intervalMs = 30_000
@@ -24,8 +25,11 @@ export interface WarmupParts {
   readonly hasArbiter?: boolean
   /** Undefined if data links stay with Node.js. */
   readonly openLink?: OpenLink | undefined
-  readonly more?: (() => Promise<void>) | undefined
+  /** Default: that of an `app`. */
+  readonly loadSimulation?: (() => Promise<CreateSimulation>) | undefined
 }
+
+const loadAppSimulation = async () => (await import('./warmup-simulation.js')).simulateApp
 
 export class Warmup {
   readonly #clock: ClockPort
@@ -71,19 +75,19 @@ export class Warmup {
   }
 
   async #runOnce(): Promise<void> {
-    const { Simulation } = await import('./warmup-simulation.js')
+    const { loadSimulation = loadAppSimulation } = this.#parts
+    const create = await loadSimulation()
     const clock = this.#clock
     const nextTurn = (run: () => void) =>
       this.count === 0 ? clock.nextTurn(run) : void clock.setTimer(restMs, run)
-    const simulation = new Simulation(
-      { now: () => clock.now(), nextTurn },
-      () => this.#isClosed,
-      this.#parts,
-    )
+    const simulation = create({
+      ...this.#parts,
+      clock: { now: () => clock.now(), nextTurn },
+      isCancelled: () => this.#isClosed,
+    })
     // Without memory for its outboxes a run fails, which only makes a takeover slower.
     if (await simulation.run().catch(() => false)) this.count += 1
     simulation.close()
     if (!this.#isClosed) await loseLinks(this.#parts.openLink)
-    if (!this.#isClosed) await this.#parts.more?.()
   }
 }

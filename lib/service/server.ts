@@ -57,7 +57,6 @@ import { Relay } from './gateway/relay.js'
 import { TokenThrottle } from './gateway/token-throttle.js'
 import { CallTracer } from './gateway/tracing.js'
 import { TurnBudget } from './gateway/turn-budget.js'
-import { warmUpGateway } from './gateway/warmup.js'
 import { Bodies } from './http/bodies.js'
 import { createHttpHandler, type HttpHandler, type HttpTarget } from './http/handler.js'
 import type { HttpOptions } from './http/options.js'
@@ -243,7 +242,7 @@ class ServiceHost<State> {
         clients: describeAccess(access, config.pair),
         serviceProblems: () => this.#problems,
         serviceStatus: () => this.#status,
-        warmUpMore: () => warmUpGateway(service.limits),
+        loadSimulation: async () => (await import('./warmup.js')).simulateLike(service),
       },
       ({ state }) => state,
       () => this.#beginClose(),

@@ -14,7 +14,7 @@ import { memberLimitsOf, type ParsedService } from '../service/definition.js'
 import { AccessHooks, type CanWatch } from '../service/gateway/access-hooks.js'
 import { parseExpose } from '../service/gateway/callers.js'
 import { Gateway } from '../service/gateway/gateway.js'
-import type { ServiceMember } from '../service/gateway/submissions.js'
+import { serviceMemberOf } from '../service/gateway/simulated-member.js'
 import { bookkeepingOf } from '../service/replicated/bookkeeping.js'
 import type { ServiceState } from '../service/replicated/handlers.js'
 import { heapTableHost, type TableHost } from '../service/table-app/program.js'
@@ -222,32 +222,5 @@ export function withTrap<State>(
         trap.markFrame(0)
       }
     },
-  }
-}
-
-export function serviceMemberOf<State>(member: SimMember<ServiceState<State>>): ServiceMember {
-  return {
-    get role() {
-      // As `Member.role`, which shows a new primary only once it accepts inputs.
-      return member.role === 'primary' && !member.server.isPrimary ? 'standby' : member.role
-    },
-    get epoch() {
-      return 'epoch' in member.state ? member.state.epoch : 0
-    },
-    get history() {
-      return 'history' in member.state ? member.state.history : undefined
-    },
-    get peerNames() {
-      return member.server.peerNames
-    },
-    get current() {
-      return member.server.current
-    },
-    get server() {
-      return member.server
-    },
-    receive: (data) => member.receive(data, undefined, 0, true),
-    submit: (input) => member.act(() => member.server.receive(input)),
-    report: (error) => member.fault(error),
   }
 }

@@ -9,11 +9,11 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import t from 'tap'
 import { Warmup, type WarmupParts } from '#lib/member/warmup.js'
+import { Simulation } from '#lib/member/warmup-simulation.js'
 import { nativeLinks } from '#lib/native/link.js'
 import type { ClockPort } from '#lib/ports/clock.js'
 import { systemClock } from '#lib/runtime/clock.js'
-import { parseService } from '#lib/service/definition.js'
-import { warmUpGateway } from '#lib/service/gateway/warmup.js'
+import { ServiceWorkload } from '#lib/service/warmup.js'
 import { instant } from '#lib/util/branded.js'
 import { eventually } from '../support/timing.js'
 
@@ -73,22 +73,26 @@ t.test(
   },
 )
 
-t.test('with an arbiter, a native link and a service, their parts run too', async (t) => {
-  const limits = parseService({ init: () => ({}), commands: { noop() {} } }).limits
-  let isDone = false
-  const more = async () => {
-    await warmUpGateway(limits)
-    isDone = true
-  }
-  const { warmup, timers } = setUp(() => true, {
-    hasArbiter: true,
-    openLink: nativeLinks(false),
-    more,
+for (const hasTables of [false, true]) {
+  t.test(`a service's calls are answered in each phase (tables: ${hasTables})`, async (t) => {
+    let workload: ServiceWorkload
+    const create = (clock) => {
+      workload = new ServiceWorkload(clock, hasTables)
+      return workload
+    }
+    const parts = {
+      hasArbiter: true,
+      openLink: nativeLinks(false),
+      loadSimulation: async () => (host) => new Simulation(host, create),
+    }
+    const { warmup, timers } = setUp(() => true, parts)
+    warmup.start()
+    t.ok(await eventually(() => timers.length > 0))
+    t.equal(warmup.count, 1)
+    // A burst has three calls on average.
+    t.ok(workload.answered >= 3 * 3 * workload.burstsPerPhase, `${workload.answered} answers`)
   })
-  warmup.start()
-  t.ok(await eventually(() => timers.length > 0))
-  t.same([warmup.count, isDone], [1, true])
-})
+}
 
 t.test('a primary skips the run, and is checked again later', async (t) => {
   const { warmup, timers } = setUp(() => false)
