@@ -39,6 +39,8 @@ const maxFailures = 2
 /** The part of the deadline that the comparison of a large state may use. */
 const comparisonShare = 0.5
 const offerEveryMs = 20
+/** For clients to move to the standby, and for its gateway to catch up with their first calls. */
+const redirectMs = 30
 /** How long an attempt or a stop waits for a peer that is cut off, hangs or cannot write. */
 const maxUnfitMs = 2_000
 
@@ -82,8 +84,10 @@ interface Attempt {
   /** For the next step of the preparation. */
   timer: Timer | undefined
   preparedMs: number
-  /** What it waits for: the probe, the comparison of the states, running deliveries, the peer, or the core. */
-  phase: 'asking' | 'comparing' | 'delivering' | 'holding' | 'switching'
+  /** What it waits for: the probe, the comparison of the states, clients, running deliveries, the peer, or the core. */
+  phase: 'asking' | 'comparing' | 'redirecting' | 'delivering' | 'holding' | 'switching'
+  /** The end of `redirecting`. */
+  redirectedAt: number
   offeredAt: number
   /** When the peer was last able to get in sync. */
   fitAt: number
@@ -331,6 +335,7 @@ export class Handover<State> {
     const startedAt = clock.now()
     const attempt: Attempt = {
       ...{ startedAt, deadline: startedAt + timeoutMs, preparedMs: 0, fitAt: startedAt },
+      redirectedAt: 0,
       offeredAt: Number.NEGATIVE_INFINITY,
       failuresBefore: server.sender.failureCount,
       startFrameNo: server.current?.frameNo ?? 0,
@@ -363,6 +368,7 @@ export class Handover<State> {
     if (attempt.phase !== 'asking' && attempt.kind === 'plain')
       return this.#askCore(attempt, remainingMs)
     if (attempt.phase === 'comparing') this.#compare(attempt)
+    if (attempt.phase === 'redirecting') this.#awaitClients(attempt)
     if (attempt.phase === 'delivering') this.#awaitDeliveries(attempt)
     // A listener of a failed transfer may have cancelled it.
     if (attempt !== this.#attempt) return
@@ -421,6 +427,15 @@ export class Handover<State> {
     if (hasTime && versions.differences && (isPreparing || peerCauses['rehearsal-running'])) return
     if (isOpen && hasTime) return check.isRunning ? undefined : switchover.verify(true)
     if (isOpen) check.cancel()
+    const now = this.#parts.clock.now()
+    const isMoving = this.#isPaired && switchover.redirectClients()
+    attempt.phase = 'redirecting'
+    attempt.redirectedAt = isMoving ? now + Math.min(redirectMs, (attempt.deadline - now) / 4) : 0
+  }
+
+  #awaitClients(attempt: Attempt): void {
+    const { switchover, versions } = this.#parts.server
+    if (this.#parts.clock.now() < attempt.redirectedAt) return
     attempt.phase = 'delivering'
     // A closing member takes no calls, so waiting would not help a delivery.
     if (versions.policy.handover !== 'drained' && !this.isClosing) switchover.holdOutputs()

@@ -89,7 +89,7 @@ export class ServiceClient implements Client {
   constructor(settings: ClientSettings) {
     this.#settings = settings
     const endpoints = new Endpoints(settings, this.#codec, {
-      onRerouted: (former) => this.#rewind(former),
+      onRerouted: (former, isPlanned) => this.#rewind(former, isPlanned),
       onAvailable: () => {
         this.#session.flush()
         for (const subscription of this.#subscriptions.values()) subscription.poll()
@@ -379,8 +379,8 @@ export class ServiceClient implements Client {
     for (const query of this.#live.queries.values()) query.end(error)
   }
 
-  #rewind(former: Link | undefined): void {
-    this.#session.rewind()
+  #rewind(former: Link | undefined, isPlanned: boolean): void {
+    this.#session.rewind(isPlanned)
     for (const query of [...this.#live.queries.values()]) query.rewind()
     for (const [id, subscription] of this.#subscriptions) {
       former?.send(this.#codec.messages.encode([requestTypes.unsubscribe, id]))

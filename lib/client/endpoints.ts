@@ -72,7 +72,7 @@ export interface EndpointOptions {
 
 export interface EndpointsOwner {
   /** Calls now go over another connection, so whatever is unanswered must be sent again. */
-  onRerouted(former: Link | undefined): void
+  onRerouted(former: Link | undefined, isPlanned: boolean): void
   /** `link` has become available. */
   onAvailable(): void
   /** From the chosen member only. May throw if the response is invalid. */
@@ -344,7 +344,7 @@ export class Endpoints {
     this.maxBytes = response.maxBytes
     if (this.#trials.has(endpoint)) return this.#judgeTrial(endpoint)
     if (isNew || endpoint.score !== score) this.#restartTrials()
-    this.#choose()
+    this.#choose(endpoint === this.#chosen)
     if (isNew) this.#owner.onChange()
   }
 
@@ -381,8 +381,11 @@ export class Endpoints {
     this.#owner.onChange()
   }
 
-  /** A chosen member that becomes unavailable stays chosen, because it may still answer. */
-  #choose(): void {
+  /**
+   * A chosen member that becomes unavailable stays chosen, because it may still answer. `isPlanned`: its
+   * own status has changed, so it has not failed.
+   */
+  #choose(isPlanned = false): void {
     const former = this.#chosen
     for (const endpoint of this.#endpoints) {
       if (endpoint.score > (this.#chosen?.score ?? 0)) this.#chosen = endpoint
@@ -393,7 +396,7 @@ export class Endpoints {
         former.link?.send(this.#codec.messages.encode([requestTypes.leave]))
         former.probe = undefined
       }
-      this.#owner.onRerouted(former?.link)
+      this.#owner.onRerouted(former?.link, isPlanned)
     }
     if (this.link !== undefined) this.#owner.onAvailable()
   }

@@ -127,8 +127,8 @@ export class Session {
     this.#scheduleFlush(this.#gathering.isCrowded || this.#inFlight() > 0)
   }
 
-  /** Sends everything unanswered again at the next `flush`. */
-  rewind(): void {
+  /** Sends everything unanswered again at the next `flush`. `isPlanned`: the last member has sent it away. */
+  rewind(isPlanned = false): void {
     for (const call of this.#numbered) this.#failIfJoint(call)
     this.#pacer.onRerouted(this.#inFlight() > 0, this.flush)
     this.#logged.sentCount = 0
@@ -136,7 +136,7 @@ export class Session {
     this.#unsentTickets = [...this.#waiting.keys()]
     this.#isOpening = false
     // A shared frame may be why the last member failed.
-    this.#cheap.clear()
+    if (!isPlanned) this.#cheap.clear()
   }
 
   /** Sends as many calls as the window allows. */

@@ -21,6 +21,10 @@ import type { FollowerCheck } from './verification/follower-check.js'
 import { numbersMessages } from './versions/mixed-version.js'
 
 export class Switchover<State> implements SwitchoverPort {
+  /** Set by a service. Returns whether any client has been calling. */
+  onRedirect: (() => boolean) | undefined
+  /** Clients should call the standby, which forwards their calls until it is primary. */
+  areClientsRedirected = false
   readonly #context: ServerContext<State>
   readonly #replica: Replica<State>
   readonly #primary: Primary<State>
@@ -52,6 +56,12 @@ export class Switchover<State> implements SwitchoverPort {
     this.#replicator.sender.startDeferred()
   }
 
+  /** Sends a service's clients to the standby until `release`. Returns whether any is likely to move. */
+  redirectClients(): boolean {
+    this.areClientsRedirected = true
+    return this.onRedirect?.() ?? false
+  }
+
   /** Starts no further output until `release`. */
   holdOutputs(): void {
     this.#primary.areOutputsHeld = true
@@ -74,6 +84,9 @@ export class Switchover<State> implements SwitchoverPort {
     this.#primary.areOutputsHeld = false
     this.#primary.isHeld &&= keepsInput
     this.#primary.schedule()
+    if (!this.areClientsRedirected) return
+    this.areClientsRedirected = false
+    this.onRedirect?.()
   }
 
   /** Whether the follower has acknowledged, and so matched, every frame. */

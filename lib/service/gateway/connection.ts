@@ -81,6 +81,8 @@ export interface Shared
   readonly waiting: Set<Connection>
   /** The calls submitted since the last reset, which follows a turn after it reaches `maxCallsPerTurn`. */
   callCount: number
+  /** When the last submitted request of a remote client had arrived. */
+  calledAt: number
   /** As of the last status interval, calls have waited for longer than a failover takes. */
   isOverdue: boolean
   /** Never reset. No further request is submitted. */
@@ -216,7 +218,10 @@ export class Connection implements LinkHandler, Subscriber, Applicant, RepliesOw
 
   sendStatus(): void {
     const { member, isClosing, inputBytes, pair = '' } = this.#shared
-    const { role, epoch } = member
+    // It ranks below its standby, and a client without that one stays.
+    const isLeaving =
+      member.role === 'primary' && !this.isLocal && member.server.switchover?.areClientsRedirected
+    const [role, epoch] = isLeaving ? ['standby', member.epoch - 1] : [member.role, member.epoch]
     // It may have been replaced, and a client behind one address looks further only beside a lower rank.
     const isCutOff = role === 'primary' && this.#shared.isOverdue && !this.isLocal
     const isServing = !isClosing && !isCutOff
@@ -282,6 +287,7 @@ export class Connection implements LinkHandler, Subscriber, Applicant, RepliesOw
       const submitter = this.#order.allows(next.request) && this.#inbox.take(next, this.#submit)
       if (!submitter) break
       this.#submittedCount += 1
+      if (!this.isLocal) this.#shared.calledAt = next.since
       this.#submitSettled(next, submitter)
       if (next.request.type === 'calls') this.#countCalls(next.request.calls.length)
     }

@@ -132,6 +132,7 @@ export class Gateway implements Observer {
       longQueries: this.rows?.longQueries,
       ...sets,
       callCount: 0,
+      calledAt: Number.NEGATIVE_INFINITY,
       surplusAt: Number.NEGATIVE_INFINITY,
       isOverdue: false,
       isClosing: false,
@@ -235,14 +236,17 @@ export class Gateway implements Observer {
 
   /** Call after each `role` and `mode` event of the member. */
   onRoleChange(change?: RoleChange): void {
-    const { submissions, polls, clock } = this.#shared
+    const { submissions, polls, clock, member } = this.#shared
+    if (member.server.switchover) member.server.switchover.onRedirect = this.#onRedirect
     // A takeover emits `role` and `mode` for the same state.
     const isRepeated = change === undefined && this.#hasFailedOver
     this.#hasFailedOver = change?.cause === 'takeover' && change.verdict !== undefined
     if (isRepeated) return
     this.#shared.isOverdue = false
     if (this.#hasFailedOver) this.#onFailover()
-    else this.#sendStatus()
+    // The new epoch would bring back the clients that have yet to hear from the new primary.
+    else if (!member.server.switchover?.areClientsRedirected || member.role !== 'standby')
+      this.#sendStatus()
     this.#shared.waits.checkAll()
     this.#effects.update(change)
     this.rehearsal.update()
@@ -281,6 +285,13 @@ export class Gateway implements Observer {
     readBudget.slowStart(firstReadBytes)
     if (submissions.bytes > 0) clock.nextTurn(() => this.#sendStatus())
     else this.#sendStatus()
+  }
+
+  readonly #onRedirect = (): boolean => {
+    const { member, clock, isClosing, calledAt } = this.#shared
+    // Otherwise they have been told already.
+    if (member.role === 'primary' && !isClosing) this.#sendStatus()
+    return clock.now() - calledAt < statusIntervalMs
   }
 
   #sendStatus(): void {

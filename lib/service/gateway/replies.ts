@@ -33,8 +33,11 @@ import { smallBytes, type TurnBudget } from './turn-budget.js'
 
 /** Replies beyond this go into a further message. */
 const maxRepliesBytes = 1_048_576
-/** Calls are cheap below these averages. A window of them then takes about 20 ms. */
-const cheapMs = 0.02
+/**
+ * Calls are cheap below these averages. Those of one turn then take about 10 ms. Unoptimized code must
+ * qualify, because a frame for each call would multiply its work just when it has a backlog.
+ */
+const cheapMs = 0.08
 const cheapBytes = 4_096
 
 /** Short, because the client's window does not move meanwhile. */

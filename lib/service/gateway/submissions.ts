@@ -16,6 +16,7 @@ import { type Request, requestTypes } from '../../calls/messages.js'
 import type { ClockPort } from '../../ports/clock.js'
 import type { Input, InputResolver } from '../../server/input/queue.js'
 import type { Reads } from '../../server/reads/reads.js'
+import type { Switchover } from '../../server/switchover.js'
 import { Deque } from '../../util/deque.js'
 import type { Bookkeeping } from '../replicated/bookkeeping.js'
 import { bookkeepingOf } from '../replicated/bookkeeping.js'
@@ -53,6 +54,7 @@ export interface ServiceMember {
       Reads<unknown>,
       'add' | 'areAllowed' | 'accepted' | 'awaitsDisk' | 'pairTime'
     >
+    readonly switchover?: Pick<Switchover<unknown>, 'onRedirect' | 'areClientsRedirected'>
     readonly storage?: { sync(): Promise<unknown> } | undefined
   }
   receive(data: Uint8Array): Promise<Received>
