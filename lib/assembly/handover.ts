@@ -9,6 +9,9 @@
  * A service's `deliver` may call the service, and so cannot end while input waits. Before that,
  * its primary therefore starts no further output and lets the running ones end (docs/PROTOCOL.md#switchover).
  *
+ * A service's clients move to the standby before anything is held, so that only that member has their
+ * waiting calls.
+ *
  * A standby whose event loop hangs still acknowledges frames, so every handover begins with a probe.
  */
 
@@ -39,8 +42,8 @@ const maxFailures = 2
 /** The part of the deadline that the comparison of a large state may use. */
 const comparisonShare = 0.5
 const offerEveryMs = 20
-/** For clients to move to the standby, and for its gateway to catch up with their first calls. */
-const redirectMs = 30
+/** The part of the remaining time that clients may use to move. */
+const redirectShare = 0.25
 /** How long an attempt or a stop waits for a peer that is cut off, hangs or cannot write. */
 const maxUnfitMs = 2_000
 
@@ -428,9 +431,9 @@ export class Handover<State> {
     if (isOpen && hasTime) return check.isRunning ? undefined : switchover.verify(true)
     if (isOpen) check.cancel()
     const now = this.#parts.clock.now()
-    const isMoving = this.#isPaired && switchover.redirectClients()
+    const neededMs = this.#isPaired ? (switchover.clients?.begin() ?? 0) : 0
     attempt.phase = 'redirecting'
-    attempt.redirectedAt = isMoving ? now + Math.min(redirectMs, (attempt.deadline - now) / 4) : 0
+    attempt.redirectedAt = now + Math.min(neededMs, redirectShare * (attempt.deadline - now))
   }
 
   #awaitClients(attempt: Attempt): void {

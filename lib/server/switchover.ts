@@ -20,11 +20,17 @@ import type { Standby } from './standby.js'
 import type { FollowerCheck } from './verification/follower-check.js'
 import { numbersMessages } from './versions/mixed-version.js'
 
+/** Sends a service's clients to the standby, which forwards their calls until it is primary. */
+export interface ClientRedirect {
+  /** Returns how many milliseconds they need. */
+  begin(): number
+  /** The switchover has ended, with any outcome. */
+  end(): void
+}
+
 export class Switchover<State> implements SwitchoverPort {
-  /** Set by a service. Returns whether any client has been calling. */
-  onRedirect: (() => boolean) | undefined
-  /** Clients should call the standby, which forwards their calls until it is primary. */
-  areClientsRedirected = false
+  /** Set by a service. */
+  clients: ClientRedirect | undefined
   readonly #context: ServerContext<State>
   readonly #replica: Replica<State>
   readonly #primary: Primary<State>
@@ -56,12 +62,6 @@ export class Switchover<State> implements SwitchoverPort {
     this.#replicator.sender.startDeferred()
   }
 
-  /** Sends a service's clients to the standby until `release`. Returns whether any is likely to move. */
-  redirectClients(): boolean {
-    this.areClientsRedirected = true
-    return this.onRedirect?.() ?? false
-  }
-
   /** Starts no further output until `release`. */
   holdOutputs(): void {
     this.#primary.areOutputsHeld = true
@@ -84,9 +84,7 @@ export class Switchover<State> implements SwitchoverPort {
     this.#primary.areOutputsHeld = false
     this.#primary.isHeld &&= keepsInput
     this.#primary.schedule()
-    if (!this.areClientsRedirected) return
-    this.areClientsRedirected = false
-    this.onRedirect?.()
+    this.clients?.end()
   }
 
   /** Whether the follower has acknowledged, and so matched, every frame. */

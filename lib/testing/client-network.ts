@@ -34,6 +34,8 @@ type NetworkOptions = Pick<SimulatedPairOptions<unknown>, 'seed' | 'limits' | 'l
   readonly canWatch?: CanWatch
   readonly expose?: readonly string[]
   readonly trap?: 'off' | 'report' | 'throw'
+  /** Default: 0, because no code is slow in virtual time. */
+  readonly redirectMs?: number
 }
 
 /** One start of a member, as its clients see it. */
@@ -93,6 +95,7 @@ export class ClientNetwork<State> implements MemberHooks<ServiceState<State>> {
       exposed: parseExpose(this.#options.expose, service),
       canWatch: canWatch && hooks.guardCanWatch(canWatch),
       maxClients: Number.POSITIVE_INFINITY,
+      redirectMs: this.#options.redirectMs ?? 0,
     })
     this.#sites.set(member.id, { member, gateway, connections: new Set() })
     const app = appOf(service, gateway, { host })

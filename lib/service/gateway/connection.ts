@@ -36,6 +36,7 @@ import { type Entry, Inbox } from './load/inbox.js'
 import type { Load } from './load/load.js'
 import { PacedQueue } from './paced-queue.js'
 import type { QueryReads } from './reads/query-reads.js'
+import type { Redirect } from './redirect.js'
 import { Replies, type RepliesOwner, type RepliesShared } from './replies.js'
 import { isRead, RequestOrder } from './request-order.js'
 import type { Submitter } from './submissions.js'
@@ -74,6 +75,7 @@ export interface Shared
   readonly reads: QueryReads | undefined
   readonly polls: EventPolls
   readonly load: Load
+  readonly redirect: Redirect
   readonly readBudget: TurnBudget
   /** Every connection that is not closed. */
   readonly connections: Set<Connection>
@@ -81,8 +83,6 @@ export interface Shared
   readonly waiting: Set<Connection>
   /** The calls submitted since the last reset, which follows a turn after it reaches `maxCallsPerTurn`. */
   callCount: number
-  /** When the last submitted request of a remote client had arrived. */
-  calledAt: number
   /** As of the last status interval, calls have waited for longer than a failover takes. */
   isOverdue: boolean
   /** Never reset. No further request is submitted. */
@@ -218,9 +218,8 @@ export class Connection implements LinkHandler, Subscriber, Applicant, RepliesOw
 
   sendStatus(): void {
     const { member, isClosing, inputBytes, pair = '' } = this.#shared
-    // It ranks below its standby, and a client without that one stays.
-    const isLeaving =
-      member.role === 'primary' && !this.isLocal && member.server.switchover?.areClientsRedirected
+    // That ranks below its standby.
+    const isLeaving = member.role === 'primary' && this.#shared.redirect.isActive && !this.isLocal
     const [role, epoch] = isLeaving ? ['standby', member.epoch - 1] : [member.role, member.epoch]
     // It may have been replaced, and a client behind one address looks further only beside a lower rank.
     const isCutOff = role === 'primary' && this.#shared.isOverdue && !this.isLocal
@@ -287,7 +286,7 @@ export class Connection implements LinkHandler, Subscriber, Applicant, RepliesOw
       const submitter = this.#order.allows(next.request) && this.#inbox.take(next, this.#submit)
       if (!submitter) break
       this.#submittedCount += 1
-      if (!this.isLocal) this.#shared.calledAt = next.since
+      if (!this.isLocal) this.#shared.redirect.calledAt = next.since
       this.#submitSettled(next, submitter)
       if (next.request.type === 'calls') this.#countCalls(next.request.calls.length)
     }

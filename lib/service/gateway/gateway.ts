@@ -34,6 +34,7 @@ import { LiveQueries } from './live/live-queries.js'
 import { createLiveSlots } from './live/live-requests.js'
 import { Load } from './load/load.js'
 import { QueryReads } from './reads/query-reads.js'
+import { defaultRedirectMs, Redirect } from './redirect.js'
 import { Slots } from './slots.js'
 import { Statistics, usageOfBookkeeping } from './statistics.js'
 import { type ServiceMember, Submissions } from './submissions.js'
@@ -56,6 +57,7 @@ export interface GatewayOptions
     Pick<SupervisorOptions, 'guardRejections' | 'killsHung' | 'isStrict'> {
   /** Returns an ID that no other start of a member has. */
   readonly createId: () => string
+  readonly redirectMs?: number
   readonly service:
     | ParsedService<unknown>
     | (ServiceNames & Pick<ParsedService<never>, 'limits' | 'effects' | 'events'>)
@@ -80,7 +82,7 @@ export class Gateway implements Observer {
   #hasFailedOver = false
 
   constructor(member: ServiceMember, options: GatewayOptions) {
-    const { clock, createId, service } = options
+    const { clock, createId, service, redirectMs = defaultRedirectMs } = options
     const { limits } = service
     const codec = new Codec()
     const submissions = new Submissions(member, clock, createId)
@@ -131,8 +133,8 @@ export class Gateway implements Observer {
       waits: new AnswerWaits({ member, submissions, clock, codec }),
       longQueries: this.rows?.longQueries,
       ...sets,
+      redirect: new Redirect({ clock, redirectMs, onChange: () => this.#onRedirect() }),
       callCount: 0,
-      calledAt: Number.NEGATIVE_INFINITY,
       surplusAt: Number.NEGATIVE_INFINITY,
       isOverdue: false,
       isClosing: false,
@@ -236,8 +238,8 @@ export class Gateway implements Observer {
 
   /** Call after each `role` and `mode` event of the member. */
   onRoleChange(change?: RoleChange): void {
-    const { submissions, polls, clock, member } = this.#shared
-    if (member.server.switchover) member.server.switchover.onRedirect = this.#onRedirect
+    const { submissions, polls, clock, member, redirect } = this.#shared
+    if (member.server.switchover) member.server.switchover.clients = redirect
     // A takeover emits `role` and `mode` for the same state.
     const isRepeated = change === undefined && this.#hasFailedOver
     this.#hasFailedOver = change?.cause === 'takeover' && change.verdict !== undefined
@@ -245,8 +247,7 @@ export class Gateway implements Observer {
     this.#shared.isOverdue = false
     if (this.#hasFailedOver) this.#onFailover()
     // The new epoch would bring back the clients that have yet to hear from the new primary.
-    else if (!member.server.switchover?.areClientsRedirected || member.role !== 'standby')
-      this.#sendStatus()
+    else if (!redirect.isActive || member.role !== 'standby') this.#sendStatus()
     this.#shared.waits.checkAll()
     this.#effects.update(change)
     this.rehearsal.update()
@@ -287,11 +288,9 @@ export class Gateway implements Observer {
     else this.#sendStatus()
   }
 
-  readonly #onRedirect = (): boolean => {
-    const { member, clock, isClosing, calledAt } = this.#shared
-    // Otherwise they have been told already.
-    if (member.role === 'primary' && !isClosing) this.#sendStatus()
-    return clock.now() - calledAt < statusIntervalMs
+  /** A closing member has sent its clients away already, and a former primary leaves them with its peer. */
+  #onRedirect(): void {
+    if (this.#shared.member.role === 'primary' && !this.#shared.isClosing) this.#sendStatus()
   }
 
   #sendStatus(): void {

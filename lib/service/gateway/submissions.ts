@@ -54,7 +54,7 @@ export interface ServiceMember {
       Reads<unknown>,
       'add' | 'areAllowed' | 'accepted' | 'awaitsDisk' | 'pairTime'
     >
-    readonly switchover?: Pick<Switchover<unknown>, 'onRedirect' | 'areClientsRedirected'>
+    readonly switchover?: Pick<Switchover<unknown>, 'clients'>
     readonly storage?: { sync(): Promise<unknown> } | undefined
   }
   receive(data: Uint8Array): Promise<Received>

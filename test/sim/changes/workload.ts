@@ -1,6 +1,7 @@
 /** The load of `--changes`, and the final checks that each piece of work has taken effect once. */
 
 import type { PairError } from '#lib/api/errors.js'
+import { defaultRedirectMs } from '#lib/service/gateway/redirect.js'
 import type { SimMember } from '#lib/sim/member.js'
 import { ClientNetwork } from '#lib/testing/client-network.js'
 import { type MemberId, millis } from '#lib/util/branded.js'
@@ -95,7 +96,8 @@ export class ChangesWorkload implements Workload<unknown> {
       [300, 30, 20],
     )
     this.first = releases.first(this.rowCounts)
-    world.network = new ClientNetwork(this.#serviceOf(this.first), { seed, effects })
+    const options = { seed, effects, redirectMs: defaultRedirectMs }
+    world.network = new ClientNetwork(this.#serviceOf(this.first), options)
     world.on('event', (member, { type, role }) => {
       if (type === 'role' && role === 'primary') world.lastPrimary = member.id
       if (type === 'role' && role === 'standby') this.#slowRehearsal(member)

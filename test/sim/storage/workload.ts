@@ -8,6 +8,7 @@ import type { PairError } from '#lib/api/errors.js'
 import type { App, Output, ProcessContext } from '#lib/api/options.js'
 import { sharedState } from '#lib/api/shared-state.js'
 import type { Timer } from '#lib/ports/clock.js'
+import { defaultRedirectMs } from '#lib/service/gateway/redirect.js'
 import type { SimMember } from '#lib/sim/member.js'
 import { ClientNetwork } from '#lib/testing/client-network.js'
 import { type MemberId, millis } from '#lib/util/branded.js'
@@ -65,7 +66,8 @@ export class ChainWorkload implements Workload<State> {
     this.#random = streamOf(seed, 'pace')
     this.tables = tables && new TableCheck(world)
     this.firstRelease = tables === 'always' ? 'tables' : 'first'
-    world.network = new ClientNetwork(this.service(this.firstRelease, 'a'), { seed, effects })
+    const options = { seed, effects, redirectMs: seed % 4 === 0 ? 0 : defaultRedirectMs }
+    world.network = new ClientNetwork(this.service(this.firstRelease, 'a'), options)
     world.network.services.b = this.service(this.firstRelease, 'b')
     const isService = kind === 'service'
     this.clients = isService ? create(ServiceClients, 'clients') : undefined
