@@ -9,7 +9,7 @@
  * A service's `deliver` may call the service, and so cannot end while input waits. Before that,
  * its primary therefore starts no further output and lets the running ones end (docs/PROTOCOL.md#switchover).
  *
- * A service's clients move to the standby before anything is held, so that only that member has their
+ * A service's clients move to the standby before input is held, so that only that member has their
  * waiting calls.
  *
  * A standby whose event loop hangs still acknowledges frames, so every handover begins with a probe.
@@ -44,6 +44,8 @@ const comparisonShare = 0.5
 const offerEveryMs = 20
 /** The part of the remaining time that clients may use to move. */
 const redirectShare = 0.25
+/** They get only this long if outputs wait for them. */
+const maxHeldOutputMs = 5
 /** How long an attempt or a stop waits for a peer that is cut off, hangs or cannot write. */
 const maxUnfitMs = 2_000
 
@@ -87,10 +89,10 @@ interface Attempt {
   /** For the next step of the preparation. */
   timer: Timer | undefined
   preparedMs: number
-  /** What it waits for: the probe, the comparison of the states, clients, running deliveries, the peer, or the core. */
-  phase: 'asking' | 'comparing' | 'redirecting' | 'delivering' | 'holding' | 'switching'
-  /** The end of `redirecting`. */
-  redirectedAt: number
+  /** What it waits for: the probe, the comparison of the states, running deliveries, clients, the peer, or the core. */
+  phase: 'asking' | 'comparing' | 'delivering' | 'redirecting' | 'holding' | 'switching'
+  /** When the clients were sent to the standby, and how long they get. */
+  redirect: { readonly from: number; readonly ms: number }
   offeredAt: number
   /** When the peer was last able to get in sync. */
   fitAt: number
@@ -338,7 +340,7 @@ export class Handover<State> {
     const startedAt = clock.now()
     const attempt: Attempt = {
       ...{ startedAt, deadline: startedAt + timeoutMs, preparedMs: 0, fitAt: startedAt },
-      redirectedAt: 0,
+      redirect: { from: 0, ms: 0 },
       offeredAt: Number.NEGATIVE_INFINITY,
       failuresBefore: server.sender.failureCount,
       startFrameNo: server.current?.frameNo ?? 0,
@@ -371,8 +373,8 @@ export class Handover<State> {
     if (attempt.phase !== 'asking' && attempt.kind === 'plain')
       return this.#askCore(attempt, remainingMs)
     if (attempt.phase === 'comparing') this.#compare(attempt)
-    if (attempt.phase === 'redirecting') this.#awaitClients(attempt)
     if (attempt.phase === 'delivering') this.#awaitDeliveries(attempt)
+    if (attempt.phase === 'redirecting') this.#awaitClients(attempt)
     // A listener of a failed transfer may have cancelled it.
     if (attempt !== this.#attempt) return
     if (attempt.phase === 'holding' && this.#catchUp(attempt)) {
@@ -430,15 +432,6 @@ export class Handover<State> {
     if (hasTime && versions.differences && (isPreparing || peerCauses['rehearsal-running'])) return
     if (isOpen && hasTime) return check.isRunning ? undefined : switchover.verify(true)
     if (isOpen) check.cancel()
-    const now = this.#parts.clock.now()
-    const neededMs = this.#isPaired ? (switchover.clients?.begin() ?? 0) : 0
-    attempt.phase = 'redirecting'
-    attempt.redirectedAt = now + Math.min(neededMs, redirectShare * (attempt.deadline - now))
-  }
-
-  #awaitClients(attempt: Attempt): void {
-    const { switchover, versions } = this.#parts.server
-    if (this.#parts.clock.now() < attempt.redirectedAt) return
     attempt.phase = 'delivering'
     // A closing member takes no calls, so waiting would not help a delivery.
     if (versions.policy.handover !== 'drained' && !this.isClosing) switchover.holdOutputs()
@@ -447,6 +440,19 @@ export class Handover<State> {
   #awaitDeliveries(attempt: Attempt): void {
     const { switchover, versions } = this.#parts.server
     if (versions.policy.handover !== 'drained' && !this.isClosing && switchover.isDelivering) return
+    // Only now, because a failed attempt should not disturb the clients.
+    const neededMs = this.#isPaired ? (switchover.clients?.begin() ?? 0) : 0
+    const from = this.#parts.clock.now()
+    attempt.phase = 'redirecting'
+    attempt.redirect = { from, ms: Math.min(neededMs, redirectShare * (attempt.deadline - from)) }
+  }
+
+  #awaitClients(attempt: Attempt): void {
+    const { clock, server } = this.#parts
+    const { switchover, versions } = server
+    const { from, ms } = attempt.redirect
+    const isOutputWaiting = switchover.areOutputsHeld && server.counts.pending > 0
+    if (clock.now() - from < (isOutputWaiting ? Math.min(ms, maxHeldOutputMs) : ms)) return
     attempt.phase = 'holding'
     if (!expectsEqualState(versions.policy.mode) || versions.policy.handover === 'verified')
       switchover.holdInput()

@@ -9,7 +9,11 @@ import { peerOf } from '#lib/util/branded.js'
 
 const counter = defineService({
   tables: { counts: table() },
-  commands: { add: ({ counts }) => counts.update('all', (count) => count + 1, 0) },
+  commands: {
+    add: ({ counts }) => counts.update('all', (count) => count + 1, 0),
+    send: (_tables, _args, ctx) => ctx.send(Uint8Array.of(1)),
+  },
+  deliver() {},
 })
 
 /** One client makes a call in each millisecond of `load`. */
@@ -35,7 +39,15 @@ async function start(t) {
       Array.from({ length: count }, (_, at) => at + 2),
     )
   }
-  return { pair, first: pair.primary, load, assertServed, waits, moves: () => moves.args().flat() }
+  return {
+    pair,
+    client,
+    first: pair.primary,
+    load,
+    assertServed,
+    waits,
+    moves: () => moves.args().flat(),
+  }
 }
 
 const endings = {
@@ -94,4 +106,22 @@ t.test('a crash is no planned move', async (t) => {
   pair.kill(first)
   await load(20)
   t.same(moves(), [false])
+})
+
+t.test('a switchover that times out on a delivery moves no client', async (t) => {
+  const { pair, client, first, load, moves } = await start(t)
+  pair.refuse()
+  await pair.run(client.call('send'))
+  pair.switchover(200)
+  await load(250)
+  t.same([pair.primary, moves()], [first, []])
+})
+
+t.test('outputs do not wait for the clients to settle', async (t) => {
+  const { pair, client, load } = await start(t)
+  pair.switchover()
+  await load(3)
+  void client.call('send')
+  await load(defaultRedirectMs / 2)
+  t.equal(pair.outputs().length, 1)
 })
