@@ -20,6 +20,7 @@ const roots = [
   ...['run', 'status', 'unit', 'witness'].map((name) => `cli/commands/${name}.js`),
   'member/warmup-simulation.js',
   'replay/run.js',
+  'service/warmup.js',
 ]
 /** These keep their files, with all that they import: for browsers, or as code looks for their paths. */
 const separate =
