@@ -107,7 +107,8 @@ export class ArchiveCheck {
     }
   }
 
-  #checkObject({ committed }, key: string, bytes: Uint8Array): void {
+  #checkObject({ member, committed }, key: string, bytes: Uint8Array): void {
+    this.#world.alarms.uploadedAt[member.id] = this.#world.clock.now()
     // Two primaries may each offer an ID. The store keeps the first.
     if (key === idKey) return
     const former = this.store.everWritten.get(key)

@@ -390,3 +390,15 @@ for (const [cause, loseLog] of Object.entries(logLosses)) {
     t.equal((await archive.restore()).frames, replica.frames)
   })
 }
+
+t.test('a backlog that outlasts the close is reported, and uploaded later', async (t) => {
+  // The log files are so small that they come faster than they can be uploaded.
+  const settings = { kind: 'plain', sync: 'always', segmentBytes: 256, paceMs: 5 }
+  const { world, settle } = await archived({ ...settings, compactBytes: 1_048_576 })
+  await world.run(1_500)
+  world.alarms.start()
+  await world.close(...ids)
+  t.match(world.faults.at(-1).error.message, /closes before the archive/)
+  await rejoin(world)
+  await settle(t)
+})

@@ -47,12 +47,21 @@ function runsOtherCode({ world: { settings } }: Report): boolean {
   return settings.deploys && settings.tables !== 'always'
 }
 
+/** The member has a backlog, and has used all the time of its close for that. */
+function hasUploadedThroughClose({ world, check, id }: Report): boolean {
+  const { cause, at } = world.eventsOf('role', id).at(-1) ?? {}
+  const now = world.clock.now()
+  return cause === 'closed' && now - at >= 5_000 && now - check.uploadedAt[id] < 200
+}
+
 const hasHiddenInput = ({ world }: Report) => world.settings.hiddenInput !== undefined
 
 /** By code, without `ERR_HOTPAIR_`. */
 export const causes: Readonly<Record<string, (report: Report) => boolean>> = {
   // ERRORS.md: "the archive cannot be read or written, or is behind"
-  ARCHIVE: ({ had }) => had('failing store') || had('failing disk'),
+  // ARCHIVE.md: "A clean stop waits up to 5 s for the last upload."
+  ARCHIVE: (report) =>
+    report.had('failing store') || report.had('failing disk') || hasUploadedThroughClose(report),
 
   // ERRORS.md: "`deliver` failed and is retried"
   DELIVER: ({ check, id }) => check.takeFailure('delivery', id),
@@ -145,6 +154,8 @@ function hasDifferedFromPrimary({ world, id }: Report): boolean {
 }
 
 export class FaultCheck {
+  /** When each member last stored an object in the archive. */
+  readonly uploadedAt = { a: Number.NEGATIVE_INFINITY, b: Number.NEGATIVE_INFINITY }
   readonly #world: World
   /** Until when each cause has lasted, by `${cause} ${id}`. */
   readonly #until = new Map<string, number>()
