@@ -78,7 +78,10 @@ function byProgress(one: Generation, other: Generation): number {
     (one.epochs.at(-1)?.epoch ?? 0) - (other.epochs.at(-1)?.epoch ?? 0) ||
     one.committed - other.committed ||
     one.end.frames - other.end.frames ||
-    Number(one.parent === other.id) - Number(other.parent === one.id)
+    Number(one.parent === other.id) - Number(other.parent === one.id) ||
+    // A primary may write several generations that end at one frame. Its last one notes the close.
+    one.startedAt - other.startedAt ||
+    Number(one.note?.closing !== undefined) - Number(other.note?.closing !== undefined)
   )
 }
 

@@ -2,6 +2,7 @@
 /** What an archive holds after failovers, deployments, outages of its store, damage and retention. */
 
 import t from 'tap'
+import { timelinesOf } from '#lib/archive/timelines.js'
 import { dayMs, removeExpired } from '#lib/archive/write/retention.js'
 import { peerOf } from '#lib/util/branded.js'
 import { assertClean, codesOf, started, storageOf, stored } from '../scripted.js'
@@ -390,6 +391,30 @@ for (const [cause, loseLog] of Object.entries(logLosses)) {
     t.equal((await archive.restore()).frames, replica.frames)
   })
 }
+
+t.test('generations of one primary that end at the same frame are one timeline', async (t) => {
+  const { world, archive, primary } = await archived({ kind: 'plain' })
+  const id = primary()
+  await world.close(peerOf(id))
+  await world.run(700)
+  world.disks[id].wipe()
+  await world.close(id)
+  const closed = [...(await archive.open()).generations.values()].find(({ note }) => note?.closing)
+  t.ok(closed.note.closing.isSolo)
+  for (const startedAt of [closed.startedAt - 1, closed.startedAt]) {
+    const earlier = { ...closed, id: `${closed.id}0`, startedAt, note: undefined }
+    for (const listed of [
+      [earlier, closed],
+      [closed, earlier],
+    ]) {
+      const timelines = timelinesOf({ generations: new Map(listed.map((each) => [each.id, each])) })
+      t.same(
+        timelines.map(({ generations }) => generations.map((each) => each.id)),
+        [[earlier.id, closed.id]],
+      )
+    }
+  }
+})
 
 t.test('a backlog that outlasts the close is reported, and uploaded later', async (t) => {
   // The log files are so small that they come faster than they can be uploaded.
