@@ -228,7 +228,7 @@ export class StorageFolder {
   }
 
   async *#readLog(segment: Segment, isLast: boolean): AsyncGenerator<FileBlock> {
-    const { end, hasMark } = yield* readBlocks(this.place, segment)
+    const { end, hasMark } = yield* readBlocks(this.place, { ...segment, checksOffsets: true })
     if (end === segment.bytes && hasMark) return
     // Writes do not overlap, so a later one proves that this part had reached the disk.
     const isTorn =

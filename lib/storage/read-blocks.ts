@@ -25,6 +25,8 @@ interface FilePart {
   readonly reusesPages?: boolean
   /** The offset of the first block to read. */
   readonly from?: number
+  /** Each mark must be at the offset that it names. Otherwise the file was cut under its writer. */
+  readonly checksOffsets?: boolean
 }
 
 interface ReadPlace extends Pick<StoragePlace, 'crc32c'> {
@@ -55,7 +57,7 @@ export async function* readSnapshotFile(
 /** Yields the blocks up to the first that is not intact, and returns where that begins. */
 export async function* readBlocks(
   { disk, crc32c }: ReadPlace,
-  { path, bytes, reusesPages, from = storageStart.length }: FilePart,
+  { path, bytes, reusesPages, checksOffsets, from = storageStart.length }: FilePart,
 ): AsyncGenerator<FileBlock, { end: number; hasMark: boolean; isEnded: boolean }> {
   let blocks = storageBlocks(crc32c, from)
   const unreadable = (cause: unknown) => {
@@ -84,8 +86,11 @@ export async function* readBlocks(
       }
       blocks.push(await read(at, readBytes))
       for (let block = blocks.next(); block; block = blocks.next()) {
-        hasMark ||= block.entries[0]?.type === 'mark'
-        isEnded = block.entries[0]?.type === 'end'
+        const [first] = block.entries
+        if (checksOffsets && first?.type === 'mark' && first.at !== block.offset)
+          throw damageError(path, block.offset, `this block was written at offset ${first.at}`)
+        hasMark ||= first?.type === 'mark'
+        isEnded = first?.type === 'end'
         isInPages = isPage(block)
         yield { path, ...block }
       }

@@ -124,3 +124,25 @@ t.test('no note is written into a folder that has just been replaced', async (t)
   await world.run(100)
   t.same(noteOf(), foreign)
 })
+
+t.test('a log that was cut between two writes and then continued is damaged', async (t) => {
+  const { world, standby } = await running({ segmentBytes: 1e6, compactBytes: 1e7 })
+  const disk = world.disks[standby]
+  const { log } = storageOf(world, standby)
+  await world.until(() => !log.isWriting, 1_000, 0.1)
+  const path = lastLog(disk)
+  const { length } = disk.files.get(path)
+  await world.run(100)
+  world.isFeeding = false
+  await world.until(() => world.isSettled && !log.isWriting)
+  disk.truncate(path, length)
+  void log.checkpoint()
+  await world.until(() => !log.isWriting, 1_000, 0.1)
+  for (const id of ids) world.cutPower(id)
+  disk.delete(notePath)
+  world.onDiskLost(standby)
+  t.hasStrict(await recover(world, standby), { kind: 'unusable' })
+  t.same(codesOf(world), ['ERR_HOTPAIR_STORAGE_DAMAGED'])
+  world.isFeeding = true
+  await assertNothingLost(t, world)
+})
