@@ -23,7 +23,7 @@ type Cause =
   | 'lost contact'
 
 /** Each of these explains one report. */
-type Failure = 'delivery' | 'effect'
+type Failure = 'delivery' | 'effect' | 'slow effect'
 
 interface Report {
   readonly world: World
@@ -75,7 +75,9 @@ export const causes: Readonly<Record<string, (report: Report) => boolean>> = {
   // ERRORS.md: "an effect's `run` failed"
   // EFFECTS.md: "Aborts an attempt, which fails with `ERR_HOTPAIR_TIMEOUT`"
   EFFECT: ({ check, had, message }) =>
-    check.takeFailure('effect') || (had('pause') && message.includes('did not settle')),
+    message.includes('did not settle')
+      ? check.takeFailure('slow effect') || had('pause')
+      : check.takeFailure('effect'),
 
   // ERRORS.md: "the folder is unusable, or its record is damaged"
   FOLDER: (report) =>

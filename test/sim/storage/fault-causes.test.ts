@@ -2,16 +2,26 @@
 /** The check of reported faults knows their causes. */
 
 import t from 'tap'
+import { causes } from '../check/faults.js'
 import { assertNothingLost, storedPair } from '../scripted.js'
 import { ids } from '../world.js'
 
 t.test('a pause of the primary explains the timeout of a running effect', async (t) => {
   const world = await storedPair({ kind: 'service', hasOrders: true }, 50)
-  // An earlier failure of the provider would explain the report too.
-  while (world.alarms.takeFailure('effect'));
+  // An earlier delay of the provider would explain the report too.
+  while (world.alarms.takeFailure('slow effect'));
   world.alarms.start()
   for (const id of ids) world.pause(id, 400)
   await world.run(420)
   t.ok(world.faults.some(({ error }) => /did not settle/.test(error.message)))
   await assertNothingLost(t, world)
+})
+
+t.test("a timeout does not use up the cause of a provider's error", async (t) => {
+  const world = await storedPair({ kind: 'service', hasOrders: true }, 0)
+  const explains = (message) => causes.EFFECT({ check: world.alarms, had: () => true, message })
+  while (world.alarms.takeFailure('effect'));
+  world.alarms.onFailure('effect')
+  const reports = ['run did not settle', 'the provider is busy', 'the provider is busy']
+  t.same(reports.map(explains), [true, true, false])
 })

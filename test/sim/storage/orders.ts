@@ -55,7 +55,7 @@ export class Orders implements Load {
   async provide(id, { key, sleep }) {
     this.#keys.set(id, (this.#keys.get(id) ?? new Set()).add(key))
     const ms = this.#random() ** 4 * 400
-    if (ms > charge.timeoutMs) this.#world.alarms.onFailure('effect')
+    if (ms > charge.timeoutMs) this.#world.alarms.onFailure('slow effect')
     await sleep(ms)
     if (this.#random() >= 0.2) return `${key} ${this.#random()}`
     this.#world.alarms.onFailure('effect')
