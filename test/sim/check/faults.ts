@@ -76,7 +76,7 @@ export const causes: Readonly<Record<string, (report: Report) => boolean>> = {
   // EFFECTS.md: "Aborts an attempt, which fails with `ERR_HOTPAIR_TIMEOUT`"
   EFFECT: ({ check, had, message }) =>
     message.includes('did not settle')
-      ? check.takeFailure('slow effect') || had('pause')
+      ? had('pause') || check.takeFailure('slow effect')
       : check.takeFailure('effect'),
 
   // ERRORS.md: "the folder is unusable, or its record is damaged"
