@@ -98,8 +98,12 @@ export class ArchiveCheck {
     const process = this.#processes.get(incarnation)
     // A transfer may replace the frames that a former primary has numbered.
     if (state.role === 'loading' && state.phase === 'asking') process?.stamps.clear()
-    if (!process || !server.maySend || !server.storage.mayCommit) return
-    const committed = server.replica.formerFrames + server.counts.committed
+    // A solo primary may close before its first write. That write commits the recovered frames.
+    const hasClosedAlone = state.role === 'stopped' && server.storage.isSoloOnDisk
+    if (!process || !(server.maySend || hasClosedAlone) || !server.storage.mayCommit) return
+    const committed = hasClosedAlone
+      ? server.storage.durableFrames
+      : server.replica.formerFrames + server.counts.committed
     process.committed = Math.max(process.committed, committed)
     for (let at = committed; process.stamps.has(at); at -= 1) {
       this.#stamps[at] = process.stamps.get(at)

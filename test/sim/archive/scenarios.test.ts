@@ -427,3 +427,18 @@ t.test('a backlog that outlasts the close is reported, and uploaded later', asyn
   await rejoin(world)
   await settle(t)
 })
+
+t.test('a recovered primary that closes before its first write archives its log', async (t) => {
+  const { world, archive, primary } = await archived({ ...tables, sync: 'always' })
+  const id = primary()
+  await world.close(peerOf(id))
+  await world.run(700)
+  world.kill(id)
+  world.overrides[id] = { sources: 64 }
+  world.start(id)
+  await world.until(() => world.pair.primary, 15_000, 0.01)
+  const { replica, storage } = world.pair.primary.server
+  t.notOk(storage.mayCommit)
+  await world.close(id)
+  t.equal((await archive.restore()).frames, replica.frames)
+})
