@@ -52,6 +52,7 @@ export const errorCodes = {
   ERR_HOTPAIR_SEQ_REUSED: 'different data under an accepted `seq` was dropped as a duplicate',
   ERR_HOTPAIR_SOURCES_FORGOTTEN:
     'the oldest sources are no longer deduplicated; a late duplicate would be processed again',
+  ERR_HOTPAIR_SECOND_COPY: "the witness cannot store the log's tail, or give it to this member",
   ERR_HOTPAIR_QUEUE_FULL: 'the input queue is full and the input was rejected; retry later',
   ERR_HOTPAIR_DEMOTED:
     'the member lost its role; the input may have been accepted, so resend it with the same ID',

@@ -527,6 +527,12 @@ export interface StorageOption {
    */
   readonly sync?: 'interval' | 'always'
   /**
+   * On how many disks a call must be before it is answered. Default 1. With 2, the witness stores the
+   * log's tail while the standby is away, and any two of the three hosts continue (docs/TWO-COPIES.md).
+   * That needs tables and a witness, and makes `sync` `'always'`.
+   */
+  readonly copies?: 1 | 2
+  /**
    * The path or file URL of a module that exports the application or service, and opens no member.
    * A child process then builds snapshots from the log, so that the member never pauses for one.
    * Default `false`, but the module of `hotpair run` there.

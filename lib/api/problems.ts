@@ -56,6 +56,10 @@ export const problemKinds = [
   'expiry-overdue',
   'archive-failing',
   'archive-behind',
+  'no-second-copy',
+  'one-copy',
+  'tail-high',
+  'tail-failing',
 ] as const
 
 /** The kind of a problem. docs/MONITORING.md#problems gives the cause and the remedy of each. */

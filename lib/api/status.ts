@@ -237,6 +237,17 @@ export interface StorageStatus {
   readonly loss:
     | { readonly at: number; readonly formerHistory: string; readonly frameNo: number }
     | undefined
+  /** Set with `storage.copies: 2`. */
+  readonly secondCopy?: {
+    /**
+     * Where a primary's calls get their second copy. With `'none'` it answers none, and with `'waived'` an
+     * operator has chosen one copy. Undefined in other roles.
+     */
+    readonly at: 'standby' | 'witness' | 'none' | 'waived' | undefined
+    /** The size of the log tail at the witness and its quota, as last heard. */
+    readonly tailBytes: number
+    readonly quotaBytes: number
+  }
   /** Set with `storage.archive`. */
   readonly archive?: Archive
 }

@@ -12,6 +12,7 @@ import type { CoreConfig } from '../core/state.js'
 import { step } from '../core/step.js'
 import type { PermitStore } from '../files/permit-store.js'
 import type { RecordStore } from '../files/record-store.js'
+import type { VoteStore } from '../files/vote-store.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { HeartbeatPort, HeartbeatState } from '../ports/heartbeat.js'
 import type { PeerLink } from '../ports/peer.js'
@@ -74,7 +75,7 @@ export interface AssemblyOptions<State> {
   readonly core: CoreSettings
   readonly server: Omit<
     ServerOptions<State>,
-    'isGateOpen' | 'loop' | 'sharesArbiter' | 'checkInvariants'
+    'isGateOpen' | 'loop' | 'sharesArbiter' | 'checkInvariants' | 'askWitness'
   >
   readonly wraps?: AssemblyWraps<State> | undefined
 }
@@ -89,6 +90,7 @@ export class Assembly<State> implements LoopPort {
   /** Persists the member's record. Without it the record ends with the process. */
   store: RecordStore | undefined
   permits: PermitStore | undefined
+  votes: VoteStore | undefined
   /** The determinism guard, which is active only while a frame is processed. */
   guard: Pick<LoopPort, 'markFrame'> | undefined
   readonly #owner: AssemblyOwner
@@ -119,6 +121,7 @@ export class Assembly<State> implements LoopPort {
         isGateOpen: wraps.isGateOpen?.(isGateOpen) ?? isGateOpen,
         sharesArbiter: () => this.negotiation.sharesArbiter,
         checkInvariants: () => invariants.check(),
+        askWitness: (request) => this.#claims?.tail(request),
       },
       {
         ...coreInputsFromServer(core.incarnation, this.post),
@@ -132,6 +135,7 @@ export class Assembly<State> implements LoopPort {
     const config = {
       ...coreConfigOf(core, server.ackTimeoutMs),
       ...(storage && { hasStorage: true }),
+      ...(storage?.copies === 2 && { hasTwoCopies: true }),
     }
     this.runtime = new Runtime(config, this.#ports(wraps), wraps.step?.(step) ?? step)
     const parts = { clock: server.clock, runtime: this.runtime, server: this.server }
@@ -215,9 +219,16 @@ export class Assembly<State> implements LoopPort {
     this.permits?.reportDamage()
     const remembered = this.store?.remembered
     const isAlways = this.server.storage?.status.sync === 'always'
-    if (this.permits) this.runtime.reconfigure({ permitKind: isAlways ? 'claim' : 'consent' })
-    const permit = this.permits?.inherited
-    this.post({ type: 'opened', ...(remembered && { remembered }), ...(permit && { permit }) })
+    if (this.permits && !this.runtime.config.hasTwoCopies)
+      this.runtime.reconfigure({ permitKind: isAlways ? 'claim' : 'consent' })
+    const [permit, vote] = [this.permits?.inherited, this.votes?.inherited]
+    if (this.votes?.damage) this.#owner.fault(this.votes.damage)
+    const inherited = {
+      ...(remembered && { remembered }),
+      ...(permit && { permit }),
+      ...(vote && { vote }),
+    }
+    this.post({ type: 'opened', ...inherited })
     this.#unit?.poll()
   }
 
@@ -347,6 +358,7 @@ export class Assembly<State> implements LoopPort {
         store: (permit) => this.permits?.store(permit),
         remove: (onRemoved) => this.permits?.remove(onRemoved),
       },
+      votes: { store: (...args) => this.votes?.store(...args) },
       server: wraps.server?.(this.server) ?? this.server,
       unit: {
         announce: (presence) => this.#unit?.announce(presence),
@@ -358,12 +370,13 @@ export class Assembly<State> implements LoopPort {
       },
       arbiter: {
         read: () => this.#claims?.read(),
-        claim: (expected, next, delay) => this.#claims?.claim(expected, next, delay),
+        claim: (...args) => this.#claims?.claim(...args),
         withdraw: () => this.#claims?.withdraw(),
         close: () => this.#claims?.close(),
       },
       stopped: () => {
         this.server.close()
+        this.votes?.close()
         this.#linger(maxLingers, () => {
           if (this.server.storage === undefined) return ended()
           void this.server.closeStorage(!this.#hasFailed).then(() => this.#clock.defer(ended))

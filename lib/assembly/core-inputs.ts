@@ -34,6 +34,7 @@ export function coreInputsFromServer(
     stateReleased: () => post({ type: 'state-released' }),
     brokerLost: () => post({ type: 'broker-lost' }),
     diskFailed: () => post({ type: 'disk-failed' }),
+    tailChecked: (tail) => post({ type: 'tail-checked', tail }),
     drained: () => post({ type: 'drained' }),
     workCounted: (work) => post({ type: 'weighed', ...work }),
     handedOver: (incarnation, former, epoch, isExact) =>

@@ -5,7 +5,13 @@ import { ConfigError } from '../api/errors.js'
 import type { WitnessPair } from '../arbiter/witness/witness.js'
 import { isLoopback, parseHostPort } from '../config/addresses.js'
 import type { SettingsObject, Warn } from '../config/check.js'
-import { checkString, invalidType, invalidValue, rejectUnknownKeys } from '../config/check.js'
+import {
+  checkNumber,
+  checkString,
+  invalidType,
+  invalidValue,
+  rejectUnknownKeys,
+} from '../config/check.js'
 import type { Config } from '../config/index.js'
 import { resolveValues } from '../config/settings-values.js'
 import { probeSettings } from '../operator/probes.js'
@@ -14,11 +20,12 @@ import { flag } from './args.js'
 import { readSecrets, secretKeys, warnIfDubiousPath } from './config-file.js'
 
 const fileKeys: ReadonlySet<string> = new Set(['listen', 'folder', 'pairs', 'probes', 'quiet'])
-const pairKeys: ReadonlySet<string> = new Set(secretKeys)
+const pairKeys: ReadonlySet<string> = new Set([...secretKeys, 'tailBytes'])
 
 const maxAddresses = 8
 /** Each pair costs a little memory, and up to two keys to compare in a handshake. */
 const maxPairs = 1_000
+const minTailBytes = 1_048_576
 
 export interface WitnessSettings {
   readonly listen: readonly Address[]
@@ -108,7 +115,10 @@ function checkPair(
     )
   rejectUnknownKeys(given, pairKeys, `${key}.`)
   const secrets = readSecrets(`${key}.`, given, warn)
-  if (secrets.length > 0 || exposed === undefined) return { name, secrets }
+  const quota = 'tailBytes' in given && {
+    tailBytes: checkNumber(`${key}.tailBytes`, given.tailBytes, minTailBytes, 2 ** 44, true),
+  }
+  if (secrets.length > 0 || exposed === undefined) return { name, secrets, ...quota }
   const cause = `the witness listens on ${exposed.host}, which is not loopback`
   throw new ConfigError(`${key}.secret`, `${key}.secret is required because ${cause}`)
 }

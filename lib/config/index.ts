@@ -220,7 +220,21 @@ export function parseMemberOptions<State>(options: MemberOptions<State>): Config
     signal: checkSignal(options.signal),
   } as const
   if (programOf(config.app)?.tables) checkTableOptions(config)
+  if (config.storage?.copies === 2) checkTwoCopies(config)
   return { ...config, settings: handshakeSettings(config) }
+}
+
+function checkTwoCopies<State>(
+  config: Pick<Config<State>, 'app' | 'arbiter' | 'observe' | 'onLoss'>,
+): void {
+  const refuse = (text: string): never => {
+    throw new ConfigError('storage.copies', `storage.copies: 2 ${text}`)
+  }
+  if (!programOf(config.app)?.tables) refuse('needs a service with tables')
+  if (config.arbiter.kind !== 'witness')
+    refuse('needs arbiter.witness, which stores the second copy')
+  if (config.observe) refuse('is not for an observer, whose disk does not count')
+  if (config.onLoss === 'go') refuse("cannot be combined with onLoss: 'go', which gives up calls")
 }
 
 function checkTableOptions({ journal, limits }: Pick<Config<unknown>, 'journal' | 'limits'>): void {

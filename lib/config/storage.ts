@@ -11,6 +11,7 @@ import { resolveFolder } from './files.js'
 export interface StorageConfig {
   readonly folder: string
   readonly sync: 'interval' | 'always'
+  readonly copies?: 2
   readonly module: string | undefined
   readonly compactBytes: number
   readonly archive?: ArchiveConfig
@@ -26,16 +27,31 @@ export function parseStorage(option: unknown): StorageConfig | undefined {
   }
   rejectUnknownKeys(
     option,
-    new Set(['folder', 'sync', 'module', 'compactBytes', 'archive']),
+    new Set(['folder', 'sync', 'copies', 'module', 'compactBytes', 'archive']),
     'storage.',
   )
   const given: { readonly [Key in keyof StorageOption]?: unknown } = option
-  const { folder, sync = 'interval', module = false, compactBytes = defaultCompactBytes } = given
+  const { folder, module = false, compactBytes = defaultCompactBytes } = given
+  const copies = checkNumber(
+    'storage.copies',
+    given.copies === undefined ? 1 : given.copies,
+    1,
+    2,
+    true,
+  )
+  const { sync = copies === 2 ? 'always' : 'interval' } = given
+  if (copies === 2 && sync === 'interval')
+    throw invalidValue(
+      'storage.sync',
+      "must be 'always' or absent, because storage.copies is 2",
+      sync,
+    )
   const path = resolveFolder('storage.folder', folder)
   const archive = parseArchive(given.archive, path)
   return {
     folder: path,
     sync: checkOneOf('storage.sync', sync, ['interval', 'always']),
+    ...(copies === 2 && { copies }),
     module: module === false ? undefined : modulePath(module),
     compactBytes: checkNumber('storage.compactBytes', compactBytes, 65_536, 2 ** 40, true),
     ...(archive && { archive }),

@@ -8,7 +8,7 @@
  */
 
 import { type Epoch, epochOf, type Millis, millis, peerOf } from '../util/branded.js'
-import { claimId, diskEpochOf, positionId, positionOf } from '../util/claim-id.js'
+import { claimId, diskEpochOf, hasTail, positionId, positionOf } from '../util/claim-id.js'
 import type { Transition } from './effect.js'
 import type { EventContext } from './event.js'
 import type {
@@ -41,14 +41,27 @@ export function claim<Of extends State>(
     return { state, effects: [] }
   const next: ArbiterRecord = {
     ...record,
-    claim: claimId(context.entropy, claimedDiskEpoch(state, purpose)),
+    claim: claimId(context.entropy, claimedDiskEpoch(state, purpose), claimsTail(state, purpose)),
   }
   const highest = epochOf(Math.max(state.highest, record.epoch))
   const expected = arbiterRecord(state)
+  const log = purpose.type === 'elect' && purpose.log && { log: purpose.log }
   return {
     state: { ...state, claim: { purpose, record: next, expected }, highest },
-    effects: [{ type: 'claim', expected, next, delay }],
+    effects: [{ type: 'claim', expected, next, delay, ...log }],
   }
+}
+
+/** Whether this member commits nothing on one disk. Any peer with its disk may then replace it. */
+export function needsSecondDisk({ twoCopies }: State): boolean {
+  return twoCopies !== undefined && !twoCopies.isWaived
+}
+
+/** Whether the primary of the claimed record will need a second disk. */
+function claimsTail(state: State, purpose: ClaimPurpose): boolean {
+  if (purpose.type === 'hand-over') return state.peer?.presence.hasTwoCopies === true
+  if (purpose.type === 'pair') return state.twoCopies !== undefined
+  return needsSecondDisk(state) && !('isWaived' in purpose)
 }
 
 function claimedDiskEpoch(state: State, purpose: ClaimPurpose): Epoch | undefined {
@@ -88,7 +101,7 @@ export function positionSwap(
   const isOwn =
     expected.epoch === epoch && expected.history === history && namesSelf(expected, config)
   if (!isOwn || diskEpoch !== epoch || position <= positionOf(expected.claim)) return undefined
-  return { expected, next: { ...expected, claim: positionId(epoch, position) } }
+  return { expected, next: { ...expected, claim: positionId(epoch, position, hasTail(expected)) } }
 }
 
 /** If a step has ended a join, the record that the primary has stored for it, without its claim ID. */
@@ -126,7 +139,7 @@ export function mayClaim(state: State, config: CoreConfig): boolean {
   const kept = arbiterRecord(state)
   if (kept === undefined || state.claim !== undefined || isBoundByPermit(state)) return false
   if (!('history' in state) || state.history !== kept.history) return false
-  return isUnpairedPrimary(state) || namesSelf(kept, config) || isAbandoned(kept, state.peer)
+  return outranks(state, kept) || namesSelf(kept, config) || isAbandoned(kept, state.peer)
 }
 
 /** Whether this member's next process might tell the peer that this one has claimed nothing. */
@@ -157,7 +170,7 @@ export function partnerOf(state: State): Presence | undefined {
 export function isSuperseded(state: State, config: CoreConfig): boolean {
   const kept = arbiterRecord(state)
   if (kept === undefined || !('epoch' in state) || kept.epoch <= state.epoch) return false
-  if (isUnpairedPrimary(state) && state.history === kept.history) return false
+  if (outranks(state, kept) && state.history === kept.history) return false
   return !namesSelf(kept, config) && !isAbandoned(kept, state.peer)
 }
 
@@ -168,6 +181,11 @@ export function isSuperseded(state: State, config: CoreConfig): boolean {
  */
 function isUnpairedPrimary(state: State): state is PrimaryState {
   return state.role === 'primary' && state.mode !== 'paired'
+}
+
+/** With two copies, a peer that is not in sync can claim too. Its record then has a later epoch. */
+function outranks(state: State, record: PairRecord): state is PrimaryState {
+  return isUnpairedPrimary(state) && (state.twoCopies === undefined || record.epoch <= state.epoch)
 }
 
 /** Whether the record has a later epoch than this unpaired primary. Nobody uses that epoch. */

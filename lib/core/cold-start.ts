@@ -19,7 +19,7 @@ import {
   nextEpoch,
   peerOf,
 } from '../util/branded.js'
-import { diskEpochOf, positionOf } from '../util/claim-id.js'
+import { diskEpochOf, hasTail, positionOf } from '../util/claim-id.js'
 import { arbiterRecord, isAbandoned, isFirstRecord } from './claims.js'
 import { isFromObserver } from './presence.js'
 import type {
@@ -144,9 +144,19 @@ export function isPeerBehind(state: StartingState, config: CoreConfig): boolean 
   return end.epoch < own.epoch || (own.isSolo ? !end.areAccepted : isShorter)
 }
 
+/** Whether the witness's tail may continue this member's log. `roles/election.ts` then decides. */
+export function usesTail(state: StartingState): boolean {
+  const { stored, twoCopies, peer } = state
+  const record = arbiterRecord(state)
+  const other = peer?.condition === 'alive' ? peer.presence.stored : undefined
+  if (!twoCopies || stored?.kind !== 'recovered' || !hasTail(record)) return false
+  const isRestored = stored.isRestored || (other?.kind === 'recovered' && other.isRestored)
+  return !isRestored && record?.history === stored.history
+}
+
 /** Whether a starting member waits because the records show a newer state than any disk has. */
 export function lacksRecordedState(state: State, config: CoreConfig): boolean {
-  if (state.role !== 'starting' || state.stored === undefined) return false
+  if (state.role !== 'starting' || state.stored === undefined || usesTail(state)) return false
   const { stored, peer } = state
   const hasPeer = peer?.condition === 'alive' && peer.presence.role === 'starting'
   if (hasPeer && !isFromObserver(peer.presence)) return isNewerStateMissing(state, config)

@@ -17,6 +17,7 @@ import type {
   Verdict,
 } from '../api/events.js'
 import type { Epoch, HistoryId, Incarnation, MemberId, Millis } from '../util/branded.js'
+import type { LogPoint } from '../util/log-point.js'
 import type { TimerName } from './event.js'
 import type { ArbiterRecord, PairRecord, Permit, Presence } from './state.js'
 
@@ -65,6 +66,8 @@ export type InstantEffect =
       readonly expected: ArbiterRecord | undefined
       readonly next: ArbiterRecord
       readonly delay: Millis
+      /** See `ArbiterPort.swap`. */
+      readonly log?: LogPoint
     }
   /**
    * Cancel the pending claim and report `withdrawn` if it certainly has not been and will not be
@@ -75,6 +78,14 @@ export type InstantEffect =
   | { readonly type: 'store-permit'; readonly permit: Permit }
   /** Report `permit-removed` once no restart can find a permit. */
   | { readonly type: 'remove-permit' }
+  /** Write the vote to the disk, and report `vote-stored`. */
+  | { readonly type: 'store-vote'; readonly vote: Epoch }
+  /** Ask the witness once for the state of its tail, and report `tail-checked`. */
+  | { readonly type: 'check-tail' }
+  /** Bring the log closer to the witness's tail, if possible, and report `recovered`. */
+  | { readonly type: 'fetch-tail' }
+  /** Whether a member with two copies commits on its own disk, because an operator has said so. */
+  | { readonly type: 'waive-copy'; readonly isWaived: boolean }
   | ({ readonly type: 'begin-history' } & HistoryStart)
   /**
    * Read the disk unless that is done, process the buffered frames except `skip`, and report

@@ -17,6 +17,7 @@ import type {
   PersistedState,
   Presence,
   StoredState,
+  TailState,
 } from './state.js'
 
 /** What the runtime adds to every input. */
@@ -33,7 +34,12 @@ export type SyncLossReason = 'gap' | 'divergence' | 'overflow' | 'lag' | 'state'
 
 export type CoreInput =
   /** The member's ports are open. `remembered` comes from its folder, if it has one. */
-  | { readonly type: 'opened'; readonly remembered?: PersistedState; readonly permit?: Permit }
+  | {
+      readonly type: 'opened'
+      readonly remembered?: PersistedState
+      readonly permit?: Permit
+      readonly vote?: Epoch
+    }
   /** The answer to the effect `recover`. */
   | { readonly type: 'recovered'; readonly stored: StoredState }
   /** The recovery has found the end of the log, or has stopped or resumed reading the disk. */
@@ -46,7 +52,10 @@ export type CoreInput =
   | { readonly type: 'state-released' }
   /** `epoch` has reached this member's disk. */
   | { readonly type: 'stored'; readonly epoch: Epoch }
-  /** This primary's disk blocks all input, and the standby's disk works. */
+  /**
+   * This primary's disk blocks all input, and the standby's disk works. With two copies, an unpaired
+   * primary also reports this if it has no second disk and no link.
+   */
   | { readonly type: 'disk-failed' }
   /** This primary cannot use its broker, and the standby can. */
   | { readonly type: 'broker-lost' }
@@ -174,6 +183,10 @@ export type CoreInput =
     }
   /** The answer to the effect `remove-permit`. It never comes while the disk fails. */
   | { readonly type: 'permit-removed' }
+  /** The answer to the effect `check-tail`. `tail` is undefined if the witness has given none. */
+  | { readonly type: 'tail-checked'; readonly tail: TailState | undefined }
+  /** The answer to the effect `store-vote`. It never comes while the disk fails. */
+  | { readonly type: 'vote-stored'; readonly vote: Epoch }
   /** A solo primary now uses another arbiter, or none, as `CoreConfig.hasArbiter` says. */
   | { readonly type: 'arbiter-changed' }
   | { readonly type: 'close-asked' }
@@ -194,6 +207,7 @@ export type CoreInput =
  * - `permit`: the wait for the removal of a permit.
  * - `recovery`: how long a member that may start alone waits for a peer that cannot read its disk.
  * - `retire`: how long a restarted member leaves the claim to its peer.
+ * - `election`: one window of a starting member with two copies.
  */
 export type TimerName =
   | 'start'
@@ -208,6 +222,7 @@ export type TimerName =
   | 'permit'
   | 'recovery'
   | 'retire'
+  | 'election'
   | 'step-down'
 
 export type Event = CoreInput & EventContext
@@ -218,7 +233,7 @@ export type ArbiterEvent = Extract<Event, { type: 'kept' | 'granted' | 'refused'
 export type RoleEvent = Exclude<
   Event,
   | ArbiterEvent
-  | { type: 'arbiter-reach' | 'record-lost' | 'permit-removed' }
+  | { type: 'arbiter-reach' | 'record-lost' | 'permit-removed' | 'tail-checked' | 'vote-stored' }
   | { type: 'close-asked' | 'broken' | 'state-released' | 'recovering' | 'diverged' }
   | { type: 'force-asked' | 'force-cancelled' | 'recovered' | 'stored' | 'arbiter-changed' }
 >

@@ -61,8 +61,9 @@ function brokenTransition(from: State, to: State): string | undefined {
   }
   // Heartbeats can announce a handed-over epoch before it is accepted, so it may equal `highest`.
   const isHandedOver = from.role === 'standby' && to.mode === 'paired' && to.epoch > from.epoch
-  // So may a claimed epoch, which raised `highest` when the claim was made.
-  const isKnown = isHandedOver || from.claim?.record.epoch === to.epoch
+  // So may a claimed or proposed epoch, which has raised `highest`.
+  const isProposed = from.role === 'starting' && from.election?.vote === to.epoch
+  const isKnown = isHandedOver || isProposed || from.claim?.record.epoch === to.epoch
   const isAbove = isKnown ? to.epoch >= from.highest : to.epoch > from.highest
   return isAbove ? undefined : 'the new epoch is not above all known epochs'
 }

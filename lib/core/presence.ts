@@ -3,7 +3,16 @@
 import { type Epoch, epochOf } from '../util/branded.js'
 import { claimedEpoch, partnerOf } from './claims.js'
 import type { Event } from './event.js'
-import type { CoreConfig, Presence, StandbyState, StartingState, State } from './state.js'
+import type {
+  CoreConfig,
+  Presence,
+  RecoveredState,
+  StandbyState,
+  StartingState,
+  State,
+  StoredState,
+  TwoCopies,
+} from './state.js'
 
 type HeardEvent = Extract<Event, { type: 'heard' }>
 
@@ -77,7 +86,8 @@ function requestedStepDown(state: StandbyState, config: CoreConfig): Epoch {
 function announcedClaim(state: State): Epoch {
   const type = state.claim?.purpose.type
   const hasSteppedDown = state.role === 'fenced' || (state.role === 'starting' && state.renounced)
-  const isResuming = hasSteppedDown && (type === 'take-back' || type === 'begin')
+  const isResuming =
+    hasSteppedDown && (type === 'take-back' || type === 'begin' || type === 'elect')
   return isResuming ? none : claimedEpoch(state)
 }
 
@@ -109,6 +119,7 @@ function storedPresence(state: StartingState, config: CoreConfig): Partial<Prese
 
 /** What lets two of the three parties continue without the third (docs/PROTOCOL.md#two-of-three). */
 function quorumPresence(state: State, config: CoreConfig): Partial<Presence> {
+  if (state.twoCopies) return twoCopiesPresence(state, state.twoCopies)
   const partner = config.hasArbiter ? partnerOf(state) : undefined
   // A pending claim may have been granted before the record was lost.
   const mayEcho = state.claim === undefined && state.kept === 'lost'
@@ -120,6 +131,30 @@ function quorumPresence(state: State, config: CoreConfig): Partial<Presence> {
     ...(repairNonce && { repairNonce }),
     ...('consent' in state && { consent: state.consent }),
   }
+}
+
+/** The claim permit keeps a peer with one copy from continuing on a mere step-down. */
+function twoCopiesPresence(state: State, { vote }: TwoCopies): Partial<Presence> {
+  if (state.role === 'starting') {
+    const ballot = mayVote(state.stored) && { ballot: { highest: state.highest, vote } }
+    return { hasTwoCopies: true, ...ballot }
+  }
+  const repairNonce = state.role === 'primary' ? state.repair?.nonce : echoOfFollower(state)
+  return { hasTwoCopies: true, hasClaimPermit: true, ...(repairNonce && { repairNonce }) }
+}
+
+/** Only a whole log can be compared. A restored one is an operator's choice. */
+export function mayVote(stored: StoredState | undefined): stored is RecoveredState {
+  return stored?.kind === 'recovered' && stored.isComplete && !stored.isRestored
+}
+
+/** A loading member confirms its primary too, because that cannot pair without the record. */
+function echoOfFollower(state: State): number | undefined {
+  const { peer, kept, claim } = state
+  if (!('primary' in state) || peer?.incarnation !== state.primary || claim !== undefined)
+    return undefined
+  const isMissing = typeof kept === 'string' || (kept !== undefined && kept.epoch < state.epoch)
+  return isMissing && peer.presence.epoch === state.epoch ? peer.presence.repairNonce : undefined
 }
 
 /** The content of the heartbeats of a member in `state`. */

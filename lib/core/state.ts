@@ -12,6 +12,7 @@
 
 import type { Mode, ResyncReason, Role, SplitBrainWork, Verdict } from '../api/events.js'
 import type { Epoch, HistoryId, Incarnation, Instant, MemberId, Millis } from '../util/branded.js'
+import type { LogPoint } from '../util/log-point.js'
 
 /** What a member announces in every heartbeat. Derived from its state by `presenceOf`. */
 export interface Presence {
@@ -60,6 +61,51 @@ export interface Presence {
   /** A primary's `Repair.nonce`, or its standby's echo. */
   readonly repairNonce?: number
   readonly consent?: Consent
+  /** The member has `storage.copies: 2`. */
+  readonly hasTwoCopies?: true
+  /** Set by a starting member with two copies whose log can be compared. */
+  readonly ballot?: Ballot
+}
+
+/** What an election without the witness needs of each member (docs/PROTOCOL.md#two-copies). */
+export interface Ballot {
+  /** The member votes only for a later epoch. */
+  readonly highest: Epoch
+  /** Its last vote that is on its disk. A vote for an epoch of its own is a proposal. */
+  readonly vote: Epoch
+}
+
+/** The part of the log that the witness stores. */
+export interface TailState {
+  /** A member must have the frames up to here to use the tail. */
+  readonly base: LogPoint
+  readonly end: LogPoint
+  /** It has every committed frame that is not on both members' disks. False once it has been lost. */
+  readonly isOpen: boolean
+  /** For how long the witness has not heard from the record's primary. */
+  readonly silenceMs: number
+}
+
+/** The state of a member with `storage.copies: 2`, in every role. */
+export interface TwoCopies {
+  /** See `Ballot`. */
+  readonly vote: Epoch
+  /** An operator lets this primary commit on its own disk, until it pairs. */
+  readonly isWaived?: true
+  /** It has stepped down because it could not commit, so its peer gets the first chance. */
+  readonly isYielding?: true
+}
+
+/** How far a starting member with two copies has come. */
+export interface Election {
+  /** The windows for which it has waited. */
+  readonly windows: number
+  /** Its log when it last asked for the tail, until the next window. */
+  readonly checked?: LogPoint | undefined
+  /** Set if the last answer showed that the tail cannot decide. */
+  readonly tail?: 'closed' | 'failed' | undefined
+  /** Its vote in this election, which may not be on the disk yet. */
+  readonly vote?: Epoch
 }
 
 /** A starting member lets its peer continue from `epoch` without a claim (docs/PROTOCOL.md#two-of-three). */
@@ -213,12 +259,14 @@ type BeginCause = 'draw-won' | 'first-up' | 'peer-lost' | 'forced' | 'recovered'
 export type ClaimPurpose =
   /** Begin from `init()`, or from the state that the member holds or has recovered. */
   | { readonly type: 'begin'; readonly cause: BeginCause }
+  /** Continue a recovered log that has everything in the tail. The witness checks that `log` has. */
+  | { readonly type: 'elect'; readonly log?: LogPoint }
   /** Take over from a primary that is lost or has stepped down. */
   | { readonly type: 'take-over'; readonly verdict: Verdict | 'renounced' }
   /** Resume as primary after being fenced, because the peer will not continue. */
   | { readonly type: 'take-back' }
-  /** Continue without a standby, in a new epoch. */
-  | { readonly type: 'go-solo' }
+  /** Continue without a standby, in a new epoch. For `isWaived`, see `TwoCopies`. */
+  | { readonly type: 'go-solo'; readonly isWaived?: true }
   /** Bring the record up to date with the epoch in which this member already runs solo. */
   | { readonly type: 'record-solo' }
   /** Record the follower as in sync. `mirror` is undefined once the stream that it had has ended. */
@@ -290,6 +338,7 @@ export interface CommonState {
   readonly outage?: 'new' | 'lasting'
   /** This follower's results or state differ from the primary's, and it has not been repaired yet. */
   readonly isDiverged?: true
+  readonly twoCopies?: TwoCopies
 }
 
 /** The fields of the roles to which `force()` can apply. */
@@ -322,6 +371,7 @@ export interface StartingState extends ForceableState {
   readonly retired?: Epoch
   /** See `PersistedState`. */
   readonly isDamaged?: true
+  readonly election?: Election
 }
 
 /** A member that receives a state transfer. It never becomes primary from this role. */
@@ -488,6 +538,8 @@ export interface CoreConfig {
   readonly hasStorage?: boolean
   /** The permit that the member can store: none without a disk, `claim` with `sync: 'always'`. */
   readonly permitKind?: Permit['kind'] | undefined
+  /** The member has `storage.copies: 2`. It then stores no permit. */
+  readonly hasTwoCopies?: boolean
   /** A clean stop has begun, and inputs are refused. */
   readonly isClosing?: boolean
   /** Digest of the settings that must match. */

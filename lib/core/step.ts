@@ -14,8 +14,9 @@ import { revokePermit, updatePermit } from './permits.js'
 import { extendStepDownToClaim, presenceOf } from './presence.js'
 import { emitResync, newResync } from './resync.js'
 import { onArbiterEvent, onPermitRemoved } from './roles/arbiter-replies.js'
+import { onElectionWindow, onTailChecked, onVoteStored, runElection } from './roles/election.js'
 import { compareIfPeerRestarted, onFenced } from './roles/fenced.js'
-import { cancelForce, onForceAsked, resumeForce } from './roles/force.js'
+import { applyWaiver, cancelForce, onForceAsked, resumeForce } from './roles/force.js'
 import { onLoading } from './roles/loading.js'
 import { onRecordLost, repairRecord } from './roles/lost-record.js'
 import { onArbiterChanged, recordAtNewArbiter } from './roles/new-arbiter.js'
@@ -74,9 +75,12 @@ export function step(state: State, received: Event, config: CoreConfig): Transit
   if (observed === undefined) return stay(state)
   const decided = chain(observed, (updated) => decide(updated, event, config))
   const released = chain(decided, (next) => useConsent(next, config))
-  const followed = chain(released, (next) => followUp(next, event, config))
+  const elected = chain(released, (next) =>
+    next.twoCopies ? runElection(next, event, config) : stay(next),
+  )
+  const followed = chain(elected, (next) => followUp(next, event, config))
   const settled = chain(followed, (next) => updatePermit(next, config))
-  return announceChanges(state, endSwitchover(state, settled, event), config)
+  return announceChanges(state, endSwitchover(state, applyWaiver(state, settled), event), config)
 }
 
 /** Actions that depend only on the state, whichever event has led to it. */
@@ -100,6 +104,9 @@ function decide(state: State, event: LiveEvent, config: CoreConfig): Transition<
   if (event.type === 'arbiter-reach') return onArbiterReach(state, event.isReachable, config)
   if (event.type === 'record-lost') return onRecordLost(state, event, config)
   if (event.type === 'permit-removed') return onPermitRemoved(state, event, config)
+  if (event.type === 'tail-checked') return onTailChecked(state, event, config)
+  if (event.type === 'vote-stored') return onVoteStored(state, event.vote)
+  if (isTimer(event, 'election')) return onElectionWindow(state, config)
   if (isTimer(event, 'outage')) return onOutageLasting(state, event, config)
   if (isTimer(event, 'permit')) return onPermitOverdue(state, event, config)
   if (isTimer(event, 'retire'))
@@ -279,7 +286,9 @@ function isSamePresence(one: Presence, other: Presence): boolean {
     one.hasClaimPermit === other.hasClaimPermit &&
     one.honoursPermit === other.honoursPermit &&
     one.repairNonce === other.repairNonce &&
-    one.consent === other.consent
+    one.consent === other.consent &&
+    one.ballot?.highest === other.ballot?.highest &&
+    one.ballot?.vote === other.ballot?.vote
   )
 }
 

@@ -95,6 +95,7 @@ export function commonFields(state: State): CommonState {
     ...(state.isDiverged && { isDiverged: state.isDiverged }),
     ...(permit && { permit }),
     ...(outage && { outage }),
+    ...(state.twoCopies && { twoCopies: state.twoCopies }),
   }
   return { peer, link, record, highest, highestAtAsk, kept, claim, ...optional }
 }
@@ -128,7 +129,20 @@ export function primaryPeer(state: State, config: CoreConfig): PeerView | undefi
   if (settings !== config.settings || history === undefined) return undefined
   // Its heartbeat thread has stepped down, and its event loop has not noticed yet.
   if (renounced >= epoch || willPeerGiveWay(state)) return undefined
-  return peer
+  return state.twoCopies && peer.presence.hasTwoCopies && !mayFollow(state, peer) ? undefined : peer
+}
+
+/**
+ * With two copies, a follower's disk commits frames, so it must not follow a primary that it has
+ * replaced. If it has lost its disk, only the record remembers that. A hung primary can be replaced.
+ */
+function mayFollow(state: State, { presence: { epoch }, hungIn }: PeerView): boolean {
+  if (state.role === 'loading') return true
+  if (hungIn !== undefined) return false
+  if (state.role !== 'starting') return epoch >= state.epoch
+  const { stored, kept } = state
+  if (stored?.kind === 'recovered') return epoch >= stored.epoch
+  return kept !== undefined && (typeof kept === 'string' || epoch >= kept.epoch)
 }
 
 /** Whether the peer took the pair for a new one, which this member's state in memory refutes. */
@@ -194,6 +208,16 @@ export const demotion: readonly Effect[] = [
   { type: 'drop-stream' },
 ]
 
+export function withWaiver<Of extends CommonState>(state: Of): Of {
+  return { ...state, twoCopies: { vote: noEpoch, ...state.twoCopies, isWaived: true } }
+}
+
+/** An operator's choice of one copy ends when its primary pairs or steps down. */
+export function withoutWaiver<Of extends CommonState>(state: Of): Of {
+  const { twoCopies } = state
+  return twoCopies?.isWaived ? { ...state, twoCopies: { vote: twoCopies.vote } } : state
+}
+
 /** The frame in which the followed primary hung, only if its heartbeats named one. */
 export function hungFrame(state: State): number | undefined {
   if (!('primary' in state) || state.peer?.incarnation !== state.primary) return undefined
@@ -239,9 +263,10 @@ export function hasSteppedDown({ epoch: own, renounced }: Presence, epoch: Epoch
 /**
  * Whether the successor of a presence's sender must claim despite a step-down from `epoch`. The
  * arbiter's record may name only the sender, now or later: it has given up a claimed epoch, or its
- * next process may claim.
+ * next process may claim. With two copies, only the record lets a primary use the tail.
  */
-export function requiresClaim(presence: Presence, epoch: Epoch): boolean {
+export function requiresClaim(state: State, presence: Presence, epoch: Epoch): boolean {
+  if (state.twoCopies) return true
   return presence.renounced > Math.max(presence.epoch, epoch) || presence.hasClaimPermit === true
 }
 

@@ -87,6 +87,11 @@ const table: Readonly<Record<ProblemKind, Row>> = {
   'work-kept': { primary: ['room'] },
   'table-undeclared': {},
   'index-undeclared': {},
+  'no-second-copy': { primary: ['calls'] },
+  'one-copy': {},
+  'tail-high': {},
+  // A new primary could commit nothing without its peer.
+  'tail-failing': { primary: ['takeover', 'cleanStop'] },
 }
 
 /**

@@ -16,6 +16,7 @@ import { memberFiles } from '../files/disk.js'
 import { ensureDurableFolder } from '../files/own-folder.js'
 import { PermitStore } from '../files/permit-store.js'
 import { RecordStore } from '../files/record-store.js'
+import { VoteStore } from '../files/vote-store.js'
 import type { ArbiterPort } from '../ports/arbiter.js'
 import type { Timer } from '../ports/clock.js'
 import type { UntimedEvent } from '../ports/runtime.js'
@@ -102,12 +103,13 @@ export class Arbitration<State> {
     this.#attach(await openArbiter(arbiter, this.#context))
   }
 
-  /** Call once the storage folder is locked. It has the permit of a member without a `folder`. */
+  /** Call once the storage folder is locked. It has the vote, and the permit of a member without a `folder`. */
   async openPermits(): Promise<void> {
     const { pair, member, storage, folder = storage?.folder } = this.#config
     if (folder === undefined) return
     const place = { files: memberFiles, clock: systemClock, folder, pair, member }
     this.#assembly.permits = await PermitStore.open({ ...place, onError: this.#owner.fault })
+    if (storage) this.#assembly.votes = await VoteStore.open({ ...place, folder: storage.folder })
   }
 
   /** Starts the background check of the record file. */
@@ -127,8 +129,9 @@ export class Arbitration<State> {
   }
 
   get #context(): Parameters<typeof openArbiter>[1] {
-    const { pair, member, secrets } = this.#config
-    return { pair, member, secrets, clock: systemClock, random: Math.random }
+    const { pair, member, secrets, storage } = this.#config
+    const needsTail = storage?.copies === 2
+    return { pair, member, secrets, needsTail, clock: systemClock, random: Math.random }
   }
 
   #attach(arbiter: ArbiterPort | undefined): void {

@@ -6,7 +6,7 @@
 import { PairError } from '../api/errors.js'
 import type { ForceOptions } from '../api/member.js'
 import { compareStored } from '../core/cold-start.js'
-import { isDiskInTheWay, isWaiting, mayBeForced } from '../core/roles/force.js'
+import { awaitsSecondDisk, isDiskInTheWay, isWaiting, mayBeForced } from '../core/roles/force.js'
 import { awaitsConsent } from '../core/roles/outage.js'
 import type { State as CoreState } from '../core/state.js'
 import { isInterrupted } from '../health/readiness.js'
@@ -46,8 +46,9 @@ export async function force<State>(
     arbitration.wasRecordLost &&
     !isInterrupted(host.state, {}) &&
     (!arbitration.isRecordLost || host.state.mode !== 'paired')
-  if (isRestoring) return isDryRun ? undefined : untilRestored(host, signal)
-  if (!mayBeForced(host.state, host.coreConfig) && !awaitsConsent(host.state)) {
+  const isWaiver = mayWaive(host)
+  if (isRestoring && !isWaiver) return isDryRun ? undefined : untilRestored(host, signal)
+  if (!mayBeForced(host.state, host.coreConfig) && !awaitsConsent(host.state) && !isWaiver) {
     throw refusal(host.state, refusalReason(host))
   }
   if (isDryRun) return
@@ -76,6 +77,13 @@ export async function force<State>(
     unwatch()
     signal?.removeEventListener('abort', abort)
   }
+}
+
+/** A solo primary keeps its second copy for as long as the witness takes it. */
+function mayWaive<State>({ state, coreConfig, server }: Host<State>): boolean {
+  const { isMissing, isFull } = server.secondCopy ?? {}
+  const isServing = state.role === 'primary' && state.mode !== 'paired' && !isMissing && !isFull
+  return !isServing && awaitsSecondDisk(state, coreConfig)
 }
 
 /** Resolves with whether the member has then become primary by itself. */

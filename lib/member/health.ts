@@ -49,6 +49,8 @@ const faultCodes: { readonly [Kind in ProblemKind]?: ErrorCode } = {
   'storage-failing': 'ERR_HOTPAIR_STORAGE',
   'storage-blocking': 'ERR_HOTPAIR_STORAGE',
   'compaction-failing': 'ERR_HOTPAIR_STORAGE',
+  'no-second-copy': 'ERR_HOTPAIR_SECOND_COPY',
+  'tail-failing': 'ERR_HOTPAIR_SECOND_COPY',
   'archive-failing': 'ERR_HOTPAIR_ARCHIVE',
   'archive-behind': 'ERR_HOTPAIR_ARCHIVE',
 }

@@ -59,6 +59,7 @@ import {
   migrateSetting,
   observeSetting,
   type Settings,
+  twoCopiesSetting,
   versionKeys,
 } from '../wire/settings.js'
 import { Arbitration } from './arbitration.js'
@@ -598,6 +599,7 @@ function createPeer<State>(
       ...(config.observe && observeSetting),
       ...(config.connector && { [connectorKey]: config.connector.broker }),
       ...(config.storage && { storage: config.storage.sync }),
+      ...(config.storage?.copies === 2 && twoCopiesSetting),
       ...(config.clients !== undefined && { [clientsKey]: config.clients }),
     },
     secrets,

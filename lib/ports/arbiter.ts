@@ -9,6 +9,8 @@
 import type { PairError } from '../api/errors.js'
 import type { ArbiterRecord } from '../core/state.js'
 import type { Instant, Millis } from '../util/branded.js'
+import type { LogPoint } from '../util/log-point.js'
+import type { TailReply, TailRequest } from '../wire/tail.js'
 
 export type { ArbiterRecord } from '../core/state.js'
 
@@ -69,13 +71,17 @@ export interface ArbiterPort {
   /**
    * Atomically and durably stores `next` if the whole record equals `expected`, where undefined
    * means that none was ever stored. Of all swaps from the same `expected`, by any member, at most
-   * one succeeds.
+   * one succeeds. With `log`, it also fails unless the tail is open and ends no later.
    */
   swap(
     expected: ArbiterRecord | undefined,
     next: ArbiterRecord,
     signal?: AbortSignal,
+    log?: LogPoint,
   ): Promise<SwapOutcome>
+
+  /** Only a witness stores a log tail. After a failure, the piece may have been stored. */
+  tail?(request: TailRequest, signal?: AbortSignal): Promise<TailReply>
 
   /**
    * Rejects if a swap would fail now, and changes nothing. An arbiter without it is probed by

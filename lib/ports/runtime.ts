@@ -4,6 +4,7 @@ import type { PairEvent } from '../api/events.js'
 import type { CoreInput } from '../core/event.js'
 import type { ArbiterRecord, PairRecord, Permit, Presence, State } from '../core/state.js'
 import type { Epoch, Millis } from '../util/branded.js'
+import type { LogPoint } from '../util/log-point.js'
 import type { ClockPort } from './clock.js'
 import type { ServerPort } from './server.js'
 
@@ -43,6 +44,12 @@ export interface PermitPort {
   remove(onRemoved: () => void): void
 }
 
+/** Persists a member's vote (docs/PROTOCOL.md#two-copies). */
+export interface VotePort {
+  /** Calls `onStored` once the disk has this vote or a later one. */
+  store(vote: Epoch, onStored: (vote: Epoch) => void): void
+}
+
 /** A `PairEvent` without its timestamp. */
 export type UntimedEvent = PairEvent extends infer One
   ? One extends PairEvent
@@ -53,7 +60,12 @@ export type UntimedEvent = PairEvent extends infer One
 /** The core's requests to the arbiter. Replies arrive as core inputs. */
 interface ArbiterRequestsPort {
   read(): void
-  claim(expected: ArbiterRecord | undefined, next: ArbiterRecord, delay: Millis): void
+  claim(
+    expected: ArbiterRecord | undefined,
+    next: ArbiterRecord,
+    delay: Millis,
+    log?: LogPoint,
+  ): void
   withdraw(): void
   close(): void
 }
@@ -66,6 +78,8 @@ export interface RuntimePorts {
   readonly store: StorePort
   /** Needed only with `CoreConfig.permitKind`. */
   readonly permits?: PermitPort
+  /** Needed only with `CoreConfig.hasTwoCopies`. */
+  readonly votes?: VotePort
   readonly server: ServerPort
   /** Undefined without an arbiter, in which case the core makes no requests. */
   readonly arbiter: ArbiterRequestsPort | undefined

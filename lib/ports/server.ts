@@ -16,8 +16,9 @@ import type { CallbackOwner, Following, HandlerRun, NamedCall } from '../api/pro
 import type { Agreement } from '../api/status.js'
 import type { HistoryStart, Suspect } from '../core/effect.js'
 import type { SyncLossReason } from '../core/event.js'
-import type { AnnouncedEnd, StoredState } from '../core/state.js'
+import type { AnnouncedEnd, StoredState, TailState } from '../core/state.js'
 import type { Epoch, HistoryId, Incarnation, Instant } from '../util/branded.js'
+import type { TailReply, TailRequest } from '../wire/tail.js'
 import type { ClockPort } from './clock.js'
 import type { CallMark, MarksPort } from './heartbeat.js'
 import type { JournalPort } from './journal.js'
@@ -79,6 +80,8 @@ export interface ServerOptions<State> {
   readonly configured: Agreement
   /** Whether the peer uses the same arbiter. Default: always. */
   readonly sharesArbiter?: () => boolean
+  /** Makes one attempt. Undefined without a witness. */
+  readonly askWitness?: (request: TailRequest) => Promise<TailReply> | undefined
   /** Called with each periodic check of the timeouts. */
   readonly checkInvariants?: () => void
   readonly inFlight: number
@@ -155,6 +158,8 @@ export interface ServerEvents {
   diskFailed(): void
   /** This primary has been without its broker for some time, and the standby reaches it. */
   brokerLost(): void
+  /** Answers `SecondCopyPort.checkTail`. */
+  tailChecked(tail: TailState | undefined): void
   fault(error: PairError, frameNo?: number, channel?: string): void
   takeover(report: TakeoverReport): void
   /** A suspect frame was skipped. */
@@ -163,12 +168,14 @@ export interface ServerEvents {
   orphaned(orphans: Orphans): void
 }
 
-/** Each method here and in the four ports below applies the effect of its name (`core/effect.ts`). */
+/** Each method here and in the ports below applies the effect of its name (`core/effect.ts`). */
 export interface ServerPort {
   readonly sender: SenderPort
   readonly replicator: ReplicatorPort
   readonly standby: StandbyPort
   readonly switchover: SwitchoverPort
+  /** Set with `storage.copies: 2`. */
+  readonly secondCopy?: SecondCopyPort | undefined
   /** Reports what this member has stored. */
   recover(options: { readonly skip?: number; readonly isSalvaging?: boolean }): void
   /** Starts a history, with this member as its solo primary. */
@@ -198,6 +205,12 @@ export interface ServerPort {
   settle(timeoutMs: number): Promise<void>
   /** Reads what a lost primary had already sent on the data link, which then carries no more. */
   readOut(timeoutMs: number): Promise<void>
+}
+
+export interface SecondCopyPort {
+  checkTail(): void
+  fetchTail(): void
+  waive(isWaived: boolean): void
 }
 
 /** The primary's side of a state transfer. */

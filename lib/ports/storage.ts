@@ -82,6 +82,8 @@ export interface StoragePlace {
 
 export interface StorageOptions extends StoragePlace {
   readonly sync: 'interval' | 'always'
+  /** With 2, a frame is committed only once the follower's disk or the witness has it too. */
+  readonly copies?: 1 | 2 | undefined
   /** What becomes of a frame in which recovery dies twice. Default: `'retry'`. */
   readonly onSuspect?: 'retry' | 'skip' | 'halt'
   readonly compactBytes: number

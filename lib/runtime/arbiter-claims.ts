@@ -13,6 +13,8 @@ import type { ArbiterRecord } from '../core/state.js'
 import type { ArbiterNotice, ArbiterPort, SwapOutcome } from '../ports/arbiter.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Millis, millis } from '../util/branded.js'
+import type { LogPoint } from '../util/log-point.js'
+import type { TailReply, TailRequest } from '../wire/tail.js'
 import { HeadStart } from './head-start.js'
 import { type PositionSwap, PositionWriter } from './position-writer.js'
 import { RecordAudit } from './record-audit.js'
@@ -138,13 +140,23 @@ export class ArbiterClaims {
     )
   }
 
+  /** Makes one attempt. Undefined if the arbiter stores no tail. */
+  tail(request: TailRequest): Promise<TailReply> | undefined {
+    return this.#options.arbiter.tail?.(request, this.#closing.signal)
+  }
+
   /** See `RecordAudit.expect`. */
   expect(record: ArbiterRecord): void {
     this.#audit.expect(record)
   }
 
-  /** Swaps `expected` for `next`. `delay` is the peer's head start. */
-  claim(expected: ArbiterRecord | undefined, next: ArbiterRecord, delay: Millis): void {
+  /** Swaps `expected` for `next`. `delay` is the peer's head start, and `log` as in `ArbiterPort.swap`. */
+  claim(
+    expected: ArbiterRecord | undefined,
+    next: ArbiterRecord,
+    delay: Millis,
+    log?: LogPoint,
+  ): void {
     const { arbiter, post } = this.#options
     const { claim } = next
     const pending: PendingClaim = { id: claim, isWithdrawn: false, isInDoubt: false }
@@ -152,7 +164,7 @@ export class ArbiterClaims {
     const swap = async (signal: AbortSignal) => {
       if (!pending.repeat || (pending.isWithdrawn && !pending.isInDoubt)) return undefined
       try {
-        const outcome = await arbiter.swap(expected, next, signal)
+        const outcome = await arbiter.swap(expected, next, signal, log)
         if (outcome.isSwapped) this.#writeCheck?.onClaimResult()
         return outcome
       } catch (error) {

@@ -34,6 +34,7 @@ type RuntimeEffectType =
   | 'withdraw-claim'
   | 'store-permit'
   | 'remove-permit'
+  | 'store-vote'
   | 'emit-role'
   | 'emit-mode'
   | 'emit-resync'
@@ -53,6 +54,12 @@ export function applyServerEffect(
       return server.beginHistory(effect)
     case 'recover':
       return server.recover(effect)
+    case 'check-tail':
+      return server.secondCopy?.checkTail()
+    case 'fetch-tail':
+      return server.secondCopy?.fetchTail()
+    case 'waive-copy':
+      return server.secondCopy?.waive(effect.isWaived)
     case 'take-over':
       return server.takeOver(effect.epoch, effect.verdict, times, effect.suspect, effect.mayFork)
     case 'halt':

@@ -204,10 +204,14 @@ export class Runtime {
         return this.#ports.permits?.store(effect.permit)
       case 'remove-permit':
         return this.#ports.permits?.remove(() => this.post({ type: 'permit-removed' }))
+      case 'store-vote':
+        return this.#ports.votes?.store(effect.vote, (vote) =>
+          this.post({ type: 'vote-stored', vote }),
+        )
       case 'read-arbiter':
         return this.#ports.arbiter?.read()
       case 'claim':
-        return this.#ports.arbiter?.claim(effect.expected, effect.next, effect.delay)
+        return this.#ports.arbiter?.claim(effect.expected, effect.next, effect.delay, effect.log)
       case 'withdraw-claim':
         return this.#ports.arbiter?.withdraw()
       case 'stop':

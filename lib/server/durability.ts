@@ -7,7 +7,21 @@ import type { RenumberEntry, SentMark } from '../wire/storage-entries.js'
 import type { LoggedFrame } from './replica/frame-log.js'
 import type { VerificationMode } from './verification/policy.js'
 
+/** What the roles know of the second disk that `storage.copies: 2` asks for (docs/PROTOCOL.md#two-copies). */
+export interface SecondCopy {
+  /** The last frame that has a second copy, whatever the follower has. Infinite if that is waived. */
+  readonly frameNo: number
+  /** Whether inputs must wait for the witness. */
+  readonly isCongested: boolean
+  /** The tail is so near its quota that commands are refused. */
+  readonly isFull: boolean
+  /** Calls `onResult` with whether the witness has granted no later epoch than this primary's. */
+  confirm(onResult: (isConfirmed: boolean) => void): void
+}
+
 export interface Durability {
+  /** Undefined with one copy. */
+  readonly secondCopy?: SecondCopy | undefined
   /** Whether frames outlast the process. */
   readonly isPersistent: boolean
   /** The last frame that may be accepted or acknowledged. Infinite unless frames wait for the disk. */

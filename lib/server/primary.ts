@@ -66,6 +66,8 @@ export class Primary<State> {
   #lastNumbered = 0
   /** The last frame that the follower has acknowledged. It outlasts `#outbound`. */
   #acked = 0
+  /** That follower acknowledges only what its disk has, and votes. */
+  #hasFollowerTwoCopies = false
   #outbound: OutboundStream | undefined
   /** The outputs delivered since the last progress report. */
   #notices: SentNotice[] = []
@@ -140,7 +142,16 @@ export class Primary<State> {
 
   /** The last frame whose input is accepted and whose outputs may be delivered. */
   get committed(): number {
-    return Math.min(this.replicated, this.#durability.durableFrameNo)
+    const { durableFrameNo, secondCopy } = this.#durability
+    const committed = Math.min(this.replicated, durableFrameNo)
+    return secondCopy && !this.usesFollowerDisk
+      ? Math.min(committed, secondCopy.frameNo)
+      : committed
+  }
+
+  /** With two copies: whether the follower's disk has the second one, and not the witness. */
+  get usesFollowerDisk(): boolean {
+    return this.#hasFollowerTwoCopies && !this.isSolo
   }
 
   /** The last frame that waits for no standby. */
@@ -206,6 +217,7 @@ export class Primary<State> {
   beginEpoch(epoch: Epoch, mode: 'solo' | 'paired', cause: EpochCause | undefined): void {
     this.#epoch = epoch
     this.accepted = -1
+    this.#hasFollowerTwoCopies = false
     this.#gathering.isCrowded = false
     this.#lastNumbered = this.#replica.frameNo
     this.delivery.isBoundByNotices = mode === 'paired'
@@ -271,6 +283,7 @@ export class Primary<State> {
 
   /** Sends every further frame to `outbound`, which replaces any previous stream. */
   replicateTo(outbound: OutboundStream): void {
+    this.#hasFollowerTwoCopies = this.#versions.hasPeerTwoCopies
     this.#outbound?.close()
     this.#outbound = outbound
     this.#acked = outbound.acked
@@ -459,6 +472,7 @@ export class Primary<State> {
   /** Whether inputs must wait: for a state transfer, a switchover, the disk or room in a queue. */
   #isThrottled(): boolean {
     if (this.isHeld || this.#durability.isCongested) return true
+    if (!this.usesFollowerDisk && this.#durability.secondCopy?.isCongested) return true
     // With more frames than the successor's, a log that still says solo would win a cold start.
     if (!this.isSolo && this.#durability.isSoloOnDisk) return true
     if (this.isSolo && this.throttle.isThrottled(this.#lastNumbered)) return true

@@ -35,7 +35,7 @@ import { preventedAsPrimary } from '../health/table.js'
 import type { Timer } from '../ports/clock.js'
 import type { OutboxPort } from '../ports/outbox.js'
 import type { PeerHello, PeerLink } from '../ports/peer.js'
-import type { ServerEvents, ServerOptions, ServerPort } from '../ports/server.js'
+import type { SecondCopyPort, ServerEvents, ServerOptions, ServerPort } from '../ports/server.js'
 import type { StoragePlace } from '../ports/storage.js'
 import { type Epoch, type Incarnation, millis } from '../util/branded.js'
 import { supports } from '../wire/capabilities.js'
@@ -44,7 +44,7 @@ import { readMessage } from '../wire/read-message.js'
 import type { ArchiveMessage, TurnMessage } from '../wire/storage-messages.js'
 import { maxNames, type RelayMessage } from '../wire/upgrade-messages.js'
 import { PeerConnection, type ServerContext } from './context.js'
-import { type Durability, memoryOnly } from './durability.js'
+import { type Durability, memoryOnly, type SecondCopy } from './durability.js'
 import { bufferedSourceOf, type Input, queueFullError } from './input/queue.js'
 import { bufferedInputOverheadBytes } from './input/standby-buffer.js'
 import { LongQueryGuard } from './long-queries.js'
@@ -83,6 +83,7 @@ export interface RelayListener {
 
 /** A member's `storage`, with what only the server needs of it. */
 export interface StoragePort<State> extends Durability, TransferStorage<State> {
+  readonly secondCopy?: (SecondCopy & SecondCopyPort & { readonly isMissing: boolean }) | undefined
   readonly place: StoragePlace
   readonly turns: { onMessage(message: TurnMessage): void }
   readonly peerArchive: { onMessage(message: ArchiveMessage): void }
@@ -115,6 +116,14 @@ export interface SpareReplica<State> {
   close(): void
 }
 
+export interface PrimaryView {
+  readonly epoch: Epoch
+  /** See `Primary.usesFollowerDisk`. */
+  readonly usesFollowerDisk: boolean
+  /** The last frame that the follower has acknowledged, if commits wait for that. */
+  readonly acked: number | undefined
+}
+
 /** What a storage needs of its server. */
 export interface StorageOwner<State>
   extends Pick<
@@ -127,6 +136,8 @@ export interface StorageOwner<State>
   matched(): number
   /** The last frame that is committed, or that the primary has on its disk. See `Standby.primaryDurable`. */
   committed(): number
+  /** Undefined unless this member is primary. */
+  primary(): PrimaryView | undefined
   /** Processes the frames that were in the backlog when the server closed. */
   finishBacklog(): void
   createSpare(): SpareReplica<State>
@@ -212,6 +223,12 @@ export class Server<State> implements ServerPort {
       backlog: () => this.standby.backlog,
       matched: () => this.standby.verification.matched,
       committed: () => (this.isPrimary ? this.#primary.committed : this.standby.primaryDurable),
+      primary: () => {
+        const { epoch, usesFollowerDisk, isSolo, replicated } = this.#primary
+        return epoch === undefined
+          ? undefined
+          : { epoch, usesFollowerDisk, acked: isSolo ? undefined : replicated }
+      },
       finishBacklog: () => this.standby.finishAfterClose(),
       createSpare: () => this.createSpare(),
       changed: () => this.#onStorageChange(),
@@ -235,6 +252,8 @@ export class Server<State> implements ServerPort {
     this.reads = new Reads(context, { primary: this.#primary, standby: this.standby })
     this.#watches = createStepDownWatches(context, this.#primary, {
       isDiskBlocked: () => storage?.isBlocked === true,
+      isStranded: () =>
+        storage?.isBlocked || (storage?.secondCopy?.isMissing === true && !this.peer.link),
       isBrokerLost: () => this.isBrokerLost,
       hasPendingOutputs: () => this.counts.pending > 0,
       peerProblems: () => this.peerCauses,
@@ -455,7 +474,7 @@ export class Server<State> implements ServerPort {
    */
   get #mayAbandonDisk(): boolean {
     if (!this.storage?.isBlocked || !this.versions.peerSupports('staleSoloFlags')) return false
-    if (this.storage.isClosedOnDisk) return false
+    if (this.storage.isClosedOnDisk || this.secondCopy) return false
     const { arbiter = 'none' } = this.#options.settings ?? {}
     const isShared = arbiter !== 'none' && arbiter === this.peerHello?.settings['arbiter']
     return isShared && this.versions.reportsDurableFrames && this.#canRejoin
@@ -501,6 +520,10 @@ export class Server<State> implements ServerPort {
   }
 
   // Effects of the core, documented in `ServerPort`
+
+  get secondCopy(): StoragePort<State>['secondCopy'] {
+    return this.storage?.secondCopy
+  }
 
   recover({ skip, isSalvaging = false }: Parameters<ServerPort['recover']>[0]): void {
     this.standby.finish(skip === undefined ? {} : { skip })

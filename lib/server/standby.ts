@@ -36,8 +36,10 @@ type Drained = ReturnType<InboundStream['drain']>
 /** While `joining`, acknowledgements tell the primary how the join is going, so none is delegated. */
 interface Following {
   type: 'joining' | 'in-sync'
-  /** This member's disk was ready for pairing in this stream, and the primary knows it. */
+  /** This member's disk was ready for pairing in this stream, so acknowledgements wait for it. */
   isStored: boolean
+  /** The primary knows that. */
+  isReported: boolean
   /** Whether answers wait for a disk or a comparison. */
   defersAnswers: boolean
 }
@@ -303,8 +305,12 @@ export class Standby<State> implements StandbyPort {
     const phase = this.#following
     if (epoch === undefined || phase === undefined) return
     const { link } = this.#peer
-    if (!phase.isStored && this.#durability.mayCommit && !this.#durability.isSoloOnDisk && link) {
-      phase.isStored = true
+    const { mayCommit, isSoloOnDisk, secondCopy, durableFrameNo } = this.#durability
+    phase.isStored ||= mayCommit && !isSoloOnDisk && link !== undefined
+    // With two copies, the primary relies on every acknowledgement once it has this message.
+    const isReady = phase.isStored && (!secondCopy || durableFrameNo >= this.acked)
+    if (isReady && !phase.isReported && link) {
+      phase.isReported = true
       if (supports(link.hello, 'durableMessages'))
         this.#peer.send({ type: 'durable', epoch, frameNo: 0 })
     }
@@ -383,7 +389,12 @@ export class Standby<State> implements StandbyPort {
 
   #beginStream(isStored: boolean): void {
     const { reportsDurableFrames } = this.#versions
-    const phase: Following = { type: 'joining', isStored, defersAnswers: true }
+    const phase: Following = {
+      type: 'joining',
+      isStored,
+      isReported: isStored,
+      defersAnswers: true,
+    }
     this.#enter(phase)
     this.#replica.suspects.forgetFrame()
     this.#pace.reset()

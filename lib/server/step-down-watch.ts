@@ -18,6 +18,8 @@ interface Failure {
   /** How long it must last before the first step-down. */
   readonly patienceMs: number
   isPresent(): boolean
+  /** Whether an unpaired primary steps down too. */
+  readonly needsNoStandby?: boolean
   /** Whether a step-down would not help now. The wait goes on meanwhile. */
   isShared?(): boolean
   /** Whether a switchover would only wait for its deadline. */
@@ -28,6 +30,8 @@ interface Failure {
 
 interface Conditions {
   isDiskBlocked(): boolean
+  /** It can commit nothing, and no join would change that. */
+  isStranded(): boolean
   isBrokerLost(): boolean
   hasPendingOutputs(): boolean
   peerProblems(): ProblemMessages
@@ -58,7 +62,16 @@ export function createStepDownWatches<State>(
     blocksDraining: conditions.hasPendingOutputs,
     report: () => context.events.brokerLost(),
   }
-  return [disk, broker].map((failure) => new StepDownWatch(context, primary, failure))
+  // With two copies, the peer and the witness may be able to serve where this member cannot.
+  const alone: Failure = {
+    patienceMs: 2_000,
+    needsNoStandby: true,
+    isPresent: () => primary.isActive && primary.isSolo && conditions.isStranded(),
+    blocksDraining: () => false,
+    report: () => context.events.diskFailed(),
+  }
+  const failures = context.durability.secondCopy ? [disk, broker, alone] : [disk, broker]
+  return failures.map((failure) => new StepDownWatch(context, primary, failure))
 }
 
 export class StepDownWatch<State> {
@@ -95,10 +108,10 @@ export class StepDownWatch<State> {
   #stepDown(): boolean {
     const since = this.#noteFailure()
     const { isSolo, outbound } = this.#primary
-    if (since === undefined || isSolo || outbound === undefined) return false
+    if (since === undefined || this.#failure.isShared?.()) return false
     // The standby must have acknowledged the frames from before the failure.
-    if ((outbound.waitingSince ?? Number.POSITIVE_INFINITY) <= since) return false
-    if (this.#failure.isShared?.()) return false
+    const isInSync = !isSolo && outbound && (outbound.waitingSince ?? Infinity) > since
+    if (!isInSync && !this.#failure.needsNoStandby) return false
     this.#failure.report()
     return !this.#primary.isActive
   }

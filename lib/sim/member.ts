@@ -13,6 +13,7 @@ import { Assembly, type AssemblyOptions, type CoreSettings } from '../assembly/a
 import type { State } from '../core/state.js'
 import { PermitStore } from '../files/permit-store.js'
 import { RecordStore } from '../files/record-store.js'
+import { VoteStore } from '../files/vote-store.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { HeartbeatPort } from '../ports/heartbeat.js'
 import type { PeerHello, PeerLink } from '../ports/peer.js'
@@ -35,6 +36,7 @@ import {
   migrateSetting,
   observeSetting,
   packetLimitOf,
+  twoCopiesSetting,
 } from '../wire/settings.js'
 import { processClock, type SimTime } from './clock.js'
 import type { SimHost } from './host.js'
@@ -227,6 +229,9 @@ export class SimMember<App> implements SimEndOwner {
       async (store) => {
         this.#assembly.store = store
         this.#assembly.permits = await PermitStore.open(place)
+        const storage = this.#pair.options.storage?.(id)
+        const votes = storage?.copies === 2 && storage.disk.permits.filesOf(clock)
+        if (votes) this.#assembly.votes = await VoteStore.open({ ...place, files: votes })
         this.act(() => this.#assembly.begin())
       },
       // Equivalent to an exit and a restart, because no peer knows this incarnation yet.
@@ -485,7 +490,7 @@ function programOf<App>(options: SimOptions<App>, member: SimMember<App>): Progr
   const { id, incarnation } = member
   const app = options.app(member)
   const appVersion = options.appVersion?.(id) ?? ''
-  const sync = options.storage?.(id)?.sync
+  const { sync, copies } = options.storage?.(id) ?? {}
   const canMigrate = app.state === undefined && app.migrate !== undefined
   const defaults = {
     ...agreementOf(options),
@@ -505,6 +510,7 @@ function programOf<App>(options: SimOptions<App>, member: SimMember<App>): Progr
       (options.onResultsDiffer?.(id) === 'continue' ? continueSetting : migrateSetting)),
     ...(options.observer === id && observeSetting),
     ...(sync && { storage: sync }),
+    ...(copies === 2 && twoCopiesSetting),
   }
   const hello: PeerHello = {
     protocol: protocolVersion,

@@ -35,10 +35,10 @@ export interface SimDisk {
 
 export interface SimStorage
   extends Pick<StorageOptions, 'sync' | 'compactBytes' | 'segmentBytes' | 'maxQueuedBytes'>,
-    Pick<StorageOptions, 'inlineStateBytes' | 'buildSnapshot' | 'archive'> {
+    Pick<StorageOptions, 'inlineStateBytes' | 'buildSnapshot' | 'archive' | 'copies'> {
   readonly disk: {
     diskOf(clock: ClockPort): StorageDisk
-    /** Holds the permit of a member that has no disk for its record. */
+    /** Holds the vote, and the permit of a member that has no disk for its record. */
     readonly permits: SimDisk
   }
 }

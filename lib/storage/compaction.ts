@@ -68,6 +68,8 @@ type CompactionOptions = StorageOptions & {
   readonly turns: CompactionTurns
   /** A replay has failed, perhaps at a damaged file. */
   readonly onReplayFailed: () => void
+  /** Resolves once a snapshot may have these frames, or `signal` is aborted. */
+  readonly untilSecured?: ((frames: number, signal: AbortSignal) => Promise<void>) | undefined
 }
 
 export class Compaction {
@@ -280,6 +282,8 @@ export class Compaction {
       signal.throwIfAborted()
     }
     await this.#folder.addSnapshot(start.no, async (path) => {
+      const { untilSecured } = this.#options
+      if (untilSecured) await untilSecured(frames, signal)
       signal.throwIfAborted()
       if (snapshot) return writeSnapshotFile(place, path, blocksOf(place, snapshot), { onProgress })
       attempt.deadline = clock.now() + minDeadlineMs + deadlineFactor * this.#expectedMs

@@ -71,15 +71,20 @@ export function logSender(source: LogSource, start: LogOffset): TransferMethod {
   })
 }
 
+interface ReceivingStorage extends StoredFiles, Durability {
+  /** Every logged frame is on the primary's disk. */
+  onReceived(): void
+}
+
 /** Applies the primary's log to the follower's replica, and appends it to the follower's own log. */
 export class LogReceiver<State> implements IncomingLog {
-  readonly #storage: StoredFiles & Durability
+  readonly #storage: ReceivingStorage
   readonly #replica: Replica<State>
   readonly #player: LogPlayer<State>
   readonly #continued: ContinuedLog
   readonly #blocks: BlockReader<StorageEntry>
 
-  constructor(storage: StoredFiles & Durability, replica: Replica<State>) {
+  constructor(storage: ReceivingStorage, replica: Replica<State>) {
     const { head, crc32c } = storage.folder.place
     const onFrame = (frame: LoggedFrame) => storage.append(frame)
     this.#storage = storage
@@ -95,15 +100,32 @@ export class LogReceiver<State> implements IncomingLog {
   }
 
   push(bytes: Uint8Array): void {
-    const [blocks, player] = [this.#blocks, this.#player]
+    const blocks = this.#blocks
     blocks.push(new Uint8Array(bytes))
     this.#replica.runBlocking(() => {
       for (let block = blocks.next(); block; block = blocks.next()) {
         for (const entry of block.entries) this.#continued.push(entry)
       }
     })
-    this.#replica.sources.computeChecksums()
     if (blocks.isDamaged) throw rejected('it is damaged')
+    this.check()
+  }
+
+  /** Applies an entry of the witness's tail. The follower lacks it, or it is a repetition. */
+  apply(entry: StorageEntry): void {
+    if (entry.type === 'renumber') {
+      if (entry.id === this.#replica.ledger.channels.series) return
+      this.#storage.logRenumbering(entry)
+    }
+    this.#player.apply(entry)
+    if (entry.type === 'epoch') this.#storage.log.beginEpoch(this.#replica.epoch)
+  }
+
+  /** Call after a batch of entries. Throws if they have not led to the primary's state. */
+  check(): void {
+    const player = this.#player
+    this.#replica.sources.computeChecksums()
+    this.#storage.onReceived()
     if (player.difference) throw rejected(`${player.difference.text} differs from the logged one`)
     if (player.isAltered) throw rejected(player.mismatch ?? 'another version has written it')
   }

@@ -70,6 +70,8 @@ interface LogOwner {
   beforeWrite(): void
   /** A batch is about to end: the time to append what can wait for a write. */
   beforeSeal?(startsFile: boolean): void
+  /** Gets each block, also during a gap, with the frames that the log then has. */
+  readonly onBlock?: ((body: Uint8Array, frames: number) => void) | undefined
   /** Something was written, or the disk has failed. Called outside any call to the log. */
   changed(): void
 }
@@ -155,6 +157,7 @@ export class StorageLog {
 
   /** Forgets a log to which nothing was written, because another is being recovered. */
   reset(): void {
+    if (this.hasGap) this.#endBlock()
     this.resume(nowhere)
     this.hasGap = false
     this.#error = undefined
@@ -186,13 +189,17 @@ export class StorageLog {
     this.#frameEpoch = this.#epoch
     if (frame.stamp > this.#stamp) this.#completed = position - 1
     this.#stamp = frame.stamp
-    if (this.hasGap) return
+    if (this.#isDropping) return
     writeInput(this.#entries.writer, frame, position, isMixed)
     if (this.#entries.isFull) this.#onBlockFull()
   }
 
   append(entry: StorageEntry): void {
-    if (!this.hasGap) writeStorageEntry(this.#entries.writer, entry)
+    if (!this.#isDropping) writeStorageEntry(this.#entries.writer, entry)
+  }
+
+  get #isDropping(): boolean {
+    return this.hasGap && this.#owner.onBlock === undefined
   }
 
   /** Appends an entry of another log. */
@@ -289,6 +296,7 @@ export class StorageLog {
 
   #onBlockFull(): void {
     this.#endBlock()
+    if (this.hasGap) return
     const isOverLimit = this.queuedBytes > this.#options.maxQueuedBytes
     // An idle disk has not been tried yet, so it is not too slow.
     if (isOverLimit && (this.#isWriting || this.#error !== undefined)) {
@@ -300,6 +308,8 @@ export class StorageLog {
   #endBlock(): void {
     if (this.#entries.writer.byteLength === 0) return
     const body = this.#entries.take()
+    this.#owner.onBlock?.(body, this.#frames)
+    if (this.hasGap) return this.#entries.release(body)
     this.#bodies.push(body)
     this.queuedBytes += body.length
   }

@@ -12,6 +12,7 @@ import { toLocalTimerFrame } from '../server/versions/mixed-version.js'
 import { StoredVersion } from '../server/versions/stored-version.js'
 import { epochOf, instant } from '../util/branded.js'
 import type { JournalBegin } from '../wire/journal.js'
+import { decodeLimits } from '../wire/logged-limits.js'
 import { quote, type Settings } from '../wire/settings.js'
 import type { InputEntry, SentMark, StorageEntry } from '../wire/storage-entries.js'
 import { type ResultDifference, ResultVerifier } from './logged-results.js'
@@ -134,6 +135,9 @@ export class LogPlayer<State> {
   }
 
   #verify(bytes: Uint8Array): void {
+    const limits = decodeLimits(bytes)
+    if (limits?.frames === this.#replica.frames && !this.#replica.hasLimits(limits))
+      this.#replica.changeLimits(limits)
     for (const difference of this.results.verify(bytes)) {
       this.difference ??= difference
       this.isAltered = true

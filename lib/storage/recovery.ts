@@ -31,6 +31,10 @@ interface RecoveryOptions {
   readonly onSuspect: 'retry' | 'skip' | 'halt'
   /** Whether the state is checked against the digests in the log. */
   readonly verifiesState: boolean
+  /** The replay ends after this many frames. */
+  readonly until?: number | undefined
+  /** Called after each block that has been replayed. */
+  readonly onBlock?: ((block: FileBlock) => void) | undefined
   /**
    * The log cannot be replayed further. Resolves if the operator gives up what is in the way, which
    * only `isSalvageable` allows.
@@ -64,6 +68,8 @@ export class Recovery<State> {
   #readBytes = 0
   #frames = 0
   #isCancelled = false
+  /** The replay has reached a frame after `until`. */
+  #isCut = false
   /** A call was skipped. Later frames have never run, and may repeat it. */
   #hasSkipped = false
   /** The operator has accepted the results of changed code. */
@@ -103,7 +109,7 @@ export class Recovery<State> {
     }
     try {
       await this.#replay().finally(() => this.#player.close())
-      if (!this.#isCancelled) await this.#folder.checkEnd()
+      if (!this.#isCancelled && !this.#isCut) await this.#folder.checkEnd()
       await this.#checkLastFrames()
       await this.#checkState()
     } catch (error) {
@@ -157,6 +163,8 @@ export class Recovery<State> {
       await this.#play(block).catch((error: unknown) => {
         throw placed(error, block)
       })
+      if (this.#isCut) return
+      this.#options.onBlock?.(block)
       if (this.#frames > frames) this.workMs += clock.now() - startedAt
       this.#readBytes += blockHeaderBytes + block.body.length
     }
@@ -167,6 +175,8 @@ export class Recovery<State> {
     const last = entries.findLast((entry) => entry.type === 'input')?.position ?? 0
     const isCareful = last > replica.frames && note.beginFrames(replica.frames + 1, last)
     for (const entry of entries) {
+      this.#isCut = entry.type === 'input' && entry.position > (this.#options.until ?? Infinity)
+      if (this.#isCut) break
       this.#completed.add(entry)
       this.committed.add(entry)
       if (entry.type === 'mark') this.flags = entry

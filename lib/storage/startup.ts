@@ -11,6 +11,7 @@ import type { Timer } from '../ports/clock.js'
 import type { StorageOptions } from '../ports/storage.js'
 import type { ServerContext } from '../server/context.js'
 import { epochOf, millis } from '../util/branded.js'
+import type { LogPoint } from '../util/log-point.js'
 import { maxU48 } from '../wire/packet.js'
 import type { LogFlags, LogPosition } from '../wire/storage-entries.js'
 import { findCommittedFrames } from './committed-frames.js'
@@ -19,6 +20,7 @@ import { StorageFolder } from './folder.js'
 import type { StorageLog } from './log.js'
 import { findLogEnd } from './log-end.js'
 import { LogPlayer } from './player.js'
+import type { FileBlock } from './read-blocks.js'
 import { continuedCodes, Recovery } from './recovery.js'
 
 /** The former code can still recover after these. */
@@ -37,7 +39,9 @@ interface StartupParts<State> {
   isLogging(): boolean
   /** The last frame whose results have matched the primary's. */
   matchedFrames(): number
-  onRecovered(recovery: Recovery<State>, player: LogPlayer<State>): void
+  /** `cut` is set if the log must end there. */
+  onRecovered(recovery: Recovery<State>, player: LogPlayer<State>, cut: LogPoint | undefined): void
+  readonly onBlock?: ((block: FileBlock, recovery: Recovery<State>) => void) | undefined
   /** The state is about to be reported, so the files matter from now on. */
   watchFiles(): void
 }
@@ -69,6 +73,8 @@ export class Startup<State> {
   #progressTimer: Timer | undefined
   /** What the running recovery has announced. */
   #end: AnnouncedEnd | undefined
+  /** Where the running recovery must end. */
+  #cut: LogPoint | undefined
   /** The last result of `findNewerFiles`. */
   #newerBytes: number | undefined
 
@@ -149,8 +155,8 @@ export class Startup<State> {
     this.#recovery?.cancel()
   }
 
-  /** Reads the files as a restarted process would, once `stopLogging` has resolved. */
-  async recoverReleased(stopLogging: () => Promise<void>): Promise<void> {
+  /** Reads the files as a restarted process would, once `stopLogging` has resolved, but only up to `cut`. */
+  async recoverReleased(stopLogging: () => Promise<void>, cut?: LogPoint): Promise<void> {
     const { context, folder, flags } = this.#parts
     this.cancel()
     const phase = { type: 'reopening', keepsState: false } as const
@@ -163,7 +169,7 @@ export class Startup<State> {
       if (this.#phase !== phase || flags.isClosing) return
       context.replica.clearPosition()
       if (isEmpty) this.#finish()
-      else this.#start()
+      else this.#start(cut)
     })
   }
 
@@ -174,15 +180,18 @@ export class Startup<State> {
     )
   }
 
-  #start(): void {
-    const { context, options, folder } = this.#parts
+  #start(cut?: LogPoint): void {
+    const { context, options, folder, onBlock } = this.#parts
     const { clock } = context.options
     const { settings } = options.head
     const player = new LogPlayer(context.replica, { settings })
-    const recovery = new Recovery(folder, context.replica, player, {
+    this.#cut = cut
+    const recovery: Recovery<State> = new Recovery(folder, context.replica, player, {
       clock,
       onSuspect: options.onSuspect ?? 'retry',
       verifiesState: context.replica.machine.traits.logsResults && context.options.digestEvery > 0,
+      until: cut?.frames,
+      onBlock: onBlock && ((block) => onBlock(block, recovery)),
       onBlocked: (error, isSalvageable) => this.#block(error, isSalvageable),
     })
     this.#phase = { type: 'recovering', recovery }
@@ -227,8 +236,8 @@ export class Startup<State> {
     flags.onRecovered(folder.validFlags(recovery.flags), folder.provenFlags)
     log.keepFiles(recovery.isSalvaged || player.mismatch !== undefined)
     log.resume({ epoch: replica.epoch, frameEpoch: player.frameEpoch, frames: replica.frames })
-    this.#parts.onRecovered(recovery, player)
     replica.ledger.store()
+    this.#parts.onRecovered(recovery, player, this.#cut)
     if (player.mismatch !== undefined) {
       const text = `the replay of ${options.folder} gave other results: ${player.mismatch}. Was the application changed without a new appVersion?`
       events.fault(new PairError('ERR_HOTPAIR_DIVERGED', text))
@@ -253,7 +262,11 @@ export class Startup<State> {
       kind: 'recovered',
       history: replica.history,
       epoch: replica.epoch,
-      frames: countedFrames(flags.ofReplica, replica.frames, this.#parts.matchedFrames()),
+      // With two copies, every frame that it has acknowledged may be committed.
+      frames:
+        this.#parts.options.copies === 2
+          ? replica.frames
+          : countedFrames(flags.ofReplica, replica.frames, this.#parts.matchedFrames()),
       isSolo,
       isComplete,
       ...((isSolo || areAccepted) && { areAccepted: true }),

@@ -19,9 +19,11 @@ import { digestsOf } from '../server/replica/results.js'
 import type { SoloLog } from '../server/replica/solo-log.js'
 import type { StorageOwner, StoragePort } from '../server/server.js'
 import type { TransferMethod } from '../server/transfer/method.js'
-import type { FilesRequest, IncomingFiles, IncomingLog } from '../server/transfer/stored.js'
+import type { FilesRequest, IncomingFiles } from '../server/transfer/stored.js'
 import { expectsEqualState, type VerificationMode } from '../server/verification/policy.js'
 import { epochOf, millis } from '../util/branded.js'
+import type { LogPoint } from '../util/log-point.js'
+import { encodeLimits } from '../wire/logged-limits.js'
 import type { LogPosition, RenumberEntry, SentMark } from '../wire/storage-entries.js'
 import type { BeginFilesMessage, PositionMessage } from '../wire/storage-messages.js'
 import { ArchiveFeed } from './archive-feed.js'
@@ -40,7 +42,9 @@ import { StateRecorder } from './logged-states.js'
 import { OutgoingTransfers } from './outgoing-transfers.js'
 import { PeerArchive } from './peer-archive.js'
 import { captureSnapshot, type LogPlayer } from './player.js'
+import type { FileBlock } from './read-blocks.js'
 import type { Recovery } from './recovery.js'
+import { TwoCopies } from './second-copy.js'
 import type { StateSnapshot } from './snapshot-file.js'
 import { Startup } from './startup.js'
 import { Upkeep } from './upkeep.js'
@@ -68,6 +72,7 @@ export class Storage<State> implements StoragePort<State> {
   readonly log: StorageLog
   readonly turns: CompactionTurns
   readonly peerArchive: PeerArchive
+  readonly secondCopy: TwoCopies<State> | undefined
   readonly #options: StorageOptions
   readonly #server: ServerOptions<State>
   readonly #events: ServerEvents
@@ -132,11 +137,15 @@ export class Storage<State> implements StoragePort<State> {
       isProcessed: () => this.#isLogCurrent,
       beforeWrite: () => this.#logDeliveries(),
       beforeSeal: (startsFile) => this.#logNotes(startsFile),
+      onBlock:
+        options.copies === 2 ? (...block) => this.secondCopy?.recent.push(...block) : undefined,
       changed: () => this.#onChange(),
     })
     this.#flags = flags
     this.folder = folder
     this.log = log
+    const secondCopy = options.copies === 2 ? this.#createSecondCopy() : undefined
+    this.secondCopy = secondCopy
     const states = new StateRecorder(replica, {
       clock,
       digestEvery: owner.options.digestEvery,
@@ -166,13 +175,15 @@ export class Storage<State> implements StoragePort<State> {
       room: owner.room,
       turns: this.turns,
       onReplayFailed,
+      untilSecured: secondCopy?.untilSecured.bind(secondCopy),
     }
     this.#compaction = new Compaction(folder, log, parts, () => this.#capture())
     this.#startup = new Startup({
       ...{ context: owner, options, folder, log, flags },
       isLogging: () => this.#isLogging,
       matchedFrames: () => this.#matchedFrames,
-      onRecovered: (recovery, player) => this.#onRecovered(recovery, player),
+      onRecovered: (...args) => this.#onRecovered(...args),
+      onBlock: secondCopy && ((...args) => this.#onRecoveredBlock(...args)),
       watchFiles: () => this.#beginWaiting(),
     })
     this.#outgoing = this.#createOutgoing()
@@ -183,6 +194,23 @@ export class Storage<State> implements StoragePort<State> {
     replica.onLoggedResults = (position, digests) => {
       if (!this.#startup.isRecovering && !this.#isAltered) this.#results.add(position, digests)
     }
+  }
+
+  #createSecondCopy(): TwoCopies<State> {
+    const [replica, log] = [this.#replica, this.log]
+    // A snapshot in its place could not be given to the witness.
+    replica.onLimitsChanged = ({ inFlight = 0, ...limits }) => {
+      const bytes = encodeLimits({ ...limits, inFlight, frames: replica.frames })
+      if (!this.#startup.isRecovering) log.append({ type: 'part', bytes })
+    }
+    return new TwoCopies({
+      ...{ options: this.#options, owner: this.#owner, log },
+      isClosing: () => this.#isClosing,
+      isSolo: () => this.#flags.current.isSolo,
+      receiveLog: () => this.receiveLog(),
+      cut: (point) => this.#cut(point),
+      report: () => this.recover(false),
+    })
   }
 
   // Phases
@@ -258,7 +286,48 @@ export class Storage<State> implements StoragePort<State> {
     await this.log.stop()
   }
 
-  #onRecovered(recovery: Recovery<State>, player: LogPlayer<State>): void {
+  /** The frames after `point` were never committed, and a later log has others. */
+  #cut(point: LogPoint): void {
+    this.#archive?.onFollowing()
+    this.#soloLog.markReplicated()
+    if (point.frames < this.#replica.frames) {
+      void this.#compaction.cancel()
+      this.#states.cancel()
+      this.#replica.release()
+      return void this.#startup.recoverReleased(() => this.#stopLogging(), point)
+    }
+    this.#endLogAt(point)
+    this.recover(false)
+  }
+
+  #endLogAt({ epoch }: LogPoint): void {
+    this.#replica.cutEpochs(epoch)
+    this.#flags.beginCatchUp()
+    this.#flags.setSolo(false)
+    this.#archive?.onLogEnding()
+    this.#rebase()
+    this.#beginRecent()
+    this.#beginLogging()
+  }
+
+  /** Call when the log has been replaced by a state that the peer's disk has too. */
+  #beginRecent(): void {
+    if (this.secondCopy === undefined) return
+    this.secondCopy.recent.reset(this.#replica.frames)
+    this.#committed.reset(this.#replica.frames)
+  }
+
+  #onRecoveredBlock({ path, body, entries }: FileBlock, { committed }: Recovery<State>): void {
+    const { frames } = this.#replica
+    const { type } = entries[0] ?? {}
+    if (path === this.folder.snapshot?.path) return this.secondCopy?.recent.reset(frames)
+    if (type !== 'head' && type !== 'link' && type !== 'mark')
+      this.secondCopy?.recent.push(body, frames)
+    // A write without that position is of another mode, in which each frame was committed.
+    if (type === 'mark') this.secondCopy?.secure(committed.frames ?? frames)
+  }
+
+  #onRecovered(recovery: Recovery<State>, player: LogPlayer<State>, cut?: LogPoint): void {
     this.#isAltered = player.isAltered || recovery.isSalvaged
     this.#archive?.onRecovered(!recovery.isSalvaged)
     this.#isAfterCrash = !recovery.flags.isClosed
@@ -269,6 +338,8 @@ export class Storage<State> implements StoragePort<State> {
     this.#recoveredMatches = player.results.matchedFrames
     if (recovery.isSalvaged) this.#committed.reset()
     else this.#committed.reset(recovery.committed.frames, recovery.committed.uncertain)
+    if (this.secondCopy) this.#committed.advance(this.secondCopy.recent.secured)
+    if (cut) this.#endLogAt(cut)
   }
 
   resume(hasLoss: boolean): boolean {
@@ -362,7 +433,8 @@ export class Storage<State> implements StoragePort<State> {
   }
 
   /** The primary has every frame of this member. */
-  receiveLog(): IncomingLog {
+  receiveLog(): LogReceiver<State> {
+    this.secondCopy?.beginEpoch(false)
     const receiver = new LogReceiver(this, this.#replica)
     this.#archive?.onFollowing()
     this.#flags.beginCatchUp()
@@ -371,6 +443,15 @@ export class Storage<State> implements StoragePort<State> {
     this.#logRecoveredResults()
     this.setSolo(false)
     return receiver
+  }
+
+  onReceived(): void {
+    if (this.secondCopy) this.#secure(this.log.frames)
+  }
+
+  #secure(frames: number): void {
+    this.#committed.advance(frames)
+    this.secondCopy?.secure(frames)
   }
 
   prepareRelease(): void {
@@ -400,9 +481,11 @@ export class Storage<State> implements StoragePort<State> {
     this.#isAfterCrash = false
     this.#mode = mode
     this.#committed.reset()
+    this.secondCopy?.beginEpoch(false)
     if (hasOrphans) this.log.keepFiles(true)
     this.#archive?.onInstalled()
     this.#rebase(received)
+    this.#beginRecent()
     this.#beginLogging()
   }
 
@@ -466,6 +549,7 @@ export class Storage<State> implements StoragePort<State> {
 
   #onChange(): void {
     if (this.#isClosing) return
+    this.secondCopy?.update()
     this.#owner.changed()
     this.#archive?.update()
     const { hasWritten, durable } = this.log
@@ -485,6 +569,7 @@ export class Storage<State> implements StoragePort<State> {
   }
 
   onCommitted(frameNo: number): void {
+    if (this.secondCopy) this.#secure(this.#replica.formerFrames + frameNo)
     this.#archive?.onCommitted(frameNo)
   }
 
@@ -532,13 +617,15 @@ export class Storage<State> implements StoragePort<State> {
     as: 'solo' | 'paired' | 'follower' | 'standby',
     mode: VerificationMode = 'state-only',
   ): void {
-    this.#flags.beginEpoch(as === 'solo', mode)
+    this.#flags.beginEpoch(as === 'solo' && this.#commitsAlone, mode)
     this.#startup.onEpoch()
     if (as === 'standby') this.#flags.setCondition('in-sync')
     const isPrimary = as === 'solo' || as === 'paired'
     // The archive may lack deliveries that this log has before the frame at which it continues.
     if (this.#archive && isPrimary) this.#loggedSent = []
-    this.#archive?.onEpoch({ isPrimary, keepsLog: this.#isLogCurrent, hasLogged: this.#isLogging })
+    const hasLogged = this.#isLogging || !this.#isSecured
+    this.#archive?.onEpoch({ isPrimary, keepsLog: this.#isLogCurrent, hasLogged })
+    this.secondCopy?.beginEpoch(isPrimary)
     this.#mode = mode
     this.#logRecoveredResults()
     if (this.#isLogCurrent) this.log.beginEpoch(this.#replica.epoch)
@@ -547,8 +634,18 @@ export class Storage<State> implements StoragePort<State> {
     this.log.flush()
   }
 
+  /** Otherwise the frames of a solo primary may be uncommitted, and it may be replaced. */
+  get #commitsAlone(): boolean {
+    return this.secondCopy?.isWaived !== false
+  }
+
+  /** No logged frame can be cut off. */
+  get #isSecured(): boolean {
+    return this.log.frames <= (this.secondCopy?.recent.secured ?? Number.POSITIVE_INFINITY)
+  }
+
   setSolo(isSolo: boolean): void {
-    this.#flags.setSolo(isSolo)
+    this.#flags.setSolo(isSolo && this.#commitsAlone)
     this.#isAfterCrash &&= isSolo
     if (!isSolo) this.#archive?.onPeerJoining()
     this.#beginLogging()
@@ -583,13 +680,15 @@ export class Storage<State> implements StoragePort<State> {
     const frameNo = this.#owner.committed()
     if (this.#flags.isDormant || (frameNo < 0 && this.#isAlways)) return
     const position = Math.min(this.#replica.formerFrames + frameNo, this.log.frames)
-    if (this.#isAlways && Number.isFinite(frameNo)) this.#committed.advance(position)
-    else if (this.#committed.frames !== undefined) this.#committed.reset()
+    if (this.#isAlways && Number.isFinite(frameNo)) this.#secure(position)
+    else if (this.#committed.frames !== undefined && !this.secondCopy) this.#committed.reset()
   }
 
   logRenumbering(entry: RenumberEntry): void {
     if (this.#isLogCurrent) this.#logDeliveries()
     if (this.#isLogCurrent) this.log.append(entry)
+    // The frames of an earlier history are an operator's choice.
+    if (entry.kind === 'history' && this.secondCopy) this.#secure(this.log.frames)
     this.#loggedSent = []
   }
 
@@ -738,6 +837,7 @@ export class Storage<State> implements StoragePort<State> {
       ...(logEnd && { logEnd }),
       recovery: this.#startup.progress,
       loss: this.#loss,
+      ...(this.secondCopy && { secondCopy: this.secondCopy.status }),
       ...(this.#archive && { archive: this.#archive.status }),
     }
   }
@@ -761,6 +861,7 @@ export class Storage<State> implements StoragePort<State> {
       [isBlocking ? 'storage-blocking' : 'storage-failing']: failing,
       'storage-unusable': this.#startup.blocked?.error.message,
       'compaction-failing': compaction && `the log cannot be compacted as usual: ${compaction}`,
+      ...this.secondCopy?.problems,
       ...this.#archive?.problems,
     }
   }
@@ -772,11 +873,12 @@ export class Storage<State> implements StoragePort<State> {
     let isUntouched = !wasLogging
     const isReplaceable = this.#startup.isIdle && this.#replica.current !== undefined
     this.#startup.cancel()
+    this.secondCopy?.close()
     this.#phase = { type: 'closing', wasLogging }
     if (isClean) this.#archive?.onClosing(this.#flags.current.isSolo)
     this.#flags.beginClose(isClean)
     if (wasLogging && this.#isAlways && this.#acceptedFrames !== undefined)
-      this.#committed.advance(Math.min(this.#acceptedFrames, this.log.frames))
+      this.#secure(Math.min(this.#acceptedFrames, this.log.frames))
     this.#states.cancel()
     this.#checkTimer?.clear()
     const save = async () => {
@@ -822,7 +924,7 @@ export class Storage<State> implements StoragePort<State> {
     // Only now, because a frame may crash the process.
     if (isClean) this.#owner.finishBacklog()
     const isOutdated = this.log.frames > this.#snapshotFrames || this.folder.needsSnapshot
-    if (isClean && isOutdated) await this.#compaction.runLast()
+    if (isClean && isOutdated && this.#isSecured) await this.#compaction.runLast()
     this.#logMatchedFrames()
     await this.log.checkpoint()
   }

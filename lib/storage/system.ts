@@ -63,6 +63,7 @@ export function storageOptionsOf<State>(
     head,
     crc32c: loadBinding().crc32c,
     sync,
+    copies: storage.copies,
     onSuspect: config.onSuspect,
     compactBytes,
     segmentBytes: Math.min(maxSegmentBytes, compactBytes / 4),

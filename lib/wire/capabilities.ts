@@ -40,6 +40,8 @@ const firstVersions = {
   keptUncertainFrames: 6,
   /** A rival that has yielded to a closing member serves again if the transfer does not finish. */
   displacedRivals: 6,
+  /** A member can pair with one that has `storage.copies: 2`. */
+  twoCopies: 6,
 } as const
 
 export type Capability = keyof typeof firstVersions

@@ -24,6 +24,7 @@
 import { type ErrorCode, errorCodes } from '../api/errors.js'
 import { type Incarnation, incarnationOf, type MemberId } from '../util/branded.js'
 import { BodyReader } from './body.js'
+import { supports } from './capabilities.js'
 import { members } from './fields.js'
 import {
   maxHandshakeBytes,
@@ -34,7 +35,7 @@ import {
   maxSettingValueBytes,
 } from './limits.js'
 import { PacketWriter } from './packet.js'
-import { describeDifferences, laterKeys, quote } from './settings.js'
+import { describeDifferences, hasTwoCopies, laterKeys, quote } from './settings.js'
 
 /** The newest and the oldest protocol version that this library supports. */
 export const protocolVersion = 6
@@ -168,6 +169,13 @@ export function checkCompatibility(one: Hello, other: Hello): Refusal | undefine
       message:
         `two members of pair ${quote(one.pair)} are both named ${quote(one.member)}; ` +
         'one must be "a" and the other "b"',
+    }
+  }
+  const older = [one, other].find((hello) => !supports(hello, 'twoCopies'))
+  if (older && [one, other].some(hasTwoCopies)) {
+    return {
+      code: 'ERR_HOTPAIR_PEER_VERSION',
+      message: `storage.copies: 2 needs hotpair 0.6.0 on both members; upgrade member ${quote(older.member)} first`,
     }
   }
   const differences = describeDifferences(one, other)

@@ -30,6 +30,11 @@
  *                flag 32 at 55: claim permit
  *     others:    40 u8 version   41 u8 flags (1: claim permit, 2: honours it)   44 u32 repair nonce
  *
+ * A member with two copies (docs/PROTOCOL.md#two-copies) sets flag 4 at 41, or flag 128 at 55 while it
+ * is starting. It gives no consent, and has version 2 at 104 for its ballot:
+ *
+ *     88 u48 highest epoch   96 u48 vote
+ *
  * Little-endian. Reserved bytes must be zero, so that a later version can use them.
  */
 
@@ -61,6 +66,8 @@ const emptyFlag = 1
 const quorumVersion = 1
 const startingPermitFlag = 32
 const givenWayFlag = 64
+const twoCopiesFlag = 128
+const ballotVersion = 2
 const storedKinds = [undefined, 'recovering', 'empty', 'recovered', 'unusable'] as const
 
 export function encodePresence(presence: Presence): Uint8Array {
@@ -99,11 +106,17 @@ export function encodePresence(presence: Presence): Uint8Array {
 
 function writeQuorum(bytes: Buffer, presence: Presence): void {
   const { role, stored, consent, hasClaimPermit, honoursPermit, repairNonce = 0 } = presence
+  const { hasTwoCopies, ballot } = presence
+  if (role === 'starting' && hasTwoCopies) bytes.writeUInt8(bytes.readUInt8(55) | twoCopiesFlag, 55)
   if (role !== 'starting') {
-    const flags = bitsOf([hasClaimPermit, honoursPermit])
+    const flags = bitsOf([hasClaimPermit, honoursPermit, hasTwoCopies])
     if (flags === 0 && repairNonce === 0) return
     bytes.set([quorumVersion, flags], 40)
     bytes.writeUInt32LE(repairNonce, 44)
+  } else if (ballot && ballot.highest <= maxU48) {
+    bytes.writeUIntLE(ballot.highest, 88, 6)
+    bytes.writeUIntLE(ballot.vote, 96, 6)
+    bytes.writeUInt8(ballotVersion, 104)
   } else if (consent && consent.highest <= maxU48) {
     bytes.writeUIntLE(consent.epoch, 88, 6)
     bytes.writeUIntLE(consent.highest, 96, 6)
@@ -114,9 +127,15 @@ function writeQuorum(bytes: Buffer, presence: Presence): void {
 
 function quorumAt(bytes: Buffer, role: Role): Partial<Presence> {
   if (role === 'starting') {
-    const [epoch, highest] = [epochOf(bytes.readUIntLE(88, 6)), epochOf(bytes.readUIntLE(96, 6))]
-    if (bytes[104] === quorumVersion) return { weight: undefined, consent: { epoch, highest } }
-    return bytes.readUInt8(55) & startingPermitFlag ? { hasClaimPermit: true } : {}
+    const [first, second] = [epochOf(bytes.readUIntLE(88, 6)), epochOf(bytes.readUIntLE(96, 6))]
+    if (bytes[104] === quorumVersion)
+      return { weight: undefined, consent: { epoch: first, highest: second } }
+    const ballot = { highest: first, vote: second }
+    return {
+      ...(bytes.readUInt8(55) & startingPermitFlag && { hasClaimPermit: true }),
+      ...(bytes.readUInt8(55) & twoCopiesFlag && { hasTwoCopies: true }),
+      ...(bytes[104] === ballotVersion && { weight: undefined, ballot }),
+    }
   }
   if (bytes[40] !== quorumVersion) return {}
   const [flags, repairNonce] = [bytes.readUInt8(41), bytes.readUInt32LE(44)]
@@ -124,6 +143,7 @@ function quorumAt(bytes: Buffer, role: Role): Partial<Presence> {
     drawEcho: 0n,
     ...(flags & 1 && { hasClaimPermit: true }),
     ...(flags & 2 && { honoursPermit: true }),
+    ...(flags & 4 && { hasTwoCopies: true }),
     ...(repairNonce && { repairNonce }),
   }
 }

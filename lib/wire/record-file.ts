@@ -13,12 +13,13 @@ import { maxPairNameBytes } from './limits.js'
 
 const version = 1
 
-type FileOwner = 'witness' | 'member' | 'permit'
+type FileOwner = 'witness' | 'member' | 'permit' | 'vote'
 
 const magics: Readonly<Record<FileOwner, Buffer>> = {
   witness: Buffer.from('hotpair\n'),
   member: Buffer.from('hotpairm'),
   permit: Buffer.from('hotpairp'),
+  vote: Buffer.from('hotpairv'),
 }
 
 export function encodeRecordFile(owner: FileOwner, pair: string, content: Uint8Array): Uint8Array {

@@ -40,6 +40,7 @@ const nativeLinkKey = 'nativeLink'
 export const laterKeys: readonly string[] = [
   'locale',
   'storage',
+  'copies',
   codeKey,
   modulesKey,
   clientsKey,
@@ -101,6 +102,13 @@ export const rulesSetting: Settings = { rules: '3' }
 /** Release 0.4.0, the first with `modules`, ran handlers under version 2 even in frames of version 1. */
 export function leastHandlerRulesOf(head: Settings): number {
   return modulesKey in head && !('rules' in head) ? 2 : 1
+}
+
+/** Set by a member with `storage.copies: 2`. */
+export const twoCopiesSetting: Settings = { copies: '2' }
+
+export function hasTwoCopies({ settings }: Pick<Sender, 'settings'>): boolean {
+  return settings['copies'] === twoCopiesSetting['copies']
 }
 
 export function hasTables(settings: Settings): boolean {

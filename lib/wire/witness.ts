@@ -16,21 +16,37 @@
  *     ping     u8 9 │ u32 number                            forwarded to the other member
  *     pong     u8 10 │ u32 number                           answers a ping, and is forwarded too
  *     pinged   u8 11 │ u32 number                           the witness has forwarded the ping
+ *     claim    u8 12 │ u32 number │ bytes expected │ bytes next │ point     a swap that the tail may forbid
+ *     tail     u8 13 │ u32 number │ request or reply                         see `tail.ts`
  *
- * The last three are sent only over connections that have negotiated `pingProtocol`.
+ * Pings are sent only over connections that have negotiated `pingProtocol`. The last two messages need
+ * `tailProtocol`.
  */
 
 import { type ErrorCode, errorCodes } from '../api/errors.js'
 import type { MemberId } from '../util/branded.js'
+import type { LogPoint } from '../util/log-point.js'
 import { BodyReader } from './body.js'
 import { members } from './fields.js'
 import type { Refusal } from './hello.js'
 import { maxPairNameBytes } from './limits.js'
 import { PacketWriter } from './packet.js'
 import { maxRecordBytes } from './record.js'
+import {
+  maxReadBytes,
+  readPoint,
+  readTailReply,
+  readTailRequest,
+  type TailReply,
+  type TailRequest,
+  writePoint,
+  writeTailReply,
+  writeTailRequest,
+} from './tail.js'
 
-/** The witness protocol version, which must be equal on both sides. */
+/** The version that a member asks for, unless it needs the next. A witness refuses one that it lacks. */
 export const witnessProtocol = 1
+export const tailProtocol = 2
 
 /** Offered by ALPN, which releases before 0.4.0 ignore. They would refuse another version. */
 export const pingProtocol = 'hotpair-witness-ping/1'
@@ -40,6 +56,8 @@ export const pingProtocol = 'hotpair-witness-ping/1'
  * message, and bounds what an unauthenticated client can make the witness buffer.
  */
 export const maxWitnessPacketBytes = 1_024
+/** The same after a handshake with `tailProtocol`. */
+export const maxTailPacketBytes: number = maxReadBytes + maxWitnessPacketBytes
 
 const maxMessageBytes = 512
 const maxCodeBytes = 64
@@ -56,6 +74,8 @@ const types = {
   ping: 9,
   pong: 10,
   pinged: 11,
+  claim: 12,
+  tail: 13,
 }
 
 /** Between the members, by way of the witness. */
@@ -78,7 +98,9 @@ export type WitnessRequest =
       readonly number: number
       readonly expected: Uint8Array
       readonly next: Uint8Array
+      readonly log?: LogPoint | undefined
     }
+  | { readonly type: 'tail'; readonly number: number; readonly request: TailRequest }
 
 /** From witness to member. */
 export type WitnessResponse =
@@ -88,15 +110,16 @@ export type WitnessResponse =
   | ({ readonly type: 'refuse' } & Refusal)
   | { readonly type: 'record'; readonly number: number; readonly record: Uint8Array }
   | { readonly type: 'swapped'; readonly number: number }
+  | { readonly type: 'tail'; readonly number: number; readonly reply: TailReply }
   | ({ readonly type: 'failed'; readonly number: number } & Refusal)
 
 /** Reused, because each writer allocates a slab. One that has thrown inside a packet is dropped. */
 let idleWriter: PacketWriter | undefined
 
 export function encodeWitness(message: WitnessRequest | WitnessResponse): Uint8Array {
-  const writer = idleWriter ?? new PacketWriter(maxWitnessPacketBytes)
+  const writer = idleWriter ?? new PacketWriter(maxTailPacketBytes)
   idleWriter = undefined
-  writer.begin(types[message.type])
+  writer.begin(message.type === 'swap' && message.log ? types.claim : types[message.type])
   switch (message.type) {
     case 'ask':
       writer
@@ -119,6 +142,11 @@ export function encodeWitness(message: WitnessRequest | WitnessResponse): Uint8A
       break
     case 'swap':
       writer.u32(message.number).bytes(message.expected).bytes(message.next)
+      if (message.log) writePoint(writer, message.log)
+      break
+    case 'tail':
+      if ('reply' in message) writeTailReply(writer.u32(message.number), message.reply)
+      else writeTailRequest(writer.u32(message.number), message.request)
       break
     case 'record':
       writer.u32(message.number).bytes(message.record)
@@ -138,10 +166,14 @@ export function decodeWitnessRequest(body: Uint8Array): WitnessRequest | undefin
   let message: WitnessRequest | undefined
   if (type === types.ask) message = readAsk(reader)
   else if (type === types.read) message = { type: 'read', number: reader.u32() }
-  else if (type === types.swap) {
+  else if (type === types.swap || type === types.claim) {
     const number = reader.u32()
     const expected = reader.bytes(maxRecordBytes)
     message = { type: 'swap', number, expected, next: reader.bytes(maxRecordBytes) }
+    if (type === types.claim) message = { ...message, log: readPoint(reader) }
+  } else if (type === types.tail) {
+    const [number, request] = [reader.u32(), readTailRequest(reader)]
+    message = request && { type: 'tail', number, request }
   } else message = readPing(type, reader)
   return reader.isComplete ? message : undefined
 }
@@ -162,6 +194,8 @@ export function decodeWitnessResponse(body: Uint8Array): WitnessResponse | undef
     const number = reader.u32()
     const failure = readFailure(reader)
     message = failure && { type: 'failed', number, ...failure }
+  } else if (type === types.tail) {
+    message = { type: 'tail', number: reader.u32(), reply: readTailReply(reader) }
   } else if (type === types.pinged) message = { type: 'pinged', number: reader.u32() }
   else message = readPing(type, reader)
   return reader.isComplete ? message : undefined

@@ -23,6 +23,7 @@ import {
   peerOf,
 } from '#lib/util/branded.js'
 import { areSameBytes, areSameRecords, decodeRecord, encodeRecord } from '#lib/wire/record.js'
+import type { SimTail } from './copies/witness.js'
 
 export interface SimArbiterOptions {
   readonly clock: VirtualClock
@@ -33,6 +34,8 @@ export interface SimArbiterOptions {
   readonly pushesChanges: boolean
   /** As `delay`, for pings. Without it, the arbiter forwards none. */
   readonly pingDelay?: (() => Millis) | undefined
+  /** Set for a witness that stores a log tail. */
+  readonly tail?: SimTail | undefined
   /** A paused member neither polls nor reconnects. Default: always true. */
   readonly isRunning?: (id: MemberId) => boolean
 }
@@ -101,6 +104,15 @@ export class SimArbiter {
     }
   }
 
+  /** The process of a witness with a tail ends or starts. */
+  setDown(isDown: boolean): void {
+    this.#options.tail.setDown(isDown)
+    for (const id of ['a', 'b'] as const) {
+      this.cut(id, isDown)
+      this.#ways[id].isConnected &&= !isDown
+    }
+  }
+
   /** It has lost what it kept. */
   forget(): void {
     this.#reference.forget()
@@ -118,15 +130,24 @@ export class SimArbiter {
 
   client(id: MemberId): ArbiterPort {
     const way = this.#ways[id]
-    const reference = this.#reference
+    const [reference, { tail }] = [this.#reference, this.#options]
     return {
       name: 'simulated',
       read: (signal) =>
-        this.#ask(way, 'ERR_HOTPAIR_ARBITER_UNREACHABLE', signal, () => reference.read()),
-      swap: (expected, next, signal) =>
+        this.#ask(way, 'ERR_HOTPAIR_ARBITER_UNREACHABLE', signal, () =>
+          tail ? tail.run(async () => reference.read()) : reference.read(),
+        ),
+      ...(tail && {
+        tail: (request, signal) =>
+          this.#ask(way, 'ERR_HOTPAIR_ARBITER_UNREACHABLE', signal, () =>
+            tail.run((keeper) => keeper.serve(reference.read(), id, request)),
+          ),
+      }),
+      swap: (expected, next, signal, log) =>
         this.#ask(way, 'ERR_HOTPAIR_ARBITER_UNKNOWN', signal, () => {
           if (this.isUnwritable && areSameRecords(expected, reference.read()))
             return new PairError('ERR_HOTPAIR_ARBITER_UNREACHABLE', 'the record cannot be written')
+          if (tail) return tail.run((keeper) => this.#swapWithTail(keeper, { expected, next, log }))
           const outcome = reference.swap(expected, next)
           if (outcome.isSwapped) this.swaps += 1
           return outcome
@@ -138,6 +159,15 @@ export class SimArbiter {
       watch: (listener) => this.#watch(id, listener),
       close: async () => {},
     }
+  }
+
+  async #swapWithTail(keeper, { expected, next, log }): Promise<SwapOutcome> {
+    const found = this.#reference.read()
+    const isAllowed = areSameRecords(expected, found) && (await keeper.allows(found, next, log))
+    if (!isAllowed) return { isSwapped: false, found }
+    const outcome = this.#reference.swap(expected, next)
+    await keeper.onStored(found, next)
+    return outcome
   }
 
   #ping(id: MemberId, listener: PingListener): void {
@@ -159,7 +189,7 @@ export class SimArbiter {
     way: Way,
     code: 'ERR_HOTPAIR_ARBITER_UNREACHABLE' | 'ERR_HOTPAIR_ARBITER_UNKNOWN',
     signal: AbortSignal | undefined,
-    serve: () => Answer | PairError,
+    serve: () => Answer | PairError | Promise<Answer>,
   ): Promise<Answer> {
     const { clock, delay, timeoutMs } = this.#options
     // By then a client knows that its connection is broken, and sends nothing that may be done.
@@ -178,8 +208,7 @@ export class SimArbiter {
       })
       signal?.addEventListener('abort', forget, { once: true })
       if (way.isCut) return
-      clock.setTimer(millis(way.heldMs + delay()), () => {
-        const answer = serve()
+      const reply = (answer: Answer | PairError) => {
         if (way.isCut) return
         clock.setTimer(delay(), () => {
           end()
@@ -187,6 +216,11 @@ export class SimArbiter {
           if (answer instanceof PairError) reject(answer)
           else resolve(answer)
         })
+      }
+      clock.setTimer(millis(way.heldMs + delay()), () => {
+        const answer = serve()
+        if (answer instanceof Promise) answer.then(reply, reply)
+        else reply(answer)
       })
     })
   }

@@ -2,6 +2,7 @@
 
 import { runChanges } from './changes/trial.js'
 import type { Violation } from './check/violation.js'
+import { runCopies } from './copies/trial.js'
 import { runDisks } from './disks/trial.js'
 import { storageCanaries } from './storage/canaries.js'
 import { runRounds } from './storage/trial.js'
@@ -20,11 +21,13 @@ export type Mode =
   | 'changes'
   | 'disks'
   | 'archive'
+  | 'copies'
 
 export function runSeed(mode: Mode, seed: number, name?: string): Promise<Outcome> {
   if (mode === 'plain') return runScript(scriptOf(seed), canaries[name]?.())
   const canary = storageCanaries[name]
   const chosen = canary?.mode ?? mode
+  if (chosen === 'copies') return runCopies(seed, canary)
   if (chosen === 'disks') return runDisks(seed, canary)
   return chosen === 'changes' ? runChanges(seed, canary) : runRounds(chosen, seed, canary)
 }

@@ -86,6 +86,8 @@ export const calm = {
 
   // Storage, which the members have if `sync` is set.
   sync: undefined as 'interval' | 'always' | undefined,
+  /** With 2, the witness stores a log tail. */
+  copies: 1 as 1 | 2,
   compactBytes: 1_048_576,
   maxQueuedBytes: 1_048_576,
   /** Even a small state reaches a follower from the primary's files. */

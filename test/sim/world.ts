@@ -28,6 +28,7 @@ import { OutputCheck } from './check/outputs.js'
 import { ReplayCheck } from './check/replays.js'
 import { RoleCheck } from './check/roles.js'
 import { Findings } from './check/violation.js'
+import { SimTail } from './copies/witness.js'
 import { streamOf } from './random.js'
 import { SimDisk } from './record-disk.js'
 import { calm, type Settings } from './settings.js'
@@ -85,6 +86,8 @@ export class World<State = unknown> extends EventEmitter {
   /** By identity. `arbiter` is the first. */
   readonly arbiters = new Map<string, SimArbiter>()
   readonly arbiter: SimArbiter | undefined
+  /** Set with two copies. */
+  readonly tail: SimTail | undefined
   /** For the choices of a scripted test. */
   readonly random: () => number
   /** Connects clients to the service. Set by a workload that has one. */
@@ -104,6 +107,7 @@ export class World<State = unknown> extends EventEmitter {
   readonly versions = { a: '', b: '' }
   readonly overrides: Record<MemberId, SimOverrides> = { a: {}, b: {} }
   readonly hasStorage = { a: true, b: true }
+  readonly copies: Record<MemberId, 1 | 2>
   changeApp: Wraps<State>['app']
 
   readonly events: (UntimedEvent & { readonly id: MemberId; readonly at: number })[] = []
@@ -136,6 +140,11 @@ export class World<State = unknown> extends EventEmitter {
     this.random = streamOf(seed, 'test')
     this.changeApp = options.wraps?.app
     this.disks = { a: disk('a'), b: disk('b') }
+    this.copies = { a: settings.copies, b: settings.copies }
+    if (settings.copies === 2) {
+      const tailDisk = new SimStorageDisk(this.#delay('tail', diskMs), streamOf(seed, 'tail cut'))
+      this.tail = new SimTail(this.clock, tailDisk, settings.compactBytes / 4)
+    }
     this.arbiter = settings.hasArbiter ? this.#arbiterAt('witness') : undefined
     this.sink = new Sink(this)
     this.pair = new SimPair({ ...this.#pairOptions(), ...this.#callbacks() })
@@ -370,6 +379,7 @@ export class World<State = unknown> extends EventEmitter {
         clock: this.clock,
         delay: this.#delay('arbiter', this.settings.arbiterMs),
         timeoutMs: this.settings.arbiterTimeoutMs,
+        tail: this.tail,
         pushesChanges: this.settings.arbiterPushes,
         pingDelay: this.settings.arbiterPushes
           ? this.#delay('ping', this.settings.arbiterMs)
@@ -393,6 +403,7 @@ export class World<State = unknown> extends EventEmitter {
     }
     return {
       ...{ disk: this.disks[id], sync, compactBytes, maxQueuedBytes, onSuspect },
+      ...(this.copies[id] === 2 && { copies: 2, sync: 'always' }),
       segmentBytes: this.settings.segmentBytes ?? compactBytes / 4,
       inlineStateBytes: sendsFiles ? 0 : undefined,
       buildSnapshot: compactsByReplay && kind !== 'shared' ? build : undefined,

@@ -20,8 +20,10 @@ import type {
 } from '../../ports/arbiter.js'
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import { type MemberId, type Millis, millis } from '../../util/branded.js'
+import type { LogPoint } from '../../util/log-point.js'
 import { type Address, formatAddress } from '../../util/net.js'
 import { areSameBytes, decodeRecord, encodeRecord } from '../../wire/record.js'
+import type { TailReply, TailRequest } from '../../wire/tail.js'
 import { decodeWitnessResponse, encodeWitness } from '../../wire/witness.js'
 import { closedError, invalidRecordError, unreachableError } from '../failures.js'
 import { Watchers } from '../watchers.js'
@@ -40,6 +42,8 @@ export interface WitnessClientOptions {
   readonly secrets: readonly string[]
   /** For each step of a connection attempt, and for each request. */
   readonly timeout: Millis
+  /** The member has `storage.copies: 2`, and cannot use a witness that stores no tail. */
+  readonly needsTail?: boolean
   readonly clock: ClockPort
   /** Returns a number in [0, 1), for backoff jitter. */
   readonly random: () => number
@@ -88,7 +92,7 @@ export class WitnessClient implements ArbiterPort, PacketReceiver {
 
   async read(signal?: AbortSignal): Promise<ArbiterRecord | undefined> {
     const response = await this.#request((number) => ({ type: 'read', number }), signal)
-    if (response.type === 'swapped')
+    if (response.type !== 'record')
       throw unreachableError(this.name, 'it answered a read as if it were a swap')
     return this.#decode(response.record)
   }
@@ -97,16 +101,23 @@ export class WitnessClient implements ArbiterPort, PacketReceiver {
     expected: ArbiterRecord | undefined,
     next: ArbiterRecord,
     signal?: AbortSignal,
+    log?: LogPoint,
   ): Promise<SwapOutcome> {
     const before = expected === undefined ? new Uint8Array(0) : this.#bytesOf(expected)
     const after = encodeRecord(next)
     this.#proposed = { record: next, bytes: after }
     const response = await this.#request(
-      (number) => ({ type: 'swap', number, expected: before, next: after }),
+      (number) => ({ type: 'swap', number, expected: before, next: after, log }),
       signal,
     )
-    if (response.type === 'swapped') return { isSwapped: true }
+    if (response.type !== 'record') return { isSwapped: true }
     return { isSwapped: false, found: this.#decode(response.record) }
+  }
+
+  async tail(request: TailRequest, signal?: AbortSignal): Promise<TailReply> {
+    const response = await this.#request((number) => ({ type: 'tail', number, request }), signal)
+    if (response.type === 'tail') return response.reply
+    throw unreachableError(this.name, 'it sent an unexpected response')
   }
 
   pingPeer(listener: PingListener): void {
@@ -228,11 +239,11 @@ export class WitnessClient implements ArbiterPort, PacketReceiver {
     if (request === undefined) return this.#disconnect('it sent an unexpected response')
     if (response.type === 'failed') {
       // A witness that fails only a write is still reachable; the caller gets the error.
-      if (request.next === undefined)
-        this.#watchers.reportReachability(witnessError(this.name, response))
+      if (request.isRead) this.#watchers.reportReachability(witnessError(this.name, response))
       return
     }
     this.#watchers.reportReachability(undefined)
+    if (response.type === 'tail') return
     if (response.type === 'record') this.#publish(response.record)
     else if (request.next !== undefined) this.#publish(request.next)
     // An aborted swap was applied. Its record is no longer at hand, so read it back.

@@ -15,7 +15,9 @@ import type { Address } from '../../util/net.js'
 import {
   decodeWitnessResponse,
   encodeWitness,
+  maxTailPacketBytes,
   maxWitnessPacketBytes,
+  tailProtocol,
   witnessProtocol,
 } from '../../wire/witness.js'
 import { refusedError, unreachableError } from '../failures.js'
@@ -27,6 +29,7 @@ interface DialOptions {
   readonly address: Address
   readonly pair: string
   readonly member: MemberId
+  readonly needsTail?: boolean
   /** Undefined for a plain TCP connection. */
   readonly key: PreSharedKey | undefined
   /** For each step. */
@@ -114,16 +117,24 @@ export class Dial implements PacketReceiver {
   }
 
   #sendHandshake(socket: Socket): void {
-    const { clock, pair, member } = this.#options
+    const { clock, pair, member, needsTail } = this.#options
+    const limit = needsTail ? maxTailPacketBytes : maxWitnessPacketBytes
     this.#beginStep()
-    this.#channel = new PacketSocket(socket, maxWitnessPacketBytes, clock, this)
-    const ask = { type: 'ask', protocol: witnessProtocol, pair, member } as const
+    this.#channel = new PacketSocket(socket, limit, clock, this)
+    const protocol = needsTail ? tailProtocol : witnessProtocol
+    const ask = { type: 'ask', protocol, pair, member } as const
     this.#channel.write(encodeWitness(ask))
   }
 
   body(body: Uint8Array): void {
     const response = decodeWitnessResponse(body)
-    if (response?.type === 'refuse')
+    const isOlder = response?.type === 'refuse' && response.code === 'ERR_HOTPAIR_PEER_VERSION'
+    if (isOlder && this.#options.needsTail)
+      this.#refuse(
+        'storage.copies: 2 needs a witness of hotpair 0.6.0',
+        'upgrade the witness first',
+      )
+    else if (response?.type === 'refuse')
       this.#refuse(response.message, 'check its configuration and version')
     else if (response?.type === 'welcome') this.#settle(this.#channel)
     else this.#refuse('the server is not a hotpair witness', checkAddress)

@@ -18,8 +18,10 @@ import {
   WriteAheadFile,
   type WriteAheadPlace,
 } from '../../files/write-ahead-file.js'
-import { areSameBytes, decodeRecord } from '../../wire/record.js'
+import type { LogPoint } from '../../util/log-point.js'
+import { type ArbiterRecord, areSameBytes, decodeRecord } from '../../wire/record.js'
 import { decodeRecordFile, encodeRecordFile, isDamagedRecordFile } from '../../wire/record-file.js'
+import type { TailKeeper } from './tail-keeper.js'
 
 const noRecord = new Uint8Array(0)
 
@@ -34,14 +36,17 @@ export class RecordKeeper {
   onUnwritable: (message: string) => void = () => {}
   /** Called when a damaged file has been set aside. */
   onDamage: (message: string) => void = () => {}
+  /** Without it, the witness serves no member with `storage.copies: 2`. */
+  tail: TailKeeper | undefined
   #isUnwritable = false
   readonly #pair: string
   readonly #file: WriteAheadFile
   readonly #onChange: (record: Uint8Array) => void
   /** The encoded record, empty if there is none. Undefined: the file must be read first. */
   #cached: Uint8Array | undefined
+  #decoded: { readonly bytes: Uint8Array; readonly record: ArbiterRecord | undefined } | undefined
   /** The last request in the queue. Never rejects. */
-  #tail: Promise<unknown> = Promise.resolve()
+  #queue: Promise<unknown> = Promise.resolve()
 
   /** `onChange` is called with each new record once it is durable. */
   constructor(
@@ -74,23 +79,39 @@ export class RecordKeeper {
    * may have changed, or `ERR_HOTPAIR_ARBITER_UNREACHABLE` if it has not.
    *
    * `onStored` is called as soon as the record is durable, before `onChange`: a takeover waits for it.
+   * For `log`, see `TailKeeper.allows`.
    */
   swap(
     expected: Uint8Array,
     next: Uint8Array,
     onStored?: (record: Uint8Array) => void,
+    log?: LogPoint,
   ): Promise<Uint8Array | undefined> {
     return this.#enqueue(async () => {
       const current = await this.#current()
       if (!areSameBytes(current, expected)) return current
       await this.#assertUnmodified(current)
       const record = new Uint8Array(next)
+      const [former, decoded] = [this.#decode(current), decodeRecord(record)]
+      if (decoded && (await this.tail?.allows(former, decoded, log)) === false) return current
       await this.#save(record)
       onStored?.(record)
       // Members probe the disk by swapping the record with itself.
       if (!areSameBytes(current, record)) this.#onChange(record)
+      if (decoded) await this.tail?.onStored(former, decoded)
       return undefined
     })
+  }
+
+  /** Runs `use` while the record cannot change. Rejects like `read`. */
+  withRecord<Result>(use: (record: ArbiterRecord | undefined) => Promise<Result>): Promise<Result> {
+    return this.#enqueue(async () => use(this.#decode(await this.#current())))
+  }
+
+  /** Every append needs the record, which rarely changes. */
+  #decode(bytes: Uint8Array): ArbiterRecord | undefined {
+    if (this.#decoded?.bytes !== bytes) this.#decoded = { bytes, record: decodeRecord(bytes) }
+    return this.#decoded.record
   }
 
   /** Resolves when all requests queued so far have finished, and the file is current. */
@@ -99,8 +120,8 @@ export class RecordKeeper {
   }
 
   #enqueue<Result>(run: () => Promise<Result>): Promise<Result> {
-    const result = this.#tail.then(run)
-    this.#tail = result.catch(() => {})
+    const result = this.#queue.then(run)
+    this.#queue = result.catch(() => {})
     return result
   }
 

@@ -16,8 +16,8 @@ import type { Refusal } from '../../wire/hello.js'
 import { encodeWitness, type WitnessRequest, type WitnessResponse } from '../../wire/witness.js'
 import { closedError, unknownOutcomeError, unreachableError } from '../failures.js'
 
-export type RecordRequest = Extract<WitnessRequest, { readonly type: 'read' | 'swap' }>
-type Success = Extract<WitnessResponse, { readonly type: 'record' | 'swapped' }>
+export type RecordRequest = Extract<WitnessRequest, { readonly type: 'read' | 'swap' | 'tail' }>
+type Success = Extract<WitnessResponse, { readonly type: 'record' | 'swapped' | 'tail' }>
 
 interface Pending {
   readonly request: RecordRequest
@@ -98,15 +98,23 @@ export class PendingRequests {
    * Settles the request that `response` belongs to. Returns undefined for a response that matches
    * no request ever made. `next` is the new record of a swap that its caller has not aborted.
    */
-  complete(response: WitnessResponse): { readonly next: Uint8Array | undefined } | undefined {
-    if (response.type !== 'record' && response.type !== 'swapped' && response.type !== 'failed')
+  complete(
+    response: WitnessResponse,
+  ): { readonly next: Uint8Array | undefined; readonly isRead: boolean } | undefined {
+    const { type } = response
+    if (type !== 'record' && type !== 'swapped' && type !== 'tail' && type !== 'failed')
       return undefined
-    const { type, number } = response
+    const { number } = response
     if (number === 0 || number > this.#lastNumber) return undefined
     const request = this.#pending.get(number)?.request
     if (type === 'swapped' && request?.type === 'read') return undefined
+    if (request && type !== 'failed' && (type === 'tail') !== (request.type === 'tail'))
+      return undefined
     this.#settle(number, type === 'failed' ? witnessError(this.#name, response) : response)
-    return { next: request?.type === 'swap' ? request.next : undefined }
+    return {
+      next: request?.type === 'swap' ? request.next : undefined,
+      isRead: request?.type === 'read',
+    }
   }
 
   /** Fails the requests sent on a lost connection. Unsent ones wait for the next connection. */

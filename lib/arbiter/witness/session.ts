@@ -16,14 +16,17 @@ import { decodeRecord } from '../../wire/record.js'
 import {
   decodeWitnessRequest,
   encodeWitness,
+  maxTailPacketBytes,
   maxWitnessPacketBytes,
   type Ping,
+  tailProtocol,
   type WitnessRequest,
   type WitnessResponse,
   witnessProtocol,
 } from '../../wire/witness.js'
 import type { RecordKeeper } from './record-keeper.js'
 import type { RecordRequest } from './requests.js'
+import type { TailKeeper } from './tail-keeper.js'
 import { carriesPings, type PairKeys, secureAsWitness } from './tls.js'
 
 /** A member sends its first bytes without waiting for the witness. */
@@ -65,6 +68,9 @@ export class Session implements PacketReceiver {
   /** The last record that this member stored. It needs no notification of that. */
   #ownRecord: Uint8Array | undefined
   #carriesPings = false
+  #maxUnreadBytes = maxUnreadBytes
+  /** Set if the member has asked for `tailProtocol`. */
+  #tail: TailKeeper | undefined
   #pendingCount = 0
   #isClosed = false
 
@@ -133,11 +139,12 @@ export class Session implements PacketReceiver {
 
   #handshake({ protocol, pair, member }: WitnessRequest & { readonly type: 'ask' }): void {
     if (this.#keeper !== undefined) return this.#protocolError()
-    if (protocol !== witnessProtocol) {
+    const keeper = this.#host.keeperOf(pair)
+    const hasTail = protocol === tailProtocol && (keeper === undefined || keeper.tail !== undefined)
+    if (protocol !== witnessProtocol && !hasTail) {
       const message = `the witness speaks version ${witnessProtocol}, the member ${protocol}`
       return this.#refuse({ code: 'ERR_HOTPAIR_PEER_VERSION', message })
     }
-    const keeper = this.#host.keeperOf(pair)
     if (keeper === undefined || (this.#authenticatedPair ?? pair) !== pair) {
       const message = `pair ${JSON.stringify(pair)} is not served here`
       return this.#refuse({ code: 'ERR_HOTPAIR_PEER_PAIR', message })
@@ -145,6 +152,11 @@ export class Session implements PacketReceiver {
     this.#handshakeTimer.clear()
     this.#keeper = keeper
     this.member = member
+    if (hasTail && this.#channel) {
+      this.#tail = keeper.tail
+      this.#channel.limit = maxTailPacketBytes
+      this.#maxUnreadBytes += 2 * maxTailPacketBytes
+    }
     this.#send({ type: 'welcome' })
     this.#host.admitted(this, pair)
   }
@@ -162,18 +174,36 @@ export class Session implements PacketReceiver {
       this.#ownRecord = record
       respond({ type: 'swapped', number })
     }
-    // The swap's arguments are copied because the packet buffer is reused after this call.
-    const result =
-      request.type === 'read'
-        ? keeper.read()
-        : keeper.swap(new Uint8Array(request.expected), new Uint8Array(request.next), onStored)
-    result.then(
-      (record) => record && respond({ type: 'record', number, record }),
+    this.#run(keeper, request, onStored).then(
+      (response) => response && respond(response),
       (error: unknown) => {
         const { code, message } = asPairError(error, 'ERR_HOTPAIR_ARBITER_UNKNOWN')
         respond({ type: 'failed', number, code, message })
       },
     )
+  }
+
+  /** Arguments are copied, because the packet buffer is reused after this call. */
+  async #run(
+    keeper: RecordKeeper,
+    message: RecordRequest,
+    onStored: (record: Uint8Array) => void,
+  ): Promise<WitnessResponse | undefined> {
+    const [{ number }, tail, { member }] = [message, this.#tail, this]
+    if (message.type === 'read') return { type: 'record', number, record: await keeper.read() }
+    if (message.type === 'swap') {
+      const [expected, next] = [new Uint8Array(message.expected), new Uint8Array(message.next)]
+      const record = await keeper.swap(expected, next, onStored, message.log)
+      return record && { type: 'record', number, record }
+    }
+    if (tail === undefined || member === undefined) return void this.#protocolError()
+    const given = message.request
+    const request =
+      'piece' in given
+        ? { ...given, piece: { ...given.piece, bytes: new Uint8Array(given.piece.bytes) } }
+        : given
+    const reply = await keeper.withRecord((record) => tail.serve(record, member, request))
+    return { type: 'tail', number, reply }
   }
 
   #forward(message: Ping): void {
@@ -190,7 +220,7 @@ export class Session implements PacketReceiver {
     const channel = this.#channel
     if (this.#isClosed || channel === undefined) return
     channel.write(encodeWitness(response))
-    if (channel.bufferedBytes > maxUnreadBytes) this.#end(undefined)
+    if (channel.bufferedBytes > this.#maxUnreadBytes) this.#end(undefined)
   }
 
   #protocolError(): void {

@@ -1,5 +1,5 @@
 /**
- * The witness server: a minimal arbiter that stores one record file per pair.
+ * The witness server: a minimal arbiter that stores one record file per pair, and its log tail if it has one.
  *
  * It accepts connections, authenticates them and passes their requests to the pair's
  * `RecordKeeper`. It makes no role decisions. A connection can access only the pair whose key it
@@ -10,12 +10,15 @@
 import { createServer, type Server, type Socket } from 'node:net'
 import type { OverwritingFiles } from '../../files/write-ahead-file.js'
 import type { ClockPort } from '../../ports/clock.js'
+import { positionOf } from '../../util/claim-id.js'
 import { type Address, boundAddress, formatAddress, listen } from '../../util/net.js'
 import type { Refusal } from '../../wire/hello.js'
 import { type ArbiterRecord, decodeRecord } from '../../wire/record.js'
 import { Admission } from './admission.js'
 import { RecordKeeper } from './record-keeper.js'
 import { Session, type SessionHost } from './session.js'
+import type { TailPlace } from './tail-files.js'
+import { defaultTailBytes, TailKeeper } from './tail-keeper.js'
 import { PairKeys } from './tls.js'
 
 /** Connections still in their handshake. As on the data port, one more evicts the oldest. */
@@ -28,15 +31,17 @@ export interface WitnessPair {
   readonly name: string
   /** The pair's secret, or two during a rotation. May be empty only on loopback. */
   readonly secrets: readonly string[]
+  /** The quota of its log tail. */
+  readonly tailBytes?: number
 }
-
-import { positionOf } from '../../util/claim-id.js'
 
 interface WitnessOptions {
   readonly clock: ClockPort
   readonly files: OverwritingFiles
   /** Holds the record files. It must exist and be locked by this process. */
   readonly folder: string
+  /** For the log tails in the same folder. Without it, members with two copies are refused. */
+  readonly tails?: Omit<TailPlace, 'folder'>
   readonly pairs: readonly WitnessPair[]
   readonly onEvent: (event: WitnessEvent) => void
 }
@@ -77,15 +82,18 @@ export class Witness implements SessionHost {
   #isClosed = false
 
   constructor(options: WitnessOptions) {
-    const { clock, pairs } = options
+    const { clock, pairs, folder, tails } = options
     this.clock = clock
     this.#emit = options.onEvent
     this.#admission = new Admission(clock)
     const keys = new PairKeys()
-    for (const { name, secrets } of pairs) {
+    for (const { name, secrets, tailBytes: quotaBytes = defaultTailBytes } of pairs) {
       const keeper = new RecordKeeper(options, name, (record) => this.#onRecordChange(name, record))
       keeper.onUnwritable = (message) => this.#emit({ type: 'unwritable', pair: name, message })
       keeper.onDamage = (message) => this.#emit({ type: 'damaged', pair: name, message })
+      const { onDamage } = keeper
+      keeper.tail =
+        tails && new TailKeeper({ ...tails, folder, clock, pair: name, quotaBytes, onDamage })
       this.#pairs.set(name, { keeper, sessions: new Set() })
       keys.add(name, secrets)
     }
@@ -121,7 +129,9 @@ export class Witness implements SessionHost {
     this.#isClosed = true
     const closing = this.#servers.map((server) => new Promise((done) => server.close(done)))
     for (const session of [...this.#handshaking, ...this.#pairOf.keys()]) session.close()
-    await Promise.all([...this.#pairs.values()].map(({ keeper }) => keeper.idle()))
+    await Promise.all(
+      [...this.#pairs.values()].map(({ keeper }) => keeper.idle().then(() => keeper.tail?.close())),
+    )
     await Promise.all(closing)
   }
 

@@ -5,12 +5,14 @@
  * every acknowledged record is already on disk.
  */
 
+import { statfs } from 'node:fs/promises'
 import { ConfigError, reasonOf } from '../../api/errors.js'
 import { blockingWitnessFiles, witnessFiles } from '../../arbiter/witness/files.js'
 import { lockFolder } from '../../arbiter/witness/folder.js'
 import { Witness } from '../../arbiter/witness/witness.js'
+import { systemDisk } from '../../files/disk.js'
 import { commandAddressWaitMs, waitForOwnAddress } from '../../member/own-address.js'
-import { requireServerPlatform } from '../../native/load.js'
+import { loadBinding, requireServerPlatform } from '../../native/load.js'
 import { checkProcess, serveChecks } from '../../operator/probes.js'
 import { systemClock } from '../../runtime/clock.js'
 import { parseFlags, parseOrExit } from '../args.js'
@@ -25,7 +27,8 @@ Run the built-in arbiter for one or more pairs. Each event is logged as a line o
 
 options:
   --config FILE  JSON file with "listen" (host:port), "folder" (absolute path) and "pairs", which
-                 maps the name of each pair to its { "secret" } or { "secretFile" }.
+                 maps the name of each pair to its { "secret" } or { "secretFile" }, and optionally
+                 "tailBytes", the quota of its log tail for storage.copies: 2 (default 1 GiB).
                  "probes": { "listen" } serves /healthz and /readyz
   --quiet        Do not log events
   --json         No effect; the output is always JSON
@@ -56,6 +59,11 @@ export async function witnessCommand(args: readonly string[]): Promise<void> {
     clock: systemClock,
     files: pairs.length === 1 && !probes ? blockingWitnessFiles : witnessFiles,
     folder,
+    tails: {
+      disk: systemDisk,
+      crc32c: (data) => loadBinding().crc32c(data),
+      freeBytes: () => statfs(folder).then(({ bavail, bsize }) => bavail * bsize),
+    },
     pairs,
     onEvent: log,
   })

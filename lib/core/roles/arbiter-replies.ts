@@ -17,7 +17,8 @@ import {
 import type { Transition } from '../effect.js'
 import type { ArbiterEvent, Event } from '../event.js'
 import type { Claim, CoreConfig, PairRecord, PrimaryState, StandbyState, State } from '../state.js'
-import { chain, drawFrom, go, hasSteppedDown, stay } from '../transition.js'
+import { chain, drawFrom, go, hasSteppedDown, stay, withWaiver } from '../transition.js'
+import { beginElected } from './election.js'
 import { beginFromState, mayBeginOnLoss, mayResume, resume } from './fenced.js'
 import {
   allowForFork,
@@ -121,6 +122,10 @@ function useGrant(
       if (state.role === 'fenced') return beginFromState(state, record, config)
       if (state.role !== 'starting' || purpose.cause === 'peer-lost') return undefined
       return unlessRefuted(beginAsFirst(state, record, config, purpose.cause, expected))
+    case 'elect':
+      return state.role === 'starting' && state.stored?.kind === 'recovered'
+        ? beginElected(state, record, expected, config)
+        : undefined
     case 'take-over':
       if (state.role !== 'standby') return undefined
       return takeOver(state, purpose.verdict, config, record.epoch)
@@ -131,7 +136,8 @@ function useGrant(
     case 'go-solo':
       if (state.role !== 'primary') return undefined
       if (state.mode === 'paired') return chain(goSolo(state, config, record.epoch), reopen)
-      return record.epoch > state.epoch ? goSolo(state, config, record.epoch) : undefined
+      if (record.epoch <= state.epoch) return undefined
+      return goSolo(purpose.isWaived ? withWaiver(state) : state, config, record.epoch)
     case 'record-solo':
       return undefined
     case 'retire':

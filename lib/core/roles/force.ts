@@ -12,7 +12,7 @@
  */
 
 import { epochOf, nextEpoch } from '../../util/branded.js'
-import { claim, isSuperseded } from '../claims.js'
+import { claim, isSuperseded, mayClaim, needsSecondDisk } from '../claims.js'
 import { compareStored, mayOverrulePeer } from '../cold-start.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event } from '../event.js'
@@ -25,7 +25,15 @@ import type {
   StartingState,
   State,
 } from '../state.js'
-import { go, newHistory, nextOwnEpoch, recordOf, stay } from '../transition.js'
+import {
+  go,
+  newHistory,
+  nextOwnEpoch,
+  recordOf,
+  stay,
+  withoutWaiver,
+  withWaiver,
+} from '../transition.js'
 import { beginFromState } from './fenced.js'
 import { awaitsConsent, continueUnclaimed } from './outage.js'
 import { beginAsFirst, recovering } from './starting.js'
@@ -34,6 +42,8 @@ type Waiting = StartingState | FencedState
 type InSync = StandbyState | PrimaryState
 
 export function onForceAsked(state: State, event: Event, config: CoreConfig): Transition<State> {
+  if ((isInSync(state) || state.role === 'starting') && awaitsSecondDisk(state, config))
+    return waiveSecondDisk(state, event, config)
   if (awaitsConsent(state)) return allowForFork(continueUnclaimed(state, config), config)
   if (!mayBeForced(state, config) || isPeerWinning(state, config)) return stay(state)
   // Before `opened`, nothing says yet that the files are unread.
@@ -47,6 +57,47 @@ export function onForceAsked(state: State, event: Event, config: CoreConfig): Tr
   // Read the record again. `lost` is kept until the reply, so that it survives a cancellation.
   const kept = state.kept === 'lost' ? state.kept : undefined
   return go({ ...state, isForced: true, kept }, { type: 'read-arbiter' })
+}
+
+/**
+ * Whether `force()` chooses one copy. A primary may be unable to write the tail, for example at its
+ * quota. Any other member must lack both the witness and a peer that could serve or vote.
+ */
+export function awaitsSecondDisk(state: State, config: CoreConfig): boolean {
+  const { peer, outage, kept } = state
+  if (!needsSecondDisk(state)) return false
+  if (state.role === 'primary' && state.mode !== 'paired')
+    return outage !== undefined || state.claim === undefined
+  const isPeerLost = peer?.condition !== 'alive' || peer.presence.role === 'stopped'
+  if (isInSync(state)) return isPeerLost && (outage !== undefined || kept === 'lost')
+  const hasLog = state.role === 'starting' && state.stored?.kind === 'recovered'
+  return hasLog && outage !== undefined && !mayPeerBePrimary(state, config)
+}
+
+/** A record without a tail lets no other member claim. If the witness is away, `recordSolo` writes it later. */
+function waiveSecondDisk(
+  state: InSync | StartingState,
+  event: Event,
+  config: CoreConfig,
+): Transition<State> {
+  if (state.role === 'starting')
+    return beginForced(withWaiver(state), forcedRecord(state, event, config), config)
+  if (!mayClaim(state, config) || state.outage)
+    return allowForFork(continueUnclaimed(withWaiver(state), config), config)
+  const record = recordOf(state.history, nextOwnEpoch(state, config), config)
+  return claim(state, { type: 'go-solo', isWaived: true }, record, event)
+}
+
+/** Call after every event. Tells the server if an operator's choice of one copy begins or ends. */
+export function applyWaiver(
+  from: State,
+  { state: to, effects }: Transition<State>,
+): Transition<State> {
+  const state = to.role === 'primary' ? to : withoutWaiver(to)
+  const isWaived = state.twoCopies?.isWaived === true
+  if (isWaived === (from.twoCopies?.isWaived === true)) return { state, effects }
+  const effect: Effect = { type: 'waive-copy', isWaived }
+  return { state, effects: isWaived ? [effect, ...effects] : [...effects, effect] }
 }
 
 /** The record that a forced member could not read may have been a grant to its peer. */

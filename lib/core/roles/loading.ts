@@ -60,6 +60,7 @@ export function onLoading(
     case 'resume-refused':
       return retryLater(state)
     case 'timer':
+      if (event.name === 'hang' && isReplaceable(state)) return onPrimaryLost(state, event, config)
       return event.name === 'ask' ? onRetryTimer(state) : stay(state)
     case 'load-offered':
       return chain(go(state, { type: 'clear-timer', name: 'ask' }), onRetryTimer)
@@ -73,7 +74,9 @@ export function onLoading(
     case 'switchover-asked':
       return refuseSwitchover(state)
     case 'hung':
-      return wouldTakeOver(state, 'hung', config)
+      return isReplaceable(state)
+        ? go(state, { type: 'set-timer', name: 'hang', delay: config.ackTimeout })
+        : wouldTakeOver(state, 'hung', config)
     case 'vouched':
       return onPrimaryRecovered(state)
     case 'opened':
@@ -92,6 +95,13 @@ export function onLoading(
     default:
       return assertNever(event)
   }
+}
+
+/** With two copies, this member and the witness can continue without a hung primary. */
+function isReplaceable({ twoCopies, peer }: LoadingState): boolean {
+  return (
+    twoCopies !== undefined && peer?.hungIn !== undefined && peer.presence.hasTwoCopies === true
+  )
 }
 
 /** Backs off exponentially, because each attempt makes the primary walk its whole state. */

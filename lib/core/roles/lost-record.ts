@@ -7,7 +7,7 @@
  */
 
 import { epochOf } from '../../util/branded.js'
-import { claim, isSuperseded, partnerOf } from '../claims.js'
+import { claim, isSuperseded, needsSecondDisk, partnerOf } from '../claims.js'
 import type { Transition } from '../effect.js'
 import type { Event } from '../event.js'
 import { revokePermit } from '../permits.js'
@@ -17,6 +17,7 @@ import type {
   CoreConfig,
   PairRecord,
   PrimaryState,
+  Repair,
   StartingState,
   State,
 } from '../state.js'
@@ -33,16 +34,30 @@ export function onRecordLost(
   if (state.role === 'starting') return doWithoutRecord(state, event, config)
   if (state.claim !== undefined) return stay(state)
   // A standby that is superseded must not forget that.
-  if (state.role === 'standby' && !isSuperseded(state, config))
-    return stay({ ...state, kept: 'lost' })
+  const isFollower = state.role === 'standby' || (state.role === 'loading' && state.twoCopies)
+  if (isFollower && !isSuperseded(state, config)) return stay({ ...state, kept: 'lost' })
   if (state.role !== 'primary') return stay(state)
   if (isSuperseded({ ...state, kept: newest }, config)) return stay(state)
-  if (state.mode === 'paired') {
-    const nonce = state.repair?.nonce ?? Number(BigInt.asUintN(32, event.entropy) | 1n)
-    return stay({ ...state, repair: { nonce, found, epoch: newest.epoch } })
-  }
-  // A new epoch, because the lost record may have named a follower in this one.
-  const highest = epochOf(Math.max(state.highest, newest.epoch))
+  const lost = { found, epoch: newest.epoch }
+  const needsEcho = state.mode === 'paired' || needsSecondDisk(state)
+  return needsEcho ? beginRepair(state, lost, event) : restoreAlone(state, lost, event, config)
+}
+
+type Lost = Omit<Repair, 'nonce'>
+
+function beginRepair(state: PrimaryState, lost: Lost, event: Event): Transition<PrimaryState> {
+  const nonce = state.repair?.nonce ?? Number(BigInt.asUintN(32, event.entropy) | 1n)
+  return stay({ ...state, repair: { nonce, ...lost } })
+}
+
+/** A new epoch, because the lost record may have named a follower in this one. */
+function restoreAlone(
+  state: PrimaryState,
+  { found, epoch }: Lost,
+  event: Event,
+  config: CoreConfig,
+): Transition<PrimaryState> {
+  const highest = epochOf(Math.max(state.highest, epoch))
   const record = recordOf(state.history, nextOwnEpoch({ ...state, highest }, config), config)
   return replace(state, { found, record, purpose: { type: 'go-solo' } }, event)
 }
@@ -66,6 +81,7 @@ export function repairRecord(
   config: CoreConfig,
 ): Transition<PrimaryState> {
   const { repair, ...state } = from
+  if (state.mode !== 'paired' && needsSecondDisk(state)) return repairUnpaired(from, event, config)
   if (repair === undefined) return stay(from)
   if (state.mode !== 'paired' || state.mirror === undefined) return stay(state)
   if (partnerOf(state)?.repairNonce !== repair.nonce) return stay(from)
@@ -73,6 +89,21 @@ export function repairRecord(
   const epoch = epochOf(Math.max(state.epoch, repair.epoch))
   const record = { ...pairedRecord(state, state.mirror, config), epoch }
   return replace(state, { ...repair, record, purpose: { type: 'pair', mirror: undefined } }, event)
+}
+
+/** With two copies, a lost record may have replaced an unpaired primary too. */
+function repairUnpaired(
+  from: PrimaryState,
+  event: Event,
+  config: CoreConfig,
+): Transition<PrimaryState> {
+  const { repair, ...state } = from
+  const { peer, kept, epoch } = state
+  if (state.claim !== undefined) return stay(state)
+  if (repair === undefined)
+    return kept === 'nothing' ? beginRepair(state, { found: undefined, epoch }, event) : stay(from)
+  const isEcho = peer?.presence.role === 'loading' && peer.presence.repairNonce === repair.nonce
+  return isEcho ? restoreAlone(state, repair, event, config) : stay(from)
 }
 
 /** No other claim may be based on `found`, so it does not become the known record. */

@@ -4,7 +4,7 @@
  */
 
 import type { Incarnation } from '../../util/branded.js'
-import { arbiterRecord, claim, isFirstRecord } from '../claims.js'
+import { arbiterRecord, claim, isFirstRecord, needsSecondDisk } from '../claims.js'
 import type { Transition } from '../effect.js'
 import type { Event } from '../event.js'
 import { isFromObserver } from '../presence.js'
@@ -52,9 +52,11 @@ export function hasForeignRecord(state: PrimaryState): boolean {
 }
 
 /** Whether this primary began its history with its peer's consent, and the arbiter is back. */
-function isHistoryUnrecorded({ kept, mode, history, epoch }: PrimaryState): boolean {
+function isHistoryUnrecorded(state: PrimaryState): boolean {
+  const { kept, mode, history, epoch } = state
   if (mode === 'paired' || kept === undefined || kept === 'lost') return false
-  return kept === 'nothing' || (kept.history !== history && kept.epoch < epoch)
+  if (kept === 'nothing') return !needsSecondDisk(state)
+  return kept.history !== history && kept.epoch < epoch
 }
 
 /** Call after every event. */

@@ -126,7 +126,7 @@ function consentEpoch(state: StartingState, config: CoreConfig): Epoch | undefin
 
 /** An operator or a solo log lets this member claim at any time. */
 function mayConsent({ isForced, stored }: StartingState, config: CoreConfig): boolean {
-  if (!config.hasArbiter || config.isObserver || isForced) return false
+  if (!config.hasArbiter || config.isObserver || config.hasTwoCopies || isForced) return false
   return stored?.kind !== 'recovered' || !stored.isSolo
 }
 
@@ -143,7 +143,7 @@ function hasStayedIn(state: StartingState, { epoch, history }: Presence): boolea
 /** Call after every event. An arbiter that can decide is preferred: it also recognizes an old disk. */
 export function useConsent(state: State, config: CoreConfig): Transition<State> {
   const consent = state.peer?.presence.consent
-  if (!isInSync(state) || consent?.epoch !== state.epoch) return stay(state)
+  if (!isInSync(state) || consent?.epoch !== state.epoch || state.twoCopies) return stay(state)
   if (state.outage === undefined && state.kept !== 'lost') return stay(state)
   return continueUnclaimed(
     { ...state, highest: epochOf(Math.max(state.highest, consent.highest)) },
@@ -154,7 +154,8 @@ export function useConsent(state: State, config: CoreConfig): Transition<State> 
 /** Whether only the outage blocks this member, and its restarted peer has shown no later epoch. */
 export function awaitsConsent(state: State): state is PrimaryState | StandbyState {
   const { peer, outage } = state
-  if (!isInSync(state) || outage === undefined || peer?.condition !== 'alive') return false
+  if (!isInSync(state) || state.twoCopies) return false
+  if (outage === undefined || peer?.condition !== 'alive') return false
   const { role, epoch, claimed, stored, hasClaimPermit } = peer.presence
   if (role !== 'starting' || stored?.kind === 'recovering') return false
   return epoch <= state.epoch && claimed === 0 && !hasClaimPermit

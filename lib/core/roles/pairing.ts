@@ -9,7 +9,7 @@ import type { Effect, Transition } from '../effect.js'
 import type { Event } from '../event.js'
 import { rejoinDelay } from '../resync.js'
 import type { Claim, CoreConfig, PairRecord, PrimaryState, State } from '../state.js'
-import { announce, chain, go, recordOf, stay } from '../transition.js'
+import { announce, chain, go, recordOf, stay, withoutWaiver } from '../transition.js'
 
 /**
  * Pairs with a follower that has caught up. A primary that has not recovered from a stall stays
@@ -93,7 +93,7 @@ export function pair(
 ): Transition<State> {
   const record = pairedRecord(state, follower, config)
   const { dropped: _, assumesNewPair: __, ...rest } = state
-  const next: PrimaryState = { ...rest, mode: 'paired', record, hasAsked: false }
+  const next: PrimaryState = { ...withoutWaiver(rest), mode: 'paired', record, hasAsked: false }
   return go(
     next,
     { type: 'store-record', record },

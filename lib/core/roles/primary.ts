@@ -8,11 +8,18 @@
 
 import type { RoleCause } from '../../api/events.js'
 import type { Epoch, Incarnation } from '../../util/branded.js'
-import { diskEpochOf } from '../../util/claim-id.js'
-import { arbiterRecord, claim, isSuperseded, mayClaim, readIfUnknown } from '../claims.js'
+import { diskEpochOf, hasTail } from '../../util/claim-id.js'
+import {
+  arbiterRecord,
+  claim,
+  isSuperseded,
+  mayClaim,
+  needsSecondDisk,
+  readIfUnknown,
+} from '../claims.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event, RoleEvent } from '../event.js'
-import type { CoreConfig, PrimaryState, State } from '../state.js'
+import type { CoreConfig, PrimaryState, State, TwoCopies } from '../state.js'
 import {
   announce,
   assertNever,
@@ -93,6 +100,10 @@ export function onPrimary(
         : stay(state)
     case 'disk-failed':
     case 'broker-lost':
+      if (event.type === 'disk-failed' && mayYield(state)) {
+        const twoCopies = { ...state.twoCopies, isYielding: true } as const
+        return stepDownAndFence({ ...state, twoCopies }, config, event.type)
+      }
       return mayStandbyTakeOver(state) ? stepDownAndFence(state, config, event.type) : stay(state)
     case 'fenced':
       return event.epoch === state.epoch
@@ -164,15 +175,17 @@ function onHeard(
   if (rival === undefined && isAbove) return yieldToPeer(state, config)
   // The peer's disk shows that it has taken over, which the arbiter may be unable to say.
   const hasLaterLog = presence.stored?.kind === 'recovered' && presence.epoch > state.epoch
-  if (hasLaterLog && state.mode === 'paired' && presence.history === state.history)
+  const isReplaceable = state.mode === 'paired' || needsSecondDisk(state)
+  if (hasLaterLog && isReplaceable && presence.history === state.history)
     return stepDownAndFence(state, config, 'higher-epoch')
   // The peer offered an epoch that was never used, and would consider itself in sync in it. Move
   // above that epoch.
   const hasUnusedOffer = offeredEpoch(state.peer, state.epoch, config) !== undefined
-  if (hasUnusedOffer && state.mode !== 'paired') return goSolo(state, config)
+  if (hasUnusedOffer && state.mode !== 'paired')
+    return state.twoCopies ? claimSolo(state, event, config) : goSolo(state, config)
   const isFollower = incarnation === state.mirror
   if (state.mode === 'paired' && isFollower && hasSteppedDown(presence, state.epoch)) {
-    if (config.hasArbiter && requiresClaim(presence, state.epoch))
+    if (config.hasArbiter && requiresClaim(state, presence, state.epoch))
       return onStandbyLost(state, event, config)
     // The standby stepped down from this epoch for good, so it cannot have taken over. That also
     // makes it safe to reopen the gate after a stall.
@@ -208,6 +221,13 @@ function maySwitchWhenStuck(
 ): boolean {
   if (config.onStuckDeliver !== 'switch' || (state.isGiven && !hasDelivered)) return false
   return mayStandbyTakeOver(state)
+}
+
+/** Whether the peer of an unpaired primary could continue with the witness. */
+function mayYield(state: PrimaryState): state is PrimaryState & { twoCopies: TwoCopies } {
+  const { peer, mode } = state
+  const isAble = peer?.condition === 'alive' && peer.presence.hasTwoCopies === true
+  return isAble && mode !== 'paired' && needsSecondDisk(state)
 }
 
 function mayStandbyTakeOver(state: PrimaryState): boolean {
@@ -282,9 +302,10 @@ function onLoadAsked(
  * With an arbiter, going solo without a claim is safe only if the standby made none. Its heartbeats
  * show that reliably only once they report it as loading.
  */
-function isClaimKnown({ peer, epoch }: PrimaryState, { hasArbiter }: CoreConfig): boolean {
+function isClaimKnown(state: PrimaryState, { hasArbiter }: CoreConfig): boolean {
+  const { peer, epoch } = state
   if (!hasArbiter) return true
-  return peer?.presence.role === 'loading' && !requiresClaim(peer.presence, epoch)
+  return peer?.presence.role === 'loading' && !requiresClaim(state, peer.presence, epoch)
 }
 
 /**
@@ -336,7 +357,7 @@ export function recordSolo(
     return isOver ? claimSolo(state, event, config) : stay(state)
   }
   const isBehind = kept.epoch < epoch || (diskEpoch === epoch && diskEpochOf(kept.claim) !== epoch)
-  if (!isBehind) return stay(state)
+  if (!isBehind && hasTail(kept) === needsSecondDisk(state)) return stay(state)
   return claim(state, { type: 'record-solo' }, recordOf(history, epoch, config), event)
 }
 

@@ -136,7 +136,8 @@ export function takeOverAfterStepDown(
   const { peer, epoch } = state
   if (!isFresh(state)) return stay(state)
   const verdict = peer?.hungIn === undefined ? 'renounced' : 'hung'
-  const isClaimed = config.hasArbiter && peer !== undefined && requiresClaim(peer.presence, epoch)
+  const isClaimed =
+    config.hasArbiter && peer !== undefined && requiresClaim(state, peer.presence, epoch)
   return isClaimed ? claimTakeover(state, verdict, event, config) : takeOver(state, verdict, config)
 }
 

@@ -10,7 +10,7 @@
  * A member with `storage` first recovers its state, and `../cold-start.ts` has the last word.
  */
 
-import { epochOf, millis, nextEpoch } from '../../util/branded.js'
+import { type Epoch, epochOf, millis, nextEpoch } from '../../util/branded.js'
 import { arbiterRecord, claim, readIfUnknown } from '../claims.js'
 import {
   checkAgainstFolder,
@@ -22,6 +22,7 @@ import {
   isPermitted,
   mayBeginEmpty,
   mayResumeAlone,
+  usesTail,
   wasLastPrimary,
 } from '../cold-start.js'
 import type { Effect, HistoryStart, Transition } from '../effect.js'
@@ -69,11 +70,16 @@ export function onStarting(
   switch (event.type) {
     case 'opened':
       return opened(
-        { ...state, ...event.remembered, ...(event.permit && { permit: event.permit }) },
+        {
+          ...withVote({ ...state, ...event.remembered }, event.vote, config),
+          ...(event.permit && { permit: event.permit }),
+        },
         config,
       )
     case 'heard':
       return decideFromPeer(state, event, config)
+    case 'vouched':
+      return state.twoCopies ? decideFromPeer(state, event, config) : stay(state)
     case 'found':
       return onPeerLost(state, event, config)
     case 'stalled':
@@ -106,7 +112,6 @@ export function onStarting(
     case 'disk-failed':
     case 'broker-lost':
     case 'hung':
-    case 'vouched':
     case 'fenced':
     case 'weighed':
       return stay(state)
@@ -225,6 +230,16 @@ export function startTimer({ startWindow }: CoreConfig): Effect {
   return { type: 'set-timer', name: 'start', delay: startWindow }
 }
 
+function withVote(
+  state: StartingState,
+  stored: Epoch | undefined,
+  config: CoreConfig,
+): StartingState {
+  const vote = stored ?? noEpoch
+  const highest = epochOf(Math.max(state.highest, vote))
+  return { ...state, highest, ...(config.hasTwoCopies && { twoCopies: { vote } }) }
+}
+
 function opened(state: StartingState, config: CoreConfig): Transition<State> {
   const next = config.hasStorage ? { ...state, stored: recovering } : state
   const recovery: Effect[] = config.hasStorage ? [{ type: 'recover' }] : []
@@ -241,7 +256,9 @@ export function decideFromPeer(
   const { peer, stored } = state
   // A pending claim may still be granted, so its outcome comes first while it is needed.
   const isClaiming = state.claim !== undefined && state.claim.purpose.type !== 'retire'
-  if (peer?.condition !== 'alive' || (isClaiming && !hasConsent(state))) return stay(state)
+  const isElected = state.twoCopies !== undefined && peer?.presence.role === 'primary'
+  if (peer?.condition !== 'alive' || (isClaiming && !hasConsent(state) && !isElected))
+    return stay(state)
   if (stored?.kind === 'recovering') return stay(state)
   const livePrimary = primaryPeer(state, config)
   // A primary that is still paired with the former process may need this one's consent first.
@@ -302,7 +319,8 @@ function onWin(
 function hasConsent(
   state: StartingState,
 ): state is StartingState & { peer: { presence: { consent: Consent } } } {
-  const { outage, kept, peer, stored } = state
+  const { outage, kept, peer, stored, twoCopies } = state
+  if (twoCopies) return false
   if ((outage !== 'lasting' && kept !== 'lost') || stored?.kind !== 'recovered') return false
   return peer?.presence.consent?.epoch === stored.epoch
 }
@@ -350,6 +368,7 @@ function tryResume(
   event: Event,
   config: CoreConfig,
 ): Transition<State> {
+  if (usesTail(state) && state.election?.tail !== 'closed') return stay(state)
   const record = resumedRecord(state, stored, event, config)
   if (!config.hasArbiter) return beginAsFirst(state, record, config, 'recovered')
   if (state.kept === undefined) return go(state, startTimer(config))
@@ -426,8 +445,11 @@ function isPeerGone({ role, peer }: State): boolean {
  * durable record, receivers see a higher epoch than in earlier histories (docs/PROTOCOL.md#epochs-and-histories).
  */
 function newHistoryRecord(state: StartingState, event: Event, config: CoreConfig): PairRecord {
-  const above = epochOf(Math.max(state.highest, Math.floor(event.wall)))
-  return recordOf(newHistory(event), nextEpoch(above, config.self), config)
+  return recordOf(newHistory(event), firstEpoch(state.highest, event, config), config)
+}
+
+export function firstEpoch(highest: number, { wall }: Event, { self }: CoreConfig): Epoch {
+  return nextEpoch(epochOf(Math.max(highest, Math.floor(wall))), self)
 }
 
 /** Whether the peer may have been in sync, and this member continues without comparing the disks. */
@@ -463,7 +485,6 @@ export function beginAsFirst(
   cause: BeginCause,
   replaced?: PairRecord,
 ): Transition<State> {
-  const { history, epoch } = record
   const stored = state.outdated ?? state.stored
   const override =
     cause === 'forced' || isOverriding(state, config) ? ({ isOverriding: true } as const) : {}
@@ -479,9 +500,24 @@ export function beginAsFirst(
       : { over: 'nothing' }
   const isAssumed = config.hasArbiter && isPairAssumedNew(state, cause, replaced)
   const next = {
-    ...soloPrimary(state, history, epoch, config),
+    ...soloPrimary(state, record.history, record.epoch, config),
     ...(isAssumed && ({ assumesNewPair: true } as const)),
   }
+  return becomePrimary(state, { next, origin, cause }, config)
+}
+
+interface Beginning {
+  readonly next: ReturnType<typeof soloPrimary>
+  readonly origin: Omit<HistoryStart, 'history' | 'epoch'>
+  readonly cause: BeginCause
+}
+
+export function becomePrimary(
+  state: StartingState,
+  { next, origin, cause }: Beginning,
+  config: CoreConfig,
+): Transition<State> {
+  const { history, epoch } = next
   return go(
     next,
     { type: 'clear-timer', name: 'start' },

@@ -3,7 +3,7 @@
  *
  * A *round* asks the peer whether it is still in this epoch. Only the peer could have begun another,
  * so every answer given before the round began is in this epoch's frames, up to the peer's *index*
- * or this member's last one.
+ * or this member's last one. With two copies, a solo primary asks the witness instead.
  */
 
 import type { PeerLink } from '../../ports/peer.js'
@@ -20,10 +20,11 @@ export interface Sides<State> {
 
 interface Round {
   readonly ask: number
-  readonly since: Instant
+  since: Instant
   /** The link that has carried the request. */
   link: PeerLink | undefined
   index: number | undefined
+  isAtWitness?: boolean
 }
 
 export class ReadIndex<State> {
@@ -46,7 +47,7 @@ export class ReadIndex<State> {
     return this.#primary.epoch ?? this.#standby.acknowledgedEpoch
   }
 
-  /** A solo primary has no peer that could take over. */
+  /** A solo primary has no peer that could take over, except with the witness's tail. */
   get needsPeer(): boolean {
     return !this.#primary.isActive || !this.#primary.isSolo
   }
@@ -59,8 +60,9 @@ export class ReadIndex<State> {
 
   /** Begins a round in `epoch`, or continues the open one. Returns true once that has succeeded. */
   confirm(epoch: Epoch): boolean {
-    const { peer, options, replica } = this.#context
-    if (this.needsPeer) {
+    const { peer, options, replica, durability } = this.#context
+    const { secondCopy } = durability
+    if (this.needsPeer || (secondCopy && Number.isFinite(secondCopy.frameNo))) {
       this.#round ??= {
         ask: ++this.#lastAsk,
         since: options.clock.now(),
@@ -68,7 +70,8 @@ export class ReadIndex<State> {
         index: undefined,
       }
       const round = this.#round
-      if (round.index === undefined && round.link !== peer.link) {
+      if (!this.needsPeer) this.#askWitness(round)
+      else if (round.index === undefined && round.link !== peer.link) {
         round.link = peer.link
         peer.send({ type: 'ask-index', epoch, ask: round.ask })
       }
@@ -76,6 +79,21 @@ export class ReadIndex<State> {
     }
     this.cancel()
     return true
+  }
+
+  /** After a failure, the next update of the reads asks again. */
+  #askWitness(round: Round): void {
+    const { durability, options, updateReads } = this.#context
+    // The wait for the witness must not count against a follower that pairs meanwhile.
+    round.since = options.clock.now()
+    if (round.index !== undefined || round.isAtWitness) return
+    round.isAtWitness = true
+    durability.secondCopy?.confirm((isConfirmed) => {
+      round.isAtWitness = false
+      if (!isConfirmed) return
+      round.index = 0
+      updateReads()
+    })
   }
 
   cancel(): void {

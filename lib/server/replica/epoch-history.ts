@@ -7,6 +7,8 @@
  * Kafka's leader epochs (KIP-101) work the same way.
  */
 
+import type { LogPoint } from '../../util/log-point.js'
+
 /**
  * - `failover`: a member that was in sync continued from its memory.
  * - `override`: an operator or a policy chose this state over any other.
@@ -65,4 +67,10 @@ export function commonFrames(a: EpochHistory, b: EpochHistory): number {
 function endOf({ epoch }: EpochStart, { epochs, frames }: EpochHistory): number {
   const index = epochs.findIndex((start) => start.epoch === epoch)
   return epochs[index + 1]?.at ?? frames
+}
+
+/** Whether the sequence has once ended at `point`. */
+export function hasPoint(history: EpochHistory, { epoch, frames }: LogPoint): boolean {
+  const start = history.epochs.find((each) => each.epoch === epoch)
+  return start !== undefined && frames >= start.at && frames <= endOf(start, history)
 }

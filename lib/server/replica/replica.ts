@@ -75,6 +75,8 @@ export class Replica<State> {
   onLoggedResults: ((position: number, digests: readonly number[]) => void) | undefined
   /** Called at a change that no frame describes, so that a replay would not repeat it. */
   onAltered: (() => void) | undefined
+  /** If it is set, a change of the limits calls this instead. */
+  onLimitsChanged: ((limits: ReplicaLimits) => void) | undefined
   /** Faults are not reported, because they were when the frames were first processed. */
   isMuted = false
   /** Above 1 while a frame is replayed whose writer knew no earlier rules for a service's handlers. */
@@ -171,10 +173,11 @@ export class Replica<State> {
     return JSON.stringify(replicaLimitsOf(limits)) === JSON.stringify(this.#limits)
   }
 
-  /** The following frames are processed under `limits`. A replay needs a snapshot from here. */
+  /** The following frames are processed under `limits`. A replay needs a snapshot or an entry here. */
   changeLimits(limits: ReplicaLimits): void {
     this.#setLimits(limits)
-    this.onAltered?.()
+    if (this.onLimitsChanged) this.onLimitsChanged(this.#limits)
+    else this.onAltered?.()
     if (this.#journal && this.current) this.#rotateJournal(this.#journal)
   }
 
@@ -391,6 +394,11 @@ export class Replica<State> {
   /** Records that the following frames belong to `epoch`. */
   beginEpoch(epoch: Epoch, cause?: EpochCause): void {
     this.#epochs = withEpoch(this.epochHistory, epoch, cause)
+  }
+
+  /** Forgets the epochs after `epoch`, which must have no frames. */
+  cutEpochs(epoch: number): void {
+    this.#epochs = this.#epochs.filter((start) => start.epoch <= epoch)
   }
 
   /** Records that both members have the same state as of the last frame, in `epoch`. */

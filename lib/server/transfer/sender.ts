@@ -21,6 +21,7 @@ import { Snapshots } from './snapshot.js'
 import type { TransferStorage } from './stored.js'
 
 const postponedReason = 'not at the moment'
+const diskFailingReason = "the primary's disk cannot store the state"
 
 type Current =
   /** Granted to a follower whose results have differed. It is answered only for a switchover. */
@@ -148,7 +149,7 @@ export class TransferSender<State> implements SenderPort {
   // Starting
 
   startTransfer(to: Incarnation): void {
-    const { peer, versions, room, options } = this.#context
+    const { peer, versions, room, options, durability } = this.#context
     const [link, requestNo, primary] = [peer.link, this.#requestNo, this.#primary]
     if (link?.hello.incarnation !== to || !primary.isActive || requestNo === undefined) return
     const preface = this.#preface?.ask === requestNo ? this.#preface : undefined
@@ -166,7 +167,7 @@ export class TransferSender<State> implements SenderPort {
     const conflict = versions.peerSupports('splitSeries') ? undefined : this.#endSplit()
     if (conflict) return this.#fail(requestNo, conflict)
     if (versions.peerRules < this.#context.replica.newestRules) primary.announceToOlderPeer()
-    if (primary.applyLimits()) this.#storage?.replaceLog()
+    if (primary.applyLimits() && !durability.secondCopy) this.#storage?.replaceLog()
     const method = this.#chooseMethod(requestNo, preface?.type === 'position' ? preface : undefined)
     if (method === undefined) return this.#refuse(requestNo, postponedReason)
     const { stateBytes } = primary.verification.digests
@@ -260,22 +261,32 @@ export class TransferSender<State> implements SenderPort {
   }
 
   #transferFor({ requestNo, link }: Pick<Transfer, 'requestNo' | 'link'>): Transfer {
-    const { replica, peer } = this.#context
+    const { replica, peer, durability, options } = this.#context
     let outbound: OutboundStream | undefined
     return {
       requestNo,
       link,
       send: (message) => peer.send(message),
-      captured: (options) => {
+      captured: (how) => {
         const { epoch, frameNo } = replica
         outbound = this.#openStream(link.hello.incarnation, { requestNo, epoch, frameNo })
-        if (options?.throttles) this.#throttle?.beginSnapshot(outbound, 0)
+        if (how?.throttles) this.#throttle?.beginSnapshot(outbound, 0)
         return outbound
       },
       done: (snapshot) => {
         this.cancel()
-        // If the stream was dropped meanwhile, the follower has already been informed.
-        if (outbound && outbound === this.#primary.outbound) this.#begin(outbound, link, snapshot)
+        const begin = () => {
+          // If the stream was dropped meanwhile, the follower has already been informed.
+          if (outbound && outbound === this.#primary.outbound) this.#begin(outbound, link, snapshot)
+        }
+        if (snapshot === undefined || !durability.secondCopy) return begin()
+        // The follower could not cut a frame out of a snapshot, so this disk must not lose one.
+        void durability.checkpoint().then((isStored) =>
+          options.clock.defer(() => {
+            if (isStored) begin()
+            else if (outbound === this.#primary.outbound) this.#fail(requestNo, diskFailingReason)
+          }),
+        )
       },
       failed: (reason) => this.#fail(requestNo, reason),
     }

@@ -9,6 +9,7 @@ import {
   codeKey,
   continuesIfResultsDiffer,
   hasTables,
+  hasTwoCopies,
   isObserver,
   type Settings,
   versionKeys,
@@ -97,6 +98,10 @@ export class VersionComparison {
   get peerRules(): number {
     if (this.#peer === undefined || this.peerSupports('rulesV3')) return 3
     return this.hasOlderPeer ? 1 : 2
+  }
+
+  get hasPeerTwoCopies(): boolean {
+    return this.#peer !== undefined && hasTwoCopies(this.#peer)
   }
 
   get hasPeerStorage(): boolean {

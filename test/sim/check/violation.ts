@@ -7,7 +7,7 @@
 
 import type { PairError } from '#lib/api/errors.js'
 
-/** The checked properties. docs/TESTING.md defines S1 to S12. */
+/** The checked properties. docs/TESTING.md defines S1 to S14. */
 export type Promised =
   | 'S1'
   | 'S2'
@@ -21,6 +21,8 @@ export type Promised =
   | 'S10'
   | 'S11'
   | 'S12'
+  | 'S13'
+  | 'S14'
   | 'order'
   | 'pair time'
   | 'timers'

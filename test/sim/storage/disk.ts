@@ -39,6 +39,8 @@ export class SimStorageDisk {
   slowMs = 0
   /** A planted bug: appends after a file's first resolve without reaching the disk. */
   skipsSync = false
+  /** Changes with every step of any process. */
+  steps = 0
   /** The paths of the files that were ever flipped, truncated or deleted. */
   readonly damaged = new Set<string>()
   /** Something other than the member has changed its files. */
@@ -70,6 +72,14 @@ export class SimStorageDisk {
     return new Map(
       [...this.#names].map(([path, file]) => [path, file.bytes.subarray(0, file.length)]),
     )
+  }
+
+  /** The parts of the files that every power cut would leave, by path. */
+  get syncedFiles(): ReadonlyMap<string, Uint8Array> {
+    const kept = [...this.#unsyncedNames[0]].filter(
+      ([path, file]) => this.#names.get(path) === file,
+    )
+    return new Map(kept.map(([path, file]) => [path, file.bytes.subarray(0, file.syncedLength)]))
   }
 
   /** Call after the process has died. */
@@ -185,6 +195,7 @@ export class SimStorageDisk {
       await wait(stallPollMs)
     while (this.fault === 'stalled') await wait(stallPollMs)
     if (this.fault === 'broken') throw new Error('EIO: simulated disk failure')
+    this.steps += 1
     return run()
   }
 

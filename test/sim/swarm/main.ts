@@ -30,6 +30,7 @@ const usage = `npm run sim -- [options]
   --changes        deploy and roll back random changes of several tables, against a model
   --disks          flip bits, shorten logs, and return disks and the arbiter to earlier copies
   --archive        as --storage, --deploy or --tables, with an archive on a store that fails
+  --copies         tables with storage.copies: 2, and faults of all three parties
   --json           print the result as JSON on the last line
   --trace          print every step and event (with --seeds 1 or --replay)
   --canary NAME    inject a known bug and stop when it is found
@@ -52,6 +53,7 @@ const { values } = parseArgs({
     changes: { type: 'boolean' },
     disks: { type: 'boolean' },
     archive: { type: 'boolean' },
+    copies: { type: 'boolean' },
     json: { type: 'boolean', default: false },
     trace: { type: 'boolean', default: false },
     canary: { type: 'string' },
@@ -73,12 +75,12 @@ const first = integer(values.seed, 'seed')
 const threads = Math.max(1, Math.min(integer(values.workers, 'workers'), count))
 const { canary } = values
 const mode =
-  ['archive', 'disks', 'changes', 'tables', 'deploy', 'hidden', 'reads', 'storage'].find(
+  ['copies', 'archive', 'disks', 'changes', 'tables', 'deploy', 'hidden', 'reads', 'storage'].find(
     (flag) => values[flag],
   ) ?? 'plain'
 const canaryNames = Object.keys(mode === 'plain' ? canaries : storageCanaries).filter(
   (name) =>
-    !['tables', 'changes', 'disks', 'archive'].includes(mode) ||
+    !['tables', 'changes', 'disks', 'archive', 'copies'].includes(mode) ||
     storageCanaries[name].mode === mode,
 )
 const wraps = () => canaries[canary]?.()

@@ -1,0 +1,154 @@
+/**
+ * The rules by which a witness stores one pair's log tail (docs/PROTOCOL.md#two-copies): only the primary
+ * of the record appends, and a claim from a disk must reach the tail's end.
+ *
+ * Calls must not overlap, with each other or with a change of the record. `RecordKeeper` orders them.
+ */
+
+import { PairError, reasonOf } from '../../api/errors.js'
+import type { ClockPort } from '../../ports/clock.js'
+import type { MemberId } from '../../util/branded.js'
+import { hasTail } from '../../util/claim-id.js'
+import { comparePoints, type LogPoint } from '../../util/log-point.js'
+import type { ArbiterRecord } from '../../wire/record.js'
+import { type TailReply, type TailRequest, tailBlockBytes } from '../../wire/tail.js'
+import { TailDamage, TailFiles, type TailPlace } from './tail-files.js'
+
+export const defaultTailBytes: number = 1_024 * 1_048_576
+
+interface TailOptions extends TailPlace {
+  readonly clock: Pick<ClockPort, 'now'>
+  readonly pair: string
+  readonly quotaBytes: number
+  readonly onDamage: (message: string) => void
+}
+
+const nowhere: LogPoint = { epoch: 0, frames: 0 }
+
+export class TailKeeper {
+  readonly #options: TailOptions
+  readonly #files: TailFiles
+  /** While `unclear`, the files may still show a tail that does not count. */
+  #phase: 'unread' | 'ready' | 'unclear' = 'unread'
+  /** When the record's primary last showed that it is alive, or this process started. */
+  #heardAt: number
+
+  constructor(options: TailOptions) {
+    this.#options = options
+    this.#files = new TailFiles(options, options.pair)
+    this.#heardAt = options.clock.now()
+  }
+
+  /** Rejects with `ERR_HOTPAIR_ARBITER_UNREACHABLE` if the disk fails. */
+  serve(
+    record: ArbiterRecord | undefined,
+    member: MemberId,
+    request: TailRequest,
+  ): Promise<TailReply> {
+    return this.#withFiles(async () => {
+      const { clock, quotaBytes } = this.#options
+      const isOwn = request.type !== 'read' && request.epoch === record?.epoch
+      const isWritable = isOwn && record.primary === member && hasTail(record)
+      const isStored = isWritable && 'piece' in request && (await this.#append(request))
+      const read = request.type === 'read' && (await this.#read(request))
+      if (isWritable) this.#heardAt = clock.now()
+      const { last, bytes } = this.#files
+      return {
+        ...{ epoch: record?.epoch ?? 0, base: last?.base ?? nowhere, end: this.#end },
+        ...{ isOpen: hasTail(record) && last?.isOpen === true, isWritable, isStored },
+        ...{ bytes, quotaBytes, silenceMs: clock.now() - this.#heardAt },
+        ...(read || { blocks: new Uint8Array(0), cursor: undefined }),
+      }
+    })
+  }
+
+  /**
+   * Call before the record changes. Resolves with whether it may. `log` is that of a claimant which the
+   * record does not name. Rejects as `serve` does.
+   */
+  async allows(
+    current: ArbiterRecord | undefined,
+    next: ArbiterRecord,
+    log: LogPoint | undefined,
+  ): Promise<boolean> {
+    const continues = hasTail(current) && current?.history === next.history
+    if (log !== undefined) {
+      const isOpen = continues && (await this.#withFiles(async () => this.#files.last?.isOpen))
+      return isOpen === true && comparePoints(log, this.#end) >= 0
+    }
+    if (continues || !hasTail(next)) return true
+    // Frames have been committed without it.
+    this.#phase = 'unclear'
+    return await this.#withFiles(async () => true)
+  }
+
+  /** Call after the record has changed. Never rejects. */
+  async onStored(former: ArbiterRecord | undefined, record: ArbiterRecord): Promise<void> {
+    if (record.epoch !== former?.epoch) this.#heardAt = this.#options.clock.now()
+    if (hasTail(former) && !hasTail(record)) await this.#discard().catch(() => {})
+  }
+
+  close(): Promise<void> {
+    return this.#files.close()
+  }
+
+  get #end(): LogPoint {
+    const { last } = this.#files
+    return (last?.isLast ? last.end : last?.from) ?? nowhere
+  }
+
+  async #append({
+    type,
+    piece: given,
+  }: Extract<TailRequest, { piece: unknown }>): Promise<boolean> {
+    const { last, bytes } = this.#files
+    const piece = { ...given, isOpen: (given.isOpen && given.isLast) || last?.isOpen === true }
+    if (type === 'restart') {
+      if (piece.index > 0) return false
+      await this.#files.append({ ...piece, base: piece.from })
+      return true
+    }
+    const isNext = piece.index === 0 || (last?.isLast === false && piece.index === last.index + 1)
+    if (!last || !isNext || comparePoints(piece.from, this.#end) !== 0) return false
+    // A write without frames may begin the epoch in which the peer can join.
+    const hasFrames = piece.end.frames > piece.from.frames
+    if (hasFrames && bytes + tailBlockBytes(piece) > this.#options.quotaBytes) return false
+    await this.#files.append({ ...piece, base: last.base }, last.firstNo)
+    return true
+  }
+
+  async #read({ frames, cursor }: Extract<TailRequest, { type: 'read' }>) {
+    try {
+      return await this.#files.read(cursor ?? this.#files.cursorBefore(frames))
+    } catch (error) {
+      await this.#onError(error)
+      return undefined
+    }
+  }
+
+  async #withFiles<Result>(use: () => Promise<Result>): Promise<Result> {
+    try {
+      if (this.#phase === 'unclear') await this.#discard()
+      if (this.#phase === 'unread') await this.#files.load().catch((error) => this.#onError(error))
+      this.#phase = 'ready'
+      return await use()
+    } catch (cause) {
+      const message = `the log tail cannot be read or written: ${reasonOf(cause)}`
+      throw new PairError('ERR_HOTPAIR_ARBITER_UNREACHABLE', message, { cause })
+    }
+  }
+
+  async #onError(error: unknown): Promise<void> {
+    if (!(error instanceof TailDamage)) throw error
+    this.#options.onDamage(
+      `${error.message}; the log tail is lost until the primary restores it. Check the disk`,
+    )
+    await this.#discard()
+  }
+
+  async #discard(): Promise<void> {
+    this.#phase = 'unclear'
+    await this.#files.clear()
+    this.#phase = 'ready'
+  }
+}

@@ -1,0 +1,237 @@
+/**
+ * How a member with `storage.copies: 2` becomes primary if it is not in sync (docs/PROTOCOL.md#two-copies).
+ *
+ * Every committed frame is on two of the three disks, so any two parties have it. With the witness, a
+ * member fetches the tail and claims. With its peer, the later log gets the other's vote. Both happen in
+ * the role `starting`, to which every member returns that can neither serve nor follow.
+ *
+ * All waiting here only avoids needless changes of the primary. The witness and the votes give safety.
+ */
+
+import { type Epoch, epochOf, nextEpoch } from '../../util/branded.js'
+import { diskEpochOf, positionOf } from '../../util/claim-id.js'
+import { comparePoints } from '../../util/log-point.js'
+import { arbiterRecord, claim, isInSync, partnerOf } from '../claims.js'
+import { usesTail } from '../cold-start.js'
+import type { Effect, Transition } from '../effect.js'
+import type { Event } from '../event.js'
+import { mayVote } from '../presence.js'
+import type {
+  Ballot,
+  CoreConfig,
+  Election,
+  PairRecord,
+  RecoveredState,
+  StartingState,
+  State,
+  TailState,
+} from '../state.js'
+import { chain, fence, go, hasSteppedDown, recordOf, soloPrimary, stay } from '../transition.js'
+import { stepDownAndFence } from './primary.js'
+import { becomePrimary, firstEpoch, recovering, startAgain } from './starting.js'
+
+type Candidate = StartingState & { readonly stored: RecoveredState; readonly election: Election }
+
+/** A starting peer whose log can be compared. */
+interface Voter extends Ballot {
+  readonly log: RecoveredState
+}
+
+/** Call after every event of a member with two copies. */
+export function runElection(state: State, event: Event, config: CoreConfig): Transition<State> {
+  const left = chain(leaveEpoch(state, config), (next) =>
+    next.role === 'fenced' && !next.isHalted && !next.isForced
+      ? startAgain(next, event, config)
+      : stay(next),
+  )
+  return chain(left, (next) => {
+    if (next.role !== 'starting' || next.stored?.kind !== 'recovered') return stay(next)
+    if (next.election === undefined) return beginElection(next, event, config)
+    return isCandidate(next) ? campaign(next, event, config) : stay(next)
+  })
+}
+
+/** Without the witness, only a vote can end an epoch in which both were in sync. */
+function leaveEpoch(state: State, config: CoreConfig): Transition<State> {
+  const { peer } = state
+  if (!isInSync(state) || !lacksWitness(state) || peer?.condition !== 'alive') return stay(state)
+  const { presence, hungIn } = peer
+  const hasLeft = presence.role === 'starting' || hasSteppedDown(presence, state.epoch)
+  if (!hasLeft || !presence.hasTwoCopies || hungIn !== undefined) return stay(state)
+  if (presence.role === 'stopped' || partnerOf(state)) return stay(state)
+  if (state.role === 'primary') return stepDownAndFence(state, config, 'peer-lost')
+  return chain(go(state, { type: 'stop-acknowledging' }), (next) =>
+    fence(next, next, config, 'peer-lost', next.epoch),
+  )
+}
+
+function lacksWitness({ outage, kept }: State): boolean {
+  return outage !== undefined || kept === 'lost'
+}
+
+function beginElection(state: StartingState, event: Event, config: CoreConfig): Transition<State> {
+  const { isYielding, ...twoCopies } = { vote: epochOf(0), ...state.twoCopies }
+  const windows = isYielding ? -4 * windowsToListen(config) : 0
+  return chain(go({ ...state, twoCopies, election: { windows } }, windowTimer(config)), (next) =>
+    runElection(next, event, config),
+  )
+}
+
+function windowTimer({ window }: CoreConfig): Effect {
+  return { type: 'set-timer', name: 'election', delay: window }
+}
+
+function windowsToListen({ startWindow, window }: CoreConfig): number {
+  return Math.ceil(startWindow / window)
+}
+
+export function onElectionWindow(state: State, config: CoreConfig): Transition<State> {
+  if (state.role !== 'starting' || state.election === undefined) return stay(state)
+  const election = { ...state.election, windows: state.election.windows + 1, checked: undefined }
+  return go({ ...state, election }, windowTimer(config))
+}
+
+export function onVoteStored(state: State, vote: Epoch): Transition<State> {
+  return stay(state.twoCopies ? { ...state, twoCopies: { ...state.twoCopies, vote } } : state)
+}
+
+function isCandidate(state: State): state is Candidate {
+  if (state.role !== 'starting' || state.isForced || state.election === undefined) return false
+  return state.stored?.kind === 'recovered'
+}
+
+function campaign(state: Candidate, event: Event, config: CoreConfig): Transition<State> {
+  const { election, stored } = state
+  const voter = voterOf(state, config)
+  const isDue = election.windows >= patienceOf(state, config)
+  if (voter && mayVoteFor(state, voter, config)) return vote(state, voter.vote, { windows: 0 })
+  if (voter && isPreferred(stored, voter.log, config)) {
+    const proposal = openProposal(state, voter, config)
+    if (proposal && voter.vote === proposal && state.twoCopies?.vote === proposal)
+      return beginElected(state, recordOf(stored.history, proposal, config), undefined, config)
+    if (!proposal && isDue && (lacksWitness(state) || election.tail === 'failed'))
+      return vote(
+        state,
+        firstEpoch(Math.max(state.highest, voter.highest), event, config),
+        election,
+      )
+  }
+  const isChecked = election.checked && comparePoints(election.checked, stored) === 0
+  if (!isDue || isChecked || !mayUseTail(state)) return stay(state)
+  const checked = { epoch: stored.epoch, frames: stored.frames }
+  return go({ ...state, election: { ...election, checked } }, { type: 'check-tail' })
+}
+
+/** Whether the peer proposes a new epoch, with a log that has everything this member may have committed. */
+function mayVoteFor(
+  { stored, highest, election }: Candidate,
+  peer: Voter,
+  config: CoreConfig,
+): boolean {
+  const isNew = peer.vote >= highest && peer.vote > peer.log.epoch && peer.vote !== election.vote
+  return isNew && !isOwnEpoch(peer.vote, config) && comparePoints(peer.log, stored) >= 0
+}
+
+/** The epoch that this process has proposed, as long as both members can still vote for it. */
+function openProposal(
+  { election, highest }: Candidate,
+  voter: Voter,
+  config: CoreConfig,
+): Epoch | undefined {
+  const isOpen = election.vote === highest && voter.highest <= highest
+  return isOpen && isOwnEpoch(highest, config) ? highest : undefined
+}
+
+function voterOf({ peer, stored }: StartingState, { settings }: CoreConfig): Voter | undefined {
+  if (peer?.condition !== 'alive' || peer.presence.settings !== settings) return undefined
+  const { ballot, stored: log } = peer.presence
+  return ballot && mayVote(log) && mayVote(stored) ? { ...ballot, log } : undefined
+}
+
+function isOwnEpoch(epoch: Epoch, { self }: CoreConfig): boolean {
+  return nextEpoch(epoch, self) === epoch + 2
+}
+
+function isPreferred(own: RecoveredState, other: RecoveredState, config: CoreConfig): boolean {
+  return (comparePoints(own, other) || (isOwnEpoch(own.epoch, config) ? 1 : -1)) > 0
+}
+
+/** No process of this member will use an earlier epoch once the vote is on its disk. */
+function vote(state: Candidate, epoch: Epoch, election: Election): Transition<State> {
+  const withdrawal: Effect[] = state.claim ? [{ type: 'withdraw-claim' }] : []
+  return go(
+    { ...state, highest: epoch, election: { ...election, vote: epoch } },
+    { type: 'store-vote', vote: epoch },
+    ...withdrawal,
+  )
+}
+
+/** How many windows the peer gets to become primary first. */
+function patienceOf({ peer, stored }: Candidate, config: CoreConfig): number {
+  if (peer === undefined) return windowsToListen(config)
+  const { role, stored: other } = peer.presence
+  if (peer.condition !== 'alive' || peer.hungIn !== undefined || role === 'stopped') return 0
+  if (role === 'primary' || role === 'standby') return Number.POSITIVE_INFINITY
+  const isBetter = other?.kind === 'recovered' && !isPreferred(stored, other, config)
+  return role === 'starting' && !isBetter && other?.kind !== 'recovering'
+    ? 0
+    : windowsToListen(config)
+}
+
+function mayUseTail(state: Candidate): boolean {
+  return usesTail(state) && state.claim === undefined && state.outage === undefined
+}
+
+export function onTailChecked(
+  state: State,
+  event: Extract<Event, { type: 'tail-checked' }>,
+  config: CoreConfig,
+): Transition<State> {
+  if (!isCandidate(state) || !mayUseTail(state)) return stay(state)
+  const { tail } = event
+  const found = tail === undefined ? 'failed' : tail.isOpen ? undefined : 'closed'
+  const next: Candidate = { ...state, election: { ...state.election, tail: found } }
+  const record = arbiterRecord(state)
+  const isDue = state.election.windows >= patienceOf(state, config)
+  if (!tail || !record || !isDue || isPrimaryAlive(state, tail, config)) return stay(next)
+  const { history, epoch, frames } = state.stored
+  if (tail.isOpen && comparePoints(tail.end, state.stored) > 0)
+    return go({ ...next, stored: recovering }, { type: 'fetch-tail' })
+  // Without the tail, only the record's primary is known to have everything.
+  const isOwn = record.inSync.every(({ member }) => member === config.self)
+  const isSufficient = tail.isOpen || (isOwn && (diskEpochOf(record.claim) ?? 0) <= epoch)
+  if (!isSufficient || frames < positionOf(record.claim)) return stay(next)
+  const claimed = recordOf(history, firstEpoch(state.highest, event, config), config)
+  return claim(
+    next,
+    { type: 'elect', ...(tail.isOpen && { log: { epoch, frames } }) },
+    claimed,
+    event,
+  )
+}
+
+/** A primary that only this member cannot reach is left alone. */
+function isPrimaryAlive(
+  { peer }: State,
+  { silenceMs }: TailState,
+  { window }: CoreConfig,
+): boolean {
+  const isPeerIdle = peer?.condition === 'alive' && peer.presence.role === 'starting'
+  return silenceMs < window && !isPeerIdle
+}
+
+/** Continues the recovered log, which has every committed frame. `replaced` is the witness's former record. */
+export function beginElected(
+  state: StartingState,
+  { history, epoch }: PairRecord,
+  replaced: PairRecord | undefined,
+  config: CoreConfig,
+): Transition<State> {
+  const { stored, peer } = state
+  const later = Math.max(replaced?.epoch ?? 0, peer?.presence.epoch ?? 0)
+  const wasLastPrimary =
+    stored?.kind === 'recovered' && isOwnEpoch(stored.epoch, config) && later <= stored.epoch
+  const origin = { over: 'stored', wasLastPrimary } as const
+  const next = soloPrimary(state, history, epoch, config)
+  return becomePrimary(state, { next, origin, cause: 'recovered' }, config)
+}

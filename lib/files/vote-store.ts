@@ -1,0 +1,101 @@
+/**
+ * Keeps a member's last vote in its storage folder (docs/PROTOCOL.md#two-copies). Inside the envelope of
+ * `wire/record-file.ts`, it is a little-endian u48.
+ *
+ * Failed writes are retried but not reported: the log in the same folder does that.
+ */
+
+import { PairError } from '../api/errors.js'
+import type { ClockPort } from '../ports/clock.js'
+import type { VotePort } from '../ports/runtime.js'
+import { type Epoch, epochOf, type MemberId, millis } from '../util/branded.js'
+import { decodeRecordFile, encodeRecordFile } from '../wire/record-file.js'
+import { AtomicFile, type Files } from './atomic-file.js'
+import { fileStem } from './file-name.js'
+
+interface VoteStoreOptions {
+  readonly files: Files
+  readonly clock: ClockPort
+  /** Must exist. */
+  readonly folder: string
+  readonly pair: string
+  readonly member: MemberId
+}
+
+const voteBytes = 6
+const retryMs = millis(1_000)
+
+export class VoteStore implements VotePort {
+  /** What the former process has left, or 0. */
+  inherited: Epoch = epochOf(0)
+  /** Set if the file could not be used. The clock then stands in for it, since it gives the epochs. */
+  damage: PairError | undefined
+  readonly #options: VoteStoreOptions
+  readonly #file: AtomicFile
+  #wanted: { readonly vote: Epoch; readonly onStored: (vote: Epoch) => void } | undefined
+  #isWriting = false
+
+  private constructor(options: VoteStoreOptions) {
+    const { files, folder, pair, member } = options
+    this.#options = options
+    this.#file = new AtomicFile(files, folder, `${fileStem(pair, member)}.vote`)
+  }
+
+  /** Never rejects. */
+  static async open(options: VoteStoreOptions): Promise<VoteStore> {
+    const store = new VoteStore(options)
+    await store.#load()
+    return store
+  }
+
+  async #load(): Promise<void> {
+    const { pair, clock } = this.#options
+    const bytes = await this.#read().catch(() => new Uint8Array(0))
+    if (bytes === undefined) return
+    const content = decodeRecordFile('vote', pair, bytes)
+    if (typeof content !== 'string' && content.length === voteBytes) {
+      this.inherited = epochOf(Buffer.from(content).readUIntLE(0, voteBytes))
+      return
+    }
+    const text = `${this.#file.path} is damaged or cannot be read; this member writes it again. Check the disk`
+    this.damage = new PairError('ERR_HOTPAIR_FOLDER', text)
+    this.inherited = epochOf(Math.floor(clock.wall()))
+    this.store(this.inherited, () => {})
+  }
+
+  async #read(): Promise<Uint8Array | undefined> {
+    return (await this.#file.peek()) && (await this.#file.load())
+  }
+
+  store(vote: Epoch, onStored: (vote: Epoch) => void): void {
+    this.#wanted = { vote, onStored }
+    this.#write()
+  }
+
+  close(): void {
+    this.#wanted = undefined
+    this.#file.abandon()
+  }
+
+  #write(): void {
+    const { pair, clock } = this.#options
+    const wanted = this.#wanted
+    if (wanted === undefined || this.#isWriting) return
+    const content = Buffer.alloc(voteBytes)
+    const next = () => {
+      this.#isWriting = false
+      this.#write()
+    }
+    const onSaved = () => {
+      if (this.#wanted === wanted) this.#wanted = undefined
+      wanted.onStored(wanted.vote)
+      next()
+    }
+    content.writeUIntLE(wanted.vote, 0, voteBytes)
+    this.#isWriting = true
+    this.#file.save(encodeRecordFile('vote', pair, content)).then(
+      () => clock.defer(onSaved),
+      () => this.#wanted && clock.setTimer(retryMs, next, 'periodic'),
+    )
+  }
+}

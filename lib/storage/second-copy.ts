@@ -1,0 +1,262 @@
+/**
+ * The storage's part of `storage.copies: 2` (docs/PROTOCOL.md#two-copies). It knows which frames have a
+ * second copy, feeds the witness's tail as primary, and fetches it while the member is starting.
+ */
+
+import { PairError, reasonOf } from '../api/errors.js'
+import type { ProblemMessages } from '../api/problems.js'
+import type { StorageStatus } from '../api/status.js'
+import type { SecondCopyPort } from '../ports/server.js'
+import type { StorageOptions } from '../ports/storage.js'
+import type { SecondCopy } from '../server/durability.js'
+import type { StorageOwner } from '../server/server.js'
+import type { LogPoint } from '../util/log-point.js'
+import { hasTwoCopies } from '../wire/settings.js'
+import type { TailReply, TailRequest } from '../wire/tail.js'
+import type { StorageLog } from './log.js'
+import type { LogReceiver } from './log-transfer.js'
+import { RecentBlocks } from './recent-blocks.js'
+import { TailFeed } from './tail-feed.js'
+import { TailFetch } from './tail-fetch.js'
+
+/**
+ * Shares of the quota. At the first there is a warning, and at the second commands are refused. Refusals,
+ * timers and messages may use the tail up to the third. The rest is for frames that are under way.
+ */
+const shares = { high: 0.5, full: 0.9, last: 0.96 }
+
+export interface CopyParts<State> {
+  readonly options: StorageOptions
+  readonly owner: StorageOwner<State>
+  readonly log: StorageLog
+  isClosing(): boolean
+  /** The log says that it has answered calls alone. */
+  isSolo(): boolean
+  receiveLog(): LogReceiver<State>
+  /** Takes the state and the log back to `point`, and reports them. */
+  cut(point: LogPoint): void
+  /** Reports the state as recovered. */
+  report(): void
+}
+
+export class TwoCopies<State> implements SecondCopy, SecondCopyPort {
+  readonly recent: RecentBlocks = new RecentBlocks()
+  isWaived = false
+  readonly #parts: CopyParts<State>
+  #feed: TailFeed | undefined
+  /** The last reply of the witness. */
+  #tail: TailReply | undefined
+  #isChecking = false
+  /** Why the last fetch has failed, until the next epoch. */
+  #fetchFailure: string | undefined
+  /** A snapshot waits for its last frame to get a second copy. */
+  #waiter: { readonly frames: number; readonly resolve: () => void } | undefined
+
+  constructor(parts: CopyParts<State>) {
+    this.#parts = parts
+  }
+
+  readonly #ask = async (request: TailRequest): Promise<TailReply> => {
+    const reply = await this.#parts.owner.options.askWitness?.(request)
+    if (reply === undefined) throw new PairError('ERR_HOTPAIR_SECOND_COPY', 'there is no witness')
+    this.#tail = reply
+    return reply
+  }
+
+  // Frames with two copies
+
+  get frameNo(): number {
+    if (this.isWaived) return Number.POSITIVE_INFINITY
+    const frames = Math.max(this.recent.secured, this.#feed?.frames ?? 0)
+    return frames - this.#parts.owner.replica.formerFrames
+  }
+
+  /** Call with frames that are committed, or on the disks of both members. */
+  secure(frames: number): void {
+    this.recent.secure(frames)
+    if (this.#waiter && this.#waiter.frames <= frames) this.#waiter.resolve()
+  }
+
+  /** No later frame can be cut off a snapshot. Resolves early if `signal` is aborted. */
+  untilSecured(frames: number, signal: AbortSignal): Promise<void> {
+    if (frames <= this.recent.secured || signal.aborted) return Promise.resolve()
+    return new Promise((resolve) => {
+      const done = () => {
+        this.#waiter = undefined
+        signal.removeEventListener('abort', done)
+        resolve()
+      }
+      this.#waiter = { frames, resolve: done }
+      signal.addEventListener('abort', done)
+    })
+  }
+
+  // As primary
+
+  /** Call when the member begins an epoch or follows a primary. */
+  beginEpoch(isPrimary: boolean): void {
+    const { owner, options, log } = this.#parts
+    const { replica, options: server } = owner
+    this.close()
+    this.#fetchFailure = undefined
+    if (!isPrimary) return
+    this.#feed = new TailFeed(replica.epoch, {
+      ...{ clock: server.clock, windowMs: server.windowMs, crc32c: options.crc32c },
+      ...{ log, recent: this.recent, ask: this.#ask, changed: owner.changed },
+      history: () => replica.epochHistory,
+      primary: () => (this.isWaived ? undefined : owner.primary()),
+    })
+    // The tail's state can travel while the epoch reaches the disk.
+    server.clock.defer(() => this.update())
+  }
+
+  update(): void {
+    this.#feed?.update()
+  }
+
+  close(): void {
+    this.#feed?.close()
+    this.#feed = undefined
+  }
+
+  waive(isWaived: boolean): void {
+    this.isWaived = isWaived
+  }
+
+  confirm(onResult: (isConfirmed: boolean) => void): void {
+    const { options, replica } = this.#parts.owner
+    const { epoch } = replica
+    void this.#ask({ type: 'state', epoch: 0 })
+      .then(
+        (reply) => reply.epoch > 0 && reply.epoch <= epoch,
+        () => false,
+      )
+      .then((isConfirmed) => options.clock.defer(() => onResult(isConfirmed)))
+  }
+
+  /** Undefined unless this member is primary. */
+  get #place(): NonNullable<StorageStatus['secondCopy']>['at'] {
+    const view = this.#parts.owner.primary()
+    if (view === undefined) return undefined
+    if (view.usesFollowerDisk) return 'standby'
+    return this.isWaived ? 'waived' : this.#failure === undefined ? 'witness' : 'none'
+  }
+
+  get #failure(): string | undefined {
+    const isOver = this.#usedShare >= shares.last
+    return this.#feed?.failure ?? (isOver ? 'its log tail has reached the quota' : undefined)
+  }
+
+  get #usedShare(): number {
+    const tail = this.#feed?.tail
+    return tail?.isWritable && tail.end.epoch === tail.epoch ? tail.bytes / tail.quotaBytes : 0
+  }
+
+  get isMissing(): boolean {
+    return this.#place === 'none'
+  }
+
+  get isFull(): boolean {
+    return this.#usedShare >= shares.full && this.#place === 'witness'
+  }
+
+  get isCongested(): boolean {
+    if (this.isWaived) return false
+    const { quotaBytes = Number.POSITIVE_INFINITY } = this.#tail ?? {}
+    const limit = Math.min(
+      this.#parts.options.maxQueuedBytes / 4,
+      ((1 - shares.last) / 2) * quotaBytes,
+    )
+    const isBehind = this.recent.secured < this.#parts.log.frames
+    return this.#failure !== undefined || (isBehind && this.recent.bytes > limit)
+  }
+
+  // While starting
+
+  checkTail(): void {
+    const { options, events } = this.#parts.owner
+    if (this.#isChecking) return
+    this.#isChecking = true
+    void this.#ask({ type: 'state', epoch: 0 })
+      .catch(() => undefined)
+      .then((tail) =>
+        options.clock.defer(() => {
+          this.#isChecking = false
+          events.tailChecked(tail)
+        }),
+      )
+  }
+
+  fetchTail(): void {
+    const { owner, options, log, isClosing, receiveLog, report } = this.#parts
+    const { clock } = owner.options
+    const store = async () => {
+      if (!(await log.checkpoint())) throw new Error(log.failure ?? 'this member cannot store it')
+    }
+    const { replica } = owner
+    const fetch = new TailFetch({
+      clock,
+      replica,
+      crc32c: options.crc32c,
+      ask: this.#ask,
+      store,
+      openReceiver: receiveLog,
+      isClosing,
+    })
+    if (log.failure !== undefined) return report()
+    const end = (outcome: LogPoint | string | undefined) =>
+      clock.defer(() => isClosing() || this.#onFetched(outcome))
+    fetch.run(this.recent.secured).then(end, (error: unknown) => end(reasonOf(error)))
+  }
+
+  #onFetched(outcome: LogPoint | string | undefined): void {
+    const { cut, report, isSolo } = this.#parts
+    if (typeof outcome !== 'object') this.#fetchFailure = outcome
+    else if (outcome.frames >= this.recent.secured && !isSolo()) return cut(outcome)
+    else
+      this.#fetchFailure = `it lacks committed frames that this member has after ${outcome.frames} others`
+    report()
+  }
+
+  // Status
+
+  get status(): NonNullable<StorageStatus['secondCopy']> {
+    const { bytes: tailBytes = 0, quotaBytes = 0 } = this.#tail ?? {}
+    return { at: this.#place, tailBytes, quotaBytes }
+  }
+
+  get problems(): ProblemMessages {
+    const { link } = this.#parts.owner.peer
+    const [place, failure, { tailBytes, quotaBytes }] = [this.#place, this.#failure, this.status]
+    const remedy =
+      'bring the standby back, repair the witness, or force this member to choose one copy'
+    const fetchText = `this member cannot continue from the witness's log tail: ${this.#fetchFailure}; start its peer, or force this member and lose the calls of the tail`
+    const used = `the log tail at the witness has ${tailBytes} of ${quotaBytes} bytes`
+    return {
+      ...(place === 'none' && {
+        'no-second-copy': `no call is answered, because the witness takes no second copy: ${failure}; ${remedy}`,
+      }),
+      ...(this.isFull && {
+        'no-second-copy': `commands are refused, because ${used}; raise its tailBytes, ${remedy}`,
+      }),
+      ...(place === 'waived' && {
+        'one-copy':
+          'calls are on one disk until the standby is back, because this member was forced',
+      }),
+      ...(link &&
+        !hasTwoCopies(link.hello) && {
+          'one-copy':
+            'the peer lacks storage.copies: 2, so as primary it would answer from one disk, and it cannot continue from the witness',
+        }),
+      ...(place === 'witness' &&
+        this.#usedShare >= shares.high && {
+          'tail-high': `${used}; bring the standby back, or raise its tailBytes`,
+        }),
+      ...(place === 'standby' &&
+        this.#feed?.failure && {
+          'tail-failing': `the witness could take no second copy if a member failed: ${failure}`,
+        }),
+      ...(this.#fetchFailure && { 'tail-failing': fetchText }),
+    }
+  }
+}
