@@ -84,7 +84,10 @@ export function checkAgainstFolder(
   const lostEpoch = epochOf(Math.max(diskEpoch ?? 0, wasAlone ? record.epoch + 1 : 0))
   if (stored.kind === 'empty') return { stored: { kind: 'empty', lostEpoch } }
   const isOld = stored.kind === 'recovered' && !stored.isRestored && stored.epoch < (diskEpoch ?? 0)
-  return isOld ? { stored: { kind: 'empty', lostEpoch }, outdated: stored } : { stored }
+  // With two copies, a cut takes the log back to an earlier epoch.
+  return isOld && !state.twoCopies
+    ? { stored: { kind: 'empty', lostEpoch }, outdated: stored }
+    : { stored }
 }
 
 /** Compares the disks of two starting members. At most one of them wins. */

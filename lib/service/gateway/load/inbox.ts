@@ -10,14 +10,14 @@ import {
   type QueueRequest,
   type Request,
 } from '../../../calls/messages.js'
-import { maxPromptWaitMs, type ShedReason, shedReasons } from '../../../calls/queueing.js'
+import { maxPromptWaitMs, shedReasons } from '../../../calls/queueing.js'
 import type { ClockPort } from '../../../ports/clock.js'
 import { Deque } from '../../../util/deque.js'
 import type { Answer, Replied } from '../../replicated/machine.js'
 import type { CallCosts } from '../call-costs.js'
 import type { Measured, Submitter } from '../submissions.js'
 import type { Load } from './load.js'
-import { shedReasonOf, shedReply, withPlaceholders } from './placeholders.js'
+import { type Refusal, shedReasonOf, shedReply, withPlaceholders } from './placeholders.js'
 import { queryKey } from './resent-queries.js'
 
 /**
@@ -122,7 +122,12 @@ export class Inbox {
   }
 
   /** Only the client knows whether its own backlog is a batch, so that wait causes no refusal here. */
-  #judge({ request, waitedMs, since, deadline }: CallsEntry, now: number): ShedReason | undefined {
+  #judge({ request, waitedMs, since, deadline }: CallsEntry, now: number): Refusal | undefined {
+    if (
+      this.parts.load.isTailFull() &&
+      request.calls.some(({ kind }) => kind === callKinds.command)
+    )
+      return 'tail-full'
     if (waitedMs === 0 && now <= deadline) return undefined
     const { queueClock, maxQueueMs, detector, backlog } = this.parts.load
     if (queueClock.isTooLate(waitedMs, deadline - now)) return 'dropped'
@@ -170,7 +175,7 @@ export class Entry implements Submitter {
   /** The numbers of the calls that their callers have aborted. */
   aborted: Set<number> | undefined
   /** Set if its calls do not run. */
-  reason: ShedReason | undefined
+  reason: Refusal | undefined
   /** The reply of an earlier run of its query. */
   kept: string | undefined
   readonly #inbox: Inbox
@@ -251,7 +256,7 @@ export class Entry implements Submitter {
       // A client resends a call that it has given up as `cancel`.
       const isUnwanted = this.aborted?.has(first + at) || calls[at]?.kind === callKinds.cancel
       if (isUnwanted) parts.load.countAborted()
-      else parts.load.count(reason, 1)
+      else if (reason !== 'tail-full') parts.load.count(reason, 1)
       return shedReply(calls[at]?.name ?? '', reason, knowsShedding)
     })
     return { ...answer, replies }

@@ -21,6 +21,9 @@ interface LoadOptions {
   readonly clock: ClockPort
   readonly maxQueueMs?: number | undefined
   readonly service: object
+  readonly member?: {
+    readonly server: { readonly secondCopy?: { readonly isFull: boolean } | undefined }
+  }
 }
 
 export class Load {
@@ -35,6 +38,8 @@ export class Load {
   readonly shed: Record<ShedReason, number> = { refused: 0, dropped: 0 }
   /** The budget of `CallCosts`. */
   readonly slowCalls: TurnBudget
+  /** See `SecondCopy.isFull`. */
+  readonly isTailFull: () => boolean
   readonly #sockets = new WeakSet<object>()
   readonly #clock: ClockPort
   /** In the current overload. */
@@ -43,7 +48,8 @@ export class Load {
   /** The calls that were aborted after a long wait, with less than `quietMs` between them. */
   #abandoned = { count: 0, firstAt: 0, lastAt: Number.NEGATIVE_INFINITY }
 
-  constructor({ clock, maxQueueMs, service }: LoadOptions) {
+  constructor({ clock, maxQueueMs, service, member }: LoadOptions) {
+    this.isTailFull = () => member?.server.secondCopy?.isFull === true
     const isStrict = 'isStrict' in service && service.isStrict
     this.maxQueueMs = maxQueueMs ?? (isStrict ? strictQueueMs : Number.POSITIVE_INFINITY)
     this.resent = new ResentQueries(clock)

@@ -11,17 +11,28 @@ import { unknownReply } from '../../replicated/replies.js'
 
 const codec = new Codec()
 
+/** `tail-full`: the witness's log tail is near its quota. Clients know only the other reasons. */
+export type Refusal = ShedReason | 'tail-full'
+
+const errors = {
+  ...shedErrors,
+  'tail-full': {
+    code: 'ERR_HOTPAIR_OVERLOADED',
+    text: 'was refused because the standby is away and the witness has no room for a second copy (tailBytes); try again later',
+  },
+} as const
+
 const nameOf = (reason: string) => `(hotpair: ${reason} under load)`
 
-const reasonsByReply: ReadonlyMap<string, ShedReason> = new Map(
-  shedReasons.flatMap((reason) =>
+const reasonsByReply: ReadonlyMap<string, Refusal> = new Map(
+  [...shedReasons, 'tail-full' as const].flatMap((reason) =>
     ['command', 'query'].map(
       (kind) => [unknownReply(codec, `${kind} ${JSON.stringify(nameOf(reason))}`), reason] as const,
     ),
   ),
 )
 
-export function withPlaceholders(request: CallsRequest, reason: ShedReason): CallsRequest {
+export function withPlaceholders(request: CallsRequest, reason: Refusal): CallsRequest {
   const calls = request.calls.map((call) =>
     call.kind > callKinds.query
       ? call
@@ -31,13 +42,13 @@ export function withPlaceholders(request: CallsRequest, reason: ShedReason): Cal
 }
 
 /** Undefined unless `reply` is that of a placeholder. */
-export function shedReasonOf(reply: string): ShedReason | undefined {
+export function shedReasonOf(reply: string): Refusal | undefined {
   return isFailure(reply) ? reasonsByReply.get(reply) : undefined
 }
 
 /** A client before 0.4.0 would take `ERR_HOTPAIR_OVERLOADED` for a protocol error. */
-export function shedReply(name: string, reason: ShedReason, knowsCode: boolean): string {
-  const { code, text } = shedErrors[reason]
+export function shedReply(name: string, reason: Refusal, knowsCode: boolean): string {
+  const { code, text } = errors[reason]
   return failureReply(codec, {
     code: knowsCode ? code : 'ERR_HOTPAIR_QUEUE_FULL',
     outcome: 'not-executed',
