@@ -26,6 +26,8 @@ settings:
   storage:
     # `interval` is faster, but a crash of both members can lose the last 100 ms.
     sync: always
+    # docs/TWO-COPIES.md: every answered call is on two disks, and any two pods continue.
+    # copies: 2
     # docs/ARCHIVE.md. It needs @aws-sdk/client-s3 in the image, and about 200Mi more memory.
     # archive: { url: s3://bucket/booking, keepDays: 30 }
 
@@ -76,6 +78,8 @@ witness:
   volume:
     size: 1Gi
     storageClassName: ''
+  # With `settings.storage.copies: 2`: the quota of the log tail. It must fit on the volume.
+  tailBytes: 805306368
   resources:
     requests:
       cpu: 50m

@@ -59,6 +59,7 @@ export const problemKinds = [
   'no-second-copy',
   'one-copy',
   'tail-high',
+  'tail-full',
   'tail-failing',
 ] as const
 

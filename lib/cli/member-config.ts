@@ -92,7 +92,7 @@ export function checkMemberSettings(given: SettingsObject, warn: Warn): MemberSe
   const options = { ...rest, secret: secrets, connector } as unknown as MemberSettings['options']
   const operatorConfig = section === undefined ? undefined : operatorSection(section)
   const notify = notifySection(hook)
-  const config = parseMemberOptions({ ...options, app: stubApp })
+  const config = parseMemberOptions({ ...options, app: stubApp }, true)
   if (operatorConfig) checkPortConflict('operator', operatorConfig, config.addresses)
   const probes = given['probes'] === undefined ? undefined : probeSettings(given['probes'])
   if (probes) checkPortConflict('probes', probes, config.addresses)

@@ -164,8 +164,11 @@ export const optionKeys: ReadonlySet<string> = new Set([
   ...Object.keys(numberBounds),
 ])
 
-/** Validates `options` and fills in the defaults. Throws ConfigError. */
-export function parseMemberOptions<State>(options: MemberOptions<State>): Config<State> {
+/** Validates `options` and fills in the defaults. Throws ConfigError. With `isStub`, `app` is not the real one. */
+export function parseMemberOptions<State>(
+  options: MemberOptions<State>,
+  isStub = false,
+): Config<State> {
   rejectInsideTool()
   if (typeof options !== 'object' || options === null) {
     throw invalidValue('options', 'must be an object', options)
@@ -220,17 +223,18 @@ export function parseMemberOptions<State>(options: MemberOptions<State>): Config
     signal: checkSignal(options.signal),
   } as const
   if (programOf(config.app)?.tables) checkTableOptions(config)
-  if (config.storage?.copies === 2) checkTwoCopies(config)
+  if (config.storage?.copies === 2) checkTwoCopies(config, isStub)
   return { ...config, settings: handshakeSettings(config) }
 }
 
 function checkTwoCopies<State>(
   config: Pick<Config<State>, 'app' | 'arbiter' | 'observe' | 'onLoss'>,
+  isStub: boolean,
 ): void {
   const refuse = (text: string): never => {
     throw new ConfigError('storage.copies', `storage.copies: 2 ${text}`)
   }
-  if (!programOf(config.app)?.tables) refuse('needs a service with tables')
+  if (!isStub && !programOf(config.app)?.tables) refuse('needs a service with tables')
   if (config.arbiter.kind !== 'witness')
     refuse('needs arbiter.witness, which stores the second copy')
   if (config.observe) refuse('is not for an observer, whose disk does not count')

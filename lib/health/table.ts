@@ -90,6 +90,7 @@ const table: Readonly<Record<ProblemKind, Row>> = {
   'no-second-copy': { primary: ['calls'] },
   'one-copy': {},
   'tail-high': {},
+  'tail-full': { primary: ['room'] },
   // A new primary could commit nothing without its peer.
   'tail-failing': { primary: ['takeover', 'cleanStop'] },
 }

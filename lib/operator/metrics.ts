@@ -170,6 +170,13 @@ const gauges: readonly Metric[] = [
     ({ storage }) => storage && Number(storage.loss !== undefined),
   ],
   [
+    'tail_quota_ratio',
+    'The share of its quota that the log tail at the witness uses, as the primary sees it',
+    ({ storage }) =>
+      storage?.secondCopy?.at &&
+      storage.secondCopy.tailBytes / Math.max(1, storage.secondCopy.quotaBytes),
+  ],
+  [
     'archive_lag_seconds',
     'Age of the oldest committed frame that the archive lacks',
     ({ storage }) => storage?.archive && storage.archive.lagMs / 1_000,

@@ -237,7 +237,7 @@ export class TwoCopies<State> implements SecondCopy, SecondCopyPort {
         'no-second-copy': `no call is answered, because the witness takes no second copy: ${failure}; ${remedy}`,
       }),
       ...(this.isFull && {
-        'no-second-copy': `commands are refused, because ${used}; raise its tailBytes, ${remedy}`,
+        'tail-full': `commands are refused, because ${used}; bring the standby back, raise its tailBytes, or force this member to choose one copy`,
       }),
       ...(place === 'waived' && {
         'one-copy':
@@ -249,7 +249,8 @@ export class TwoCopies<State> implements SecondCopy, SecondCopyPort {
             'the peer lacks storage.copies: 2, so as primary it would answer from one disk, and it cannot continue from the witness',
         }),
       ...(place === 'witness' &&
-        this.#usedShare >= shares.high && {
+        this.#usedShare >= shares.high &&
+        !this.isFull && {
           'tail-high': `${used}; bring the standby back, or raise its tailBytes`,
         }),
       ...(place === 'standby' &&

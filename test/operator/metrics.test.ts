@@ -80,6 +80,10 @@ const provoked: readonly (readonly [changes: Changes, line: string])[] = [
   [{ storage: { diskBytes: 14 } }, 'storage_bytes 14'],
   [{ storage: { recovery: { bytes: 1, totalBytes: 4 } } }, 'storage_recovered_ratio 0.25'],
   [{ storage: { loss: { at: 1 } } }, 'storage_loss 1'],
+  [
+    { storage: { secondCopy: { at: 'witness', tailBytes: 1, quotaBytes: 4 } } },
+    'tail_quota_ratio 0.25',
+  ],
   [{ storage: { archive: { lagMs: 1_500 } } }, 'archive_lag_seconds 1.5'],
   [{ storage: { archive: { lagMs: 0, gaps: 2 } } }, 'archive_gaps 2'],
   [{ storage: { compactions: 15 } }, 'storage_compactions_total 15'],

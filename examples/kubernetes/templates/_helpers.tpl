@@ -94,7 +94,7 @@ probes:
 {
   "listen": "{{ .host }}:7500",
   "folder": "/data/witness",
-  "pairs": { {{ toJson $settings.pair }}: { "secretFile": {{ toJson $settings.secretFile }} } },
+  "pairs": { {{ toJson $settings.pair }}: { "secretFile": {{ toJson $settings.secretFile }}{{ if eq (toString (dig "storage" "copies" 1 $settings)) "2" }}, "tailBytes": {{ int64 (.Values.witness.tailBytes | default 805306368) }}{{ end }} } },
   "probes": { "listen": "{{ .host }}:7481" }
 }
 {{- end }}

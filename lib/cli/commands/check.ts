@@ -226,6 +226,7 @@ function storageErrors(one: Config<unknown>, other: Config<unknown>): readonly s
     return first === second ? [] : ['only one member has storage']
   }
   const errors = first.sync === second.sync ? [] : ['storage.sync differs']
+  if (first.copies !== second.copies) errors.push('storage.copies differs')
   if (JSON.stringify(first.archive) !== JSON.stringify(second.archive))
     errors.push('storage.archive differs')
   const { self, peer } = one.addresses

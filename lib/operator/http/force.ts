@@ -39,6 +39,7 @@ interface ForceRequest extends SwitchoverRequest {
 export function isAlreadyPrimary(status: Parameters<typeof judge>[0][number]): boolean {
   const { role, mode, arbiter, peer } = status
   if (role !== 'primary' || mode === 'waiting' || arbiter?.isRecordLost) return false
+  if (status.problems?.some(({ kind }) => kind === 'tail-full')) return false
   return judge([status]).state !== 'down' && (mode !== 'paired' || peer?.condition === 'alive')
 }
 

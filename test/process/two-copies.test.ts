@@ -1,0 +1,189 @@
+// suite: integration, alone
+/** `storage.copies: 2` with real members and a real witness. */
+
+import { readdirSync, readFileSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { connect } from 'hotpair/client'
+import t from 'tap'
+import { ids, ProcessPair, peerOf, secret } from '../support/process-pair.js'
+import { eventually, shortTiming, soon } from '../support/timing.js'
+
+t.jobs = 2
+t.setTimeout(600_000)
+
+const source = `import { table } from '${import.meta.resolve('hotpair/service')}'
+export default {
+  tables: { rows: table() },
+  commands: {
+    add: ({ rows }) => rows.update('count', (count) => count + 1, 0),
+    fill: ({ rows }, text) => void rows.set('text', text),
+  },
+  queries: { count: ({ rows }) => rows.get('count') ?? 0 },
+}`
+
+async function open(t, { copies = 2, tailBytes = undefined, timing = {} } = {}) {
+  const settings = { ...timing, storage: { copies, sync: 'always' }, service: {}, operator: {} }
+  const pair = await ProcessPair.create(t, '', settings)
+  pair.module = pair.write('service.mjs', source)
+  await pair.startWitness()
+  pair.settings.arbiter.witness.timeoutMs = 1_000
+  if (tailBytes) await restartWitness(pair, tailBytes)
+  await pair.startBoth()
+  const client = await connect({ endpoints: Object.values(pair.listen), timeoutMs: 60_000 })
+  t.teardown(() => client.close())
+  return { pair, client, ...(await pair.roles()) }
+}
+
+async function restartWitness(pair, tailBytes) {
+  const file = JSON.parse(readFileSync(join(pair.folder, 'witness.json'), 'utf8'))
+  pair.write('witness.json', JSON.stringify({ ...file, pairs: { test: { secret, tailBytes } } }))
+  await pair.stop('witness')
+  await pair.startWitness()
+}
+
+/** Every answer must be the next number, whichever member gives it. */
+function load(client) {
+  const answers = []
+  let isOver = false
+  const run = async () => {
+    while (!isOver) answers.push(await client.call('add'))
+  }
+  const done = Promise.all([run(), run(), run(), run()])
+  return {
+    advance(by = 50) {
+      const due = answers.length + by
+      return Promise.race([done, eventually(() => answers.length >= due, `${due} answers`)])
+    },
+    async check(t) {
+      isOver = true
+      await soon(done, 'the last answers')
+      t.equal(new Set(answers).size, answers.length, 'no number is given twice')
+      t.equal(await client.query('count'), answers.length)
+    },
+  }
+}
+
+const hasProblem = (kind) => (status) => status.problems.some((each) => each.kind === kind)
+const isAt = (place) => (status) => status.storage.secondCopy.at === place
+
+t.test("no answered call is lost with the solo primary's disk", async (t) => {
+  const { pair, client } = await open(t, { timing: shortTiming })
+  const calls = load(client)
+  for (let round = 0; round < Number(process.env.DISK_LOSSES ?? 3); round += 1) {
+    const { primary, standby } = await pair.untilPaired()
+    await pair.kill(standby)
+    await calls.advance()
+    await pair.kill(primary)
+    rmSync(pair.diskOf(primary), { recursive: true })
+    pair.start(standby)
+    await calls.advance()
+    pair.start(primary)
+    await pair.untilReady(primary)
+  }
+  await calls.check(t)
+  t.same(pair.lines('orphaned'), [])
+})
+
+t.test('a paused standby continues after the loss of its solo primary', async (t) => {
+  const { pair, client, primary, standby } = await open(t, { timing: shortTiming })
+  const calls = load(client)
+  pair.running[standby].child.kill('SIGSTOP')
+  await pair.untilStatus(primary, isAt('witness'))
+  await calls.advance()
+  await pair.kill(primary)
+  pair.running[standby].child.kill('SIGCONT')
+  await calls.advance()
+  await calls.check(t)
+})
+
+t.test('any two of the three serve after a kill of all', async (t) => {
+  const { pair, client } = await open(t, { timing: shortTiming })
+  const calls = load(client)
+  let running = [...ids, 'witness']
+  for (const next of [
+    ['a', 'witness'],
+    ['b', 'witness'],
+    ['a', 'b'],
+    ['a', 'witness'],
+  ]) {
+    await calls.advance()
+    await pair.kill(running)
+    for (const name of next) await (name === 'witness' ? pair.startWitness() : pair.start(name))
+    running = next
+  }
+  await calls.advance()
+  await calls.check(t)
+})
+
+t.test(
+  'a member alone answers nothing until it is forced, and says so until it has paired',
+  async (t) => {
+    const { pair, client, primary, standby } = await open(t, { timing: shortTiming })
+    await pair.kill(standby)
+    t.equal(await client.call('add'), 1)
+    const force = () => pair.client(primary).switchover({ to: primary, force: true }, 30_000)
+    t.has(await force(), { isDone: false }, 'the witness still takes the second copy')
+    await pair.kill('witness')
+    const answers = []
+    const calls = [client.query('count'), client.call('add')].map((call) =>
+      call.then((value) => answers.push(value)),
+    )
+    await pair.untilStatus(primary, hasProblem('no-second-copy'))
+    t.equal(await pair.probe(primary, '/readyz'), 503)
+    t.same(answers, [])
+    await force()
+    await Promise.all(calls)
+    await pair.untilStatus(primary, hasProblem('one-copy'))
+    await pair.startWitness()
+    pair.start(standby)
+    await pair.untilStatus(
+      primary,
+      (status) => isAt('standby')(status) && status.problems.length === 0,
+    )
+    await pair.kill(primary)
+    t.equal(await client.call('add'), 3)
+  },
+)
+
+t.test('near the quota, commands are refused and queries are answered', async (t) => {
+  const { pair, client, primary, standby } = await open(t, { tailBytes: 1_048_576 })
+  const fill = () => client.call('fill', 'x'.repeat(4_000))
+  await pair.kill(standby)
+  const usedBytes = async () =>
+    (await pair.client(primary).memberStatus()).storage.secondCopy.tailBytes
+  while ((await usedBytes()) < 600_000) for (let count = 0; count < 10; count += 1) await fill()
+  await pair.untilStatus(primary, hasProblem('tail-high'))
+  const fillUp = async () => {
+    for (let count = 0; count < 1_000; count += 1) await fill()
+  }
+  await t.rejects(fillUp(), { code: 'ERR_HOTPAIR_OVERLOADED', outcome: 'not-executed' })
+  t.equal(await client.query('count'), 0)
+  await pair.untilStatus(primary, hasProblem('tail-full'))
+  pair.start(standby)
+  await pair.untilStatus(primary, ({ storage }) => storage.secondCopy.tailBytes < 1_000)
+  t.equal(await client.call('add'), 1)
+  const tails = () =>
+    readdirSync(join(pair.folder, 'witness')).filter((name) => name.endsWith('.tail'))
+  await eventually(() => tails().length === 1, 'the witness has removed the tail')
+})
+
+t.test('the option is turned on and off one member at a time', async (t) => {
+  const { pair, client, standby } = await open(t, { copies: 1 })
+  const calls = load(client)
+  pair.settings.storage.copies = 2
+  await pair.restart(standby)
+  await pair.untilStatus(standby, hasProblem('one-copy'))
+  await pair.restart(peerOf(standby))
+  await pair.untilStatus(
+    standby,
+    (status) => isAt('standby')(status) && status.problems.length === 0,
+  )
+  await calls.advance()
+  pair.settings.storage.copies = 1
+  await pair.roll()
+  await pair.kill([(await pair.roles()).standby])
+  await calls.advance()
+  await pair.kill('witness')
+  await calls.advance()
+  await calls.check(t)
+})
