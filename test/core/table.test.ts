@@ -43,6 +43,7 @@ import {
   starting,
   stopped,
 } from './states.js'
+import { bothRecord, candidate, tailChecked, twoCopies, voter } from './two-copies.js'
 
 const maxEpoch = epochOf(Number.MAX_SAFE_INTEGER)
 const otherHistory = historyId('f'.repeat(32))
@@ -87,12 +88,27 @@ const outOfStep: readonly SyncLossReason[] = [
   'state',
   'protocol',
 ]
-const timers: readonly TimerName[] = ['start', 'ask', 'reopen', 'steady', 'drain', 'handover']
+const timers: readonly TimerName[] = [
+  'start',
+  'ask',
+  'reopen',
+  'steady',
+  'drain',
+  'handover',
+  'hang',
+  'election',
+]
 
 const inputs: readonly CoreInput[] = [
   { type: 'opened' },
   ...disks.map((stored) => ({ type: 'recovered', stored }) as const),
   ...disks.map((stored) => heard(reporting(stored))),
+  ...[0, 102, 103].map((vote) => heard(voter(recovered(), vote))),
+  ...epochs.map((vote) => ({ type: 'vote-stored', vote }) as const),
+  { type: 'tail-checked', tail: undefined },
+  tailChecked(),
+  tailChecked({ isOpen: false }),
+  tailChecked({ end: { epoch: 2 ** 48 - 1, frames: 0 } }),
   { type: 'force-asked' },
   { type: 'force-cancelled' },
   { type: 'load-failed' },
@@ -212,6 +228,22 @@ t.test('a member with storage handles every event', (t) => {
   ])
   decideAll(t as Tap, [...states, loading(), fenced()], { ...b, hasStorage: true })
 })
+
+for (const [member, states] of [
+  ['a', primaries],
+  ['b', [...followers, ...views.map((view) => candidate({ peer: view }))]],
+] as const) {
+  t.test(`member ${member} with two copies handles every event`, (t) => {
+    const mode = { hasStorage: true, hasArbiter: true, hasTwoCopies: true }
+    // A heartbeat raises `highest`, or is dropped if its epoch is too large.
+    const connected = states.flatMap((state) => {
+      const highest = epochOf(Math.max(state.highest, state.peer?.presence.epoch ?? 0))
+      return highest === maxEpoch ? [] : [{ ...state, highest, kept: bothRecord, twoCopies }]
+    })
+    const cutOff = connected.map((state) => ({ ...state, outage: 'new' }) as const)
+    decideAll(t as Tap, [...connected, ...cutOff], { ...configOf(member), ...mode })
+  })
+}
 
 t.test('any sequence of events is decided, and keeps the invariants', (t) => {
   const sequence = fc.array(fc.constantFrom(...inputs), { maxLength: 60 })
