@@ -6,9 +6,11 @@ import type { Test } from 'tap'
 import { WitnessClient } from '#lib/arbiter/witness/client.js'
 import { witnessFiles } from '#lib/arbiter/witness/files.js'
 import { Witness, type WitnessEvent, type WitnessPair } from '#lib/arbiter/witness/witness.js'
+import { systemDisk } from '#lib/files/disk.js'
 import type { ClockPort } from '#lib/ports/clock.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { millis } from '#lib/util/branded.js'
+import { crc32c } from '#lib/wire/crc32c.js'
 import { temporaryFolder } from '../../support/folder.js'
 
 export const secret = 'correct horse battery staple'
@@ -25,12 +27,18 @@ export interface TestWitness {
 export async function openWitness(
   t: Test,
   pairs: readonly WitnessPair[],
-  given: { readonly folder?: string; readonly port?: number; readonly clock?: ClockPort } = {},
+  given: {
+    readonly folder?: string
+    readonly port?: number
+    readonly clock?: ClockPort
+    readonly hasTails?: boolean
+  } = {},
 ): Promise<TestWitness> {
   const folder = given.folder ?? temporaryFolder(t)
   const events: WitnessEvent[] = []
   const parts = { clock: given.clock ?? systemClock, files: witnessFiles, folder, pairs }
-  const witness = new Witness({ ...parts, onEvent: (event) => events.push(event) })
+  const tails = given.hasTails && { tails: { disk: systemDisk, crc32c } }
+  const witness = new Witness({ ...parts, ...tails, onEvent: (event) => events.push(event) })
   t.teardown(() => witness.close())
   await witness.open([{ host: '127.0.0.1', port: given.port ?? 0 }])
   const port = witness.addresses[0]?.port ?? 0
@@ -45,6 +53,7 @@ export function clientOf(
     readonly secret?: string | readonly string[] | undefined
     readonly member?: 'a' | 'b'
     readonly timeoutMs?: number
+    readonly needsTail?: boolean
     readonly clock?: ClockPort
   } = {},
 ): WitnessClient {
@@ -55,6 +64,7 @@ export function clientOf(
     secrets: [given.secret ?? []].flat(),
     timeout: millis(given.timeoutMs ?? 5_000),
     clock: given.clock ?? systemClock,
+    needsTail: given.needsTail ?? false,
     random: () => 0.5,
   })
   t.teardown(() => client.close())
