@@ -44,6 +44,23 @@ t.test('a file', async (t) => {
   t.equal(witnessSettings(['--help']), 'help')
 })
 
+t.test('each pair may have a quota for its log tail', async (t) => {
+  for (const tailBytes of [1_048_576, 2 ** 44]) {
+    t.strictSame(settings({ pairs: { one: { secret, tailBytes }, two: { secret } } }).pairs, [
+      { name: 'one', secrets: [secret], tailBytes },
+      { name: 'two', secrets: [secret] },
+    ])
+  }
+  for (const tailBytes of [1_048_575, 2 ** 44 + 1, 2_000_000.5, 0, -1, '1 GiB', null, true]) {
+    const refusal = { code: 'ERR_HOTPAIR_CONFIG', key: 'pairs.one.tailBytes' }
+    t.throws(() => settings({ pairs: { one: { secret, tailBytes } } }), refusal, `${tailBytes}`)
+  }
+  t.throws(() => settings({ tailBytes: 1_048_576 }), {
+    code: 'ERR_HOTPAIR_CONFIG',
+    key: 'tailBytes',
+  })
+})
+
 const wrong: readonly [object, RegExp][] = [
   [{ port: 1 }, /port is not an option; valid options are listen, folder, pairs, probes, quiet/],
   [{ listen: undefined }, /listen must be 'host:port'/],
