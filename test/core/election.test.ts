@@ -290,6 +290,17 @@ t.test('a member votes for a new epoch of its peer, whose log is as late', async
   t.strictSame(votes(voter(recovered({ epoch: epochOfB }), epochOfB)), [], 'a used epoch')
 })
 
+t.test('no vote drops calls that a member has answered from one disk', async (t) => {
+  const solo = (over) => recovered({ ...over, isSolo: true })
+  const later = { epoch: epochOf(102), frames: 1 }
+  const down = (stored, said) =>
+    actions({ ...asked, stored, outage: 'new', peer: peer(said) }, idle)
+  t.strictSame(down(solo({}), voter(solo(later), epochOfB)), [])
+  t.strictSame(down(solo(later), voter(solo({}))), [])
+  t.strictSame(down(solo(later), voter(recovered())), [storeVote(epochOfA)])
+  t.strictSame(down(recovered(), voter(solo({}))), [storeVote(epochOfA)], 'the same log')
+})
+
 t.test('a vote withdraws a pending claim, whose grant is then not used', async (t) => {
   const from = { ...electing, peer: peer(voter(longer, epochOfB)) }
   t.strictSame(actions(from, idle), [storeVote(epochOfB), { type: 'withdraw-claim' }])

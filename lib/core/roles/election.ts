@@ -142,10 +142,13 @@ function openProposal(
   return isOpen && isOwnEpoch(highest, config) ? highest : undefined
 }
 
-function voterOf({ peer, stored }: StartingState, { settings }: CoreConfig): Voter | undefined {
-  if (peer?.condition !== 'alive' || peer.presence.settings !== settings) return undefined
+function voterOf({ peer, stored }: StartingState, config: CoreConfig): Voter | undefined {
+  if (peer?.condition !== 'alive' || peer.presence.settings !== config.settings) return undefined
   const { ballot, stored: log } = peer.presence
-  return ballot && mayVote(log) && mayVote(stored) ? { ...ballot, log } : undefined
+  if (!ballot || !mayVote(log) || !mayVote(stored)) return undefined
+  // Calls that the earlier log has answered from one disk are in no other. An operator decides.
+  const earlier = isPreferred(stored, log, config) ? log : stored
+  return earlier.isSolo && comparePoints(stored, log) !== 0 ? undefined : { ...ballot, log }
 }
 
 function isOwnEpoch(epoch: Epoch, { self }: CoreConfig): boolean {
