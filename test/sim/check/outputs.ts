@@ -94,11 +94,13 @@ export class OutputCheck {
 
   /**
    * A primary that is unaware of its replacement may send outputs that its successor also has: with
-   * the same number and bytes, and listed as in doubt.
+   * the same number and bytes, and listed as in doubt. After an election, `Judge` checks that it has them.
    */
   #isLate({ name, numbers }: Channel, { number, digest }: Output): boolean {
     const known = numbers.get(number)
-    if (this.#world.arbiters.size === 0 || !this.#listed.has(`${name} ${number}`)) return false
+    const isElected = this.#world.settings.copies === 2 && this.#coldStartAt >= 0
+    const isListed = isElected || this.#listed.has(`${name} ${number}`)
+    if (this.#world.arbiters.size === 0 || !isListed) return false
     return known === undefined || known.digest === digest
   }
 

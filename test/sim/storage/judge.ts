@@ -62,6 +62,8 @@ export class Judge {
   readonly #inDoubt = new Map<string, ReadonlySet<string>>()
   /** The series and number under which each output has started, by history and content. */
   readonly #identities = new Map<string, string>()
+  /** With two copies, the frames with which the last elected primary began. */
+  #elected: ReadonlySet<string> = new Set()
   #primary: string | undefined
   #history: string | undefined
 
@@ -144,8 +146,14 @@ export class Judge {
     this.#identities.set(key, identity)
   }
 
-  sentByReplaced(by: string, { channel, number }: Output): void {
+  /** TWO-COPIES.md: an elected primary lists nothing, and "sends every pending output as a repeat". */
+  onElection(state: Link): void {
+    this.#elected = this.framesOf(state)
+  }
+
+  sentByReplaced(by: string, { channel, number, data }: Output): void {
     if (this.#inDoubt.get(by)?.has(`${channel} ${number}`)) return
+    if (this.#elected.has(`${Buffer.from(data)}`)) return
     this.report(
       'S1',
       `the replaced primary ${by} sent ${channel} ${number}, which was not in doubt`,

@@ -231,6 +231,9 @@ export class ChainWorkload implements Workload<State> {
   }
 
   #deliver(output: Output, member: SimMember<State>): Promise<void> {
+    // With two copies, a primary also takes the role back by pairing with the other disk.
+    const isPairing = member.state.twoCopies && member.state.mode !== 'solo'
+    if (isPairing && this.#isEpochUnused) this.#onReturn(member, output.epoch)
     const isReplaced = output.epoch < this.#epoch && member.name !== this.#primary
     this.#hasPrimarySent ||= member.name === this.#primary
     this.#world.judge.sent(output)
@@ -240,14 +243,21 @@ export class ChainWorkload implements Workload<State> {
     return this.#world.sink.deliver(output, member)
   }
 
-  #onMode(member: SimMember<State>, { mode, epoch }): void {
-    const { id, name, state } = member
+  /** The last primary's process has ended before it sent anything. */
+  get #isEpochUnused(): boolean {
     const hasEnded = this.#world.pair.members.every((each) => each.name !== this.#primary)
-    const isEpochUnused = hasEnded && !this.#hasPrimarySent
+    return hasEnded && !this.#hasPrimarySent
+  }
+
+  #onReturn(member: SimMember<State>, epoch: number): void {
+    this.#onRole(member, { role: 'primary', cause: 'solo', epoch, history: member.state.history })
+  }
+
+  #onMode(member: SimMember<State>, { mode, epoch }): void {
+    const { id, name } = member
     // A replaced primary that goes solo has taken the role back.
-    if (mode === 'solo' && name !== this.#primary && (epoch > this.#epoch || isEpochUnused)) {
-      this.#onRole(member, { role: 'primary', cause: 'solo', epoch, history: state.history })
-    }
+    if (mode === 'solo' && name !== this.#primary && (epoch > this.#epoch || this.#isEpochUnused))
+      this.#onReturn(member, epoch)
     if (name === this.#primary) this.#world.judge.holders = mode === 'solo' ? [id] : ['a', 'b']
   }
 
@@ -258,6 +268,9 @@ export class ChainWorkload implements Workload<State> {
     // A hand-over can reach a stalled member after its sender has taken the role back. That
     // primary is paired, so it commits nothing before it learns of the later epoch.
     if (cause === 'switchover' && epoch < this.#epoch) return
+    // With two copies, so can a grant after its peer was elected. S13 checks that it commits nothing.
+    if (member.state.twoCopies && cause !== 'solo' && epoch < this.#epoch) return
+    if (member.state.twoCopies && cause === 'recovered') this.#world.judge.onElection(state)
     this.#epoch = epoch
     this.#primary = name
     this.#hasPrimarySent = false

@@ -1,0 +1,159 @@
+// suite: integration, computing
+/** The rules of docs/PROTOCOL.md#two-copies, one situation each, under the checkers of `--copies`. */
+
+import assert from 'node:assert/strict'
+import t from 'tap'
+import { millis } from '#lib/util/branded.js'
+import { storedPair } from '../scripted.js'
+import { ids } from '../world.js'
+import { TwoCopiesCheck } from './check.js'
+
+/** `a` is the primary. */
+async function open(options = {}) {
+  const service = { kind: 'service', tables: 'always', isStrict: true, sync: 'always' }
+  const witness = { hasArbiter: true, arbiterPushes: true }
+  const world = await storedPair({ ...service, ...witness, copies: 2, ...options }, 100)
+  const check = new TwoCopiesCheck(world)
+  check.onSound()
+  // The clock gives promises a fixed number of rounds per timer, and a lone member has few timers.
+  const tick = () => world.clock.setTimer(millis(1), tick)
+  tick()
+  const serves = (withinMs = 10_000) => {
+    const due = world.judge.acceptedCount + 10
+    return world.until(() => world.judge.acceptedCount >= due, withinMs)
+  }
+  const end = async () => {
+    world.arbiter.setDown(false)
+    world.reconnect()
+    world.start(...ids)
+    assert.ok(await world.until(() => world.pair.isPaired), world.describe())
+    await world.finish()
+  }
+  return { world, check, serves, end, of: (id) => world.pair.member(id) }
+}
+
+/** `a` is down, with frames that were never committed. `b` has written others to the tail, and is down too. */
+async function withFork() {
+  const pair = await open()
+  const { world, serves, of } = pair
+  const before = of('b').server.storage.log.frames
+  world.partition()
+  world.arbiter.cut('a', true)
+  assert.ok(await world.until(() => of('a').server.storage.log.durable.frames > before + 1))
+  world.cutPower('a')
+  assert.ok(await serves())
+  world.cutPower('b')
+  world.arbiter.cut('a', false)
+  world.reconnect()
+  return pair
+}
+
+t.test('a member drops its unanswered calls, and continues from the tail', async (t) => {
+  const { world, serves, end } = await withFork()
+  world.start('a')
+  t.ok(await serves())
+  await end()
+})
+
+t.test('a member that loses power during a cut or a fetch still continues', async (t) => {
+  const { world, serves, end, of } = await withFork()
+  const { disks } = world
+  let cuts = 0
+  for (let writes = 1; world.pair.primary === undefined; writes += 1) {
+    world.start('a')
+    await world.until(() => of('a').state.election !== undefined, 5_000, 1)
+    const due = disks.a.steps + writes
+    await world.until(() => disks.a.steps >= due || world.pair.primary, 5_000, 0.1)
+    if (world.pair.primary === undefined) world.cutPower('a')
+    cuts += 1
+    assert.ok(cuts < 100, world.describe())
+  }
+  t.ok(cuts > 3)
+  t.ok(await serves())
+  await end()
+})
+
+t.test('without the witness, the later log is elected', async (t) => {
+  const { world, serves, end } = await withFork()
+  world.arbiter.setDown(true)
+  world.start(...ids)
+  t.ok(await serves())
+  t.equal(world.pair.primary.id, 'b')
+  await end()
+})
+
+t.test('a member alone answers nothing until it is forced', async (t) => {
+  const { world, serves, end, of } = await open()
+  world.cutPower('b')
+  t.ok(await serves())
+  world.arbiter.setDown(true)
+  await world.run(50)
+  t.notOk(await serves(3_000))
+  t.ok(of('a').server.causes['no-second-copy'])
+  world.force('a')
+  t.ok(await serves())
+  t.ok(of('a').server.causes['one-copy'])
+  await end()
+  t.equal(world.pair.primary.server.storage.status.secondCopy.at, 'standby')
+})
+
+t.test('a lost tail elects nobody who may lack its calls', async (t) => {
+  const { world, check, serves, end } = await withFork()
+  check.onLoss()
+  world.arbiter.setDown(true)
+  world.tail.disk.wipe()
+  world.arbiter.setDown(false)
+  world.start('a')
+  t.notOk(await serves(8_000))
+  world.start('b')
+  t.ok(await serves())
+  await end()
+})
+
+t.test('a grant that arrives after the election of the peer commits nothing', async (t) => {
+  const { world, serves, end } = await open({ hangAfterMs: 500 })
+  const claims = () => world.arbiter.record?.primary === 'b'
+  world.kill('a')
+  assert.ok(await world.until(claims, 1_000, 0.05))
+  world.pause('b', 3_000, 'block')
+  world.start('a')
+  t.ok(await serves(2_900))
+  await world.run(3_000)
+  t.match(world.eventsOf('role', 'b').slice(-3), [{ role: 'primary' }, {}, { role: 'standby' }])
+  await end()
+})
+
+t.test('a replaced primary may deliver outputs that its elected successor has', async (t) => {
+  const { world, serves, end } = await open({ inFlight: 1, deliverMs: 100 })
+  world.kill('b')
+  assert.ok(await serves())
+  await world.run(2_000)
+  world.partition()
+  world.arbiter.cut('a', true)
+  world.start('b')
+  t.ok(await world.until(() => world.sink.begun.at(-1).id === 'b', 5_000, 1))
+  const { length } = world.sink.begun
+  await world.run(500)
+  t.ok(world.sink.begun.slice(length).some(({ id }) => id === 'a'))
+  await end()
+})
+
+t.test('a grant that has reached no disk does not keep the members from pairing', async (t) => {
+  const { world, serves, end, of } = await open()
+  world.kill('b')
+  assert.ok(await serves())
+  world.partition()
+  world.arbiter.cut('a', true)
+  world.start('b')
+  assert.ok(await world.until(() => world.arbiter.record.primary === 'b', 5_000, 0.05))
+  world.failDisk('b', 'stalled', 1_000)
+  assert.ok(await world.until(() => of('b').server.isPrimary, 500, 0.05))
+  world.cutPower('b')
+  world.failDisk('b', undefined)
+  world.arbiter.setDown(true)
+  world.reconnect()
+  world.start('b')
+  t.ok(await serves())
+  t.equal(world.pair.primary.id, 'a')
+  await end()
+})
