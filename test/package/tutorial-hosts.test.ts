@@ -65,11 +65,12 @@ t.test(
 
     await project.run('cp', '-a', '.', a.folder)
     await a.run(blocks.shift())
+    const [, sync, copies] = /also replace `(.+?)` with `(.+?)`/.exec(text)
     for (const file of ['prod/a.jsonc', 'prod/b.jsonc']) {
       const settings = await a.run(`cat ${file}`)
       await a.run(
         `cat >${file}`,
-        settings.replace('"arbiter": "none",', blocksOf(text, 'jsonc')[0]),
+        settings.replace('"arbiter": "none",', blocksOf(text, 'jsonc')[0]).replace(sync, copies),
       )
     }
     await a.run('cat >prod/witness.json', blocksOf(text, 'json')[0])
@@ -88,6 +89,10 @@ t.test(
     t.match(await status(), 'a is primary')
     await ip('link set port0 down')
     t.equal(await b.run(blocks.shift()), '{"result":1}\n')
+    t.match(
+      await b.run('npx hotpair status --config prod/b.jsonc --json; true'),
+      /"at": ?"witness"/,
+    )
     await ip('link set port0 up')
     t.match(await status(), 'b is primary, a can take over')
     t.same(blocks, [], 'every block was run')
