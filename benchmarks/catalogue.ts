@@ -18,6 +18,7 @@ import { latency } from './pauses/latency.js'
 import { rejoin } from './pauses/rejoin.js'
 import { queries } from './service/queries.js'
 import { service } from './service/service.js'
+import { copies } from './storage/copies.js'
 import { storage } from './storage/storage.js'
 import type { Benchmark } from './support/findings.js'
 import { switchover } from './switchover/switchover.js'
@@ -46,6 +47,7 @@ export const benchmarks: readonly Benchmark[] = [
   reading,
   archive,
   storage,
+  copies,
   partitions,
   outbox,
   beats,

@@ -92,22 +92,23 @@ export class Stage {
   async deployedPair(
     changes: Partial<ServiceOptions> = {},
     store: StoreSettings = {},
-    sync?: 'always',
+    sync?: 'always' | 'two copies',
   ) {
     const [address, root] = [`127.0.0.1:${await onePort()}`, this.#nextFolder()]
     const folderOf = (member: MemberId) => join(root, `data-${member}`)
-    this.#running.push(await startWitness(address, join(root, 'witness'), this.#namespace?.wrapper))
+    const witness = await startWitness(address, join(root, 'witness'), this.#namespace?.wrapper)
+    this.#running.push(witness)
     const common = { secret, arbiter: { witness: { address } }, ...changes }
     const pair = await this.pair(common, store, (member) => ({
       folder: join(root, `record-${member}`),
       storage: {
         folder: folderOf(member),
         ...(this.hasModule && !store.hasTables && { module: new URL('store.js', this.base).href }),
-        ...(sync && { sync }),
+        ...(sync && (sync === 'always' ? { sync } : { copies: 2 })),
         ...(this.archive && { archive: { url: this.archive } }),
       },
     }))
-    return { ...pair, folderOf }
+    return { ...pair, folderOf, witnessPid: witness.pid }
   }
 
   async pair(

@@ -30,6 +30,7 @@ export async function startWitness(
   const hasStarted = await Promise.race([once(child.stdout, 'data'), ended.then(() => false)])
   if (!hasStarted) throw new Error('the witness did not start')
   return {
+    pid: child.pid,
     async end(): Promise<void> {
       process.off('exit', kill)
       kill()
