@@ -229,9 +229,11 @@ export class Unit implements UnitPort {
     const presence = decodePresence(bytes)
     if (presence === undefined) return undefined
     const isStarting = presence.role === 'starting'
-    const isCompatible = isStarting
-      ? peerIncarnation === this.#compatiblePeer
-      : presence.drawEcho === this.#fixedSettings && this.#fixedSettings !== 0n
+    // The flag for two copies takes the place of the digest, so the handshake decides.
+    const isCompatible =
+      isStarting || presence.hasTwoCopies
+        ? peerIncarnation === this.#compatiblePeer
+        : presence.drawEcho === this.#fixedSettings && this.#fixedSettings !== 0n
     const settings = (isCompatible && this.#announced?.settings) || presence.settings
     return { ...presence, settings, drawEcho: isStarting ? presence.drawEcho : 0n }
   }

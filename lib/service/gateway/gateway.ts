@@ -88,7 +88,7 @@ export class Gateway implements Observer {
     const submissions = new Submissions(member, clock, createId)
     this.backlog = new Backlog(clock)
     this.statistics = new Statistics(service)
-    this.load = new Load(options)
+    this.load = new Load({ ...options, member })
     this.#limits = limits
     this.#tableProblems = new TableProblems(member, clock)
     this.#kept = new KeptRetries({ member, clock, codec, createId })

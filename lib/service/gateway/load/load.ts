@@ -21,7 +21,7 @@ interface LoadOptions {
   readonly clock: ClockPort
   readonly maxQueueMs?: number | undefined
   readonly service: object
-  readonly member?: {
+  readonly member: {
     readonly server: { readonly secondCopy?: { readonly isFull: boolean } | undefined }
   }
 }
@@ -49,7 +49,7 @@ export class Load {
   #abandoned = { count: 0, firstAt: 0, lastAt: Number.NEGATIVE_INFINITY }
 
   constructor({ clock, maxQueueMs, service, member }: LoadOptions) {
-    this.isTailFull = () => member?.server.secondCopy?.isFull === true
+    this.isTailFull = () => member.server.secondCopy?.isFull === true
     const isStrict = 'isStrict' in service && service.isStrict
     this.maxQueueMs = maxQueueMs ?? (isStrict ? strictQueueMs : Number.POSITIVE_INFINITY)
     this.resent = new ResentQueries(clock)
