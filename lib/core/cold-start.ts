@@ -154,7 +154,9 @@ export function usesTail(state: StartingState): boolean {
   const other = peer?.condition === 'alive' ? peer.presence.stored : undefined
   if (!twoCopies || stored?.kind !== 'recovered' || !hasTail(record)) return false
   const isRestored = stored.isRestored || (other?.kind === 'recovered' && other.isRestored)
-  return !isRestored && record?.history === stored.history
+  // The tail has only the empty epoch of the member that has given way.
+  const hasGivenWay = other?.kind === 'recovered' && (stored.hasGivenWay || other.hasGivenWay)
+  return !isRestored && !hasGivenWay && record?.history === stored.history
 }
 
 /** Whether a starting member waits because the records show a newer state than any disk has. */

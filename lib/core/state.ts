@@ -104,6 +104,8 @@ export interface Election {
   readonly checked?: LogPoint | undefined
   /** Set if the last answer showed that the tail cannot decide. */
   readonly tail?: 'closed' | 'failed' | undefined
+  /** The log that an open tail could not continue, or that it is fetching for. */
+  readonly tried?: LogPoint
   /** Its vote in this election, which may not be on the disk yet. */
   readonly vote?: Epoch
 }

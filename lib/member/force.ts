@@ -6,6 +6,7 @@
 import { PairError } from '../api/errors.js'
 import type { ForceOptions } from '../api/member.js'
 import { compareStored } from '../core/cold-start.js'
+import { awaitsTail } from '../core/roles/election.js'
 import { awaitsSecondDisk, isDiskInTheWay, isWaiting, mayBeForced } from '../core/roles/force.js'
 import { awaitsConsent } from '../core/roles/outage.js'
 import type { State as CoreState } from '../core/state.js'
@@ -60,7 +61,7 @@ export async function force<State>(
   // Check after the core has handled its queue: a listener may call `force()` during a transition.
   const check = () =>
     queueMicrotask(() => {
-      if (hasLapsed(host.state, fromEpoch)) wait.abort(refusal(host.state, overtaken))
+      if (hasLapsed(host.state, fromEpoch)) wait.abort(refusal(host.state, lapseOf(host.state)))
     })
   const promoted = untilPrimaryAbove(fromEpoch, wait.signal)
   const unwatch = host.arbitration.watch(check)
@@ -116,6 +117,13 @@ function hasLapsed(state: CoreState, fromEpoch: number): boolean {
   if (state.role === 'stopped') return false
   if (state.role === 'primary' && state.epoch > fromEpoch) return false
   return state.claim === undefined && !('isForced' in state && state.isForced)
+}
+
+function lapseOf(state: CoreState): string {
+  const isFetching = state.role === 'starting' && state.election && isDiskInTheWay(state)
+  return isFetching || awaitsTail(state)
+    ? "the witness's log tail may have later calls; this member continues from it by itself once no primary writes to it"
+    : overtaken
 }
 
 function refusal({ role }: CoreState, reason: string): PairError {

@@ -234,15 +234,17 @@ export class TwoCopies<State> implements SecondCopy, SecondCopyPort {
     const used = `the log tail at the witness has ${tailBytes} of ${quotaBytes} bytes`
     return {
       ...(place === 'none' && {
-        'no-second-copy': `no call is answered, because the witness takes no second copy: ${failure}; ${remedy}`,
+        'no-second-copy': `calls wait, because the witness takes no second copy: ${failure}; ${remedy}`,
       }),
       ...(this.isFull && {
         'tail-full': `commands are refused, because ${used}; bring the standby back, raise its tailBytes, or force this member to choose one copy`,
       }),
-      ...(place === 'waived' && {
-        'one-copy':
-          'calls are on one disk until the standby is back, because this member was forced',
-      }),
+      ...(place !== undefined &&
+        (this.isWaived || this.#parts.isSolo()) && {
+          'one-copy': this.isWaived
+            ? 'this member was forced, and answers from one disk until it has paired with its peer, which needs the witness'
+            : 'calls that this member has answered with one copy are on one disk until the standby is back',
+        }),
       ...(link &&
         !hasTwoCopies(link.hello) && {
           'one-copy':

@@ -634,9 +634,12 @@ export class Storage<State> implements StoragePort<State> {
     this.log.flush()
   }
 
-  /** Otherwise the frames of a solo primary may be uncommitted, and it may be replaced. */
+  /**
+   * Otherwise the frames of a solo primary may be uncommitted, and it may be replaced. With two copies, a
+   * log that has answered calls alone says so until the peer has them.
+   */
   get #commitsAlone(): boolean {
-    return this.secondCopy?.isWaived !== false
+    return this.secondCopy?.isWaived !== false || this.#flags.current.isSolo
   }
 
   /** No logged frame can be cut off. */

@@ -10,6 +10,7 @@ import {
   Core,
   empty,
   exchange,
+  force,
   otherHistory,
   recovered,
   recovering,
@@ -197,6 +198,28 @@ t.test('a later tail is fetched first, and the new log is checked again', async 
     t.strictSame(core.last('check-tail'), checkTail)
     t.strictSame(core.apply(tailChecked({ end })).last('claim')?.log, end)
   }
+})
+
+t.test('a forced member uses the tail first, unless that has failed', async (t) => {
+  const forced = (from) => new Core(a, from).apply(force, { type: 'kept', kept: formerRecord })
+  const isForced = (from) => forced(from).state.claim?.purpose.cause === 'forced'
+  const early = candidate({ election: { windows: 0 } })
+  t.notOk(isForced(early))
+  t.strictSame(forced(early).last('check-tail'), checkTail, 'it waits no longer for its peer')
+  const after = (...events) => new Core(a, asked).apply(...events).state
+  const later = tailChecked({ end: { epoch: 101, frames: 52 } })
+  t.notOk(isForced(after(later, { type: 'recovered', stored: longer })))
+  t.ok(isForced(after(later, { type: 'recovered', stored: recovered() })), 'a failed fetch')
+  t.ok(isForced(after({ type: 'tail-checked', tail: undefined })), 'an unreadable tail')
+})
+
+t.test('the tail does not elect a member that has given way to its peer', async (t) => {
+  const gaveWay = recovered({ epoch: epochOf(102), hasGivenWay: true })
+  const solo = recovered({ frames: 60, isSolo: true })
+  const checks = (over) => actions(candidate(over), idle).some(({ type }) => type === 'check-tail')
+  t.notOk(checks({ stored: gaveWay, peer: peer(voter(solo)) }))
+  t.notOk(checks({ stored: solo, peer: peer(voter(gaveWay)) }))
+  t.ok(checks({ stored: gaveWay }), 'unless the peer is gone')
 })
 
 t.test('a primary that the witness has heard within a window is left alone', async (t) => {

@@ -187,3 +187,31 @@ t.test('the option is turned on and off one member at a time', async (t) => {
   await calls.advance()
   await calls.check(t)
 })
+
+t.test('members with different limits pair, also without the witness', async (t) => {
+  const { pair, client, standby } = await open(t)
+  pair.settings.inFlight = 16
+  await pair.restart(standby)
+  await pair.untilPaired()
+  await pair.kill('witness')
+  await pair.kill([standby])
+  pair.start(standby)
+  t.equal(await client.call('add'), 1)
+})
+
+t.test('a member that was elected without the calls of one copy gives way', async (t) => {
+  const { pair, client, primary, standby } = await open(t)
+  await pair.kill(standby)
+  await client.call('add')
+  await pair.kill('witness')
+  await pair.untilStatus(primary, hasProblem('no-second-copy'))
+  await pair.client(primary).switchover({ to: primary, force: true }, 30_000)
+  t.equal(await client.call('add'), 2)
+  await pair.kill([primary])
+  await pair.startWitness()
+  pair.start(standby)
+  await pair.untilStatus(standby, isAt('witness'))
+  pair.start(primary)
+  t.equal((await pair.untilPaired()).primary, primary)
+  t.equal(await client.query('count'), 2)
+})

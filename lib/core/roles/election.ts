@@ -181,6 +181,19 @@ function patienceOf({ peer, stored }: Candidate, config: CoreConfig): number {
     : windowsToListen(config)
 }
 
+/** Whether the tail may still continue this log. A forced start would discard its calls. */
+export function awaitsTail(state: State): state is Candidate {
+  if (!isCandidate(state) || !usesTail(state) || state.outage !== undefined) return false
+  const { tail, tried } = state.election
+  return tail === undefined && !(tried && comparePoints(tried, state.stored) === 0)
+}
+
+/** An operator has said that the peer will not start. */
+export function stopWaiting(state: Candidate, config: CoreConfig): Transition<State> {
+  const windows = Math.max(state.election.windows, windowsToListen(config))
+  return stay({ ...state, election: { ...state.election, windows } })
+}
+
 function mayUseTail(state: Candidate): boolean {
   return usesTail(state) && state.claim === undefined && state.outage === undefined
 }
@@ -198,12 +211,13 @@ export function onTailChecked(
   const isDue = state.election.windows >= patienceOf(state, config)
   if (!tail || !record || !isDue || isPrimaryAlive(state, tail, config)) return stay(next)
   const { history, epoch, frames } = state.stored
+  const tried: Candidate = { ...next, election: { ...next.election, tried: { epoch, frames } } }
   if (tail.isOpen && comparePoints(tail.end, state.stored) > 0)
-    return go({ ...next, stored: recovering }, { type: 'fetch-tail' })
+    return go({ ...tried, stored: recovering }, { type: 'fetch-tail' })
   // Without the tail, only the record's primary is known to have everything.
   const isOwn = record.inSync.every(({ member }) => member === config.self)
   const isSufficient = tail.isOpen || (isOwn && (diskEpochOf(record.claim) ?? 0) <= epoch)
-  if (!isSufficient || frames < positionOf(record.claim)) return stay(next)
+  if (!isSufficient || frames < positionOf(record.claim)) return stay(tail.isOpen ? tried : next)
   const claimed = recordOf(history, firstEpoch(state.highest, event, config), config)
   return claim(
     next,

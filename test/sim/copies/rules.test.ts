@@ -157,3 +157,23 @@ t.test('a grant that has reached no disk does not keep the members from pairing'
   t.equal(world.pair.primary.id, 'a')
   await end()
 })
+
+t.test('one copy is reported after a restart too, until the peer has joined', async (t) => {
+  const { world, serves, end, of } = await open()
+  world.cutPower('b')
+  assert.ok(await serves())
+  world.arbiter.setDown(true)
+  await world.run(3_000)
+  world.force('a')
+  assert.ok(await serves())
+  const isReported = () => 'one-copy' in of('a').server.storage.secondCopy.problems
+  world.arbiter.setDown(false)
+  for (const round of ['first', 'second']) {
+    await world.run(500)
+    world.kill('a')
+    world.start('a')
+    t.ok((await serves()) && isReported(), round)
+  }
+  await end()
+  t.notOk(isReported())
+})
