@@ -179,10 +179,13 @@ export class ArchiveCheck {
     return { ...found, count, hash, frames: replica.frames, difference, settings }
   }
 
-  async catchUp(): Promise<boolean> {
+  /** With `isAtRest`, no timer's frame may be in transit either. */
+  async catchUp(isAtRest = false): Promise<boolean> {
     const { pair } = this.#world
     const isDone = ({ server }) => {
       const { state, lagMs } = server.storage.status.archive
+      if (isAtRest && server.isPrimary && server.reads.accepted < server.replica.frameNo)
+        return false
       return lagMs === 0 && state === (server.isPrimary ? 'ok' : 'standby')
     }
     return await this.#world.until(() => pair.members.every(isDone), 120_000, 50)
@@ -191,7 +194,7 @@ export class ArchiveCheck {
   /** Call once the pair has settled. */
   async finish(): Promise<void> {
     const { judge, pair, clock, orphans } = this.#world
-    if (!(await this.catchUp())) return this.#report(`it is behind: ${this.#world.describe()}`)
+    if (!(await this.catchUp(true))) return this.#report(`it is behind: ${this.#world.describe()}`)
     const { timelines, generations } = await this.open(this.store.everWritten)
     const isLossless = judge.newHistories + judge.setbacks + orphans.length === 0
     if (isLossless && timelines.length > 1) this.#report('it has several timelines without a loss')
