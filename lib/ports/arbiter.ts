@@ -13,6 +13,7 @@ import type { LogPoint } from '../util/log-point.js'
 import type { TailReply, TailRequest } from '../wire/tail.js'
 
 export type { ArbiterRecord } from '../core/state.js'
+export type { TailReply, TailRequest }
 
 /** The reply to a swap. */
 export type SwapOutcome =

@@ -10,11 +10,16 @@
 import { asPairError, isPairError } from '../api/errors.js'
 import type { CoreInput } from '../core/event.js'
 import type { ArbiterRecord } from '../core/state.js'
-import type { ArbiterNotice, ArbiterPort, SwapOutcome } from '../ports/arbiter.js'
+import type {
+  ArbiterNotice,
+  ArbiterPort,
+  SwapOutcome,
+  TailReply,
+  TailRequest,
+} from '../ports/arbiter.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Millis, millis } from '../util/branded.js'
 import type { LogPoint } from '../util/log-point.js'
-import type { TailReply, TailRequest } from '../wire/tail.js'
 import { HeadStart } from './head-start.js'
 import { type PositionSwap, PositionWriter } from './position-writer.js'
 import { RecordAudit } from './record-audit.js'

@@ -198,7 +198,10 @@ export class TailFeed {
       this.#upload = undefined
       const isNeeded = !this.#parts.primary()?.usesFollowerDisk
       this.#retryAt = this.#parts.clock.now() + (isNeeded ? retryMs : trimEveryMs / 5)
-      if (!reply?.isWritable) this.failure = reply ? notRecorded : String(answer)
+      // A cancelled switchover can leave a later record, which either member may replace.
+      const isHarmless = !isNeeded && reply?.isOpen && reply.epoch > this.epoch
+      if (isHarmless) this.failure = undefined
+      else if (!reply?.isWritable) this.failure = reply ? notRecorded : String(answer)
     } else if (upload && 'piece' in request) this.#onStored(upload, request.piece)
     if (reply?.isOpen && reply.isWritable && reply.end.epoch === this.epoch)
       this.frames = reply.end.frames

@@ -129,6 +129,7 @@ const table: Readonly<Record<string, Allowed>> = {
       'wire',
       'files/permit-store',
       'files/record-store',
+      'files/vote-store',
       'unit',
       'native/heartbeat-statistics',
       'native/sent-marks',

@@ -177,3 +177,17 @@ t.test('one copy is reported after a restart too, until the peer has joined', as
   await end()
   t.notOk(isReported())
 })
+
+t.test('the record of a cancelled switchover is no problem', async (t) => {
+  const { world, serves, end, of } = await open()
+  world.arbiter.hold('a', 200)
+  world.switchover(100)
+  await world.run(150)
+  world.arbiter.hold('a', 0)
+  await world.run(8_000)
+  t.strictSame([world.pair.primary.id, world.arbiter.record.primary], ['a', 'b'])
+  t.strictSame(of('a').server.storage.secondCopy.problems, {})
+  world.kill('b')
+  t.ok(await serves())
+  await end()
+})

@@ -95,10 +95,22 @@ class Rounds {
     await world.until(() => world.judge.acceptedCount > 2)
     await this.#untilSound()
     for (let round = 0; round < roundsPerSeed && this.#isClean; round += 1) {
-      const kind = dice.oneOf('two', 'two', 'two', 'two', 'two', 'one', 'disk', 'deploy')
+      const kind = dice.oneOf(
+        'two',
+        'two',
+        'two',
+        'two',
+        'replace',
+        'fork',
+        'one',
+        'disk',
+        'deploy',
+      )
       world.note(`round: ${kind}`)
       world.injectedFaults += 1
       if (kind === 'disk') await this.#loseDisk()
+      else if (kind === 'replace') await this.#replaceSolo()
+      else if (kind === 'fork') await this.#fork()
       else if (kind === 'deploy' && world.settings.deploys) await this.#deploy()
       else await this.#mayhem()
       if (kind === 'one') await this.#leaveOne()
@@ -119,6 +131,42 @@ class Rounds {
       if (dice.upTo(8) < 1) world.switchover(1_000)
       await this.#whileReacting()
     }
+  }
+
+  /** A solo primary is replaced while it runs, and may reach the witness again before its peer. */
+  async #replaceSolo(): Promise<void> {
+    const [world, dice] = [this.#world, this.#dice]
+    if (!(await this.#untilSound())) return
+    world.partition()
+    await world.run(1_500)
+    const { lastPrimary: id } = world
+    world.arbiter.cut(id, true)
+    await world.until(() => world.lastPrimary !== id, 5_000)
+    await world.run(dice.upTo(50, 3_000))
+    world.arbiter.cut(id, false)
+    await world.run(dice.upTo(50, 1_000))
+  }
+
+  /** A primary logs frames that it cannot commit, and returns when only the tail has its successor's. */
+  async #fork(): Promise<void> {
+    const [world, dice] = [this.#world, this.#dice]
+    if (!(await this.#untilSound())) return
+    const { lastPrimary: id } = world
+    const successor = peerOf(id)
+    if (dice.oneOf(false, true)) {
+      world.kill(successor)
+      await world.run(dice.upTo(300))
+    }
+    world.partition()
+    world.arbiter.cut(id, true)
+    await world.run(dice.upTo(30, 300, 1_500))
+    if (dice.oneOf(false, true)) await world.close(id)
+    else world.cutPower(id)
+    world.start(successor)
+    const due = world.judge.acceptedCount + dice.oneOf(1, 1, 20)
+    await world.until(() => world.judge.acceptedCount >= due, 10_000, 0.5)
+    world.cutPower(successor)
+    await this.#leaveTwo(successor)
   }
 
   /** Runs for some time, or until just after the next change of a role or mode. */
@@ -240,6 +288,12 @@ class Rounds {
     if (party !== 'witness' && how === 'wipe' && dice.oneOf(false, true))
       world.pair.diskOf(party)?.wipe?.()
     if (dice.oneOf(false, true)) this.#repair(party)
+    if (party === 'witness' && dice.oneOf(false, true)) {
+      // The other member must not continue from what is left.
+      world.cutPower(world.lastPrimary)
+      for (const each of [party, peerOf(world.lastPrimary)]) this.#repair(each)
+      await world.run(3_000)
+    }
     if (dice.oneOf(false, true)) await this.#mayhem()
     await this.#untilSound()
   }
