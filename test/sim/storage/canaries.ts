@@ -9,6 +9,7 @@ import { messageSourcePrefix, streamSourcePrefix } from '#lib/wire/broker-input.
 import type { ArchiveCheck } from '../archive/check.js'
 import { changeCanaries } from '../changes/canaries.js'
 import type { Promised } from '../check/violation.js'
+import { copiesCanaries } from '../copies/canaries.js'
 import { diskCanaries } from '../disks/canaries.js'
 import type { Mode } from '../seeds.js'
 import { changing, withoutHeard } from '../swarm/availability-canaries.js'
@@ -208,6 +209,7 @@ export const storageCanaries: Readonly<Record<string, Canary>> = {
   ...tableCanaries,
   ...changeCanaries,
   ...diskCanaries,
+  ...copiesCanaries,
   'uncommitted-archived': {
     breaks: 'S11',
     mode: 'archive',

@@ -18,6 +18,7 @@ for (const [mode, count] of Object.entries({
   changes: 6,
   disks: 8,
   archive: 3,
+  copies: 3,
 })) {
   t.test(`the first seeds of --${mode} are clean and repeatable`, async (t) => {
     const results = []
@@ -28,6 +29,7 @@ for (const [mode, count] of Object.entries({
     const keys = {
       archive: ['moments', 'continued'],
       changes: ['index reads', 'rollbacks'],
+      copies: ['two parties', 'tail commits', 'fetches'],
       disks: ['flips', 'short logs', 'old disks', 'old records', 'setbacks'],
     }[mode] ?? ['deadlines', 'replays']
     for (const key of [...keys, 'samples']) t.ok(sumOf(results, key) > 0, key)
