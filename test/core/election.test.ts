@@ -231,6 +231,8 @@ t.test('a primary that the witness has heard within a window is left alone', asy
     [{ ...claimOf(formerRecord, claimed(epochOfA)), log }],
     'unless its member is starting',
   )
+  const gone = peer(primaryPresence(), { condition: 'process-gone' })
+  t.match(actions({ ...asked, peer: gone }, recent), [{ type: 'claim' }], 'or has ended')
 })
 
 t.test('an answer is not used if the peer has become primary since', async (t) => {

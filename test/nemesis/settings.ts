@@ -9,6 +9,7 @@ import { isDamage, isPartition, serviceFaults } from './service/faults.js'
 export interface Settings extends NemesisSettings {
   readonly isStrict?: boolean
   readonly hasTables?: boolean
+  readonly copies?: 2
   readonly json: boolean
 }
 
@@ -23,6 +24,7 @@ Injects process and network faults into a running pair and checks its roles and 
   --service        run a service with storage and real clients; requires an arbiter
   --strict         with --service, make it strict, so that queries bypass the log
   --tables         with --service, give it tables and nondeterministic handlers
+  --copies         with --tables and a witness, set storage.copies: 2
   --storage SYNC   the sync mode with --service: always (default) or interval
   --arbiter WHICH  none (default), witness (default with --service) or etcd
   --rate N         records or calls per second, 500 to 10,000 (default 2000; with --service 500)
@@ -58,6 +60,7 @@ export function parseSettings(args: readonly string[], machine: Machine): Settin
       storage: { type: 'string' },
       strict: { type: 'boolean' },
       tables: { type: 'boolean' },
+      copies: { type: 'boolean' },
       arbiter: { type: 'string' },
       rate: { type: 'string' },
       'hang-after': { type: 'string' },
@@ -98,6 +101,7 @@ export function parseSettings(args: readonly string[], machine: Machine): Settin
     hasNetwork,
     ...(values.strict && { isStrict: true }),
     ...(values.tables && { hasTables: true }),
+    ...(values.copies && { copies: 2 }),
     json: values.json,
   }
 }
@@ -112,6 +116,7 @@ export function commandOf(settings: Settings): string {
   if (settings.storage !== undefined) flags.push(`--service --storage ${settings.storage}`)
   if (settings.isStrict) flags.push('--strict')
   if (settings.hasTables) flags.push('--tables')
+  if (settings.copies) flags.push('--copies')
   return `npm run nemesis -- ${flags.join(' ')} --faults ${faults.join(',')}`
 }
 
@@ -121,9 +126,13 @@ function parseStorage(values: {
   readonly storage?: string
   readonly strict?: boolean
   readonly tables?: boolean
+  readonly copies?: boolean
   readonly arbiter: string
   readonly unit: string
 }): SyncMode | undefined {
+  const fitsCopies = values.tables && values.arbiter === 'witness' && values.storage !== 'interval'
+  if (values.copies && !fitsCopies)
+    throw new Error('--copies needs --tables, --arbiter witness and --storage always')
   if (!values.service) {
     if (values.storage !== undefined) throw new Error('--storage needs --service')
     if (values.strict) throw new Error('--strict needs --service')

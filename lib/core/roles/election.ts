@@ -234,7 +234,7 @@ function isPrimaryAlive(
   { window }: CoreConfig,
 ): boolean {
   const isPeerIdle = peer?.condition === 'alive' && peer.presence.role === 'starting'
-  return silenceMs < window && !isPeerIdle
+  return silenceMs < window && !isPeerIdle && peer?.condition !== 'process-gone'
 }
 
 /** Continues the recovered log, which has every committed frame. `replaced` is the witness's former record. */

@@ -23,6 +23,7 @@ export interface PairSettings {
   readonly storage: SyncMode
   readonly isStrict?: boolean
   readonly hasTables?: boolean
+  readonly copies?: 2
   readonly arbiter: ArbiterKind
   readonly windowMs: number
   readonly hangAfterMs: number | undefined
@@ -72,13 +73,13 @@ export class Cluster {
       comment() {},
       fail: (problem) => void this.problems.push(problem),
     }
-    const { isStrict, hasTables } = this.#settings
+    const { isStrict, hasTables, copies } = this.#settings
     const app = hasTables ? 'tables-app' : isStrict ? 'strict-app' : 'app'
     const module = fileURLToPath(new URL(`./${app}.js`, import.meta.url))
     const pair = await ProcessPair.create(scope, module, {
       ...{ pair: name, secret, arbiter: this.arbiter.option, folder: 'record', warmup: true },
       ...{ ...windowOf(windowMs), hangAfterMs },
-      storage: { sync, compactBytes },
+      storage: { sync, copies, compactBytes },
       service: { token, http: undefined },
       operator: { token },
     })
