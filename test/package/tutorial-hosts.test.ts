@@ -90,7 +90,7 @@ t.test(
     await ip('link set port0 down')
     t.equal(await b.run(blocks.shift()), '{"result":1}\n')
     t.match(
-      await b.run('npx hotpair status --config prod/b.jsonc --json; true'),
+      await b.run('npx hotpair status --config prod/b.jsonc --json || true'),
       /"at": ?"witness"/,
     )
     await ip('link set port0 up')
