@@ -125,6 +125,9 @@ export class Harm {
     const some = [all, all, all, all.slice(0, 2), ...all.map((part) => [part])]
     const parts = which ? all : this.#dice.oneOf(...some)
     for (const part of parts) members[id][part]()
+    // A running member loses the file that it is about to rename.
+    if (parts.includes('folder') && this.#world.pair.member(id))
+      this.#world.alarms.onCause('broken folder', id)
     this.#onHarm(id, 'old disks', `return to the ${parts.join(', ')} of ${at.toFixed(1)} ms`)
   }
 

@@ -3,6 +3,7 @@
 
 import t from 'tap'
 import { causes } from '../check/faults.js'
+import { Harm } from '../disks/harm.js'
 import { assertNothingLost, storedPair } from '../scripted.js'
 import { ids } from '../world.js'
 
@@ -24,4 +25,19 @@ t.test("a timeout does not use up the cause of a provider's error", async (t) =>
   world.alarms.onFailure('effect')
   const reports = ['run did not settle', 'the provider is busy', 'the provider is busy']
   t.same(reports.map(explains), [true, true, false])
+})
+
+t.test('a folder that is replaced under a write explains its failure', async (t) => {
+  const world = await storedPair({ hasFolder: true, hasArbiter: true }, 50)
+  const dice = { oneOf: (...choices) => choices.at(-1), upTo: () => 0 }
+  const harm = new Harm(world, dice, { onHarm() {} })
+  const hasFailed = () => world.faults.some(({ error }) => /ENOENT/.test(error.message))
+  world.alarms.start()
+  harm.takeCopy()
+  world.switchover(1_000)
+  for (let left = 2_000; left > 0 && !hasFailed(); left -= 1) {
+    harm.revert('a')
+    await world.run(0.1)
+  }
+  t.ok(hasFailed())
 })
