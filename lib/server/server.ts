@@ -120,7 +120,7 @@ export interface PrimaryView {
   readonly epoch: Epoch
   /** See `Primary.usesFollowerDisk`. */
   readonly usesFollowerDisk: boolean
-  /** The last frame that the follower has acknowledged, if commits wait for that. */
+  /** The frames since `init()` that the follower has acknowledged, if commits wait for that. */
   readonly acked: number | undefined
 }
 
@@ -227,7 +227,11 @@ export class Server<State> implements ServerPort {
         const { epoch, usesFollowerDisk, isSolo, replicated } = this.#primary
         return epoch === undefined
           ? undefined
-          : { epoch, usesFollowerDisk, acked: isSolo ? undefined : replicated }
+          : {
+              epoch,
+              usesFollowerDisk,
+              acked: isSolo ? undefined : replica.formerFrames + replicated,
+            }
       },
       finishBacklog: () => this.standby.finishAfterClose(),
       createSpare: () => this.createSpare(),
