@@ -7,7 +7,7 @@ import type { JournalDisk, StorageDisk } from '../ports/storage.js'
 import type { Files } from './atomic-file.js'
 import { createFlags, ensureDurableFolder, ensureFolder } from './own-folder.js'
 
-const { O_APPEND, O_CREAT, O_DSYNC, O_EXCL, O_RDONLY, O_WRONLY } = constants
+const { O_APPEND, O_CREAT, O_DSYNC, O_EXCL, O_RDONLY, O_TRUNC, O_WRONLY } = constants
 
 /** NFS answers ESTALE for a file that another host has deleted. */
 const missingCodes: readonly unknown[] = ['ENOENT', 'ENOTDIR', 'ESTALE']
@@ -44,6 +44,7 @@ export const systemDisk: JournalDisk & StorageDisk = {
       close: () => file.close(),
     }
   },
+  openToOverwrite: (path) => ThreadFile.open(path, createFlags & ~O_TRUNC),
   async open(path) {
     const file = await ThreadFile.open(path, O_RDONLY)
     return {

@@ -4,7 +4,7 @@
  * and in what they do when the disk fails.
  */
 
-import type { JournalWriter } from '../ports/storage.js'
+import type { JournalWriter, Overwrite } from '../ports/storage.js'
 import { blockHeader, maxEntryBytes } from '../wire/journal.js'
 import { partBytes } from '../wire/limits.js'
 import { PacketWriter, slabBytes } from '../wire/packet.js'
@@ -30,14 +30,21 @@ export class LogFile {
     this.#crc32c = crc32c
   }
 
-  /** Appends one block per body, in a single write. `last` is given the offset of its block. */
-  async append(bodies: readonly Uint8Array[], last?: (at: number) => Uint8Array): Promise<void> {
+  /**
+   * Appends one block per body, in a single write. `last` is given the offset of its block, and `note`
+   * the length of the file after it.
+   */
+  async append(
+    bodies: readonly Uint8Array[],
+    last?: (at: number) => Uint8Array,
+    note?: (bytes: number) => Overwrite | undefined,
+  ): Promise<void> {
     const parts = this.bytes === 0 ? [this.#start] : []
     const end = () => parts.reduce((sum, part) => sum + part.length, this.bytes)
     const add = (body: Uint8Array) => parts.push(blockHeader(body, this.#crc32c(body)), body)
     for (const body of bodies) add(body)
     if (last) add(last(end()))
-    await this.#writer.append(parts)
+    await this.#writer.append(parts, note?.(end()))
     this.bytes = end()
   }
 

@@ -9,7 +9,7 @@
 import { constants } from 'node:os'
 // A named import would fail on Bun, before a member can be refused there.
 import util from 'node:util'
-import type { FileStats } from '../ports/storage.js'
+import type { FileStats, Overwrite } from '../ports/storage.js'
 import { Deque } from '../util/deque.js'
 import type { FileFacts } from './binding.js'
 import { callNative } from './failure.js'
@@ -18,7 +18,7 @@ import { loadBinding } from './load.js'
 /** The system calls, in the order of `Operation` in native/disk/file_call.hpp. */
 const fileOperations = [
   ...['open', 'close', 'write', 'read', 'fsync', 'ftruncate'],
-  ...['stat', 'rename', 'unlink', 'scandir', 'fadvise'],
+  ...['stat', 'rename', 'unlink', 'scandir', 'fadvise', 'overwrite', 'writev'],
 ] as const
 
 interface CallArguments {
@@ -106,8 +106,16 @@ export class ThreadFile implements FileStats {
   }
 
   /** Writes everything, or rejects. Neither `parts` nor their bytes may change meanwhile. */
-  append(parts: readonly Uint8Array[]): Promise<void> {
-    return this.#call('write', { parts })
+  append(parts: readonly Uint8Array[], note?: Overwrite): Promise<void> {
+    const file = note?.file
+    if (note === undefined || !(file instanceof ThreadFile) || file.#closed)
+      return this.#call('write', { parts })
+    return this.#call('writev', { number: file.#fd, parts: [...parts, note.bytes] }, file)
+  }
+
+  /** As `append`, but at the start of the file. */
+  overwrite(bytes: Uint8Array): Promise<void> {
+    return this.#call('overwrite', { parts: [bytes] })
   }
 
   /** Reads into `spare` or new memory. The result is shorter than `length` only at the file's end. */
@@ -134,14 +142,21 @@ export class ThreadFile implements FileStats {
     return this.#closed
   }
 
-  async #call<Result>(...[operation, args]: Parameters<typeof call>): Promise<Result> {
+  /** `other` is a second file that the call uses. */
+  async #call<Result>(
+    operation: (typeof fileOperations)[number],
+    args: CallArguments,
+    other?: ThreadFile,
+  ): Promise<Result> {
     if (this.#closed !== undefined) throw new Error('the file is closed')
     const running = call<Result>(operation, { ...args, fd: this.#fd })
     this.#running.add(running)
+    if (other) other.#running.add(running)
     try {
       return await running
     } finally {
       this.#running.delete(running)
+      if (other) other.#running.delete(running)
     }
   }
 }

@@ -6,8 +6,11 @@ import type { ArchiveOptions } from './archive.js'
 
 /** A file that is open for appending. Calls must not overlap. */
 export interface JournalWriter {
-  /** If it rejects, any prefix of `parts` may have been written. */
-  append(parts: readonly Uint8Array[]): Promise<void>
+  /**
+   * If it rejects, any prefix of `parts` may have been written. Otherwise it has then tried to write
+   * `note`, which saves a second call its round trip to another thread.
+   */
+  append(parts: readonly Uint8Array[], note?: Overwrite): Promise<void>
   /** Frees the page cache of what is on the disk. */
   dropCache?(): Promise<void>
   truncate(length: number): Promise<void>
@@ -38,6 +41,18 @@ export interface NoteWriter {
   close(): Promise<void>
 }
 
+/** A small file whose content outlives a crash of the process, but may be older or torn after a power cut. */
+export interface OverwrittenFile {
+  /** Calls must not overlap, and `bytes` must have the same length each time. */
+  overwrite(bytes: Uint8Array): Promise<void>
+  close(): Promise<void>
+}
+
+export interface Overwrite {
+  readonly file: OverwrittenFile
+  readonly bytes: Uint8Array
+}
+
 /** The file system operations of a journal. Any of them may fail. */
 export interface JournalDisk {
   /** Creates `folder` if it is missing, and checks its owner and mode. */
@@ -54,6 +69,8 @@ export interface StorageDisk extends Pick<JournalDisk, 'list' | 'remove'> {
   /** Creates or empties a file. Each append is on the disk when it resolves. */
   createSynced(path: string): Promise<JournalWriter>
   createNote(path: string): Promise<NoteWriter>
+  /** Creates the file if it is missing. */
+  openToOverwrite(path: string): Promise<OverwrittenFile>
   open(path: string): Promise<FileReader>
   /** Resolves with undefined if nothing has that name. */
   stat(path: string): Promise<FileStats | undefined>
@@ -78,12 +95,12 @@ export interface StoragePlace {
   readonly lock?: StorageLock | undefined
   readonly head: Omit<JournalHead, 'type'>
   readonly crc32c: (data: Uint8Array) => number
+  /** With 2, a frame is committed only once the follower's disk or the witness has it too. */
+  readonly copies?: 1 | 2 | undefined
 }
 
 export interface StorageOptions extends StoragePlace {
   readonly sync: 'interval' | 'always'
-  /** With 2, a frame is committed only once the follower's disk or the witness has it too. */
-  readonly copies?: 1 | 2 | undefined
   /** What becomes of a frame in which recovery dies twice. Default: `'retry'`. */
   readonly onSuspect?: 'retry' | 'skip' | 'halt'
   readonly compactBytes: number

@@ -4,15 +4,21 @@
  *
  * The note may outlive its files: an operator moves them away, or a release that ignores the note
  * replaces them. So it names the processes that wrote them, and says nothing about other files.
+ *
+ * With two copies, a log may stand alone for what it has acknowledged. A second note of the same format
+ * therefore follows each write. It is not synced, so only a power cut falls back on the first.
  */
 
 import { join } from 'node:path'
-import type { FileStats, StoragePlace } from '../ports/storage.js'
+import type { FileStats, Overwrite, OverwrittenFile, StoragePlace } from '../ports/storage.js'
 import type { MarkEntry } from '../wire/storage-entries.js'
 
 const version = 1
 const noteName = 'log-end.note'
+const lastWriteName = 'last-write.note'
 const maxNoteBytes = 4_096
+/** The second note is padded to this length. */
+const lastWriteBytes = 1_024
 /** The checksum in hex, and a space. */
 const prefixBytes = 9
 
@@ -54,11 +60,20 @@ export function isAheadOf(note: EndNote, { snapshot, log, mark }: FoundEnd): boo
 
 /** Undefined if the note is missing, unreadable, damaged, of another version, or a copy. */
 export function readEndNote(place: StoragePlace): Promise<EndNote | undefined> {
-  return read(place).catch(() => undefined)
+  return read(place, noteName).catch(() => undefined)
 }
 
-async function read(place: StoragePlace): Promise<EndNote | undefined> {
-  const reader = await place.disk.open(join(place.folder, noteName))
+/** The notes that `readEndNote` would accept, the later first. */
+export async function readEndNotes(place: StoragePlace): Promise<EndNote[]> {
+  const notes = [await readEndNote(place)]
+  if (place.copies === 2) notes.push(await read(place, lastWriteName).catch(() => undefined))
+  return notes
+    .filter((note) => note !== undefined)
+    .sort((one, other) => other.log.no - one.log.no || other.log.bytes - one.log.bytes)
+}
+
+async function read(place: StoragePlace, name: string): Promise<EndNote | undefined> {
+  const reader = await place.disk.open(join(place.folder, name))
   const bytes = Buffer.from(await reader.read(0, maxNoteBytes).finally(() => reader.close()))
   const json = bytes.subarray(prefixBytes)
   if (!bytes.equals(withChecksum(place, json))) return undefined
@@ -82,14 +97,8 @@ export async function writeEndNote(
   const temporary = `${path}.tmp`
   const file = await disk.createSynced(temporary)
   try {
-    const stats = await disk.stat(temporary)
-    const [snapshot, log] = [note.snapshot, note.log].map(({ no, bytes, writer }) => ({
-      no,
-      bytes,
-      writer,
-    }))
-    const fields = { version, inode: stats && inodeOf(stats), snapshot, log, mark: note.mark }
-    await file.append([withChecksum(place, Buffer.from(`${JSON.stringify(fields)}\n`))])
+    const json = jsonOf(note, await disk.stat(temporary))
+    await file.append([withChecksum(place, Buffer.from(`${json}\n`))])
     await verify()
     await disk.rename(temporary, path)
     await disk.sync(folder)
@@ -102,9 +111,72 @@ export async function writeEndNote(
   }
 }
 
-function withChecksum({ crc32c }: StoragePlace, json: Uint8Array): Buffer {
-  const checksum = crc32c(json).toString(16)
-  return Buffer.concat([Buffer.from(`${checksum} `.padStart(prefixBytes, '0')), json])
+/** Writes the second note. Calls must not overlap. They never reject: the note then only stays older. */
+export class LastWriteNote {
+  readonly #place: StoragePlace
+  readonly #bytes = Buffer.alloc(lastWriteBytes)
+  #open: { readonly file: OverwrittenFile; readonly stats: FileStats | undefined } | undefined
+
+  constructor(place: StoragePlace) {
+    this.#place = place
+  }
+
+  get isOpen(): boolean {
+    return this.#open !== undefined
+  }
+
+  async write(note: EndNote | undefined): Promise<void> {
+    if (note === undefined) return
+    try {
+      this.#open ??= await this.#openFile()
+      await this.#open.file.overwrite(this.#bytesOf(note))
+    } catch {
+      await this.close()
+    }
+  }
+
+  /** For an append that writes the note itself. Undefined until `write` has opened the file. */
+  after(note: EndNote | undefined): Overwrite | undefined {
+    return note && this.#open && { file: this.#open.file, bytes: this.#bytesOf(note) }
+  }
+
+  #bytesOf(note: EndNote): Buffer {
+    const bytes = this.#bytes.fill(' ')
+    bytes.write(`${jsonOf(note, this.#open?.stats)}\n`, prefixBytes, 'latin1')
+    bytes.write(prefixOf(this.#place, bytes.subarray(prefixBytes)), 'latin1')
+    return bytes
+  }
+
+  /** The next write opens the file again, in the folder that is at the path then. */
+  async close(): Promise<void> {
+    const open = this.#open
+    this.#open = undefined
+    await open?.file.close().catch(() => {})
+  }
+
+  async #openFile() {
+    const { disk, folder } = this.#place
+    const path = join(folder, lastWriteName)
+    const file = await disk.openToOverwrite(path)
+    return { file, stats: await disk.stat(path).catch(() => undefined) }
+  }
+}
+
+function jsonOf(note: EndNote, own: FileStats | undefined): string {
+  const [snapshot, log] = [note.snapshot, note.log].map(({ no, bytes, writer }) => ({
+    no,
+    bytes,
+    writer,
+  }))
+  return JSON.stringify({ version, inode: own && inodeOf(own), snapshot, log, mark: note.mark })
+}
+
+function withChecksum(place: StoragePlace, json: Uint8Array): Buffer {
+  return Buffer.concat([Buffer.from(prefixOf(place, json)), json])
+}
+
+function prefixOf({ crc32c }: StoragePlace, json: Uint8Array): string {
+  return `${crc32c(json).toString(16)} `.padStart(prefixBytes, '0')
 }
 
 /** Without the device's number, which may change with each boot. */

@@ -23,7 +23,7 @@ import {
   storageBlocks,
   storageStart,
 } from '../wire/storage-entries.js'
-import { type EndNote, isAheadOf, type NotedFile, readEndNote } from './end-note.js'
+import { type EndNote, isAheadOf, type NotedFile, readEndNotes } from './end-note.js'
 import type { RevocableFlag } from './flags.js'
 import { type CheckScope, FolderWatch } from './folder-watch.js'
 import { LogTail } from './log-tail.js'
@@ -273,8 +273,8 @@ export class StorageFolder {
    */
   async lastMark(): Promise<MarkEntry | undefined> {
     const mark = await this.#lastFoundMark()
-    const note = await readEndNote(this.place)
-    if (note && this.#fallsShortOf(note, mark)) return { ...note.mark, isComplete: false }
+    const note = (await readEndNotes(this.place)).find((each) => this.#fallsShortOf(each, mark))
+    if (note) return { ...note.mark, isComplete: false }
     const before = [this.snapshot, ...this.chain].at(-2)
     if (mark !== undefined || before === undefined) return mark
     const earlier = await this.markAtEnd(before)
@@ -283,14 +283,18 @@ export class StorageFolder {
 
   /** Call after `read`. Throws `ERR_HOTPAIR_STORAGE_DAMAGED` if the files have lost their end. */
   async checkEnd(): Promise<void> {
-    const note = await readEndNote(this.place)
-    if (note === undefined) return
-    const { no, bytes } = note.log
-    const log = this.chain.find((each) => each.no === no)
-    if (log && log.bytes >= bytes) return
-    if (!this.#fallsShortOf(note, await this.#lastFoundMark())) return
-    const what = log ? 'its intact part ends there' : 'the file is missing'
-    throw damageError(this.pathOf(no, 'log'), log?.bytes ?? 0, `${what}, but it had ${bytes} bytes`)
+    for (const note of await readEndNotes(this.place)) {
+      const { no, bytes } = note.log
+      const log = this.chain.find((each) => each.no === no)
+      if (log && log.bytes >= bytes) continue
+      if (!this.#fallsShortOf(note, await this.#lastFoundMark())) continue
+      const what = log ? 'its intact part ends there' : 'the file is missing'
+      throw damageError(
+        this.pathOf(no, 'log'),
+        log?.bytes ?? 0,
+        `${what}, but it had ${bytes} bytes`,
+      )
+    }
   }
 
   #fallsShortOf(note: EndNote, mark: MarkEntry | undefined): boolean {

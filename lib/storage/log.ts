@@ -17,10 +17,12 @@ import type { LoggedFrame } from '../wire/message.js'
 import {
   type LogFlags,
   type LogPosition,
+  type MarkEntry,
   type StorageEntry,
   writeInput,
   writeStorageEntry,
 } from '../wire/storage-entries.js'
+import { type EndNote, LastWriteNote } from './end-note.js'
 import type { Flags, RevocableFlag } from './flags.js'
 import type { StorageFolder } from './folder.js'
 import { blocksOf, type StateSnapshot, writeSnapshotFile } from './snapshot-file.js'
@@ -93,6 +95,7 @@ export class StorageLog {
   readonly #clock: ClockPort
   readonly #owner: LogOwner
   readonly #entries = new EntryBuffer()
+  readonly #lastWrite: LastWriteNote | undefined
   /** The end of the log. Plain fields, because every frame changes them. */
   #epoch = 0
   #frameEpoch = 0
@@ -126,6 +129,7 @@ export class StorageLog {
     this.#options = options
     this.#clock = clock
     this.#owner = owner
+    this.#lastWrite = options.copies === 2 ? new LastWriteNote(folder.place) : undefined
   }
 
   get end(): LogPosition {
@@ -422,16 +426,15 @@ export class StorageLog {
     const generation = this.#generation
     const flags = this.#owner.flags.beginWrite(batch.flags, this.#error !== undefined)
     const isProcessed = batch.completed === batch.end.frames
-    const markAt = (syncedBytes: number) => (at: number) =>
-      bodyOf({ type: 'mark', ...batch.end, ...flags, isProcessed, at, syncedBytes })
     const start = this.durable
     if (batch.startsFile || (this.#file?.bytes ?? 0) >= this.#options.segmentBytes) {
       await this.#closeFile()
     }
-    if (this.#file) await this.#file.append(batch.bodies, markAt(this.#file.bytes))
-    else this.#file = await this.#folder.createLog(start, batch.bodies, markAt(0))
-    const segment = this.#folder.segments.at(-1)
-    if (segment) segment.bytes = this.#file.bytes
+    const segment = await this.#appendBlocks(batch.bodies, start, {
+      ...batch.end,
+      ...flags,
+      isProcessed,
+    })
     this.#owner.flags.onStored(flags)
     await this.#folder.trustMarks()
     for (const body of batch.bodies) this.#entries.release(body)
@@ -441,6 +444,29 @@ export class StorageLog {
     this.#isUnsealed = batch.bodies.length > 0
     this.#onWritten(batch, flags)
     batch.settle?.(segment && { no: segment.no, bytes: segment.bytes })
+  }
+
+  /** One write, which ends with a mark. `start` is where a new log would begin. */
+  async #appendBlocks(
+    bodies: readonly Uint8Array[],
+    start: LogPosition,
+    fields: Omit<MarkEntry, 'type' | 'at' | 'syncedBytes'>,
+  ): Promise<LogOffset | undefined> {
+    const [folder, lastWrite, former] = [this.#folder, this.#lastWrite, this.#file]
+    const mark = { type: 'mark' as const, ...fields, at: 0, syncedBytes: former?.bytes ?? 0 }
+    const markAt = (at: number) => bodyOf(Object.assign(mark, { at }))
+    const noteAt = (bytes: number): EndNote | undefined => {
+      const [{ snapshot }, log] = [folder, folder.segments.at(-1)]
+      return snapshot && log && { snapshot, log: { no: log.no, bytes, writer: log.writer }, mark }
+    }
+    const isNoted = former !== undefined && lastWrite?.isOpen === true
+    const file = former ?? (await folder.createLog(start, bodies, markAt))
+    this.#file = file
+    if (former) await former.append(bodies, markAt, (bytes) => lastWrite?.after(noteAt(bytes)))
+    const segment = folder.segments.at(-1)
+    if (segment) segment.bytes = file.bytes
+    if (lastWrite && !isNoted) await lastWrite.write(noteAt(file.bytes))
+    return segment
   }
 
   async #writeRebase(rebase: Rebase, snapshot: StateSnapshot): Promise<void> {
@@ -491,6 +517,7 @@ export class StorageLog {
   async #closeFile(): Promise<void> {
     const file = this.#file
     this.#file = undefined
+    void this.#lastWrite?.close()
     await file?.close().catch(() => {})
   }
 }

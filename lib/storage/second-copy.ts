@@ -47,6 +47,10 @@ export class TwoCopies<State> implements SecondCopy, SecondCopyPort {
   /** The last reply of the witness. */
   #tail: TailReply | undefined
   #isChecking = false
+  /** The frames since the last epoch as primary have come from the peer, or from its tail. */
+  #isFollowing = false
+  /** The frames that the peer's disk is known to have. */
+  #sharedFrames: number | undefined
   /** Why the last fetch has failed, until the next epoch. */
   #fetchFailure: string | undefined
   /** A snapshot waits for its last frame to get a second copy. */
@@ -73,6 +77,10 @@ export class TwoCopies<State> implements SecondCopy, SecondCopyPort {
 
   /** Call with frames that are committed, or on the disks of both members. */
   secure(frames: number): void {
+    const feed = this.#feed
+    const isByFollower =
+      feed && !this.isWaived && frames > Math.max(feed.frames, this.recent.secured)
+    if (isByFollower) this.#sharedFrames = frames
     this.recent.secure(frames)
     if (this.#waiter && this.#waiter.frames <= frames) this.#waiter.resolve()
   }
@@ -99,11 +107,14 @@ export class TwoCopies<State> implements SecondCopy, SecondCopyPort {
     const { replica, options: server } = owner
     this.close()
     this.#fetchFailure = undefined
+    if (this.#isFollowing) this.#sharedFrames = this.recent.secured
+    this.#isFollowing = !isPrimary
     if (!isPrimary) return
     this.#feed = new TailFeed(replica.epoch, {
       ...{ clock: server.clock, windowMs: server.windowMs, crc32c: options.crc32c },
       ...{ log, recent: this.recent, ask: this.#ask, changed: owner.changed },
       history: () => replica.epochHistory,
+      sharedFrames: () => this.#sharedFrames,
       primary: () => (this.isWaived ? undefined : owner.primary()),
     })
     // The tail's state can travel while the epoch reaches the disk.
@@ -111,6 +122,9 @@ export class TwoCopies<State> implements SecondCopy, SecondCopyPort {
   }
 
   update(): void {
+    const { acked = -1, usesFollowerDisk } = this.#parts.owner.primary() ?? {}
+    const { secured } = this.recent
+    if (usesFollowerDisk && acked >= secured) this.#sharedFrames = secured
     this.#feed?.update()
   }
 
@@ -239,6 +253,11 @@ export class TwoCopies<State> implements SecondCopy, SecondCopyPort {
       ...(this.isFull && {
         'tail-full': `commands are refused, because ${used}; bring the standby back, raise its tailBytes, or force this member to choose one copy`,
       }),
+      ...(place === 'witness' &&
+        this.#feed?.tail?.hasGap && {
+          'one-copy':
+            'the witness has lost its log tail, so the calls before the new one are on one disk until the standby is back',
+        }),
       ...(place !== undefined &&
         (this.isWaived || this.#parts.isSolo()) && {
           'one-copy': this.isWaived

@@ -175,7 +175,9 @@ export class Storage<State> implements StoragePort<State> {
       room: owner.room,
       turns: this.turns,
       onReplayFailed,
-      untilSecured: secondCopy?.untilSecured.bind(secondCopy),
+      untilSecured:
+        secondCopy &&
+        ((frames: number, signal: AbortSignal) => secondCopy.untilSecured(frames, signal)),
     }
     this.#compaction = new Compaction(folder, log, parts, () => this.#capture())
     this.#startup = new Startup({

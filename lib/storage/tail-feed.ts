@@ -30,6 +30,8 @@ export interface FeedParts {
   readonly windowMs: number
   ask(request: TailRequest): Promise<TailReply>
   history(): EpochHistory
+  /** The frames that the peer's disk is known to have. Undefined if this process has not seen it. */
+  sharedFrames(): number | undefined
   /** Undefined unless this member is the primary of `epoch`, and needs a second disk. */
   primary(): PrimaryView | undefined
   /** `frames` or `failure` may have changed. */
@@ -116,13 +118,15 @@ export class TailFeed {
   #trim(tail: TailReply, { acked = -1 }: PrimaryView, now: number): Upload | undefined {
     const { secured } = this.#parts.recent
     const isCovered = acked >= secured && (tail.end.frames <= secured || !this.#has(tail.end))
-    if (!isCovered || (now - this.#trimmedAt < trimEveryMs && !this.failure)) return undefined
+    const isDue = now - this.#trimmedAt >= trimEveryMs || this.failure !== undefined || tail.hasGap
+    if (!isCovered || !isDue) return undefined
     const from = this.#pointAfter(secured)
     return {
       isRestart: true,
       from,
       end: from,
       isOpen: true,
+      hasGap: false,
       bytes: Buffer.of(),
       nextNo: 0,
       index: 0,
@@ -134,7 +138,7 @@ export class TailFeed {
     const { recent } = this.#parts
     const sent =
       this.#sent && comparePoints(this.#sent.end, tail.end) === 0 ? this.#sent : undefined
-    // Frames up to the base that the tail lacks were committed by the follower, so both disks have them.
+    // Frames up to the base that the tail lacks are on the follower's disk too, unless a tail was lost.
     const continues = (tail.isOpen || sent) && this.#has(tail.end) && tail.end.frames >= recent.base
     const from = continues ? tail.end : this.#pointAfter(recent.base)
     const upload = this.#collect(from, continues ? (sent?.nextNo ?? 0) : 0)
@@ -143,13 +147,20 @@ export class TailFeed {
     const pieces = Math.ceil(upload.bytes.length / maxPieceBytes)
     const bytes = (continues ? tail.bytes : 0) + upload.bytes.length + pieces * pieceOverheadBytes
     if (bytes <= tail.quotaBytes || upload.end.frames === from.frames)
-      return { ...upload, isRestart: !continues }
+      return { ...upload, isRestart: !continues, hasGap: !continues && this.#hasGap(tail, from) }
     this.failure = `its log tail has reached the quota of ${tail.quotaBytes} bytes`
     return undefined
   }
 
+  /** Whether the peer may lack frames before a tail that replaces `former` and begins at `base`. */
+  #hasGap(former: TailReply, base: LogPoint): boolean {
+    const shared = this.#parts.sharedFrames()
+    if (shared === undefined && former.isOpen) return former.hasGap
+    return base.frames > (shared ?? 0)
+  }
+
   /** Each epoch gets an entry, because a snapshot may stand in the log for its own. */
-  #collect(from: LogPoint, firstNo: number): Omit<Upload, 'isRestart'> {
+  #collect(from: LogPoint, firstNo: number): Omit<Upload, 'isRestart' | 'hasGap'> {
     const { recent, log, crc32c } = this.#parts
     const { epochs } = this.#parts.history()
     const parts: Uint8Array[] = []
@@ -223,13 +234,14 @@ const notRecorded = "the witness's record does not name this member as primary"
 
 function requestFor(
   epoch: number,
-  { isRestart, from, end, isOpen, bytes, index }: Upload,
+  { isRestart, from, end, isOpen, hasGap, bytes, index }: Upload,
 ): TailRequest {
   const stop = (index + 1) * maxPieceBytes
   const piece = {
     from,
     end,
     isOpen,
+    hasGap,
     index,
     isLast: stop >= bytes.length,
     bytes: bytes.subarray(stop - maxPieceBytes, stop),

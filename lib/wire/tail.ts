@@ -8,8 +8,12 @@
  *     u32 magic and version │ u32 length of the rest │ u32 CRC-32C of the rest
  *     u48 number │ u48 number of the tail's first block │ point base │ piece
  *
- *     piece:  point from │ point end │ u16 index │ u8 flags (1: last piece, 2: open) │ bytes
+ *     piece:  point from │ point end │ u16 index │ u8 flags (1: last piece, 2: open, 4: gap) │ bytes
  *     point:  u48 epoch │ u48 frames
+ *
+ * The *end note* names the last block that the witness has acknowledged:
+ *
+ *     u32 magic and version │ u48 number │ u32 CRC-32C of the preceding bytes
  */
 
 import type { TailState } from '../core/state.js'
@@ -31,6 +35,8 @@ export interface TailPiece {
   readonly isLast: boolean
   /** With this write, the tail has every committed frame since its base. See `TailState.isOpen`. */
   readonly isOpen: boolean
+  /** The peer may lack frames before the base, because they were in a tail that is lost. */
+  readonly hasGap: boolean
   readonly bytes: Uint8Array
 }
 
@@ -55,6 +61,8 @@ export interface TailReply extends TailState {
   readonly isWritable: boolean
   /** The piece was stored. */
   readonly isStored: boolean
+  /** See `TailPiece.hasGap`. */
+  readonly hasGap: boolean
   readonly bytes: number
   readonly quotaBytes: number
   /** The answer to `read`. */
@@ -71,6 +79,7 @@ export interface TailBlock extends TailPiece {
 
 const requestTypes = ['state', 'append', 'restart', 'read'] as const
 const magic = Buffer.from('hpt\x01')
+const noteMagic = Buffer.from('hpe\x01')
 const headerBytes = 12
 const fieldBytes = 51
 
@@ -87,9 +96,9 @@ export function writeTailRequest(writer: PacketWriter, request: TailRequest): vo
   if (request.type === 'read') return writeCursor(writer.u48(request.frames), request.cursor)
   writer.u48(request.epoch)
   if (request.type === 'state') return
-  const { from, end, index, isLast, isOpen, bytes } = request.piece
+  const { from, end, index, isLast, isOpen, hasGap, bytes } = request.piece
   writePoint(writePoint(writer, from), end).u16(index)
-  writer.u8(bitsOf([isLast, isOpen])).raw(bytes)
+  writer.u8(bitsOf([isLast, isOpen, hasGap])).raw(bytes)
 }
 
 export function readTailRequest(reader: BodyReader): TailRequest | undefined {
@@ -107,13 +116,15 @@ function readPiece(reader: BodyReader): TailPiece {
     reader.u16(),
     reader.u8(),
   ]
-  const [isLast, isOpen] = [(flags & 1) > 0, (flags & 2) > 0]
-  return { from, end, index, isLast, isOpen, bytes: reader.rest() }
+  const [isLast, isOpen, hasGap] = [(flags & 1) > 0, (flags & 2) > 0, (flags & 4) > 0]
+  return { from, end, index, isLast, isOpen, hasGap, bytes: reader.rest() }
 }
 
 export function writeTailReply(writer: PacketWriter, reply: TailReply): void {
-  const { epoch, base, end, isOpen, isWritable, isStored, bytes, quotaBytes } = reply
-  writePoint(writePoint(writer.u48(epoch), base), end).u8(bitsOf([isOpen, isWritable, isStored]))
+  const { epoch, base, end, isOpen, isWritable, isStored, hasGap, bytes, quotaBytes } = reply
+  writePoint(writePoint(writer.u48(epoch), base), end).u8(
+    bitsOf([isOpen, isWritable, isStored, hasGap]),
+  )
   writeCursor(writer.u48(bytes).u48(quotaBytes).u48(Math.floor(reply.silenceMs)), reply.cursor)
   writer.raw(reply.blocks)
 }
@@ -128,7 +139,17 @@ export function readTailReply(reader: BodyReader): TailReply {
   const [isOpen, isWritable, isStored] = [(flags & 1) > 0, (flags & 2) > 0, (flags & 4) > 0]
   const sizes = { bytes: reader.u48(), quotaBytes: reader.u48(), silenceMs: reader.u48() }
   const rest = { cursor: readCursor(reader), blocks: new Uint8Array(reader.rest()) }
-  return { epoch, base, end, isOpen, isWritable, isStored, ...sizes, ...rest }
+  return {
+    epoch,
+    base,
+    end,
+    isOpen,
+    isWritable,
+    isStored,
+    hasGap: (flags & 8) > 0,
+    ...sizes,
+    ...rest,
+  }
 }
 
 /** Blocks are numbered from 1. */
@@ -147,9 +168,11 @@ export function tailBlockBytes({ bytes }: TailPiece): number {
   return headerBytes + fieldBytes + bytes.length
 }
 
-export function encodeTailBlock(block: TailBlock, crc32c: Crc32c): Uint8Array {
+/** The result is a part of `spare`, if that is given. It must have `maxReadBytes`. */
+export function encodeTailBlock(block: TailBlock, crc32c: Crc32c, spare?: Buffer): Uint8Array {
   const { no, firstNo, base, from, end } = block
-  const bytes = Buffer.allocUnsafe(tailBlockBytes(block))
+  const size = tailBlockBytes(block)
+  const bytes = spare?.subarray(0, size) ?? Buffer.allocUnsafe(size)
   const numbers = [
     no,
     firstNo,
@@ -157,7 +180,10 @@ export function encodeTailBlock(block: TailBlock, crc32c: Crc32c): Uint8Array {
   ]
   let at = headerBytes
   for (const number of numbers) at = bytes.writeUIntLE(number, at, 6)
-  at = bytes.writeUInt8(bitsOf([block.isLast, block.isOpen]), bytes.writeUInt16LE(block.index, at))
+  at = bytes.writeUInt8(
+    bitsOf([block.isLast, block.isOpen, block.hasGap]),
+    bytes.writeUInt16LE(block.index, at),
+  )
   bytes.set(block.bytes, at)
   bytes.writeUInt32LE(bytes.length - headerBytes, magic.copy(bytes))
   bytes.writeUInt32LE(crc32c(bytes.subarray(headerBytes)), 8)
@@ -179,11 +205,28 @@ export function* decodeTailBlocks(bytes: Uint8Array, crc32c: Crc32c): Generator<
   }
 }
 
-/** Whether an intact block begins anywhere in `bytes`. */
-export function hasTailBlock(bytes: Uint8Array, crc32c: Crc32c): boolean {
+/** Whether an intact block after number `no` begins anywhere in `bytes`. A row may contain an earlier one. */
+export function hasTailBlock(bytes: Uint8Array, no: number, crc32c: Crc32c): boolean {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   for (let at = buffer.indexOf(magic); at >= 0; at = buffer.indexOf(magic, at + 1)) {
-    if (!decodeTailBlocks(buffer.subarray(at), crc32c).next().done) return true
+    const [block] = decodeTailBlocks(buffer.subarray(at), crc32c)
+    if (block && block.no > no) return true
   }
   return false
+}
+
+export const tailNoteBytes = 14
+
+export function encodeTailNote(no: number, crc32c: Crc32c): Uint8Array {
+  const bytes = Buffer.alloc(tailNoteBytes)
+  const at = bytes.writeUIntLE(no, noteMagic.copy(bytes), 6)
+  bytes.writeUInt32LE(crc32c(bytes.subarray(0, at)), at)
+  return bytes
+}
+
+/** 0 if the note is torn or of another version. */
+export function decodeTailNote(bytes: Uint8Array, crc32c: Crc32c): number {
+  const buffer = Buffer.from(bytes)
+  const no = buffer.length === tailNoteBytes ? buffer.readUIntLE(noteMagic.length, 6) : 0
+  return buffer.equals(encodeTailNote(no, crc32c)) ? no : 0
 }

@@ -23,19 +23,21 @@ enum class Operation : std::uint8_t {
   kRemove,
   kList,
   kDropCache,
+  kOverwrite,
+  kWriteAndNote,
 };
 
-inline constexpr unsigned kOperations = static_cast<unsigned>(Operation::kDropCache) + 1;
+inline constexpr unsigned kOperations = static_cast<unsigned>(Operation::kWriteAndNote) + 1;
 
 struct FileCall {
   Operation operation = Operation::kClose;
   int fd = -1;
-  // The flags of kOpen, the offset of kRead, or the length of kTruncate.
+  // The flags of kOpen, the offset of kRead, the length of kTruncate, or the note's descriptor.
   std::int64_t number = 0;
   std::string path;
   // The new name of kRename.
   std::string target;
-  // What kWrite writes, or the one buffer that kRead fills. The caller keeps the memory valid.
+  // What is written, or the one buffer that kRead fills. The caller keeps the memory valid.
   std::vector<std::span<std::uint8_t>> parts;
 
   // errno, or 0.
@@ -48,7 +50,8 @@ struct FileCall {
 };
 
 // kWrite writes everything or fails, and kRead stops early only at the end of the file. A new file
-// gets mode 0600.
+// gets mode 0600. kOverwrite is a kWrite at the start of the file. kWriteAndNote is a kWrite of all
+// parts but the last, with which it then overwrites the note. It ignores a failure of that.
 // thread: any
 void perform(FileCall& call) noexcept;
 

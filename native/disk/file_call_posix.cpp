@@ -53,6 +53,16 @@ int write_all(FileCall& call) noexcept {
   return 0;
 }
 
+int write_and_note(FileCall& call) noexcept {
+  if (call.parts.empty()) return EINVAL;
+  const std::span note = call.parts.back();
+  call.parts.pop_back();
+  const int error = write_all(call);
+  if (error != 0) return error;
+  call.result = ::pwrite(static_cast<int>(call.number), note.data(), note.size(), 0);
+  return 0;
+}
+
 int read_all(FileCall& call) noexcept {
   if (call.parts.size() != 1) return EINVAL;
   for (std::span rest = call.parts.front(); !rest.empty();) {
@@ -95,6 +105,10 @@ int attempt(FileCall& call) noexcept {
       return ::close(call.fd) == 0 || errno == EINTR ? 0 : errno;
     case Operation::kWrite:
       return write_all(call);
+    case Operation::kOverwrite:
+      return ::lseek(call.fd, 0, SEEK_SET) < 0 ? errno : write_all(call);
+    case Operation::kWriteAndNote:
+      return write_and_note(call);
     case Operation::kRead:
       return read_all(call);
     case Operation::kSync:

@@ -36,11 +36,12 @@ const unreachable = { code: 'ERR_HOTPAIR_ARBITER_UNREACHABLE' }
 function piece(frames: number, over: Partial<TailPiece> = {}): TailPiece {
   const bytes = new Uint8Array(20).fill(frames)
   const range = { from: at(frames), end: at(frames + 1) }
-  return { ...range, index: 0, isLast: true, isOpen: true, bytes, ...over }
+  return { ...range, index: 0, isLast: true, isOpen: true, hasGap: false, bytes, ...over }
 }
 
 /** By default, the name in a tail that began after 10 frames and has a block for each frame. */
 const fileOf = (no: number, frames = 9 + no) => `${fileStem('line')}.${no}.${frames}.tail`
+const noteName = `${fileStem('line')}.tail-end`
 const blockBytes = tailBlockBytes(piece(0))
 const blocksOf = ({ blocks }: TailReply) => [...decodeTailBlocks(blocks, crc32c)]
 const extentOf = ({ base, end, isOpen }: TailReply) => ({ base, end, isOpen })
@@ -108,7 +109,9 @@ class Tail {
   }
 
   files(): string[] {
-    return readdirSync(this.folder).sort()
+    return readdirSync(this.folder)
+      .filter((name) => name.endsWith('.tail'))
+      .sort()
   }
 
   flipBit(name: string, offset: number): void {
@@ -135,7 +138,7 @@ t.test("only the record's primary writes, in its epoch, if the record has a tail
     }
   }
   t.strictSame(await tail.send(piece(11)), {
-    ...{ epoch, ...open(10, 12), isWritable: true, isStored: true, silenceMs: 0 },
+    ...{ epoch, ...open(10, 12), isWritable: true, isStored: true, hasGap: false, silenceMs: 0 },
     ...{ bytes: 2 * blockBytes, quotaBytes: 2 ** 30, blocks: new Uint8Array(0), cursor: undefined },
   })
 })
@@ -207,7 +210,11 @@ t.test('a torn last block is dropped, and can be written again', async (t) => {
   // The torn block is the first or the second of its file.
   for (const end of [13, 14]) {
     for (const missing of [1, blockBytes - 5, blockBytes]) {
-      const tail = await new Tail(t).fill(10, end)
+      const tail = await new Tail(t).fill(10, end - 1)
+      const note = readFileSync(join(tail.folder, noteName))
+      await tail.send(piece(end - 1))
+      // The process has died before it noted the block.
+      writeFileSync(join(tail.folder, noteName), note)
       const path = join(tail.folder, fileOf(3))
       truncateSync(path, statSync(path).size - missing)
       t.strictSame(await tail.reopen(), open(10, end - 1))
@@ -245,6 +252,72 @@ t.test('a file that disappears under a running witness is reported by a read', a
   t.strictSame(await tail.read(0), [[10, 11], []])
   t.strictSame(extentOf(await tail.state()), closed)
   t.match(tail.damage, { length: 1, 0: fileOf(3) })
+})
+
+const lostEnds: Readonly<Record<string, (tail: Tail) => void>> = {
+  'a damaged last block': (it) => it.flipBit(fileOf(5), blockBytes + 70),
+  'a last file without its last block': (it) =>
+    truncateSync(join(it.folder, fileOf(5)), blockBytes),
+  'an empty last file': (it) => truncateSync(join(it.folder, fileOf(5)), 0),
+  'a missing last file': (it) => rmSync(join(it.folder, fileOf(5))),
+  'the loss of all files': (it) => it.files().map((name) => rmSync(join(it.folder, name))),
+}
+for (const [name, spoil] of Object.entries(lostEnds)) {
+  t.test(`${name} closes the tail at the next start`, async (t) => {
+    const tail = await new Tail(t).fill(10, 16)
+    spoil(tail)
+    t.strictSame([await tail.reopen(), readdirSync(tail.folder)], [closed, []])
+    t.equal(await tail.keeper.allows(record, next, at(15)), false)
+    t.match(tail.damage, { length: 1, 0: 'block 6' })
+    await tail.fill(10, 12)
+    t.strictSame([await tail.reopen(), tail.damage.length], [open(10, 12), 1])
+  })
+}
+
+t.test('a note that a power cut has torn or lost is written again', async (t) => {
+  for (const content of [undefined, '', 'fourteen bytes']) {
+    const tail = await new Tail(t).fill(10, 16)
+    if (content === undefined) rmSync(join(tail.folder, noteName))
+    else writeFileSync(join(tail.folder, noteName), content)
+    t.strictSame([await tail.reopen(), tail.damage], [open(10, 16), []])
+    rmSync(join(tail.folder, fileOf(5)))
+    t.strictSame(await tail.reopen(), closed)
+  }
+})
+
+t.test('a torn block is not taken for damage because it holds an earlier block', async (t) => {
+  const tail = await new Tail(t).fill(10, 11)
+  const [path, note] = [join(tail.folder, fileOf(1)), join(tail.folder, noteName)]
+  const [block, noted] = [readFileSync(path), readFileSync(note)]
+  await tail.send(piece(11, { bytes: Buffer.concat([block, block]) }))
+  writeFileSync(note, noted)
+  truncateSync(path, statSync(path).size - 1)
+  t.strictSame([await tail.reopen(), tail.damage], [open(10, 11), []])
+})
+
+for (const [name, spoil] of [...Object.entries(lostEnds), ...damages.map((it) => [it[0], it[3]])]) {
+  t.test(`a running witness finds ${name} while the primary uses the tail`, async (t) => {
+    const tail = await new Tail(t).fill(10, 16)
+    const probe = async (seconds: number) => {
+      for (let left = seconds; left > 0; left -= 1) {
+        tail.now += 1_000
+        await tail.keeper.serve(record, 'a', { type: 'state', epoch })
+      }
+      return extentOf(await tail.state())
+    }
+    t.strictSame(await probe(4), open(10, 16))
+    spoil(tail)
+    t.strictSame([await probe(4), tail.damage.length], [closed, 1])
+  })
+}
+
+t.test('a gap before the base is reported until the tail begins anew', async (t) => {
+  const tail = new Tail(t)
+  await tail.send(piece(10, { hasGap: true }), 'restart')
+  await tail.send(piece(11))
+  await tail.reopen()
+  t.equal((await tail.state()).hasGap, true)
+  t.equal((await tail.send(piece(12), 'restart')).hasGap, false)
 })
 
 t.test('a write in several pieces counts only with its last one', async (t) => {

@@ -14,7 +14,9 @@ import { decodePresence, encodePresence } from '#lib/wire/presence.js'
 import { twoCopiesSetting } from '#lib/wire/settings.js'
 import {
   decodeTailBlocks,
+  decodeTailNote,
   encodeTailBlock,
+  encodeTailNote,
   hasTailBlock,
   maxPieceBytes,
   maxReadBytes,
@@ -45,7 +47,7 @@ const place = fc.record({ file: fc.integer({ min: 1, max: 2 ** 48 - 1 }), offset
 const cursor = fc.option(place, { nil: undefined })
 const pieceFields = {
   ...{ from: point, end: point, index: fc.integer({ min: 0, max: 65_535 }) },
-  ...{ isLast: fc.boolean(), isOpen: fc.boolean(), bytes },
+  ...{ isLast: fc.boolean(), isOpen: fc.boolean(), hasGap: fc.boolean(), bytes },
 }
 const piece = fc.record(pieceFields, plain)
 const request = fc.oneof(
@@ -57,7 +59,7 @@ const reply = fc.record(
   {
     ...{ epoch: u48, base: point, end: point, bytes: u48, quotaBytes: u48, silenceMs: u48 },
     ...{ isOpen: fc.boolean(), isWritable: fc.boolean(), isStored: fc.boolean() },
-    ...{ blocks: bytes, cursor },
+    ...{ hasGap: fc.boolean(), blocks: bytes, cursor },
   },
   plain,
 )
@@ -90,14 +92,14 @@ function held(value: unknown): unknown {
 
 const somePiece: TailPiece = {
   ...{ from: { epoch: 5, frames: 6 }, end: { epoch: 7, frames: 8 }, index: 9 },
-  ...{ isLast: true, isOpen: false, bytes: Uint8Array.of(0xaa, 0xbb) },
+  ...{ isLast: true, isOpen: false, hasGap: true, bytes: Uint8Array.of(0xaa, 0xbb) },
 }
-const pieceHex = `${hex48(5, 6, 7, 8)}090001aabb`
+const pieceHex = `${hex48(5, 6, 7, 8)}090005aabb`
 const someBlock: TailBlock = { no: 2, firstNo: 1, base: { epoch: 3, frames: 4 }, ...somePiece }
 const someReply: TailReply = {
   ...{ epoch: 1, base: { epoch: 2, frames: 3 }, end: { epoch: 4, frames: 5 } },
   ...{ isOpen: true, isWritable: false, isStored: true, bytes: 6, quotaBytes: 7, silenceMs: 8.9 },
-  ...{ cursor: { file: 9, offset: 10 }, blocks: Uint8Array.of(0xcc) },
+  ...{ hasGap: true, cursor: { file: 9, offset: 10 }, blocks: Uint8Array.of(0xcc) },
 }
 const append = (given: TailPiece) =>
   bodyOf({ type: 'tail', number: 1, request: { type: 'append', epoch: 2, piece: given } })
@@ -123,7 +125,7 @@ t.test('messages and blocks have fixed bytes', async (t) => {
   t.equal(hex(append(somePiece)), `0d0100000001${hex48(2)}${pieceHex}`)
   t.equal(
     hex(bodyOf({ type: 'tail', number: 1, reply: someReply })),
-    `0d01000000${hex48(1, 2, 3, 4, 5)}05${hex48(6, 7, 8, 9, 10)}cc`,
+    `0d01000000${hex48(1, 2, 3, 4, 5)}0d${hex48(6, 7, 8, 9, 10)}cc`,
   )
   const data = encoded(someBlock)
   t.equal(hex(data.subarray(0, 8)), '6870740135000000')
@@ -178,9 +180,20 @@ t.test('a block that is shorter than its fields is rejected despite its checksum
 
 t.test('an intact block is found behind a damaged one', async (t) => {
   const torn = encoded(someBlock).subarray(0, -1)
-  t.equal(hasTailBlock(Buffer.concat([torn, encoded(someBlock)]), crc32c), true)
-  t.equal(hasTailBlock(Buffer.concat([torn, torn]), crc32c), false)
-  t.equal(hasTailBlock(new Uint8Array(0), crc32c), false)
+  t.equal(hasTailBlock(Buffer.concat([torn, encoded(someBlock)]), 1, crc32c), true)
+  t.equal(hasTailBlock(Buffer.concat([torn, encoded(someBlock)]), 2, crc32c), false)
+  t.equal(hasTailBlock(Buffer.concat([torn, torn]), 1, crc32c), false)
+  t.equal(hasTailBlock(new Uint8Array(0), 1, crc32c), false)
+})
+
+t.test('the end note has fixed bytes, and a cut or damaged one names no block', async (t) => {
+  const note = Buffer.from(encodeTailNote(7, crc32c))
+  t.equal(hex(note.subarray(0, 10)), `68706501${hex48(7)}`)
+  t.equal(decodeTailNote(note, crc32c), 7)
+  for (const [at, byte] of note.entries()) {
+    t.equal(decodeTailNote(note.subarray(0, at), crc32c), 0)
+    t.equal(decodeTailNote(note.with(at, byte ^ 1), crc32c), 0)
+  }
 })
 
 t.test('logged limits have fixed bytes, and no other entry is taken for them', async (t) => {

@@ -16,6 +16,7 @@ import {
   type TailCursor,
   tailBlockBytes,
 } from '../../wire/tail.js'
+import { TailNote } from './tail-note.js'
 
 export interface TailPlace {
   readonly disk: StorageDisk
@@ -50,20 +51,35 @@ export class TailFiles {
   bytes = 0
   readonly #place: TailPlace
   readonly #stem: string
+  readonly #note: TailNote
+  /** For writes and the scrubber, whose garbage would otherwise add to the witness's memory. */
+  readonly #spare = Buffer.allocUnsafeSlow(maxReadBytes)
   #files: TailFile[] = []
   #writer: JournalWriter | undefined
   #nextNo = 1
+  /** Where the next `scrub` continues. */
+  #scrubbed: TailCursor | undefined
   /** The removal of trimmed files, for which no request waits. Never rejects. */
   #trimming: Promise<unknown> = Promise.resolve()
 
   constructor(place: TailPlace, pair: string) {
     this.#place = place
     this.#stem = fileStem(pair)
+    this.#note = new TailNote(place, join(place.folder, `${this.#stem}.tail-end`))
   }
 
   /** Finds the last block. Throws `TailDamage`, or as the disk does. */
   async load(): Promise<void> {
-    const { disk, folder, crc32c } = this.#place
+    const [noted, last] = [await this.#note.read(), await this.#findLast()]
+    if ((last?.no ?? 0) < noted)
+      throw new TailDamage(`${this.#note.path} names block ${noted}, which is missing or damaged`)
+    await this.#place.disk.sync(this.#place.folder)
+    if (last) await this.#continueAfter(last)
+  }
+
+  /** Removes the files at the end that have no block. */
+  async #findLast(): Promise<TailBlock | undefined> {
+    const { disk, crc32c } = this.#place
     this.#files = await this.#list()
     this.#nextNo = (this.#files.at(-1)?.no ?? 0) + 1
     for (let file = this.#files.at(-1), endNo = Infinity; file; file = this.#files.at(-1)) {
@@ -74,21 +90,22 @@ export class TailFiles {
       const last = blocks.at(-1)
       const rest = bytes.subarray(sizeOf(blocks))
       // Writes do not overlap, so only the last one can be torn.
-      const isTorn = endNo === Infinity && !hasTailBlock(rest, crc32c)
+      const isTorn = endNo === Infinity && !hasTailBlock(rest, last?.no ?? file.no, crc32c)
       if (!isTorn && last?.no !== endNo - 1) throw damageAt(file, sizeOf(blocks))
-      if (last) return await this.#continueAfter(last)
+      if (last) return last
       await disk.remove(file.path)
       endNo = this.#files.pop()?.no ?? endNo
     }
-    await disk.sync(folder)
+    return undefined
   }
 
   async #continueAfter({ bytes: _, ...last }: TailBlock): Promise<void> {
-    const { disk, folder } = this.#place
+    const { disk } = this.#place
     const [first] = this.#files
     if (first && first.no > last.firstNo)
       throw new TailDamage(`a file before ${first.path} is missing`)
-    await disk.sync(folder)
+    // The primary takes a block that the former process has not acknowledged for stored too.
+    await this.#note.write(last.no)
     this.last = last
     this.#nextNo = last.no + 1
     this.#trim(last.firstNo)
@@ -109,7 +126,7 @@ export class TailFiles {
     const limit = isFirst && block.bytes.length === 0 ? 0 : fileBytes
     if (used >= limit && block.index === 0) await this.#closeFile()
     const isNew = this.#writer === undefined
-    const bytes = encodeTailBlock(block, crc32c)
+    const bytes = encodeTailBlock(block, crc32c, this.#spare)
     try {
       const writer = this.#writer ?? (await this.#createFile(block, fileBytes))
       await writer.append([bytes])
@@ -118,6 +135,7 @@ export class TailFiles {
       await this.#closeFile()
       throw error
     }
+    await this.#note.write(block.no)
     const { bytes: _, ...last } = block
     const file = this.#files.at(-1)
     if (file) file.bytes += bytes.length
@@ -160,12 +178,15 @@ export class TailFiles {
   }
 
   /** Throws `TailDamage`. A cursor into a file that has been trimmed gives nothing. */
-  async read(from: TailCursor): Promise<{ blocks: Uint8Array; cursor: TailCursor | undefined }> {
+  async read(
+    from: TailCursor,
+    isScrubbing = false,
+  ): Promise<{ blocks: Uint8Array; cursor: TailCursor | undefined }> {
     const index = this.#files.findIndex(({ no }) => no === from.file)
     const [file, next, last] = [this.#files[index], this.#files[index + 1], this.last]
     if (!file || !last || file.no > last.no) return { blocks: new Uint8Array(0), cursor: undefined }
     const endNo = Math.min(next?.no ?? Infinity, last.no + 1)
-    const bytes = await this.#readFile(file, from.offset, maxReadBytes)
+    const bytes = await this.#readFile(file, from.offset, maxReadBytes, isScrubbing)
     const blocks = [...decodeTailBlocks(bytes, this.#place.crc32c)].filter(({ no }) => no < endNo)
     if (blocks.length === 0) throw damageAt(file, from.offset)
     const skipped = sizeOf(blocks.filter(({ no }) => no < last.firstNo))
@@ -175,6 +196,20 @@ export class TailFiles {
     return { blocks: bytes.subarray(skipped, sizeOf(blocks)), cursor }
   }
 
+  /** Checks that no file is missing, and reads the next part of the tail in turn. Throws as `read` does. */
+  async scrub(): Promise<void> {
+    const { last } = this
+    if (last === undefined) return
+    const files = this.#files.filter(({ no }) => no <= last.no)
+    const found = new Set((await this.#list()).map(({ path }) => path))
+    const missing = files.find(({ path }) => !found.has(path))
+    if (missing) throw new TailDamage(`${missing.path} is missing`)
+    const newest = files.at(-1)
+    const size = (newest && (await this.#place.disk.stat(newest.path))?.size) ?? 0
+    if (newest && size < newest.bytes) throw damageAt(newest, size)
+    this.#scrubbed = (await this.read(this.#scrubbed ?? this.cursorBefore(0), true)).cursor
+  }
+
   /** Afterwards no start finds a tail, and a crash meanwhile leaves a whole or a damaged one. */
   async clear(): Promise<void> {
     const { disk, folder } = this.#place
@@ -182,7 +217,8 @@ export class TailFiles {
     this.last = undefined
     this.bytes = 0
     this.#files = []
-    for (const { path } of await this.#list()) {
+    this.#scrubbed = undefined
+    for (const { path } of [...(await this.#list()), this.#note]) {
       await disk.remove(path)
       await disk.sync(folder)
     }
@@ -190,6 +226,7 @@ export class TailFiles {
 
   async close(): Promise<void> {
     await this.#closeFile()
+    await this.#note.close()
     await this.#trimming
   }
 
@@ -210,12 +247,20 @@ export class TailFiles {
     return files.sort((one, other) => one.no - other.no)
   }
 
-  async #readFile(file: TailFile, at: number, length: number): Promise<Uint8Array> {
+  async #readFile(
+    file: TailFile,
+    at: number,
+    length: number,
+    isScrubbing = false,
+  ): Promise<Uint8Array> {
     const { disk } = this.#place
     if ((await disk.stat(file.path)) === undefined) throw new TailDamage(`${file.path} is missing`)
     const reader = await disk.open(file.path)
     const size = Math.max(0, Math.min(length, reader.size - at))
-    return await reader.read(at, size).finally(() => reader.close())
+    if (isScrubbing) await reader.dropCache?.().catch(() => {})
+    return await reader
+      .read(at, size, isScrubbing ? this.#spare : undefined)
+      .finally(() => reader.close())
   }
 }
 

@@ -23,6 +23,9 @@ interface TailOptions extends TailPlace {
   readonly onDamage: (message: string) => void
 }
 
+/** Each step reads up to 1 MiB, and delays one request. */
+const scrubEveryMs = 1_000
+
 const nowhere: LogPoint = { epoch: 0, frames: 0 }
 
 export class TailKeeper {
@@ -32,11 +35,13 @@ export class TailKeeper {
   #phase: 'unread' | 'ready' | 'unclear' = 'unread'
   /** When the record's primary last showed that it is alive, or this process started. */
   #heardAt: number
+  #scrubbedAt: number
 
   constructor(options: TailOptions) {
     this.#options = options
     this.#files = new TailFiles(options, options.pair)
     this.#heardAt = options.clock.now()
+    this.#scrubbedAt = this.#heardAt
   }
 
   /** Rejects with `ERR_HOTPAIR_ARBITER_UNREACHABLE` if the disk fails. */
@@ -49,6 +54,7 @@ export class TailKeeper {
       const { clock, quotaBytes } = this.#options
       const isOwn = request.type !== 'read' && request.epoch === record?.epoch
       const isWritable = isOwn && record.primary === member && hasTail(record)
+      if (isWritable) await this.#scrub()
       const isStored = isWritable && 'piece' in request && (await this.#append(request))
       const read = request.type === 'read' && (await this.#read(request))
       if (isWritable) this.#heardAt = clock.now()
@@ -56,6 +62,7 @@ export class TailKeeper {
       return {
         ...{ epoch: record?.epoch ?? 0, base: last?.base ?? nowhere, end: this.#end },
         ...{ isOpen: hasTail(record) && last?.isOpen === true, isWritable, isStored },
+        hasGap: last?.hasGap === true,
         ...{ bytes, quotaBytes, silenceMs: clock.now() - this.#heardAt },
         ...(read || { blocks: new Uint8Array(0), cursor: undefined }),
       }
@@ -84,7 +91,10 @@ export class TailKeeper {
 
   /** Call after the record has changed. Never rejects. */
   async onStored(former: ArbiterRecord | undefined, record: ArbiterRecord): Promise<void> {
-    if (record.epoch !== former?.epoch) this.#heardAt = this.#options.clock.now()
+    if (record.epoch !== former?.epoch) {
+      this.#heardAt = this.#options.clock.now()
+      this.#scrubbedAt = this.#heardAt
+    }
     if (hasTail(former) && !hasTail(record)) await this.#discard().catch(() => {})
   }
 
@@ -113,8 +123,16 @@ export class TailKeeper {
     // A write without frames may begin the epoch in which the peer can join.
     const hasFrames = piece.end.frames > piece.from.frames
     if (hasFrames && bytes + tailBlockBytes(piece) > this.#options.quotaBytes) return false
-    await this.#files.append({ ...piece, base: last.base }, last.firstNo)
+    await this.#files.append({ ...piece, base: last.base, hasGap: last.hasGap }, last.firstNo)
     return true
+  }
+
+  /** Damage must be found while the primary can still report it. An epoch's first writes do not wait. */
+  async #scrub(): Promise<void> {
+    const now = this.#options.clock.now()
+    if (now - this.#scrubbedAt < scrubEveryMs) return
+    this.#scrubbedAt = now
+    await this.#files.scrub().catch((error) => this.#onError(error))
   }
 
   async #read({ frames, cursor }: Extract<TailRequest, { type: 'read' }>) {

@@ -39,8 +39,12 @@ export class SimStorageDisk {
   slowMs = 0
   /** A planted bug: appends after a file's first resolve without reaching the disk. */
   skipsSync = false
+  /** A planted bug: `overwrite` does nothing. */
+  skipsOverwrites = false
   /** Changes with every step of any process. */
   steps = 0
+  /** Changes whenever `syncedFiles` may have. */
+  revision = 0
   /** The paths of the files that were ever flipped, truncated or deleted. */
   readonly damaged = new Set<string>()
   /** Something other than the member has changed its files. */
@@ -84,6 +88,7 @@ export class SimStorageDisk {
 
   /** Call after the process has died. */
   cutPower(): void {
+    this.revision += 1
     this.permits.cutPower()
     const below = (count: number) => Math.floor(this.#random() * count)
     this.#names = new Map(this.#unsyncedNames[below(this.#unsyncedNames.length)])
@@ -135,6 +140,7 @@ export class SimStorageDisk {
   revert(image: DiskImage): void {
     const revertPermits = this.#revertPermits.get(image) ?? this.#wipePermits
     revertPermits()
+    this.revision += 1
     this.onChanged()
     this.#names = new Map([...image].map(([path, bytes]) => [path, this.#contentOf(bytes)]))
     this.#unsyncedNames = [new Map(this.#names)]
@@ -161,6 +167,7 @@ export class SimStorageDisk {
       sync: (path) =>
         step(() => {
           const file = this.#names.get(path)
+          this.revision += 1
           if (file) file.syncedLength = file.length
           else this.#unsyncedNames = [new Map(this.#names)]
         }),
@@ -172,6 +179,19 @@ export class SimStorageDisk {
             Object.assign(file, { bytes: Buffer.from(bytes), length: bytes.length })
           }
           return { write, close: async () => {} }
+        }),
+      openToOverwrite: (path) =>
+        step(() => {
+          const file = this.#names.get(path) ?? this.#create(path)
+          const overwrite = (bytes: Uint8Array) =>
+            step(() => {
+              if (this.skipsOverwrites) return
+              if (this.fault === 'full' && file.length === 0) throw new Error('ENOSPC: no space')
+              Object.assign(file, { bytes: Buffer.from(bytes), length: bytes.length })
+              // A power cut leaves the new content, a torn one, or none.
+              file.syncedLength = 0
+            })
+          return { overwrite, close: async () => {} }
         }),
       open: (path) =>
         step(() => {
@@ -185,6 +205,7 @@ export class SimStorageDisk {
 
   #onDamage(path: string): void {
     this.damaged.add(path)
+    this.revision += 1
     this.onChanged()
   }
 
@@ -201,7 +222,7 @@ export class SimStorageDisk {
 
   #writerOf(file: Content, step: (run: () => void) => Promise<void>): JournalWriter {
     return {
-      append: async (parts) => {
+      append: async (parts, note) => {
         await step(() => {
           const bytes = Buffer.concat(parts)
           const isFull = this.fault === 'full'
@@ -212,8 +233,10 @@ export class SimStorageDisk {
           throw new Error('EIO: simulated writeback failure')
         })
         await step(() => {
+          this.revision += 1
           if (!this.skipsSync || file.syncedLength === 0) file.syncedLength = file.length
         })
+        if (note) await note.file.overwrite(note.bytes).catch(() => {})
       },
       truncate: () => Promise.reject(new Error('storage truncates no file')),
       close: async () => {},
@@ -241,6 +264,7 @@ export class SimStorageDisk {
 
   #changeNames(change: (names: Names) => unknown): void {
     change(this.#names)
+    this.revision += 1
     this.#unsyncedNames.push(new Map(this.#names))
   }
 }
