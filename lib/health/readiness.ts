@@ -7,6 +7,7 @@
 import type { Role } from '../api/events.js'
 import type { Problem } from '../api/problems.js'
 import type { Readiness } from '../api/status.js'
+import { awaitsTail } from '../core/roles/election.js'
 import { mayBeForced } from '../core/roles/force.js'
 import type { StartingState, State } from '../core/state.js'
 import { isAlive } from '../core/transition.js'
@@ -240,6 +241,8 @@ export function coldStartReason(
   if (theirs && theirs.role !== 'stopped')
     return `${subject} ${has}, and waits for ${other}, which is ${theirs.role}`
   if (phase !== 'waiting') return `${subject} ${has}, and is listening for ${other}`
+  if (awaitsTail(state))
+    return `${subject} ${has}, and continues from the witness's log tail unless ${other} is still primary`
   if (stored?.kind === 'empty') {
     return `${subject} ${has}, and only ${other} can tell whether the pair is new; start ${other}`
   }

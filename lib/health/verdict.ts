@@ -33,10 +33,11 @@ export interface PairHealth {
 
 /** One member's status. That of 0.1.0 has no problems. */
 type View = Pick<Status, 'member' | 'role' | 'mode' | 'peer' | 'arbiter' | 'mixed' | 'readiness'> &
-  Partial<Pick<Status, 'problems'>>
+  Partial<Pick<Status, 'problems' | 'epoch' | 'storage'>>
 
 /** The worse view counts: only the standby knows what it holds, and the primary what it has released. */
-export function judge(views: readonly View[]): PairHealth {
+export function judge(all: readonly View[]): PairHealth {
+  const views = all.filter((view) => !all.some((other) => isReplaced(view, other)))
   const [first, second] = views.filter(({ role }) => role === 'primary')
   if (second !== undefined) {
     const because = 'the members are partitioned or have just reconnected; one will then step down'
@@ -49,6 +50,13 @@ export function judge(views: readonly View[]): PairHealth {
   // Each member also reports the problems of its peer.
   const reasons = views.flatMap(({ readiness, problems }) => reasonsOf(readiness, problems))
   return { state: 'down', ruler: undefined, because: [...new Set(reasons)].join('; ') }
+}
+
+/** With two copies, a primary of an earlier epoch can answer nothing, unless it was forced to use one. */
+function isReplaced(view: View, other: View): boolean {
+  const needsCopy = ({ role, storage }: View) =>
+    role === 'primary' && (storage?.secondCopy?.at ?? 'waived') !== 'waived'
+  return needsCopy(view) && needsCopy(other) && (view.epoch ?? 0) < (other.epoch ?? 0)
 }
 
 function judgeWithPrimary(lead: View, views: readonly View[]): PairHealth {

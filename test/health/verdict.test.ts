@@ -43,6 +43,17 @@ t.test('the pair is ok only if both members are ready', async (t) => {
   }
 })
 
+t.test('with two copies, a replaced primary is no split brain unless it was forced', async (t) => {
+  const at = (member, epoch, place) => ({
+    ...status(member, 'primary', false),
+    ...{ epoch, storage: { secondCopy: { at: place } } },
+  })
+  t.match(judge([at('a', 5, 'none'), at('b', 6, 'witness')]), { state: 'at-risk', primary: 'b' })
+  t.match(judge([at('a', 7, 'witness'), at('b', 6, 'none')]), { state: 'at-risk', primary: 'a' })
+  t.equal(judge([at('a', 5, 'waived'), at('b', 6, 'witness')]).state, 'split')
+  t.equal(judge([at('a', 7, 'waived'), at('b', 6, 'witness')]).state, 'split')
+})
+
 const paired = primary({ mode: 'paired' })
 
 /** Member a is primary. A problem is written `member:kind`. */

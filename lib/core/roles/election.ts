@@ -95,7 +95,7 @@ export function onVoteStored(state: State, vote: Epoch): Transition<State> {
   return stay(state.twoCopies ? { ...state, twoCopies: { ...state.twoCopies, vote } } : state)
 }
 
-function isCandidate(state: State): state is Candidate {
+export function isCandidate(state: State): state is Candidate {
   if (state.role !== 'starting' || state.isForced || state.election === undefined) return false
   return state.stored?.kind === 'recovered'
 }
@@ -182,7 +182,7 @@ function patienceOf({ peer, stored }: Candidate, config: CoreConfig): number {
 }
 
 /** Whether the tail may still continue this log. A forced start would discard its calls. */
-export function awaitsTail(state: State): state is Candidate {
+export function awaitsTail(state: State): boolean {
   if (!isCandidate(state) || !usesTail(state) || state.outage !== undefined) return false
   const { tail, tried } = state.election
   return tail === undefined && !(tried && comparePoints(tried, state.stored) === 0)

@@ -34,7 +34,7 @@ import {
   withoutWaiver,
   withWaiver,
 } from '../transition.js'
-import { awaitsTail, stopWaiting } from './election.js'
+import { awaitsTail, isCandidate, stopWaiting } from './election.js'
 import { beginFromState } from './fenced.js'
 import { awaitsConsent, continueUnclaimed } from './outage.js'
 import { beginAsFirst, recovering } from './starting.js'
@@ -133,7 +133,7 @@ export function claimForced(
 ): Transition<State> {
   const next: Waiting | InSync = { ...state, isForced: false }
   if (next.claim !== undefined || mayPeerBePrimary(next, config)) return stay(next)
-  if (awaitsTail(next)) return stopWaiting(next, config)
+  if (isCandidate(next) && awaitsTail(next)) return stopWaiting(next, config)
   if (isWaiting(next)) {
     const record = forcedRecord(next, event, config)
     return claim(next, { type: 'begin', cause: 'forced' }, record, event)
