@@ -1,7 +1,7 @@
 // suite: integration, alone
 /** `storage.copies: 2` with real members and a real witness. */
 
-import { readdirSync, readFileSync, rmSync } from 'node:fs'
+import { cpSync, readdirSync, readFileSync, rmSync, statSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect } from 'hotpair/client'
 import t from 'tap'
@@ -22,7 +22,8 @@ export default {
 }`
 
 async function open(t, { copies = 2, tailBytes = undefined, timing = {} } = {}) {
-  const settings = { ...timing, storage: { copies, sync: 'always' }, service: {}, operator: {} }
+  const [storage, operator] = [{ copies, sync: 'always' }, { rows: 'write' }]
+  const settings = { ...timing, storage, service: {}, operator }
   const pair = await ProcessPair.create(t, '', settings)
   pair.module = pair.write('service.mjs', source)
   await pair.startWitness()
@@ -82,6 +83,7 @@ t.test("no answered call is lost with the solo primary's disk", async (t) => {
   }
   await calls.check(t)
   t.same(pair.lines('orphaned'), [])
+  t.notOk(pair.faultCodes.includes('ERR_HOTPAIR_STORAGE_WAITING'), 'nobody asks for an operator')
 })
 
 t.test('a paused standby continues after the loss of its solo primary', async (t) => {
@@ -159,6 +161,12 @@ t.test('near the quota, commands are refused and queries are answered', async (t
   await t.rejects(fillUp(), { code: 'ERR_HOTPAIR_OVERLOADED', outcome: 'not-executed' })
   t.equal(await client.query('count'), 0)
   await pair.untilStatus(primary, hasProblem('tail-full'))
+  const batch = { format: 1, table: 'rows', isDryRun: false, keys: [], records: [], step: 'open' }
+  const response = await fetch(`http://${pair.operator[primary]}/rows/import`, {
+    ...{ method: 'POST', body: JSON.stringify(batch) },
+    headers: { 'content-type': 'application/json' },
+  })
+  t.has(await response.json(), { code: 'ERR_HOTPAIR_OVERLOADED' }, 'an import is refused too')
   pair.start(standby)
   await pair.untilStatus(primary, ({ storage }) => storage.secondCopy.tailBytes < 1_000)
   t.equal(await client.call('add'), 1)
@@ -214,4 +222,54 @@ t.test('a member that was elected without the calls of one copy gives way', asyn
   pair.start(primary)
   t.equal((await pair.untilPaired()).primary, primary)
   t.equal(await client.query('count'), 2)
+})
+
+/** The newest file with that extension, and its size. */
+function newestIn(folder, extension) {
+  const names = readdirSync(folder).filter((name) => name.endsWith(extension))
+  const path = join(folder, names.sort(new Intl.Collator('en', { numeric: true }).compare).at(-1))
+  return [path, statSync(path).size]
+}
+
+for (const [victim, code] of [
+  ['standby', 'ERR_HOTPAIR_STORAGE_DAMAGED'],
+  ['witness', 'ERR_HOTPAIR_STORAGE_WAITING'],
+]) {
+  t.test(`a ${victim} that has lost its last write does not count`, async (t) => {
+    const { pair, client, primary, standby } = await open(t)
+    const isWitness = victim === 'witness'
+    if (isWitness) await pair.kill(standby)
+    await client.call('add')
+    const [path, size] = isWitness
+      ? newestIn(join(pair.folder, 'witness'), '.tail')
+      : newestIn(join(pair.diskOf(standby), 'storage'), '.log')
+    await client.call('add')
+    await pair.kill([primary, 'witness', ...(isWitness ? [] : [standby])])
+    truncateSync(path, size)
+    await pair.startWitness()
+    pair.start(standby)
+    await eventually(() => pair.faultCodes.includes(code), code)
+    pair.start(primary)
+    t.equal(await client.call('add'), 3)
+  })
+}
+
+t.test('the calls that an old copy of the witness hides stay with their holder', async (t) => {
+  const { pair, client, primary, standby } = await open(t, { timing: shortTiming })
+  const [folder, copy] = [join(pair.folder, 'witness'), join(pair.folder, 'copy')]
+  await client.call('add')
+  await pair.kill('witness')
+  cpSync(folder, copy, { recursive: true })
+  await pair.startWitness()
+  await pair.kill(standby)
+  for (const count of [2, 3, 4]) t.equal(await client.call('add'), count)
+  await pair.kill([primary, 'witness'])
+  rmSync(folder, { recursive: true })
+  cpSync(copy, folder, { recursive: true })
+  await pair.startWitness()
+  pair.start(standby)
+  await pair.untilStatus(standby, isAt('witness'))
+  pair.start(primary)
+  t.equal((await pair.untilPaired()).primary, primary)
+  t.equal(await client.query('count'), 4)
 })

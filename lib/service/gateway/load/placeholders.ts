@@ -14,12 +14,12 @@ const codec = new Codec()
 /** `tail-full`: the witness's log tail is near its quota. Clients know only the other reasons. */
 export type Refusal = ShedReason | 'tail-full'
 
+export const tailFullText =
+  'was refused because the standby is away and the witness has no room for a second copy (tailBytes); try again later'
+
 const errors = {
   ...shedErrors,
-  'tail-full': {
-    code: 'ERR_HOTPAIR_OVERLOADED',
-    text: 'was refused because the standby is away and the witness has no room for a second copy (tailBytes); try again later',
-  },
+  'tail-full': { code: 'ERR_HOTPAIR_OVERLOADED', text: tailFullText },
 } as const
 
 const nameOf = (reason: string) => `(hotpair: ${reason} under load)`

@@ -16,6 +16,7 @@ import { statusOfDatabase } from '../../../tables/status.js'
 import { exportRows } from '../../rows/export.js'
 import { RowImport } from '../../rows/import.js'
 import type { Background } from '../load/background.js'
+import { tailFullText } from '../load/placeholders.js'
 import type { SessionParts } from '../own-session.js'
 import type { ServiceMember } from '../submissions.js'
 import { FormerImports } from './former-imports.js'
@@ -75,6 +76,8 @@ export class RowOperations implements RowsControl {
     return this.#limited<ImportAnswer>(async () => {
       this.#databaseOf(['primary'])
       if (batch.isDryRun) return this.#check(batch, signal)
+      if (this.#parts.member.server.secondCopy?.isFull)
+        throw new PairError('ERR_HOTPAIR_OVERLOADED', `the import ${tailFullText}`)
       if (batch.isFormer) return this.#former.write(batch, signal)
       return this.#writer.inTurn(() => this.#writer.write({ batch, id: batch.id }, signal))
     })
