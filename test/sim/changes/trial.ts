@@ -16,7 +16,7 @@ import { ChangesWorkload, rootOf } from './workload.js'
 const deployments = 2
 const minCalls = 20
 
-export async function runChanges(seed: number, canary?: Canary): Promise<Outcome> {
+export async function runChanges(seed: number, canary?: Canary, given = {}): Promise<Outcome> {
   const dice = new Dice(streamOf(seed, 'settings'))
   const settings = {
     ...withStorage,
@@ -27,6 +27,7 @@ export async function runChanges(seed: number, canary?: Canary): Promise<Outcome
     sendsFiles: dice.oneOf(false, true),
     paceMs: dice.oneOf(20, 40, 80),
     broker: dice.oneOf('stream', 'stream', 'messages'),
+    ...given,
   }
   const world = new World({ ...settings, Workload: ChangesWorkload, wraps: canary?.wraps })
   world.note(JSON.stringify(settings))

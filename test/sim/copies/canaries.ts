@@ -27,6 +27,27 @@ const grantsAnyLog = inWitness('allows', (own, current, next, log) =>
   log ? Promise.resolve(true) : own(current, next, log),
 )
 
+/** Only a member that is not the record's primary is told that a closed tail is open, once `isDue`. */
+function opensClosedTail(isDue: (reply) => boolean): Pick<Canary, 'mode' | 'plant'> {
+  const changeKeeper = (keeper) => {
+    const [serve, allows] = [keeper.serve.bind(keeper), keeper.allows.bind(keeper)]
+    let isOpened = false
+    keeper.serve = async (...values) => {
+      const reply = await serve(...values)
+      isOpened = !reply.isOpen && (isOpened || isDue(reply))
+      return isOpened && !reply.isWritable ? { ...reply, isOpen: true } : reply
+    }
+    keeper.allows = (current, next, log) => (log && isOpened) || allows(current, next, log)
+  }
+  return { mode: 'copies', plant: (world) => Object.assign(world.tail, { changeKeeper }) }
+}
+
+/** Changes the state that each step begins with. */
+function inState(change): Pick<Canary, 'mode' | 'wraps'> {
+  const step = (own) => (state, event, config) => own(change(state, event), event, config)
+  return { mode: 'copies', wraps: { step } }
+}
+
 export const copiesCanaries: Readonly<Record<string, Canary>> = {
   'commit-on-one-disk': {
     breaks: 'S13',
@@ -73,5 +94,89 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
       },
     },
     plant: grantsAnyLog.plant,
+  },
+  'commit-before-epoch-entry': {
+    breaks: 'S13',
+    // A write with only frames of earlier epochs ends in the epoch before, and counts all the same.
+    mode: 'copies',
+    plant: (world) =>
+      inWitness('serve', async (serve, record, member, request) => {
+        const { piece } = request
+        const { epochs = [] } = world.pair.member(member)?.server.replica.epochHistory ?? {}
+        const [before, own] = epochs.slice(-2)
+        const isOld = own && piece?.end.epoch === own.epoch && piece.end.frames === own.at
+        if (!isOld || piece.from.frames === own.at) return serve(record, member, request)
+        const end = { ...piece.end, epoch: before.epoch }
+        const reply = await serve(record, member, { ...request, piece: { ...piece, end } })
+        return reply.isStored ? { ...reply, end: piece.end } : reply
+      }).plant(world),
+  },
+  'vote-not-stored': {
+    breaks: 'S2',
+    mode: 'copies',
+    wraps: changing((event) => (event.type === 'opened' ? { ...event, vote: undefined } : event)),
+  },
+  'send-before-own-disk': {
+    breaks: 'S13',
+    ...inMembers((copies, { storage: { log } }) => {
+      const flush = log.flush.bind(log)
+      log.flush = () => {
+        flush()
+        const { durable } = log
+        log.durable = { ...durable, frames: log.frames }
+        copies.update()
+        log.durable = durable
+      }
+    }),
+  },
+  'prune-before-commit': {
+    breaks: 'S14',
+    ...inMembers((copies) => {
+      copies.untilSecured = async () => {}
+    }),
+  },
+  'unconfirmed-read': {
+    breaks: 'S2',
+    ...inMembers((copies) => {
+      const confirm = copies.confirm.bind(copies)
+      copies.confirm = (onResult) => confirm(() => onResult(true))
+    }),
+  },
+  'empty-member-votes': {
+    breaks: 'S2',
+    ...inState((state) => {
+      const { peer, stored, highest, twoCopies } = state
+      const isEmpty = peer?.presence.stored?.kind === 'empty' || peer?.presence.stored?.epoch === 1
+      if (stored?.kind !== 'recovered' || !isEmpty) return state
+      const ballot = { highest, vote: twoCopies.vote }
+      const presence = { ...peer.presence, ballot, stored: { ...stored, epoch: 1, frames: 0 } }
+      return { ...state, peer: { ...peer, presence } }
+    }),
+  },
+  'empty-member-follows-anyone': {
+    breaks: 'S13',
+    ...inState((state) =>
+      state.stored?.kind === 'empty' && state.peer?.presence.role === 'primary'
+        ? { ...state, kept: 'nothing' }
+        : state,
+    ),
+  },
+  'lost-tail-grants': { breaks: 'S2', ...opensClosedTail(() => true) },
+  'partial-tail-grants': { breaks: 'S2', ...opensClosedTail(({ isWritable }) => isWritable) },
+  'solo-restores-record': {
+    breaks: 'S13',
+    ...inState((state) => {
+      const { mode, repair, peer } = state
+      if (mode !== 'solo' || !repair || !peer) return state
+      const presence = { ...peer.presence, role: 'loading', repairNonce: repair.nonce }
+      return { ...state, peer: { ...peer, presence } }
+    }),
+  },
+  'no-end-note': {
+    breaks: 'S2',
+    mode: 'copies',
+    plant: ({ tail, disks }) => {
+      for (const disk of [tail.disk, disks.a, disks.b]) disk.skipsOverwrites = true
+    },
   },
 }

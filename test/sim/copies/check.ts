@@ -1,6 +1,7 @@
 /**
  * S13: with two copies, every frame that a primary has committed is on two of the three disks, and later
- * primaries commit it too. This reads the synced bytes of the disks after every step that may change them.
+ * primaries commit it too. The tail has a committed frame together with the epoch that committed it, and
+ * gets no frame that its writer's disk lacks. This reads the synced bytes of the disks after every step that may change them.
  */
 
 import { crc32c } from '#lib/wire/crc32c.js'
@@ -13,11 +14,19 @@ const nowhere = { epoch: 0, frames: 0 }
 export class TwoCopiesCheck {
   /** The frames up to here may have one copy, because the other was on a disk that is lost. */
   exposed = Number.POSITIVE_INFINITY
-  readonly counts = { 'tail commits': 0 }
+  readonly counts = {
+    ...{ 'tail commits': 0, 'two parties': 0, 'one party': 0, 'lost disks': 0 },
+    ...{ fetches: 0, cuts: 0, votes: 0, forces: 0 },
+  }
   readonly #world: World
   /** By epoch: the start of each epoch in its log. */
   readonly #lines = new Map<number, readonly { epoch: number; at: number }[]>()
+  /** By disk: what it had at its last revision. */
+  readonly #read = new Map()
   #committed = nowhere
+  /** The end of the tail, and the epoch of the record when it last got frames. */
+  #uploaded = nowhere
+  #uploadedIn = 0
   #seen = ''
   #hasLoss = false
 
@@ -55,7 +64,7 @@ export class TwoCopiesCheck {
       const isOneCopy = !state.twoCopies || state.twoCopies.isWaived
       if (server.isPrimary && isOneCopy) this.exposed = Number.POSITIVE_INFINITY
     }
-    const seen = `${disks.a.steps} ${disks.b.steps} ${tail.disk.steps} ${this.#committed.frames}`
+    const seen = `${disks.a.revision} ${disks.b.revision} ${tail.disk.revision} ${this.#committed.frames}`
     if (seen !== this.#seen) this.#checkDisks(this.#committed !== before)
     this.#seen = seen
   }
@@ -69,6 +78,7 @@ export class TwoCopiesCheck {
 
   #checkDisks(isNew: boolean): void {
     const committed = this.#committed
+    this.#checkUpload()
     if (committed.frames <= this.exposed || (this.#hasLoss && !isNew)) return
     const held = ids.map((id) => this.#common(this.#logEnd(id), committed))
     const [least, most] = [Math.min(...held), Math.max(...held)]
@@ -80,36 +90,63 @@ export class TwoCopiesCheck {
     if (most < committed.frames || inTail < committed.frames || hasGap) {
       const found = `the logs have ${held.join(' and ')}, and the tail ${base.frames} to ${inTail}`
       this.#report(`${committed.frames} frames are committed, but ${found}`)
-    }
+    } else if (isNew && end.epoch < this.#uploadedIn)
+      this.#report(`epoch ${committed.epoch} commits with a tail that ends in epoch ${end.epoch}`)
+  }
+
+  #checkUpload(): void {
+    const { end } = this.#tailEnd()
+    const isNew = end.frames > this.#uploaded.frames && end.epoch >= this.#uploaded.epoch
+    if (isNew) this.#uploadedIn = this.#world.arbiter.record?.epoch ?? 0
+    this.#uploaded = end
+    const writer = this.#world.pair.members.find(
+      ({ server }) => server.isPrimary && server.replica.epoch === end.epoch,
+    )
+    if (!isNew || !writer || this.#hasLoss || !writer.server.storage.log.hasWritten) return
+    if (this.#common(this.#logEnd(writer.id), end) < end.frames)
+      this.#report(`the tail has ${end.frames} frames before the disk of ${writer.id}`)
   }
 
   #logEnd(id) {
-    const files = [...this.#world.disks[id].syncedFiles].filter(([path]) =>
-      /\.(log|snapshot)$/.test(path),
-    )
-    // A snapshot precedes the log of its number.
-    const rank = ([path]) => 2 * Number.parseInt(path.slice(6), 10) + Number(path.endsWith('.log'))
-    for (const [, bytes] of files.sort((one, other) => rank(other) - rank(one))) {
-      const mark = findLastMark(bytes, 0, crc32c)
-      if (mark) return mark
-    }
-    return nowhere
+    return this.#readOnce(this.#world.disks[id], (files) => {
+      const found = []
+      for (const [path, bytes] of files) {
+        const isLog = path.endsWith('.log')
+        // A snapshot precedes the log of its number.
+        if (isLog || path.endsWith('.snapshot'))
+          found.push({ bytes, rank: 2 * Number.parseInt(path.slice(6), 10) + Number(isLog) })
+      }
+      for (const { bytes } of found.sort((one, other) => other.rank - one.rank)) {
+        const mark = findLastMark(bytes, 0, crc32c)
+        if (mark) return mark
+      }
+      return nowhere
+    })
   }
 
   #tailEnd() {
-    const numberOf = ([path]) => Number(path.split('.')[1])
-    const files = [...this.#world.tail.disk.syncedFiles].sort(
-      (one, other) => numberOf(other) - numberOf(one),
-    )
-    for (const [, bytes] of files) {
-      const last = [...decodeTailBlocks(bytes, crc32c)].at(-1)
-      if (last) return { base: last.base, end: last.isLast ? last.end : last.from }
-    }
-    return { base: nowhere, end: nowhere }
+    return this.#readOnce(this.#world.tail.disk, (files) => {
+      const found = [...files]
+        .filter(([path]) => path.endsWith('.tail'))
+        .map(([path, bytes]) => ({ bytes, no: Number(path.split('.')[1]) }))
+      for (const { bytes } of found.sort((one, other) => other.no - one.no)) {
+        const last = [...decodeTailBlocks(bytes, crc32c)].at(-1)
+        if (last) return { base: last.base, end: last.isLast ? last.end : last.from }
+      }
+      return { base: nowhere, end: nowhere }
+    })
+  }
+
+  #readOnce(disk, read) {
+    if (this.#read.get(disk)?.revision !== disk.revision)
+      this.#read.set(disk, { revision: disk.revision, found: read(disk.syncedFiles) })
+    return this.#read.get(disk).found
   }
 
   /** How many frames two logs share. */
   #common(one, other): number {
+    if (one.epoch === other.epoch && this.#lines.has(one.epoch))
+      return Math.min(one.frames, other.frames)
     const endsOf = ({ epoch, frames }) => {
       const line = this.#lines.get(epoch) ?? []
       return new Map(

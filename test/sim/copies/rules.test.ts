@@ -191,3 +191,79 @@ t.test('the record of a cancelled switchover is no problem', async (t) => {
   t.ok(await serves())
   await end()
 })
+
+t.test('after a forced start, a member and the witness still continue', async (t) => {
+  const { world, serves, end } = await open()
+  world.judge.excuses.isInDoubt = true
+  world.arbiter.setDown(true)
+  for (const id of ids) world.cutPower(id)
+  world.start('a')
+  await world.run(3_000)
+  world.force('a')
+  assert.ok(await serves())
+  world.arbiter.setDown(false)
+  await world.run(2_000)
+  assert.ok(await world.pairUp())
+  await world.run(500)
+  for (const id of ids) world.cutPower(id)
+  world.start('b')
+  t.ok(await serves())
+  await end()
+})
+
+for (const [when, restarts] of [
+  ['at once', false],
+  ['after a restart', true],
+]) {
+  t.test(`a primary reports one copy ${when} if the tail is lost`, async (t) => {
+    const { world, check, serves, end, of } = await open()
+    const isReported = () => 'one-copy' in of('a').server.storage.secondCopy.problems
+    world.cutPower('b')
+    assert.ok(await serves())
+    t.notOk(isReported())
+    check.onLoss()
+    // Until the witness notices, it appends to a file that has been deleted.
+    check.exposed = Number.POSITIVE_INFINITY
+    if (restarts) world.kill('a')
+    world.tail.disk.wipe()
+    await world.run(1_200)
+    if (restarts) world.arbiter.setDown(true)
+    world.arbiter.setDown(false)
+    world.start('a')
+    t.ok((await serves()) && isReported())
+    world.kill('a')
+    world.start('a')
+    t.ok((await serves()) && isReported(), 'the witness remembers it')
+    t.ok((await world.pairUp()) && (await serves()) && !isReported())
+    world.kill('b')
+    t.ok((await serves()) && !isReported(), 'the next tail is whole')
+    await end()
+  })
+}
+
+t.test('a tail that is lost while the members are paired leaves two copies', async (t) => {
+  const { world, check, serves, of } = await open()
+  check.onLoss()
+  world.arbiter.setDown(true)
+  world.tail.disk.wipe()
+  assert.ok(await serves())
+  world.arbiter.setDown(false)
+  world.kill('b')
+  t.ok(await serves())
+  t.strictSame(of('a').server.storage.secondCopy.problems, {})
+})
+
+t.test('a member that has lost its last write does not continue without its peer', async (t) => {
+  const { world, check, serves, end, of } = await open()
+  const { path, bytes } = of('b').server.storage.folder.segments.at(-1)
+  assert.ok(await serves())
+  for (const id of ids) world.kill(id)
+  check.onLoss()
+  world.disks.b.truncate(path, bytes)
+  world.start('b')
+  t.notOk(await serves(5_000))
+  t.equal(of('b').server.storage.status.state, 'unusable')
+  world.start('a')
+  t.ok(await serves())
+  await end()
+})

@@ -1,0 +1,152 @@
+/**
+ * Disks that are wiped, damaged or replaced by an old copy, one at a time. While the other holder of the
+ * last calls is away, the two parties that are left must not continue without those.
+ */
+
+import { peerOf } from '#lib/util/branded.js'
+import type { Dice } from '../storage/dice.js'
+import type { World } from '../world.js'
+import type { TwoCopiesCheck } from './check.js'
+import type { Episodes } from './episodes.js'
+import { type Parties, parties } from './parties.js'
+
+export class Losses {
+  readonly #world: World
+  readonly #dice: Dice
+  readonly #check: TwoCopiesCheck
+  readonly #parties: Parties
+
+  constructor(world: World, dice: Dice, check: TwoCopiesCheck, all: Parties) {
+    this.#world = world
+    this.#dice = dice
+    this.#check = check
+    this.#parties = all
+  }
+
+  /** Any party loses its disk, while the pair may be using the tail. */
+  async loseDisk(): Promise<void> {
+    const [world, dice, all] = [this.#world, this.#dice, this.#parties]
+    if (!(await all.untilSound())) return
+    const away = dice.oneOf(...parties, undefined)
+    if (away) await all.leaveTwo(away)
+    const party = dice.oneOf(...parties, world.lastPrimary)
+    this.#stop(party)
+    if (party !== 'witness') world.cutPower(party)
+    this.#spoil(party, dice.oneOf('wipe', 'wipe', 'flip'))
+    if (dice.oneOf(false, true)) all.repair(party)
+    if (dice.oneOf(false, true)) await all.mayhem()
+    await all.untilSound()
+  }
+
+  /** The tail is lost while the standby is away, and the primary fails before or just after it notices. */
+  async loseTail(): Promise<void> {
+    const [world, dice, all] = [this.#world, this.#dice, this.#parties]
+    const id = await this.#runSolo()
+    if (id === undefined) return
+    this.#stop('witness')
+    this.#spoil(
+      'witness',
+      dice.oneOf('wipe', 'flip', 'flip the end of', 'shorten', 'drop a file of'),
+    )
+    all.repair('witness')
+    const { revision } = world.tail.disk
+    const wait = dice.oneOf('none', 'first step', 'first step', 'restored')
+    if (wait === 'first step')
+      await world.until(() => world.tail.disk.revision > revision, 2_000, 0.2)
+    if (wait === 'restored') await this.#expectOneCopy(id)
+    world.cutPower(id)
+    await this.#tempt(peerOf(id), 'witness')
+  }
+
+  /** One of two holders loses the end of its log or all of it, and the other is down. */
+  async loseLog(): Promise<void> {
+    const [world, dice, all] = [this.#world, this.#dice, this.#parties]
+    const isSolo = dice.oneOf(false, true)
+    if (!(await (isSolo ? this.#runSolo() : all.untilSound()))) return
+    const how = dice.oneOf('wipe', 'wipe', 'flip the end of', 'shorten', 'drop a file of', 'revert')
+    const id = isSolo ? world.lastPrimary : dice.oneOf('a', 'b')
+    const image = world.disks[id].image()
+    await all.serves(3)
+    // TWO-COPIES.md: the record's position shows an old copy, "unless only the last second is missing"
+    if (how === 'revert') await world.run(2_500)
+    if (how === 'revert' && isSolo) return
+    for (const party of parties) this.#stop(party)
+    this.#spoil(id, how, image)
+    await this.#tempt(id, isSolo ? peerOf(id) : 'witness')
+  }
+
+  /** A replaced primary still runs, and meets what is left of its successor's grant. */
+  async loseSuccessor(episodes: Episodes): Promise<void> {
+    const [world, dice] = [this.#world, this.#dice]
+    const id = await episodes.isolateSolo(false)
+    if (id === undefined) return
+    this.#stop(peerOf(id))
+    this.#stop('witness')
+    const party = dice.oneOf(peerOf(id), 'witness')
+    this.#spoil(party, 'wipe')
+    if (party === 'witness') world.loseRecord()
+    else world.reconnect()
+    await this.#tempt(id, party)
+  }
+
+  /** Resolves with a primary that has committed calls with the tail. */
+  async #runSolo() {
+    const [world, all] = [this.#world, this.#parties]
+    if (!(await all.untilSound())) return undefined
+    const { lastPrimary: id } = world
+    world.cutPower(peerOf(id))
+    await world.until(() => world.pair.member(id).mode === 'solo', 3_000, 1)
+    return (await all.serves(this.#dice.oneOf(3, 3, 20))) ? id : undefined
+  }
+
+  async #expectOneCopy(id): Promise<void> {
+    const world = this.#world
+    const reports = world.tail.damage.length
+    await world.run(2_500)
+    const isLost = world.tail.damage.length > reports
+    if (
+      isLost &&
+      !(await world.until(() => world.pair.member(id).server.causes['one-copy'], 3_000))
+    )
+      world.findings.report('S14', `${id} does not report that the tail's calls have one copy`)
+  }
+
+  /** Gives two parties the time to continue, which the other checkers would then judge. */
+  async #tempt(...two): Promise<void> {
+    for (const party of two) this.#parties.repair(party)
+    await this.#world.run(3_500)
+    await this.#parties.untilSound()
+  }
+
+  /** Without a power cut, after which damage to the last write looks like an interrupted write. */
+  #stop(party): void {
+    const world = this.#world
+    if (party === 'witness') world.arbiter.setDown(true)
+    else if (world.pair.member(party)) world.kill(party)
+  }
+
+  #spoil(party, how: string, image = undefined): void {
+    const [world, dice] = [this.#world, this.#dice]
+    const disk = party === 'witness' ? world.tail.disk : world.disks[party]
+    world.note(`${party}: ${how} the disk`)
+    this.#check.counts['lost disks'] += 1
+    this.#parties.hasLoss = true
+    this.#check.onLoss()
+    if (how === 'revert') return disk.revert(image)
+    if (how === 'wipe') {
+      disk.wipe()
+      if (dice.oneOf(false, true)) return
+      return party === 'witness' ? world.loseRecord() : world.pair.diskOf(party)?.wipe?.()
+    }
+    const numberOf = ([path]) => Number(/\d+(?=\.\d+\.tail$|\.log$|\.snapshot$)/.exec(path))
+    const files = [...disk.files].filter(([path, { length }]) => numberOf([path]) && length > 0)
+    const logs = files.filter(([path]) => !path.endsWith('.snapshot'))
+    const newest = logs.sort((one, other) => numberOf(one) - numberOf(other)).at(-1)
+    const [path, { length }] = (how === 'flip' ? dice.oneOf(...files) : newest) ?? [undefined, []]
+    if (path === undefined) return
+    const nearEnd = Math.max(0, Math.floor(length - dice.upTo(40, 400)))
+    if (how === 'drop a file of') disk.delete(path)
+    else if (how === 'shorten') disk.truncate(path, nearEnd)
+    else disk.flip(path, 8 * (how === 'flip' ? Math.floor(dice.upTo(length)) : nearEnd))
+  }
+}
