@@ -22,6 +22,8 @@ export interface ArbiterPlace {
   readonly port: number
   /** A command prefix, for example to enter a network namespace. */
   readonly launch: readonly string[]
+  /** Has its data, and loses its power with each kill. */
+  readonly volume?: { readonly path: string; cutPower(): Promise<void> } | undefined
 }
 
 const program = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url))
@@ -107,6 +109,7 @@ export class RealArbiter {
     if (child === undefined || child.exitCode !== null || child.signalCode !== null) return
     child.kill('SIGKILL')
     await once(child, 'exit')
+    await this.#place.volume?.cutPower()
   }
 
   /** Kills the arbiter and deletes its data. */
@@ -115,10 +118,14 @@ export class RealArbiter {
     rmSync(this.#folder, { recursive: true, force: true })
   }
 
+  get #dataFolder(): string {
+    return this.#place.volume?.path ?? this.#folder
+  }
+
   #witness(): readonly string[] {
     const { pair, secret, host, port } = this.#place
     const config = join(this.#folder, 'witness.json')
-    const folder = join(this.#folder, 'records')
+    const folder = join(this.#dataFolder, 'records')
     const listen = `${host}:${port}`
     writeFileSync(config, JSON.stringify({ listen, folder, pairs: { [pair]: { secret } } }))
     return [process.execPath, program, 'witness', '--config', config]
@@ -130,7 +137,7 @@ export class RealArbiter {
     const peer = `http://127.0.0.1:${port + 1}`
     return [
       'etcd',
-      `--data-dir=${this.#folder}/data`,
+      `--data-dir=${this.#dataFolder}/data`,
       `--listen-client-urls=${url}`,
       `--advertise-client-urls=${url}`,
       `--listen-peer-urls=${peer}`,

@@ -10,6 +10,7 @@ export interface Settings extends NemesisSettings {
   readonly isStrict?: boolean
   readonly hasTables?: boolean
   readonly copies?: 2
+  readonly cutsPower?: boolean
   readonly json: boolean
 }
 
@@ -25,6 +26,7 @@ Injects process and network faults into a running pair and checks its roles and 
   --strict         with --service, make it strict, so that queries bypass the log
   --tables         with --service, give it tables and nondeterministic handlers
   --copies         with --tables and a witness, set storage.copies: 2
+  --power          with --service, a kill also drops unsynced data; needs root and loop devices
   --storage SYNC   the sync mode with --service: always (default) or interval
   --arbiter WHICH  none (default), witness (default with --service) or etcd
   --rate N         records or calls per second, 500 to 10,000 (default 2000; with --service 500)
@@ -61,6 +63,7 @@ export function parseSettings(args: readonly string[], machine: Machine): Settin
       strict: { type: 'boolean' },
       tables: { type: 'boolean' },
       copies: { type: 'boolean' },
+      power: { type: 'boolean' },
       arbiter: { type: 'string' },
       rate: { type: 'string' },
       'hang-after': { type: 'string' },
@@ -102,6 +105,7 @@ export function parseSettings(args: readonly string[], machine: Machine): Settin
     ...(values.strict && { isStrict: true }),
     ...(values.tables && { hasTables: true }),
     ...(values.copies && { copies: 2 }),
+    ...(values.power && { cutsPower: true }),
     json: values.json,
   }
 }
@@ -117,6 +121,7 @@ export function commandOf(settings: Settings): string {
   if (settings.isStrict) flags.push('--strict')
   if (settings.hasTables) flags.push('--tables')
   if (settings.copies) flags.push('--copies')
+  if (settings.cutsPower) flags.push('--power')
   return `npm run nemesis -- ${flags.join(' ')} --faults ${faults.join(',')}`
 }
 
@@ -127,6 +132,7 @@ function parseStorage(values: {
   readonly strict?: boolean
   readonly tables?: boolean
   readonly copies?: boolean
+  readonly power?: boolean
   readonly arbiter: string
   readonly unit: string
 }): SyncMode | undefined {
@@ -137,6 +143,7 @@ function parseStorage(values: {
     if (values.storage !== undefined) throw new Error('--storage needs --service')
     if (values.strict) throw new Error('--strict needs --service')
     if (values.tables) throw new Error('--tables needs --service')
+    if (values.power) throw new Error('--power needs --service')
     return undefined
   }
   // Without an arbiter, a pause or a partition may rightly lose answered calls.

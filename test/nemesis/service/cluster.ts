@@ -2,6 +2,7 @@
 
 import { readFileSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
+import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import type { MemberId } from 'hotpair'
@@ -16,6 +17,7 @@ import { ids, type Line, ProcessPair, secret } from '../../support/process-pair.
 import type { Running } from '../../support/processes.js'
 import { eventually, windowOf } from '../../support/timing.js'
 import { type ArbiterKind, RealArbiter } from '../arbiters.js'
+import { Volume } from './volume.js'
 
 export type SyncMode = 'always' | 'interval'
 
@@ -24,6 +26,8 @@ export interface PairSettings {
   readonly isStrict?: boolean
   readonly hasTables?: boolean
   readonly copies?: 2
+  /** Each party has a `Volume`, and a kill cuts its power. */
+  readonly cutsPower?: boolean
   readonly arbiter: ArbiterKind
   readonly windowMs: number
   readonly hangAfterMs: number | undefined
@@ -50,6 +54,7 @@ export class Cluster {
   readonly #teardowns: (() => unknown)[] = []
   /** The processes that are meant to be running. */
   readonly #expected = new Set<Running>()
+  readonly #volumes: Partial<Record<MemberId | 'arbiter', Volume>> = {}
   #pair: ProcessPair
   #ca: string | undefined
   /** The latest status of each member, in words. */
@@ -65,7 +70,11 @@ export class Cluster {
     const place = network
       ? { host: network.arbiter, port: 7500, launch: network.launch.c }
       : { host: '127.0.0.1', port: await freePorts(2, []), launch: [] }
-    this.arbiter = await RealArbiter.open({ kind, pair: name, secret, ...place })
+    const volumes = this.#volumes
+    for (const party of this.#settings.cutsPower ? [...ids, 'arbiter'] : [])
+      volumes[party] = await Volume.open()
+    const volume = volumes.arbiter
+    this.arbiter = await RealArbiter.open({ kind, pair: name, secret, volume, ...place })
     // The timeline already has the members' events.
     const scope = {
       teardown: (end) => this.#teardowns.unshift(end),
@@ -84,6 +93,7 @@ export class Cluster {
       operator: { token },
     })
     this.#pair = pair
+    if (volume) pair.diskOf = (id) => join(volumes[id].path, 'disk')
     pair.onLine = (line) => this.#onLine(line)
     if (network) {
       const [a, b] = ids.map((id) => network.hostOf(id))
@@ -125,6 +135,7 @@ export class Cluster {
     this.#expected.delete(this.#pair.running[member])
     this.#settings.timeline.log('main', `${signal} to ${member}`)
     const [code] = await this.#pair.kill(member, signal)
+    if (signal === 'SIGKILL') await this.#volumes[member]?.cutPower()
     if (signal === 'SIGTERM' && code !== 0)
       this.problems.push(`the clean stop of ${member} ended with exit code ${code}`)
   }
@@ -174,6 +185,7 @@ export class Cluster {
     this.#expected.clear()
     for (const teardown of this.#teardowns) await teardown()
     await this.arbiter?.close()
+    for (const volume of Object.values(this.#volumes)) await volume.close()
   }
 
   #onLine(line: Line): void {
