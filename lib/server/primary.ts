@@ -598,9 +598,12 @@ export class Primary<State> {
   #drainState(): DrainState {
     const outbound = this.#outbound
     const last = this.#lastNumbered
+    const { secondCopy, durableFrameNo } = this.#durability
+    // The successor counts this disk as the second one for every frame that it is handed.
+    const isStored = secondCopy === undefined || durableFrameNo >= last
     return {
       areNoticesAcked: this.#notices.length === 0 && (outbound?.areNoticesAcked ?? true),
-      areFramesAcked: outbound?.acked === last && this.#replica.frameNo === last,
+      areFramesAcked: outbound?.acked === last && this.#replica.frameNo === last && isStored,
       isGateOpen: this.#options.isGateOpen(),
       isOutboxFull: this.#replica.ledger.isFull,
       isDiskBlocked: this.#durability.isBlocked,
@@ -615,7 +618,7 @@ export class Primary<State> {
 
 interface DrainState {
   readonly areNoticesAcked: boolean
-  /** Every numbered frame is both processed and acknowledged. */
+  /** Every numbered frame is processed and acknowledged, and with two copies also on this disk. */
   readonly areFramesAcked: boolean
   readonly isGateOpen: boolean
   /** Outputs are waiting for room in the outbox, so delivery does not count them yet. */
