@@ -3,6 +3,7 @@
 import t from 'tap'
 import type { CoreInput } from '#lib/core/event.js'
 import { presenceOf } from '#lib/core/presence.js'
+import { awaitsTail } from '#lib/core/roles/election.js'
 import type { PeerView, StartingState, State } from '#lib/core/state.js'
 import { epochOf } from '#lib/util/branded.js'
 import { claimId, positionId } from '#lib/util/claim-id.js'
@@ -233,6 +234,27 @@ t.test('a primary that the witness has heard within a window is left alone', asy
   )
   const gone = peer(primaryPresence(), { condition: 'process-gone' })
   t.match(actions({ ...asked, peer: gone }, recent), [{ type: 'claim' }], 'or has ended')
+})
+
+t.test('what is known of an earlier process or epoch of the peer ends no wait', async (t) => {
+  const recent = tailChecked({ silenceMs: 499 })
+  const claims = (kept, view) => actions({ ...asked, kept, peer: view }, recent).length > 0
+  const gone = peer(primaryPresence(), { condition: 'process-gone' })
+  const ofPeer = (epoch, incarnation) => ({
+    ...{ ...formerRecord, epoch, primary: 'b' },
+    inSync: [{ member: 'b', incarnation }],
+  })
+  t.ok(claims(ofPeer(baseEpoch, gone.incarnation), gone))
+  t.notOk(claims(ofPeer(baseEpoch, gone.incarnation + 1n), gone), 'it has started again')
+  const idle = peer(voter(shorter))
+  t.ok(claims(ofPeer(baseEpoch, idle.incarnation), idle))
+  t.notOk(claims(ofPeer(baseEpoch + 1, idle.incarnation), idle), 'it has just got a grant')
+})
+
+t.test('a member awaits the tail only while it has a log and the record has a tail', async (t) => {
+  t.equal(awaitsTail(candidate()), true)
+  t.equal(awaitsTail(candidate({ stored: { kind: 'empty' } })), false)
+  t.equal(awaitsTail(candidate({ kept: 'nothing' })), false)
 })
 
 t.test('an answer is not used if the peer has become primary since', async (t) => {

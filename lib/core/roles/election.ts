@@ -209,7 +209,8 @@ export function onTailChecked(
   const next: Candidate = { ...state, election: { ...state.election, tail: found } }
   const record = arbiterRecord(state)
   const isDue = state.election.windows >= patienceOf(state, config)
-  if (!tail || !record || !isDue || isPrimaryAlive(state, tail, config)) return stay(next)
+  if (!tail || !record || !isDue || isPrimaryAlive(state, { record, tail }, config))
+    return stay(next)
   const { history, epoch, frames } = state.stored
   const tried: Candidate = { ...next, election: { ...next.election, tried: { epoch, frames } } }
   if (tail.isOpen && comparePoints(tail.end, state.stored) > 0)
@@ -227,14 +228,22 @@ export function onTailChecked(
   )
 }
 
-/** A primary that only this member cannot reach is left alone. */
+/**
+ * A primary that only this member cannot reach is left alone. What is known of the peer counts only
+ * for the process and epoch in the record, or the members could replace each other for ever.
+ */
 function isPrimaryAlive(
   { peer }: State,
-  { silenceMs }: TailState,
-  { window }: CoreConfig,
+  { record, tail }: { readonly record: PairRecord; readonly tail: TailState },
+  { window, self }: CoreConfig,
 ): boolean {
-  const isPeerIdle = peer?.condition === 'alive' && peer.presence.role === 'starting'
-  return silenceMs < window && !isPeerIdle && peer?.condition !== 'process-gone'
+  if (tail.silenceMs >= window) return false
+  const isGone = peer?.condition === 'process-gone'
+  if (!isGone && (peer?.condition !== 'alive' || peer.presence.role !== 'starting')) return true
+  if (record.primary === self) return false
+  return isGone
+    ? !record.inSync.some(({ incarnation }) => incarnation === peer.incarnation)
+    : Math.max(peer.presence.epoch, peer.presence.renounced) < record.epoch
 }
 
 /** Continues the recovered log, which has every committed frame. `replaced` is the witness's former record. */
