@@ -114,6 +114,8 @@ export class World<State = unknown> extends EventEmitter {
   readonly faults: { readonly id: MemberId; readonly error: PairError }[] = []
   readonly orphans: (Orphans & { readonly id: MemberId })[] = []
   readonly takeovers: TakeoverReport[] = []
+  /** The members whose service has stopped its work for a close. */
+  readonly closing = new WeakSet<SimMember<State>>()
   readonly trail: string[] = []
   /** The settings, with the largest values that any member has been started with. */
   readonly largest: Settings
@@ -294,7 +296,11 @@ export class World<State = unknown> extends EventEmitter {
     this.note(`close ${id}`)
     this.onFault({ do: 'close' }, id)
     if (!member?.isBegun) return this.pair.kill(id)
-    member.act(() => member.close(() => this.network?.onClosing(id)))
+    const onClosing = () => {
+      this.closing.add(member)
+      this.network?.onClosing(id)
+    }
+    member.act(() => member.close(onClosing))
   }
 
   /** Resolves once the processes have exited. */

@@ -20,7 +20,9 @@ export class LongRunCheck {
     const couldRepeat =
       contacts.every((each, at) => each?.hasOtherCode === false && each === last.contacts[at]) &&
       ['primary', 'standby'].includes(role) &&
-      !server.hasDiverged
+      !server.hasDiverged &&
+      // HANGS.md: "Stopping the former primary after a switchover counts too"
+      !world.closing.has(world.pair.member(last.id))
     if (couldRepeat || !repeatsLongQueries(world.settings))
       world.judge.report('S5', 'a long query has run on both members')
   }
