@@ -13,6 +13,8 @@ export interface SecondCopy {
   readonly frameNo: number
   /** Whether inputs must wait for the witness. */
   readonly isCongested: boolean
+  /** The tail has used so much of its quota that work which can wait does. */
+  readonly isHigh: boolean
   /** The tail is so near its quota that commands are refused. */
   readonly isFull: boolean
   /** Calls `onResult` with whether the witness has granted no later epoch than this primary's. */

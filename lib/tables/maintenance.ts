@@ -75,6 +75,8 @@ interface Declined extends Pick<StoredIndex, 'fields'> {
 export class Maintenance {
   /** Set while the jobs give way to calls. They do not while a handler may have to wait for them. */
   isResting = false
+  /** The jobs that wait for room in the witness's log tail: those that no handler needs, or all. */
+  paused: 'unneeded' | 'all' | undefined
   readonly #database: Database
   readonly #options: MaintenanceOptions
   readonly #jobs: Jobs
@@ -100,7 +102,8 @@ export class Maintenance {
     if (rehearsal.hasWork) return true
     if (changed.length === 0 && jobs.length === 0) return false
     if (changed.some(({ space }) => store.count(space) > 0)) return true
-    return (!this.isResting || this.hasPendingIndex) && jobs.some(canRun)
+    const isWanted = (!this.isResting && !this.paused) || this.hasPendingIndex
+    return isWanted && this.paused !== 'all' && jobs.some(canRun)
   }
 
   /** An index is being built, perhaps only for the peer. */

@@ -55,7 +55,7 @@ export interface ServiceMember {
       'add' | 'areAllowed' | 'accepted' | 'awaitsDisk' | 'pairTime'
     >
     readonly switchover?: Pick<Switchover<unknown>, 'clients'>
-    readonly secondCopy?: { readonly isFull: boolean } | undefined
+    readonly secondCopy?: { readonly isHigh: boolean; readonly isFull: boolean } | undefined
     readonly storage?: { sync(): Promise<unknown> } | undefined
   }
   receive(data: Uint8Array): Promise<Received>

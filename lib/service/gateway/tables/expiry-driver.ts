@@ -154,10 +154,11 @@ export class ExpiryDriver {
     this.#isBusy = false
     if (!this.#isActive) return
     const [now, time] = [this.#parts.clock.now(), this.#time]
+    const hasRoom = !this.#parts.member.server.secondCopy?.isFull
     let waitMs = Infinity
     for (const table of this.#tables) {
       const { expiry, batchRows, restsUntil, startsEffects } = table
-      if (now < restsUntil || (startsEffects && !this.#hasRoomForEffects)) {
+      if (now < restsUntil || !hasRoom || (startsEffects && !this.#hasRoomForEffects)) {
         waitMs = Math.min(waitMs, restMs)
         continue
       }

@@ -48,6 +48,7 @@ export class RowWork {
   onInterval(): void {
     this.update()
     this.longQueries.update()
+    this.steps.onInterval()
   }
 
   close(): void {
