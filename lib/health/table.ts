@@ -92,7 +92,7 @@ const table: Readonly<Record<ProblemKind, Row>> = {
   'tail-high': {},
   'tail-full': { primary: ['room'] },
   // A new primary could commit nothing without its peer.
-  'tail-failing': { primary: ['takeover', 'cleanStop'] },
+  'tail-failing': { primary: ['takeover', 'cleanStop'], standby: ['takeover', 'cleanStop'] },
 }
 
 /**

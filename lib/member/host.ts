@@ -131,7 +131,8 @@ export class Host<State> {
    * `deliver` replaces that of the application.
    *
    * @throws NativeError if the shared state or the outbox cannot be allocated.
-   */
+   */ #lastWaiting: string | undefined
+
   constructor(
     config: HostConfig<State>,
     publish: (event: UntimedEvent) => void,
@@ -361,6 +362,7 @@ export class Host<State> {
           traceTransition(from, input, to)
           this.arbitration.onTransition(to)
           this.stateLoss.onTransition(to, config.member)
+          if (to.role !== 'starting') this.#lastWaiting = undefined
           if (!config.observe && hasBegunToWait(from, to, this.#assembly.runtime.config))
             this.#reportWaiting(to)
         },
@@ -372,6 +374,9 @@ export class Host<State> {
   /** Deferred, because the core is in the middle of a transition. */
   #reportWaiting(state: StartingState): void {
     const text = coldStartReason(state, this.#config.member, this.lacksRecordedState)
+    // Each attempt to fetch the witness's tail interrupts the wait.
+    if (state.twoCopies && text === this.#lastWaiting) return
+    this.#lastWaiting = text
     systemClock.defer(() => this.fault(new PairError('ERR_HOTPAIR_STORAGE_WAITING', text)))
   }
 

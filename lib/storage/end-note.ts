@@ -10,6 +10,7 @@
  */
 
 import { join } from 'node:path'
+import { reasonOf } from '../api/errors.js'
 import type { FileStats, Overwrite, OverwrittenFile, StoragePlace } from '../ports/storage.js'
 import type { MarkEntry } from '../wire/storage-entries.js'
 
@@ -113,7 +114,10 @@ export async function writeEndNote(
 
 /** Writes the second note. Calls must not overlap. They never reject: the note then only stays older. */
 export class LastWriteNote {
+  /** Why the last `write` has failed. */
+  failure: string | undefined
   readonly #place: StoragePlace
+  #isCheckDue = false
   readonly #bytes = Buffer.alloc(lastWriteBytes)
   #open: { readonly file: OverwrittenFile; readonly stats: FileStats | undefined } | undefined
 
@@ -121,22 +125,34 @@ export class LastWriteNote {
     this.#place = place
   }
 
+  /** Whether `after` may stand in for `write`. */
   get isOpen(): boolean {
-    return this.#open !== undefined
+    return this.#open !== undefined && !this.#isCheckDue
+  }
+
+  /** Makes the next write open the file again, which shows an error and replaces a deleted file. */
+  check(): void {
+    this.#isCheckDue = true
   }
 
   async write(note: EndNote | undefined): Promise<void> {
     if (note === undefined) return
+    this.#isCheckDue = false
+    void this.close()
     try {
-      this.#open ??= await this.#openFile()
-      await this.#open.file.overwrite(this.#bytesOf(note))
-    } catch {
+      const open = await this.#openFile()
+      this.#open = open
+      await open.file.overwrite(this.#bytesOf(note))
+      this.failure = undefined
+    } catch (error) {
+      this.failure = reasonOf(error)
       await this.close()
     }
   }
 
-  /** For an append that writes the note itself. Undefined until `write` has opened the file. */
+  /** For an append that writes the note itself. Undefined unless `isOpen`. */
   after(note: EndNote | undefined): Overwrite | undefined {
+    if (!this.isOpen) return undefined
     return note && this.#open && { file: this.#open.file, bytes: this.#bytesOf(note) }
   }
 

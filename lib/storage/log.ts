@@ -32,6 +32,7 @@ const stalledTicks = 10
 const retryTicks = 5
 /** An idle log writes a mark this often, because only a write shows that the disk still works. */
 const probeTicks = 50
+const noteCheckTicks = 10
 /** So much is written without waiting for a tick, which keeps each write's checksums short. */
 const earlyWriteBytes = 1_048_576
 
@@ -90,12 +91,13 @@ export class StorageLog {
   writes = 0
   /** The size of the entries that are not on the disk. */
   queuedBytes = 0
+  /** Set with two copies. */
+  readonly lastWrite: LastWriteNote | undefined
   readonly #folder: StorageFolder
   readonly #options: StorageOptions
   readonly #clock: ClockPort
   readonly #owner: LogOwner
   readonly #entries = new EntryBuffer()
-  readonly #lastWrite: LastWriteNote | undefined
   /** The end of the log. Plain fields, because every frame changes them. */
   #epoch = 0
   #frameEpoch = 0
@@ -129,7 +131,7 @@ export class StorageLog {
     this.#options = options
     this.#clock = clock
     this.#owner = owner
-    this.#lastWrite = options.copies === 2 ? new LastWriteNote(folder.place) : undefined
+    this.lastWrite = options.copies === 2 ? new LastWriteNote(folder.place) : undefined
   }
 
   get end(): LogPosition {
@@ -233,6 +235,7 @@ export class StorageLog {
   /** Call at the interval of the writes. */
   tick(): void {
     this.#ticks += 1
+    if (this.#ticks % noteCheckTicks === 0) this.lastWrite?.check()
     const isProbeDue = this.hasWritten && this.#ticks - this.#writtenAt >= probeTicks
     const needsMark = this.#isUnsealed || isProbeDue
     if (needsMark && !this.#isWriting && this.#error === undefined) this.#seal()
@@ -452,7 +455,7 @@ export class StorageLog {
     start: LogPosition,
     fields: Omit<MarkEntry, 'type' | 'at' | 'syncedBytes'>,
   ): Promise<LogOffset | undefined> {
-    const [folder, lastWrite, former] = [this.#folder, this.#lastWrite, this.#file]
+    const [folder, lastWrite, former] = [this.#folder, this.lastWrite, this.#file]
     const mark = { type: 'mark' as const, ...fields, at: 0, syncedBytes: former?.bytes ?? 0 }
     const markAt = (at: number) => bodyOf(Object.assign(mark, { at }))
     const noteAt = (bytes: number): EndNote | undefined => {
@@ -517,7 +520,7 @@ export class StorageLog {
   async #closeFile(): Promise<void> {
     const file = this.#file
     this.#file = undefined
-    void this.#lastWrite?.close()
+    void this.lastWrite?.close()
     await file?.close().catch(() => {})
   }
 }

@@ -20,10 +20,12 @@ import { TailFeed } from './tail-feed.js'
 import { TailFetch } from './tail-fetch.js'
 
 /**
- * Shares of the quota. At the first there is a warning, and at the second commands are refused. Refusals,
+ * Shares of the quota. At the first there is a warning, and rewrites pause. At the second, commands are refused. Refusals,
  * timers and messages may use the tail up to the third. The rest is for frames that are under way.
  */
 const shares = { high: 0.5, full: 0.9, last: 0.96 }
+/** An idle log is written less often, and each write is an occasion. */
+const probeEveryMs = 2_000
 
 export interface CopyParts<State> {
   readonly options: StorageOptions
@@ -47,6 +49,9 @@ export class TwoCopies<State> implements SecondCopy, SecondCopyPort {
   /** The last reply of the witness. */
   #tail: TailReply | undefined
   #isChecking = false
+  #isNoteFailing = false
+  #probeAt = 0
+  #probeFailure: string | undefined
   /** The frames since the last epoch as primary have come from the peer, or from its tail. */
   #isFollowing = false
   /** The frames that the peer's disk is known to have. */
@@ -126,6 +131,36 @@ export class TwoCopies<State> implements SecondCopy, SecondCopyPort {
     const { secured } = this.recent
     if (usesFollowerDisk && acked >= secured) this.#sharedFrames = secured
     this.#feed?.update()
+    this.#probeIfMixed()
+    this.#reportNote()
+  }
+
+  /** A primary with one copy does not test the witness's disk, which its successor will need. */
+  #probeIfMixed(): void {
+    const { peer, options, changed } = this.#parts.owner
+    const now = options.clock.now()
+    const isMixed = this.#isFollowing && peer.link !== undefined && !hasTwoCopies(peer.link.hello)
+    if (!isMixed) this.#probeFailure = undefined
+    if (!isMixed || now < this.#probeAt) return
+    this.#probeAt = Number.POSITIVE_INFINITY
+    void this.#ask({ type: 'probe', epoch: 0 })
+      .then(() => undefined, reasonOf)
+      .then((failure) =>
+        options.clock.defer(() => {
+          this.#probeFailure = failure
+          this.#probeAt = options.clock.now() + probeEveryMs
+          changed()
+        }),
+      )
+  }
+
+  #reportNote(): void {
+    const { failure } = this.#parts.log.lastWrite ?? {}
+    const isNew = failure !== undefined && !this.#isNoteFailing
+    this.#isNoteFailing = failure !== undefined
+    if (!isNew) return
+    const text = `${failure}; damage to the last second of the log could go unnoticed. Check the disk`
+    this.#parts.owner.events.fault(new PairError('ERR_HOTPAIR_FOLDER', text))
   }
 
   close(): void {
@@ -168,6 +203,10 @@ export class TwoCopies<State> implements SecondCopy, SecondCopyPort {
 
   get isMissing(): boolean {
     return this.#place === 'none'
+  }
+
+  get isHigh(): boolean {
+    return this.#usedShare >= shares.high && this.#place === 'witness'
   }
 
   get isFull(): boolean {
@@ -256,7 +295,7 @@ export class TwoCopies<State> implements SecondCopy, SecondCopyPort {
       ...(place === 'witness' &&
         this.#feed?.tail?.hasGap && {
           'one-copy':
-            'the witness has lost its log tail, so the calls before the new one are on one disk until the standby is back',
+            "calls from before the witness's log tail may be on one disk until the standby is back, as after a lost tail or a restore",
         }),
       ...(place !== undefined &&
         (this.isWaived || this.#parts.isSolo()) && {
@@ -269,14 +308,17 @@ export class TwoCopies<State> implements SecondCopy, SecondCopyPort {
           'one-copy':
             'the peer lacks storage.copies: 2, so as primary it would answer from one disk, and it cannot continue from the witness',
         }),
-      ...(place === 'witness' &&
-        this.#usedShare >= shares.high &&
+      ...(this.isHigh &&
         !this.isFull && {
           'tail-high': `${used}; bring the standby back, or raise its tailBytes`,
         }),
       ...(place === 'standby' &&
         this.#feed?.failure && {
           'tail-failing': `the witness could take no second copy if a member failed: ${failure}`,
+        }),
+      ...(this.#probeFailure &&
+        link && {
+          'tail-failing': `as primary, this member could not give the witness a second copy: ${this.#probeFailure}`,
         }),
       ...(this.#fetchFailure && { 'tail-failing': fetchText }),
     }

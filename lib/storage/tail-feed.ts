@@ -17,8 +17,9 @@ import type { StorageLog } from './log.js'
 import type { RecentBlocks } from './recent-blocks.js'
 
 const retryMs = 25
-/** Between two requests of a paired primary. */
+/** A paired primary empties the tail this often, and asks in between whether it is still there. */
 const trimEveryMs = 5_000
+const checkEveryMs = 1_000
 /** What the witness adds to a piece, with a margin. */
 const pieceOverheadBytes = 128
 
@@ -110,7 +111,7 @@ export class TailFeed {
     const isOnDisk = log.hasWritten && log.durable.epoch === epoch
     this.#upload ??= isOnDisk ? (this.#trim(tail, view, now) ?? this.#write(tail, view)) : undefined
     if (this.#upload) return requestFor(epoch, this.#upload)
-    const isDue = !view.usesFollowerDisk && now - this.#askedAt >= windowMs / 8
+    const isDue = now - this.#askedAt >= (view.usesFollowerDisk ? checkEveryMs : windowMs / 8)
     return isDue ? { type: 'state', epoch } : undefined
   }
 
@@ -118,7 +119,8 @@ export class TailFeed {
   #trim(tail: TailReply, { acked = -1 }: PrimaryView, now: number): Upload | undefined {
     const { secured } = this.#parts.recent
     const isCovered = acked >= secured && (tail.end.frames <= secured || !this.#has(tail.end))
-    const isDue = now - this.#trimmedAt >= trimEveryMs || this.failure !== undefined || tail.hasGap
+    const isWhole = tail.isOpen && !tail.hasGap
+    const isDue = now - this.#trimmedAt >= trimEveryMs || this.failure !== undefined || !isWhole
     if (!isCovered || !isDue) return undefined
     const from = this.#pointAfter(secured)
     return {
@@ -155,7 +157,8 @@ export class TailFeed {
   /** Whether the peer may lack frames before a tail that replaces `former` and begins at `base`. */
   #hasGap(former: TailReply, base: LogPoint): boolean {
     const shared = this.#parts.sharedFrames()
-    if (shared === undefined && former.isOpen) return former.hasGap
+    // A tail that lacks a whole epoch may be an old copy.
+    if (shared === undefined && former.isOpen) return former.hasGap || base.epoch > former.end.epoch
     return base.frames > (shared ?? 0)
   }
 
@@ -208,7 +211,7 @@ export class TailFeed {
     if (hasFailed) {
       this.#upload = undefined
       const isNeeded = !this.#parts.primary()?.usesFollowerDisk
-      this.#retryAt = this.#parts.clock.now() + (isNeeded ? retryMs : trimEveryMs / 5)
+      this.#retryAt = this.#parts.clock.now() + (isNeeded ? retryMs : checkEveryMs)
       // A cancelled switchover can leave a later record, which either member may replace.
       const isHarmless = !isNeeded && reply?.isOpen && reply.epoch > this.epoch
       if (isHarmless) this.failure = undefined

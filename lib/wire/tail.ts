@@ -49,6 +49,8 @@ export interface TailCursor {
 export type TailRequest =
   /** A primary gives its `epoch`, which shows that it is alive. Any other member gives 0. */
   | { readonly type: 'state'; readonly epoch: number }
+  /** As `state`, but if the record has no tail, the witness first tries whether it could store one. */
+  | { readonly type: 'probe'; readonly epoch: number }
   /** With `restart`, the tail begins anew at `piece.from`. */
   | { readonly type: 'append' | 'restart'; readonly epoch: number; readonly piece: TailPiece }
   /** Without a cursor, the blocks begin no later than after `frames` frames, or at the base. */
@@ -77,7 +79,7 @@ export interface TailBlock extends TailPiece {
   readonly base: LogPoint
 }
 
-const requestTypes = ['state', 'append', 'restart', 'read'] as const
+const requestTypes = ['state', 'append', 'restart', 'read', 'probe'] as const
 const magic = Buffer.from('hpt\x01')
 const noteMagic = Buffer.from('hpe\x01')
 const headerBytes = 12
@@ -95,7 +97,7 @@ export function writeTailRequest(writer: PacketWriter, request: TailRequest): vo
   writer.u8(requestTypes.indexOf(request.type))
   if (request.type === 'read') return writeCursor(writer.u48(request.frames), request.cursor)
   writer.u48(request.epoch)
-  if (request.type === 'state') return
+  if (!('piece' in request)) return
   const { from, end, index, isLast, isOpen, hasGap, bytes } = request.piece
   writePoint(writePoint(writer, from), end).u16(index)
   writer.u8(bitsOf([isLast, isOpen, hasGap])).raw(bytes)
@@ -104,7 +106,7 @@ export function writeTailRequest(writer: PacketWriter, request: TailRequest): vo
 export function readTailRequest(reader: BodyReader): TailRequest | undefined {
   const [type, number] = [requestTypes[reader.u8()], reader.u48()]
   if (type === 'read') return { type, frames: number, cursor: readCursor(reader) }
-  if (type === 'state') return { type, epoch: number }
+  if (type === 'state' || type === 'probe') return { type, epoch: number }
   const piece = readPiece(reader)
   return type && piece.bytes.length <= maxPieceBytes ? { type, epoch: number, piece } : undefined
 }

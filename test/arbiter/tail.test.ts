@@ -1,6 +1,14 @@
 /** The log tail at a witness: who may append and claim, and what a restart finds in its files. */
 
-import { readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
+import {
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import type { TailPlace } from '#lib/arbiter/witness/tail-files.js'
@@ -13,6 +21,7 @@ import { crc32c } from '#lib/wire/crc32c.js'
 import type { ArbiterRecord } from '#lib/wire/record.js'
 import {
   decodeTailBlocks,
+  decodeTailNote,
   maxPieceBytes,
   type TailCursor,
   type TailPiece,
@@ -307,9 +316,37 @@ for (const [name, spoil] of [...Object.entries(lostEnds), ...damages.map((it) =>
     }
     t.strictSame(await probe(4), open(10, 16))
     spoil(tail)
-    t.strictSame([await probe(4), tail.damage.length], [closed, 1])
+    t.strictSame([await probe(5), tail.damage.length], [closed, 1])
   })
 }
+
+t.test('a deleted note is written again, and one that fails is reported once', async (t) => {
+  const tail = await new Tail(t).fill(10, 12)
+  const path = join(tail.folder, noteName)
+  const later = (frames) => {
+    tail.now += 1_000
+    return tail.send(piece(frames))
+  }
+  rmSync(path)
+  await later(12)
+  t.equal(decodeTailNote(readFileSync(path), crc32c), 3)
+  rmSync(path)
+  mkdirSync(path)
+  for (const frames of [13, 14]) t.equal((await later(frames)).isStored, true)
+  t.match(tail.damage, { length: 1, 0: noteName })
+  t.strictSame(await tail.reopen(), open(10, 15))
+})
+
+t.test('a probe tests the disk only if the record has no tail, and leaves nothing', async (t) => {
+  let freeBytes = 2 ** 30
+  const tail = new Tail(t, { freeBytes: async () => freeBytes })
+  const probe = (kept) => tail.keeper.serve(kept, 'b', { type: 'probe', epoch: 0 })
+  t.strictSame([extentOf(await probe(recordOf({ epoch }))), readdirSync(tail.folder)], [closed, []])
+  await tail.fill(10, 12)
+  t.strictSame(extentOf(await probe(record)), open(10, 12))
+  freeBytes = 0
+  await t.rejects(probe(recordOf({ epoch })), unreachable)
+})
 
 t.test('a gap before the base is reported until the tail begins anew', async (t) => {
   const tail = new Tail(t)

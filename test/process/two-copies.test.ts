@@ -1,7 +1,16 @@
 // suite: integration, alone
 /** `storage.copies: 2` with real members and a real witness. */
 
-import { cpSync, readdirSync, readFileSync, rmSync, statSync, truncateSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { connect } from 'hotpair/client'
 import t from 'tap'
@@ -272,4 +281,75 @@ t.test('the calls that an old copy of the witness hides stay with their holder',
   pair.start(primary)
   t.equal((await pair.untilPaired()).primary, primary)
   t.equal(await client.query('count'), 4)
+})
+
+t.test(
+  'a note that is deleted comes back, and one that cannot be written is reported',
+  async (t) => {
+    const { pair, client, standby } = await open(t)
+    const path = join(pair.diskOf(standby), 'storage', 'last-write.note')
+    const afterCall = (holds) => () => client.call('add').then(holds)
+    rmSync(path)
+    await eventually(
+      afterCall(() => existsSync(path)),
+      'the note is back',
+    )
+    const running = pair.running[standby].child
+    running.kill('SIGSTOP')
+    rmSync(path)
+    mkdirSync(path)
+    running.kill('SIGCONT')
+    await eventually(
+      afterCall(() => pair.faultCodes.includes('ERR_HOTPAIR_FOLDER')),
+      'a fault',
+    )
+    t.ok(await client.call('add'))
+  },
+)
+
+t.test('a rewrite and expiry leave the rest of the tail to commands', async (t) => {
+  const { pair, client } = await open(t, { tailBytes: 1_048_576 })
+  const release = (name, options) =>
+    pair.write(
+      name,
+      `import { table } from '${import.meta.resolve('hotpair/service')}'
+      export default {
+        tables: { rows: table(), items: table(${options}) },
+        commands: {
+          add: ({ rows }) => rows.update('count', (count) => count + 1, 0),
+          fill({ items }, { first, until }) {
+            for (let id = first; id < first + 2_000; id += 1) items.set(id, { until, text: 'x'.repeat(200) })
+          },
+        },
+        queries: { size: ({ items }) => items.size },
+      }`,
+    )
+  pair.module = release('first.mjs', '')
+  await pair.roll()
+  for (let first = 0; first < 60_000; first += 2_000)
+    await client.call('fill', { first, until: 1e12 })
+  const isRewriting = (found) => JSON.stringify(found).includes('"isRewriting":true')
+  const status = (id) => pair.client(id).memberStatus()
+  const deploy = async (module) => {
+    const { primary: former, standby: next } = await pair.untilPaired()
+    pair.module = module
+    await pair.restart(next)
+    await pair.untilPaired()
+    await pair.stop(former)
+    return { former, next }
+  }
+  const rewrite = await deploy(release('second.mjs', '{ version: 2, migrate: (row) => row }'))
+  await pair.untilStatus(rewrite.next, hasProblem('tail-high'))
+  for (let count = 1; count <= 20; count += 1) t.equal(await client.call('add'), count)
+  const paused = await status(rewrite.next)
+  t.strictSame([isRewriting(paused), hasProblem('tail-full')(paused)], [true, false])
+  pair.start(rewrite.former)
+  await pair.untilStatus(rewrite.next, (found) => !isRewriting(found))
+  const expiry = await deploy(
+    release('third.mjs', "{ version: 2, migrate: (row) => row, expires: { field: 'until' } }"),
+  )
+  await pair.untilStatus(expiry.next, hasProblem('tail-full'))
+  await t.rejects(client.call('add'), { code: 'ERR_HOTPAIR_OVERLOADED' })
+  pair.start(expiry.former)
+  await eventually(async () => (await client.query('size')) === 0, 'all rows have expired')
 })

@@ -51,7 +51,7 @@ const pieceFields = {
 }
 const piece = fc.record(pieceFields, plain)
 const request = fc.oneof(
-  fc.record({ type: fc.constant('state' as const), epoch: u48 }, plain),
+  fc.record({ type: fc.constantFrom('state', 'probe'), epoch: u48 }, plain),
   fc.record({ type: fc.constantFrom('append', 'restart'), epoch: u48, piece }, plain),
   fc.record({ type: fc.constant('read' as const), frames: u48, cursor }, plain),
 )
@@ -132,13 +132,14 @@ t.test('messages and blocks have fixed bytes', async (t) => {
   t.equal(data.readUInt32LE(8), crc32c(data.subarray(12)))
   t.equal(hex(data.subarray(12)), `${hex48(2, 1, 3, 4)}${pieceHex}`)
   t.equal(tailBlockBytes(someBlock), data.length)
+  t.equal(hex(encodeTailBlock(someBlock, crc32c, Buffer.alloc(maxReadBytes, 1))), hex(data))
 })
 
 t.test('an unknown or truncated request is rejected', async (t) => {
   const body = Buffer.from(append({ ...somePiece, bytes: new Uint8Array(0) }))
   for (let length = 0; length < body.length; length += 1)
     t.equal(decodeWitnessRequest(body.subarray(0, length)), undefined)
-  body[5] = 4
+  body[5] = 5
   t.equal(decodeWitnessRequest(body), undefined)
 })
 

@@ -62,10 +62,10 @@ export class TailFiles {
   /** The removal of trimmed files, for which no request waits. Never rejects. */
   #trimming: Promise<unknown> = Promise.resolve()
 
-  constructor(place: TailPlace, pair: string) {
+  constructor(place: TailPlace, pair: string, onDamage: (message: string) => void) {
     this.#place = place
     this.#stem = fileStem(pair)
-    this.#note = new TailNote(place, join(place.folder, `${this.#stem}.tail-end`))
+    this.#note = new TailNote(place, join(place.folder, `${this.#stem}.tail-end`), onDamage)
   }
 
   /** Finds the last block. Throws `TailDamage`, or as the disk does. */
@@ -196,17 +196,17 @@ export class TailFiles {
     return { blocks: bytes.subarray(skipped, sizeOf(blocks)), cursor }
   }
 
-  /** Checks that no file is missing, and reads the next part of the tail in turn. Throws as `read` does. */
+  /** Checks the newest file, and reads the next part of the tail in turn. Throws as `read` does. */
   async scrub(): Promise<void> {
     const { last } = this
-    if (last === undefined) return
-    const files = this.#files.filter(({ no }) => no <= last.no)
-    const found = new Set((await this.#list()).map(({ path }) => path))
-    const missing = files.find(({ path }) => !found.has(path))
-    if (missing) throw new TailDamage(`${missing.path} is missing`)
-    const newest = files.at(-1)
-    const size = (newest && (await this.#place.disk.stat(newest.path))?.size) ?? 0
-    if (newest && size < newest.bytes) throw damageAt(newest, size)
+    const newest = last && this.#files.findLast(({ no }) => no <= last.no)
+    if (!last || !newest) return
+    const { size = 0 } = (await this.#place.disk.stat(newest.path)) ?? {}
+    if (size < newest.bytes) throw damageAt(newest, size)
+    // Someone may have deleted the note.
+    await this.#note.close()
+    await this.#note.write(last.no)
+    if (last.end.frames === last.base.frames) return
     this.#scrubbed = (await this.read(this.#scrubbed ?? this.cursorBefore(0), true)).cursor
   }
 

@@ -24,7 +24,7 @@ interface TailOptions extends TailPlace {
 }
 
 /** Each step reads up to 1 MiB, and delays one request. */
-const scrubEveryMs = 1_000
+const scrubEveryMs = 900
 
 const nowhere: LogPoint = { epoch: 0, frames: 0 }
 
@@ -39,7 +39,7 @@ export class TailKeeper {
 
   constructor(options: TailOptions) {
     this.#options = options
-    this.#files = new TailFiles(options, options.pair)
+    this.#files = new TailFiles(options, options.pair, options.onDamage)
     this.#heardAt = options.clock.now()
     this.#scrubbedAt = this.#heardAt
   }
@@ -55,6 +55,7 @@ export class TailKeeper {
       const isOwn = request.type !== 'read' && request.epoch === record?.epoch
       const isWritable = isOwn && record.primary === member && hasTail(record)
       if (isWritable) await this.#scrub()
+      if (request.type === 'probe' && record && !hasTail(record)) await this.#probe()
       const isStored = isWritable && 'piece' in request && (await this.#append(request))
       const read = request.type === 'read' && (await this.#read(request))
       if (isWritable) this.#heardAt = clock.now()
@@ -125,6 +126,19 @@ export class TailKeeper {
     if (hasFrames && bytes + tailBlockBytes(piece) > this.#options.quotaBytes) return false
     await this.#files.append({ ...piece, base: last.base, hasGap: last.hasGap }, last.firstNo)
     return true
+  }
+
+  /** What a crash leaves of it is closed, and is discarded before a record with a tail. */
+  async #probe(): Promise<void> {
+    const flags = { index: 0, isLast: true, isOpen: false, hasGap: false }
+    await this.#files.append({
+      ...flags,
+      base: nowhere,
+      from: nowhere,
+      end: nowhere,
+      bytes: Buffer.of(),
+    })
+    await this.#discard()
   }
 
   /** Damage must be found while the primary can still report it. An epoch's first writes do not wait. */

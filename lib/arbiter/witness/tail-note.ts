@@ -4,6 +4,7 @@
  * Calls must not overlap.
  */
 
+import { reasonOf } from '../../api/errors.js'
 import type { OverwrittenFile, StorageDisk } from '../../ports/storage.js'
 import { decodeTailNote, encodeTailNote, tailNoteBytes } from '../../wire/tail.js'
 
@@ -15,30 +16,48 @@ interface NotePlace {
 export class TailNote {
   readonly path: string
   readonly #place: NotePlace
+  readonly #onDamage: (message: string) => void
   #file: OverwrittenFile | undefined
+  #isFailing = false
 
-  constructor(place: NotePlace, path: string) {
+  /** `onDamage` is told when the note begins to fail. The tail is used all the same. */
+  constructor(place: NotePlace, path: string, onDamage: (message: string) => void) {
     this.#place = place
     this.path = path
+    this.#onDamage = onDamage
   }
 
-  /** Resolves with 0 if there is no intact note. */
+  /** Resolves with 0 if there is no intact note. Never rejects. */
   async read(): Promise<number> {
     const { disk, crc32c } = this.#place
-    if ((await disk.stat(this.path)) === undefined) return 0
-    const reader = await disk.open(this.path)
-    return decodeTailNote(await reader.read(0, tailNoteBytes).finally(() => reader.close()), crc32c)
+    try {
+      if ((await disk.stat(this.path)) === undefined) return 0
+      const reader = await disk.open(this.path)
+      const bytes = await reader.read(0, tailNoteBytes).finally(() => reader.close())
+      return decodeTailNote(bytes, crc32c)
+    } catch (error) {
+      this.#onError(error)
+      return 0
+    }
   }
 
-  /** Never rejects, because a full disk must not keep a tail from being read. */
+  /** Never rejects. */
   async write(no: number): Promise<void> {
     const { disk, crc32c } = this.#place
     try {
       this.#file ??= await disk.openToOverwrite(this.path)
       await this.#file.overwrite(encodeTailNote(no, crc32c))
-    } catch {
+      this.#isFailing = false
+    } catch (error) {
+      this.#onError(error)
       await this.close()
     }
+  }
+
+  #onError(error: unknown): void {
+    const effect = 'damage to the end of the log tail could go unnoticed. Check the disk'
+    if (!this.#isFailing) this.#onDamage(`${this.path} fails: ${reasonOf(error)}; ${effect}`)
+    this.#isFailing = true
   }
 
   async close(): Promise<void> {

@@ -144,7 +144,7 @@ export class Episodes {
     world.arbiter.setDown(true)
     if (dice.oneOf(false, true)) {
       world.cutPower(id)
-      // A forced start begins a new history, as it does with one copy.
+      // TWO-COPIES.md: "A member that was starting begins a new history."
       world.judge.excuses.isInDoubt = true
     }
     world.start(id)
@@ -159,7 +159,7 @@ export class Episodes {
       return world.findings.report('S14', `${id} does not serve when forced: ${world.describe()}`)
     if (!world.pair.member(id).server.causes['one-copy'])
       world.findings.report('S14', `${id} does not report that it keeps one copy`)
-    // TWO-COPIES.md: "If the peer and the witness continue without this member [...] each side lacks the other's calls"
+    // TWO-COPIES.md: "A witness that was unreachable does not know of the choice."
     this.#parties.repair('witness')
     await world.until(() => world.arbiter.record.epoch >= world.pair.member(id).state.epoch, 5_000)
     await this.#parties.untilSound()

@@ -267,3 +267,95 @@ t.test('a member that has lost its last write does not continue without its peer
   t.ok(await serves())
   await end()
 })
+
+t.test('a switchover waits until the disk of the primary has every frame', async (t) => {
+  const { world, serves, end, of } = await open()
+  const { log } = of('a').server.storage
+  // A failing timer then gives the only frames, which have neither a caller nor an output.
+  world.workload.isIdle = true
+  await world.run(400)
+  world.failDisk('a', 'stalled', 800)
+  assert.ok(await world.until(() => log.durable.frames < log.frames, 500, 1))
+  world.clock.setTimer(millis(300), () => world.failDisk('a', undefined))
+  world.switchover(5_000)
+  assert.ok(await world.until(() => of('a').role === 'standby', 5_000, 0.1))
+  t.equal(log.durable.frames, log.frames)
+  world.workload.isIdle = false
+  t.ok(await serves())
+  await end()
+})
+
+t.test(
+  'a member with a stalled disk leaves the role to a restarted peer that it cannot hear',
+  async (t) => {
+    const { world, serves, end, of } = await open()
+    world.kill('b')
+    assert.ok(await serves())
+    world.partition()
+    world.failDisk('a', 'stalled', 20_000)
+    world.start('b')
+    assert.ok(await world.until(() => of('b').server.isPrimary))
+    const { length } = world.eventsOf('role')
+    await world.run(3_000)
+    t.strictSame(
+      world
+        .eventsOf('role')
+        .slice(length)
+        .filter(({ role }) => role === 'primary'),
+      [],
+    )
+    world.failDisk('a', undefined)
+    await end()
+  },
+)
+
+t.test(
+  'a tail that is lost beside a paired primary is begun again within two seconds',
+  async (t) => {
+    const { world, check, serves, end } = await open()
+    check.onLoss()
+    world.tail.disk.wipe()
+    await world.run(2_100)
+    for (const id of ids) world.cutPower(id)
+    world.start('b')
+    t.ok(await serves())
+    await end()
+  },
+)
+
+t.test(
+  'a restarted primary reports one copy if the tail is from before its solo epoch',
+  async (t) => {
+    const { world, check, serves, of } = await open()
+    const image = world.tail.disk.image()
+    world.cutPower('b')
+    assert.ok(await serves())
+    await world.run(300)
+    world.kill('a')
+    world.arbiter.setDown(true)
+    check.onLoss()
+    world.tail.disk.revert(image)
+    world.arbiter.setDown(false)
+    world.start('a')
+    t.ok(await serves())
+    t.ok(of('a').server.storage.secondCopy.problems['one-copy'])
+  },
+)
+
+t.test(
+  'a standby beside a primary with one copy reports a witness that takes no tail',
+  async (t) => {
+    const { world, of } = await open()
+    const problem = () => of('a').server.storage.secondCopy.problems['tail-failing']
+    await world.close('b')
+    world.copies.b = 1
+    assert.ok(await world.pairUp())
+    world.switchover(2_000)
+    await world.run(3_000)
+    t.strictSame([of('a').role, problem()], ['standby', undefined])
+    world.tail.disk.fault = 'full'
+    t.ok(await world.until(problem, 5_000))
+    world.tail.disk.fault = undefined
+    t.ok(await world.until(() => !problem(), 5_000))
+  },
+)

@@ -14,7 +14,7 @@ const minimums =
     : {
         virtualMs: 1_000,
         frames: 10,
-        faults: ['deploy', 'changes', 'disks', 'archive'].includes(mode) ? 3 : 5,
+        faults: ['deploy', 'changes', 'disks', 'archive', 'copies'].includes(mode) ? 3 : 5,
       }
 
 for (let at = Atomics.add(taken, 0, 1); at < count; at = Atomics.add(taken, 0, 1)) {
