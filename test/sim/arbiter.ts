@@ -227,11 +227,11 @@ export class SimArbiter {
 
   /** Returns the function to call at each poll. */
   #reachCheck(way: Way, listener: (notice: ArbiterNotice) => unknown): () => void {
-    const { clock, timeoutMs } = this.#options
+    const { clock, timeoutMs, tail } = this.#options
     let reported: boolean | undefined
     let failedPolls = 0
     return () => {
-      failedPolls = way.isCut || way.heldMs > timeoutMs ? failedPolls + 1 : 0
+      failedPolls = way.isCut || way.heldMs > timeoutMs || tail?.isStuck ? failedPolls + 1 : 0
       const isReachable = failedPolls === 0
       const isKnown = isReachable || failedPolls > 2 || !way.isConnected
       if (!isKnown || reported === isReachable) return

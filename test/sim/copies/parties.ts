@@ -68,8 +68,11 @@ export class Parties {
 
   harmWitness(how: string, diskFault): void {
     const { arbiter, tail } = this.#world
-    if (how === 'disk') tail.disk.fault = diskFault
-    else if (how === 'cut') for (const id of ids) arbiter.cut(id, true)
+    if (how === 'disk') {
+      tail.disk.fault = diskFault
+      // A nearly full disk refuses the tail before the record.
+      arbiter.isUnwritable = diskFault !== 'stalled' && this.#dice.oneOf(false, true)
+    } else if (how === 'cut') for (const id of ids) arbiter.cut(id, true)
     else arbiter.setDown(true)
     if (how === 'power') tail.disk.cutPower()
   }
@@ -87,6 +90,7 @@ export class Parties {
     world.note(`${party}: repair`)
     if (party === 'witness') {
       world.tail.disk.fault = undefined
+      world.arbiter.isUnwritable = false
       return world.arbiter.setDown(false)
     }
     if (world.disks[party].fault) world.failDisk(party, undefined)

@@ -15,7 +15,7 @@ export class SimTail {
   changeKeeper = (_keeper: TailKeeper) => {}
   readonly #clock: VirtualClock
   readonly #fileBytes: number
-  #process: { keeper: TailKeeper; queue: Promise<unknown> } | undefined
+  #process: { keeper: TailKeeper; queue: Promise<unknown>; waiting: number } | undefined
   #isDown = false
 
   constructor(clock: VirtualClock, disk: SimStorageDisk, fileBytes: number) {
@@ -29,8 +29,14 @@ export class SimTail {
     if (this.#isDown) return new Promise(() => {})
     const process = this.#process ?? this.#start()
     const result = process.queue.then(() => use(process.keeper))
-    process.queue = result.catch(() => {})
+    process.waiting += 1
+    process.queue = result.catch(() => {}).then(() => (process.waiting -= 1))
     return result
+  }
+
+  /** A poll would wait behind a request that waits for the disk. */
+  get isStuck(): boolean {
+    return this.disk.fault === 'stalled' && (this.#process?.waiting ?? 0) > 0
   }
 
   setDown(isDown: boolean): void {
@@ -45,7 +51,7 @@ export class SimTail {
       ...{ clock: this.#clock, quotaBytes: this.quotaBytes, fileBytes: this.#fileBytes },
       onDamage: (message) => this.damage.push(message),
     })
-    const process = { keeper, queue: Promise.resolve() }
+    const process = { keeper, queue: Promise.resolve(), waiting: 0 }
     this.changeKeeper(keeper)
     this.#process = process
     return process
