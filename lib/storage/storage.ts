@@ -346,6 +346,8 @@ export class Storage<State> implements StoragePort<State> {
 
   resume(hasLoss: boolean): boolean {
     const { history, frameNo } = this.#replica
+    // The peer may have been primary since this process was, and the archive orders terms by epoch.
+    if (this.secondCopy) this.#archive?.onLogEnding()
     if (hasLoss) {
       this.#loss = { at: this.#server.clock.wall(), formerHistory: history, frameNo }
       const text =
