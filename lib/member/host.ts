@@ -122,6 +122,8 @@ export class Host<State> {
   #expectsTakeover = false
   /** This member closed with the last copy of the state, which only its storage can keep. */
   #needsStorage = false
+  /** The last reason for waiting that was reported since the member became `starting`. */
+  #lastWaiting: string | undefined
   #resolveClosed: () => void = () => {}
   readonly #closed = new Promise<void>((resolve) => {
     this.#resolveClosed = resolve
@@ -131,8 +133,7 @@ export class Host<State> {
    * `deliver` replaces that of the application.
    *
    * @throws NativeError if the shared state or the outbox cannot be allocated.
-   */ #lastWaiting: string | undefined
-
+   */
   constructor(
     config: HostConfig<State>,
     publish: (event: UntimedEvent) => void,

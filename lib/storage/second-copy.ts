@@ -20,7 +20,7 @@ import { TailFeed } from './tail-feed.js'
 import { TailFetch } from './tail-fetch.js'
 
 /**
- * Shares of the quota. At the first there is a warning, and rewrites pause. At the second, commands are refused. Refusals,
+ * Shares of the quota. At the first there is a warning, and background work pauses. At the second, commands are refused. Refusals,
  * timers and messages may use the tail up to the third. The rest is for frames that are under way.
  */
 const shares = { high: 0.5, full: 0.9, last: 0.96 }

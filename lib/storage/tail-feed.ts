@@ -119,8 +119,8 @@ export class TailFeed {
   #trim(tail: TailReply, { acked = -1 }: PrimaryView, now: number): Upload | undefined {
     const { secured } = this.#parts.recent
     const isCovered = acked >= secured && (tail.end.frames <= secured || !this.#has(tail.end))
-    const isWhole = tail.isOpen && !tail.hasGap
-    const isDue = now - this.#trimmedAt >= trimEveryMs || this.failure !== undefined || !isWhole
+    const isTrimmed = tail.isOpen && !tail.hasGap && !hasFrames(tail)
+    const isDue = now - this.#trimmedAt >= trimEveryMs || this.failure !== undefined || !isTrimmed
     if (!isCovered || !isDue) return undefined
     const from = this.#pointAfter(secured)
     return {
@@ -157,8 +157,9 @@ export class TailFeed {
   /** Whether the peer may lack frames before a tail that replaces `former` and begins at `base`. */
   #hasGap(former: TailReply, base: LogPoint): boolean {
     const shared = this.#parts.sharedFrames()
-    // A tail that lacks a whole epoch may be an old copy.
-    if (shared === undefined && former.isOpen) return former.hasGap || base.epoch > former.end.epoch
+    // Once the peer has joined, a tail is emptied at once. So one with frames is an old copy.
+    if (shared === undefined && former.isOpen)
+      return former.hasGap || (hasFrames(former) && base.frames > former.end.frames)
     return base.frames > (shared ?? 0)
   }
 
@@ -232,6 +233,8 @@ export class TailFeed {
     if (upload.isRestart && upload.bytes.length === 0) this.#trimmedAt = this.#parts.clock.now()
   }
 }
+
+const hasFrames = ({ base, end }: TailReply) => end.frames > base.frames
 
 const notRecorded = "the witness's record does not name this member as primary"
 

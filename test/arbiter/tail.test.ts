@@ -320,6 +320,13 @@ for (const [name, spoil] of [...Object.entries(lostEnds), ...damages.map((it) =>
   })
 }
 
+t.test('a running witness finds any missing file within a second', async (t) => {
+  const tail = await new Tail(t).fill(10, 30)
+  rmSync(join(tail.folder, fileOf(17)))
+  tail.now += 1_000
+  t.strictSame(extentOf(await tail.keeper.serve(record, 'a', { type: 'state', epoch })), closed)
+})
+
 t.test('a deleted note is written again, and one that fails is reported once', async (t) => {
   const tail = await new Tail(t).fill(10, 12)
   const path = join(tail.folder, noteName)

@@ -348,8 +348,9 @@ t.test('a rewrite and expiry leave the rest of the tail to commands', async (t) 
   const expiry = await deploy(
     release('third.mjs', "{ version: 2, migrate: (row) => row, expires: { field: 'until' } }"),
   )
-  await pair.untilStatus(expiry.next, hasProblem('tail-full'))
-  await t.rejects(client.call('add'), { code: 'ERR_HOTPAIR_OVERLOADED' })
+  await pair.untilStatus(expiry.next, hasProblem('tail-high'))
+  for (let count = 21; count <= 40; count += 1) t.equal(await client.call('add'), count)
+  t.ok((await client.query('size')) > 0)
   pair.start(expiry.former)
   await eventually(async () => (await client.query('size')) === 0, 'all rows have expired')
 })

@@ -196,7 +196,7 @@ export class TailFiles {
     return { blocks: bytes.subarray(skipped, sizeOf(blocks)), cursor }
   }
 
-  /** Checks the newest file, and reads the next part of the tail in turn. Throws as `read` does. */
+  /** Checks that no file is missing, and reads the next part of the tail in turn. Throws as `read` does. */
   async scrub(): Promise<void> {
     const { last } = this
     const newest = last && this.#files.findLast(({ no }) => no <= last.no)
@@ -206,7 +206,11 @@ export class TailFiles {
     // Someone may have deleted the note.
     await this.#note.close()
     await this.#note.write(last.no)
+    // Every paired primary has such a tail, and the folder may have those of many.
     if (last.end.frames === last.base.frames) return
+    const found = new Set((await this.#list()).map(({ path }) => path))
+    const missing = this.#files.find(({ no, path }) => no <= last.no && !found.has(path))
+    if (missing) throw new TailDamage(`${missing.path} is missing`)
     this.#scrubbed = (await this.read(this.#scrubbed ?? this.cursorBefore(0), true)).cursor
   }
 

@@ -323,24 +323,22 @@ t.test(
   },
 )
 
-t.test(
-  'a restarted primary reports one copy if the tail is from before its solo epoch',
-  async (t) => {
-    const { world, check, serves, of } = await open()
-    const image = world.tail.disk.image()
-    world.cutPower('b')
-    assert.ok(await serves())
-    await world.run(300)
-    world.kill('a')
-    world.arbiter.setDown(true)
-    check.onLoss()
-    world.tail.disk.revert(image)
-    world.arbiter.setDown(false)
-    world.start('a')
-    t.ok(await serves())
-    t.ok(of('a').server.storage.secondCopy.problems['one-copy'])
-  },
-)
+t.test('a restarted primary reports one copy if the tail is an old copy', async (t) => {
+  const { world, check, serves, of } = await open()
+  world.cutPower('b')
+  assert.ok(await serves())
+  const image = world.tail.disk.image()
+  assert.ok(await serves())
+  await world.run(300)
+  world.kill('a')
+  world.arbiter.setDown(true)
+  check.onLoss()
+  world.tail.disk.revert(image)
+  world.arbiter.setDown(false)
+  world.start('a')
+  t.ok(await serves())
+  t.ok(of('a').server.storage.secondCopy.problems['one-copy'])
+})
 
 t.test(
   'a standby beside a primary with one copy reports a witness that takes no tail',
@@ -359,3 +357,14 @@ t.test(
     t.ok(await world.until(() => !problem(), 5_000))
   },
 )
+
+t.test('a member that restarts alone after a switchover has two copies', async (t) => {
+  const { world, serves, of } = await open()
+  world.switchover(2_000)
+  assert.ok((await world.until(() => of('b').server.isPrimary)) && (await serves()))
+  await world.run(300)
+  for (const id of ids) world.kill(id)
+  world.start('b')
+  t.ok(await serves())
+  t.strictSame(of('b').server.storage.secondCopy.problems, {})
+})

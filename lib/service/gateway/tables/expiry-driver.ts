@@ -154,7 +154,7 @@ export class ExpiryDriver {
     this.#isBusy = false
     if (!this.#isActive) return
     const [now, time] = [this.#parts.clock.now(), this.#time]
-    const hasRoom = !this.#parts.member.server.secondCopy?.isFull
+    const hasRoom = !this.#parts.member.server.secondCopy?.isHigh
     let waitMs = Infinity
     for (const table of this.#tables) {
       const { expiry, batchRows, restsUntil, startsEffects } = table
