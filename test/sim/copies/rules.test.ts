@@ -4,15 +4,19 @@
 import assert from 'node:assert/strict'
 import t from 'tap'
 import { millis } from '#lib/util/branded.js'
-import { storedPair } from '../scripted.js'
+import { ArchiveCheck } from '../archive/check.js'
+import { started, stored, storedPair } from '../scripted.js'
 import { ids } from '../world.js'
 import { TwoCopiesCheck } from './check.js'
 
+const twoCopies = {
+  ...{ kind: 'service', tables: 'always', isStrict: true, sync: 'always' },
+  ...{ hasArbiter: true, arbiterPushes: true, copies: 2 },
+}
+
 /** `a` is the primary. */
 async function open(options = {}) {
-  const service = { kind: 'service', tables: 'always', isStrict: true, sync: 'always' }
-  const witness = { hasArbiter: true, arbiterPushes: true }
-  const world = await storedPair({ ...service, ...witness, copies: 2, ...options }, 100)
+  const world = await storedPair({ ...twoCopies, ...options }, 100)
   const check = new TwoCopiesCheck(world)
   check.onSound()
   // The clock gives promises a fixed number of rounds per timer, and a lone member has few timers.
@@ -368,3 +372,32 @@ t.test('a member that restarts alone after a switchover has two copies', async (
   t.ok(await serves())
   t.strictSame(of('b').server.storage.secondCopy.problems, {})
 })
+
+t.test(
+  'a primary that is replaced and elected again leaves one timeline in the archive',
+  async (t) => {
+    const world = stored(twoCopies)
+    const archive = new ArchiveCheck(world)
+    const { primary, standby } = await started(world)
+    world.kill(standby)
+    await world.run(1_500)
+    // The successor archives these frames first, and writes nothing to the tail.
+    archive.store.fault = 'down'
+    await world.run(1_500)
+    world.partition()
+    world.arbiter.cut(primary, true)
+    world.start(standby)
+    assert.ok(await world.until(() => world.pair.member(standby).server.isPrimary, 5_000, 0.05))
+    world.arbiter.cut(standby, true)
+    archive.store.fault = undefined
+    await world.run(1_500)
+    world.kill(standby)
+    world.arbiter.cut(standby, false)
+    world.arbiter.cut(primary, false)
+    await world.run(3_000)
+    world.reconnect()
+    t.ok(await world.pairUp())
+    await world.finish()
+    await archive.finish()
+  },
+)
