@@ -107,7 +107,9 @@ export class TailFeed {
   #nextRequest(view: PrimaryView, now: number): TailRequest | undefined {
     const { epoch, tail } = this
     const { log, windowMs } = this.#parts
-    if (!tail?.isWritable) return { type: 'state', epoch }
+    // After a cancelled switchover, the record names the standby.
+    const mayReopen = view.usesFollowerDisk && tail?.isOpen === false && tail.epoch > epoch
+    if (!tail || !(tail.isWritable || mayReopen)) return { type: 'state', epoch }
     const isOnDisk = log.hasWritten && log.durable.epoch === epoch
     this.#upload ??= isOnDisk ? (this.#trim(tail, view, now) ?? this.#write(tail, view)) : undefined
     if (this.#upload) return requestFor(epoch, this.#upload)
