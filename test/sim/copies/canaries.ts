@@ -57,6 +57,7 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
   },
   'no-fetch': {
     breaks: 'S2',
+    firstSeed: 2,
     ...grantsAnyLog,
     wraps: changing((event) =>
       event.tail ? { ...event, tail: { ...event.tail, end: nowhere } } : event,
@@ -64,6 +65,7 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
   },
   'no-seal': {
     breaks: 'S13',
+    firstSeed: 4,
     ...inWitness('serve', (own, record, primary, request) =>
       own(
         request.epoch && record ? { ...record, primary, epoch: request.epoch } : record,
@@ -84,6 +86,7 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
   },
   'length-only': {
     breaks: 'S2',
+    firstSeed: 6,
     mode: 'copies',
     wraps: {
       step: (own) => (state, event, config) => {
@@ -131,12 +134,14 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
   },
   'prune-before-commit': {
     breaks: 'S14',
+    firstSeed: 14,
     ...inMembers((copies) => {
       copies.untilSecured = async () => {}
     }),
   },
   'unconfirmed-read': {
     breaks: 'S2',
+    firstSeed: 24,
     ...inMembers((copies) => {
       const confirm = copies.confirm.bind(copies)
       copies.confirm = (onResult) => confirm(() => onResult(true))
@@ -144,6 +149,7 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
   },
   'empty-member-votes': {
     breaks: 'S2',
+    firstSeed: 28,
     ...inState((state) => {
       const { peer, stored, highest, twoCopies } = state
       const isEmpty = peer?.presence.stored?.kind === 'empty' || peer?.presence.stored?.epoch === 1
@@ -155,16 +161,22 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
   },
   'empty-member-follows-anyone': {
     breaks: 'S13',
+    firstSeed: 6,
     ...inState((state) =>
       state.stored?.kind === 'empty' && state.peer?.presence.role === 'primary'
         ? { ...state, kept: 'nothing' }
         : state,
     ),
   },
-  'lost-tail-grants': { breaks: 'S2', ...opensClosedTail(() => true) },
-  'partial-tail-grants': { breaks: 'S2', ...opensClosedTail(({ isWritable }) => isWritable) },
+  'lost-tail-grants': { breaks: 'S2', firstSeed: 36, ...opensClosedTail(() => true) },
+  'partial-tail-grants': {
+    breaks: 'S2',
+    firstSeed: 85,
+    ...opensClosedTail(({ isWritable }) => isWritable),
+  },
   'solo-restores-record': {
     breaks: 'S13',
+    firstSeed: 36,
     ...inState((state) => {
       const { mode, repair, peer } = state
       if (mode !== 'solo' || !repair || !peer) return state
@@ -174,6 +186,7 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
   },
   'no-end-note': {
     breaks: 'S2',
+    firstSeed: 5,
     mode: 'copies',
     plant: ({ tail, disks }) => {
       for (const disk of [tail.disk, disks.a, disks.b]) disk.skipsOverwrites = true
