@@ -268,7 +268,7 @@ t.test('the calls that an old copy of the witness hides stay with their holder',
   const [folder, copy] = [join(pair.folder, 'witness'), join(pair.folder, 'copy')]
   await client.call('add')
   await pair.kill('witness')
-  cpSync(folder, copy, { recursive: true })
+  cpSync(folder, copy, { recursive: true, filter: (path) => !statSync(path).isSocket() })
   await pair.startWitness()
   await pair.kill(standby)
   for (const count of [2, 3, 4]) t.equal(await client.call('add'), count)
