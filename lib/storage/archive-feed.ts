@@ -321,8 +321,11 @@ export class ArchiveFeed {
   get status(): ArchiveStatus {
     const now = this.#parts.clock.now()
     const isUnknown = this.#isUnknown
-    const unknownMs = isUnknown ? Math.max(1, now - (this.#unknownSince ?? now)) : 0
-    const lagMs = Math.round(Math.max(unknownMs, now - (this.#backlog[0]?.since ?? now)))
+    // 0 says that nothing is missing, so a shorter lag must not be rounded to it.
+    const ageOf = (since: number | undefined) =>
+      since === undefined ? 0 : Math.max(1, now - since)
+    const unknownMs = isUnknown ? ageOf(this.#unknownSince ?? now) : 0
+    const lagMs = Math.round(Math.max(unknownMs, ageOf(this.#backlog[0]?.since)))
     const isActive = this.#isActive
     const { newestAt, oldestAt, gaps } = (isActive && this.#progress) || {}
     const working = lagMs > maxLagMs ? 'behind' : isActive ? 'ok' : 'standby'

@@ -62,6 +62,21 @@ t.test(
   },
 )
 
+t.test('the lag is above 0 from the instant at which a frame is committed', async (t) => {
+  const { world, lagOf } = await archived()
+  const storage = storageOf(world, 'a')
+  const onCommitted = storage.onCommitted.bind(storage)
+  const lags = []
+  let last = world.pair.primary.server.counts.committed
+  storage.onCommitted = (frameNo) => {
+    onCommitted(frameNo)
+    if (frameNo > last) lags.push(lagOf('a'))
+    last = frameNo
+  }
+  await world.run(5_000)
+  t.equal(Math.min(...lags), 1)
+})
+
 t.test('an observer needs none', async (t) => {
   const world = stored({ observer: 'b' })
   new ArchiveCheck(world)
