@@ -96,6 +96,8 @@ export class TailFeed {
     if (view?.epoch !== this.epoch || now < this.#retryAt || log.failure !== undefined) return
     const request = this.#nextRequest(view, now)
     if (request === undefined) return
+    // The new tail may elect the peer without frames that the former one had, and that are not committed.
+    if (request.type === 'restart') this.frames = 0
     this.#isAsking = true
     this.#askedAt = now
     ask(request).then(
