@@ -24,7 +24,7 @@ const roots = [
 ]
 /** These keep their files, with all that they import: for browsers, or as code looks for their paths. */
 const separate =
-  /^(web\/|operator\/(page|text)\/|native\/load\.js|runtime\/replicated-globals\.js|cli\/main\.js)/
+  /^(web\/|operator\/(page|text)\/|native\/load\.js|globals\/replicated-globals\.js|cli\/main\.js)/
 
 const names = readdirSync(dist, { recursive: true, encoding: 'utf8' }).filter((name) =>
   name.endsWith('.js'),

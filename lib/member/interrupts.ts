@@ -8,9 +8,9 @@ import { AsyncLocalStorage, executionAsyncId, executionAsyncResource } from 'nod
 import nodeModule from 'node:module'
 import { Duplex, Writable } from 'node:stream'
 import timers from 'node:timers'
+import { renewTrap } from '../globals/determinism-guard.js'
+import { hasMockedModule } from '../globals/volatile-reads.js'
 import { createScope } from '../runtime/async-context.js'
-import { renewTrap } from '../runtime/determinism-guard.js'
-import { hasMockedModule } from '../runtime/volatile-reads.js'
 import { attempt } from '../util/attempt.js'
 
 /** As `WatchdogHandle` of the addon. */

@@ -2,8 +2,8 @@
 
 import type { HandlerGuard, HandlerRun } from '../api/program.js'
 import type { TableLimits } from '../api/tables.js'
+import { tolerate } from '../globals/late-errors.js'
 import type { ByteString, RowStore } from '../ports/rows.js'
-import { tolerate } from '../runtime/late-errors.js'
 import { CallValues } from './call-values.js'
 import {
   type Bindings,

@@ -22,8 +22,8 @@ import { program, type WithProgram } from '../api/program.js'
 import { statusIntervalMs } from '../calls/messages.js'
 import { checkString, invalidValue } from '../config/check.js'
 import { parseLimits } from '../config/index.js'
+import { keepDatesPlain, prepareGlobals } from '../globals/fake-timers.js'
 import type { UntimedEvent } from '../ports/runtime.js'
-import { keepDatesPlain, prepareGlobals } from '../runtime/fake-timers.js'
 import { areEqualByValue } from '../server/inspect/sliced-digest.js'
 import {
   type Announcing,

@@ -7,8 +7,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { inspect } from 'node:util'
 import { longQuery } from 'hotpair/service'
 import t from 'tap'
-import { followCallbacks } from '#lib/runtime/callback-owners.js'
-import { TimerView } from '#lib/runtime/followed-timer.js'
+import { followCallbacks } from '#lib/globals/callback-owners.js'
+import { TimerView } from '#lib/globals/followed-timer.js'
 import { TwinRun } from '#lib/service/gateway/tables/twin-run.js'
 import { failureOf, openServers } from '../service/support.js'
 import { eventually } from '../support/timing.js'
@@ -216,7 +216,7 @@ t.test('after ten minutes, an interval belongs to the application', async (t) =>
 })
 
 t.test('only the errors of an abandoned run leave the process alive', async (t) => {
-  const module = new URL('../../../dist/runtime/callback-owners.js', import.meta.url)
+  const module = new URL('../../../dist/globals/callback-owners.js', import.meta.url)
   const source = `import { followCallbacks } from '${module}'
     import { stat } from 'node:fs'
     const following = followCallbacks({ enter() {}, leave() {} })

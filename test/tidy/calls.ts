@@ -24,7 +24,7 @@ const clocks = new RegExp(
 )
 
 export const timeAndChance: Rule = {
-  name: 'time, timers and chance come only from lib/runtime/',
+  name: 'time, timers and chance come only from lib/runtime/ and lib/globals/',
   refuses: [
     { 'lib/peer/link.ts': 'const at = Date.now()' },
     { 'lib/core/step.ts': 'const at = new Date()' },
@@ -42,7 +42,7 @@ export const timeAndChance: Rule = {
   check: (sources) =>
     scriptsIn(
       sources,
-      /^lib\/(?!runtime\/|cli\/|dev\/page\/|(?:operator\/page|web)\/clock)/,
+      /^lib\/(?!runtime\/|globals\/|cli\/|dev\/page\/|(?:operator\/page|web)\/clock)/,
     ).flatMap((source) =>
       matches(source, 'code', clocks, (found) => {
         return `${found} is used; take time and chance from the clock that is handed in`

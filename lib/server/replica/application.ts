@@ -9,7 +9,7 @@
 import { type ErrorCode, PairError, reasonOf } from '../../api/errors.js'
 import type { App, Frame, ProcessContext } from '../../api/options.js'
 import type { NamedCall, ReadGuard } from '../../api/program.js'
-import { installGlobals, withGlobals } from '../../runtime/replicated-globals.js'
+import { installGlobals, withGlobals } from '../../globals/replicated-globals.js'
 import { Arena } from '../../util/arena.js'
 import type { HistoryId } from '../../util/branded.js'
 import { isThenable } from '../../util/thenable.js'

@@ -11,9 +11,9 @@ import {
   type EncodedCall,
   retryReply,
 } from '../../../calls/messages.js'
+import { withGlobals } from '../../../globals/replicated-globals.js'
 import type { ClockPort } from '../../../ports/clock.js'
 import { outsideRequests } from '../../../runtime/async-context.js'
-import { withGlobals } from '../../../runtime/replicated-globals.js'
 import type { Dependents } from '../../../tables/dependents.js'
 import type { ReadSet } from '../../../tables/read-set.js'
 import type { AccessMonitor } from '../../replicated/atomic/draft.js'

@@ -5,13 +5,13 @@
  */
 
 import { type EncodedCall, isFailure, retryReply } from '../../../calls/messages.js'
-import type { ClockPort } from '../../../ports/clock.js'
 import {
   callCounts,
   countingCalls,
   readsTimeByDate,
   usesDate,
-} from '../../../runtime/volatile-reads.js'
+} from '../../../globals/volatile-reads.js'
+import type { ClockPort } from '../../../ports/clock.js'
 import type { ReadSet } from '../../../tables/read-set.js'
 import { type QueryInput, runQuery } from '../../replicated/queries.js'
 import type { ReplyParts } from '../../replicated/replies.js'

@@ -1,9 +1,9 @@
 /** Divides one reader's work into slices, between which the event loop serves calls. */
 
 import type { CallbackOwner, NamedCall, ReadGuard } from '../../../api/program.js'
+import { tolerate } from '../../../globals/late-errors.js'
 import type { ClockPort } from '../../../ports/clock.js'
 import { outsideRequests } from '../../../runtime/async-context.js'
-import { tolerate } from '../../../runtime/late-errors.js'
 import type { Pace } from '../../../tables/streamed.js'
 import { TableError } from '../../../tables/table-error.js'
 import { millis } from '../../../util/branded.js'

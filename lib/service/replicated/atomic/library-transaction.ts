@@ -1,6 +1,6 @@
 /** Runs a handler inside the function `atomic` (docs/OBJECTS.md#transactions-of-a-library). */
 
-import { tolerate } from '../../../runtime/late-errors.js'
+import { tolerate } from '../../../globals/late-errors.js'
 import { isThenable } from '../../../util/thenable.js'
 import { StoreError } from './store-check.js'
 

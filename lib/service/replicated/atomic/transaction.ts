@@ -8,7 +8,7 @@
  * Objects that the handler has made itself need no draft, so they keep their identity.
  */
 
-import { tolerate } from '../../../runtime/late-errors.js'
+import { tolerate } from '../../../globals/late-errors.js'
 import type { Safeguards } from '../../strict.js'
 import type { ClassRegistry } from '../classes/registry.js'
 import { ArrayDraft } from './array-draft.js'

@@ -3,7 +3,7 @@
  * both members at once, and again at each recovery from the same log.
  */
 
-import { outsideRequests } from './async-context.js'
+import { outsideRequests } from '../runtime/async-context.js'
 
 /** A rejection may pass through several promises before it counts as unhandled. */
 const listenMs = 1_000

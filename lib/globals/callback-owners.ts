@@ -6,7 +6,7 @@
 
 import { AsyncResource, createHook, executionAsyncResource } from 'node:async_hooks'
 import type { CallbackOwner, FollowedTimer, Following, OnDue } from '../api/program.js'
-import { outsideRequests } from './async-context.js'
+import { outsideRequests } from '../runtime/async-context.js'
 import { type Timeout, type TimerView, viewOf } from './followed-timer.js'
 
 const tagKey: unique symbol = Symbol('hotpair.owner')

@@ -12,7 +12,7 @@ import crypto from 'node:crypto'
 import nodeModule from 'node:module'
 import timers from 'node:timers'
 import { PairError } from '../api/errors.js'
-import { isClockScheduling } from './clock.js'
+import { isClockScheduling } from '../runtime/clock.js'
 import { isReplicatedCall, replaceDate, withGlobals } from './replicated-globals.js'
 
 /** A function to wrap, `holder[name]`, with its name in messages and the advice to give. */
@@ -300,7 +300,7 @@ function callersOf(wrapper: (...args: never[]) => unknown): string[] {
   Error.captureStackTrace(holder, wrapper)
   Reflect.set(Error, 'stackTraceLimit', stackTraceLimit)
   const lines = String(holder.stack).split('\n').slice(1)
-  return lines.filter((line) => !line.includes('/runtime/replicated-globals.'))
+  return lines.filter((line) => !line.includes('/globals/replicated-globals.'))
 }
 
 /**

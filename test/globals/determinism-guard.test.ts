@@ -5,7 +5,7 @@ import crypto, { randomUUID } from 'node:crypto'
 import { setTimeout as startTimer } from 'node:timers'
 import t from 'tap'
 import type { PairError } from '#lib/api/errors.js'
-import { setTrap, type TrapHandle, type TrapOptions } from '#lib/runtime/determinism-guard.js'
+import { setTrap, type TrapHandle, type TrapOptions } from '#lib/globals/determinism-guard.js'
 
 const untouched = { Date, random: Math.random, setTimeout, uuid: randomUUID }
 const originalNow = Object.getOwnPropertyDescriptor(performance, 'now')
