@@ -4,8 +4,8 @@ import { once } from 'node:events'
 import { createServer } from 'node:net'
 import t from 'tap'
 import { orderByAnswer } from '#lib/connectors/nats/probe.js'
-import { freePort } from '../free-port.js'
-import { deadlineMs, eventually } from '../support/timing.js'
+import { freePort } from '../../free-port.js'
+import { deadlineMs, eventually } from '../../support/timing.js'
 
 async function listen(t, greeting) {
   const open = new Set()

@@ -10,7 +10,7 @@ import { nats } from 'hotpair/nats'
 import t from 'tap'
 import { parseMemberOptions } from '#lib/config/index.js'
 import { parseNatsOptions } from '#lib/connectors/nats/options.js'
-import { codeOf, optionsOf, portsOfPair } from '../member/support.js'
+import { codeOf, optionsOf, portsOfPair } from '../../member/support.js'
 
 const secret = 'swordfish'
 const valid = { servers: '127.0.0.1:1', input: 'IN', output: 'out' }
