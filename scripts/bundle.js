@@ -32,7 +32,25 @@ const names = readdirSync(dist, { recursive: true, encoding: 'utf8' }).filter((n
 for (const name of names) cpSync(join(dist, name), join(originals, name))
 
 /**
- * Maps each merged module to its chunk, which is named after its largest module.
+ * Names a chunk after its first roots, such as `service-testing`, because users see it in stack traces.
+ *
+ * @param {string[]} users
+ * @param {string[]} taken
+ */
+function chunkName(users, taken) {
+  const words = users.map((name) =>
+    name
+      .replace(/(\/index)?\.js$/, '')
+      .split('/')
+      .at(-1),
+  )
+  const name = words.slice(0, 2).join('-')
+  const count = taken.filter((each) => each.replace(/-\d+$/, '') === name).length
+  return count === 0 ? name : `${name}-${count + 1}`
+}
+
+/**
+ * Maps each merged module to its chunk.
  *
  * @param {import('rollup').GetModuleInfo} infoOf
  * @returns {Map<string, string>}
@@ -52,11 +70,12 @@ function assignChunks(infoOf) {
     .map((name) => ({ name, size: statSync(join(originals, name)).size }))
   for (const { name } of bySize.sort((a, b) => b.size - a.size)) {
     const id = join(originals, name)
-    const users = roots.filter((_, at) => graphs[at]?.has(id)).join()
+    const users = roots.filter((_, at) => graphs[at]?.has(id))
     // A root may be a program, which must not run when a chunk is imported.
-    if (users === '' || kept.has(id) || roots.includes(name)) continue
-    if (!chunkNames.has(users)) chunkNames.set(users, name.slice(0, -3).replaceAll('/', '-'))
-    chunks.set(id, chunkNames.get(users))
+    if (users.length === 0 || kept.has(id) || roots.includes(name)) continue
+    const key = users.join()
+    if (!chunkNames.has(key)) chunkNames.set(key, chunkName(users, [...chunkNames.values()]))
+    chunks.set(id, chunkNames.get(key))
   }
   return chunks
 }
