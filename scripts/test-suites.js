@@ -99,7 +99,7 @@ function simulatingOnLts(job, node) {
 /** `.ci/install-tools full` puts the server there. */
 const newerNats = { HOTPAIR_TEST_NATS: '/opt/hotpair-nats/usr/sbin' }
 const withNewerNats = files
-  .filter(({ name }) => /^brokers\/nats-(connection|input|output)/.test(name))
+  .filter(({ name }) => /^connectors\/nats-(connection|input|output)/.test(name))
   .map((file) => ({ ...jobOf(file), name: `${file.name} with a newer server`, env: newerNats }))
 
 /** The current LTS and newest release, the previous LTS, and the oldest supported version. */
