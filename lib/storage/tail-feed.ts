@@ -109,9 +109,7 @@ export class TailFeed {
   #nextRequest(view: PrimaryView, now: number): TailRequest | undefined {
     const { epoch, tail } = this
     const { log, windowMs } = this.#parts
-    // After a cancelled switchover, the record names the standby.
-    const mayReopen = view.usesFollowerDisk && tail?.isOpen === false && tail.epoch > epoch
-    if (!tail || !(tail.isWritable || mayReopen)) return { type: 'state', epoch }
+    if (!tail?.isWritable) return { type: 'state', epoch }
     const isOnDisk = log.hasWritten && log.durable.epoch === epoch
     this.#upload ??= isOnDisk ? (this.#trim(tail, view, now) ?? this.#write(tail, view)) : undefined
     if (this.#upload) return requestFor(epoch, this.#upload)
@@ -217,10 +215,7 @@ export class TailFeed {
       this.#upload = undefined
       const isNeeded = !this.#parts.primary()?.usesFollowerDisk
       this.#retryAt = this.#parts.clock.now() + (isNeeded ? retryMs : checkEveryMs)
-      // A cancelled switchover can leave a later record, which either member may replace.
-      const isHarmless = !isNeeded && reply?.isOpen && reply.epoch > this.epoch
-      if (isHarmless) this.failure = undefined
-      else if (!reply?.isWritable) this.failure = reply ? notRecorded : String(answer)
+      if (!reply?.isWritable) this.failure = reply ? notRecorded : String(answer)
     } else if (upload && 'piece' in request) this.#onStored(upload, request.piece)
     if (reply?.isOpen && reply.isWritable && reply.end.epoch === this.epoch)
       this.frames = reply.end.frames

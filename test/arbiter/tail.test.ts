@@ -355,21 +355,6 @@ t.test('a probe tests the disk only if the record has no tail, and leaves nothin
   await t.rejects(probe(recordOf({ epoch })), unreachable)
 })
 
-t.test(
-  'either member of a paired record may replace a lost tail, but only by an empty one',
-  async (t) => {
-    const tail = new Tail(t)
-    const inSync = ['a', 'b'].map((member) => ({ member, incarnation: 1n }))
-    const empty = (frames) => piece(frames, { end: at(frames), bytes: new Uint8Array(0) })
-    const restarts = async (kept, given) =>
-      (await tail.keeper.serve(kept, 'a', { type: 'restart', epoch, piece: given })).isStored
-    t.equal(await restarts({ ...next, inSync: inSync.slice(1) }, empty(10)), false)
-    t.equal(await restarts({ ...next, inSync }, piece(10)), false)
-    t.equal(await restarts({ ...next, inSync }, empty(10)), true)
-    t.equal(await restarts({ ...next, inSync }, empty(11)), false)
-  },
-)
-
 t.test('a gap before the base is reported until the tail begins anew', async (t) => {
   const tail = new Tail(t)
   await tail.send(piece(10, { hasGap: true }), 'restart')

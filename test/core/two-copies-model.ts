@@ -22,17 +22,13 @@ export const weakenings = [
   'lost-tail-grants',
   'partial-tail-grants',
   'solo-restores-record',
-  'solo-record-reopens',
 ] as const
 
 const idle = { epoch: 0, log: '', peerAck: 0, witnessAck: 0 }
 /** `base` is known to be on two disks, and no file leads to a state before `pruned`. */
 const member = { disk: '', voted: 0, base: 0, pruned: 0, isEmpty: false, isInformed: true, ...idle }
-/**
- * `epoch` is that of the record, or -1 if it is lost. A tail counts once it has `readyAt` entries.
- * While the record `isPaired`, both members have every answered entry.
- */
-const witness = { epoch: 0, isPaired: false, base: 0, log: '', readyAt: 0 }
+/** `epoch` is that of the record, or -1 if it is lost. A tail counts once it has `readyAt` entries. */
+const witness = { epoch: 0, base: 0, log: '', readyAt: 0 }
 const lostTail = { base: 0, log: '', readyAt: 99 }
 
 const last = (log) => Number(log.at(-1) ?? 0)
@@ -106,8 +102,7 @@ export class Model {
     }
     if (!this.#losesDisks || state.hasLost) return
     yield ['the witness loses its tail', { ...state, w: { ...w, ...lostTail }, hasLost: true }]
-    const lostDisk = { ...witness, ...lostTail, epoch: -1 }
-    yield ['the witness loses its disk', { ...state, w: lostDisk, hasLost: true }]
+    yield ['the witness loses its disk', { ...state, w: { epoch: -1, ...lostTail }, hasLost: true }]
   }
 
   *#whileWaiting({ me, peer, w, index, next }) {
@@ -125,7 +120,7 @@ export class Model {
       if (epoch % 2 === index) continue
       const begun = { epoch, log: me.disk + epoch }
       if (mayClaim && epoch > w.epoch)
-        yield [`claims ${epoch}`, next(begun, {}, { w: { ...w, epoch, isPaired: false } })]
+        yield [`claims ${epoch}`, next(begun, {}, { w: { ...w, epoch } })]
       const isAbove = epoch > Math.max(peer.voted, last(peer.disk))
       if (!mayVote || !isAbove || this.#isLater(peer.disk, me.disk)) continue
       const voted = broken === 'vote-not-stored' ? {} : { voted: epoch }
@@ -145,22 +140,12 @@ export class Model {
     yield* this.#upload(view)
     const isFollowed = peer.epoch === 0 && last(peer.disk) === epoch && peer.voted <= epoch
     const mayRecord = w.epoch >= 0 || isFollowed || broken === 'solo-restores-record'
-    const record = (isPaired) => next({}, {}, { w: { ...w, epoch, isPaired } })
-    if (w.epoch <= epoch && mayRecord) yield ['records', record(false)]
-    // The record's second member matters only for a lost tail.
-    if (w.epoch === epoch && isFollowed && me.peerAck >= me.base && this.#losesDisks)
-      yield ['records its standby', record(true)]
-    const mayReopen = w.isPaired || (broken === 'solo-record-reopens' && w.epoch > 0)
-    if (mayReopen && !isOpen(w)) {
-      const empty = { ...w, base: me.base, log: log.slice(0, me.base), readyAt: 0 }
-      yield ['reopens the tail', next({ witnessAck: 0 }, {}, { w: empty })]
-    }
+    if (w.epoch < epoch && mayRecord) yield ['records', next({}, {}, { w: { ...w, epoch } })]
     const isConfirmed = isFollowed || (w.epoch >= 0 && w.epoch <= epoch)
     if ((isConfirmed || broken === 'unconfirmed-read') && !log.startsWith(done))
       yield ['reads', next({}, {}, { done: 'stale' })]
 
-    const witnessAck = w.isPaired && w.epoch === epoch ? 0 : me.witnessAck
-    const second = broken === 'commit-on-one-disk' ? 99 : Math.max(me.peerAck, witnessAck)
+    const second = broken === 'commit-on-one-disk' ? 99 : Math.max(me.peerAck, me.witnessAck)
     const committed = Math.min(disk.length, second)
     if (committed < (broken === 'commit-before-epoch-entry' ? 1 : startOf(me))) return
     const answered = log.slice(0, committed)
@@ -193,7 +178,7 @@ export class Model {
     const continues = w.readyAt !== lostTail.readyAt && log.startsWith(w.log)
     if (!continues || w.log.length < base) {
       const readyAt = isOpen(w) || broken === 'partial-tail-grants' ? 0 : disk.length
-      const restarted = { ...w, base, log: log.slice(0, base), readyAt }
+      const restarted = { epoch: w.epoch, base, log: log.slice(0, base), readyAt }
       return yield ['restarts the tail', next({ witnessAck: base }, {}, { w: restarted })]
     }
     const to = Math.min(w.log.length + 1, (broken === 'send-before-own-disk' ? log : disk).length)

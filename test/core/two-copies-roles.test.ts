@@ -109,6 +109,12 @@ t.test('force() chooses one copy only if no second disk can be had', async (t) =
   for (const [name, state, expected] of cases) t.equal(awaitsSecondDisk(state, a), expected, name)
 })
 
+t.test('a primary replaces the unused record of a hand-over', async (t) => {
+  const kept = { ...bothRecord, epoch: epochOf(102), primary: 'b' } as const
+  t.strictSame(actions(paired(), { type: 'kept', kept }), [claimOf(kept, claimed(103))])
+  t.strictSame(actions(paired(), { type: 'kept', kept: bothRecord }), [])
+})
+
 t.test('a forced primary commits on one disk only once the record has no tail', async (t) => {
   t.strictSame(actions(solo(), force), [claimOf(ownRecord, claimed(103, withoutTail))])
   const { state } = decide(solo(), force, a)

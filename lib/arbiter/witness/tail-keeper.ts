@@ -16,8 +16,6 @@ import { TailDamage, TailFiles, type TailPlace } from './tail-files.js'
 
 export const defaultTailBytes: number = 1_024 * 1_048_576
 
-type Write = Extract<TailRequest, { piece: unknown }>
-
 interface TailOptions extends TailPlace {
   readonly clock: Pick<ClockPort, 'now'>
   readonly pair: string
@@ -58,8 +56,7 @@ export class TailKeeper {
       const isWritable = isOwn && record.primary === member && hasTail(record)
       if (isWritable) await this.#scrub()
       if (request.type === 'probe' && record && !hasTail(record)) await this.#probe()
-      const mayStore = 'piece' in request && (isWritable || this.#reopens(record, request))
-      const isStored = mayStore && (await this.#append(request))
+      const isStored = isWritable && 'piece' in request && (await this.#append(request))
       const read = request.type === 'read' && (await this.#read(request))
       if (isWritable) this.#heardAt = clock.now()
       const { last, bytes } = this.#files
@@ -111,7 +108,10 @@ export class TailKeeper {
     return (last?.isLast ? last.end : last?.from) ?? nowhere
   }
 
-  async #append({ type, piece: given }: Write): Promise<boolean> {
+  async #append({
+    type,
+    piece: given,
+  }: Extract<TailRequest, { piece: unknown }>): Promise<boolean> {
     const { last, bytes } = this.#files
     const piece = { ...given, isOpen: (given.isOpen && given.isLast) || last?.isOpen === true }
     if (type === 'restart') {
@@ -126,16 +126,6 @@ export class TailKeeper {
     if (hasFrames && bytes + tailBlockBytes(piece) > this.#options.quotaBytes) return false
     await this.#files.append({ ...piece, base: last.base, hasGap: last.hasGap }, last.firstNo)
     return true
-  }
-
-  /**
-   * A cancelled switchover leaves a record that names the standby. While it has both members in sync,
-   * both have every committed frame, so either may replace a lost tail with an empty one.
-   */
-  #reopens(record: ArbiterRecord | undefined, { type, piece }: Write): boolean {
-    const isPaired = hasTail(record) && new Set(record?.inSync.map(({ member }) => member)).size > 1
-    const isEmpty = piece.bytes.length === 0 && comparePoints(piece.from, piece.end) === 0
-    return isPaired && type === 'restart' && isEmpty && this.#files.last?.isOpen !== true
   }
 
   /** What a crash leaves of it is closed, and is discarded before a record with a tail. */

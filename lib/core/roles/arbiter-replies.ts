@@ -256,6 +256,9 @@ function reconsiderAsPrimary(
   const isStandbyAlive = peer?.incarnation === mirror && peer.condition === 'alive'
   const isLost = !isStandbyAlive || hasSteppedDown(peer.presence, state.epoch)
   if (isLost) return onStandbyLost(state, event, config)
+  // A cancelled switchover has left a record that names the standby, and only its primary can use the tail.
+  const isUnused = (arbiterRecord(state)?.epoch ?? 0) > state.epoch
+  if (isUnused && state.twoCopies) return claimSolo(state, event, config)
   const isRecorded = arbiterRecord(state)?.inSync.some(({ incarnation }) => incarnation === mirror)
   return isRecorded || !mayClaim(state, config)
     ? stay(state)

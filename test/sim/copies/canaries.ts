@@ -174,23 +174,6 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
     firstSeed: 85,
     ...opensClosedTail(({ isWritable }) => isWritable),
   },
-  'solo-record-reopens': {
-    breaks: 'S2',
-    firstSeed: 36,
-    // The member that the record does not name replaces a closed tail, as it may under a paired record.
-    mode: 'copies',
-    plant: (world) =>
-      inWitness('serve', async (serve, record, member, request) => {
-        const reply = await serve(record, member, request)
-        const end = world.pair.member(member)?.server.storage.log.durable
-        if (reply.isOpen || !record || record.primary === member || !end) return reply
-        const from = { epoch: end.epoch, frames: end.frames }
-        const flags = { index: 0, isLast: true, isOpen: true, hasGap: false }
-        const piece = { ...flags, from, end: from, bytes: Buffer.of() }
-        const paired = { ...record, inSync: [{ member: 'a' }, { member: 'b' }] }
-        return serve(paired, member, { type: 'restart', epoch: 0, piece })
-      }).plant(world),
-  },
   'solo-restores-record': {
     breaks: 'S13',
     firstSeed: 36,

@@ -193,3 +193,11 @@ export class Episodes {
     await world.until(() => world.pair.member(id)?.server.storage.mayCommit, 200, 0.2)
   }
 }
+
+/** The hand-over is claimed, but cancelled before its grant arrives. */
+export async function cancelSwitchover(world: World): Promise<void> {
+  const { primary } = world.pair
+  world.switchover(1_000)
+  await world.until(() => primary.state.claim?.purpose.type === 'hand-over', 1_000, 0.05)
+  if (world.pair.member(primary.id) === primary) primary.cancelSwitchover()
+}

@@ -8,6 +8,7 @@ import { ArchiveCheck } from '../archive/check.js'
 import { started, stored, storedPair } from '../scripted.js'
 import { ids } from '../world.js'
 import { TwoCopiesCheck } from './check.js'
+import { cancelSwitchover } from './episodes.js'
 
 const twoCopies = {
   ...{ kind: 'service', tables: 'always', isStrict: true, sync: 'always' },
@@ -182,24 +183,33 @@ t.test('one copy is reported after a restart too, until the peer has joined', as
   t.notOk(isReported())
 })
 
-t.test('the record of a cancelled switchover is no problem', async (t) => {
-  const { world, serves, end, of } = await open()
-  world.arbiter.hold('a', 200)
-  world.switchover(100)
-  await world.run(150)
-  world.arbiter.hold('a', 0)
-  await world.run(8_000)
-  t.strictSame([world.pair.primary.id, world.arbiter.record.primary], ['a', 'b'])
-  t.strictSame(of('a').server.storage.secondCopy.problems, {})
-  world.arbiter.setDown(true)
-  world.tail.disk.wipe()
-  world.arbiter.setDown(false)
-  await world.run(4_000)
-  t.strictSame(of('a').server.storage.secondCopy.problems, {}, 'also if the tail is lost')
-  world.kill('b')
-  t.ok(await serves())
-  await end()
-})
+for (const copies of [2, 1]) {
+  t.test(
+    `a primary replaces the record of a cancelled switchover, beside copies: ${copies}`,
+    async (t) => {
+      const { world, serves, end, of } = await open()
+      await world.close('b')
+      world.copies.b = copies
+      assert.ok(await world.pairUp())
+      const { epoch } = world.arbiter.record
+      await cancelSwitchover(world)
+      await world.run(2_000)
+      const { record } = world.arbiter
+      t.strictSame([record.primary, record.epoch - epoch, world.pair.isPaired], ['a', 2, true])
+      t.ok(await serves())
+      if (copies === 1) return
+      world.tail.disk.wipe()
+      await world.run(4_000)
+      t.strictSame(of('a').server.storage.secondCopy.problems, {})
+      for (const id of ids) world.kill(id)
+      world.arbiter.setDown(true)
+      world.arbiter.setDown(false)
+      world.start('b')
+      t.ok(await serves(), 'a tail that is lost afterwards is restored')
+      await end()
+    },
+  )
+}
 
 t.test('after a forced start, a member and the witness still continue', async (t) => {
   const { world, serves, end } = await open()

@@ -16,7 +16,7 @@ import { Faults } from '../storage/faults.js'
 import { settingsOf, shareProblems } from '../storage/trial.js'
 import { ids, type Outcome, World } from '../world.js'
 import { TwoCopiesCheck } from './check.js'
-import { Episodes } from './episodes.js'
+import { cancelSwitchover, Episodes } from './episodes.js'
 import { Losses } from './losses.js'
 import { Parties, parties } from './parties.js'
 
@@ -109,6 +109,10 @@ class Rounds {
       const kind = dice.oneOf(...kinds)
       world.note(`round: ${kind}`)
       world.injectedFaults += 1
+      if (world.settings.seed % 8 === 3 && world.pair.isPaired) {
+        await cancelSwitchover(world)
+        await world.run(dice.upTo(5, 100, 1_000))
+      }
       await rounds[kind]()
       if (kind !== 'one party' && this.#isClean) await all.leaveTwo(dice.oneOf(...parties))
       if (dice.oneOf(false, false, false, true) && this.#isClean) await all.untilSound()
