@@ -44,7 +44,9 @@ const importPattern = new RegExp(
   'g',
 )
 
-const ownFolder = (): string => fileURLToPath(new URL('..', import.meta.url))
+/** A CommonJS bundle has no URL. The addon's loader then says what is wrong. */
+const isOwnFile = (path: string): boolean =>
+  attempt(() => path.startsWith(fileURLToPath(new URL('..', import.meta.url)))) === true
 
 /** A module is loaded once, so a later change of its file does not change this process. */
 const modules = new Map<string, Module>()
@@ -67,7 +69,7 @@ export function readSource(path: string, encoding: 'utf8' | 'latin1'): string {
 }
 
 function isCovered(path: string, specifier = ''): boolean {
-  if (path.startsWith(ownFolder()) || /^hotpair(\/|$)/.test(specifier)) return false
+  if (isOwnFile(path) || /^hotpair(\/|$)/.test(specifier)) return false
   const cpu = isInstalled(path) && packageOf(dirname(path))?.manifest.cpu
   return !path.endsWith('.node') && !(Array.isArray(cpu) && cpu.length === 1)
 }

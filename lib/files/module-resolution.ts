@@ -13,7 +13,7 @@ export type ImportKind = 'import' | 'require'
 interface Package {
   readonly folder: string
   readonly manifest: Readonly<
-    Partial<Record<'name' | 'exports' | 'imports' | 'os' | 'cpu', unknown>>
+    Partial<Record<'name' | 'type' | 'exports' | 'imports' | 'os' | 'cpu', unknown>>
   >
 }
 

@@ -1,8 +1,7 @@
 /** Loads the module that exports an application or a service, for `hotpair run`, `dev` and `replay`. */
 
-import { existsSync } from 'node:fs'
-import { basename, resolve } from 'node:path'
-import { fileURLToPath, pathToFileURL } from 'node:url'
+import { resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { ConfigError, reasonOf } from '../api/errors.js'
 import type { App } from '../api/options.js'
 import { checkString } from '../config/check.js'
@@ -11,6 +10,7 @@ import { appOf } from './app.js'
 import { type AnyService, looksLikeService, parseService } from './definition.js'
 import { fingerprintOf, setSourceFile } from './fingerprint.js'
 import { systemTableHost } from './table-app/host.js'
+import { registerTsxIfNeeded, typeScriptRefusal } from './typescript.js'
 
 export interface AppModule {
   readonly app: App<unknown>
@@ -23,7 +23,10 @@ export interface AppModule {
 
 /** Imports `path` and finds its `app`, default export or service. Rejects with ConfigError. */
 export async function loadAppModule(path: string): Promise<AppModule> {
-  const load = (): Promise<AppModule['exports']> => import(pathToFileURL(resolve(path)).href)
+  const load = async (): Promise<AppModule['exports']> => {
+    registerTsxIfNeeded(path)
+    return await import(pathToFileURL(resolve(path)).href)
+  }
   const { loaded: exports, replicate } = await loadWithGlobals(load).catch((error: unknown) => {
     // Any other mistake is in the user's code, so show the stack.
     const stack = error instanceof Error ? error.stack : undefined
@@ -33,8 +36,12 @@ export async function loadAppModule(path: string): Promise<AppModule> {
   // CommonJS exports that Node.js cannot detect by name exist only on the default export.
   const defaultExport = exports['default']
   const all = typeof defaultExport === 'object' ? { ...defaultExport, ...exports } : exports
-  const plainApp = [all['app'], defaultExport].find(isApp)
-  const service = plainApp ? undefined : findService(path, all)
+  const namedApp = [all['app'], defaultExport].find(isApp)
+  const namedService = namedApp ? undefined : findService(path, all)
+  // A compiler puts `export default` into `exports.default`, which the import's own default hides.
+  const compiled = namedApp || namedService ? undefined : propertyOf(defaultExport, 'default')
+  const plainApp = isApp(compiled) ? compiled : namedApp
+  const service = !plainApp && looksLikeService(compiled) ? compiled : namedService
   if (service) setSourceFile(service, resolve(path))
   const parsed = service && parseService(service)
   if (parsed?.isStrict) replicate()
@@ -52,43 +59,6 @@ export async function loadAppModule(path: string): Promise<AppModule> {
   // Ignoring an invalid version would make an upgrade look like none, and skip `migrate`.
   const appVersion = given === undefined ? undefined : checkString('appVersion', given, 0, 200)
   return { app, service, appVersion, exports: all }
-}
-
-/** The cause and the remedy, if `error` means that Node.js does not run this TypeScript itself. */
-function typeScriptRefusal(error: unknown): string | undefined {
-  const compile = process.env['HOTPAIR_DEV_WORKER']
-    ? "or run 'npm install --save-dev tsx'"
-    : 'compile it to JavaScript first, or install tsx and set NODE_OPTIONS=--import=tsx'
-  const message = reasonOf(error)
-  const code = propertyOf(error, 'code')
-  if (code === 'ERR_UNKNOWN_FILE_EXTENSION' && /"\.[cm]?ts"/.test(message)) {
-    // The feature is false where it is turned off, and undefined where it does not exist.
-    const remedy =
-      propertyOf(process.features, 'typescript') === false
-        ? 'set NODE_OPTIONS=--experimental-strip-types'
-        : 'use Node.js 22.18 or newer'
-    return `Node.js ${process.version} does not strip TypeScript types; ${remedy}, ${compile}`
-  }
-  if (code === 'ERR_UNKNOWN_FILE_EXTENSION' && message.includes('".tsx"'))
-    return `Node.js does not run .tsx files; ${compile}`
-  if (code === 'ERR_UNSUPPORTED_NODE_MODULES_TYPE_STRIPPING') return `${message}; ${compile}`
-  if (/^(Cannot use import statement outside|Unexpected token 'export')/.test(message))
-    return `${message}; set "type": "module" in package.json, or name the file .mjs or .mts`
-  // Early versions of Node.js 22 report this with the code of a syntax error.
-  const [unsupported] = /TypeScript .* in strip-only mode/.exec(message) ?? []
-  if (unsupported !== undefined || code === 'ERR_UNSUPPORTED_TYPESCRIPT_SYNTAX') {
-    const [place] = /^.*ts:\d+$/m.exec(String(propertyOf(error, 'stack'))) ?? []
-    return `${unsupported ?? message}${place ? ` (${place})` : ''}; rewrite that, ${compile}`
-  }
-  const source = code === 'ERR_MODULE_NOT_FOUND' ? sourceOf(propertyOf(error, 'url')) : undefined
-  return source && `${message}; import ${basename(source)} with that extension, ${compile}`
-}
-
-/** The TypeScript file that a compiler would find for the missing module at `url`. */
-function sourceOf(url: unknown): string | undefined {
-  if (typeof url !== 'string' || !url.startsWith('file:')) return undefined
-  const path = fileURLToPath(url)
-  return [path.replace(/js$/, 'ts'), `${path}.ts`].find((each) => existsSync(each))
 }
 
 /** The export `service`, or else the only export that is a service. */

@@ -4,11 +4,13 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
+import { dirname } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import t from 'tap'
 import { Authority } from '../peer/authority.js'
 import { bank, createDeployment, token } from '../process/bank.js'
 import { assertRunsTypeScript } from '../process/typescript.js'
+import { ProcessPair } from '../support/process-pair.js'
 import { eventually, soon } from '../support/timing.js'
 import { installTool, Project, pack } from './consumer.js'
 
@@ -126,4 +128,38 @@ for (const [name, [program, ...flags]] of Object.entries(runtimes)) {
 t.test('tsx in NODE_OPTIONS reaches the child processes', async (t) => {
   const tsx = pathToFileURL(await installTool('tsx@4.23.16', 'tsx/dist/loader.mjs'))
   await assertRunsTypeScript(t, { NODE_OPTIONS: `--import ${tsx}` }, 'export enum Side { Buy }')
+})
+
+t.test('hotpair run uses the tsx of the project, unless Node.js can load the module', async (t) => {
+  const project = new Project()
+  await project.run('npm', 'install', (await pack()).tarball, 'tsx@4.23.16')
+  project.write('tsconfig.json', '{ "compilerOptions": { "paths": { "@/*": ["./*"] } } }')
+  project.write('side.ts', 'export enum Side { Buy = 7 }')
+  const sourceOf = (head) => `import { defineService, table } from 'hotpair/service'
+    ${head}
+    export default defineService({
+      tables: { rows: table<number>() },
+      commands: { side: ({ rows }) => (rows.set(1, 1), Side.Buy) },
+    })`
+  const cases = [
+    ['module', "import { Side } from '@/side'"],
+    ['commonjs', "import { Side } from '@/side'"],
+    // tsx would compile this to CommonJS, which has no top-level await.
+    ...(process.features.typescript ? [[undefined, 'const Side = await { Buy: 7 }']] : []),
+  ]
+  for (const [type, head] of cases) {
+    project.write('package.json', JSON.stringify({ type }))
+    const module = project.write('main.ts', sourceOf(head))
+    const pair = await ProcessPair.create(t, module, { service: {}, storage: {} })
+    process.chdir(project.folder)
+    await pair.startBoth({ program: project.path('node_modules/hotpair/dist/cli/main.js') })
+    const call = ['hotpair', 'call', 'side', '--config', pair.configOf('a')]
+    t.equal(await project.run('npx', ...call), '7\n', `type: ${type}`)
+    await pair.kill()
+  }
+})
+
+t.test('an installed tsx reaches the child processes', async (t) => {
+  const tsx = await installTool('tsx@4.23.16', 'tsx')
+  await assertRunsTypeScript(t, { NODE_PATH: dirname(tsx) }, 'export enum Side { Buy }')
 })

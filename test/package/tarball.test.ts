@@ -141,6 +141,14 @@ t.test('a bundle says to mark hotpair external, which works', async (t) => {
       stderr: /^\w*Error: .*--external:hotpair.*ERR_HOTPAIR_NATIVE/ms,
     })
   }
+  app.write(
+    'service.mjs',
+    `import { defineService, openService } from 'hotpair/service'
+    const pair = { pair: 'p', member: 'a', members: { a: '127.0.0.1:2', b: '127.0.0.1:4' }, arbiter: 'none' }
+    openService(defineService({ tables: { t: {} }, commands: {} }), pair)`,
+  )
+  await bundle('service.mjs', '--outfile=service.cjs')
+  await t.rejects(app.run('node', 'service.cjs'), { stderr: /^\w*Error: .*--external:hotpair/m })
   await bundle('main.mjs', '--external:hotpair', '--outfile=out.cjs')
   await assertSurvivesKill(t, app.path('out.cjs'))
 })

@@ -44,6 +44,20 @@ t.test('the fingerprint covers imported TypeScript files', async (t) => {
   t.equal(new Set([original, ...changed]).size, 1 + names.length)
 })
 
+t.test('a default export is found after it was compiled to CommonJS', async (t) => {
+  const compiled = (text) => `exports.__esModule = true; exports.default = ${text}`
+  const folder = t.testdir({
+    'service.cjs': `${compiled('{ tables: { t: {} }, commands: {} }')}; exports.appVersion = '2'`,
+    'app.cjs': compiled('{ init: () => ({}), process() {} }'),
+    'named.cjs': `${compiled('{ init: () => ({}), process() {} }')}
+      exports.service = { tables: { t: {} }, commands: {} }`,
+  })
+  const load = (name) => loadAppModule(join(folder, name))
+  t.match(await load('service.cjs'), { service: { tables: Object }, appVersion: '2' })
+  t.match(await load('app.cjs'), { app: { process: Function }, service: undefined })
+  t.ok((await load('named.cjs')).service, 'a named export comes first')
+})
+
 if (stripsTypes) {
   t.test('TypeScript that Node.js does not run is refused with a remedy', async (t) => {
     const typed = 'export const fee: number = 1'
@@ -57,6 +71,7 @@ if (stripsTypes) {
       'view.tsx': typed,
       node_modules: { fees: { 'package.json': '{ "main": "fee.ts" }', 'fee.ts': typed } },
       'imports-package.ts': "import 'fees'",
+      'alias.ts': "import '@/fee.ts'",
       'throws.ts': "const text: string = 'a bug'\nthrow new Error(text)",
     })
     for (const [name, message] of Object.entries({
@@ -66,6 +81,7 @@ if (stripsTypes) {
       'bare.ts': refusal('import fee.ts with that extension'),
       'view.tsx': refusal('.tsx files'),
       'imports-package.ts': refusal('under node_modules.*fee.ts'),
+      'alias.ts': refusal('"paths" in tsconfig.json'),
       'throws.ts': /a bug\n +at .*throws.ts:2/,
     })) {
       const error = { code: 'ERR_HOTPAIR_CONFIG', key: 'module', message }

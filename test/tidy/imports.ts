@@ -230,6 +230,7 @@ const table: Readonly<Record<string, Allowed>> = {
     ],
     packages: /^node:(buffer|crypto|diagnostics_channel|fs|https?|net|path|tls|url|util|vm)$/,
   },
+  'service/typescript': { values: ['files/module-resolution'], packages: anyOfNode },
   // Both members must compute the same here, so there is no clock, randomness, file or socket.
   'service/replicated': {
     values: [
@@ -283,7 +284,14 @@ const table: Readonly<Record<string, Allowed>> = {
     packages: harmlessOfNode,
   },
   dev: {
-    values: ['config/addresses', 'runtime/clock', 'service/http', 'web/protocol', 'web/values'],
+    values: [
+      'config/addresses',
+      'runtime/clock',
+      'service/http',
+      'service/typescript',
+      'web/protocol',
+      'web/values',
+    ],
     types: ['ports'],
     packages: anyOfNode,
   },
@@ -306,6 +314,7 @@ const table: Readonly<Record<string, Allowed>> = {
       'storage/player',
       'tables',
       'testing',
+      'wire/broker-input',
     ],
     types: ['core', 'dev', 'ports'],
     packages: anyOfNode,
