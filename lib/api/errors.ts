@@ -78,7 +78,7 @@ export const errorCodes = {
   ERR_HOTPAIR_CLOCK: "`ctx.now` is far from the primary's wall clock",
   ERR_HOTPAIR_LOAD: 'a state transfer failed and is retried; the previous state is kept',
   ERR_HOTPAIR_MIGRATE:
-    'the state of another version or of changed code cannot be used; the previous state is kept',
+    'a `migrate` has failed, or the state or the rows of other code cannot be used; what is stored is kept',
   ERR_HOTPAIR_RESULTS_DIFFER:
     'changed code differs from the primary, or a replay from the stored log; nothing was lost',
   ERR_HOTPAIR_DIVERGED:

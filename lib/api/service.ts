@@ -426,6 +426,8 @@ export interface ServiceLimits {
 export interface DeclaredLimits extends ServiceLimits {
   /** Timers that are set at once. Default 10,000, up to 1,000,000. A higher limit of the member wins. */
   readonly timers: number
+  /** Names that `ctx.send` has ever used. Default 256, up to 65,535. A higher limit of the member wins. */
+  readonly channels?: number
 }
 
 /** Exported as `ServiceLimits`. A service without effects need not list their limits. */

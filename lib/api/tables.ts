@@ -269,6 +269,17 @@ export type TablesOf<Tables> = {
   >
 }
 
+/** As methods, they leave the variance of `Tables` as it is for the other handlers. */
+export type ExpiryHandlers<Tables, Context> = {
+  readonly [Name in keyof Tables]?: {
+    onExpire(
+      tables: TablesOf<Tables>,
+      entry: [key: KeyOf<Tables[Name]>, row: Frozen<RowOf<Tables[Name]>>],
+      ctx: Context,
+    ): void
+  }['onExpire']
+}
+
 /** The first argument of a query. A `TablesOf` is assignable to it. */
 export type ReadonlyTablesOf<Tables> = {
   readonly [Name in keyof Tables]: ReadonlyTableOf<

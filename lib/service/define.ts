@@ -15,6 +15,7 @@ import type {
   DefinedContext,
   FixedByTables,
   IfTables,
+  NotFromContext,
   QueryContext,
   QueryState,
   Service,
@@ -25,6 +26,7 @@ import type {
 import type {
   CheckedDeclaration,
   CheckedOptions,
+  ExpiryHandlers,
   Frozen,
   IndexDeclaration,
   SteppedOptions,
@@ -94,6 +96,8 @@ interface Definition<State, Tables, CommandMap, QueryMap, Of extends AnyDeclarat
     fromVersion: string,
     ...rest: IfTables<Tables, [tables: NoInfer<TablesOf<Tables>>], []>
   ): IfTables<Tables, void, NoInfer<State>>
+  /** By table: runs after a row has expired, in the transaction that deletes it (docs/TABLES.md#expiry). */
+  readonly onExpire?: IfTables<Tables, ExpiryHandlers<NotFromContext<Tables>, Context>, never>
   readonly limits?: Partial<IfTables<Tables, DeclaredLimits & TableLimits, DeclaredLimits>>
 }
 
@@ -232,7 +236,7 @@ type Expiring<Row, Key> = {
   /** Deletes each row once the time in its `field` has passed (docs/TABLES.md#expiry). */
   readonly expires?: NoInfer<{
     readonly field: TimeFieldOf<Row>
-    /** Runs after the deletion, in its transaction. The type of `tables` cannot be inferred here. */
+    /** Like the service's `onExpire`, but the type of `tables` cannot be inferred here. */
     onExpire?(tables: Unchecked, entry: [key: Key, row: Frozen<Row>], ctx: CommandContext): void
   }>
 }

@@ -116,6 +116,7 @@ const definitionKeys: ReadonlySet<string> = new Set([
   'errors',
   'events',
   'renamed',
+  'onExpire',
   ...hookKeys,
   'replicateGlobals',
   'limits',
@@ -211,6 +212,8 @@ export function parseService<State>(hooks: AnyService<State>): ParsedService<Sta
   const declared: unknown = Reflect.get(hooks, 'tables')
   const hasTables = declared !== undefined
   if (!hasTables) checkFunction('init', hooks.init)
+  if (!hasTables && Reflect.get(hooks, 'onExpire') !== undefined)
+    throw new ConfigError('onExpire', 'onExpire needs a service with tables')
   for (const key of hookKeys) if (hooks[key] !== undefined) checkFunction(key, hooks[key])
   if ((hooks.snapshot === undefined) !== (hooks.restore === undefined)) {
     throw new ConfigError('snapshot', 'set both snapshot and restore, or neither')
@@ -245,10 +248,11 @@ function parseTables(
     readonly limits?: Partial<TableLimits>
     readonly renamed?: Readonly<Record<string, string>>
     readonly compatibility?: string
+    readonly onExpire?: unknown
   },
   handlers: readonly string[],
 ): ParsedTables {
-  const { renamed, compatibility } = hooks
+  const { renamed, compatibility, onExpire } = hooks
   const given = hooks.limits ?? {}
   const limit = (key: keyof TableLimits) => {
     const [defaultValue, min, max] = tableLimitBounds[key]
@@ -260,9 +264,12 @@ function parseTables(
     transactionBytes: limit('transactionBytes'),
     tableBytes,
   }
-  const schema = parseSchema(declared, renamed, { handlers, compatibility })
-  for (const { name, expires } of schema.values())
-    if (expires?.onExpire) checkHandler(`tables.${name}.expires.onExpire`, expires.onExpire)
+  const schema = parseSchema(declared, renamed, { handlers, compatibility, onExpire })
+  for (const { name, expires } of schema.values()) {
+    const isOwn = !Object.hasOwn(Object(onExpire), name)
+    const key = isOwn ? `tables.${name}.expires.onExpire` : `onExpire.${name}`
+    if (expires?.onExpire) checkHandler(key, expires.onExpire)
+  }
   return { schema, limits }
 }
 
@@ -317,19 +324,22 @@ function parseHandlers<Handler>(
   return new Map(Object.entries(handlers))
 }
 
-/** The option `limits` with the service's `limits.timers`. If both have one, the higher applies. */
+/** The option `limits` with the service's `timers` and `channels`. If both have one, the higher applies. */
 export function memberLimitsOf<State>(
   { hooks }: ParsedService<State>,
   option?: Partial<Limits>,
 ): Limits {
   const limits = parseLimits(option)
-  return { ...limits, timers: Math.max(hooks.limits?.timers ?? limits.timers, option?.timers ?? 0) }
+  const higher = (key: 'timers' | 'channels') =>
+    Math.max(hooks.limits?.[key] ?? limits[key], option?.[key] ?? 0)
+  return { ...limits, timers: higher('timers'), channels: higher('channels') }
 }
 
 function parseServiceLimits(option: Partial<DeclaredLimits>, hasTables: boolean): ServiceLimits {
   const keys = Object.keys({ ...serviceLimitBounds, ...(hasTables && tableLimitBounds) })
-  const given = checkObject<ServiceLimits>('limits', option, [...keys, 'timers'])
+  const given = checkObject<ServiceLimits>('limits', option, [...keys, 'timers', 'channels'])
   if (option.timers !== undefined) parseLimits({ timers: option.timers })
+  if (option.channels !== undefined) parseLimits({ channels: option.channels })
   const limit = (key: keyof ServiceLimits) => {
     const [defaultValue, min, max] = serviceLimitBounds[key]
     return checkNumber(`limits.${key}`, given[key] ?? defaultValue, min, max, true)

@@ -67,20 +67,22 @@ interface ServiceParts {
   /** The present names of the renamed commands, queries and effects. */
   readonly handlers?: readonly string[]
   readonly compatibility?: string | undefined
+  /** The handlers by table. */
+  readonly onExpire?: unknown
 }
 
 /** `renamed` has the present name by the former one. Throws ConfigError. */
 export function parseSchema(
   option: unknown,
   renamed: Readonly<Record<string, string>> = {},
-  { handlers = [], compatibility }: ServiceParts = {},
+  { handlers = [], compatibility, onExpire = {} }: ServiceParts = {},
 ): Schema {
   const entries = namedEntries('tables', option, maxTables)
   const formerNamesOf = (name: string) =>
     Object.keys(renamed).filter(
       (former) => renamed[former] === name && !entries.some(([each]) => each === former),
     )
-  return new Map(
+  const schema = new Map<string, DeclaredTable>(
     entries.map(([name, given]) => {
       const table = parseTable(name, given)
       const sharesName = handlers.includes(name)
@@ -89,6 +91,25 @@ export function parseSchema(
       return [name, { ...table, formerNames, sharesName, behavesAs04 }]
     }),
   )
+  addExpiryHandlers(schema, onExpire)
+  return schema
+}
+
+function addExpiryHandlers(schema: Map<string, DeclaredTable>, given: unknown): void {
+  if (!isRecord(given))
+    throw invalidValue('onExpire', "must be an object with a handler by each table's name", given)
+  for (const [name, handler] of Object.entries(given)) {
+    if (handler === undefined) continue
+    const [key, table] = [`onExpire.${name}`, schema.get(name)]
+    checkFunction(key, handler)
+    if (!table?.expires) throw new ConfigError(key, `${key} must name a table with expires`)
+    if (table.expires.onExpire)
+      throw new ConfigError(
+        key,
+        `${key} repeats tables.${name}.expires.onExpire; remove one of them`,
+      )
+    schema.set(name, { ...table, expires: { ...table.expires, onExpire: Object(handler) } })
+  }
 }
 
 export function labelOfTable({ name }: Pick<DeclaredTable, 'name'>): string {

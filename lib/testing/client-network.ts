@@ -69,8 +69,9 @@ export class ClientNetwork<State> implements MemberHooks<ServiceState<State>> {
     return Math.min(...times)
   }
 
-  timersOf(id: MemberId): number {
-    return memberLimitsOf(this.services[id], this.#options.limits).timers
+  limitsOf(id: MemberId): { readonly timers: number; readonly channels: number } {
+    const { timers, channels } = memberLimitsOf(this.services[id], this.#options.limits)
+    return { timers, channels }
   }
 
   appOf(

@@ -124,8 +124,8 @@ export async function simulatePair<State>(
 export interface MemberHooks<State> {
   /** The virtual time of the first work that has no timer yet. */
   readonly dueAt: number
-  /** Replaces `limits.timers` at the next start of `id`. */
-  timersOf(id: MemberId): number
+  /** Replaces these `limits` at the next start of `id`. */
+  limitsOf(id: MemberId): { readonly timers: number; readonly channels: number }
   /** Replaces the program's application. */
   appOf(member: SimMember<State>): SimulatedApp<State>
   onEvent(member: SimMember<State>, event: UntimedEvent): void
@@ -165,7 +165,7 @@ export class PairSimulation<State> {
       app: (member) => this.#appOf(member, millis(latencyMs)),
       appVersion: (id) => this.programs[id].appVersion,
       onResultsDiffer: (id) => this.programs[id].onResultsDiffer ?? options.onResultsDiffer,
-      ...(hooks && { overrides: (id) => ({ timers: hooks.timersOf(id) }) }),
+      ...(hooks && { overrides: (id) => hooks.limitsOf(id) }),
       onFault: ({ id }, error) => this.faults.push({ member: id, error }),
       onEvent: (member, event) => {
         this.events.push({ member: member.id, atMs: this.nowMs, event })

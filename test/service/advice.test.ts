@@ -46,3 +46,25 @@ t.test('the higher limits.timers of the service and the member applies, and depl
   await deploy(1)
   await t.rejects(pair.call('set', '4'), { message: '3 timers' }, 'a rollback loses no timer')
 })
+
+t.test(
+  'limits.channels of a definition applies, unless that of the member is higher',
+  async (t) => {
+    const withChannels = (channels) =>
+      defineService({
+        tables: { rows: table() },
+        commands: { send: (_, channel, ctx) => ctx.send(Buffer.of(1), { channel }) },
+        onMessage() {},
+        limits: { channels },
+      })
+    t.throws(() => withChannels(65_536), { code: 'ERR_HOTPAIR_CONFIG', key: 'limits.channels' })
+    for (const [own, limits, count] of [
+      [300, {}, 300],
+      [1, { channels: 2 }, 2],
+    ]) {
+      const pair = await simulateService(withChannels(own), { limits })
+      for (let at = 0; at < count; at += 1) await pair.call('send', `device/${at}`)
+      await t.rejects(pair.call('send', 'alarm'), { message: 'raise limits.channels' })
+    }
+  },
+)

@@ -1,6 +1,6 @@
 /** `expires`, in virtual time. */
 
-import { table } from 'hotpair/service'
+import { defineService, table } from 'hotpair/service'
 import t from 'tap'
 import { z } from 'zod'
 import { HeapRowStore } from '#lib/tables/heap-store.js'
@@ -45,6 +45,26 @@ t.test('dates and milliseconds expire on time, unless they are renewed', async (
     write(({ rows }) => rows.set(9, { until: '2027-01-01' })),
     codeOf('TABLE_KEY'),
   )
+})
+
+t.test("the service's onExpire handles the rows of the table that it names", async (t) => {
+  const { pair, write, read } = await simulate({ ...expiring(), onExpire: { rows: note } })
+  await write(({ rows }, { now }) => rows.set(1, { until: now + 100 }))
+  await pair.advance(200)
+  t.strictSame(await read(({ rows, log }) => [rows.size, [...log.keys()]]), [0, [1]])
+  for (const [service, onExpire, key] of [
+    [expiring(), note, 'onExpire'],
+    [expiring(), { log: note }, 'onExpire.log'],
+    [expiring(), { absent: note }, 'onExpire.absent'],
+    [expiring(), { rows: 1 }, 'onExpire.rows'],
+    [expiring(), { rows: async () => {} }, 'onExpire.rows'],
+    [expiring(note), { rows: note }, 'onExpire.rows'],
+    [{ init: () => ({}), commands: {} }, {}, 'onExpire'],
+  ])
+    t.throws(() => defineService({ commands: {}, ...service, onExpire }), {
+      code: 'ERR_HOTPAIR_CONFIG',
+      key,
+    })
 })
 
 t.test('each row expires once through failovers and a switchover', async (t) => {

@@ -19,6 +19,27 @@ const notes = table<{ at: number }, number>({ indexes: { at: ['at'] }, expires: 
 // @ts-expect-error: a string is no time.
 table({ row: order, expires: { field: 'customer' } })
 
+defineService({
+  tables: { notes, orders: table({ key: z.string(), row: order, expires: { field: 'until' } }) },
+  errors: { closed: error() },
+  commands: { count: validated(z.string(), ({ notes }) => notes.size) },
+  onExpire: {
+    orders(tables, [key, row], ctx) {
+      is<string>()(key)
+      is<bigint>()(row.cents)
+      tables.notes.set(1, { at: ctx.now })
+      // @ts-expect-error: there is no such table.
+      tables.ntoes.delete(1)
+      // @ts-expect-error: the row does not fit.
+      tables.notes.set(1, { at: 'now' })
+      // @ts-expect-error: there is no such error.
+      ctx.error('open')
+    },
+  },
+})
+// @ts-expect-error: there is no such table.
+defineService({ tables: { notes }, commands: {}, onExpire: { ntoes() {} } })
+
 const service = defineService({
   tables: {
     notes,

@@ -8,7 +8,7 @@
 
 import { type ErrorCode, PairError, reasonOf } from '../../api/errors.js'
 import type { App, Frame, ProcessContext } from '../../api/options.js'
-import type { NamedCall, ReadGuard } from '../../api/program.js'
+import { type NamedCall, program, type ReadGuard } from '../../api/program.js'
 import { installGlobals, withGlobals } from '../../globals/replicated-globals.js'
 import { Arena } from '../../util/arena.js'
 import type { HistoryId } from '../../util/branded.js'
@@ -170,7 +170,7 @@ export class Application<State> {
       if (isThenable(returned)) {
         // An unhandled rejection would end the process.
         returned.then(undefined, () => {})
-        return fault(
+        return this.#fault(
           frame,
           'ERR_HOTPAIR_PROCESS_ASYNC',
           `returned a promise; it must be synchronous${context.advice}`,
@@ -179,7 +179,7 @@ export class Application<State> {
       return { outputs: context.outputs, fault: undefined }
     } catch (error) {
       context.end()
-      return fault(
+      return this.#fault(
         frame,
         'ERR_HOTPAIR_PROCESS_THREW',
         `threw: ${reasonOf(error)}${context.advice}`,
@@ -228,14 +228,19 @@ export class Application<State> {
       data: this.#parts.sharesInput ? data : this.#inputArena.copy(data),
     }
   }
-}
 
-function fault(frame: Frame, code: ErrorCode, problem: string, cause?: unknown): FrameResult {
-  const timer = frame.timer === undefined ? '' : ` (timer ${JSON.stringify(frame.timer)})`
-  const error = new PairError(code, `process() of frame ${frame.frameNo} ${problem}${timer}`, {
-    cause,
-  })
-  return { outputs: noOutputs, fault: error }
+  #fault(frame: Frame, code: ErrorCode, problem: string, cause?: unknown): FrameResult {
+    const { frameNo, timer, topic } = frame
+    const [kind, name] =
+      timer === undefined ? (['onMessage', topic] as const) : (['onTimer', timer] as const)
+    const detail =
+      name === undefined
+        ? ''
+        : ` (${timer === undefined ? 'topic' : 'timer'} ${JSON.stringify(name)})`
+    const handler = program in this.#app && name !== undefined ? kind : 'process'
+    const text = `${handler}() of frame ${frameNo} ${problem}${detail}`
+    return { outputs: noOutputs, fault: new PairError(code, text, { cause }) }
+  }
 }
 
 /**
@@ -329,7 +334,8 @@ export class FrameContext implements ProcessContext {
     const last = this.outputs.at(-1)
     if (last === undefined || this.#openChannel(last.channel)) return
     this.truncateOutputs(this.outputs.length - 1)
-    const text = 'too many channels; use fewer, or raise limits.channels'
+    const text =
+      "too many channels: each name that was ever used counts; use fewer, or raise limits.channels in the service's definition"
     throw new PairError('ERR_HOTPAIR_OUTPUT', text)
   }
 
