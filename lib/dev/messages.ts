@@ -32,6 +32,8 @@ export interface Results {
   readonly view: PairView
   readonly kill: unknown
   readonly switchover: unknown
+  /** Takes a `TypedMessage`. */
+  readonly publish: unknown
   readonly pause: unknown
   /** Only while paused. */
   readonly save: unknown
@@ -41,6 +43,13 @@ export interface Results {
 export interface Request {
   readonly id: number
   readonly name: keyof Results
+  readonly argument?: unknown
+}
+
+/** Stands in for a broker's message. */
+export interface TypedMessage {
+  readonly topic: string
+  readonly data: string
 }
 
 export interface Answer {

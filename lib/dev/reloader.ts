@@ -14,7 +14,7 @@ import { asPairError, PairError } from '../api/errors.js'
 import { systemClock } from '../runtime/clock.js'
 import { millis } from '../util/branded.js'
 import type { Forwarder } from './forwarder.js'
-import type { WorkerPorts, WorkerSettings } from './messages.js'
+import type { TypedMessage, WorkerPorts, WorkerSettings } from './messages.js'
 import type { DevStatus, LogEntry, PairView } from './page/view.js'
 import { replaceFile } from './state-folder.js'
 import { Watcher } from './watcher.js'
@@ -120,9 +120,17 @@ export class Reloader {
   }
 
   async replacePrimary(how: 'kill' | 'switchover'): Promise<void> {
+    await (await this.#runningWorker()).ask(how)
+  }
+
+  async publish(message: TypedMessage): Promise<void> {
+    await (await this.#runningWorker()).ask('publish', message)
+  }
+
+  async #runningWorker(): Promise<WorkerProcess> {
     await this.#work
     if (this.#running === undefined) throw new PairError('ERR_HOTPAIR_DEV', 'no version is running')
-    await this.#running.worker.ask(how)
+    return this.#running.worker
   }
 
   /** Rejects if the state cannot be saved; call `abort` then. */
@@ -142,7 +150,8 @@ export class Reloader {
   }
 
   readonly #log = (entry: LogEntry): void => {
-    if (entry.type === 'call') this.#calls = [...this.#calls, entry].slice(-maxLogEntries)
+    const isTraffic = entry.type === 'call' || entry.type === 'output'
+    if (isTraffic) this.#calls = [...this.#calls, entry].slice(-maxLogEntries)
     else this.#entries = [...this.#entries, entry].slice(-maxLogEntries)
     this.#print(entry)
   }

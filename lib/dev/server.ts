@@ -11,6 +11,7 @@ import { text } from 'node:stream/consumers'
 import { asPairError, CallError } from '../api/errors.js'
 import { admitOrigin, unauthorized } from '../service/http/access.js'
 import { problemOf, Refusal, respond } from '../service/http/responses.js'
+import { attempt } from '../util/attempt.js'
 import { boundAddress, listen } from '../util/net.js'
 import type { Forwarder } from './forwarder.js'
 import { hasLocalHost, isOwnRequest, isRowsPath, localOriginOf } from './origins.js'
@@ -99,6 +100,13 @@ async function route(
     const url = `http://127.0.0.1:${request.socket.localPort}${called}`
     const { authorization } = request.headers
     return respond(response, await sendTypedCall({ url, authorization, args: await text(request) }))
+  }
+  const [, topic] = /^POST \/dev\/publish\/(.+)$/.exec(`${request.method} ${path}`) ?? []
+  if (topic !== undefined) {
+    const decoded = attempt(() => decodeURIComponent(topic))
+    if (decoded === undefined) throw new Refusal(400, 'the topic is not percent-encoded')
+    await reloader.publish({ topic: decoded, data: await text(request) })
+    return respond(response, { status: 200, text: '{}' })
   }
   const action = actions.get(`${request.method} ${path}`)
   if (action === undefined) throw new Refusal(404, `use ${[...actions.keys()].join(', ')}`)

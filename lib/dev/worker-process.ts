@@ -1,12 +1,9 @@
 /** Starts a worker, and sends it requests. */
 
 import { type ChildProcess, fork } from 'node:child_process'
-import { existsSync } from 'node:fs'
-import { createRequire } from 'node:module'
-import { join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { PairError } from '../api/errors.js'
-import { attempt } from '../util/attempt.js'
+import { findTsx, isUnhandledTypeScript } from '../service/typescript.js'
 import type { Answer, Results, WorkerMessage, WorkerSettings } from './messages.js'
 import type { LogEntry } from './page/view.js'
 
@@ -48,7 +45,7 @@ export class WorkerProcess {
   }
 
   /** Rejects with the worker's error, or when it ends. */
-  ask<Name extends keyof Results>(name: Name): Promise<Results[Name]> {
+  ask<Name extends keyof Results>(name: Name, argument?: unknown): Promise<Results[Name]> {
     return new Promise((resolve, reject) => {
       if (this.#failure) return reject(this.#failure)
       const id = ++this.#lastId
@@ -58,7 +55,7 @@ export class WorkerProcess {
         // The worker's handlers are checked against the same type.
         resolve(result as Results[Name])
       })
-      this.#child.send({ id, name }, () => {})
+      this.#child.send({ id, name, argument }, () => {})
     })
   }
 
@@ -70,12 +67,8 @@ export class WorkerProcess {
 
 /** tsx runs any TypeScript on any Node.js, so a project that has it gets it. */
 function typeScriptFlags(module: string): readonly string[] {
-  const given = [...process.execArgv, process.env['NODE_OPTIONS']].join(' ')
-  if (!/\.[cm]?tsx?$/.test(module) || /\btsx\b|ts-node|-types\b/.test(given)) return []
-  const { resolve: find } = createRequire(resolve(module))
-  // Node.js would remember a failed search, even after the package is installed.
-  const isInstalled = find.paths('tsx')?.some((each) => existsSync(join(each, 'tsx/package.json')))
-  const tsx = isInstalled && attempt(() => find('tsx'))
+  if (!isUnhandledTypeScript(module)) return []
+  const tsx = findTsx(module)
   if (tsx) return [`--import=${pathToFileURL(tsx)}`]
   return Reflect.get(process.features, 'typescript') === false ? ['--experimental-strip-types'] : []
 }

@@ -17,7 +17,7 @@ import { ignoreOutputErrors, print, printError, printJson } from '../output.js'
 import { onStop } from '../signals.js'
 
 const typedCommands =
-  'call NAME [JSON], query NAME [JSON], state, kill, switchover, reload or reset'
+  'call NAME [JSON], query NAME [JSON], publish TOPIC [DATA], state, kill, switchover, reload or reset'
 
 const usage = `usage: hotpair dev MODULE [--port N] [--reset] [--auth] [--inspect] [--json [--calls]]
 
@@ -26,6 +26,7 @@ It reloads when you save a file, and keeps its state in the folder .hotpair besi
 shows the state, makes calls and kills the primary. In the terminal, enter
 ${typedCommands}.
 The JSON may have bigints and dates, as 123n and Date("2027-01-31").
+'publish' gives onMessage a message. Without \`deliver\`, the outputs of ctx.send are printed.
 
 options:
   --port N   The port for the page, HTTP and hotpair/client; 0 picks a free one (default: 7500)
@@ -95,9 +96,9 @@ export async function devCommand(args: readonly string[]): Promise<void> {
   }
 }
 
-function printLine({ type, code, message }: Line): void {
+function printLine({ type, code, message, values }: Line): void {
   if (type === 'error') printError(code ? `${code}: ${message}` : message)
-  else print(...message.split('\n'))
+  else print(...message.split('\n'), ...(values ? [`  ${values}`] : []))
 }
 
 /** Resolves with a string if there is something to print. */
@@ -110,6 +111,7 @@ async function runTyped(
   // People quote JSON as they would for a shell.
   if ((word === 'call' || word === 'query') && name)
     return post(path, args.replace(/^'(.*)'$/, '$1'))
+  if (word === 'publish' && name) return reloader.publish({ topic: name, data: args })
   switch (line.trim()) {
     case '':
       return undefined

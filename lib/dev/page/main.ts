@@ -40,10 +40,10 @@ function drawNames(kinds: Pick<PairView, 'commands' | 'queries'>): readonly Node
   })
 }
 
-function drawEntry({ type, code, message }: LogEntry): Node {
+function drawEntry({ type, code, message, values }: LogEntry): Node {
   return Object.assign(document.createElement('pre'), {
     className: type === 'error' ? 'failed' : '',
-    textContent: code ? `${code}: ${message}` : message,
+    textContent: (code ? `${code}: ${message}` : message) + (values ? `\n  ${values}` : ''),
   })
 }
 
@@ -65,6 +65,7 @@ function render({ module, condition, error, pair, log, calls }: DevStatus): void
   }
   show('name', { commands: pair.commands, queries: pair.queries }, drawNames)
   show('state', pair.state)
+  byId('messages').hidden = !pair.takesMessages
   byId('state').hidden = pair.hasTables
   byId('grid').hidden = !pair.hasTables
   if (pair.hasTables && condition === 'running') byId('grid').dispatchEvent(new Event('refresh'))
@@ -105,6 +106,11 @@ byId('call').addEventListener('submit', (event) => {
   const headers = token ? { authorization: `Bearer ${token}` } : {}
   showResult('Waiting for the result…')
   void post(`/dev/call${fieldValue('name')}`, { headers, body: fieldValue('args') })
+})
+byId('publish').addEventListener('submit', (event) => {
+  event.preventDefault()
+  showResult('')
+  void post(`/dev/publish/${encodeURIComponent(fieldValue('topic'))}`, { body: fieldValue('data') })
 })
 byId('kill').addEventListener('click', () => void post('/dev/kill'))
 byId('swap').addEventListener('click', () => void post('/dev/switchover'))

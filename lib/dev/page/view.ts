@@ -10,14 +10,17 @@ export interface PairView {
   readonly state: string
   /** A failed save, and what the status of a deployed primary would list. */
   readonly problems: readonly string[]
+  readonly takesMessages: boolean
   readonly hasTables: boolean
   readonly timers: number
   readonly effects: number
 }
 
 export interface LogEntry {
-  readonly type: 'listening' | 'loaded' | 'role' | 'note' | 'error' | 'call'
+  readonly type: 'listening' | 'loaded' | 'role' | 'note' | 'error' | 'call' | 'output'
   readonly message: string
+  /** A call's argument and result, shortened. */
+  readonly values?: string
   readonly code?: string | undefined
 }
 
@@ -29,6 +32,6 @@ export interface DevStatus {
   /** The last that is known. */
   readonly pair: PairView | undefined
   readonly log: readonly LogEntry[]
-  /** Apart from `log`, where they would soon displace an error. */
+  /** With the outputs. Apart from `log`, where they would soon displace an error. */
   readonly calls: readonly LogEntry[]
 }

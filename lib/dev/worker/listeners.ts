@@ -13,7 +13,6 @@ import { systemClock } from '../../runtime/clock.js'
 import type { ParsedService } from '../../service/definition.js'
 import { Backlog } from '../../service/gateway/events/backlog.js'
 import { Statistics } from '../../service/gateway/statistics.js'
-import { CallTracer } from '../../service/gateway/tracing.js'
 import { TurnBudget } from '../../service/gateway/turn-budget.js'
 import { Bodies } from '../../service/http/bodies.js'
 import { createHttpHandler, type HttpTarget } from '../../service/http/handler.js'
@@ -69,7 +68,7 @@ function httpTargetOf(pair: DevPair, service: ParsedService<unknown>, guards: Gu
   const [backlog, budget] = [new Backlog(systemClock), new TurnBudget(systemClock)]
   return {
     ...{ ...guards, service, backlog, budget },
-    client: new CallTracer({ pair: devPairName, member: 'a' }).wrap(client),
+    client: pair.createTracer('a').wrap(client),
     ...{ origins: undefined, behindTlsProxy: false, lenientArguments: false },
     member: {
       get current() {

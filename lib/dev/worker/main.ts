@@ -19,9 +19,11 @@ import { type Guards, openListeners } from './listeners.js'
 import { DevPair } from './pair.js'
 import { type LoadedService, loadService, missingFilesOf, sourcesOf } from './sources.js'
 import { readState, type SavedState } from './state-file.js'
-import { callText, errorText } from './texts.js'
+import { errorText } from './texts.js'
 
-type Handlers = { [Name in keyof Results]: () => Results[Name] | Promise<Results[Name]> }
+type Handlers = {
+  [Name in keyof Results]: (argument: unknown) => Results[Name] | Promise<Results[Name]>
+}
 
 const settings: WorkerSettings = JSON.parse(process.argv.pop() ?? '')
 /** The application may change the working directory. */
@@ -102,6 +104,7 @@ function handlersOf(loaded: LoadedService): Omit<Handlers, 'load' | 'files'> {
     view: () => pair.view,
     kill: () => pair.replacePrimary('kill'),
     switchover: () => pair.replacePrimary('switchover'),
+    publish: (message) => pair.publish(Object(message)),
     pause: () => pair.pause(),
     save: () => pair.primary && kept.save(pair.primary, true),
     resume: () => pair.resume(),
@@ -130,9 +133,9 @@ const handlers: Partial<Handlers> = {
   files: () => [...sourcesOf(modulePath), ...missingFiles],
 }
 
-async function answer({ id, name }: Request): Promise<void> {
+async function answer({ id, name, argument }: Request): Promise<void> {
   try {
-    send({ id, result: await handlers[name]?.() })
+    send({ id, result: await handlers[name]?.(argument) })
   } catch (error) {
     const code = isPairError(error) ? error.code : 'ERR_HOTPAIR_DEV'
     send({ id, failure: { code, message: errorText(error) } })
@@ -153,6 +156,5 @@ process.on('uncaughtException', (cause) => {
 })
 // The module may catch the error itself.
 subscribe('tracing:net.server.listen:error', (event) => notePortConflict(Object(event).error))
-subscribe('hotpair:call', (trace) => send({ type: 'call', message: callText(Object(trace)) }))
 // An error from deep inside a table must still have the handler's line.
 Error.stackTraceLimit = 30

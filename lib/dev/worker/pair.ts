@@ -23,13 +23,15 @@ import { SimPair } from '../../sim/pair.js'
 import { withTrap } from '../../testing/client-network.js'
 import { settingsOf } from '../../testing/simulate-pair.js'
 import { type MemberId, millis, peerOf } from '../../util/branded.js'
+import { messageSourcePrefix, packMessage } from '../../wire/broker-input.js'
+import type { TypedMessage } from '../messages.js'
 import type { LogEntry, PairView } from '../page/view.js'
 import { PacedClock } from './clock.js'
 import { deferredLink } from './deferred-link.js'
 import { HandlerTimer } from './handler-timer.js'
 import type { DevMember, KeptState } from './kept-state.js'
 import type { SavedState } from './state-file.js'
-import { stateText } from './texts.js'
+import { callText, outputText, stateText, valuesText } from './texts.js'
 
 export const devPairName = 'dev'
 /** Long enough to see that one member is down. */
@@ -57,6 +59,15 @@ interface PairOptions extends Pick<GatewayOptions, 'credentials' | 'canWatch'> {
 interface Site {
   readonly gateway: Gateway
   readonly connections: Set<() => void>
+}
+
+/** A killed member settles nothing. */
+function untilExit<Result>({ connections }: Site, work: Promise<Result>): Promise<Result> {
+  return new Promise<Result>((resolve, reject) => {
+    const reset = () => reject(new PairError('ERR_HOTPAIR_UNREACHABLE', 'the primary has ended'))
+    connections.add(reset)
+    void work.then(resolve, reject).finally(() => connections.delete(reset))
+  })
 }
 
 export class DevPair {
@@ -110,7 +121,7 @@ export class DevPair {
   }
 
   get view(): PairView {
-    const { commands, queries, tables } = this.#options.kept.service
+    const { commands, queries, tables, hooks } = this.#options.kept.service
     const { current, frames = 0, timers } = this.primary?.server.replica ?? {}
     if (current && frames !== this.#shown.frames)
       this.#shown = { frames, text: stateText(current.state) }
@@ -122,6 +133,7 @@ export class DevPair {
       queries: [...queries.keys()],
       state: this.#shown.text,
       problems: [this.#saveFailure ?? [], ...this.#problems.values()].flat(),
+      takesMessages: hooks.onMessage !== undefined,
       hasTables: tables !== undefined,
       timers: timers?.list().entries.length ?? 0,
       effects: bookkeepingOf(current?.state)?.effects?.pending.size ?? 0,
@@ -178,25 +190,46 @@ export class DevPair {
     await this.#until(() => this.primary?.id === peerOf(primary.id), 5_000)
   }
 
+  /** Resolves once `onMessage` has run, and the state is saved. */
+  async publish({ topic, data }: TypedMessage): Promise<void> {
+    if (this.#options.kept.service.hooks.onMessage === undefined)
+      throw new PairError('ERR_HOTPAIR_DEV', 'the service has no onMessage')
+    const { inputBytes } = this.#pair.options.limits
+    const packed = packMessage({ topic, payload: Buffer.from(data) }, inputBytes)
+    if (packed === undefined)
+      throw new PairError(
+        'ERR_HOTPAIR_MESSAGE',
+        `the topic is too long, or the message exceeds ${inputBytes} bytes`,
+      )
+    await this.#until(() => this.primary !== undefined)
+    const { primary } = this
+    const site = primary && this.#sites.get(primary.id)
+    if (!primary || !site) throw new PairError('ERR_HOTPAIR_UNREACHABLE', 'there is no primary')
+    await untilExit(site, primary.receive(packed, messageSourcePrefix + randomUUID(), 1))
+    await this.#mayActOutside()
+  }
+
+  createTracer(member: MemberId): CallTracer {
+    return new CallTracer({ pair: devPairName, member }, (trace, values) =>
+      this.#owner.log({
+        type: 'call',
+        message: callText(trace),
+        values: valuesText(trace, values),
+      }),
+    )
+  }
+
   /** That of the primary. An import is answered once it is saved. */
   async rowsControl(): Promise<RowsControl | undefined> {
     await this.#until(() => this.primary !== undefined)
     const site = this.#sites.get(this.primary?.id ?? 'a')
     const control = site?.gateway.rows?.control
     if (site === undefined || control === undefined) return undefined
-    // A killed member settles nothing.
-    const untilExit = <Result>(work: Promise<Result>) =>
-      new Promise<Result>((resolve, reject) => {
-        const reset = () =>
-          reject(new PairError('ERR_HOTPAIR_UNREACHABLE', 'the primary has ended'))
-        site.connections.add(reset)
-        void work.then(resolve, reject).finally(() => site.connections.delete(reset))
-      })
     return {
       list: (...args) => control.list(...args),
-      export: (...args) => untilExit(control.export(...args)),
+      export: (...args) => untilExit(site, control.export(...args)),
       import: async (...args) => {
-        const answer = await untilExit(control.import(...args))
+        const answer = await untilExit(site, control.import(...args))
         await this.#mayActOutside()
         return answer
       },
@@ -240,7 +273,7 @@ export class DevPair {
       ...{ credentials, canWatch, guardRejections, pair: devPairName },
       ...{ clock: member.clock, createId: randomUUID, random: Math.random },
       service: { ...service, onThrown, effects: this.#heldEffects(service) },
-      tracer: new CallTracer({ pair: devPairName, member: member.id }),
+      tracer: this.createTracer(member.id),
       maxClients: Number.POSITIVE_INFINITY,
     })
     this.#sites.set(member.id, { gateway, connections: new Set() })
@@ -254,7 +287,11 @@ export class DevPair {
         if (frame.timer !== undefined) this.#timer.enter({ kind: 'onTimer', name: frame.timer })
         return trapped.process(root, frame, ctx)
       },
-      deliver: (...args) => this.#mayActOutside().then(() => app.deliver?.(...args)),
+      deliver: async (output, context) => {
+        await this.#mayActOutside()
+        if (service.hooks.deliver) await app.deliver?.(output, context)
+        else this.#owner.log({ type: 'output', message: outputText(output) })
+      },
     }
   }
 

@@ -1,13 +1,17 @@
-/** A state, a call and an error as a developer wants to read them. */
+/** A state, a call, an output and an error as a developer wants to read them. */
 
+import { isUtf8 } from 'node:buffer'
 import { fileURLToPath } from 'node:url'
+import { inspect } from 'node:util'
 import { reasonOf } from '../../api/errors.js'
+import type { Output } from '../../api/output.js'
 import { labelOf } from '../../api/program.js'
-import type { CallTrace } from '../../service/gateway/tracing.js'
+import type { CallTrace, CallValues } from '../../service/gateway/tracing.js'
 import type { ServiceState } from '../../service/replicated/handlers.js'
 import { maxEntries, objectText } from './object-text.js'
 
 const maxCharacters = 200_000
+const maxValueCharacters = 200
 const ownUrl = new URL('../..', import.meta.url)
 const foreignPlaces = [ownUrl.href, fileURLToPath(ownUrl), 'node:', '<anonymous>)', '(index ']
 
@@ -55,4 +59,20 @@ export function callText({ kind, name, caller, startTime, durationMs, error }: C
   const by = caller === undefined ? '' : ` by ${JSON.stringify(caller)}`
   const failure = error ? `, failed with ${error.declared ?? error.code}` : ''
   return `${time} ${labelOf({ kind, name })}${by}: ${durationMs.toFixed(1)} ms${failure}`
+}
+
+export function valuesText({ error }: CallTrace, { args, result }: CallValues): string {
+  const options = { breakLength: Infinity, compact: true, depth: 3, maxArrayLength: 20 }
+  const show = (value: unknown) => shortened(inspect(value, options))
+  return `(${args === undefined ? '' : show(args)}) => ${error ? shortened(error.message) : show(result)}`
+}
+
+export function outputText({ channel, data, isRepeat }: Output): string {
+  const bytes = Buffer.from(data)
+  const text = isUtf8(bytes) ? JSON.stringify(bytes.toString()) : `hex ${bytes.toString('hex')}`
+  return `output to ${JSON.stringify(channel)}${isRepeat ? ', a repeat' : ''}: ${shortened(text)}`
+}
+
+function shortened(text: string): string {
+  return text.length > maxValueCharacters ? `${text.slice(0, maxValueCharacters)}...` : text
 }

@@ -211,7 +211,7 @@ export class Replies implements Waiter {
       [reply],
       Math.max(0, clock.wall() - call.at),
     )
-    this.#tracer?.onAnswer({ ...call, caller: this.caller }, reply)
+    this.#tracer?.onAnswer({ ...call, caller: this.caller }, { ticket, reply })
   }
 
   #onGap(request: CallsRequest, { seq, cause }: Extract<Answer, { type: 'gap' }>): void {
