@@ -17,7 +17,6 @@ t.test('the sample service is called, and watched through a kill', async (t) => 
   const at = (offset: number) => `127.0.0.1:${port + offset}`
   await hotpair(t, ['init', 'line-4', at(0), at(2), '--folder', folder])
   const module = join(folder, 'counter.mjs')
-  writeFileSync(module, readFileSync(module, 'utf8').replace('export function feed', 'function f'))
   const configs = ['a', 'b'].map((id, index) => {
     const path = join(folder, `${id}.jsonc`)
     const { operator, storage, ...settings } = parse(readFileSync(path, 'utf8'))
@@ -41,6 +40,10 @@ t.test('the sample service is called, and watched through a kill', async (t) => 
   t.same(await soon(head.ended, 'its reader has gone'), { code: 0, out: 'state 0\n', err: '' })
   primary().child.kill('SIGKILL')
   t.equal((await hotpair(t, [...add, ...urls, '--json'])).out, '{"result":5}\n')
+  for (const config of configs) {
+    const { out } = await hotpair(t, ['query', 'count', ...config])
+    t.equal(out, '5\n', "one member's file leads to the other's")
+  }
   start(t, ['call', 'add', '-', ...configs.flat()]).child.stdin.end('{"amount":7}\n')
   for (const [running, out] of [
     [plain, 'state 0\nevent 5\nevent 7\n'],

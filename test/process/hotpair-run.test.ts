@@ -10,6 +10,24 @@ import { temporaryFolder } from '../support/folder.js'
 import { hotpair, start } from '../support/processes.js'
 import { eventually, shortTiming, soon, timing } from '../support/timing.js'
 
+/** A service with `init` that feeds itself, and prints each count. */
+const feedingCounter = `export const service = {
+  version: '1',
+  strict: true,
+  init: () => ({ count: 0 }),
+  commands: { add: (state, _args, ctx) => ctx.send(Buffer.from(\`count \${++state.count}\`)) },
+  queries: { count: (state) => state.count },
+  deliver: ({ data }) => console.log(Buffer.from(data).toString()),
+}
+export function feed(member, { server }) {
+  member.whilePrimary((signal) => {
+    const report = (error) => signal.aborted || console.error(error)
+    const timer = setInterval(() => server.call('add').catch(report), 20)
+    signal.addEventListener('abort', () => clearInterval(timer))
+  })
+}
+`
+
 /** The files of `hotpair init`, with ports that are free. */
 async function begin(t: Test, times: object = timing) {
   const folder = temporaryFolder(t)
@@ -35,7 +53,7 @@ async function begin(t: Test, times: object = timing) {
   }
   const module = join(folder, 'counter.mjs')
   t.match(written.out, `hotpair run ${module} --config`)
-  writeFileSync(module, readFileSync(module, 'utf8').replace('1000)', '20)'))
+  writeFileSync(module, feedingCounter)
   const endpoint = [`127.0.0.1:${port + 4}`, '--token-file', join(folder, 'token')]
   return { folder, files, module, endpoint }
 }
@@ -127,6 +145,18 @@ t.test('init creates the folder, and quotes the commands that it suggests', asyn
   t.equal(path, join(folder, 'a.jsonc'))
   const none = ['init', 'line-4', '--folder', join(folder, 'not', 'there')]
   t.match(await hotpair(t, none), { code: 1, err: /ENOENT.*mkdir/ }, 'none above it')
+})
+
+t.test('init suggests commands for the package manager that has started it', async (t) => {
+  for (const [manager, launcher] of [
+    ['npm', 'npx'],
+    ['pnpm', 'pnpm exec'],
+    ['yarn', 'yarn'],
+  ]) {
+    const env = { npm_command: 'exec', npm_config_user_agent: `${manager}/1.0.0 node/v22` }
+    const { out } = await hotpair(t, ['init', 'shop', '--folder', temporaryFolder(t)], env)
+    t.same([...new Set(out.match(/(?<=: ).*hotpair(?= \w+ )/g))], [`${launcher} hotpair`])
+  }
 })
 
 t.test('an error in the application is printed with its stack', async (t) => {

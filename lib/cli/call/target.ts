@@ -3,6 +3,7 @@
  * override `--config`, which overrides the environment.
  */
 
+import { statSync } from 'node:fs'
 import { ConfigError } from '../../api/errors.js'
 import { isLoopback, parseHostPort, parseListen, reachableAddress } from '../../config/addresses.js'
 import {
@@ -17,6 +18,7 @@ import { pemBlocks } from '../../config/pem.js'
 import { findMember, resolveValues, settingsFor } from '../../config/settings-values.js'
 import { parseLayout, partitionOf } from '../../partitions/layout.js'
 import { accessKeys } from '../../service/options.js'
+import { attempt } from '../../util/attempt.js'
 import { formatAddress } from '../../util/net.js'
 import { readSettings, tokenFromEnv, tokenInFile } from '../config-file.js'
 import { connectableUrl } from '../output.js'
@@ -56,9 +58,11 @@ interface ServiceFile {
 export function findTarget(flags: TargetFlags, env: NodeJS.ProcessEnv): Target {
   const { config = [], url = [], 'token-file': tokenFile } = flags
   if (config.length === 0) rejectPartition(flags)
-  const files = config.flatMap((path) =>
-    readSettings(path, (given) => readMembers(given, flags, env)),
-  )
+  const read = (path: string, warn?: () => void) =>
+    readSettings(path, (given) => readMembers(given, flags, env), warn)
+  const named = config.flatMap((path) => read(path))
+  const isAlone = config.length === 1 && url.length === 0
+  const files = [...named, ...(isAlone ? peerFileOf(config[0] ?? '', named, read) : [])]
   const [pair, otherPair] = new Set(files.map((file) => file.pair))
   if (otherPair !== undefined) {
     throw new ConfigError('--config', `the files are for two pairs, '${pair}' and '${otherPair}'`)
@@ -82,6 +86,32 @@ export function findTarget(flags: TargetFlags, env: NodeJS.ProcessEnv): Target {
     ca,
     configured: files.flatMap((file) => file.certificates ?? []),
   }
+}
+
+/**
+ * A member's file has only its own address, so `a.jsonc` is completed by a `b.jsonc` beside it. That must
+ * have the same owner, because its address gets the token.
+ */
+function peerFileOf(
+  path: string,
+  [own, second]: readonly ServiceFile[],
+  read: (path: string, warn: () => void) => readonly ServiceFile[],
+): readonly ServiceFile[] {
+  const other = path.replace(/(?<![A-Za-z0-9])[ab](?=\.\w+$)/, (id) => (id === 'a' ? 'b' : 'a'))
+  if (other === path || own?.endpoints.length !== 1 || second) return []
+  const kindOf = ({ pair, endpoints, certificates }: ServiceFile) =>
+    JSON.stringify([pair, /^https?:/.exec(endpoints.join())?.[0], certificates === undefined])
+  const found = attempt(() => {
+    const [one, two] = [statSync(path), statSync(other)]
+    return two.isFile() && one.uid === two.uid ? read(other, () => {}) : []
+  })
+  const isLocal = (file: ServiceFile) => protocolOf('', file.endpoints, false) === 'tcp'
+  return (
+    found?.filter(
+      (each) =>
+        kindOf(each) === kindOf(own) && (own.certificates || isLocal(each) === isLocal(own)),
+    ) ?? []
+  )
 }
 
 /** A port alone means this host. */

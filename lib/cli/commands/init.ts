@@ -28,7 +28,7 @@ options:
   --json          Print one line of JSON: { "written" }
 
 example:
-  hotpair init line-4 control-a:7400 control-b:7400 --folder /etc/line-4
+  hotpair init booking 10.0.0.1:7400 10.0.0.2:7400 --folder /etc/booking
 
 exit codes:
   0  the files were created
@@ -37,6 +37,16 @@ exit codes:
 
 /** 256 bits, written as base64url so that no editor alters them. */
 const secretBytes = 32
+
+/** A project's commands are on the path only while its package manager runs them. */
+const hotpair = launcherOf(process.env)
+
+function launcherOf(env: NodeJS.ProcessEnv): string {
+  const [manager] = (env['npm_config_user_agent'] ?? '').split('/')
+  if (manager === 'yarn') return 'yarn hotpair'
+  if (env['npm_command'] !== 'exec') return 'hotpair'
+  return manager === 'pnpm' ? 'pnpm exec hotpair' : 'npx hotpair'
+}
 
 interface NewPair {
   readonly pair: string
@@ -92,7 +102,7 @@ export function initCommand(args: readonly string[]): void {
 
 function stepsOnWindows(app: string): readonly string[] {
   return [
-    `1. Try the service: hotpair dev "${app}"`,
+    `1. Try the service: ${hotpair} dev "${app}"`,
     '2. Members need Linux. To deploy, run hotpair init there, or in WSL.',
   ]
 }
@@ -103,12 +113,12 @@ function pairPlan(newPair: NewPair): Plan {
     settings: { 'a.jsonc': settingsText(newPair, 'a'), 'b.jsonc': settingsText(newPair, 'b') },
     nextSteps: (app, [a, b]) => [
       `1. Review a.jsonc and b.jsonc. For two hosts, copy ${folder} to the same path on both.`,
-      `2. Start a: hotpair run ${app} --config ${a}`,
-      `3. Start b, which a new pair waits for: hotpair run ${app} --config ${b}`,
-      `4. Check the pair: hotpair status --config ${a}`,
-      `5. Call it: hotpair call add '{"amount":5}' --config ${a}`,
+      `2. Start a, in a terminal of its own: ${hotpair} run ${app} --config ${a}`,
+      `3. Start b, which a new pair waits for: ${hotpair} run ${app} --config ${b}`,
+      `4. Check the pair: ${hotpair} status --config ${a}`,
+      `5. Call it: ${hotpair} call add '{"amount":5}' --config ${a}`,
       `   or: curl -X POST http://127.0.0.1:${servicePorts(newPair.members, 'a').http}/commands/add`,
-      `6. Watch it: hotpair watch added --query count --config ${a} --config ${b}`,
+      `6. Watch it: ${hotpair} watch added --query count --config ${a}`,
     ],
   }
 }
@@ -118,11 +128,11 @@ function oneFilePlan(newPair: NewPair): Plan {
     settings: { 'pair.jsonc': settingsText(newPair) },
     nextSteps: (app, [config]) => [
       `1. Review pair.jsonc. For two hosts, copy ${newPair.folder} to the same path on both.`,
-      `2. Start a: hotpair run ${app} --config ${config} --member a`,
-      `3. Start b, which a new pair waits for: hotpair run ${app} --config ${config} --member b`,
-      `4. Check the pair: hotpair status --config ${config}`,
-      `5. Call it: hotpair call add '{"amount":5}' --config ${config}`,
-      `6. Watch it: hotpair watch added --query count --config ${config}`,
+      `2. Start a, in a terminal of its own: ${hotpair} run ${app} --config ${config} --member a`,
+      `3. Start b, which a new pair waits for: ${hotpair} run ${app} --config ${config} --member b`,
+      `4. Check the pair: ${hotpair} status --config ${config}`,
+      `5. Call it: ${hotpair} call add '{"amount":5}' --config ${config}`,
+      `6. Watch it: ${hotpair} watch added --query count --config ${config}`,
     ],
   }
 }
@@ -162,10 +172,10 @@ function partitionsPlan(name: string, partitions: number, folder: string): Plan 
     nextSteps: (app, [config]) => [
       ...Object.keys(hosts).map(
         (host, at) =>
-          `${at + 1}. Start ${host}: hotpair run ${app} --config ${config} --host ${host}`,
+          `${at + 1}. Start ${host}, in a terminal of its own: ${hotpair} run ${app} --config ${config} --host ${host}`,
       ),
-      `4. Check the partitions: hotpair status --config ${config}`,
-      `5. Call one: hotpair call add '{"amount":5}' --config ${config} --partition-key alice`,
+      `4. Check the partitions: ${hotpair} status --config ${config}`,
+      `5. Call one: ${hotpair} call add '{"amount":5}' --config ${config} --partition-key alice`,
     ],
   }
 }
@@ -216,39 +226,23 @@ function parseOptions(args: readonly string[]) {
 
 /** It imports nothing, because the folder may have no node_modules. */
 const counterModule = `// A sample service for hotpair run (node_modules/hotpair/docs/SERVICES.md).
-// In TypeScript, wrap it in defineService() of 'hotpair/service' to get typed clients.
+// In a project, defineService() and table() of 'hotpair/service' add types and check the rows.
 export const service = {
-  // The format of the state. New code deploys and rolls back under the same version. A new format
-  // needs a new version and migrate(state, fromVersion): node_modules/hotpair/docs/UPGRADING.md.
-  version: '1',
-  // Safe defaults: a failed command changes nothing, and Date and Math.random() are replicated.
-  strict: true,
-  init: () => ({ count: 0 }),
+  // The state: rows by their keys (node_modules/hotpair/docs/TABLES.md).
+  tables: { counters: {} },
   // The topics that clients may watch.
   events: { added: {} },
-  // Commands and queries run on both members, so they must be synchronous and deterministic.
+  // A command is synchronous, runs on the primary, and changes nothing if it throws.
   commands: {
-    add(state, { amount = 1 } = {}, ctx) {
+    add({ counters }, { amount = 1 } = {}, ctx) {
       if (!Number.isSafeInteger(amount)) throw new Error('amount must be a whole number')
-      state.count += amount
-      ctx.send(Buffer.from(\`count \${state.count}\`))
+      const count = (counters.get('total') ?? 0) + amount
+      counters.set('total', count)
       ctx.publish('added', amount)
-      return state.count
+      return count
     },
   },
-  queries: { count: (state) => state.count },
-  // Runs on the primary only.
-  deliver: ({ data }) => console.log(Buffer.from(data).toString()),
-}
-
-// Optional, and called once the member is open. This one adds 1 every second.
-export function feed(member, { server }) {
-  member.whilePrimary((signal) => {
-    // A stop may cut the last call short.
-    const report = (error) => signal.aborted || console.error(error)
-    const timer = setInterval(() => server.call('add').catch(report), 1000)
-    signal.addEventListener('abort', () => clearInterval(timer))
-  })
+  queries: { count: ({ counters }) => counters.get('total') ?? 0 },
 }
 `
 
@@ -286,11 +280,12 @@ export function settingsText({ pair, members, folder }: NewPair, member?: Member
 
   // Without an arbiter, a network partition can make both members primary. A witness on a third
   // host prevents that (node_modules/hotpair/docs/ARBITERS.md). To use one, replace "none":
-  // "arbiter": { "witness": { "address": "control-c:7500" } },
+  // "arbiter": { "witness": { "address": "10.0.0.3:7500" } },
   "arbiter": "none",
 
   // The state survives a stop of both members (node_modules/hotpair/docs/STORAGE.md). A crash of
-  // both can lose the last 100 ms; with "sync": "always", every input waits for the disk instead.
+  // both can lose the last 100 ms. For data that must not be lost, use a witness, and replace "sync"
+  // with "copies": 2 (node_modules/hotpair/docs/TWO-COPIES.md).
   "storage": { "folder": ${own((id) => `${folder}/data-${id}`)}, "sync": "interval" },
 
   // A program to run at each role change (node_modules/hotpair/docs/OPERATING.md):
