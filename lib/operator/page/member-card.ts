@@ -53,7 +53,7 @@ export class MemberCard {
     this.#id = id
     this.#card = find(parent, 'article:last-child')
     this.#card.id = `member-${id}`
-    for (const part of ['.figures', '.unreachable']) find(this.#card, part).dataset['member'] = id
+    find(this.#card, '.body').dataset['member'] = id
     setText(find(this.#card, 'h2'), `Member ${id}`)
   }
 
@@ -63,8 +63,10 @@ export class MemberCard {
     const peer = pair.members[this.#id === 'a' ? 'b' : 'a']
     const role = 'role' in status ? status.role : 'unseen'
     this.#card.setAttribute('data-role', role)
-    setShape(find(this.#card, '.role svg'), role)
-    this.#set('role', role === 'unseen' ? 'Unreachable' : capitalize(role))
+    const view = 'role' in peer ? peer.peer : undefined
+    const isAlive = view?.condition === 'alive' && view.silentMs < longSilenceMs
+    setShape(find(this.#card, '.role svg'), role === 'unseen' && isAlive ? 'unknown' : role)
+    this.#set('role', role !== 'unseen' ? capitalize(role) : isAlive ? 'Running' : 'Unreachable')
     // An unreachable or 0.1.0 member reports no addresses, but its peer knows them too.
     const addresses = (addressesOf(status) ?? addressesOf(peer))?.[this.#id] ?? []
     const http = pair.asked === this.#id ? origin : pair.peer

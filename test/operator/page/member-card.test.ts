@@ -55,5 +55,24 @@ t.test('member cards', { skip: whyNoBrowser() }, async (t) => {
     t.same(cells, ['command <b>"\\', '200', '3', '2.5 ms', '≤ 10 ms'])
     t.equal(await page.evaluate('document.documentElement.scrollWidth'), 320)
     t.ok(await page.isEnabled('#switch'), 'a switchover remedies the certificate')
+    const parts = ['#member-b header', '#calls', '#connections', '#member-a [data-is=epoch]']
+    const tops = await Promise.all(
+      parts.map(async (each) => (await page.locator(each).boundingBox()).y),
+    )
+    t.same(
+      tops,
+      tops.toSorted((one, other) => one - other),
+      'calls come before epochs',
+    )
+  })
+
+  await t.test('call a peer unreachable only without its heartbeats', async (t) => {
+    const page = await openPage(t, browser, a.url)
+    const json = pairOf()
+    json.members.b = { unseen: 'no address' }
+    await page.route('**/status', (route) => route.fulfill({ json }))
+    await waitForText(page, '#member-b [data-is=role]', 'Running')
+    json.members.a.peer = { ...json.members.a.peer, condition: 'unreachable' }
+    await t.resolves(waitForText(page, '#member-b [data-is=role]', 'Unreachable'))
   })
 })
