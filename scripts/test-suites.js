@@ -206,6 +206,7 @@ export const suites = {
       command('seeds 7 to 300 with changes of tables', `${sim} --changes --seed 7 --seeds 294`),
       command('seeds 9 to 500 with damaged disks', `${sim} --disks --seed 9 --seeds 492`),
       command('seeds 4 to 200 with an archive', `${sim} --archive --seed 4 --seeds 197`),
+      command('seeds 4 to 200 with two copies', `${sim} --copies --seed 4 --seeds 197`),
       command('clang-tidy at full depth', 'scripts/clang-tidy.js --deep'),
     ].map((job) => simulatingOnLts(job, '/opt/hotpair-node26/bin/node')),
   },
