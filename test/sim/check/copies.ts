@@ -94,7 +94,7 @@ export class CopyCheck {
     const frames = this.#framesOf(primary)
     for (const [key, { input, at, holders }] of this.#answers) {
       if (frames.has(key)) continue
-      // FAILURE-MODEL.md: "An accepted input survives while a member that holds it is primary or in sync."
+      // WITHOUT-TABLES.md: "An accepted input survives while a member that holds it is primary or in sync."
       if (holders.size === 0) this.counts.destroyed += 1
       else this.#report(`the run ends without ${input}, answered at ${at.toFixed(1)} ms`)
     }

@@ -67,7 +67,7 @@ export const causes: Readonly<Record<string, (report: Report) => boolean>> = {
   DELIVER: ({ check, id }) => check.takeFailure('delivery', id),
 
   // ERRORS.md: "outputs, replies or states differ under equal code"
-  // RECOVERY.md: "After a crash, the primary's disk may have fewer calls"
+  // WITHOUT-TABLES.md: "After a crash, the primary's disk may have fewer calls"
   DIVERGED: (report) =>
     hasHiddenInput(report) ||
     (/continues although/.test(report.message) && hasDifferedFromPrimary(report)),
@@ -97,7 +97,7 @@ export const causes: Readonly<Record<string, (report: Report) => boolean>> = {
   NO_MEMORY: ({ world, message }) =>
     world.settings.memory !== undefined && /the disk cannot keep/.test(message),
 
-  // FAILURE-MODEL.md: "An app's `process` throws or returns a promise"
+  // WITHOUT-TABLES.md: "An app's `process` throws or returns a promise"
   PROCESS_THREW: ({ message }) => message.includes(flakyText),
 
   // ERRORS.md: "changed code differs from the primary, or a replay from the stored log"

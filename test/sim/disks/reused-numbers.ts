@@ -39,8 +39,8 @@ export function excuseReusedNumbers(world: World<State>, { victims }: Harm) {
     if (!isDestroyed && !isSoloCopy) return
     counts[isDestroyed ? 'all-copies-set-back' : 'solo-copy-without-record'] += 1
     world.note(`${member.id} cannot know that ${lacking.length} later outputs were sent`)
-    // STORAGE.md: "An output number is not reused for other bytes, unless every disk that had it is lost
-    // or goes back."
+    // WITHOUT-TABLES.md: "An output number is not reused for other bytes, unless every disk that
+    // had it is lost or goes back."
     // STORAGE.md: "an old copy of a solo primary's disk starts without a warning"
     findings.makeVoid('S1', 'S3', 'S4')
     sink.takesAll = true

@@ -256,7 +256,7 @@ class Rounds {
     if (!isBlocked || world.pair.primary) return
     if (world.workload.quotes.isPlanned)
       world.judge.report('S6', 'a planned stop needs an operator')
-    // STORAGE.md: "Force the member to accept the new results under a new history."
+    // WITHOUT-TABLES.md: "Force the member to accept the new results under a new history."
     world.judge.excuses.isInDoubt = true
     const lead = (one, other) => one.epoch - other.epoch || one.frames - other.frames
     world.force(members.toSorted((one, other) => lead(endOf(other), endOf(one)))[0].id)
