@@ -1,9 +1,8 @@
-/** `crowd`: deployed services with many clients, beside Redis, PostgreSQL, `node:http` and the last release. */
+/** `crowd`: deployed services with many clients, beside Redis, PostgreSQL and `node:http`. */
 
 import { mkdirSync } from 'node:fs'
 import { postgresObstacle } from '../data/postgres.js'
 import {
-  formerOf,
   missingForRedis,
   names,
   type Service,
@@ -24,7 +23,6 @@ import {
 import { isInstalled } from '../support/machine.js'
 import { defaultEntries } from '../support/orders.js'
 import { onePort } from '../support/ports.js'
-import { installRelease, lastRelease, releaseObstacle } from '../support/release.js'
 import { median, summarize } from '../support/statistics.js'
 import { withFolders } from '../support/storage.js'
 import { figure, table } from '../support/table.js'
@@ -46,7 +44,6 @@ interface Case {
   readonly sync?: 'always'
   /** The one service to measure. Default: all. */
   readonly only?: string
-  readonly hasRelease?: boolean
   measure(run: Run): Promise<(Part | Rates)[]>
 }
 
@@ -182,27 +179,18 @@ export const cases: Readonly<Record<string, Case>> = {
   synced: syncedTransfers(64, 3),
   http: { measure: http },
   idle: {
-    hasRelease: true,
     measure: async ({ services, scale, signal }) => [await idle(services, scale, signal)],
   },
 }
 
 /** Each case has its own processes, so that those of the others take no time from it. */
-export async function runCase(
-  { sync, only, hasRelease, measure }: Case,
-  run: Omit<Run, 'services'>,
-) {
+export async function runCase({ sync, only, measure }: Case, run: Omit<Run, 'services'>) {
   const { stage, folder } = run
   const options = { http: '127.0.0.1:0', maxClients: 2_000, ...(sync && { sync }) }
   const services: Service[] = []
   mkdirSync(folder, { recursive: true })
   for (const store of stores) {
     if ((only ?? store[0]) === store[0]) services.push(await startService(stage, store, options))
-  }
-  if (hasRelease && releaseObstacle === undefined) {
-    stage.base = new URL('service/', installRelease(folder)).href
-    for (const [name, store] of stores)
-      services.push(await startService(stage, [formerOf(name), store], options))
   }
   const checkRoles = await watchRoles(services)
   return { parts: await measure({ ...run, services, sync }), notes: await checkRoles() }
@@ -222,7 +210,6 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
     Redis: missingForRedis(),
     [names.postgres]: postgresObstacle,
     HTTP: isInstalled('wrk') ? undefined : 'wrk is not installed',
-    [lastRelease]: releaseObstacle,
   }
   return {
     ...joined(parts),

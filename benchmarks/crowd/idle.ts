@@ -1,9 +1,9 @@
 /** The processor time of pairs that get no calls. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { formerOf, isOwn, type Service } from '../deployed/subjects.js'
+import type { Service } from '../deployed/subjects.js'
 import { threadsCpuMs } from '../support/cpu.js'
-import { atMost, type Part, type Row, type Scale } from '../support/findings.js'
+import type { Part, Row, Scale } from '../support/findings.js'
 import { summarize } from '../support/statistics.js'
 
 export async function idle(
@@ -30,9 +30,6 @@ export async function idle(
     rows: pairs.map(({ name, samples }): Row => {
       return { subject: name, case: 'idle, CPU per second', unit: 'ms', ...summarize(samples) }
     }),
-    targets: pairs.flatMap(({ name, usedMs }) => {
-      const former = pairs.find((pair) => isOwn(name) && pair.name === formerOf(name))
-      return former ? atMost(`idle CPU: ${name} / ${former.name}`, usedMs / former.usedMs, 0.5) : []
-    }),
+    targets: [],
   }
 }

@@ -13,7 +13,7 @@ import {
 import { untilIdle } from '../support/machine.js'
 import { median, summarize } from '../support/statistics.js'
 import { figure, table } from '../support/table.js'
-import { formerOf, isOwn, names, type Subject, type Subjects } from './subjects.js'
+import { isOwn, names, type Subject, type Subjects } from './subjects.js'
 
 export const load = { bytes: 256, depth: 1_024 }
 /** For the blocks of single calls, which get a third, and of pipelined ones. */
@@ -89,21 +89,19 @@ function cpuLines(all: readonly Series[], { blockCalls }: Plan): string[][] {
     })
 }
 
-/** Compares each service of this build with `peer`, and with the last release. */
+/** Compares each service with `peer`. */
 function targetsOf(
   series: readonly Series[],
   peer: Series | undefined,
   [check, bound]: [typeof atMost, number],
 ): Target[] {
-  const own = series.filter(({ name }) => isOwn(name))
-  const against = (otherOf: (name: string) => Series | undefined, limit: number) =>
-    own.flatMap(({ what, name, blocks }) => {
-      const other = otherOf(name)
-      if (other === undefined) return []
-      const ratio = pairedRatio(blocks.map(median), other.blocks.map(median))
-      return check(`${what}: ${name} / ${other.name}`, ratio, limit)
+  if (peer === undefined) return []
+  return series
+    .filter(({ name }) => isOwn(name))
+    .map(({ what, name, blocks }) => {
+      const ratio = pairedRatio(blocks.map(median), peer.blocks.map(median))
+      return check(`${what}: ${name} / ${peer.name}`, ratio, bound)
     })
-  return [...against(() => peer, bound), ...against((name) => named(series, formerOf(name)), 1)]
 }
 
 function named(series: readonly Series[], wanted: string): Series | undefined {

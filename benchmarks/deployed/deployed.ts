@@ -1,7 +1,4 @@
-/**
- * `deployed`: services with TLS, a witness and storage, beside Redis and the last release. No process
- * is pinned.
- */
+/** `deployed`: services with TLS, a witness and storage, beside Redis. No process is pinned. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Stage } from '../service/stage.js'
@@ -15,10 +12,9 @@ import {
   type Scale,
 } from '../support/findings.js'
 import { median, summarize } from '../support/statistics.js'
-import { withFolders } from '../support/storage.js'
 import { figure } from '../support/table.js'
 import { calls, load } from './calls.js'
-import { isOwn, type Service, type Subjects, startSubjects, watchRoles } from './subjects.js'
+import { type Service, type Subjects, startSubjects, watchRoles } from './subjects.js'
 
 const blockMs = 150
 
@@ -33,7 +29,7 @@ async function collections(
   const what = `full collections in ${figure(count)} calls`
   return {
     rows: [{ subject: name, case: what, unit: 'count', ...summarize(counts) }],
-    targets: isOwn(name) ? [atMost(`${what}: ${name}`, Math.max(...counts), 5)] : [],
+    targets: [atMost(`${what}: ${name}`, Math.max(...counts), 5)],
   }
 }
 
@@ -54,7 +50,7 @@ async function blockedStandby({ name, client, standby }: Service, scale: Scale):
   )
   return {
     rows: [{ subject: name, case: 'blocked standby', unit: 'ms', ...summarize(longest) }],
-    targets: isOwn(name) ? [target] : [],
+    targets: [target],
   }
 }
 
@@ -76,9 +72,7 @@ async function measure(subjects: Subjects, scale: Scale, signal: AbortSignal): P
 
 export const deployed: Benchmark = {
   name: 'deployed',
-  what: 'calls to a deployed service, beside Redis and the last release',
+  what: 'calls to a deployed service, beside Redis',
   run: (scale, signal) =>
-    withFolders((nextFolder) =>
-      Stage.use(async (stage) => measure(await startSubjects(stage, nextFolder()), scale, signal)),
-    ),
+    Stage.use(async (stage) => measure(await startSubjects(stage), scale, signal)),
 }

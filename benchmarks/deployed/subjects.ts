@@ -1,11 +1,10 @@
-/** Starts what `deployed` compares: four services, two Redis pairs and the relay. */
+/** Starts what `deployed` compares: two services, two Redis pairs and the relay. */
 
 import type { Stage } from '../service/stage.js'
 import type { StoreSettings } from '../service/store.js'
 import type { Child } from '../support/child.js'
 import type { Skipped } from '../support/findings.js'
 import { isInstalled } from '../support/machine.js'
-import { installRelease, lastRelease, releaseObstacle } from '../support/release.js'
 
 export const names = {
   strict: 'hotpair, strict',
@@ -27,14 +26,9 @@ export function missingForRedis(): string | undefined {
   return ['redis-server', 'openssl'].find((each) => !isInstalled(each))?.concat(' is not installed')
 }
 
-/** Whether it is a service of this build. */
+/** Whether it is a service of hotpair. */
 export function isOwn(name: string): boolean {
   return stores.has(name)
-}
-
-/** The name of the same service on the last release. */
-export function formerOf(name: string): string {
-  return name.replace('hotpair', `hotpair ${lastRelease}`)
 }
 
 export interface Subject {
@@ -100,8 +94,7 @@ async function startRedis(stage: Stage, name: string) {
   return { name, client, port, pids: { client: client.pid, primary, standby } }
 }
 
-/** Installs the last release in `folder`. */
-export async function startSubjects(stage: Stage, folder: string): Promise<Subjects> {
+export async function startSubjects(stage: Stage): Promise<Subjects> {
   const services: Service[] = []
   for (const store of stores) services.push(await startService(stage, store))
   const subjects: Subjects = {
@@ -118,11 +111,5 @@ export async function startSubjects(stage: Stage, folder: string): Promise<Subje
     const client = await stage.child('../data/redis-client.js', ['connect', bare.port])
     subjects.rawSocket.push({ name: names.rawSocket, client })
   } else subjects.skipped.push({ subject: 'Redis', reason: missing })
-  if (releaseObstacle === undefined) {
-    stage.base = new URL('service/', installRelease(folder)).href
-    for (const [name, store] of stores) {
-      services.push(await startService(stage, [formerOf(name), store]))
-    }
-  } else subjects.skipped.push({ subject: lastRelease, reason: releaseObstacle })
   return subjects
 }

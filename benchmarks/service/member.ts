@@ -6,6 +6,7 @@ import { openService, type ServiceOptions } from 'hotpair/service'
 import { type Block, nextKey, pingPong, value } from '../data/work.js'
 import { serve } from '../support/serve.js'
 import { settings, store } from './store.js'
+import { tableStore } from './table-store.js'
 
 interface Server {
   readonly member: Member<unknown>
@@ -22,9 +23,8 @@ const profiler = new GCProfiler()
 
 serve({
   async open(options: ServiceOptions) {
-    // This program also runs on a release that has no tables.
     const server: Server = settings.hasTables
-      ? await openService((await import('./table-store.js')).tableStore, {
+      ? await openService(tableStore, {
           ...options,
           canWatch: () => true,
         })

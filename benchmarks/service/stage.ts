@@ -28,7 +28,7 @@ export interface ServicePair {
 }
 
 export class Stage {
-  /** What the paths of the programs are relative to. They import the hotpair that is installed there. */
+  /** What the paths of the programs are relative to. */
   base: string = import.meta.url
   /** Whether `store.js` there is the `storage.module`. */
   hasModule = true

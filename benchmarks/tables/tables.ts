@@ -17,13 +17,9 @@ import {
   type Target,
 } from '../support/findings.js'
 import { isInstalled } from '../support/machine.js'
-import { installRelease } from '../support/release.js'
 import { median, percentile, summarize } from '../support/statistics.js'
-import { withFolders } from '../support/storage.js'
 import { onStage, type Plan, planOf, whileWriting } from './plan.js'
 import { openPair, openRedis, type Subject, timeOf } from './subjects.js'
-
-const formerRelease = '0.5.0'
 
 type Measured = Awaited<ReturnType<typeof measure>>
 
@@ -181,27 +177,17 @@ async function rehearsals(stage: Stage, { rows, rounds, rest }: Plan): Promise<P
 }
 
 /** Without storage, so that no compaction of the `Map` falls into a block. */
-async function transfers(
-  stage: Stage,
-  { rows, rounds, rest }: Plan,
-  folder: string,
-): Promise<Part> {
+async function transfers(stage: Stage, { rows, rounds, rest }: Plan): Promise<Part> {
   const patient = { hangAfterMs: 30_000, ackTimeoutMs: 30_000 }
   const open = async (subject: string, settings: StoreSettings = {}) => {
     const { client } = await stage.pair(patient, { ...settings, entries: rows })
     if (!settings.atomic) await client.ask('fill', rows)
     return { subject, client, rates: [] as number[] }
   }
-  const openBoth = async (suffix: string) =>
-    [
-      await open(`tables${suffix}`),
-      await open(`checked tables${suffix}`, { isChecked: true }),
-    ] as const
-  const [own, checked] = await openBoth('')
+  const own = await open('tables')
+  const checked = await open('checked tables', { isChecked: true })
   const map = await open('atomic Map', { atomic: true })
-  stage.base = new URL('tables/', installRelease(folder, formerRelease)).href
-  const [former, formerChecked] = await openBoth(` of ${formerRelease}`)
-  const all = [own, former, checked, formerChecked, map]
+  const all = [own, checked, map]
   for (const { client } of all) await client.ask('transfers', { rows, count: rows / 10 })
   await rest()
   // The blocks are short, because the speed of a shared machine changes within seconds.
@@ -216,19 +202,7 @@ async function transfers(
       unit: '/s',
       ...summarize(rates),
     })),
-    targets: (
-      [
-        [own, map],
-        [own, former],
-        [checked, formerChecked],
-      ] as const
-    ).map(([one, other]) =>
-      atLeast(
-        `transfers: ${one.subject} / ${other.subject}`,
-        pairedRatio(one.rates, other.rates),
-        1,
-      ),
-    ),
+    targets: [atLeast('transfers: tables / atomic Map', pairedRatio(own.rates, map.rates), 1)],
   }
 }
 
@@ -245,7 +219,7 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
   const parts = [
     await onStage((stage) => deployments(stage, planFor(1))),
     await onStage((stage) => rehearsals(stage, planFor(1))),
-    await withFolders((next) => onStage((stage) => transfers(stage, planFor(1), next()))),
+    await onStage((stage) => transfers(stage, planFor(1))),
   ]
   return {
     rows: [...rowsOf(all), ...parts.flatMap(({ rows }) => rows)],

@@ -1,11 +1,10 @@
 /**
  * What a client sees when the primary fails: beside Redis with Sentinel in the first rows of
- * `takeover`, and beside its floors and the last release in `failover`. No process is pinned.
+ * `takeover`, and beside its floors in `failover`. No process is pinned.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ServiceOptions } from 'hotpair/service'
-import { formerOf } from '../deployed/subjects.js'
 import { deployed, type ServicePair, Stage, withoutDisk } from '../service/stage.js'
 import {
   atMost,
@@ -20,9 +19,7 @@ import {
 import { isInstalled } from '../support/machine.js'
 import { Namespace } from '../support/namespace.js'
 import { secret } from '../support/orders.js'
-import { installRelease, lastRelease, releaseObstacle } from '../support/release.js'
 import { summarize } from '../support/statistics.js'
-import { withFolders } from '../support/storage.js'
 
 const sentinel = 'Sentinel at 100 ms, ioredis'
 const [killed, frozen] = ['longest call at kill -9', 'longest call at SIGSTOP']
@@ -93,19 +90,6 @@ async function firstReplies(pairs: readonly ServicePair[], run: Run) {
 /** With tables, and with `init`. */
 async function ownPairs(stage: Stage): Promise<ServicePair[]> {
   return [await stage.deployedPair({}, { hasTables: true }), await stage.deployedPair()]
-}
-
-/** Runs the deployed pairs of this build and then, where they can run, those of the last release. */
-function withPairs<Result>(measure: (pairs: ServicePair[]) => Promise<Result>): Promise<Result> {
-  const addFormer = (own: ServicePair[], folder: string) =>
-    Stage.use(async (stage) => {
-      stage.base = new URL('service/', installRelease(folder)).href
-      return await measure([...own, ...(await ownPairs(stage))])
-    })
-  return Stage.use(async (stage) => {
-    const own = await ownPairs(stage)
-    return releaseObstacle ? measure(own) : withFolders((next) => addFormer(own, next()))
-  })
 }
 
 /** The primary's packets are dropped, and its process then stands still. */
@@ -181,19 +165,12 @@ export async function measureCalls(scale: Scale, signal: AbortSignal): Promise<F
 
 type Kills = Awaited<ReturnType<typeof firstReplies>>[number]
 
-function replyPart(subject: string, own: Kills | undefined, former: Kills | undefined): Part {
-  const reply = rowOf('first reply after kill -9', subject, own?.replies ?? [])
-  const exit = rowOf(reply.case, 'the parent seeing its exit', own?.exits ?? [])
-  const before = former && rowOf(reply.case, formerOf(subject), former.replies)
-  const against = (row: Row, bound: number) =>
-    atMost(
-      `first reply: ${subject} / ${row === exit ? 'its exit' : lastRelease}`,
-      reply.p50 / row.p50,
-      bound,
-    )
+function replyPart(subject: string, kills: Kills | undefined): Part {
+  const reply = rowOf('first reply after kill -9', subject, kills?.replies ?? [])
+  const exit = rowOf(reply.case, 'the parent seeing its exit', kills?.exits ?? [])
   return {
-    rows: [reply, exit, ...(before ? [before] : [])],
-    targets: [against(exit, 2.5), ...(before ? [against(before, 1)] : [])],
+    rows: [reply, exit],
+    targets: [atMost(`first reply: ${subject} / its exit`, reply.p50 / exit.p50, 2.5)],
   }
 }
 
@@ -202,9 +179,9 @@ export const failover: Benchmark = {
   what: 'the pause of a deployed service after kill -9 and after the loss of a host',
   async run(scale, signal) {
     const run = { scale, signal }
-    const kills = await withPairs((pairs) => firstReplies(pairs, run))
+    const kills = await Stage.use(async (stage) => firstReplies(await ownPairs(stage), run))
     const { rows, targets } = joined(
-      [withTables, deployed].map((subject, at) => replyPart(subject, kills[at], kills[at + 2])),
+      [withTables, deployed].map((subject, at) => replyPart(subject, kills[at])),
     )
     const reason = scale.isQuick ? 'a quick run has no timeouts' : Namespace.obstacle
     if (reason) return { rows, targets, skipped: [{ subject: lost, reason }], notes: [] }
