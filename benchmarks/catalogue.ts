@@ -4,7 +4,7 @@
 
 import { falseAlarms } from './alarms/false-alarms.js'
 import { beats } from './beats/beats.js'
-import { crowd } from './crowd/crowd.js'
+import { crowd, idle, synced, web } from './crowd/crowd.js'
 import { commit } from './data/commit.js'
 import { throughput } from './data/throughput.js'
 import { deployed } from './deployed/deployed.js'
@@ -26,12 +26,13 @@ import { archive } from './tables/archive.js'
 import { reading } from './tables/reading.js'
 import { tables } from './tables/tables.js'
 import { backlog } from './takeover/backlog.js'
-import { failover } from './takeover/calls.js'
+import { failover, floors } from './takeover/calls.js'
 import { takeover } from './takeover/takeover.js'
 
 export const benchmarks: readonly Benchmark[] = [
-  takeover,
   failover,
+  floors,
+  takeover,
   backlog,
   switchover,
   latency,
@@ -40,6 +41,9 @@ export const benchmarks: readonly Benchmark[] = [
   throughput,
   deployed,
   crowd,
+  synced,
+  web,
+  idle,
   service,
   overload,
   queries,

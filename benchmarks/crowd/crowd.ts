@@ -1,4 +1,7 @@
-/** `crowd`: deployed services with many clients, beside Redis, PostgreSQL and `node:http`. */
+/**
+ * `crowd`, `synced`, `web` and `idle`: deployed services with many clients or none, beside Redis,
+ * PostgreSQL and `node:http`.
+ */
 
 import { mkdirSync } from 'node:fs'
 import { postgresObstacle } from '../data/postgres.js'
@@ -27,7 +30,7 @@ import { median, summarize } from '../support/statistics.js'
 import { withFolders } from '../support/storage.js'
 import { figure, table } from '../support/table.js'
 import type { Command } from './callers.js'
-import { idle } from './idle.js'
+import { idleCpu } from './idle.js'
 import { compareRates, cpuColumns, type Rates, wrkOf } from './rates.js'
 import type { Audience } from './viewers.js'
 
@@ -46,6 +49,9 @@ interface Case {
   readonly only?: string
   measure(run: Run): Promise<(Part | Rates)[]>
 }
+
+/** For each peer, why it cannot run here. */
+type Obstacles = Readonly<Record<string, string | undefined>>
 
 interface Commands {
   readonly command: Command
@@ -92,11 +98,9 @@ async function commands(run: Run, wanted: Commands): Promise<Rates> {
   return await compareRates(comparison, scale, signal)
 }
 
-function payments(connections: (scale: Scale) => number, redis: number): Case {
+function payments(connections: number, redis: number): Case {
   return {
-    measure: async (run) => [
-      await commands(run, { command: 'pay', connections: connections(run.scale), redis }),
-    ],
+    measure: async (run) => [await commands(run, { command: 'pay', connections, redis })],
   }
 }
 
@@ -171,20 +175,8 @@ async function viewers({ stage, services, scale, signal }: Run): Promise<Part[]>
   return [{ rows, targets }]
 }
 
-export const cases: Readonly<Record<string, Case>> = {
-  viewers: { measure: viewers },
-  few: payments(() => 64, 1.5),
-  many: payments(({ isQuick }) => (isQuick ? 100 : 1_000), 2),
-  syncedAlone: syncedTransfers(1, 1.3),
-  synced: syncedTransfers(64, 3),
-  http: { measure: http },
-  idle: {
-    measure: async ({ services, scale, signal }) => [await idle(services, scale, signal)],
-  },
-}
-
 /** Each case has its own processes, so that those of the others take no time from it. */
-export async function runCase({ sync, only, measure }: Case, run: Omit<Run, 'services'>) {
+async function runCase({ sync, only, measure }: Case, run: Omit<Run, 'services'>) {
   const { stage, folder } = run
   const options = { http: '127.0.0.1:0', maxClients: 2_000, ...(sync && { sync }) }
   const services: Service[] = []
@@ -196,9 +188,13 @@ export async function runCase({ sync, only, measure }: Case, run: Omit<Run, 'ser
   return { parts: await measure({ ...run, services, sync }), notes: await checkRoles() }
 }
 
-async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
+async function runCases(
+  cases: readonly Case[],
+  obstacles: Obstacles,
+  { scale, signal }: Pick<Run, 'scale' | 'signal'>,
+): Promise<Findings> {
   const results = []
-  for (const each of Object.values(cases)) {
+  for (const each of cases) {
     results.push(
       await withFolders((nextFolder) =>
         Stage.use((stage) => runCase(each, { stage, folder: nextFolder(), scale, signal })),
@@ -206,11 +202,6 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
     )
   }
   const parts = results.flatMap(({ parts }) => parts)
-  const obstacles = {
-    Redis: missingForRedis(),
-    [names.postgres]: postgresObstacle,
-    HTTP: isInstalled('wrk') ? undefined : 'wrk is not installed',
-  }
   return {
     ...joined(parts),
     tables: [
@@ -228,6 +219,36 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
 
 export const crowd: Benchmark = {
   name: 'crowd',
-  what: 'many connections, HTTP, live queries and an idle pair',
-  run,
+  what: 'calls from 64 and 1,000 connections, beside Redis',
+  run(scale, signal) {
+    const cases = [payments(64, 1.5), payments(scale.isQuick ? 100 : 1_000, 2)]
+    return runCases(cases, { Redis: missingForRedis() }, { scale, signal })
+  },
+}
+
+export const synced: Benchmark = {
+  name: 'synced',
+  what: 'calls that wait for both disks, beside Redis and PostgreSQL',
+  run(scale, signal) {
+    const obstacles = { Redis: missingForRedis(), [names.postgres]: postgresObstacle }
+    return runCases([syncedTransfers(1, 1.3), syncedTransfers(64, 3)], obstacles, { scale, signal })
+  },
+}
+
+export const web: Benchmark = {
+  name: 'web',
+  what: 'calls over HTTP, and live queries',
+  run(scale, signal) {
+    const obstacles = { HTTP: isInstalled('wrk') ? undefined : 'wrk is not installed' }
+    return runCases([{ measure: http }, { measure: viewers }], obstacles, { scale, signal })
+  },
+}
+
+export const idle: Benchmark = {
+  name: 'idle',
+  what: 'the CPU time of a pair that gets no calls',
+  run(scale, signal) {
+    const measure = async ({ services }: Run) => [await idleCpu(services, scale, signal)]
+    return runCases([{ measure }], {}, { scale, signal })
+  },
 }

@@ -6,7 +6,7 @@ import { threadsCpuMs } from '../support/cpu.js'
 import type { Part, Row, Scale } from '../support/findings.js'
 import { summarize } from '../support/statistics.js'
 
-export async function idle(
+export async function idleCpu(
   services: readonly Service[],
   { isQuick }: Scale,
   signal: AbortSignal,

@@ -13,7 +13,6 @@ import { startWitness } from '../support/witness.js'
 import type { StoreSettings } from './store.js'
 
 export const deployed = 'hotpair, deployed'
-export const withoutDisk = 'hotpair, no arbiter or disk'
 
 type MemberId = 'a' | 'b'
 

@@ -1,11 +1,11 @@
 /**
- * What a client sees when the primary fails: beside Redis with Sentinel in the first rows of
- * `takeover`, and beside its floors in `failover`. No process is pinned.
+ * What a client sees when the primary fails: beside Redis with Sentinel in `failover`, and beside
+ * the least possible times in `floors`. No process is pinned.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ServiceOptions } from 'hotpair/service'
-import { deployed, type ServicePair, Stage, withoutDisk } from '../service/stage.js'
+import { type ServicePair, Stage } from '../service/stage.js'
 import {
   atMost,
   type Benchmark,
@@ -23,7 +23,8 @@ import { summarize } from '../support/statistics.js'
 
 const sentinel = 'Sentinel at 100 ms, ioredis'
 const [killed, frozen] = ['longest call at kill -9', 'longest call at SIGSTOP']
-const withTables = `${deployed}, tables`
+const [withTables, withInit] = ['hotpair, tables', 'hotpair, init']
+const withoutDisk = 'hotpair, init, no arbiter or disk'
 const lost = 'longest call at host loss, 10/30 ms'
 const short = { heartbeatMs: 10, windowMs: 30 } satisfies Partial<ServiceOptions>
 /** Time for a restarted member's warm-up, and for clients to reconnect to it. */
@@ -132,7 +133,7 @@ function rowOf(name: string, subject: string, times: readonly number[]): Row {
   return { subject, case: name, unit: 'ms', ...summarize(times) }
 }
 
-export async function measureCalls(scale: Scale, signal: AbortSignal): Promise<Findings> {
+async function longestCalls(scale: Scale, signal: AbortSignal): Promise<Findings> {
   const run = { scale, signal }
   const rows: Row[] = []
   const add = (name: string, subject: string, pauses: readonly number[] = []) => {
@@ -144,23 +145,32 @@ export async function measureCalls(scale: Scale, signal: AbortSignal): Promise<F
   const kills = await Stage.use(async (stage) =>
     signalled([...(await ownPairs(stage)), await stage.pair({ secret })], 'SIGKILL', 15, run),
   )
-  add(killed, withTables, kills[0])
-  const [own, bare] = [add(killed, deployed, kills[1]), add(killed, withoutDisk, kills[2])]
-  const targets = [atMost(`${killed}: deployed / no arbiter or disk`, own / bare, 1.3)]
+  const tables = add(killed, withTables, kills[0])
+  const [init, bare] = [add(killed, withInit, kills[1]), add(killed, withoutDisk, kills[2])]
+  const targets = [atMost(`${killed}: deployed / no arbiter or disk`, init / bare, 1.3)]
   if (hasRedis) {
     const peer = add(killed, sentinel, await sentinelPauses('SIGKILL', run))
-    targets.push(atMost(`${killed}, deployed: % of Sentinel's`, (100 * own) / peer, 0.4))
+    targets.push(
+      atMost(`${killed}, tables: % of Sentinel's`, (100 * tables) / peer, 0.4),
+      atMost(`${killed}, init: % of Sentinel's`, (100 * init) / peer, 0.4),
+    )
   }
   if (!scale.isQuick) {
     const stops = await Stage.use(async (stage) =>
       signalled(await ownPairs(stage), 'SIGSTOP', 5, run),
     )
     add(frozen, withTables, stops[0])
-    add(frozen, deployed, stops[1])
+    add(frozen, withInit, stops[1])
     if (hasRedis) add(frozen, sentinel, await sentinelPauses('SIGSTOP', run))
   }
   const skipped = hasRedis ? [] : [{ subject: sentinel, reason: 'redis-server is not installed' }]
   return { rows, targets, skipped, notes: [] }
+}
+
+export const failover: Benchmark = {
+  name: 'failover',
+  what: 'the longest call when the primary is killed or frozen, beside Redis Sentinel',
+  run: longestCalls,
 }
 
 type Kills = Awaited<ReturnType<typeof firstReplies>>[number]
@@ -174,18 +184,18 @@ function replyPart(subject: string, kills: Kills | undefined): Part {
   }
 }
 
-export const failover: Benchmark = {
-  name: 'failover',
-  what: 'the pause of a deployed service after kill -9 and after the loss of a host',
+export const floors: Benchmark = {
+  name: 'floors',
+  what: 'a failover after kill -9 and after the loss of a host, beside the least possible times',
   async run(scale, signal) {
     const run = { scale, signal }
     const kills = await Stage.use(async (stage) => firstReplies(await ownPairs(stage), run))
     const { rows, targets } = joined(
-      [withTables, deployed].map((subject, at) => replyPart(subject, kills[at])),
+      [withTables, withInit].map((subject, at) => replyPart(subject, kills[at])),
     )
     const reason = scale.isQuick ? 'a quick run has no timeouts' : Namespace.obstacle
     if (reason) return { rows, targets, skipped: [{ subject: lost, reason }], notes: [] }
-    const loss = rowOf(lost, deployed, await hostLosses(run))
+    const loss = rowOf(lost, withInit, await hostLosses(run))
     const target = atMost('loss of a host at 10/30 ms / windowMs', loss.p50 / short.windowMs, 1.4)
     return { rows: [...rows, loss], targets: [...targets, target], skipped: [], notes: [] }
   },

@@ -10,7 +10,6 @@ import { type Benchmark, countOf, type Findings } from '../support/findings.js'
 import { pin, twoProcessors, unpin } from '../support/machine.js'
 import { summarize } from '../support/statistics.js'
 import { BareUnitPair } from './bare-unit-pair.js'
-import { measureCalls } from './calls.js'
 import { HandRolledPair } from './hand-rolled-pair.js'
 import { HotpairPair } from './hotpair-pair.js'
 import { type Fault, failContender, failHotpair, type Sample } from './inject.js'
@@ -175,7 +174,6 @@ const parts: readonly Part[] = [
 const blocks = 2
 
 async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
-  const calls = await measureCalls(scale, signal)
   const world = new World()
   const port = await world.listen()
   const isPinned = pin(process.pid, twoProcessors()[0])
@@ -216,12 +214,7 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
   })
   const rows = [...own, ...other.rows]
   if (!isPinned) notes.push('taskset is not installed, so no process was pinned.')
-  return {
-    rows: [...calls.rows, ...rows],
-    targets: [...calls.targets, ...targetsOf(rows)],
-    skipped: [...calls.skipped, ...skipped, ...other.skipped],
-    notes,
-  }
+  return { rows, targets: targetsOf(rows), skipped: [...skipped, ...other.skipped], notes }
 }
 
 function oddities(part: Part, { failures, unasked }: Outcome): string {
