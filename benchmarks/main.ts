@@ -2,15 +2,15 @@
  * Runs the benchmarks, each with its comparisons and floors in the same run: `npm run bench --
  * NAME`, `npm run bench -- --help`.
  *
- * Exits with 0 if everything was measured, 1 if a benchmark failed, 2 for invalid arguments and 130
- * if interrupted. A missed target is shown but is not a failure, because timing on a shared machine
- * is unreliable.
+ * Exits with 0 if everything was measured, 1 if a benchmark or its `--write` failed, 2 for invalid
+ * arguments and 130 if interrupted. A missed target is shown but is not a failure, because timing on
+ * a shared machine is unreliable.
  */
 
 import { writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { benchmarks } from './catalogue.js'
-import { writeDocument } from './document.js'
+import { type Result, readPages, requireMarker, withResult, writePages } from './document.js'
 import { type Options, parseOptions, usage } from './options.js'
 import { barChart } from './support/chart.js'
 import type { Findings } from './support/findings.js'
@@ -21,13 +21,23 @@ function print(text: string): void {
   process.stdout.write(`${text}\n`)
 }
 
+function write(folder: string, result: Result): void {
+  writePages(withResult(readPages(folder), result))
+  if (result.name !== 'takeover') return
+  const kills = result.findings.rows.filter((row) => /^kill -9(,|$)/.test(row.case))
+  const chart = barChart('From kill -9 to the first output, median', kills)
+  writeFileSync(join(folder, 'takeover.svg'), chart)
+}
+
 async function runAll(options: Options, signal: AbortSignal): Promise<number> {
   const facts = machine()
   const found: Record<string, Findings & { readonly tookSeconds: number }> = {}
   const failures: Record<string, string> = {}
   const { processor, processors, system, node, load } = facts
-  const words = `${processor}, ${processors} CPUs, ${system}, Node ${node}, load average ${load}`
-  print(`${words}${options.isQuick ? '; quick run: the figures are not meaningful' : ''}`)
+  const words = `${processor}, ${processors} CPUs, ${system}, Node ${node}`
+  print(
+    `${words}, load average ${load}${options.isQuick ? '; quick run: the figures are not meaningful' : ''}`,
+  )
   for (const benchmark of benchmarks) {
     const { name, what } = benchmark
     if (!options.names.includes(name)) continue
@@ -38,20 +48,12 @@ async function runAll(options: Options, signal: AbortSignal): Promise<number> {
       const tookSeconds = Math.round((performance.now() - began) / 100) / 10
       found[name] = { ...findings, tookSeconds }
       print(`${findingsText(findings)}\n\n(${tookSeconds} s)`)
+      if (options.write !== undefined) write(options.write, { name, machine: words, findings })
     } catch (error) {
       if (signal.aborted) throw error
       failures[name] = error instanceof Error ? error.message : String(error)
       print(`failed: ${error instanceof Error ? error.stack : error}`)
     }
-  }
-  if (options.write !== undefined) {
-    const parts = Object.entries(found).map(([name, findings]) => {
-      return [name, `${words}\n\n${findingsText(findings, { showsTargets: false })}`] as const
-    })
-    writeDocument(options.write, new Map(parts))
-    const kills = found['takeover']?.rows.filter((row) => /^kill -9(,|$)/.test(row.case))
-    const chart = kills && barChart('From kill -9 to the first output, median', kills)
-    if (chart) writeFileSync(join(dirname(options.write), 'takeover.svg'), chart)
   }
   const isQuick = options.isQuick
   if (options.isJson)
@@ -65,6 +67,10 @@ async function main(): Promise<number> {
   if (options === undefined) {
     print(help())
     return 0
+  }
+  if (options.write !== undefined) {
+    const pages = readPages(options.write)
+    for (const name of options.names) requireMarker(pages, name)
   }
   const interrupt = new AbortController()
   for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {

@@ -8,7 +8,7 @@ import type { Scale } from './support/findings.js'
 export interface Options extends Scale {
   readonly names: readonly string[]
   readonly isJson: boolean
-  /** The document whose tables are to be replaced. */
+  /** The folder of the pages whose tables are to be replaced. */
   readonly write: string | undefined
 }
 
@@ -18,7 +18,7 @@ export const usage = `Usage: npm run bench -- NAME... [options]
   --seconds S    duration of a timed benchmark
   --json         print the results as one JSON object on the last line
   --quick        only check that each benchmark runs; the figures are not meaningful
-  --write FILE   replace the tables in FILE, and the chart beside it, with the results of this run
+  --write DIR    replace the tables of the pages in DIR, and the chart, with the results of this run
   --help         show this help
 
 NAME is all, or any of:`

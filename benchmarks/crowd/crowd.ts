@@ -28,10 +28,10 @@ import { defaultEntries } from '../support/orders.js'
 import { onePort } from '../support/ports.js'
 import { median, summarize } from '../support/statistics.js'
 import { withFolders } from '../support/storage.js'
-import { figure, table } from '../support/table.js'
+import { figure } from '../support/table.js'
 import type { Command } from './callers.js'
 import { idleCpu } from './idle.js'
-import { compareRates, cpuColumns, type Rates, wrkOf } from './rates.js'
+import { compareRates, type Rates, wrkOf } from './rates.js'
 import type { Audience } from './viewers.js'
 
 interface Run {
@@ -204,12 +204,7 @@ async function runCases(
   const parts = results.flatMap(({ parts }) => parts)
   return {
     ...joined(parts),
-    tables: [
-      table(
-        cpuColumns,
-        parts.flatMap((part) => ('cpu' in part ? part.cpu : [])),
-      ),
-    ],
+    cpu: parts.flatMap((part) => ('cpu' in part ? part.cpu : [])),
     skipped: Object.entries(obstacles).flatMap(([subject, reason]) =>
       reason ? { subject, reason } : [],
     ),

@@ -7,15 +7,20 @@ import { promisify } from 'node:util'
 import { pairedRatio } from '../data/subjects.js'
 import { isOwn, type Subject } from '../deployed/subjects.js'
 import { totalCpuMs } from '../support/cpu.js'
-import { atLeast, countOf, type Part, type Row, type Scale } from '../support/findings.js'
+import {
+  atLeast,
+  type CpuRow,
+  countOf,
+  type Part,
+  type Row,
+  type Scale,
+} from '../support/findings.js'
 import { defaultEntries } from '../support/orders.js'
 import { summarize } from '../support/statistics.js'
 import { figure } from '../support/table.js'
 
 const warmUpSeconds = [2, 2, 4]
 const roles = ['client', 'primary', 'standby'] as const
-
-export const cpuColumns: string[] = ['case', 'subject (µs of CPU per call)', ...roles]
 
 export interface Loaded {
   readonly name: string
@@ -34,8 +39,7 @@ interface Comparison {
 }
 
 export interface Rates extends Part {
-  /** With `cpuColumns`. */
-  readonly cpu: string[][]
+  readonly cpu: CpuRow[]
 }
 
 async function inBlock({ setConnected }: Loaded, run: () => Promise<unknown>): Promise<void> {
@@ -93,7 +97,8 @@ export async function compareRates(
       ),
     cpu: all.map(({ name, rates, cpuMs }) => {
       const calls = seconds * rates.reduce((sum, rate) => sum + rate)
-      return [what, name, ...cpuMs.map((ms) => (ms ? figure((1_000 * ms) / calls) : ''))]
+      const times = cpuMs.map((ms) => (ms ? figure((1_000 * ms) / calls) : ''))
+      return { case: what, subject: name, times }
     }),
   }
 }

@@ -60,7 +60,7 @@ async function measure(scale: Scale, open: Subjects, signal: AbortSignal): Promi
       target(wide, baseline, 0.8),
     ],
     skipped: hasRedis ? [] : [{ subject: redis, reason: 'redis-server is not installed' }],
-    notes: [`n counts blocks of ${count.toLocaleString('en-US')} messages.`],
+    notes: [`A block has ${count.toLocaleString('en-US')} messages.`],
   }
 }
 

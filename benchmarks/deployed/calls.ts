@@ -5,6 +5,7 @@ import { totalCpuMs } from '../support/cpu.js'
 import {
   atLeast,
   atMost,
+  type CpuRow,
   type Part,
   type Row,
   type Scale,
@@ -12,7 +13,7 @@ import {
 } from '../support/findings.js'
 import { untilIdle } from '../support/machine.js'
 import { median, summarize } from '../support/statistics.js'
-import { figure, table } from '../support/table.js'
+import { figure } from '../support/table.js'
 import { isOwn, names, type Subject, type Subjects } from './subjects.js'
 
 export const load = { bytes: 256, depth: 1_024 }
@@ -80,12 +81,12 @@ async function alternate(all: readonly Series[], plan: Plan, signal: AbortSignal
   })
 }
 
-function cpuLines(all: readonly Series[], { blockCalls }: Plan): string[][] {
+function cpuLines(all: readonly Series[], { blockCalls }: Plan): CpuRow[] {
   return all
     .filter(({ pids }) => pids !== undefined)
     .map(({ name, what, blocks, cpuMs }) => {
       const perCall = (ms: number) => figure((1_000 * ms) / (blocks.length * blockCalls))
-      return [what, name, ...[...cpuMs.values()].map(perCall)]
+      return { case: what, subject: name, times: [...cpuMs.values()].map(perCall) }
     })
 }
 
@@ -128,7 +129,7 @@ export async function calls(
   { services, redis, rawSocket, relay }: Subjects,
   scale: Scale,
   signal: AbortSignal,
-): Promise<Part & { readonly tables: string[] }> {
+): Promise<Part & { readonly cpu: CpuRow[] }> {
   const stores = [...services, ...redis]
   const primaries = services.map(({ name, primary }) => ({ name, client: primary }))
   const pay = seriesOf(stores, ['one pay', 'payment'])
@@ -144,7 +145,7 @@ export async function calls(
   const cpu = [...cpuLines([...pay, ...set], single), ...cpuLines([...pays, ...sets], pipelined)]
   return {
     rows,
-    tables: [table(['case', 'subject (µs of CPU per call)', 'client', 'primary', 'standby'], cpu)],
+    cpu,
     targets: [
       ...targetsOf(pay, named(pay, names.deployedRedis), [atMost, 1]),
       ...targetsOf(set, named(set, names.bareRedis), [atMost, 1.25]),

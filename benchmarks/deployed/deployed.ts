@@ -67,7 +67,7 @@ async function measure(subjects: Subjects, scale: Scale, signal: AbortSignal): P
   const timed = await calls(subjects, scale, signal)
   parts.push(timed)
   for (const service of services) parts.push(await blockedStandby(service, scale))
-  return { ...joined(parts), tables: timed.tables, skipped, notes: await checkRoles() }
+  return { ...joined(parts), cpu: timed.cpu, skipped, notes: await checkRoles() }
 }
 
 export const deployed: Benchmark = {

@@ -17,8 +17,8 @@ export const names = {
 } as const
 
 export const stores: ReadonlyMap<string, StoreSettings> = new Map([
-  [names.strict, { queryMode: 'read-only' }],
   [names.tables, { hasTables: true }],
+  [names.strict, { queryMode: 'read-only' }],
 ])
 
 /** Why deployed Redis cannot run here. */

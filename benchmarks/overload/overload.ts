@@ -98,6 +98,7 @@ async function measure(
       { subject, case: 'peak', unit: '/s', ...summarize([peak]) },
       { subject, case: 'answers under overload', unit: '/s', ...summarize([rate]) },
       { subject, case: 'until latency is normal', unit: 'ms', ...summarize([recovery]) },
+      { subject, case: 'role changes', unit: 'count', ...summarize([Math.max(...changes)]) },
     ],
     targets: [
       atLeast(`${subject}: answers / peak`, rate / peak, 0.8),

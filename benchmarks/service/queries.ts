@@ -50,7 +50,7 @@ async function runBlock(
 
 async function measure(stage: Stage, { isQuick }: Scale, signal: AbortSignal): Promise<Findings> {
   const clients = new Map<string, Child>()
-  const notes: string[] = []
+  const growth: Row[] = []
   for (const queryMode of ['read-only', 'unchecked', 'logged'] as const) {
     const store = { queryMode, entries: isQuick ? 1_000 : 100_000 }
     const { client, folderOf } = await stage.deployedPair({}, store, 'always')
@@ -58,7 +58,13 @@ async function measure(stage: Stage, { isQuick }: Scale, signal: AbortSignal): P
     if (!isQuick) await untilIdle()
     const before = bytes()
     await client.ask('get', { ...load, count: 1_000 })
-    notes.push(`${queryMode}: 1,000 queries added ${bytes() - before} bytes to the disks.`)
+    const added = summarize([bytes() - before])
+    growth.push({
+      subject: queryMode,
+      case: 'disk growth in 1,000 queries',
+      unit: 'bytes',
+      ...added,
+    })
     clients.set(queryMode, client)
   }
   if (isInstalled('redis-server')) {
@@ -81,18 +87,21 @@ async function measure(stage: Stage, { isQuick }: Scale, signal: AbortSignal): P
   const medians = (name: string) =>
     series.find((each) => each.name === name)?.blocks.map(median) ?? []
   const ratio = pairedRatio(medians('one query'), medians('one command'))
-  return {
-    rows: series.map(({ subject, name, unit, blocks }) => ({
+  const rows = series.map(
+    ({ subject, name, unit, blocks }): Row => ({
       subject,
       case: name,
       unit,
       ...summarize(blocks.flat()),
-    })),
+    }),
+  )
+  return {
+    rows: [...rows, ...growth],
     targets: [atMost('p50: read-only query / command', ratio, 0.5)],
     skipped: clients.has(redis)
       ? []
       : [{ subject: 'Redis', reason: 'redis-server is not installed' }],
-    notes,
+    notes: [],
   }
 }
 

@@ -7,7 +7,7 @@
 
 import type { Summary } from './statistics.js'
 
-export type Unit = 'ms' | 'µs' | 'ns' | '/s' | 'MiB' | 'count'
+export type Unit = 'ms' | 'µs' | 'ns' | '/s' | 'MiB' | 'bytes' | 'count'
 
 /** One subject in one case. */
 export interface Row extends Summary {
@@ -43,10 +43,15 @@ export interface Skipped {
   readonly reason: string
 }
 
+/** The CPU time of one call in µs, as text. It is empty for a process that was not measured. */
+export interface CpuRow extends Pick<Row, 'case' | 'subject'> {
+  /** Of the client, the primary and the standby. */
+  readonly times: readonly string[]
+}
+
 export interface Findings {
   readonly rows: readonly Row[]
-  /** Figures that do not fit the columns of a row, as Markdown. */
-  readonly tables?: readonly string[]
+  readonly cpu?: readonly CpuRow[]
   readonly targets: readonly Target[]
   readonly skipped: readonly Skipped[]
   /** What a reader of the figures must know; sentences. */

@@ -2,15 +2,15 @@
  * Findings as tables for people: plain text in a terminal is Markdown in the document.
  */
 
-import type { Findings, Row, Unit } from './findings.js'
+import type { CpuRow, Findings, Row, Target, Unit } from './findings.js'
 
 /** A table in Markdown, its columns aligned: the first to the left, figures to the right. */
-export function table(head: readonly string[], lines: readonly (readonly string[])[]): string {
+function table(head: readonly string[], lines: readonly (readonly string[])[]): string {
   const widths = head.map((title, column) =>
     Math.max(title.length, 3, ...lines.map((line) => line[column]?.length ?? 0)),
   )
   const isText = (column: number) =>
-    column === 0 || lines.some((line) => /^[^\d–−-]/.test(line[column] ?? ''))
+    column === 0 || lines.some((line) => /[^\d.,–−-]/.test(line[column] ?? ''))
   const row = (cells: readonly string[]) => {
     const padded = cells.map((cell, column) => {
       const width = widths[column] ?? 0
@@ -58,30 +58,77 @@ function tableOf(unit: Unit, rows: readonly Row[]): string {
   )
 }
 
-/** Everything that was found, a table for each unit. Targets are plans, so the manual omits them. */
-export function findingsText(
-  { rows, tables = [], targets, skipped, notes }: Findings,
-  { showsTargets = true } = {},
-): string {
+/** A table for each unit, with the number of samples and their spread. */
+export function rowTables(rows: readonly Row[]): string[] {
   const units = [...new Set(rows.map(({ unit }) => unit))]
-  const parts = units.map((unit) =>
+  return units.map((unit) =>
     tableOf(
       unit,
       rows.filter((row) => row.unit === unit),
     ),
   )
-  parts.push(...tables)
-  if (targets.length > 0) {
-    const lines = targets.map(({ what, figure: value, target, isMet }) => {
-      return [what, figure(value), target, isMet ? 'met' : 'missed']
-    })
-    const shown = (cells: readonly string[]) => cells.slice(0, showsTargets ? 4 : 2)
-    parts.push(table(shown(['metric', 'value', 'target', '']), lines.map(shown)))
+}
+
+/** Only the medians, with a column for each case or for each subject. */
+export function medianTable(rows: readonly Row[], columns: 'case' | 'subject'): string {
+  const hasOneUnit = rows.every(({ unit }) => unit === rows[0]?.unit)
+  const isUnitByCase = rows.every(
+    (row) => row.unit === rows.find((first) => first.case === row.case)?.unit,
+  )
+  const unitKey = isUnitByCase ? 'case' : 'subject'
+  const label = (row: Row, key: 'case' | 'subject') =>
+    key !== unitKey || hasOneUnit || row.unit === 'count' ? row[key] : `${row[key]} (${row.unit})`
+  const labels = (key: 'case' | 'subject') => [...new Set(rows.map((row) => label(row, key)))]
+  const lines = columns === 'case' ? 'subject' : 'case'
+  const cell = (line: string, column: string) => {
+    const found = rows.find((row) => label(row, lines) === line && label(row, columns) === column)
+    return found ? figure(found.p50) : ''
   }
+  return table(
+    [hasOneUnit ? `median (${rows[0]?.unit})` : 'median', ...labels(columns)],
+    labels(lines).map((line) => [line, ...labels(columns).map((column) => cell(line, column))]),
+  )
+}
+
+export function cpuTable(rows: readonly CpuRow[]): string {
+  return table(
+    ['case', 'subject (µs of CPU per call)', 'client', 'primary', 'standby'],
+    rows.map((row, at) => [
+      row.case === rows[at - 1]?.case ? '' : row.case,
+      row.subject,
+      ...row.times,
+    ]),
+  )
+}
+
+function targetTable(targets: readonly Target[]): string {
+  return table(
+    ['metric', 'value', 'target', ''],
+    targets.map((each) => [
+      each.what,
+      figure(each.figure),
+      each.target,
+      each.isMet ? 'met' : 'missed',
+    ]),
+  )
+}
+
+/** The skipped peers and the notes as one list, if there are any. */
+export function noteList({ skipped, notes }: Findings): string[] {
   const sentences = [
     ...skipped.map(({ subject, reason }) => `Skipped: ${subject}; ${reason}.`),
     ...notes,
   ]
-  if (sentences.length > 0) parts.push(sentences.map((sentence) => `- ${sentence}`).join('\n'))
-  return parts.join('\n\n')
+  return sentences.length > 0 ? [sentences.map((sentence) => `- ${sentence}`).join('\n')] : []
+}
+
+/** Everything that was found. */
+export function findingsText(findings: Findings): string {
+  const { rows, cpu = [], targets } = findings
+  return [
+    ...rowTables(rows),
+    ...(cpu.length > 0 ? [cpuTable(cpu)] : []),
+    ...(targets.length > 0 ? [targetTable(targets)] : []),
+    ...noteList(findings),
+  ].join('\n\n')
 }

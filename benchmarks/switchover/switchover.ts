@@ -81,10 +81,7 @@ async function measure(
     ],
     targets: [{ what: `output gap ${named}, ms`, figure, target: '< 2', isMet: figure < 2 }],
     skipped: [],
-    notes: [
-      'Without a switchover: the longest gap in an equal interval before each switchover.',
-      ...(rolledBack > 0 ? [`${rolledBack} were rolled back at their deadline.`] : []),
-    ],
+    notes: rolledBack > 0 ? [`${rolledBack} were rolled back at their deadline.`] : [],
   }
 }
 

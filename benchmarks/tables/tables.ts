@@ -71,6 +71,7 @@ function rowsOf(all: readonly Measured[]): Row[] {
     ...rows('join', 'ms', (each) => each.joins),
     ...rows('longest write in a join', 'ms', (each) => each.joinPauses),
     ...rows('peak memory', 'MiB', (each) => [each.peakMiB]),
+    ...rows('compactions', 'count', (each) => [each.compactions]),
   ]
 }
 
@@ -230,9 +231,9 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
       ...growth(small, large),
     ],
     skipped: redis ? [] : [{ subject: 'Redis', reason: 'redis-server is not installed' }],
-    notes: [
-      `Compactions per member during the writes, in the order above: ${all.map((each) => each.compactions).join(', ')}.`,
-    ],
+    notes: all
+      .filter((each) => each.roleChanges > 0)
+      .map(({ label }) => `The figures of ${label} are not valid: a member changed its role.`),
   }
 }
 
