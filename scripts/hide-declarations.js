@@ -15,9 +15,9 @@ const needed = new Set(
 )
 // Iterating a Set also visits what is added meanwhile.
 for (const path of needed) {
-  for (const [, name] of readFileSync(path, 'utf8').matchAll(
-    /(?:from |import\(|import )['"](\.[^'"]+)\.js['"]/g,
-  )) {
+  // An example in a comment has imports too.
+  const code = readFileSync(path, 'utf8').replace(/^ *\* .*$/gm, '')
+  for (const [, name] of code.matchAll(/(?:from |import\(|import )['"](\.[^'"]+)\.js['"]/g)) {
     needed.add(join(dirname(path), `${name}.d.ts`))
   }
 }

@@ -97,6 +97,8 @@ export class SharedState<State> {
  * single `Uint8Array`. The memory is initially zero.
  *
  * @example
+ * import { sharedState } from 'hotpair'
+ *
  * const state = sharedState({ count: 'u32', prices: { f64: 1000 }, name: { bytes: 64 } })
  *
  * @throws ConfigError `ERR_HOTPAIR_CONFIG` if a field has an invalid name or type, a length is not

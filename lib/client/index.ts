@@ -38,6 +38,14 @@ const optionKeys: ReadonlySet<string> = new Set(['endpoints', 'pair', ...accessK
  * Connects to a service, whose type gives the types of the calls: `connect<typeof seats>(…)`.
  * Resolves once one member has accepted the client. It reconnects by itself until it is closed.
  *
+ * @example
+ * import { connect } from 'hotpair/client'
+ * import type { seats } from './seats.js'
+ *
+ * const client = await connect<typeof seats>({ endpoints: ['127.0.0.1:7500', '127.0.0.1:7501'] })
+ * await client.call('book', '4A')
+ * await client.close()
+ *
  * @throws ConfigError if an option is invalid.
  * @throws PairError `ERR_HOTPAIR_UNAUTHORIZED`, `ERR_HOTPAIR_TOO_MANY_CLIENTS`,
  * `ERR_HOTPAIR_WRONG_PAIR` or `ERR_HOTPAIR_CLIENT_PROTOCOL` at once, or

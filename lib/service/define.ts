@@ -131,6 +131,22 @@ type Defined<State, Tables, CommandMap, QueryMap, Of extends AnyDeclarations, At
  * Validates a service and infers its types. Pass the result to `openService`, and its type to
  * `connect`.
  *
+ * @example
+ * import { defineService, table } from 'hotpair/service'
+ * import { z } from 'zod'
+ *
+ * export const seats = defineService({
+ *   tables: { owners: table({ key: z.string(), row: z.string() }) },
+ *   commands: {
+ *     book({ owners }, { seat, name }: { seat: string; name: string }) {
+ *       if (owners.has(seat)) return false
+ *       owners.set(seat, name)
+ *       return true
+ *     },
+ *   },
+ *   queries: { count: ({ owners }) => owners.size },
+ * })
+ *
  * @throws ConfigError
  */
 export function defineService<
@@ -286,7 +302,20 @@ export function table<
 >(
   options: OrErased<OnlyAny<Row, Key, Third, Fourth>, Kind>,
 ): Declared<Row, Key, Third, Fourth, Kind>
-/** Declares one of a service's `tables`, whose types come from its schemas (docs/TABLES.md). */
+/**
+ * Declares one of a service's `tables`, whose types come from its schemas (docs/TABLES.md).
+ *
+ * @example
+ * import { table } from 'hotpair/service'
+ * import { z } from 'zod'
+ *
+ * const holds = table({
+ *   key: z.string(),
+ *   row: z.object({ user: z.string(), until: z.date() }),
+ *   indexes: { user: ['user'] },
+ *   expires: { field: 'until' },
+ * })
+ */
 export function table<
   Input,
   Row extends KeyUnlessChecked<Kind>,
@@ -315,7 +344,14 @@ export function table<
   Fourth extends IndexesOf<Key> = Record<never, never>,
   Kind = KindBy<Third>,
 >(this: never, options: Unchecked): Declared<Row, Key, Third, Fourth, Kind>
-/** Declares a table without a `row` schema. `defineService` validates the options. */
+/**
+ * Declares a table without a `row` schema. `defineService` validates the options.
+ *
+ * @example
+ * import { table } from 'hotpair/service'
+ *
+ * const users = table<{ city: string }, string>({ indexes: { city: ['city'] } })
+ */
 export function table<
   Row = unknown,
   Key extends KeyUnlessChecked<Kind> = TableKey,

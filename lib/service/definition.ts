@@ -166,6 +166,21 @@ export function validated<State, Input, Output, Context, Result>(
  * Returns a query for a service with tables that reads one snapshot with `for await`, while other calls
  * go on (docs/TABLES.md#long-queries). Beyond its limits it fails with `ERR_HOTPAIR_LONG_QUERY`.
  *
+ * @example
+ * import { defineService, longQuery, table } from 'hotpair/service'
+ *
+ * defineService({
+ *   tables: { orders: table<{ cents: number }>() },
+ *   commands: {},
+ *   queries: {
+ *     revenue: longQuery(async ({ orders }) => {
+ *       let sum = 0
+ *       for await (const { cents } of orders.values()) sum += cents
+ *       return sum
+ *     }),
+ *   },
+ * })
+ *
  * @throws ConfigError if `handler` is no function.
  */
 export function longQuery<State, Args, Context, Result>(

@@ -28,7 +28,26 @@ const effectKeys = ['run', 'done', 'retry', 'timeoutMs', 'concurrency', 'overdue
 const retryKeys = ['attempts', 'delayMs', 'maxDelayMs', 'when']
 const dayMs = 86_400_000
 
-/** Gives the `done` of one of a service's `effects` the types of its `run`. */
+/**
+ * Gives the `done` of one of a service's `effects` the types of its `run`.
+ *
+ * @example
+ * import { defineService, effect, table } from 'hotpair/service'
+ *
+ * defineService({
+ *   tables: { paid: table<boolean, string>() },
+ *   commands: { pay: (_tables, order: string, ctx) => ctx.start('charge', order) },
+ *   effects: {
+ *     charge: effect({
+ *       async run(order: string, { key, signal }) {
+ *         const request = { method: 'POST', body: order, headers: { 'Idempotency-Key': key }, signal }
+ *         return (await fetch('https://pay.example/charges', request)).ok
+ *       },
+ *       done: ({ paid }, order, result) => paid.set(order, result.ok && result.value),
+ *     }),
+ *   },
+ * })
+ */
 export function effect<State, Args, Value, Result = Value, Context = CommandContext>(
   definition: Effect<State, Args, Value, Result, Context>,
 ): () => Effect<

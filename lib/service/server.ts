@@ -105,6 +105,21 @@ export interface LiveServer<
  * Opens one member of a service. Resolves once its ports are open; calls wait until the pair has a
  * primary. If it rejects, nothing is left open.
  *
+ * @example
+ * import { openService } from 'hotpair/service'
+ * import { seats } from './seats.js'
+ *
+ * const server = await openService(seats, {
+ *   pair: 'booking',
+ *   member: 'a', // 'b' on the other host
+ *   members: { a: '10.0.0.1:7400', b: '10.0.0.2:7400' },
+ *   secret: String(process.env['PAIR_SECRET']),
+ *   arbiter: { witness: { address: '10.0.0.3:7500' } },
+ *   storage: { folder: '/var/lib/booking/data', copies: 2 },
+ *   listen: '127.0.0.1:7500',
+ * })
+ * await server.call('book', '1A')
+ *
  * @throws What `openMember` throws, also for `listen` and `http`.
  */
 export async function openService<

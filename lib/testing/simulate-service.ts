@@ -50,6 +50,15 @@ export type SimulatedServiceOptions = Omit<SimulatedPairOptions<unknown>, 'app'>
 /**
  * Starts both members of `service` in virtual time, and resolves once they are paired.
  *
+ * @example
+ * import { simulateService } from 'hotpair/testing'
+ * import { seats } from './seats.js'
+ *
+ * const pair = await simulateService(seats)
+ * await pair.call('book', '4A')
+ * if (pair.primary) pair.kill(pair.primary)
+ * console.log(await pair.query('count')) // 1
+ *
  * @throws ConfigError `ERR_HOTPAIR_CONFIG` if the service or an option is invalid.
  */
 export async function simulateService<

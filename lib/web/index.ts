@@ -67,6 +67,13 @@ const optionKeys: ReadonlySet<string> = new Set([
  * Connects to a service over HTTP: `connect<typeof auction>(…)`. Resolves once one member has
  * answered. Unlike those of `hotpair/client`, calls that are pending together run in any order.
  *
+ * @example
+ * import { connect } from 'hotpair/web'
+ * import type { seats } from './seats.js'
+ *
+ * const client = await connect<typeof seats>({ endpoints: ['https://a.example', 'https://b.example'] })
+ * for await (const count of client.live('count')) console.log(count)
+ *
  * @throws ConfigError if an option is invalid.
  * @throws PairError with the code of a member's refusal, or `ERR_HOTPAIR_UNREACHABLE` after `timeoutMs`.
  */
