@@ -41,7 +41,7 @@ The subclass says what the caller can do:
  */
 const links = {
   BACKUP_NOT_CURRENT: 'CLI.md#hotpair-backup',
-  DIVERGED: 'RECOVERY.md#divergence',
+  DIVERGED: 'WITHOUT-TABLES.md#divergence',
   FORCE: 'API.md#force',
   INPUTS_LOST: 'BROKERS.md#how-mqtt-brokers-drop-messages',
   NONDETERMINISM: 'DETERMINISM.md#the-trap',
@@ -49,7 +49,7 @@ const links = {
   OUTPUT_CONFLICT: 'BROKERS.md#when-a-stream-changes',
   OUTPUTS_REPEATED: 'BROKERS.md#outputs-exactly-once',
   PARTITIONS: 'PARTITIONS.md#upgrading-and-changing-the-count',
-  RESULTS_DIFFER: 'RECOVERY.md#results-differ',
+  RESULTS_DIFFER: 'WITHOUT-TABLES.md#results-differ',
   REUNION: 'RECOVERY.md#split-brain',
   SETTING_OVERRIDDEN: 'UPGRADING.md#change-settings',
   STATE: 'DETERMINISM.md#what-the-state-may-hold',
@@ -62,7 +62,7 @@ const links = {
   STORAGE_LOSS: 'STORAGE.md#history-and-output-numbers',
   STORAGE_NEWER: 'STORAGE.md#a-primary-with-an-older-state',
   STORAGE_SET_ASIDE: 'STORAGE.md#files-that-are-set-aside',
-  STORAGE_VERSION: 'STORAGE.md#versions',
+  STORAGE_VERSION: 'WITHOUT-TABLES.md#versions',
   STORAGE_WAITING: 'STORAGE.md#when-a-member-waits',
   SUSPECT: 'HANGS.md',
   STREAM: 'BROKERS.md#when-a-stream-changes',

@@ -279,7 +279,7 @@ export interface Status extends Omissible<WithResources> {
   readonly counts: ServerCounts
   /** The newest 1,000 frames of this history that takeovers skipped (`onSuspect: 'skip'`). */
   readonly skipped: readonly SkippedFrame[]
-  /** Set while the members run different versions (docs/UPGRADING.md). */
+  /** Set while the members run different versions (docs/WITHOUT-TABLES.md). */
   readonly mixed: MixedStatus | undefined
   /** Set if the application has a shared state. */
   readonly shared: SharedStatus | undefined

@@ -214,7 +214,7 @@ export interface MemberOptions<State> {
   readonly onHang?: 'fence' | 'kill'
   /**
    * Runs a sleeping task that shares this process's memory, so that Linux closes the sockets at
-   * once when the process dies (docs/OPERATING.md). Default `true`.
+   * once when the process dies (docs/TIMING.md). Default `true`.
    */
   readonly keeper?: boolean
   /**
@@ -278,7 +278,7 @@ export interface PlainApp<State> extends AppHooks<State> {
   init(): State
   /**
    * Converts the state of the application version `fromVersion` to this version, which allows a
-   * rolling upgrade (docs/UPGRADING.md). It may modify and return its argument. If it throws, the
+   * rolling upgrade (docs/WITHOUT-TABLES.md). It may modify and return its argument. If it throws, the
    * member emits `ERR_HOTPAIR_MIGRATE` and does not install the state. If that version has
    * `snapshot`, the argument is its result, and `restore` is not called.
    */

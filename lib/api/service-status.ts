@@ -1,4 +1,4 @@
-/** What `status().service` reports (docs/MONITORING.md#services). Types only. */
+/** What `status().service` reports (docs/HTTP.md#metrics-of-a-service). Types only. */
 
 import type { CertificateStatus, Usage } from './status.js'
 

@@ -271,7 +271,7 @@ export interface Service<
   readonly strict?: boolean
   /**
    * - `'0.3'` behaves like release 0.3.0 where 0.4.0 contradicts it
-   *   (docs/UPGRADING.md#programs-written-for-030): a failed atomic `onTimer` ends its timer, and no
+   *   (docs/WITHOUT-TABLES.md#programs-written-for-030): a failed atomic `onTimer` ends its timer, and no
    *   effect is held or parked. Not with `strict` or tables.
    * - `'0.4'` selects the behaviour of release 0.4.0 in tables where 0.5.0 contradicts it
    *   (docs/UPGRADING.md#programs-written-for-040).

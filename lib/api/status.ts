@@ -105,7 +105,7 @@ export interface Compared {
   readonly firstOtherwise: number | undefined
 }
 
-/** A pair whose members run different versions (docs/UPGRADING.md). */
+/** A pair whose members run different versions (docs/WITHOUT-TABLES.md). */
 export interface MixedStatus {
   /**
    * The peer's value of each version that differs: `appVersion`, `node`, `v8`, `icu`, `tz`, `trap`,

@@ -4,7 +4,7 @@
  *
  * V8 compiles a function at its first call and discards the code after some garbage collections
  * without a call. A takeover runs once, so compiling would be more than half of the time from a failure
- * to the first output (docs/BENCHMARKS.md). The simulation runs the production core, runtime and
+ * to the first output (docs/COMPONENT-BENCHMARKS.md). The simulation runs the production core, runtime and
  * server with a simulated network, clock and application, and shares no state with the real member.
  */
 

@@ -1,5 +1,5 @@
 /**
- * The fingerprint of a service's code (docs/UPGRADING.md#how-changed-code-is-recognized), which
+ * The fingerprint of a service's code (docs/WITHOUT-TABLES.md#how-changed-code-is-recognized), which
  * `api/fingerprint.ts` compares.
  *
  * Its first part covers the text of the definition's functions and, if known, the file that defines

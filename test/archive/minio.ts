@@ -44,12 +44,12 @@ export async function startMinio(t: Scope) {
   const LifecycleConfiguration = JSON.parse(/```json\n(\{\s*"Rules".*?)```/s.exec(page)[1])
   await client.send(new PutBucketLifecycleConfigurationCommand({ Bucket, LifecycleConfiguration }))
   return {
-    url: `s3://${Bucket}/line-4`,
+    url: `s3://${Bucket}/booking`,
     env,
     rules: async () =>
       (await client.send(new GetBucketLifecycleConfigurationCommand({ Bucket }))).Rules,
     async countVersions(key: string): Promise<number> {
-      const listing = new ListObjectVersionsCommand({ Bucket, Prefix: `line-4/${key}` })
+      const listing = new ListObjectVersionsCommand({ Bucket, Prefix: `booking/${key}` })
       return (await client.send(listing)).Versions?.length ?? 0
     },
   }

@@ -34,8 +34,8 @@ function blocksOf(title: string): string[] {
 async function run(pair, script: string, { at = 0, id = 'a' } = {}): Promise<string> {
   const local = script
     .replaceAll('npx hotpair', `"${process.execPath}" "${cli}"`)
-    .replaceAll('s3://bucket/line-4', url)
-    .replaceAll('/var/lib/line-4/data', join(pair.diskOf(id), 'storage'))
+    .replaceAll('s3://bucket/booking', url)
+    .replaceAll('/var/lib/booking/data', join(pair.diskOf(id), 'storage'))
     .replace('a.jsonc', pair.configOf('a'))
     .replace(/--at \S+/, `--at ${iso(at)}`)
   const { code, out, err } = await startProcess(t, ['sh', '-ec', local], { cwd: pair.folder, env })

@@ -112,7 +112,7 @@ t.test('the lines of docs/SECURITY.md make certificates for a pair, and renew th
   const run = (script: string) =>
     execFileSync('sh', ['-ec', script], { cwd: folder, stdio: 'ignore' })
   run(lines)
-  const names = { a: 'a.line-4.example', b: 'b.line-4.example' }
+  const names = { a: 'a.booking.example', b: 'b.booking.example' }
   const ports = await portsOfPair()
   const start = (member: 'a' | 'b') => {
     const file = (name: string) => join(folder, name)

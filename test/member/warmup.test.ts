@@ -1,7 +1,7 @@
 // suite: quick, alone
 /**
  * The warm-up runs in the background of a member: it must finish, yield to the event loop and leave
- * nothing behind. Its benefit is measured, not tested (docs/BENCHMARKS.md).
+ * nothing behind. Its benefit is measured, not tested (docs/COMPONENT-BENCHMARKS.md).
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'

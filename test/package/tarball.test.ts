@@ -3,6 +3,7 @@
 import { cpSync, existsSync, readFileSync, rmSync } from 'node:fs'
 import t from 'tap'
 import { assertSurvivesKill } from '../process/quick-start.js'
+import { links } from '../tidy/documents.js'
 import { installTool, Project, pack, root } from './consumer.js'
 import { followReadme, followTutorial } from './manual.js'
 
@@ -30,12 +31,17 @@ t.test('contents', async (t) => {
     'nothing is missing',
   )
   const unwanted =
-    /\.js\.map$|\.ts\.map$|^dist\/storage\/log\.d\.ts$|^(lib|test|build|build-dev|benchmarks|scripts|native\/(test|fuzz))\/|^examples\/(?!docker\/|kubernetes\/|nginx\/)|^[^/]+\.gyp$/
+    /\.js\.map$|\.ts\.map$|^dist\/storage\/log\.d\.ts$|^(lib|test|build|build-dev|benchmarks|scripts|native\/(test|fuzz))\/|^[^/]+\.gyp$/
   t.same(
     files.filter((path) => unwanted.test(path)),
     [],
     'no development file, and no .gyp at the root',
   )
+  const sources = files.map((path) => ({
+    path,
+    text: path.endsWith('.md') ? readFileSync(root + path, 'utf8') : '',
+  }))
+  t.same(links.check(sources), [], 'no dead link')
   await t.resolves(new Project().run(`${root}node_modules/.bin/publint`, '--strict', tarball))
 })
 
