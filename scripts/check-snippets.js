@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { main, root, run } from './command.js'
 
 const folder = join(root, '.cache/snippets')
-const block = /^```([jt]s)\n(import [^]*?)\n```/gm
+const block = /^```([jt]s)\n(import .*?)\n```/gms
 const example = /^ \* @example\n((?: \*(?! @|\/).*\n)+)/gm
 
 /** What the snippets take from the surrounding text. */
