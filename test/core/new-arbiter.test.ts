@@ -46,6 +46,13 @@ t.test('the record of another history does not depose the primary', async (t) =>
   t.hasStrict(core.state, { role: 'primary', epoch: record.epoch, hasNewArbiter: undefined })
 })
 
+t.test('a new history replaces an unused grant that has the same epoch', async (t) => {
+  const unused = { ...former, history: otherHistory, inSync: [{ member: 'a', incarnation: 3n }] }
+  const core = new Core(withArbiter, primary()).apply({ type: 'kept', kept: unused })
+  t.hasStrict(core.grant(), { history, epoch: baseEpoch + 2, inSync: [ofA] })
+  t.hasStrict(core.state, { role: 'primary', epoch: baseEpoch + 2 })
+})
+
 t.test('without an arbiter, the former record is forgotten', async (t) => {
   const core = new Core(a, primary({ kept: former })).apply(changed)
   t.hasStrict(core.state, { role: 'primary', kept: undefined, hasNewArbiter: undefined })

@@ -51,12 +51,13 @@ export function hasForeignRecord(state: PrimaryState): boolean {
   return state.hasNewArbiter ?? (state.mode !== 'paired' && !!record && isFirstRecord(record))
 }
 
-/** Whether this primary began its history with its peer's consent, and the arbiter is back. */
+/** Whether this primary began its history by force or with its peer's consent, and the arbiter is back. */
 function isHistoryUnrecorded(state: PrimaryState): boolean {
   const { kept, mode, history, epoch } = state
   if (mode === 'paired' || kept === undefined || kept === 'lost') return false
   if (kept === 'nothing') return !needsSecondDisk(state)
-  return kept.history !== history && kept.epoch < epoch
+  // An equal epoch is a grant that a former process has not used.
+  return kept.history !== history && kept.epoch <= epoch
 }
 
 /** Call after every event. */
