@@ -39,6 +39,11 @@ export class CallCosts {
     )
   }
 
+  /** No further slow or large call is submitted until one is answered. */
+  get isFull(): boolean {
+    return this.#pendingCost >= maxPendingCost
+  }
+
   /**
    * Returns the submitter for a request that may be submitted now. Otherwise it returns undefined,
    * and calls `retry` later.
@@ -51,7 +56,7 @@ export class CallCosts {
     let cost = data.length > maxSharedMessageBytes ? data.length : 0
     if (request.type === 'calls') for (const { name } of request.calls) cost += this.#costOf(name)
     if (cost === 0) return submitter
-    if (this.#pendingCost >= maxPendingCost) return void this.#waiting.add(retry)
+    if (this.isFull) return void this.#waiting.add(retry)
     if (this.#budget.isSpent) return void this.#budget.run(retry)
     this.#budget.spend(cost)
     this.#pendingCost += cost
@@ -102,7 +107,7 @@ export class CallCosts {
   #release(cost: number): void {
     this.#pendingCost -= cost
     for (const retry of this.#waiting) {
-      if (this.#pendingCost >= maxPendingCost) break
+      if (this.isFull) break
       this.#waiting.delete(retry)
       retry()
     }

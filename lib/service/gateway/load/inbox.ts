@@ -100,6 +100,7 @@ export class Inbox {
     }
     const submitter = entry.reason ? entry : costs.admit(entry, entry, retry)
     if (submitter === undefined) return undefined
+    entry.isPaced = submitter !== entry
     this.#entries.shift()
     load.backlog -= 1
     if (entry.waitedMs > 0) load.dequeuedAt = now
@@ -171,6 +172,8 @@ export class Entry implements Submitter {
   readonly since: number
   readonly deadline: number
   waitedMs = 0
+  /** `CallCosts` counts it until its answer. */
+  isPaced = false
   withdrawnCount = 0
   /** The numbers of the calls that their callers have aborted. */
   aborted: Set<number> | undefined
@@ -217,7 +220,8 @@ export class Entry implements Submitter {
   ): void {
     const { clock, load, costs } = this.#inbox.parts
     const now = clock.now()
-    load.queueClock.onAnswer(now, now - submittedAt)
+    // A cheap call does not move the queue of slow ones, which stands still during a switchover.
+    if (this.isPaced || !costs.isFull) load.queueClock.onAnswer(now, now - submittedAt)
     costs.learn(submitted, answer, tookMs)
     if (!this.reason && this.hasCalls())
       load.resent.end(this, answer.type === 'replies' ? answer.replies : [], tookMs)
