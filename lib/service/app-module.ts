@@ -24,7 +24,7 @@ export interface AppModule {
 /** Imports `path` and finds its `app`, default export or service. Rejects with ConfigError. */
 export async function loadAppModule(path: string): Promise<AppModule> {
   const load = async (): Promise<AppModule['exports']> => {
-    registerTsxIfNeeded(path)
+    await registerTsxIfNeeded(path)
     return await import(pathToFileURL(resolve(path)).href)
   }
   const { loaded: exports, replicate } = await loadWithGlobals(load).catch((error: unknown) => {

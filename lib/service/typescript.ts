@@ -10,12 +10,16 @@ import { packageOf } from '../files/module-resolution.js'
 import { attempt } from '../util/attempt.js'
 
 const stripsTypes: unknown = Reflect.get(process.features, 'typescript')
+const linkTimeoutMs = 30_000
+const linkErrors =
+  /SyntaxError|ERR_(MODULE_NOT_FOUND|UNKNOWN_FILE_EXTENSION|UNSUPPORTED_|IMPORT_ATTRIBUTE)/
 let hasRegisteredTsx = false
+
+const nodeFlags = (): string => [...process.execArgv, process.env['NODE_OPTIONS']].join(' ')
 
 /** Whether `module` is TypeScript, and the user has not chosen how this process runs it. */
 export function isUnhandledTypeScript(module: string): boolean {
-  const given = [...process.execArgv, process.env['NODE_OPTIONS']].join(' ')
-  return /\.[cm]?tsx?$/.test(module) && !/\btsx\b|ts-node|-types\b/.test(given)
+  return /\.[cm]?tsx?$/.test(module) && !/\btsx\b|ts-node|-types\b/.test(nodeFlags())
 }
 
 /** The path of the tsx that `module` can import. */
@@ -28,32 +32,57 @@ export function findTsx(module: string): string | undefined {
   return isInstalled ? attempt(() => find('tsx')) : undefined
 }
 
-/** What Node.js can load itself stays as it is, because tsx would change its code and its start. */
-export function registerTsxIfNeeded(module: string): void {
-  if (hasRegisteredTsx || !isUnhandledTypeScript(module) || !findTsx(module)) return
-  if (stripsTypes && linksWithoutTsx(resolve(module))) return
+/**
+ * What Node.js can load itself stays as it is, because tsx would change its code. So does a process with a
+ * preload, which may be another loader, and must not run twice.
+ */
+export async function registerTsxIfNeeded(module: string): Promise<void> {
+  if (hasRegisteredTsx || !isUnhandledTypeScript(module) || hasPreload()) return
+  const tsx = findTsx(module)
+  if (tsx === undefined || (stripsTypes && !failsWithoutTsx(resolve(module)))) return
   hasRegisteredTsx = true
-  const require = createRequire(resolve(module))
-  for (const api of ['tsx/esm/api', 'tsx/cjs/api']) require(api).register()
+  await import(pathToFileURL(tsx).href)
 }
 
-/** A failed import cannot be repeated, so another process tries it. A missing export keeps it from running. */
-function linksWithoutTsx(path: string): boolean {
+function hasPreload(): boolean {
+  const preloads = nodeFlags().matchAll(
+    /(?:^|\s)(?:-r|--(?:require|import|(?:experimental-)?loader))[=\s]+("[^"]*"|\S+)/g,
+  )
+  return [...preloads].some(([, path]) => !path?.includes('.pnp.'))
+}
+
+/** A failed import cannot be repeated, so another process links the module. A missing export keeps it from running. */
+function failsWithoutTsx(path: string): boolean {
   const isCommonJs = path.endsWith('.cts') || packageOf(dirname(path))?.manifest.type === 'commonjs'
   const source = attempt(() => readFileSync(path, 'utf8')) ?? ''
-  if (isCommonJs && !path.endsWith('.mts'))
-    return !/^(im|ex)port (?!type |interface )/m.test(source)
+  // Linking does not parse CommonJS.
+  if (
+    isCommonJs &&
+    !path.endsWith('.mts') &&
+    /^(im|ex)port (?!type |interface |declare )/m.test(source)
+  )
+    return true
   const code = `import ${JSON.stringify(pathToFileURL(path))}\nimport { isMissing } from 'node:os'`
-  const args = ['--input-type=module', '--eval', code]
-  const { stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' })
-  return stderr?.includes("export named 'isMissing'") ?? true
+  const flags = process.execArgv.filter((flag) =>
+    /^--(conditions=|experimental-|preserve-)/.test(flag),
+  )
+  const { stderr } = spawnSync(
+    process.execPath,
+    [...flags, '--input-type=module', '--eval', code],
+    {
+      encoding: 'utf8',
+      timeout: linkTimeoutMs,
+      killSignal: 'SIGKILL',
+    },
+  )
+  return !stderr?.includes("export named 'isMissing'") && linkErrors.test(stderr ?? '')
 }
 
 /** The cause and the remedy, if `error` means that Node.js does not run this TypeScript itself. */
 export function typeScriptRefusal(error: unknown): string | undefined {
   const compile = process.env['HOTPAIR_DEV_WORKER']
     ? "or run 'npm install --save-dev tsx'"
-    : 'compile it to JavaScript first, or install tsx, which a JavaScript module loads only with NODE_OPTIONS=--import=tsx'
+    : 'compile it to JavaScript first, or install tsx and set NODE_OPTIONS=--import=tsx'
   const message = reasonOf(error)
   const code = Object(error).code
   if (code === 'ERR_UNKNOWN_FILE_EXTENSION' && /"\.[cm]?ts"/.test(message)) {

@@ -159,6 +159,19 @@ t.test('hotpair run uses the tsx of the project, unless Node.js can load the mod
   }
 })
 
+t.test('a preload runs once, although tsx is installed', async (t) => {
+  const project = new Project()
+  await project.run('npm', 'install', 'tsx@4.23.16')
+  const preload = project.write(
+    'preload.cjs',
+    "require('fs').appendFileSync(__dirname + '/runs', 'x')",
+  )
+  const module = project.write('main.mts', 'export const other: number = 1')
+  const pair = await ProcessPair.create(t, module)
+  const { code } = await pair.start('a', { env: { NODE_OPTIONS: `-r ${preload}` } }).ended
+  t.same([code, readFileSync(project.path('runs'), 'utf8')], [2, 'x'])
+})
+
 t.test('an installed tsx reaches the child processes', async (t) => {
   const tsx = await installTool('tsx@4.23.16', 'tsx')
   await assertRunsTypeScript(t, { NODE_PATH: dirname(tsx) }, 'export enum Side { Buy }')
