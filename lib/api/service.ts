@@ -4,7 +4,7 @@ import type { ClassDeclarations, HasClasses, Received } from './classes.js'
 import type { CallError } from './errors.js'
 import type { Omissible, Unchecked } from './omissible.js'
 import type { AppHooks, DeliverBatch, MessageHeaders, ProcessContext } from './options.js'
-import type { ReadonlyTablesOf, TableLimits, TablesOf } from './tables.js'
+import type { ExpiryHandlers, ReadonlyTablesOf, TableLimits, TablesOf } from './tables.js'
 
 /** What `error<Data>()` returns. */
 export interface ErrorDeclaration<Data = unknown> {
@@ -360,6 +360,8 @@ export interface TableService<
   readonly tables: Tables
   /** Fills the tables from the state of a former version that had `init`. */
   migrate?(state: unknown, fromVersion: string, tables: NoInfer<TablesOf<Tables>>): void
+  /** By table: runs after a row has expired, in the transaction that deletes it. */
+  readonly onExpire?: ExpiryHandlers<NoInfer<Tables>, Context>
   readonly limits?: Partial<DeclaredLimits & TableLimits>
 }
 

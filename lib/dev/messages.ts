@@ -49,7 +49,7 @@ export interface Request {
 /** Stands in for a broker's message. */
 export interface TypedMessage {
   readonly topic: string
-  readonly data: string
+  readonly base64: string
 }
 
 export interface Answer {

@@ -123,7 +123,8 @@ export class Reloader {
     await (await this.#runningWorker()).ask(how)
   }
 
-  async publish(message: TypedMessage): Promise<void> {
+  async publish(topic: string, data: Buffer): Promise<void> {
+    const message: TypedMessage = { topic, base64: data.toString('base64') }
     await (await this.#runningWorker()).ask('publish', message)
   }
 

@@ -7,7 +7,7 @@ import {
   type ServerResponse,
 } from 'node:http'
 import { createServer } from 'node:net'
-import { text } from 'node:stream/consumers'
+import { buffer, text } from 'node:stream/consumers'
 import { asPairError, CallError } from '../api/errors.js'
 import { admitOrigin, unauthorized } from '../service/http/access.js'
 import { problemOf, Refusal, respond } from '../service/http/responses.js'
@@ -105,7 +105,7 @@ async function route(
   if (topic !== undefined) {
     const decoded = attempt(() => decodeURIComponent(topic))
     if (decoded === undefined) throw new Refusal(400, 'the topic is not percent-encoded')
-    await reloader.publish({ topic: decoded, data: await text(request) })
+    await reloader.publish(decoded, await buffer(request))
     return respond(response, { status: 200, text: '{}' })
   }
   const action = actions.get(`${request.method} ${path}`)

@@ -14,6 +14,7 @@ export const pumps = defineService({
     echo: longQuery(async (_, text) => text),
   },
   onMessage({ levels }, { topic, data }, ctx) {
+    if (topic === 'echo') return ctx.send(data)
     levels.set(topic, JSON.parse(Buffer.from(data)).level)
     ctx.send(Buffer.from('high\\x1b[2J'), { channel: 'alarm' })
   },
@@ -24,12 +25,15 @@ t.test('messages reach onMessage, and outputs and values are logged', async (t) 
   await dev.start('--calls')
   const valuesOf = async (pattern) => (await dev.line(pattern)).values
 
-  dev.run.child.stdin.write('publish tanks/1 {"level": 99}\n')
+  dev.run.child.stdin.write(`publish tanks/1 '{"level": 99}'\n`)
   t.match(await dev.line(/^output/), { message: 'output to "alarm": "high\\u001b[2J"' })
   await dev.post('dev/kill')
   await dev.post(`dev/publish/${encodeURIComponent('tanks/2 ä')}`, { level: 5 })
   t.equal(await dev.post('queries/level', 'tanks/2 ä'), 5)
   t.equal(await valuesOf(/query "level"/), "('tanks/2 ä') => 5")
+
+  await fetch(`${dev.url}/dev/publish/echo`, { method: 'POST', body: Buffer.of(254, 0) })
+  await dev.line(/^output to "default": hex fe00$/)
 
   const client = await connect({ endpoints: [new URL(dev.url).host] })
   t.teardown(() => client.close())

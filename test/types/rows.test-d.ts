@@ -19,7 +19,7 @@ const notes = table<{ at: number }, number>({ indexes: { at: ['at'] }, expires: 
 // @ts-expect-error: a string is no time.
 table({ row: order, expires: { field: 'customer' } })
 
-defineService({
+const expiring = defineService({
   tables: { notes, orders: table({ key: z.string(), row: order, expires: { field: 'until' } }) },
   errors: { closed: error() },
   commands: { count: validated(z.string(), ({ notes }) => notes.size) },
@@ -37,6 +37,7 @@ defineService({
     },
   },
 })
+defineService({ ...expiring, onExpire: { ...expiring.onExpire, notes() {} } })
 // @ts-expect-error: there is no such table.
 defineService({ tables: { notes }, commands: {}, onExpire: { ntoes() {} } })
 

@@ -109,9 +109,9 @@ async function runTyped(
   const [, word = '', name = '', args = ''] = /^(\S*)\s*(\S*)\s*(.*)$/s.exec(line.trim()) ?? []
   const path = `${url}/${word === 'call' ? 'commands' : 'queries'}/${encodeURIComponent(name)}`
   // People quote JSON as they would for a shell.
-  if ((word === 'call' || word === 'query') && name)
-    return post(path, args.replace(/^'(.*)'$/, '$1'))
-  if (word === 'publish' && name) return reloader.publish({ topic: name, data: args })
+  const unquoted = args.replace(/^'(.*)'$/, '$1')
+  if ((word === 'call' || word === 'query') && name) return post(path, unquoted)
+  if (word === 'publish' && name) return reloader.publish(name, Buffer.from(unquoted))
   switch (line.trim()) {
     case '':
       return undefined

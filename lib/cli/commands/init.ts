@@ -44,8 +44,8 @@ const hotpair = launcherOf(process.env)
 function launcherOf(env: NodeJS.ProcessEnv): string {
   const [manager] = (env['npm_config_user_agent'] ?? '').split('/')
   if (manager === 'yarn') return 'yarn hotpair'
-  if (env['npm_command'] !== 'exec') return 'hotpair'
-  return manager === 'pnpm' ? 'pnpm exec hotpair' : 'npx hotpair'
+  if (manager === 'pnpm') return 'pnpm exec hotpair'
+  return env['npm_command'] === 'exec' ? 'npx hotpair' : 'hotpair'
 }
 
 interface NewPair {

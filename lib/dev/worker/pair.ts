@@ -191,11 +191,11 @@ export class DevPair {
   }
 
   /** Resolves once `onMessage` has run, and the state is saved. */
-  async publish({ topic, data }: TypedMessage): Promise<void> {
+  async publish({ topic, base64 }: TypedMessage): Promise<void> {
     if (this.#options.kept.service.hooks.onMessage === undefined)
       throw new PairError('ERR_HOTPAIR_DEV', 'the service has no onMessage')
     const { inputBytes } = this.#pair.options.limits
-    const packed = packMessage({ topic, payload: Buffer.from(data) }, inputBytes)
+    const packed = packMessage({ topic, payload: Buffer.from(base64, 'base64') }, inputBytes)
     if (packed === undefined)
       throw new PairError(
         'ERR_HOTPAIR_MESSAGE',
