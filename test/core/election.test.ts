@@ -289,6 +289,12 @@ t.test('with a closed tail, both members compare their disks', async (t) => {
   const from = candidate({ kept: bothRecord, election })
   t.strictSame(actions(from, heard(voter(shorter))), [claimOf(bothRecord, claimed(epochOfA))])
   t.strictSame(actions({ ...asked, kept: bothRecord }, heard(voter(shorter))), [])
+  const { state } = decide({ ...asked, kept: bothRecord }, heard(voter(shorter)), a)
+  t.strictSame(
+    actions(state, tailChecked({ isOpen: false })),
+    [claimOf(bothRecord, claimed(epochOfA))],
+    'also if the last heartbeat came first',
+  )
 })
 
 t.test('a grant continues the history in the claimed epoch', async (t) => {

@@ -28,7 +28,7 @@ import type {
 } from '../state.js'
 import { chain, fence, go, hasSteppedDown, recordOf, soloPrimary, stay } from '../transition.js'
 import { stepDownAndFence } from './primary.js'
-import { becomePrimary, firstEpoch, recovering, startAgain } from './starting.js'
+import { becomePrimary, decideFromPeer, firstEpoch, recovering, startAgain } from './starting.js'
 
 type Candidate = StartingState & { readonly stored: RecoveredState; readonly election: Election }
 
@@ -218,7 +218,9 @@ export function onTailChecked(
   // Without the tail, only the record's primary is known to have everything.
   const isOwn = record.inSync.every(({ member }) => member === config.self)
   const isSufficient = tail.isOpen || (isOwn && (diskEpochOf(record.claim) ?? 0) <= epoch)
-  if (!isSufficient || frames < positionOf(record.claim)) return stay(tail.isOpen ? tried : next)
+  // Both members then compare their disks, and the peer may have nothing new to announce.
+  if (!isSufficient || frames < positionOf(record.claim))
+    return tail.isOpen ? stay(tried) : decideFromPeer(next, event, config)
   const claimed = recordOf(history, firstEpoch(state.highest, event, config), config)
   return claim(
     next,

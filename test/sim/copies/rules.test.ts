@@ -260,6 +260,29 @@ for (const [when, restarts] of [
   })
 }
 
+for (const awayMs of [0, 3_000]) {
+  t.test(
+    `both members start beside a lost tail, whose witness is away for ${awayMs} ms`,
+    async (t) => {
+      const { world, check, serves, end } = await open()
+      check.onLoss()
+      world.arbiter.setDown(true)
+      world.tail.disk.wipe()
+      // They elect a primary that the record does not know of.
+      for (const id of ids) world.kill(id)
+      world.start(...ids)
+      assert.ok(await serves())
+      world.cutPower(world.lastPrimary)
+      await world.run(awayMs)
+      world.arbiter.setDown(false)
+      await world.run(2_000)
+      world.start(...ids)
+      t.ok(await serves())
+      await end()
+    },
+  )
+}
+
 t.test('a tail that is lost while the members are paired leaves two copies', async (t) => {
   const { world, check, serves, of } = await open()
   check.onLoss()
