@@ -127,6 +127,16 @@ transition('one that is stopping is as good as unheard', {
   effects: [],
 })
 
+for (const phase of ['waiting', 'drawing'] as const) {
+  transition(`the start window begins again if the peer stops in the phase ${phase}`, {
+    from: starting({ phase, peer: peer(presence()) }),
+    event: heard(leaving),
+    as: a,
+    to: starting({ peer: peer(leaving) }),
+    effects: [startTimer, announce(starting({ peer: peer(leaving) }), a)],
+  })
+}
+
 const noHistory = primaryPresence({ history: undefined })
 transition('a primary that names no history is not loaded from', {
   from: starting(),

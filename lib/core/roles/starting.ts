@@ -272,7 +272,11 @@ export function decideFromPeer(
   // The observer's new incarnation may prove that the member being waited for is gone.
   if (isFromObserver(peer.presence))
     return state.phase === 'waiting' ? listen(state, config) : stay(state)
-  if (role === 'stopped') return stay(state)
+  // Its heartbeats go on while it closes its storage, so the start window must not wait for their end.
+  if (role === 'stopped')
+    return event.type === 'heard' && state.phase !== 'listening'
+      ? listen(state, config)
+      : stay(state)
   if (config.hasArbiter && isPaired(peer.presence)) {
     const timer: Effect = { type: 'set-timer', name: 'retire', delay: config.window }
     return chain(wait(state), (next) => go(next, timer))
