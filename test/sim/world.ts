@@ -497,7 +497,9 @@ export class World<State = unknown> extends EventEmitter {
         this.orphans.push({ id, ...orphans })
       },
       onExit: (id) => {
-        this.judge.excuses.onExit(id, !this.#isKilling)
+        const last = this.eventsOf('role', id).at(-1)
+        const stoppedAt = last?.role === 'stopped' ? last.at : this.clock.now()
+        this.judge.excuses.onExit(id, this.#isKilling ? undefined : stoppedAt)
         this.#noteMissedHandover(id)
         this.availability.onExit(id)
         this.emit('exit', id, !this.#isKilling)

@@ -68,13 +68,16 @@ export class Excuses {
     this.#failingUntil[id] = this.#behind[id].to
   }
 
-  /** A clean stop saves everything, unless the disk is failing. */
-  onExit(id: MemberId, isClean: boolean): void {
+  /**
+   * A clean stop saves everything, unless the disk is failing. `stoppedAt` is when it began to write the
+   * rest of the log, which may be seconds before the exit if the archive is down.
+   */
+  onExit(id: MemberId, stoppedAt: number | undefined): void {
     const to = this.#clock.now()
-    if (this.#isAlways || (isClean && to > this.#failingUntil[id])) return
+    if (this.#isAlways || (stoppedAt !== undefined && stoppedAt > this.#failingUntil[id])) return
     // STORAGE.md: "The last 100 ms plus one write, or more with failing disks"
     this.isInDoubt = true
-    this.#periods.push({ id, excuse: 'crash', from: this.#unwrittenSince(id), to })
+    this.#periods.push({ id, excuse: 'crash', from: this.#unwrittenSince(id, stoppedAt), to })
   }
 
   /** The disk was wiped, damaged or replaced by an old copy. */
@@ -106,8 +109,7 @@ export class Excuses {
     return order[Math.min(...ranks)]
   }
 
-  #unwrittenSince(id: MemberId): number {
-    const now = this.#clock.now()
+  #unwrittenSince(id: MemberId, now = this.#clock.now()): number {
     return now <= this.#behind[id].to ? this.#behind[id].from : now - this.#lossMs
   }
 }
