@@ -56,8 +56,12 @@ export class Inbox {
   readonly #entries = new Deque<Entry>()
   #bytes = 0
   #timeoutMs = Number.POSITIVE_INFINITY
-  /** When this connection last had a turn, on the `QueueClock`. */
+  /** When this connection last had a turn, by `read`. */
   #servedAt = 0
+  /** `Load.stalledMs` when `CallCosts` began to hold `first` back. */
+  #heldAt: number | undefined
+  /** What `Load.stalledMs` has gained while earlier entries were held back. */
+  #pastStallsMs = 0
 
   constructor(parts: InboxParts, owner: InboxOwner) {
     this.parts = parts
@@ -70,6 +74,25 @@ export class Inbox {
 
   get isFull(): boolean {
     return this.#bytes > maxBytes
+  }
+
+  /** Reads the `QueueClock`, without the time in which this inbox stood behind stalled calls. */
+  read(now: number): number {
+    return this.parts.load.queueClock.read(now) - this.#stalledMs
+  }
+
+  #since(reading: number): number {
+    return this.parts.load.queueClock.since(reading + this.#stalledMs)
+  }
+
+  get #stalledMs(): number {
+    if (this.#heldAt === undefined) return this.#pastStallsMs
+    return this.#pastStallsMs + Math.max(0, this.parts.load.stalledMs - this.#heldAt)
+  }
+
+  #endHold(): void {
+    this.#pastStallsMs = this.#stalledMs
+    this.#heldAt = undefined
   }
 
   add(request: Request, data: Uint8Array): void {
@@ -91,7 +114,7 @@ export class Inbox {
   take(entry: Entry, retry: () => void): Submitter | undefined {
     const { load, costs, clock } = this.parts
     const now = clock.now()
-    entry.waitedMs = load.queueClock.since(entry.queuedAt)
+    entry.waitedMs = this.#since(entry.queuedAt)
     if (entry.hasCalls()) {
       if (load.resent.waitFor(entry, retry)) return undefined
       entry.kept = load.resent.replyTo(entry)
@@ -99,7 +122,11 @@ export class Inbox {
         entry.kept === undefined ? (entry.reason ?? this.#judge(entry, now)) : 'dropped'
     }
     const submitter = entry.reason ? entry : costs.admit(entry, entry, retry)
-    if (submitter === undefined) return undefined
+    if (submitter === undefined) {
+      this.#heldAt ??= load.stalledMs
+      return undefined
+    }
+    this.#endHold()
     entry.isPaced = submitter !== entry
     this.#entries.shift()
     load.backlog -= 1
@@ -107,19 +134,20 @@ export class Inbox {
     this.#bytes -= entry.data.length + entryBytes
     if (entry.reason) return submitter
     if (entry.hasCalls()) load.resent.begin(entry)
-    this.#servedAt = load.queueClock.read(now)
+    this.#servedAt = this.read(now)
     return submitter
   }
 
   /** The wait so far was for the client to read its replies. */
   onDrain(): void {
-    this.#servedAt = this.parts.load.queueClock.read(this.parts.clock.now())
+    this.#servedAt = this.read(this.parts.clock.now())
   }
 
   clear(): void {
     this.parts.load.backlog -= this.#entries.length
     this.#entries.clear()
     this.#bytes = 0
+    this.#endHold()
   }
 
   /** Only the client knows whether its own backlog is a batch, so that wait causes no refusal here. */
@@ -132,7 +160,7 @@ export class Inbox {
     if (waitedMs === 0 && now <= deadline) return undefined
     const { queueClock, maxQueueMs, detector, backlog } = this.parts.load
     if (queueClock.isTooLate(waitedMs, deadline - now)) return 'dropped'
-    const wait = { since, backlog, waitedMs: Math.min(waitedMs, queueClock.since(this.#servedAt)) }
+    const wait = { since, backlog, waitedMs: Math.min(waitedMs, this.#since(this.#servedAt)) }
     if (!detector.refuses(wait, now, maxQueueMs)) return undefined
     // A refusal would end a watch.
     return request.calls.some(({ kind }) => kind === callKinds.position) ? undefined : 'refused'
@@ -152,10 +180,9 @@ export class Inbox {
   }
 
   #onAborted(entry: Entry, seq: number): void {
-    const { load } = this.parts
     entry.aborted ??= new Set()
     entry.aborted.add(seq)
-    if (load.queueClock.since(entry.queuedAt) > maxPromptWaitMs) load.onAbandoned(1)
+    if (this.#since(entry.queuedAt) > maxPromptWaitMs) this.parts.load.onAbandoned(1)
   }
 }
 
@@ -167,7 +194,7 @@ export class Entry implements Submitter {
   readonly data: Uint8Array
   readonly caller: string | undefined
   readonly key: string | undefined
-  /** On the `QueueClock`. */
+  /** By `Inbox.read`. */
   readonly queuedAt: number
   readonly since: number
   readonly deadline: number
@@ -192,7 +219,7 @@ export class Entry implements Submitter {
     this.data = data
     this.caller = inbox.caller
     this.key = request.type === 'calls' ? queryKey(request) : undefined
-    this.queuedAt = inbox.parts.load.queueClock.read(now)
+    this.queuedAt = inbox.read(now)
     this.since = now
     this.deadline = now + timeoutMs
   }
@@ -220,8 +247,8 @@ export class Entry implements Submitter {
   ): void {
     const { clock, load, costs } = this.#inbox.parts
     const now = clock.now()
-    // A cheap call does not move the queue of slow ones, which stands still during a switchover.
-    if (this.isPaced || !costs.isFull) load.queueClock.onAnswer(now, now - submittedAt)
+    load.queueClock.onAnswer(now, now - submittedAt)
+    if (this.isPaced || !costs.isFull) load.pacedClock.onAnswer(now, now - submittedAt)
     costs.learn(submitted, answer, tookMs)
     if (!this.reason && this.hasCalls())
       load.resent.end(this, answer.type === 'replies' ? answer.replies : [], tookMs)

@@ -29,6 +29,8 @@ interface LoadOptions {
 export class Load {
   readonly maxQueueMs: number
   readonly queueClock: QueueClock = new QueueClock()
+  /** Ignores the answers to cheap calls while `CallCosts` is full, which let no slow call advance. */
+  readonly pacedClock: QueueClock = new QueueClock()
   readonly detector: OverloadDetector = new OverloadDetector()
   /** The requests in all inboxes. */
   backlog = 0
@@ -59,6 +61,11 @@ export class Load {
 
   get isProgressing(): boolean {
     return this.#clock.now() - this.queueClock.answeredAt < progressMs
+  }
+
+  /** How far `pacedClock` is behind `queueClock`. It grows while slow calls are stalled, as in a switchover. */
+  get stalledMs(): number {
+    return this.queueClock.since(0) - this.pacedClock.since(0)
   }
 
   /** Calls are queueing. Those of a client that reads no replies do not move, and so do not count. */
