@@ -344,7 +344,7 @@ t.test('a deleted note is written again, and one that fails is reported once', a
   t.strictSame(await tail.reopen(), open(10, 15))
 })
 
-t.test('a probe tests the disk only if the record has no tail, and leaves nothing', async (t) => {
+t.test('a probe tests the disk only if no tail is in use, and leaves nothing', async (t) => {
   let freeBytes = 2 ** 30
   const tail = new Tail(t, { freeBytes: async () => freeBytes })
   const probe = (kept) => tail.keeper.serve(kept, 'b', { type: 'probe', epoch: 0 })
@@ -353,6 +353,11 @@ t.test('a probe tests the disk only if the record has no tail, and leaves nothin
   t.strictSame(extentOf(await probe(record)), open(10, 12))
   freeBytes = 0
   await t.rejects(probe(recordOf({ epoch })), unreachable)
+})
+
+t.test('a probe tests the disk beside a record whose tail nobody has begun', async (t) => {
+  const { keeper } = new Tail(t, { freeBytes: async () => 0 })
+  await t.rejects(keeper.serve(record, 'b', { type: 'probe', epoch: 0 }), unreachable)
 })
 
 t.test('a gap before the base is reported until the tail begins anew', async (t) => {

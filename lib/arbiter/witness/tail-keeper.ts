@@ -55,7 +55,9 @@ export class TailKeeper {
       const isOwn = request.type !== 'read' && request.epoch === record?.epoch
       const isWritable = isOwn && record.primary === member && hasTail(record)
       if (isWritable) await this.#scrub()
-      if (request.type === 'probe' && record && !hasTail(record)) await this.#probe()
+      // A cancelled switchover can leave a record with a tail that nobody has begun.
+      const isUnused = record && (!hasTail(record) || this.#files.last === undefined)
+      if (request.type === 'probe' && isUnused) await this.#probe()
       const isStored = isWritable && 'piece' in request && (await this.#append(request))
       const read = request.type === 'read' && (await this.#read(request))
       if (isWritable) this.#heardAt = clock.now()
@@ -128,7 +130,7 @@ export class TailKeeper {
     return true
   }
 
-  /** What a crash leaves of it is closed, and is discarded before a record with a tail. */
+  /** What a crash leaves of it is a closed tail without frames. */
   async #probe(): Promise<void> {
     const flags = { index: 0, isLast: true, isOpen: false, hasGap: false }
     await this.#files.append({
