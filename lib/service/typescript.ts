@@ -63,8 +63,10 @@ function failsWithoutTsx(path: string): boolean {
   )
     return true
   const code = `import ${JSON.stringify(pathToFileURL(path))}\nimport { isMissing } from 'node:os'`
-  const flags = process.execArgv.filter((flag) =>
-    /^--(conditions=|experimental-|preserve-)/.test(flag),
+  const flags = process.execArgv.filter(
+    (flag, at, all) =>
+      /^(-C$|--(conditions|experimental-|preserve-))/.test(flag) ||
+      /^(-C|--conditions)$/.test(all[at - 1] ?? ''),
   )
   const { stderr } = spawnSync(
     process.execPath,

@@ -159,6 +159,28 @@ t.test('hotpair run uses the tsx of the project, unless Node.js can load the mod
   }
 })
 
+t.test('tsx is used for a file that only a condition of Node.js selects', async (t) => {
+  const project = new Project()
+  await project.run('npm', 'install', (await pack()).tarball, 'tsx@4.23.16')
+  const imports = { '#side': { dev: './side.ts', default: './side.js' } }
+  project.write('package.json', JSON.stringify({ type: 'module', imports }))
+  project.write('side.ts', 'export enum Side { Buy = 7 }')
+  project.write('side.js', 'export const Side = { Buy: 1 }')
+  const source = "import { Side } from '#side'\nconsole.log(Side.Buy)\nprocess.exit()"
+  const module = project.write('main.ts', source)
+  const pair = await ProcessPair.create(t, module)
+  const run = [
+    'node_modules/hotpair/dist/cli/main.js',
+    'run',
+    module,
+    '--config',
+    pair.configOf('a'),
+  ]
+  const node = '/opt/hotpair-node26/bin/node'
+  for (const flags of [['-C', 'dev'], ['--conditions', 'dev'], ['--conditions=dev']])
+    t.equal(await project.run(node, ...flags, ...run), '7\n', flags.join(' '))
+})
+
 t.test('a preload runs once, although tsx is installed', async (t) => {
   const project = new Project()
   await project.run('npm', 'install', 'tsx@4.23.16')
