@@ -67,6 +67,8 @@ serve({
       maxRetriesPerRequest: null,
       retryStrategy: () => retryMs,
       sentinelRetryStrategy: () => retryMs,
+      // By default it waits 2 s for a frozen primary to close the connection.
+      disconnectTimeout: retryMs,
     })
     redis.on('error', () => {})
     set = () => redis.set(nextKey(), value)
