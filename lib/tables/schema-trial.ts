@@ -20,8 +20,9 @@ import {
   typeOf,
   withValues,
 } from './places.js'
-import { extrapolate } from './stand-in-guesses.js'
+import { extrapolate, isClose, type Patch } from './stand-in-guesses.js'
 import { runSchema, type SchemaRun } from './stand-ins.js'
+import { shifted, variationsOf } from './variations.js'
 
 /** No text of this length equals another one by chance. */
 export const uniqueLength = 16
@@ -39,6 +40,8 @@ interface Probe {
   readonly find: Finder
   /** The places whose other value the schema has accepted. */
   readonly changed: ReadonlySet<string>
+  /** Those places with their other values. */
+  readonly patch: Patch
 }
 
 /** What a second pass does to the output, by the signatures of its values. */
@@ -56,6 +59,8 @@ export class SchemaTrial {
   #suspects: readonly Place[] = []
   #withOtherSuspects: Probe | undefined
   #withOtherRest: Probe | undefined
+  #withVariations: readonly Probe[] | undefined
+  #withOtherStandIns: readonly Probe[] | undefined
   #withNeighbours: readonly Probe[] | undefined
 
   constructor(schema: StandardSchema, run: SchemaRun) {
@@ -83,11 +88,27 @@ export class SchemaTrial {
   /** Whether the schema makes the value of other fields alone. */
   isComputed(difference: Difference): boolean {
     if (!this.#ignoresSuspects(difference)) return false
-    const ids = new Set(this.#withOtherRest ? [] : this.#suspects.map(idOf))
-    this.#withOtherRest ??= this.#probe(
-      leavesOf(rootOf(this.#run.accepted)).filter((leaf) => !isWithin(leaf, ids)),
+    const { place, output } = difference
+    if (this.#standInProbes.some(({ find }) => !isEqual(output, find(place)))) return false
+    this.#withOtherRest ??= this.#probe(this.#rest)
+    if (!isEqual(output, this.#withOtherRest.find(place))) return true
+    this.#withVariations ??= Array.from(
+      variationsOf(this.schema, this.#run.accepted, this.#rest),
+      (patch) => this.#probeWith(patch),
     )
-    return !isEqual(difference.output, this.#withOtherRest.find(difference.place))
+    return this.#withVariations.some(({ find, patch }) => {
+      const other = find(place)
+      if (other === undefined || isEqual(other, output)) return false
+      // The variation may have chosen a branch of a union that passes the value on.
+      const both = this.#probeWith([...patch, [place, distantFrom(place.value)]])
+      return both.patch.length > patch.length && isEqual(other, both.find(place))
+    })
+  }
+
+  /** Without the stand-ins, since nothing that depends only on them may be stored. */
+  get #rest(): Place[] {
+    const ids = new Set([...this.#suspects, ...this.#run.replaced].map(idOf))
+    return leavesOf(rootOf(this.#run.accepted)).filter((leaf) => !isWithin(leaf, ids))
   }
 
   /** A rule about several fields that fails with the stored numbers, and had seen them converted again. */
@@ -109,15 +130,45 @@ export class SchemaTrial {
 
   /** A value of the output that depends on the suspects, and is none of them. */
   findDependent(): Place | undefined {
-    const { output, changed } = this.#suspectsProbe
-    if (changed.size === 0) return undefined
-    const ids = new Set(this.#suspects.map(idOf))
-    return differencesOf(this.#run.output, output, (place) => ids.has(idOf(place))).find(
-      ({ place, output: other }) =>
-        !isWithin(place, ids) &&
-        !isSameTime(place.value, other) &&
-        !this.isRandom({ place, output: place.value }),
-    )?.place
+    return this.#changedBy(this.#suspectsProbe, this.#suspects)[0]
+  }
+
+  /** A value of the output that comes from a guessed stand-in, and is neither `kept` nor that of `input`. */
+  findInvented(input: unknown, kept: readonly Place[]): Place | undefined {
+    if (this.#run.replaced.length === 0) return undefined
+    const given = finderOf(input)
+    return this.#standInProbes
+      .flatMap((probe) => this.#changedBy(probe, kept))
+      .find((place) => !isEqual(place.value, given(place)))
+  }
+
+  #changedBy({ output, changed }: Probe, ignored: readonly Place[]): Place[] {
+    if (changed.size === 0) return []
+    const ids = new Set(ignored.map(idOf))
+    return differencesOf(this.#run.output, output, (place) => ids.has(idOf(place)))
+      .filter(
+        ({ place, output: other }) =>
+          !isWithin(place, ids) &&
+          !isSameTime(place.value, other) &&
+          !this.isRandom({ place, output: place.value }),
+      )
+      .map(({ place }) => place)
+  }
+
+  /** Varies the stand-ins that do not give their stored value, as for a hash or a missing field. */
+  get #standInProbes(): readonly Probe[] {
+    if (this.#withOtherStandIns) return this.#withOtherStandIns
+    const { accepted, output, replaced } = this.#run
+    const find = finderOf(output)
+    const isGuess = (place: Place) =>
+      place.value === undefined || !isClose(place.value, find(place))
+    const ids = new Set(replaced.filter(isGuess).map(idOf))
+    const leaves = ids.size === 0 ? [] : leavesOf(rootOf(accepted))
+    const guessed = leaves.filter((leaf) => isWithin(leaf, ids))
+    this.#withOtherStandIns = [distantFrom, shifted]
+      .map((otherFor) => this.#probe(guessed, ({ value }) => otherFor(value)))
+      .filter(({ changed }) => changed.size > 0)
+    return this.#withOtherStandIns
   }
 
   /**
@@ -187,24 +238,30 @@ export class SchemaTrial {
     return this.#withOtherSuspects
   }
 
-  /** Leaves out the fields whose other values the schema refuses. */
   #probe(places: readonly Place[], otherFor = ({ value }: Place) => distantFrom(value)): Probe {
+    return this.#probeWith(
+      places.flatMap((place) => {
+        const other = otherFor(place)
+        return other === undefined ? [] : [[place, other] as const]
+      }),
+    )
+  }
+
+  /** Leaves out the fields whose other values the schema refuses. */
+  #probeWith(wanted: Patch): Probe {
     const { accepted, output } = this.#run
-    let patch = places.flatMap((place) => {
-      const other = otherFor(place)
-      return other === undefined ? [] : [[place, other] as const]
-    })
+    let patch = wanted
     for (let round = 0; round < 2 && patch.length > 0; round += 1) {
       const checked = attempt(() => check(this.schema, withValues(accepted, patch)))
       if (checked === undefined) break
       if (checked.problem === undefined) {
         const changed = new Set(patch.map(([place]) => idOf(place)))
-        return { output: checked.value, find: finderOf(checked.value), changed }
+        return { output: checked.value, find: finderOf(checked.value), changed, patch }
       }
       const fields = new Set(checked.issues.map(fieldOfIssue))
       patch = patch.filter(([{ field }]) => !fields.has(field))
     }
-    return { output, find: finderOf(output), changed: new Set() }
+    return { output, find: finderOf(output), changed: new Set(), patch: [] }
   }
 
   #passAgain(): SecondPass | 'refused' {

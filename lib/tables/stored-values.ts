@@ -50,7 +50,8 @@ export function applySchema(
 ): Converted | Pick<Refusal, 'problem'> {
   const run = runSchema(schema, input, (place) => origin.has(place))
   if (run.problem !== undefined) return run
-  if (run.differences.length === 0) return { value: run.output, kept: nothing }
+  if (run.differences.length === 0 && run.replaced.length === 0)
+    return { value: run.output, kept: nothing }
   const trial = new SchemaTrial(schema, run)
   const accepted = run.differences.filter((each) => !run.refused.has(each))
   const verdicts = origin.judge(accepted, trial)
@@ -69,6 +70,11 @@ export function applySchema(
   if (repeated.length < suspects.length) trial.suspect(repeated.map(({ place }) => place))
   const dependent = repeated.length > 0 ? trial.findDependent() : undefined
   if (dependent) return refusalOf(dependent, 'entangled')
+  const invented = trial.findInvented(
+    input,
+    kept.map(({ place }) => place),
+  )
+  if (invented) return refusalOf(invented, 'entangled')
   const broken = trial.findBrokenRule(repeated)
   if (broken) return broken
   const values = kept.map(({ place }) => [place, place.value] as const)

@@ -180,6 +180,56 @@ t.test('a schema still computes fields, sorts lists and stamps the time', async 
   t.strictSame([at > Date.now(), total], [true, 8])
 })
 
+const formulas = {
+  'whether a field is there': [z.string().optional(), 'a', (x) => x !== undefined],
+  'whether a field is null': [z.string().nullable(), 'a', (x) => x !== null],
+  'a null': [z.string().nullable(), null, (x) => x === null],
+  'a lower bound': [z.number().positive(), 50, (x) => x > 10],
+  'an upper bound': [z.bigint(), 5n, (x) => x < 1_000n],
+  'a date': [z.date(), new Date('2030-01-01'), (x) => x.getFullYear() > 2020],
+  'empty text': [z.string(), 'a', (x) => x !== ''],
+  'the length of a list': [z.array(z.object({ n: z.number() })), [{ n: 1 }], (x) => x.length > 0],
+  'an enum': [z.enum(['open', 'held', 'closed']), 'held', (x) => x !== 'closed'],
+}
+for (const [name, [x, value, holds]] of Object.entries(formulas)) {
+  t.test(
+    `a field that is computed from ${name} follows a migration and a new formula`,
+    async (t) => {
+      const row = z.object({ id: z.string(), x }).transform((row) => ({ ...row, is: holds(row.x) }))
+      const expected = { id: 'a', x: value, is: true }
+      const migrate = (former) => ({ ...former, x: value })
+      const migrated = withRow(z.any(), { id: 'a', is: false }).deploy({ row, version: 2, migrate })
+      t.strictSame(migrated.rows.get(1), expected)
+      const { write } = withRow(z.any(), { ...expected, is: false }).deploy({ row })
+      t.strictSame(
+        write(({ rows }) => rows.update(1, (stored) => ({ ...stored }))),
+        expected,
+      )
+    },
+  )
+}
+
+t.test(
+  'a converted flag stays, although another branch of a union treats it otherwise',
+  async (t) => {
+    const row = z.object({ kind: z.enum(['form', 'api', 'bare']), isOn: z.unknown() }).pipe(
+      z.discriminatedUnion('kind', [
+        z.object({
+          kind: z.literal('form'),
+          isOn: z.unknown().transform((value) => value === 'on'),
+        }),
+        z.object({ kind: z.literal('api'), isOn: z.boolean() }),
+        z.object({ kind: z.literal('bare') }),
+      ]),
+    )
+    const { update } = withRow(row, { kind: 'form', isOn: 'on' })
+    t.strictSame(
+      update((stored) => ({ ...stored })),
+      { kind: 'form', isOn: true },
+    )
+  },
+)
+
 t.test('a result that depends on a value converted twice is refused', async (t) => {
   const line = z
     .object({ price: cents, count: z.number() })
@@ -243,6 +293,39 @@ t.test('a schema that refuses its own output still checks everything else', asyn
     { ...stored, isOn: true, n: 1 },
   )
   t.equal(deploy({ row }).status.state, 'passed')
+})
+
+t.test(
+  'a value that the schema has moved to another field is not made from a stand-in',
+  async (t) => {
+    const name = z.object({ first: z.string() }).transform(({ first }) => ({ full: first }))
+    const { update } = withRow(z.object({ name, n: z.number() }), { name: { first: 'ann' }, n: 0 })
+    t.strictSame(
+      update((old) => ({ ...old, n: 1 })),
+      { name: { full: 'ann' }, n: 1 },
+    )
+  },
+)
+
+t.test('a field that is computed from a guessed stand-in stays, or the write fails', async (t) => {
+  const cases = [
+    [z.string().min(4).max(20).transform(hash), 'secret'],
+    [z.string().length(4).transform(hash), '4711'],
+    [z.object({ first: z.string() }).transform(({ first }) => ({ full: first })), { first: 'ann' }],
+  ]
+  for (const [schema, value] of cases) {
+    const row = z
+      .object({ n: z.number(), value: schema })
+      .transform((each) => ({ ...each, label: JSON.stringify(each) }))
+    const { rows, update } = withRow(row, { n: 0, value })
+    const stored = rows.get(1)
+    t.strictSame(
+      update((old) => ({ ...old })),
+      stored,
+    )
+    t.throws(() => update((old) => ({ ...old, n: 1 })), invalid, 'another input changes')
+    t.throws(() => update(({ label, ...old }) => old), invalid, 'the field is left out')
+  }
 })
 
 t.test('a rule about two fields sees the stored number', async (t) => {

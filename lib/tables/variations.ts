@@ -1,0 +1,54 @@
+/** Other values for the fields of a row, to show what a schema computes from them. See `schema-trial.ts`. */
+
+import { types } from 'node:util'
+import type { StandardSchema } from '../api/service.js'
+import { attempt } from '../util/attempt.js'
+import { check } from './checks.js'
+import { type Place, withValues } from './places.js'
+import { type Patch, wordsIn } from './stand-in-guesses.js'
+
+const far = 1e15
+const maxChoices = 8
+
+/** Patches that cross a threshold, remove or fill a value, empty a list, or choose another word of an enum. */
+export function* variationsOf(
+  schema: StandardSchema,
+  row: unknown,
+  leaves: readonly Place[],
+): Generator<Patch> {
+  const patchOf = (otherFor: (leaf: Place) => unknown): Patch =>
+    leaves.map((leaf) => [leaf, otherFor(leaf)] as const).filter(([, other]) => other !== undefined)
+  for (const bound of [0, 1, far, -far]) yield patchOf(({ value }) => boundFor(value, bound))
+  for (const blank of [undefined, null]) yield leaves.map((leaf) => [leaf, blank])
+  const lists = new Set(leaves.map(listAround))
+  yield [...lists].flatMap((list) => (list ? [[list, []] as const] : []))
+
+  const refused = withValues(
+    row,
+    patchOf(({ value }) => (typeof value === 'string' ? '\0' : undefined)),
+  )
+  const checked = attempt(() => check(schema, refused))
+  const issues = checked?.problem === undefined ? [] : checked.issues
+  const choices = new Map(issues.map(({ path, message }) => [path.at(-1), wordsIn(message)]))
+  for (let at = 0; at < maxChoices; at += 1) yield patchOf(({ field }) => choices.get(field)?.[at])
+}
+
+/** Another value of the same format, for a schema that refuses a distant one. */
+export function shifted(value: unknown): unknown {
+  if (typeof value === 'number') return value + 1
+  if (typeof value !== 'string') return undefined
+  return value.replace(/[a-e1-8]/i, (found) => String.fromCharCode(found.charCodeAt(0) + 1))
+}
+
+function boundFor(value: unknown, bound: number): unknown {
+  if (typeof value === 'bigint') return BigInt(bound)
+  if (types.isDate(value)) return new Date(bound)
+  if (typeof value === 'number') return bound
+  if (value === null && bound === 1) return bound
+  const isText = typeof value === 'string' || value === null
+  return isText && bound <= 1 ? (bound < 0 ? 'a' : '') : undefined
+}
+
+function listAround({ parent }: Place): Place | undefined {
+  return parent && (Array.isArray(parent.value) ? parent : listAround(parent))
+}
