@@ -224,6 +224,8 @@ export class TableRows {
   /** Stores a row, and returns it as the schema has given it. */
   set(key: ByteString, given: unknown, change?: AnyFunction): unknown {
     const { conversion, declared } = this
+    // Code that is too old must say so before its schema refuses the row, since that call can be repeated.
+    if (declared.row) void this.stored
     const row = declared.row
       ? conversion.checkRow(given, { key, origin: this.originOf(key, change) })
       : given

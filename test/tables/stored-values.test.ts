@@ -328,6 +328,15 @@ t.test('a field that is computed from a guessed stand-in stays, or the write fai
   }
 })
 
+t.test('former code reports the version of a table before it checks a row', async (t) => {
+  const row = z.object({ n: z.number() })
+  const { deploy } = withRow(row, { n: 0 })
+  const next = deploy({ row, version: 2, migrate: (old) => old })
+  next.write(({ rows }) => rows.set(2, { n: 2 }))
+  const { write } = deploy({ row })
+  t.throws(() => write(({ rows }) => rows.set(3, { n: 'three' })), codeOf('TABLE_VERSION'))
+})
+
 t.test('a rule about two fields sees the stored number', async (t) => {
   const row = z.object({ price: cents, discount: cents }).refine((it) => it.discount <= it.price)
   const { update } = withRow(row, { price: 5, discount: 1 })
