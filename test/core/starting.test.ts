@@ -127,13 +127,32 @@ transition('one that is stopping is as good as unheard', {
   effects: [],
 })
 
+const stored = {
+  ...{ kind: 'recovered', history, epoch: baseEpoch, frames: 5 },
+  ...{ isSolo: true, isComplete: true, isClosed: true },
+} as const
 for (const phase of ['waiting', 'drawing'] as const) {
+  const listening = starting({ stored, peer: peer(leaving) })
   transition(`the start window begins again if the peer stops in the phase ${phase}`, {
-    from: starting({ phase, peer: peer(presence()) }),
+    from: starting({ phase, stored, peer: peer(presence()) }),
     event: heard(leaving),
     as: a,
-    to: starting({ peer: peer(leaving) }),
-    effects: [startTimer, announce(starting({ peer: peer(leaving) }), a)],
+    to: listening,
+    effects: [startTimer, announce(listening, a)],
+  })
+}
+
+for (const [name, own, config] of [
+  ['has no storage', {}, a],
+  ["has onLoss 'go' and no arbiter", { stored }, { ...a, onLoss: 'go' }],
+] as const) {
+  const waiting = starting({ ...own, phase: 'waiting', peer: peer(leaving) })
+  transition(`a member that ${name} waits for the exit of a stopped peer`, {
+    from: { ...waiting, peer: peer(presence()) },
+    event: heard(leaving),
+    as: config,
+    to: waiting,
+    effects: [announce(waiting, config)],
   })
 }
 

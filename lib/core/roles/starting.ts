@@ -272,11 +272,7 @@ export function decideFromPeer(
   // The observer's new incarnation may prove that the member being waited for is gone.
   if (isFromObserver(peer.presence))
     return state.phase === 'waiting' ? listen(state, config) : stay(state)
-  // Its heartbeats go on while it closes its storage, so the start window must not wait for their end.
-  if (role === 'stopped')
-    return event.type === 'heard' && state.phase !== 'listening'
-      ? listen(state, config)
-      : stay(state)
+  if (role === 'stopped') return event.type === 'heard' ? onPeerStopped(state, config) : stay(state)
   if (config.hasArbiter && isPaired(peer.presence)) {
     const timer: Effect = { type: 'set-timer', name: 'retire', delay: config.window }
     return chain(wait(state), (next) => go(next, timer))
@@ -302,6 +298,16 @@ export function decideFromPeer(
     return tryBeginHistory(state, event, config, 'draw-won')
   if (state.draw < draw) return wait(state)
   return go({ ...state, phase: 'drawing', draw: drawFrom(event, config) })
+}
+
+/**
+ * The peer's heartbeats go on while it closes its storage. A member that starts only with proof need not
+ * wait for their end. Any other would leave the peer no time to restart with the newer state.
+ */
+function onPeerStopped(state: StartingState, config: CoreConfig): Transition<State> {
+  const needsProof =
+    state.stored?.kind === 'recovered' && (config.hasArbiter || config.onLoss === 'wait')
+  return needsProof && state.phase !== 'listening' ? listen(state, config) : stay(state)
 }
 
 function onWin(
