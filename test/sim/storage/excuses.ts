@@ -38,6 +38,7 @@ export class Excuses {
   #periods: Period[] = []
   /** Until `to`, the member's disk may lack what was accepted since `from`. */
   readonly #behind = { a: { from: 0, to: -1 }, b: { from: 0, to: -1 } }
+  readonly #failingSince = { a: -1, b: -1 }
   readonly #failingUntil = { a: -1, b: -1 }
 
   constructor(clock: VirtualClock, { sync, diskMs }: { sync: string; diskMs: number }) {
@@ -64,6 +65,7 @@ export class Excuses {
   }
 
   onDiskFault(id: MemberId, ms: number): void {
+    if (this.#clock.now() > this.#failingUntil[id]) this.#failingSince[id] = this.#clock.now()
     this.onStall(id, ms + diskRecoveryMs)
     this.#failingUntil[id] = this.#behind[id].to
   }
@@ -74,7 +76,9 @@ export class Excuses {
    */
   onExit(id: MemberId, stoppedAt: number | undefined): void {
     const to = this.#clock.now()
-    if (this.#isAlways || (stoppedAt !== undefined && stoppedAt > this.#failingUntil[id])) return
+    const isFailingAt = (at: number) => this.#failingSince[id] <= at && at <= this.#failingUntil[id]
+    const isSaved = stoppedAt !== undefined && !isFailingAt(stoppedAt) && !isFailingAt(to)
+    if (this.#isAlways || isSaved) return
     // STORAGE.md: "The last 100 ms plus one write, or more with failing disks"
     this.isInDoubt = true
     this.#periods.push({ id, excuse: 'crash', from: this.#unwrittenSince(id, stoppedAt), to })
