@@ -49,7 +49,7 @@ export interface TailCursor {
 export type TailRequest =
   /** A primary gives its `epoch`, which shows that it is alive. Any other member gives 0. */
   | { readonly type: 'state'; readonly epoch: number }
-  /** As `state`, but if the record has no tail, the witness first tries whether it could store one. */
+  /** As `state`, but if no tail is in use, the witness first tries whether it could store one. */
   | { readonly type: 'probe'; readonly epoch: number }
   /** With `restart`, the tail begins anew at `piece.from`. */
   | { readonly type: 'append' | 'restart'; readonly epoch: number; readonly piece: TailPiece }

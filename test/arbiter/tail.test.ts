@@ -356,8 +356,17 @@ t.test('a probe tests the disk only if no tail is in use, and leaves nothing', a
 })
 
 t.test('a probe tests the disk beside a record whose tail nobody has begun', async (t) => {
-  const { keeper } = new Tail(t, { freeBytes: async () => 0 })
-  await t.rejects(keeper.serve(record, 'b', { type: 'probe', epoch: 0 }), unreachable)
+  let freeBytes = 0
+  const tail = new Tail(t, { freeBytes: async () => freeBytes })
+  const probe = () => tail.keeper.serve(record, 'b', { type: 'probe', epoch: 0 })
+  await t.rejects(probe(), unreachable)
+
+  freeBytes = 2 ** 30
+  const nowhere = { epoch: 0, frames: 0 }
+  const ofProbe = { from: nowhere, end: nowhere, isOpen: false, bytes: Buffer.of() }
+  t.match(await tail.send(piece(0, ofProbe), 'restart'), { isStored: true })
+  freeBytes = 0
+  await t.rejects(probe(), unreachable, 'also if a crash has left the block of a probe')
 })
 
 t.test('a gap before the base is reported until the tail begins anew', async (t) => {

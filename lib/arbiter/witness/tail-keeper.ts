@@ -55,9 +55,7 @@ export class TailKeeper {
       const isOwn = request.type !== 'read' && request.epoch === record?.epoch
       const isWritable = isOwn && record.primary === member && hasTail(record)
       if (isWritable) await this.#scrub()
-      // A cancelled switchover can leave a record with a tail that nobody has begun.
-      const isUnused = record && (!hasTail(record) || this.#files.last === undefined)
-      if (request.type === 'probe' && isUnused) await this.#probe()
+      if (request.type === 'probe' && record && !this.#isInUse(record)) await this.#probe()
       const isStored = isWritable && 'piece' in request && (await this.#append(request))
       const read = request.type === 'read' && (await this.#read(request))
       if (isWritable) this.#heardAt = clock.now()
@@ -128,6 +126,12 @@ export class TailKeeper {
     if (hasFrames && bytes + tailBlockBytes(piece) > this.#options.quotaBytes) return false
     await this.#files.append({ ...piece, base: last.base, hasGap: last.hasGap }, last.firstNo)
     return true
+  }
+
+  /** A cancelled switchover can leave a record with a tail that nobody has begun. */
+  #isInUse(record: ArbiterRecord): boolean {
+    const { last } = this.#files
+    return hasTail(record) && last !== undefined && (last.isOpen || last.end.epoch > 0)
   }
 
   /** What a crash leaves of it is a closed tail without frames. */
