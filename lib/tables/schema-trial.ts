@@ -22,7 +22,7 @@ import {
 } from './places.js'
 import { extrapolate, isClose, type Patch } from './stand-in-guesses.js'
 import { runSchema, type SchemaRun } from './stand-ins.js'
-import { shifted, variationsOf } from './variations.js'
+import { shifted, unreadOf, variationsOf, withMoreItems } from './variations.js'
 
 /** No text of this length equals another one by chance. */
 export const uniqueLength = 16
@@ -40,8 +40,6 @@ interface Probe {
   readonly find: Finder
   /** The places whose other value the schema has accepted. */
   readonly changed: ReadonlySet<string>
-  /** Those places with their other values. */
-  readonly patch: Patch
 }
 
 /** What a second pass does to the output, by the signatures of its values. */
@@ -59,6 +57,7 @@ export class SchemaTrial {
   #suspects: readonly Place[] = []
   #withOtherSuspects: Probe | undefined
   #withOtherRest: Probe | undefined
+  #unread: ReadonlySet<string> | undefined
   #withVariations: readonly Probe[] | undefined
   #withOtherStandIns: readonly Probe[] | undefined
   #withNeighbours: readonly Probe[] | undefined
@@ -89,26 +88,32 @@ export class SchemaTrial {
   isComputed(difference: Difference): boolean {
     if (!this.#ignoresSuspects(difference)) return false
     const { place, output } = difference
-    if (this.#standInProbes.some(({ find }) => !isEqual(output, find(place)))) return false
+    const differs = ({ find }: Probe) =>
+      !isEqual(output, find(place)) && !isSameTime(output, find(place))
+    if (this.#standInProbes.some(differs)) return false
     this.#withOtherRest ??= this.#probe(this.#rest)
-    if (!isEqual(output, this.#withOtherRest.find(place))) return true
+    if (differs(this.#withOtherRest)) return true
+    // A variation may choose another branch or a fallback, which says nothing about a converted value.
+    this.#unread ??= unreadOf(this.schema, this.#run.accepted, this.#suspects)
+    if (!this.#unread.has(idOf(place))) return false
     this.#withVariations ??= Array.from(
       variationsOf(this.schema, this.#run.accepted, this.#rest),
       (patch) => this.#probeWith(patch),
     )
-    return this.#withVariations.some(({ find, patch }) => {
-      const other = find(place)
-      if (other === undefined || isEqual(other, output)) return false
-      // The variation may have chosen a branch of a union that passes the value on.
-      const both = this.#probeWith([...patch, [place, distantFrom(place.value)]])
-      return both.patch.length > patch.length && isEqual(other, both.find(place))
-    })
+    return this.#withVariations.some((probe) => probe.find(place) !== undefined && differs(probe))
   }
 
-  /** Without the stand-ins, since nothing that depends only on them may be stored. */
   get #rest(): Place[] {
-    const ids = new Set([...this.#suspects, ...this.#run.replaced].map(idOf))
+    const ids = new Set([...this.#suspects, ...this.#guesses].map(idOf))
     return leavesOf(rootOf(this.#run.accepted)).filter((leaf) => !isWithin(leaf, ids))
+  }
+
+  /** The places whose stand-in does not give the stored value, as for a hash or a missing field. */
+  get #guesses(): Place[] {
+    const find = finderOf(this.#run.output)
+    return this.#run.replaced.filter(
+      (place) => place.value === undefined || !isClose(place.value, find(place)),
+    )
   }
 
   /** A rule about several fields that fails with the stored numbers, and had seen them converted again. */
@@ -155,17 +160,12 @@ export class SchemaTrial {
       .map(({ place }) => place)
   }
 
-  /** Varies the stand-ins that do not give their stored value, as for a hash or a missing field. */
   get #standInProbes(): readonly Probe[] {
     if (this.#withOtherStandIns) return this.#withOtherStandIns
-    const { accepted, output, replaced } = this.#run
-    const find = finderOf(output)
-    const isGuess = (place: Place) =>
-      place.value === undefined || !isClose(place.value, find(place))
-    const ids = new Set(replaced.filter(isGuess).map(idOf))
-    const leaves = ids.size === 0 ? [] : leavesOf(rootOf(accepted))
+    const ids = new Set(this.#guesses.map(idOf))
+    const leaves = ids.size === 0 ? [] : leavesOf(rootOf(this.#run.accepted))
     const guessed = leaves.filter((leaf) => isWithin(leaf, ids))
-    this.#withOtherStandIns = [distantFrom, shifted]
+    this.#withOtherStandIns = [distantFrom, shifted, withMoreItems]
       .map((otherFor) => this.#probe(guessed, ({ value }) => otherFor(value)))
       .filter(({ changed }) => changed.size > 0)
     return this.#withOtherStandIns
@@ -256,12 +256,12 @@ export class SchemaTrial {
       if (checked === undefined) break
       if (checked.problem === undefined) {
         const changed = new Set(patch.map(([place]) => idOf(place)))
-        return { output: checked.value, find: finderOf(checked.value), changed, patch }
+        return { output: checked.value, find: finderOf(checked.value), changed }
       }
       const fields = new Set(checked.issues.map(fieldOfIssue))
       patch = patch.filter(([{ field }]) => !fields.has(field))
     }
-    return { output, find: finderOf(output), changed: new Set(), patch: [] }
+    return { output, find: finderOf(output), changed: new Set() }
   }
 
   #passAgain(): SecondPass | 'refused' {

@@ -4,10 +4,12 @@ import { types } from 'node:util'
 import type { StandardSchema } from '../api/service.js'
 import { attempt } from '../util/attempt.js'
 import { check } from './checks.js'
-import { type Place, withValues } from './places.js'
+import { finderOf, idOf, type Place, withValues } from './places.js'
 import { type Patch, wordsIn } from './stand-in-guesses.js'
 
-const far = 1e15
+/** A schema may count up to a number, or through the days up to a date. */
+const far = 100_000
+const farDate = new Date('2100-01-01')
 const maxChoices = 8
 
 /** Patches that cross a threshold, remove or fill a value, empty a list, or choose another word of an enum. */
@@ -18,7 +20,7 @@ export function* variationsOf(
 ): Generator<Patch> {
   const patchOf = (otherFor: (leaf: Place) => unknown): Patch =>
     leaves.map((leaf) => [leaf, otherFor(leaf)] as const).filter(([, other]) => other !== undefined)
-  for (const bound of [0, 1, far, -far]) yield patchOf(({ value }) => boundFor(value, bound))
+  for (const bound of [0, 1, far, -1]) yield patchOf(({ value }) => boundFor(value, bound))
   for (const blank of [undefined, null]) yield leaves.map((leaf) => [leaf, blank])
   const lists = new Set(leaves.map(listAround))
   yield [...lists].flatMap((list) => (list ? [[list, []] as const] : []))
@@ -40,9 +42,42 @@ export function shifted(value: unknown): unknown {
   return value.replace(/[a-e1-8]/i, (found) => String.fromCharCode(found.charCodeAt(0) + 1))
 }
 
+/** Text that has more items, whichever separator a schema splits it at. */
+export function withMoreItems(value: unknown): unknown {
+  return typeof value === 'string' ? `${value},1;2 3|4\n5\t6/7:8` : undefined
+}
+
+/** The IDs of those fields that the schema does not ask for by name, and so does not convert. */
+export function unreadOf(
+  schema: StandardSchema,
+  row: unknown,
+  places: readonly Place[],
+): ReadonlySet<string> {
+  const fields = places.filter(({ step, parent }) => parent && typeof step === 'string')
+  const copy = withValues(
+    row,
+    fields.map((place) => [place, place.value]),
+  )
+  const find = finderOf(copy)
+  const owners = fields.map(({ parent }) => parent && find(parent))
+  const unread = new Set(fields.map(idOf))
+  const checked = attempt(() => {
+    for (const [at, place] of fields.entries()) {
+      const get = () => {
+        unread.delete(idOf(place))
+        return place.value
+      }
+      // A schema that copies unknown fields must not find it.
+      Object.defineProperty(owners[at], place.step, { get, enumerable: false })
+    }
+    return check(schema, copy)
+  })
+  return checked !== undefined && checked.problem === undefined ? unread : new Set()
+}
+
 function boundFor(value: unknown, bound: number): unknown {
   if (typeof value === 'bigint') return BigInt(bound)
-  if (types.isDate(value)) return new Date(bound)
+  if (types.isDate(value)) return new Date(bound === far ? farDate : bound)
   if (typeof value === 'number') return bound
   if (value === null && bound === 1) return bound
   const isText = typeof value === 'string' || value === null

@@ -195,7 +195,9 @@ for (const [name, [x, value, holds]] of Object.entries(formulas)) {
   t.test(
     `a field that is computed from ${name} follows a migration and a new formula`,
     async (t) => {
-      const row = z.object({ id: z.string(), x }).transform((row) => ({ ...row, is: holds(row.x) }))
+      const row = z
+        .looseObject({ id: z.string(), x })
+        .transform((row) => ({ ...row, is: holds(row.x) }))
       const expected = { id: 'a', x: value, is: true }
       const migrate = (former) => ({ ...former, x: value })
       const migrated = withRow(z.any(), { id: 'a', is: false }).deploy({ row, version: 2, migrate })
@@ -229,6 +231,60 @@ t.test(
     )
   },
 )
+
+t.test('a converted flag stays, although other values would override it', async (t) => {
+  const isOn = z.unknown().transform((value) => value === 'on')
+  const form = z.object({ n: z.number(), role: z.enum(['user', 'admin']), isOn })
+  const counted: number[] = []
+  for (const row of [
+    form.transform((each) => ({ ...each, isOn: each.role === 'admin' || each.isOn })),
+    form.transform((each) => ({ ...each, isOn: each.n === 0 || each.isOn })),
+    form.refine(({ n }) => counted.push(n)),
+  ]) {
+    const { update, deploy } = withRow(row, { n: 2, role: 'user', isOn: 'on' })
+    t.equal(update((stored) => ({ ...stored, n: 3 })).isOn, true)
+    t.equal(deploy({ row, version: 2, migrate: (old) => old }).rows.get(1).isOn, true)
+  }
+  t.ok(Math.max(...counted) < 10, 'the schema gets no huge number')
+})
+
+t.test('the runs of a schema do not grow with the computed fields of a list', async (t) => {
+  const runsFor = (length) => {
+    let runs = 0
+    const item = z.object({ n: z.number() }).transform(({ n }) => ({ n, isLow: n < 30 }))
+    const row = z.object({ items: z.array(item) }).refine(() => ++runs)
+    const items = Array.from({ length }, () => ({ n: 1, isLow: false }))
+    const { rows } = withRow(z.any(), { items }).deploy({ row, version: 2, migrate: (old) => old })
+    t.strictSame(rows.get(1).items.at(-1), { n: 1, isLow: true })
+    return runs
+  }
+  t.equal(runsFor(100), runsFor(2))
+})
+
+t.test('a field that is computed from a parsed value follows a new formula', async (t) => {
+  const rowFor = (factor) =>
+    z
+      .object({ price: z.string().transform(Number) })
+      .transform(({ price }) => ({ price, gross: price * factor }))
+  const next = { row: rowFor(3), version: 2, migrate: (old) => old }
+  t.equal(withRow(rowFor(2), { price: '100' }).deploy(next).rows.get(1).gross, 300)
+})
+
+t.test('a migration keeps a time stamp, also if the clock advances between two runs', async (t) => {
+  let now = Date.now()
+  const row = z.object({ n: z.number() }).transform(({ n }) => ({ n, at: ++now }))
+  const { deploy } = withRow(z.any(), { n: 1, at: 1.5e12 })
+  t.equal(deploy({ row, version: 2, migrate: (old) => old }).rows.get(1).at, 1.5e12)
+})
+
+t.test('no count is stored that comes from a guessed text', async (t) => {
+  const row = z
+    .object({ tags: z.string().transform((text) => text.split(';')) })
+    .transform(({ tags }) => ({ tags, count: tags.length }))
+  const { update } = withRow(row, { tags: 'a;b;c' })
+  t.equal(update((old) => ({ ...old })).count, 3)
+  t.throws(() => update(({ tags }) => ({ tags })), invalid)
+})
 
 t.test('a result that depends on a value converted twice is refused', async (t) => {
   const line = z
