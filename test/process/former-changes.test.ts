@@ -66,6 +66,13 @@ class Desk {
     t.notOk(this.pair.processes.faultCodes.includes('ERR_HOTPAIR_ARCHIVE'), 'the archive works')
   }
 
+  /** ARCHIVE.md allows a gap after "a crash just after the standby has joined". */
+  async untilArchived(): Promise<void> {
+    const { processes } = this.pair
+    const { primary } = await processes.untilPaired()
+    await processes.untilStatus(primary, ({ storage }) => storage.archive.lagMs === 0)
+  }
+
   async rename(id: MemberId): Promise<void> {
     const env = { EDITION: String(++this.#edition) }
     await this.pair.deploy(id, { env })
@@ -189,6 +196,7 @@ t.test('0.5.0 and this build change checked tables', { skip }, async (t) => {
   for (const [name, step] of Object.entries(steps)) {
     await t.test(name, async (t) => {
       await step(t)
+      if (isAll) await model.untilArchived()
       await model.trade(t)
     })
     if (!t.passing()) return
