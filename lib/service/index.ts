@@ -51,6 +51,7 @@ export type {
   CheckedIndex,
   CheckedOptions,
   CheckedTable,
+  ExpiryHandlers,
   Frozen,
   IndexDeclaration,
   IndexValue,
