@@ -30,6 +30,8 @@ export type FromRunner = 'ready' | { readonly why: string }
 const maxStderrLength = 500
 /** How long to keep reading standard error after the hook exits. */
 const stderrGraceMs = 200
+/** How long after its hook the runner may get a SIGTERM that was sent to the whole service. */
+const sigtermGraceMs = 1_000
 
 class Runner {
   readonly #settings: HookSettings
@@ -124,6 +126,10 @@ class Runner {
       deadline.clear()
       killGroup(child)
       if (code !== 0) failure ??= `exited with ${signal ?? `code ${code}`}`
+      if (signal === 'SIGTERM' && !this.#wasSignalled) {
+        systemClock.setTimer(millis(sigtermGraceMs), finish)
+        return
+      }
       // A descendant that left the process group may hold standard error open forever.
       const grace = systemClock.setTimer(millis(stderrGraceMs), finish)
       child.on('close', () => {
