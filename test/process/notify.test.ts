@@ -174,31 +174,35 @@ for (const [signal, cause] of [
   })
 }
 
-t.test('a program that was ended with the whole service is run again', async (t) => {
-  const program = programIn(
-    t,
-    `echo "$3 $4" >> $HERE/log
-echo "$PPID $$" >> $HERE/processes
-[ $3 = primary ] || [ -e $HERE/go ] || exec sleep 1000
+for (const first of ['runner', 'hook']) {
+  t.test(`a hook that is ended with its service runs again, ${first} first`, async (t) => {
+    // It looks for `go` before it names its processes, or it could finish before the signal.
+    const program = programIn(
+      t,
+      `echo "$3 $4" >> $HERE/log
+if [ $3 = stopped ] && [ ! -e $HERE/go ]; then
+  echo "$PPID $$" >> $HERE/processes
+  exec sleep 1000
+fi
 echo "end $3 $4" >> $HERE/log`,
-  )
-  const { app: _, ...options } = optionsOf('a', await portsOfPair(), echo([]), aloneTiming)
-  const surroundings: Surroundings = {
-    options,
-    notify: { command: [program.path], deadlineMs: 60_000 },
-  }
-  const { child } = startProgram(t, served, [JSON.stringify(surroundings)])
-  await eventually(() => program.lines().length === 2, 'it is primary, and the program is run')
-  child.kill('SIGKILL')
-  await eventually(() => program.lines('processes').length === 2, 'its end is being reported')
-  writeFileSync(join(program.path, '../go'), '')
-  // As systemd does with what is left of a service whose main process has ended.
-  for (const pid of program.lines('processes')[1]?.split(' ') ?? []) {
-    process.kill(Number(pid), 'SIGTERM')
-  }
-  await eventually(() => program.lines().length === 5, 'it is reported again')
-  t.same(program.lines().slice(2), ['stopped died', 'stopped died', 'end stopped died'])
-})
+    )
+    const { app: _, ...options } = optionsOf('a', await portsOfPair(), echo([]), aloneTiming)
+    const surroundings: Surroundings = {
+      options,
+      notify: { command: [program.path], deadlineMs: 60_000 },
+    }
+    const { child } = startProgram(t, served, [JSON.stringify(surroundings)])
+    await eventually(() => program.lines().length === 2, 'it is primary, and the program is run')
+    child.kill('SIGKILL')
+    await eventually(() => program.lines('processes').length === 1, 'its end is being reported')
+    writeFileSync(join(program.path, '../go'), '')
+    // As systemd does with what is left of a service whose main process has ended.
+    const pids = program.lines('processes').flatMap((line) => line.split(' ').map(Number))
+    for (const pid of first === 'runner' ? pids : pids.reverse()) process.kill(pid, 'SIGTERM')
+    await eventually(() => program.lines().length === 5, 'it is reported again')
+    t.same(program.lines().slice(2), ['stopped died', 'stopped died', 'end stopped died'])
+  })
+}
 
 /** Waits until the hook's lock has this many sockets: one for each holder and each waiter. */
 function untilLockSockets(path: string, count: number): Promise<boolean> {
