@@ -6,13 +6,14 @@
 import { asPairError, type PairError } from '../api/errors.js'
 import type { Orphans } from '../api/events.js'
 import type { CallbackOwner, Following, HandlerRun, NamedCall } from '../api/program.js'
-import { pairingRecord, positionSwap } from '../core/claims.js'
+import { pairingRecord, positionSwap, recordedEpoch } from '../core/claims.js'
 import type { CoreInput } from '../core/event.js'
 import type { CoreConfig } from '../core/state.js'
 import { step } from '../core/step.js'
 import type { PermitStore } from '../files/permit-store.js'
 import type { RecordStore } from '../files/record-store.js'
 import type { VoteStore } from '../files/vote-store.js'
+import type { TailRequest } from '../ports/arbiter.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { HeartbeatPort, HeartbeatState } from '../ports/heartbeat.js'
 import type { PeerLink } from '../ports/peer.js'
@@ -121,7 +122,7 @@ export class Assembly<State> implements LoopPort {
         isGateOpen: wraps.isGateOpen?.(isGateOpen) ?? isGateOpen,
         sharesArbiter: () => this.negotiation.sharesArbiter,
         checkInvariants: () => invariants.check(),
-        askWitness: (request) => this.#claims?.tail(request),
+        askWitness: (request) => this.#claims?.tail(this.#withRecordedEpoch(request)),
       },
       {
         ...coreInputsFromServer(core.incarnation, this.post),
@@ -209,6 +210,12 @@ export class Assembly<State> implements LoopPort {
     this.#claims = new ArbiterClaims({ ...options, ...own })
     if (this.#isBegun) this.#claims.open()
     return this.#claims
+  }
+
+  #withRecordedEpoch(request: TailRequest): TailRequest {
+    if (request.type === 'read') return request
+    const epoch = recordedEpoch(this.runtime.state, request.epoch, this.runtime.config)
+    return epoch === request.epoch ? request : { ...request, epoch }
   }
 
   /** Starts the core from the stored record, if there is one. */

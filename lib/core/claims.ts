@@ -7,7 +7,7 @@
  * the arbiter holds a different one, it refuses the claim and the member decides again.
  */
 
-import { type Epoch, epochOf, type Millis, millis, peerOf } from '../util/branded.js'
+import { type Epoch, epochOf, type Millis, millis, nextEpoch, peerOf } from '../util/branded.js'
 import { claimId, diskEpochOf, hasTail, positionId, positionOf } from '../util/claim-id.js'
 import type { Transition } from './effect.js'
 import type { EventContext } from './event.js'
@@ -98,10 +98,33 @@ export function positionSwap(
   if (state.role !== 'primary' || state.claim !== undefined || expected === undefined)
     return undefined
   const { epoch, history, diskEpoch } = state
-  const isOwn =
-    expected.epoch === epoch && expected.history === history && namesSelf(expected, config)
+  const isCurrent = expected.epoch === recordedEpoch(state, epoch, config)
+  const isOwn = isCurrent && expected.history === history && namesSelf(expected, config)
   if (!isOwn || diskEpoch !== epoch || position <= positionOf(expected.claim)) return undefined
   return { expected, next: { ...expected, claim: positionId(epoch, position, hasTail(expected)) } }
+}
+
+/**
+ * The record of a cancelled switchover, if this is the primary that has remained. It names both members,
+ * and has an epoch of the standby that nobody will use.
+ */
+export function cancelledRecord(state: State, config: CoreConfig): ArbiterRecord | undefined {
+  const kept = arbiterRecord(state)
+  if (state.role !== 'primary' || state.mode !== 'paired' || kept === undefined) return undefined
+  const isUnused = kept.epoch > state.epoch && !isOwnEpoch(kept.epoch, config)
+  const namesStandby = kept.inSync.some(({ incarnation }) => incarnation === state.mirror)
+  return isUnused && namesStandby && namesSelf(kept, config) ? kept : undefined
+}
+
+/** The epoch by which the witness knows the primary of `epoch`. It is later once that has reclaimed a cancelled record. */
+export function recordedEpoch(state: State, epoch: number, config: CoreConfig): number {
+  const isCurrent = state.role === 'primary' && state.epoch === epoch
+  const kept = isCurrent && state.twoCopies ? cancelledRecord(state, config) : undefined
+  return kept?.primary === config.self ? kept.epoch : epoch
+}
+
+export function isOwnEpoch(epoch: Epoch, { self }: CoreConfig): boolean {
+  return nextEpoch(epoch, self) === epoch + 2
 }
 
 /** If a step has ended a join, the record that the primary has stored for it, without its claim ID. */

@@ -197,8 +197,8 @@ export class TwoCopies<State> implements SecondCopy, SecondCopyPort {
   }
 
   get #usedShare(): number {
-    const tail = this.#feed?.tail
-    return tail?.isWritable && tail.end.epoch === tail.epoch ? tail.bytes / tail.quotaBytes : 0
+    const { tail, epoch } = this.#feed ?? {}
+    return tail?.isWritable && tail.end.epoch === epoch ? tail.bytes / tail.quotaBytes : 0
   }
 
   get isMissing(): boolean {

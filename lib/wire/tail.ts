@@ -47,7 +47,7 @@ export interface TailCursor {
 }
 
 export type TailRequest =
-  /** A primary gives its `epoch`, which shows that it is alive. Any other member gives 0. */
+  /** A primary gives the `epoch` of its record, which shows that it is alive. Any other member gives 0. */
   | { readonly type: 'state'; readonly epoch: number }
   /** As `state`, but if no tail is in use, the witness first tries whether it could store one. */
   | { readonly type: 'probe'; readonly epoch: number }

@@ -1,7 +1,7 @@
 /** What `storage.copies: 2` changes in the roles, apart from the election (docs/PROTOCOL.md#two-copies). */
 
 import t from 'tap'
-import { positionSwap } from '#lib/core/claims.js'
+import { positionSwap, recordedEpoch } from '#lib/core/claims.js'
 import { lacksRecordedState } from '#lib/core/cold-start.js'
 import type { CoreInput } from '#lib/core/event.js'
 import { presenceOf } from '#lib/core/presence.js'
@@ -109,10 +109,22 @@ t.test('force() chooses one copy only if no second disk can be had', async (t) =
   for (const [name, state, expected] of cases) t.equal(awaitsSecondDisk(state, a), expected, name)
 })
 
-t.test('a primary replaces the unused record of a hand-over', async (t) => {
+t.test('a primary reclaims the record of a cancelled switchover, and stays paired', async (t) => {
   const kept = { ...bothRecord, epoch: epochOf(102), primary: 'b' } as const
-  t.strictSame(actions(paired(), { type: 'kept', kept }), [claimOf(kept, claimed(103))])
+  const next = { ...kept, primary: 'a', claim: claimed(103).claim } as const
+  t.strictSame(actions(paired(), { type: 'kept', kept }), [claimOf(kept, next)])
+  const { state: claiming } = decide(paired(), { type: 'kept', kept }, a)
+  t.equal(recordedEpoch(claiming, baseEpoch, a), baseEpoch)
+  const { state } = decide(claiming, { type: 'granted', claim: next.claim }, a)
+  t.match(state, { mode: 'paired', epoch: baseEpoch, claim: undefined })
+  t.strictSame([recordedEpoch(state, baseEpoch, a), recordedEpoch(state, 0, a)], [102, 0])
+  t.strictSame(positionSwap(state, 7, a)?.next, { ...next, claim: positionId(baseEpoch, 7, true) })
   t.strictSame(actions(paired(), { type: 'kept', kept: bothRecord }), [])
+})
+
+t.test('a primary leaves a later record that a process of its own could use', async (t) => {
+  const kept = { ...bothRecord, epoch: epochOf(103) }
+  t.strictSame(actions(paired(), { type: 'kept', kept }), [claimOf(kept, claimed(105))])
 })
 
 t.test('a forced primary commits on one disk only once the record has no tail', async (t) => {

@@ -8,6 +8,8 @@ import {
   applyRead,
   applyRefusal,
   arbiterRecord,
+  cancelledRecord,
+  claim as claimRecord,
   isBoundByPermit,
   isOutranked,
   isSuperseded,
@@ -256,11 +258,23 @@ function reconsiderAsPrimary(
   const isStandbyAlive = peer?.incarnation === mirror && peer.condition === 'alive'
   const isLost = !isStandbyAlive || hasSteppedDown(peer.presence, state.epoch)
   if (isLost) return onStandbyLost(state, event, config)
-  // A cancelled switchover has left a record that names the standby, and only its primary can use the tail.
   const isUnused = (arbiterRecord(state)?.epoch ?? 0) > state.epoch
-  if (isUnused && state.twoCopies) return claimSolo(state, event, config)
+  if (isUnused && state.twoCopies) return reclaimTail(state, event, config)
   const isRecorded = arbiterRecord(state)?.inSync.some(({ incarnation }) => incarnation === mirror)
   return isRecorded || !mayClaim(state, config)
     ? stay(state)
     : claimPair(state, mirror, event, config)
+}
+
+/**
+ * Only the record's primary can use the tail. After a cancelled switchover the standby stays in sync,
+ * because one with `copies: 1` could not take over while it joins again.
+ */
+function reclaimTail(state: PrimaryState, event: Event, config: CoreConfig): Transition<State> {
+  const cancelled = cancelledRecord(state, config)
+  if (cancelled === undefined) return claimSolo(state, event, config)
+  if (cancelled.primary === config.self || !mayClaim(state, config)) return stay(state)
+  const { history, epoch, inSync } = cancelled
+  const record = { history, epoch, primary: config.self, inSync }
+  return claimRecord(state, { type: 'pair', mirror: undefined }, record, event)
 }

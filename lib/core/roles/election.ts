@@ -8,10 +8,10 @@
  * All waiting here only avoids needless changes of the primary. The witness and the votes give safety.
  */
 
-import { type Epoch, epochOf, nextEpoch } from '../../util/branded.js'
+import { type Epoch, epochOf } from '../../util/branded.js'
 import { diskEpochOf, positionOf } from '../../util/claim-id.js'
 import { comparePoints } from '../../util/log-point.js'
-import { arbiterRecord, claim, isInSync, partnerOf } from '../claims.js'
+import { arbiterRecord, claim, isInSync, isOwnEpoch, partnerOf } from '../claims.js'
 import { usesTail } from '../cold-start.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event } from '../event.js'
@@ -149,10 +149,6 @@ function voterOf({ peer, stored }: StartingState, config: CoreConfig): Voter | u
   // Calls that the earlier log has answered from one disk are in no other. An operator decides.
   const earlier = isPreferred(stored, log, config) ? log : stored
   return earlier.isSolo && comparePoints(stored, log) !== 0 ? undefined : { ...ballot, log }
-}
-
-function isOwnEpoch(epoch: Epoch, { self }: CoreConfig): boolean {
-  return nextEpoch(epoch, self) === epoch + 2
 }
 
 function isPreferred(own: RecoveredState, other: RecoveredState, config: CoreConfig): boolean {

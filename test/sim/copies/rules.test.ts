@@ -195,7 +195,7 @@ for (const copies of [2, 1]) {
       await cancelSwitchover(world)
       await world.run(2_000)
       const { record } = world.arbiter
-      t.strictSame([record.primary, record.epoch - epoch, world.pair.isPaired], ['a', 2, true])
+      t.strictSame([record.primary, record.epoch - epoch, of('a').state.epoch], ['a', 1, epoch])
       t.ok(await serves())
       if (copies === 1) return
       world.tail.disk.wipe()
@@ -209,6 +209,22 @@ for (const copies of [2, 1]) {
       await end()
     },
   )
+}
+
+for (const copies of [2, 1]) {
+  t.test(`a standby with copies: ${copies} takes over after a cancelled switchover`, async (t) => {
+    for (const afterMs of [0, 0.5, 1, 2, 3, 5, 8, 13, 50, 1_500]) {
+      const { world, serves, end } = await open()
+      await world.close('b')
+      world.copies.b = copies
+      assert.ok(await world.pairUp())
+      await cancelSwitchover(world)
+      await world.run(afterMs)
+      world.cutPower('a')
+      t.ok(await serves(), `after ${afterMs} ms`)
+      await end()
+    }
+  })
 }
 
 t.test('after a forced start, a member and the witness still continue', async (t) => {
