@@ -295,7 +295,7 @@ export class TwoCopies<State> implements SecondCopy, SecondCopyPort {
       ...(place === 'witness' &&
         this.#feed?.tail?.hasGap && {
           'one-copy':
-            "calls from before the witness's log tail may be on one disk until the standby is back, as after a lost tail or a restore",
+            "calls from before the witness's log tail may be on one disk until the standby is back, as after a lost tail, a restore or a standby with one copy",
         }),
       ...(place !== undefined &&
         (this.isWaived || this.#parts.isSolo()) && {

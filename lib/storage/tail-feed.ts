@@ -118,10 +118,13 @@ export class TailFeed {
   }
 
   /** Once the follower has every committed frame, the tail needs none. */
-  #trim(tail: TailReply, { acked = -1 }: PrimaryView, now: number): Upload | undefined {
+  #trim(tail: TailReply, view: PrimaryView, now: number): Upload | undefined {
+    const { acked = -1, usesFollowerDisk } = view
     const { secured } = this.#parts.recent
     const isCovered = acked >= secured && (tail.end.frames <= secured || !this.#has(tail.end))
-    const isTrimmed = tail.isOpen && !tail.hasGap && !hasFrames(tail)
+    // A follower with one copy acknowledges frames that its disk may lack.
+    const hasGap = !usesFollowerDisk
+    const isTrimmed = tail.isOpen && tail.hasGap === hasGap && !hasFrames(tail)
     const isDue = now - this.#trimmedAt >= trimEveryMs || this.failure !== undefined || !isTrimmed
     if (!isCovered || !isDue) return undefined
     const from = this.#pointAfter(secured)
@@ -130,7 +133,7 @@ export class TailFeed {
       from,
       end: from,
       isOpen: true,
-      hasGap: false,
+      hasGap,
       bytes: Buffer.of(),
       nextNo: 0,
       index: 0,

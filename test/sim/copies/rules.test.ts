@@ -227,6 +227,18 @@ for (const copies of [2, 1]) {
   })
 }
 
+t.test('one copy is still reported once a standby without the option is lost', async (t) => {
+  const { world, serves, of } = await open()
+  const isReported = () => 'one-copy' in of('a').server.storage.secondCopy.problems
+  await world.close('b')
+  world.copies.b = 1
+  assert.ok((await world.pairUp()) && (await serves()))
+  world.cutPower('b')
+  t.ok((await serves()) && !of('a').server.peer.link && isReported())
+  world.copies.b = 2
+  t.ok((await world.pairUp()) && (await serves()) && !isReported())
+})
+
 t.test('after a forced start, a member and the witness still continue', async (t) => {
   const { world, serves, end } = await open()
   world.judge.excuses.isInDoubt = true
