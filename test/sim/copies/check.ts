@@ -29,6 +29,8 @@ export class TwoCopiesCheck {
   #uploadedIn = 0
   #seen = ''
   #hasLoss = false
+  /** A member has run without the option since the pair was last sound. */
+  #isMixed = false
 
   constructor(world: World) {
     const { clock } = world
@@ -49,6 +51,7 @@ export class TwoCopiesCheck {
   /** Call when both members are paired with sound disks. */
   onSound(): void {
     this.#hasLoss = false
+    this.#isMixed = false
     this.exposed = 0
   }
 
@@ -60,6 +63,7 @@ export class TwoCopiesCheck {
       if (epoch > 0 && !this.#lines.has(epoch)) this.#lines.set(epoch, epochHistory.epochs)
       const frames = formerFrames + server.reads.accepted
       if (server.isPrimary && frames > 0) this.#onCommitted({ epoch, frames })
+      this.#isMixed ||= !state.twoCopies
       // The promise ends with a primary that an operator has left with one copy.
       const isOneCopy = !state.twoCopies || state.twoCopies.isWaived
       if (server.isPrimary && isOneCopy) this.exposed = Number.POSITIVE_INFINITY
@@ -83,9 +87,10 @@ export class TwoCopiesCheck {
     const held = ids.map((id) => this.#common(this.#logEnd(id), committed))
     const [least, most] = [Math.min(...held), Math.max(...held)]
     if (least === committed.frames) return
-    const { base, end } = this.#tailEnd()
+    const { base, end, isGapMarked } = this.#tailEnd()
     const inTail = this.#common(end, committed)
-    const hasGap = base.frames > least && !this.#hasLoss
+    // TWO-COPIES.md: "While only one member has the option, that one reports `one-copy`."
+    const hasGap = base.frames > least && !this.#hasLoss && !(this.#isMixed && isGapMarked)
     this.counts['tail commits'] += Number(isNew)
     if (most < committed.frames || inTail < committed.frames || hasGap) {
       const found = `the logs have ${held.join(' and ')}, and the tail ${base.frames} to ${inTail}`
@@ -131,7 +136,12 @@ export class TwoCopiesCheck {
         .map(([path, bytes]) => ({ bytes, no: Number(path.split('.')[1]) }))
       for (const { bytes } of found.sort((one, other) => other.no - one.no)) {
         const last = [...decodeTailBlocks(bytes, crc32c)].at(-1)
-        if (last) return { base: last.base, end: last.isLast ? last.end : last.from }
+        if (!last) continue
+        return {
+          base: last.base,
+          end: last.isLast ? last.end : last.from,
+          isGapMarked: last.hasGap,
+        }
       }
       return { base: nowhere, end: nowhere }
     })
