@@ -118,6 +118,7 @@ class Rounds {
       if (dice.oneOf(false, false, false, true) && this.#isClean) await all.untilSound()
     }
     if (this.#isClean) await all.untilSound()
+    if (this.#isClean && world.settings.seed % 4 === 1) await this.#episodes.mixSettings()
     if (this.#isClean) await world.finish()
   }
 
