@@ -3,9 +3,10 @@
 import { types } from 'node:util'
 import type { StandardSchema } from '../api/service.js'
 import { attempt } from '../util/attempt.js'
-import { check, type Issue, type Refusal, refusalOf } from './checks.js'
+import { check, type Issue, isRecord, type Refusal, refusalOf } from './checks.js'
 import {
   type Difference,
+  descendantsOf,
   differencesOf,
   digestOf,
   type Finder,
@@ -22,7 +23,14 @@ import {
 } from './places.js'
 import { extrapolate, isClose, type Patch } from './stand-in-guesses.js'
 import { runSchema, type SchemaRun } from './stand-ins.js'
-import { shifted, unreadOf, variationsOf, withMoreItems } from './variations.js'
+import {
+  type Reads,
+  readsOf,
+  shifted,
+  unreadOf,
+  variationsOf,
+  withMoreItems,
+} from './variations.js'
 
 /** No text of this length equals another one by chance. */
 export const uniqueLength = 16
@@ -58,6 +66,7 @@ export class SchemaTrial {
   #withOtherSuspects: Probe | undefined
   #withOtherRest: Probe | undefined
   #unread: ReadonlySet<string> | undefined
+  #knownReads: Reads | undefined
   #withVariations: readonly Probe[] | undefined
   #withOtherStandIns: readonly Probe[] | undefined
   #withNeighbours: readonly Probe[] | undefined
@@ -86,7 +95,7 @@ export class SchemaTrial {
 
   /** Whether the schema makes the value of other fields alone. */
   isComputed(difference: Difference): boolean {
-    if (!this.#ignoresSuspects(difference)) return false
+    if (!this.#ignoresSuspects(difference) || this.#hasGuessedObject) return false
     const { place, output } = difference
     const differs = ({ find }: Probe) =>
       !isEqual(output, find(place)) && !isSameTime(output, find(place))
@@ -96,11 +105,20 @@ export class SchemaTrial {
     // A variation may choose another branch or a fallback, which says nothing about a converted value.
     this.#unread ??= unreadOf(this.schema, this.#run.accepted, this.#suspects)
     if (!this.#unread.has(idOf(place))) return false
+    // Otherwise the stored value may come from an input that the row no longer has.
+    const { missing, isComplete } = this.#reads
+    const hasAllInputs = this.#guesses.length === 0 && isComplete && missing.size === 0
+    if (hasAllInputs && timeIn(output) === undefined && !this.isRandom(difference)) return true
     this.#withVariations ??= Array.from(
       variationsOf(this.schema, this.#run.accepted, this.#rest),
       (patch) => this.#probeWith(patch),
     )
     return this.#withVariations.some((probe) => probe.find(place) !== undefined && differs(probe))
+  }
+
+  get #reads(): Reads {
+    this.#knownReads ??= readsOf(this.schema, this.#run.accepted)
+    return this.#knownReads
   }
 
   get #rest(): Place[] {
@@ -145,6 +163,32 @@ export class SchemaTrial {
     return this.#standInProbes
       .flatMap((probe) => this.#changedBy(probe, kept))
       .find((place) => !isEqual(place.value, given(place)))
+  }
+
+  /**
+   * A field that the schema may have computed from a guessed object. That may lack the stored one's fields,
+   * so no other guess shows what depends on them. If `isUnchanged`, the fields that `input` has are right.
+   */
+  findUnproven(input: unknown, isUnchanged: boolean): Place | undefined {
+    if (!this.#hasGuessedObject) return undefined
+    const { accepted, output, replaced } = this.#run
+    const [given, ids] = [finderOf(input), new Set(replaced.map(idOf))]
+    const fields = isUnchanged ? [] : descendantsOf(rootOf(accepted))
+    const unread = unreadOf(this.schema, accepted, fields)
+    const isSet = (place: Place) =>
+      isWithin(place, unread) ||
+      (given(place) === undefined && !isWithin(place, this.#reads.missing))
+    return leavesOf(rootOf(output)).find(
+      (place) =>
+        !isWithin(place, ids) &&
+        isSet(place) &&
+        timeIn(place.value) === undefined &&
+        !this.isRandom({ place, output: place.value }),
+    )
+  }
+
+  get #hasGuessedObject(): boolean {
+    return this.#guesses.some(({ value }) => isRecord(value))
   }
 
   #changedBy({ output, changed }: Probe, ignored: readonly Place[]): Place[] {

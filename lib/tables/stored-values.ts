@@ -22,6 +22,8 @@ export type Verdict =
   | 'entangled'
 
 export interface Origin {
+  /** The row is a stored one as a whole, so its computed fields agree with the others. */
+  readonly isUnchanged?: boolean
   /** Whether a value that the schema refuses is a stored one. */
   has(place: Place): boolean
   /** One verdict for each of `differences`. */
@@ -39,6 +41,7 @@ const nothing: readonly Difference[] = []
 
 /** For a row that consists of stored values. */
 export const storedOrigin: Origin = {
+  isUnchanged: true,
   has: () => true,
   judge: (differences) => differences.map(() => 'stored or unconverted'),
 }
@@ -75,6 +78,8 @@ export function applySchema(
     kept.map(({ place }) => place),
   )
   if (invented) return refusalOf(invented, 'entangled')
+  const unproven = trial.findUnproven(input, origin.isUnchanged === true)
+  if (unproven) return refusalOf(unproven, 'entangled')
   const broken = trial.findBrokenRule(repeated)
   if (broken) return broken
   const values = kept.map(({ place }) => [place, place.value] as const)

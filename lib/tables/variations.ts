@@ -3,8 +3,8 @@
 import { types } from 'node:util'
 import type { StandardSchema } from '../api/service.js'
 import { attempt } from '../util/attempt.js'
-import { check } from './checks.js'
-import { finderOf, idOf, type Place, withValues } from './places.js'
+import { check, isRecord } from './checks.js'
+import { childOf, childrenOf, finderOf, idOf, type Place, rootOf, withValues } from './places.js'
 import { type Patch, wordsIn } from './stand-in-guesses.js'
 
 /** A schema may count up to a number, or through the days up to a date. */
@@ -21,6 +21,7 @@ export function* variationsOf(
   const patchOf = (otherFor: (leaf: Place) => unknown): Patch =>
     leaves.map((leaf) => [leaf, otherFor(leaf)] as const).filter(([, other]) => other !== undefined)
   for (const bound of [0, 1, far, -1]) yield patchOf(({ value }) => boundFor(value, bound))
+  for (const digit of '019') yield patchOf(({ value }) => withDigits(value, digit))
   for (const blank of [undefined, null]) yield leaves.map((leaf) => [leaf, blank])
   const lists = new Set(leaves.map(listAround))
   yield [...lists].flatMap((list) => (list ? [[list, []] as const] : []))
@@ -47,7 +48,7 @@ export function withMoreItems(value: unknown): unknown {
   return typeof value === 'string' ? `${value},1;2 3|4\n5\t6/7:8` : undefined
 }
 
-/** The IDs of those fields that the schema does not ask for by name, and so does not convert. */
+/** The IDs of those fields that the schema sets without asking for them by name, and so does not convert. */
 export function unreadOf(
   schema: StandardSchema,
   row: unknown,
@@ -72,7 +73,51 @@ export function unreadOf(
     }
     return check(schema, copy)
   })
-  return checked !== undefined && checked.problem === undefined ? unread : new Set()
+  if (checked === undefined || checked.problem !== undefined) return new Set()
+  const isSet = finderOf(checked.value)
+  return new Set(
+    fields.flatMap((place) =>
+      unread.has(idOf(place)) && isSet(place) !== undefined ? [idOf(place)] : [],
+    ),
+  )
+}
+
+export interface Reads {
+  /** The IDs of the fields that the schema asks for, and that the row lacks. */
+  readonly missing: ReadonlySet<string>
+  /** False if the schema lists an object's fields, after which it may read any in a copy. */
+  readonly isComplete: boolean
+}
+
+export function readsOf(schema: StandardSchema, row: unknown): Reads {
+  const missing = new Set<string>()
+  let isListed = false
+  const watch = (place: Place): unknown => {
+    const { value } = place
+    if (typeof value !== 'object') return value
+    const parts = childrenOf(place).map(
+      (child) => [childOf(rootOf(value), child.step, child.value), watch(child)] as const,
+    )
+    const copy = withValues(value, parts)
+    if (!isRecord(copy)) return copy
+    const note = (field: string | symbol) => {
+      if (typeof field === 'string' && copy[field] === undefined)
+        missing.add(idOf(childOf(place, field, undefined)))
+      return field
+    }
+    return new Proxy(copy, {
+      get: (target, field) => Reflect.get(target, note(field)),
+      has: (target, field) => Reflect.has(target, note(field)),
+      getOwnPropertyDescriptor: (target, field) =>
+        Reflect.getOwnPropertyDescriptor(target, note(field)),
+      ownKeys: (target) => {
+        isListed = true
+        return Reflect.ownKeys(target)
+      },
+    })
+  }
+  const checked = attempt(() => check(schema, watch(rootOf(row))))
+  return { missing, isComplete: !isListed && checked !== undefined && !checked.problem }
 }
 
 function boundFor(value: unknown, bound: number): unknown {
@@ -82,6 +127,12 @@ function boundFor(value: unknown, bound: number): unknown {
   if (value === null && bound === 1) return bound
   const isText = typeof value === 'string' || value === null
   return isText && bound <= 1 ? (bound < 0 ? 'a' : '') : undefined
+}
+
+/** Text that a schema parses mostly stays valid with other numbers. */
+function withDigits(value: unknown, digit: string): string | undefined {
+  if (typeof value !== 'string' || !/\d/.test(value)) return undefined
+  return value.replace(/\d+/g, ({ length }) => (length > 4 ? digit : digit.repeat(length)))
 }
 
 function listAround({ parent }: Place): Place | undefined {

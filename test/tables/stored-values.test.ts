@@ -286,6 +286,62 @@ t.test('no count is stored that comes from a guessed text', async (t) => {
   t.throws(() => update(({ tags }) => ({ tags })), invalid)
 })
 
+t.test('a field that is computed from parsed text follows new text', async (t) => {
+  const size = z
+    .string()
+    .regex(/^\d+x\d+$/)
+    .transform((text) => ({ height: Number(text.split('x')[1]) }))
+  for (const object of [z.object, z.looseObject]) {
+    const row = object({ size }).transform((each) => ({ ...each, isTall: each.size.height > 3 }))
+    const { update } = withRow(row, { size: '1x1' })
+    t.equal(update((old) => ({ ...old, size: '1x5' }), ['1x5']).isTall, true)
+  }
+})
+
+t.test('a field that is computed from parsed JSON follows a new formula', async (t) => {
+  const rowFor = (count) =>
+    z
+      .object({ labels: z.string().transform((text) => JSON.parse(text)) })
+      .transform(({ labels }) => ({ labels, count: count(labels) }))
+  const next = { row: rowFor((all) => Object.keys(all).length), version: 2, migrate: (old) => old }
+  const { deploy } = withRow(
+    rowFor(() => 0),
+    { labels: '{"a":"b"}' },
+  )
+  t.equal(deploy(next).rows.get(1).count, 1)
+})
+
+t.test('a write fails if a field may be computed from a guessed object', async (t) => {
+  const query = z.string().transform((text) => Object.fromEntries(new URLSearchParams(text)))
+  const plain = z.object({ n: z.number(), query, note: z.string().default('') })
+  for (const compute of [
+    ({ n, query: { a } }) => n * a,
+    ({ n, query: { a } }) => n + Number(a ?? 100),
+    ({ n, query: { a } }) => n > 3 && a > 0,
+  ]) {
+    const row = plain.transform((each) => ({ ...each, result: compute(each) }))
+    const { update, ...primary } = withRow(row, { n: 1, query: 'a=2' })
+    const copy = open(new HeapRowStore(), {}, { tables: { rows: { row } } })
+    importTo(copy, await exportOf(primary))
+    t.strictSame(copy.rows.get(1), primary.rows.get(1))
+    t.throws(() => update((old) => ({ ...old, n: 7 })), invalid)
+    t.throws(() => update(({ result, ...rest }) => rest), invalid)
+    const written = update(({ n }) => ({ n, query: 'a=3' }), ['a=3'])
+    t.equal(written.result, compute(written))
+  }
+  t.strictSame(
+    withRow(plain, { n: 1, query: 'a=2' }).update((old) => ({ n: 7, query: old.query })),
+    { n: 7, query: { a: '2' }, note: '' },
+  )
+})
+
+t.test('a flag stays that the schema converts in a copy of the row', async (t) => {
+  const isOn = z.unknown().transform((value) => value === 'on')
+  const copying = z.looseObject({}).transform((each) => ({ ...each, isOn: each.isOn === 'on' }))
+  for (const row of [z.record(z.string(), isOn), copying])
+    t.equal(withRow(row, { isOn: 'on' }).update((old) => ({ ...old })).isOn, true)
+})
+
 t.test('a result that depends on a value converted twice is refused', async (t) => {
   const line = z
     .object({ price: cents, count: z.number() })

@@ -287,7 +287,7 @@ function renamed(
 /** A field that the schema lacks stays only if the replaced row has it. Otherwise the import warns of it. */
 function exportedOrigin(ofReplaced: Origin): Origin {
   return {
-    has: storedOrigin.has,
+    ...storedOrigin,
     judge(differences, trial) {
       const removed = differences.filter(({ output }) => output === undefined)
       const verdicts = ofReplaced.judge(removed, trial).values()
