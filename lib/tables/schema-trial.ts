@@ -16,21 +16,16 @@ import {
   isWithin,
   leavesOf,
   type Place,
+  pathOf,
   rootOf,
   signatureOf,
   typeOf,
   withValues,
 } from './places.js'
+import { dropsAny, missingOf, overwrites, unreadOf } from './schema-reads.js'
 import { extrapolate, isClose, type Patch } from './stand-in-guesses.js'
 import { runSchema, type SchemaRun } from './stand-ins.js'
-import {
-  type Reads,
-  readsOf,
-  shifted,
-  unreadOf,
-  variationsOf,
-  withMoreItems,
-} from './variations.js'
+import { shifted, variationsOf, withMoreItems } from './variations.js'
 
 /** No text of this length equals another one by chance. */
 export const uniqueLength = 16
@@ -66,7 +61,10 @@ export class SchemaTrial {
   #withOtherSuspects: Probe | undefined
   #withOtherRest: Probe | undefined
   #unread: ReadonlySet<string> | undefined
-  #knownReads: Reads | undefined
+  readonly #overwritten = new Map<string, boolean>()
+  #knownGuesses: readonly Place[] | undefined
+  #knownMissing: readonly Place[] | undefined
+  #areInputsTrue: boolean | undefined
   #withVariations: readonly Probe[] | undefined
   #withOtherStandIns: readonly Probe[] | undefined
   #withNeighbours: readonly Probe[] | undefined
@@ -80,6 +78,7 @@ export class SchemaTrial {
   suspect(places: readonly Place[]): void {
     this.#suspects = places
     this.#withOtherSuspects = undefined
+    this.#areInputsTrue = undefined
   }
 
   /** Whether the same input gives another output each time, as with a salted hash. */
@@ -95,20 +94,18 @@ export class SchemaTrial {
 
   /** Whether the schema makes the value of other fields alone. */
   isComputed(difference: Difference): boolean {
-    if (!this.#ignoresSuspects(difference) || this.#hasGuessedObject) return false
+    if (this.#hasGuessedObject) return false
+    if (!this.#ignoresSuspects(difference) && !this.#isOverwritten(difference.place)) return false
     const { place, output } = difference
     const differs = ({ find }: Probe) =>
       !isEqual(output, find(place)) && !isSameTime(output, find(place))
-    if (this.#standInProbes.some(differs)) return false
+    if (this.#standInProbes.some(differs) || differs(this.#suspectsProbe)) return false
     this.#withOtherRest ??= this.#probe(this.#rest)
     if (differs(this.#withOtherRest)) return true
     // A variation may choose another branch or a fallback, which says nothing about a converted value.
-    this.#unread ??= unreadOf(this.schema, this.#run.accepted, this.#suspects)
-    if (!this.#unread.has(idOf(place))) return false
-    // Otherwise the stored value may come from an input that the row no longer has.
-    const { missing, isComplete } = this.#reads
-    const hasAllInputs = this.#guesses.length === 0 && isComplete && missing.size === 0
-    if (hasAllInputs && timeIn(output) === undefined && !this.isRandom(difference)) return true
+    if (!this.#isOverwritten(place)) return false
+    if (this.#hasTrueInputs && timeIn(output) === undefined && !this.isRandom(difference))
+      return true
     this.#withVariations ??= Array.from(
       variationsOf(this.schema, this.#run.accepted, this.#rest),
       (patch) => this.#probeWith(patch),
@@ -116,9 +113,42 @@ export class SchemaTrial {
     return this.#withVariations.some((probe) => probe.find(place) !== undefined && differs(probe))
   }
 
-  get #reads(): Reads {
-    this.#knownReads ??= readsOf(this.schema, this.#run.accepted)
-    return this.#knownReads
+  /** Whether the schema seems to set a suspect without using its value. The items of a list count as one. */
+  #isOverwritten(place: Place): boolean {
+    const isRead = this.#isRead(place)
+    // A flag may be converted in a copy of the row, where no read shows.
+    if (!isRead && typeof place.value !== 'boolean') return true
+    const path = pathOf(place)
+    const isOverwritten =
+      this.#overwritten.get(path) ??
+      (typeof place.step === 'string' &&
+        overwrites(this.schema, this.#run.accepted, { place, isRead }))
+    this.#overwritten.set(path, isOverwritten)
+    return isOverwritten
+  }
+
+  /** A lookup with a fallback seems to overwrite its field too, but a flag has no value that was not tried. */
+  #isSurelyOverwritten(place: Place): boolean {
+    return this.#isOverwritten(place) && (!this.#isRead(place) || typeof place.value === 'boolean')
+  }
+
+  #isRead(place: Place): boolean {
+    this.#unread ??= unreadOf(this.schema, this.#run.accepted, this.#suspects)
+    return !this.#unread.has(idOf(place))
+  }
+
+  /** Whether no input of the run is guessed, converted again, or lost when the row was first written. */
+  get #hasTrueInputs(): boolean {
+    this.#areInputsTrue ??=
+      this.#guesses.length === 0 &&
+      this.#suspects.every((place) => this.#isSurelyOverwritten(place)) &&
+      !dropsAny(this.schema, this.#run.accepted, this.#missing)
+    return this.#areInputsTrue
+  }
+
+  get #missing(): readonly Place[] {
+    this.#knownMissing ??= missingOf(this.schema, this.#run.accepted)
+    return this.#knownMissing
   }
 
   get #rest(): Place[] {
@@ -127,20 +157,18 @@ export class SchemaTrial {
   }
 
   /** The places whose stand-in does not give the stored value, as for a hash or a missing field. */
-  get #guesses(): Place[] {
+  get #guesses(): readonly Place[] {
+    if (this.#knownGuesses) return this.#knownGuesses
     const find = finderOf(this.#run.output)
-    return this.#run.replaced.filter(
+    this.#knownGuesses = this.#run.replaced.filter(
       (place) => place.value === undefined || !isClose(place.value, find(place)),
     )
+    return this.#knownGuesses
   }
 
   /** A rule about several fields that fails with the stored numbers, and had seen them converted again. */
   findBrokenRule(repeated: readonly Difference[]): Refusal | undefined {
-    const patch = repeated.flatMap(({ place, output }) => {
-      const [input] =
-        typeof output === 'number' ? extrapolate({ input: place.value, output }, place.value) : []
-      return input === undefined ? [] : [[place, input] as const]
-    })
+    const patch = inverseOf(repeated)
     if (patch.length === 0) return undefined
     const checked = attempt(() => check(this.schema, withValues(this.#run.accepted, patch)))
     if (checked?.problem === undefined) return undefined
@@ -156,6 +184,25 @@ export class SchemaTrial {
     return this.#changedBy(this.#suspectsProbe, this.#suspects)[0]
   }
 
+  /** A value that would be another if the schema had got the inputs of the stored numbers. */
+  findMiscomputed(kept: readonly Difference[]): Place | undefined {
+    const repeated = kept.filter(({ place }) => !this.#isOverwritten(place))
+    const patch = inverseOf(repeated)
+    const { output, find, changed } = this.#probeWith(patch)
+    if (changed.size === 0 || !patch.every(([place]) => isClose(place.value, find(place))))
+      return undefined
+    const values = kept.map(({ place }) => [place, place.value] as const)
+    const ids = new Set([...repeated.map(({ place }) => place), ...this.#run.replaced].map(idOf))
+    return differencesOf(withValues(this.#run.output, values), output, (each) =>
+      ids.has(idOf(each)),
+    )
+      .filter(({ place, output: other }) => !isWithin(place, ids) && !isClose(place.value, other))
+      .find(({ place, output: other }) => {
+        const own = { place, output: finderOf(this.#run.output)(place) }
+        return !isSameTime(own.output, other) && !this.isRandom(own)
+      })?.place
+  }
+
   /** A value of the output that comes from a guessed stand-in, and is neither `kept` nor that of `input`. */
   findInvented(input: unknown, kept: readonly Place[]): Place | undefined {
     if (this.#run.replaced.length === 0) return undefined
@@ -166,7 +213,7 @@ export class SchemaTrial {
   }
 
   /**
-   * A field that the schema may have computed from a guessed object. That may lack the stored one's fields,
+   * A field that the schema may have computed from a guessed object, list or date. That may lack the stored one's parts,
    * so no other guess shows what depends on them. If `isUnchanged`, the fields that `input` has are right.
    */
   findUnproven(input: unknown, isUnchanged: boolean): Place | undefined {
@@ -175,20 +222,21 @@ export class SchemaTrial {
     const [given, ids] = [finderOf(input), new Set(replaced.map(idOf))]
     const fields = isUnchanged ? [] : descendantsOf(rootOf(accepted))
     const unread = unreadOf(this.schema, accepted, fields)
-    const isSet = (place: Place) =>
-      isWithin(place, unread) ||
-      (given(place) === undefined && !isWithin(place, this.#reads.missing))
-    return leavesOf(rootOf(output)).find(
-      (place) =>
-        !isWithin(place, ids) &&
-        isSet(place) &&
-        timeIn(place.value) === undefined &&
-        !this.isRandom({ place, output: place.value }),
-    )
+    const defaults = new Set(this.#missing.map(idOf))
+    const isAdded = (place: Place) =>
+      place.parent !== undefined && isRecord(given(place.parent)) && given(place) === undefined
+    return descendantsOf(rootOf(output)).find((place) => {
+      if (place.parent === undefined || isWithin(place, ids)) return false
+      if (isAdded(place)) return !defaults.has(idOf(place))
+      return unread.has(idOf(place))
+    })
   }
 
+  /** Bytes are taken for a hash, on which other guesses do show a dependence. */
   get #hasGuessedObject(): boolean {
-    return this.#guesses.some(({ value }) => isRecord(value))
+    return this.#guesses.some(
+      ({ value }) => typeof value === 'object' && value !== null && !types.isUint8Array(value),
+    )
   }
 
   #changedBy({ output, changed }: Probe, ignored: readonly Place[]): Place[] {
@@ -329,6 +377,15 @@ export function isReform(value: unknown, output: unknown): boolean {
   if (!Array.isArray(value) || !Array.isArray(output)) return false
   const [given, returned] = [new Set(value.map(digestOf)), new Set(output.map(digestOf))]
   return given.size === returned.size && [...given].every((each) => returned.has(each))
+}
+
+/** The inputs that would give the stored numbers. */
+function inverseOf(repeated: readonly Difference[]): Patch {
+  return repeated.flatMap(({ place, output }) => {
+    const [input] =
+      typeof output === 'number' ? extrapolate({ input: place.value, output }, place.value) : []
+    return input === undefined ? [] : [[place, input] as const]
+  })
 }
 
 function fieldOfIssue({ path }: Issue): unknown {

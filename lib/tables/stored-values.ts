@@ -59,24 +59,30 @@ export function applySchema(
   const accepted = run.differences.filter((each) => !run.refused.has(each))
   const verdicts = origin.judge(accepted, trial)
   const stored = accepted.filter((_, at) => verdicts[at] !== 'new')
-  const suspects = stored.filter(({ output }) => output !== undefined)
-  trial.suspect(suspects.map(({ place }) => place))
+  const placesOf = (differences: readonly Difference[]) => differences.map(({ place }) => place)
+  const changed = stored.filter(({ output }) => output !== undefined)
+  trial.suspect(placesOf(changed))
+  const unconverted = new Set(
+    accepted.filter(
+      (each, at) => mayBeUnconverted(each, verdicts[at]) && trial.isUnconverted(each),
+    ),
+  )
+  const suspects = changed.filter((each) => !unconverted.has(each))
+  if (unconverted.size > 0) trial.suspect(placesOf(suspects))
   const kept = [...run.refused]
   for (const [at, difference] of accepted.entries()) {
     const verdict = verdicts[at] ?? 'new'
-    if (takesOutput(difference, verdict, trial)) continue
+    if (unconverted.has(difference) || takesOutput(difference, verdict, trial)) continue
     if (verdict === 'ambiguous' || verdict === 'entangled')
       return refusalOf(difference.place, verdict)
     kept.push(difference)
   }
   const repeated = kept.filter((each) => each.output !== undefined && !run.refused.has(each))
-  if (repeated.length < suspects.length) trial.suspect(repeated.map(({ place }) => place))
-  const dependent = repeated.length > 0 ? trial.findDependent() : undefined
+  if (repeated.length < suspects.length) trial.suspect(placesOf(repeated))
+  const dependent =
+    repeated.length > 0 && (trial.findDependent() ?? trial.findMiscomputed(repeated))
   if (dependent) return refusalOf(dependent, 'entangled')
-  const invented = trial.findInvented(
-    input,
-    kept.map(({ place }) => place),
-  )
+  const invented = trial.findInvented(input, placesOf(kept))
   if (invented) return refusalOf(invented, 'entangled')
   const unproven = trial.findUnproven(input, origin.isUnchanged === true)
   if (unproven) return refusalOf(unproven, 'entangled')
@@ -86,9 +92,12 @@ export function applySchema(
   return { value: kept.length > 0 ? withValues(run.output, values) : run.output, kept }
 }
 
+function mayBeUnconverted({ output }: Difference, verdict: Verdict = 'new'): boolean {
+  return output !== undefined && verdict !== 'new' && verdict !== 'stored'
+}
+
 function takesOutput(difference: Difference, verdict: Verdict, trial: SchemaTrial): boolean {
   if (verdict === 'new' || difference.output === undefined) return verdict === 'new'
-  if (verdict !== 'stored' && trial.isUnconverted(difference)) return true
   if (verdict !== 'stored or unconverted' && trial.isTimeStamp(difference)) return true
   return trial.isComputed(difference)
 }

@@ -3,8 +3,8 @@
 import { types } from 'node:util'
 import type { StandardSchema } from '../api/service.js'
 import { attempt } from '../util/attempt.js'
-import { check, isRecord } from './checks.js'
-import { childOf, childrenOf, finderOf, idOf, type Place, rootOf, withValues } from './places.js'
+import { check } from './checks.js'
+import { type Place, withValues } from './places.js'
 import { type Patch, wordsIn } from './stand-in-guesses.js'
 
 /** A schema may count up to a number, or through the days up to a date. */
@@ -46,78 +46,6 @@ export function shifted(value: unknown): unknown {
 /** Text that has more items, whichever separator a schema splits it at. */
 export function withMoreItems(value: unknown): unknown {
   return typeof value === 'string' ? `${value},1;2 3|4\n5\t6/7:8` : undefined
-}
-
-/** The IDs of those fields that the schema sets without asking for them by name, and so does not convert. */
-export function unreadOf(
-  schema: StandardSchema,
-  row: unknown,
-  places: readonly Place[],
-): ReadonlySet<string> {
-  const fields = places.filter(({ step, parent }) => parent && typeof step === 'string')
-  const copy = withValues(
-    row,
-    fields.map((place) => [place, place.value]),
-  )
-  const find = finderOf(copy)
-  const owners = fields.map(({ parent }) => parent && find(parent))
-  const unread = new Set(fields.map(idOf))
-  const checked = attempt(() => {
-    for (const [at, place] of fields.entries()) {
-      const get = () => {
-        unread.delete(idOf(place))
-        return place.value
-      }
-      // A schema that copies unknown fields must not find it.
-      Object.defineProperty(owners[at], place.step, { get, enumerable: false })
-    }
-    return check(schema, copy)
-  })
-  if (checked === undefined || checked.problem !== undefined) return new Set()
-  const isSet = finderOf(checked.value)
-  return new Set(
-    fields.flatMap((place) =>
-      unread.has(idOf(place)) && isSet(place) !== undefined ? [idOf(place)] : [],
-    ),
-  )
-}
-
-export interface Reads {
-  /** The IDs of the fields that the schema asks for, and that the row lacks. */
-  readonly missing: ReadonlySet<string>
-  /** False if the schema lists an object's fields, after which it may read any in a copy. */
-  readonly isComplete: boolean
-}
-
-export function readsOf(schema: StandardSchema, row: unknown): Reads {
-  const missing = new Set<string>()
-  let isListed = false
-  const watch = (place: Place): unknown => {
-    const { value } = place
-    if (typeof value !== 'object') return value
-    const parts = childrenOf(place).map(
-      (child) => [childOf(rootOf(value), child.step, child.value), watch(child)] as const,
-    )
-    const copy = withValues(value, parts)
-    if (!isRecord(copy)) return copy
-    const note = (field: string | symbol) => {
-      if (typeof field === 'string' && copy[field] === undefined)
-        missing.add(idOf(childOf(place, field, undefined)))
-      return field
-    }
-    return new Proxy(copy, {
-      get: (target, field) => Reflect.get(target, note(field)),
-      has: (target, field) => Reflect.has(target, note(field)),
-      getOwnPropertyDescriptor: (target, field) =>
-        Reflect.getOwnPropertyDescriptor(target, note(field)),
-      ownKeys: (target) => {
-        isListed = true
-        return Reflect.ownKeys(target)
-      },
-    })
-  }
-  const checked = attempt(() => check(schema, watch(rootOf(row))))
-  return { missing, isComplete: !isListed && checked !== undefined && !checked.problem }
 }
 
 function boundFor(value: unknown, bound: number): unknown {

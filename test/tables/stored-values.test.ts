@@ -282,8 +282,9 @@ t.test('no count is stored that comes from a guessed text', async (t) => {
     .object({ tags: z.string().transform((text) => text.split(';')) })
     .transform(({ tags }) => ({ tags, count: tags.length }))
   const { update } = withRow(row, { tags: 'a;b;c' })
-  t.equal(update((old) => ({ ...old })).count, 3)
+  t.throws(() => update((old) => ({ ...old })), invalid)
   t.throws(() => update(({ tags }) => ({ tags })), invalid)
+  t.equal(update((old) => ({ ...old, tags: 'a' }), ['a']).count, 1)
 })
 
 t.test('a field that is computed from parsed text follows new text', async (t) => {
@@ -332,6 +333,77 @@ t.test('a write fails if a field may be computed from a guessed object', async (
   t.strictSame(
     withRow(plain, { n: 1, query: 'a=2' }).update((old) => ({ n: 7, query: old.query })),
     { n: 7, query: { a: '2' }, note: '' },
+  )
+})
+
+const note = z.string().optional()
+const computedFlags = {
+  'a split list': [z.string().transform((text) => text.split(' ')), 'read admin', 'read'],
+  'a host name': [z.url().transform((text) => new URL(text).host), 'a://admin', 'a://other'],
+  'a change of units': [cents, 1, 99],
+}
+for (const [name, [x, first, second]] of Object.entries(computedFlags)) {
+  t.test(`a flag that is computed from ${name} follows a new input`, async (t) => {
+    const holds = (value) => (typeof value === 'number' ? value < 5_000 : value.includes('admin'))
+    for (const more of [{}, { note }, { is: z.boolean().optional() }]) {
+      const row = z.object({ x, ...more }).transform((each) => ({ ...each, is: holds(each.x) }))
+      const { rows, update } = withRow(row, { x: first })
+      t.equal(rows.get(1).is, true)
+      t.equal(update((old) => ({ ...old, x: second }), [second]).is, false)
+    }
+  })
+}
+
+t.test('a flag follows an input that the schema drops, and stays without it', async (t) => {
+  const row = z
+    .object({ role: z.string().default('user'), note })
+    .transform(({ role, ...rest }) => ({ ...rest, isAdmin: role === 'admin' }))
+  const { update } = withRow(row, { role: 'admin' })
+  t.equal(update((old) => ({ ...old, note: 'x' }), ['x']).isAdmin, true)
+  t.equal(update((old) => ({ ...old, role: 'user' }), ['user']).isAdmin, false)
+})
+
+t.test('a write applies a new formula to a declared field', async (t) => {
+  const rowFor = (limit) =>
+    z.object({ n: z.number(), isLow: z.boolean().optional(), tier: note }).transform(({ n }) => ({
+      ...{ n, isLow: n < limit },
+      tier: n >= limit ? 'gold' : n >= 50 ? 'silver' : 'basic',
+    }))
+  const { rows, write } = withRow(rowFor(100), { n: 150 }).deploy({ row: rowFor(200) })
+  write(() => rows.update(1, (old) => ({ ...old, n: 20 })), true, [20])
+  t.strictSame(rows.get(1), { n: 20, isLow: true, tier: 'basic' })
+})
+
+t.test('an optional lookup or flag keeps its stored value', async (t) => {
+  const row = z.object({
+    n: z.number(),
+    land: note.transform((code) => (code === 'de' ? 'Germany' : 'unknown')),
+    isOn: z.union([z.boolean(), z.string()]).transform((value) => value === 'Y'),
+  })
+  const { update } = withRow(row, { n: 1, land: 'de', isOn: 'Y' })
+  t.strictSame(
+    update((old) => ({ ...old, n: 2 })),
+    { n: 2, land: 'Germany', isOn: true },
+  )
+})
+
+t.test('no threshold is applied to a value that is converted twice', async (t) => {
+  const row = z
+    .object({ price: cents, n: z.number(), note })
+    .transform((each) => ({ ...each, shipping: each.price * each.n >= 5_000 ? 0 : 499 }))
+  const single = z
+    .object({ price: cents, note })
+    .transform((each) => ({ ...each, shipping: each.price >= 5_000 ? 0 : 499 }))
+  t.equal(withRow(single, { price: 5 }).update((old) => ({ ...old, note: 'x' })).shipping, 499)
+  t.throws(() => withRow(row, { price: 5, n: 1 }).update((old) => ({ ...old, n: 2 })), invalid)
+})
+
+t.test('new text is parsed beside a guessed object', async (t) => {
+  const name = z.string().transform((text) => ({ first: text.split(' ')[0] }))
+  const { update } = withRow(z.object({ from: name, to: name }), { from: 'Ann L', to: 'Bo E' })
+  t.strictSame(
+    update((old) => ({ ...old, to: 'Cy D' }), ['Cy D']),
+    { from: { first: 'Ann' }, to: { first: 'Cy' } },
   )
 })
 
