@@ -174,13 +174,17 @@ for (const [signal, cause] of [
   })
 }
 
-for (const first of ['runner', 'hook']) {
+for (const first of ['runner', 'hook', 'child']) {
   t.test(`a hook that is ended with its service runs again, ${first} first`, async (t) => {
     // It looks for `go` before it names its processes, or it could finish before the signal.
     const program = programIn(
       t,
       `echo "$3 $4" >> $HERE/log
 if [ $3 = stopped ] && [ ! -e $HERE/go ]; then
+  if [ ${first} = child ]; then
+    sh -c "echo $PPID \\$$ >> $HERE/processes; exec sleep 1000"
+    exit
+  fi
   echo "$PPID $$" >> $HERE/processes
   exec sleep 1000
 fi

@@ -110,7 +110,7 @@ class Runner {
       if (isFinished) return
       isFinished = true
       child.stderr?.destroy()
-      if (this.#wasSignalled && child.signalCode === 'SIGTERM') this.#pending ??= change
+      if (this.#wasSignalled && wasTerminated(child)) this.#pending ??= change
       this.#wasSignalled = false
       this.#finish(change, failure && `${failure}${stderr.trim() && `: ${stderr.trim()}`}`)
     }
@@ -126,7 +126,7 @@ class Runner {
       deadline.clear()
       killGroup(child)
       if (code !== 0) failure ??= `exited with ${signal ?? `code ${code}`}`
-      if (signal === 'SIGTERM' && !this.#wasSignalled) {
+      if (wasTerminated(child) && !this.#wasSignalled) {
         systemClock.setTimer(millis(sigtermGraceMs), finish)
         return
       }
@@ -162,6 +162,11 @@ function spawnHook([program = '', ...args]: readonly string[], change: RoleChang
       HOTPAIR_EPOCH: `${epoch}`,
     },
   })
+}
+
+/** A shell exits with 143 if SIGTERM has ended its last command. */
+function wasTerminated({ signalCode, exitCode }: ChildProcess): boolean {
+  return signalCode === 'SIGTERM' || exitCode === 143
 }
 
 function killGroup({ pid }: ChildProcess): void {
