@@ -56,6 +56,7 @@ export class TwoCopies<State> implements SecondCopy, SecondCopyPort {
   #isFollowing = false
   /** The frames that the peer's disk is known to have. */
   #sharedFrames: number | undefined
+  #isPeerDiskInDoubt = false
   /** Why the last fetch has failed, until the next epoch. */
   #fetchFailure: string | undefined
   /** A snapshot waits for its last frame to get a second copy. */
@@ -90,6 +91,11 @@ export class TwoCopies<State> implements SecondCopy, SecondCopyPort {
     if (this.#waiter && this.#waiter.frames <= frames) this.#waiter.resolve()
   }
 
+  /** The primary that this member follows may lose secured frames in a power cut. */
+  doubtPeerDisk(): void {
+    this.#isPeerDiskInDoubt = true
+  }
+
   /** No later frame can be cut off a snapshot. Resolves early if `signal` is aborted. */
   untilSecured(frames: number, signal: AbortSignal): Promise<void> {
     if (frames <= this.recent.secured || signal.aborted) return Promise.resolve()
@@ -112,7 +118,8 @@ export class TwoCopies<State> implements SecondCopy, SecondCopyPort {
     const { replica, options: server } = owner
     this.close()
     this.#fetchFailure = undefined
-    if (this.#isFollowing) this.#sharedFrames = this.recent.secured
+    if (this.#isFollowing) this.#sharedFrames = this.#isPeerDiskInDoubt ? 0 : this.recent.secured
+    this.#isPeerDiskInDoubt = false
     this.#isFollowing = !isPrimary
     if (!isPrimary) return
     this.#feed = new TailFeed(replica.epoch, {
@@ -295,7 +302,7 @@ export class TwoCopies<State> implements SecondCopy, SecondCopyPort {
       ...(place === 'witness' &&
         this.#feed?.tail?.hasGap && {
           'one-copy':
-            "calls from before the witness's log tail may be on one disk until the standby is back, as after a lost tail, a restore or a standby with one copy",
+            "calls from before the witness's log tail may be on one disk until the standby is back, as after a lost tail, a restore or a peer with one copy",
         }),
       ...(place !== undefined &&
         (this.isWaived || this.#parts.isSolo()) && {

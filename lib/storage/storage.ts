@@ -687,8 +687,11 @@ export class Storage<State> implements StoragePort<State> {
     const frameNo = this.#owner.committed()
     if (this.#flags.isDormant || (frameNo < 0 && this.#isAlways)) return
     const position = Math.min(this.#replica.formerFrames + frameNo, this.log.frames)
-    if (this.#isAlways && Number.isFinite(frameNo)) this.#secure(position)
-    else if (this.#committed.frames !== undefined && !this.secondCopy) this.#committed.reset()
+    const isOnPeerDisk = Number.isFinite(frameNo)
+    // A primary with `'interval'` never cuts its log, and never says what its disk has.
+    if (!isOnPeerDisk) this.secondCopy?.doubtPeerDisk()
+    if (this.secondCopy || (this.#isAlways && isOnPeerDisk)) this.#secure(position)
+    else if (this.#committed.frames !== undefined) this.#committed.reset()
   }
 
   logRenumbering(entry: RenumberEntry): void {

@@ -108,6 +108,8 @@ export class World<State = unknown> extends EventEmitter {
   readonly overrides: Record<MemberId, SimOverrides> = { a: {}, b: {} }
   readonly hasStorage = { a: true, b: true }
   readonly copies: Record<MemberId, 1 | 2>
+  /** Replaces the setting for a member with one copy. */
+  readonly syncs = {}
   changeApp: Wraps<State>['app']
 
   readonly events: (UntimedEvent & { readonly id: MemberId; readonly at: number })[] = []
@@ -409,6 +411,7 @@ export class World<State = unknown> extends EventEmitter {
     }
     return {
       ...{ disk: this.disks[id], sync, compactBytes, maxQueuedBytes, onSuspect },
+      ...(this.syncs[id] && { sync: this.syncs[id] }),
       ...(this.copies[id] === 2 && { copies: 2, sync: 'always' }),
       segmentBytes: this.settings.segmentBytes ?? compactBytes / 4,
       inlineStateBytes: sendsFiles ? 0 : undefined,

@@ -239,6 +239,31 @@ t.test('one copy is still reported once a standby without the option is lost', a
   t.ok((await world.pairUp()) && (await serves()) && !isReported())
 })
 
+for (const sync of ['interval', 'always']) {
+  t.test(
+    `a standby keeps no log in memory beside a primary with one copy and ${sync}`,
+    async (t) => {
+      const { world, serves, end, of } = await open()
+      await world.close('b')
+      Object.assign(world.copies, { b: 1 })
+      Object.assign(world.syncs, { b: sync })
+      assert.ok(await world.pairUp())
+      world.switchover(2_000)
+      await world.run(1_500)
+      const { log, secondCopy } = of('a').server.storage
+      const { frames } = log
+      await world.run(1_500)
+      t.equal(of('a').role, 'standby')
+      t.ok(secondCopy.recent.base >= frames)
+      world.cutPower('b')
+      t.ok(await serves())
+      await world.run(1_000)
+      t.equal('one-copy' in secondCopy.problems, sync === 'interval')
+      await end()
+    },
+  )
+}
+
 t.test('after a forced start, a member and the witness still continue', async (t) => {
   const { world, serves, end } = await open()
   world.judge.excuses.isInDoubt = true
