@@ -4,6 +4,7 @@
  * gets no frame that its writer's disk lacks. This reads the synced bytes of the disks after every step that may change them.
  */
 
+import { hasTail } from '#lib/util/claim-id.js'
 import { crc32c } from '#lib/wire/crc32c.js'
 import { findLastMark } from '#lib/wire/storage-entries.js'
 import { decodeTailBlocks } from '#lib/wire/tail.js'
@@ -24,7 +25,7 @@ export class TwoCopiesCheck {
   /** By disk: what it had at its last revision. */
   readonly #read = new Map()
   #committed = nowhere
-  /** The end of the tail, and the epoch of the record when it last got frames. */
+  /** The end of the tail, and the last epoch that the record had led to when it last got frames. */
   #uploaded = nowhere
   #uploadedIn = 0
   #seen = ''
@@ -83,6 +84,9 @@ export class TwoCopiesCheck {
   #checkDisks(isNew: boolean): void {
     const committed = this.#committed
     this.#checkUpload()
+    // A switchover to a member with one copy deletes the tail, also if it is cancelled.
+    if (this.#isMixed && !hasTail(this.#world.arbiter.record))
+      this.exposed = Math.max(this.exposed, committed.frames)
     if (committed.frames <= this.exposed || (this.#hasLoss && !isNew)) return
     const held = ids.map((id) => this.#common(this.#logEnd(id), committed))
     const [least, most] = [Math.min(...held), Math.max(...held)]
@@ -102,7 +106,10 @@ export class TwoCopiesCheck {
   #checkUpload(): void {
     const { end } = this.#tailEnd()
     const isNew = end.frames > this.#uploaded.frames && end.epoch >= this.#uploaded.epoch
-    if (isNew) this.#uploadedIn = this.#world.arbiter.record?.epoch ?? 0
+    // The record of a cancelled switchover has an epoch that nobody begins.
+    const recorded = this.#world.arbiter.record?.epoch ?? 0
+    if (isNew)
+      this.#uploadedIn = Math.max(0, ...[...this.#lines.keys()].filter((each) => each <= recorded))
     this.#uploaded = end
     const writer = this.#world.pair.members.find(
       ({ server }) => server.isPrimary && server.replica.epoch === end.epoch,
