@@ -169,6 +169,7 @@ export class Episodes {
   async mixSettings(): Promise<void> {
     const [world, dice, parties] = [this.#world, this.#dice, this.#parties]
     const id = peerOf(world.lastPrimary)
+    world.syncs[id] = dice.oneOf('interval', 'interval', 'always')
     if (!(await this.#restartWith(id, 1))) return
     for (let left = dice.oneOf(1, 2, 3); left > 0; left -= 1) {
       if (dice.oneOf(false, false, true)) {
