@@ -49,9 +49,18 @@ export function unreadOf(
   return new Set(set.map(idOf).filter((id) => unread.has(id)))
 }
 
-/** The fields that the schema asks for, and that the row lacks. */
-export function missingOf(schema: StandardSchema, row: unknown): readonly Place[] {
+export interface Reads {
+  /** The fields that the schema asks for, and that the row lacks. */
+  readonly missing: readonly Place[]
+  /** What the schema reads in a copy of an object does not show. */
+  mayCopy(place: Place): boolean
+}
+
+export function readsOf(schema: StandardSchema, row: unknown): Reads {
   const missing = new Map<string, Place>()
+  const copied = new Set<string>()
+  // ArkType copies every object, but with its getters.
+  const keepsGetters = Reflect.get(schema['~standard'], 'vendor') === 'arktype'
   const watch = (place: Place): unknown => {
     const { value } = place
     if (typeof value !== 'object') return value
@@ -70,10 +79,19 @@ export function missingOf(schema: StandardSchema, row: unknown): readonly Place[
     return new Proxy(copy, {
       get: (target, field) => Reflect.get(target, note(field)),
       has: (target, field) => Reflect.has(target, note(field)),
+      ownKeys: (target) => {
+        if (!keepsGetters) copied.add(pathOf(place))
+        return Reflect.ownKeys(target)
+      },
     })
   }
-  attempt(() => check(schema, watch(rootOf(row))))
-  return [...missing.values()]
+  // `structuredClone` throws for a proxy.
+  const checked = attempt(() => check(schema, watch(rootOf(row))))
+  const hasFailed = checked === undefined || checked.problem !== undefined
+  return {
+    missing: [...missing.values()],
+    mayCopy: (place) => hasFailed || copied.has(pathOf(place)),
+  }
 }
 
 /** Whether the schema takes one of the `missing` fields and leaves it out, so that no stored row shows if it was given. */

@@ -22,7 +22,7 @@ import {
   typeOf,
   withValues,
 } from './places.js'
-import { dropsAny, missingOf, overwrites, unreadOf } from './schema-reads.js'
+import { dropsAny, overwrites, type Reads, readsOf, unreadOf } from './schema-reads.js'
 import { extrapolate, isClose, type Patch } from './stand-in-guesses.js'
 import { runSchema, type SchemaRun } from './stand-ins.js'
 import { shifted, variationsOf, withMoreItems } from './variations.js'
@@ -63,8 +63,8 @@ export class SchemaTrial {
   #unread: ReadonlySet<string> | undefined
   readonly #overwritten = new Map<string, boolean>()
   #knownGuesses: readonly Place[] | undefined
-  #knownMissing: readonly Place[] | undefined
-  #areInputsTrue: boolean | undefined
+  #knownReads: Reads | undefined
+  #withTrueNumbers: Finder | false | undefined
   #withVariations: readonly Probe[] | undefined
   #withOtherStandIns: readonly Probe[] | undefined
   #withNeighbours: readonly Probe[] | undefined
@@ -78,7 +78,7 @@ export class SchemaTrial {
   suspect(places: readonly Place[]): void {
     this.#suspects = places
     this.#withOtherSuspects = undefined
-    this.#areInputsTrue = undefined
+    this.#withTrueNumbers = undefined
   }
 
   /** Whether the same input gives another output each time, as with a salted hash. */
@@ -104,8 +104,8 @@ export class SchemaTrial {
     if (differs(this.#withOtherRest)) return true
     // A variation may choose another branch or a fallback, which says nothing about a converted value.
     if (!this.#isOverwritten(place)) return false
-    if (this.#hasTrueInputs && timeIn(output) === undefined && !this.isRandom(difference))
-      return true
+    const isSure = this.#isSurelyOverwritten(place) && timeIn(output) === undefined
+    if (isSure && this.#hasTrueInputs(difference) && !this.isRandom(difference)) return true
     this.#withVariations ??= Array.from(
       variationsOf(this.schema, this.#run.accepted, this.#rest),
       (patch) => this.#probeWith(patch),
@@ -127,9 +127,11 @@ export class SchemaTrial {
     return isOverwritten
   }
 
-  /** A lookup with a fallback seems to overwrite its field too, but a flag has no value that was not tried. */
+  /** A lookup with a fallback seems to overwrite its field too, also in a copy. A flag has no value that was not tried. */
   #isSurelyOverwritten(place: Place): boolean {
-    return this.#isOverwritten(place) && (!this.#isRead(place) || typeof place.value === 'boolean')
+    if (!this.#isOverwritten(place)) return false
+    if (this.#isRead(place)) return typeof place.value === 'boolean'
+    return place.parent !== undefined && !this.#reads.mayCopy(place.parent)
   }
 
   #isRead(place: Place): boolean {
@@ -137,18 +139,39 @@ export class SchemaTrial {
     return !this.#unread.has(idOf(place))
   }
 
-  /** Whether no input of the run is guessed, converted again, or lost when the row was first written. */
-  get #hasTrueInputs(): boolean {
-    this.#areInputsTrue ??=
-      this.#guesses.length === 0 &&
-      this.#suspects.every((place) => this.#isSurelyOverwritten(place)) &&
-      !dropsAny(this.schema, this.#run.accepted, this.#missing)
-    return this.#areInputsTrue
+  /** Whether no input of the field is guessed, converted again, or lost when the row was first written. */
+  #hasTrueInputs({ place, output }: Difference): boolean {
+    this.#withTrueNumbers ??= this.#probeTrueNumbers()
+    return this.#withTrueNumbers !== false && isEqual(output, this.#withTrueNumbers(place))
   }
 
-  get #missing(): readonly Place[] {
-    this.#knownMissing ??= missingOf(this.schema, this.#run.accepted)
-    return this.#knownMissing
+  /** The output for the inputs of the stored numbers. False if another input may be wrong. */
+  #probeTrueNumbers(): Finder | false {
+    if (this.#guesses.length > 0) return false
+    const find = finderOf(this.#run.output)
+    const repeated = this.#suspects
+      .map((place) => ({ place, output: find(place) }))
+      .filter((each) => !this.#isSurelyOverwritten(each.place) && !this.#isHarmless(each))
+    const patch = inverseOf(repeated)
+    const probe = this.#probeWith(patch)
+    const isInverse = repeated.every(({ place }) => isClose(place.value, probe.find(place)))
+    return (
+      isInverse && !dropsAny(this.schema, this.#run.accepted, this.#reads.missing) && probe.find
+    )
+  }
+
+  /** Whether other fields can be computed from the output: it is a hash of a hash, or computed itself. */
+  #isHarmless(difference: Difference): boolean {
+    const { place, output } = difference
+    if (this.#ignoresSuspects(difference)) return !isEqual(output, this.#withOtherRest?.find(place))
+    const { value } = place
+    const isText = typeof value === 'string' && typeof output === 'string'
+    return isText && value.length >= uniqueLength && value.length === output.length
+  }
+
+  get #reads(): Reads {
+    this.#knownReads ??= readsOf(this.schema, this.#run.accepted)
+    return this.#knownReads
   }
 
   get #rest(): Place[] {
@@ -222,7 +245,7 @@ export class SchemaTrial {
     const [given, ids] = [finderOf(input), new Set(replaced.map(idOf))]
     const fields = isUnchanged ? [] : descendantsOf(rootOf(accepted))
     const unread = unreadOf(this.schema, accepted, fields)
-    const defaults = new Set(this.#missing.map(idOf))
+    const defaults = new Set(this.#reads.missing.map(idOf))
     const isAdded = (place: Place) =>
       place.parent !== undefined && isRecord(given(place.parent)) && given(place) === undefined
     return descendantsOf(rootOf(output)).find((place) => {

@@ -387,6 +387,34 @@ t.test('an optional lookup or flag keeps its stored value', async (t) => {
   )
 })
 
+t.test('a lookup or flag in a copy of the row keeps its stored value', async (t) => {
+  const level = z.preprocess((word) => (word === 'high' ? 3 : 2), z.number())
+  const ok = z.preprocess((word) => word === 'Y', z.boolean())
+  for (const copy of [(each) => ({ ...each }), (each) => structuredClone(each)]) {
+    const row = z.preprocess(copy, z.object({ level, ok, note }))
+    const { update } = withRow(row, { level: 'high', ok: 'Y' })
+    t.strictSame(
+      update((old) => ({ ...old, note: 'x' })),
+      { level: 3, ok: true, note: 'x' },
+    )
+  }
+})
+
+t.test('a flag follows a new formula beside converted and computed fields', async (t) => {
+  const rowFor = (active, tax) =>
+    user
+      .extend({ net: z.number(), gross: z.number().optional() })
+      .transform((each) => ({ ...each, gross: each.net + tax, isActive: each.name === active }))
+  const { deploy } = withRow(rowFor('ann', 1), {
+    name: 'ann',
+    password: 'secret',
+    credit: 5,
+    net: 1,
+  })
+  const { rows } = deploy({ row: rowFor('bo', 2), version: 2, migrate: (old) => old })
+  t.strictSame(rows.get(1), { ...ann, net: 1, gross: 3, isActive: false })
+})
+
 t.test('no threshold is applied to a value that is converted twice', async (t) => {
   const row = z
     .object({ price: cents, n: z.number(), note })
