@@ -240,7 +240,10 @@ export class Maintenance {
   }
 
   #isDeclared(table: StoredTable, index: StoredIndex): boolean {
-    return indexesOf(this.#database.declarationOf(table)).some((own) => hasFields(own, index))
+    const declared = this.#database.declarationOf(table)
+    // Older code has no say over a newer format.
+    if (declared === undefined || declared.version < table.version) return false
+    return indexesOf(declared).some((own) => hasFields(own, index))
   }
 
   /** An index that this code does not need gives way to its writes, unless a primary has used it. */

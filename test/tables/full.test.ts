@@ -122,3 +122,12 @@ t.test("the store's own memory is limited too", async (t) => {
   t.ok(store.memoryBytes < 1.01 * memoryBytes && store.bytes < 0.8 * memoryBytes)
   t.ok(write(() => rows.delete(keyOf(0))))
 })
+
+t.test('code that is older than a table builds no index of it in the reserve', async (t) => {
+  const store = filled({ version: 2, migrate: (row) => row }, (n) => ({ n, text: 'x'.repeat(100) }))
+  const { bytes } = store
+  const peer = { names: new Set(namesOfSchema(parseSchema({ rows: indexed }))) }
+  const { finish, stored } = open(store, indexed, { peer, tableBytes: bytes })
+  finish()
+  t.same([stored().indexes, store.bytes], [[], bytes])
+})
