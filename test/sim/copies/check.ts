@@ -93,7 +93,7 @@ export class TwoCopiesCheck {
     if (least === committed.frames) return
     const { base, end, isGapMarked } = this.#tailEnd()
     const inTail = this.#common(end, committed)
-    // TWO-COPIES.md: "While only one member has the option, that one reports `one-copy`."
+    // TWO-COPIES.md: "While only one member has the option, that one reports `one-copy`: its peer's disk may lack answered calls"
     const hasGap = base.frames > least && !this.#hasLoss && !(this.#isMixed && isGapMarked)
     this.counts['tail commits'] += Number(isNew)
     if (most < committed.frames || inTail < committed.frames || hasGap) {
