@@ -79,3 +79,12 @@ export function isRecord(value: unknown): value is Record<string, unknown> {
 export function isContainer(value: unknown): value is Record<string, unknown> {
   return Array.isArray(value) || isRecord(value)
 }
+
+/** Each run of a schema gets one, because a `preprocess` may change its argument. Only containers are copied. */
+export function copyOf(value: unknown): unknown {
+  if (!isContainer(value)) return value
+  if (Array.isArray(value)) return value.map(copyOf)
+  const copy = { ...value }
+  for (const name in copy) if (typeof copy[name] === 'object') copy[name] = copyOf(copy[name])
+  return copy
+}

@@ -54,11 +54,14 @@ export interface Reads {
   readonly missing: readonly Place[]
   /** What the schema reads in a copy of an object does not show. */
   mayCopy(place: Place): boolean
+  /** Whether it takes this object and asks for none of its fields, as when it replaces it by a default. */
+  ignores(place: Place): boolean
 }
 
 export function readsOf(schema: StandardSchema, row: unknown): Reads {
   const missing = new Map<string, Place>()
   const copied = new Set<string>()
+  const [taken, read] = [new Set<string>(), new Set<string>()]
   // ArkType copies every object, but with its getters.
   const keepsGetters = Reflect.get(schema['~standard'], 'vendor') === 'arktype'
   const watch = (place: Place): unknown => {
@@ -71,7 +74,10 @@ export function readsOf(schema: StandardSchema, row: unknown): Reads {
     if (!isRecord(copy)) return copy
     const note = (field: string | symbol) => {
       // Libraries ask for `then` to recognize a promise.
-      if (typeof field !== 'string' || field === 'then' || copy[field] !== undefined) return field
+      if (typeof field !== 'string' || field === 'then') return field
+      read.add(pathOf(place))
+      if (typeof copy[field] === 'object') taken.add(pathOf(childOf(place, field, undefined)))
+      if (copy[field] !== undefined) return field
       const child = childOf(place, field, undefined)
       missing.set(idOf(child), child)
       return field
@@ -91,6 +97,7 @@ export function readsOf(schema: StandardSchema, row: unknown): Reads {
   return {
     missing: [...missing.values()],
     mayCopy: (place) => hasFailed || copied.has(pathOf(place)),
+    ignores: (place) => taken.has(pathOf(place)) && !read.has(pathOf(place)),
   }
 }
 

@@ -23,6 +23,7 @@ import {
   withValues,
 } from './places.js'
 import { dropsAny, overwrites, type Reads, readsOf, unreadOf } from './schema-reads.js'
+import { overwritesAll } from './schema-stages.js'
 import { extrapolate, isClose, type Patch } from './stand-in-guesses.js'
 import { runSchema, type SchemaRun } from './stand-ins.js'
 import { shifted, variationsOf, withMoreItems } from './variations.js'
@@ -92,6 +93,28 @@ export class SchemaTrial {
     return timeIn(difference.output) !== undefined && this.#ignoresSuspects(difference)
   }
 
+  /**
+   * Those of `stored` that take the output because the schema is idempotent: it normalizes or overwrites each of them,
+   * and would then leave them alone. It is all or none, since a field may be computed from one that is converted again.
+   */
+  settledOf(stored: readonly Difference[]): readonly Difference[] {
+    const { accepted, output, replaced } = this.#run
+    if (replaced.length > 0) return []
+    const find = finderOf(output)
+    const isSet = ({ place: { parent, step }, output: value }: Difference) =>
+      value !== undefined || Object.hasOwn(Object(parent && find(parent)), step)
+    const changed = stored.filter((each) => isSet(each) && !this.isTimeStamp(each))
+    if (changed.some((each) => each.output !== undefined && this.changesAgain(each))) return []
+    const others = changed
+      .filter((each) => each.output === undefined || !this.#isNoFallback(each))
+      .map(({ place }) => place)
+    if (others.length === 0) return changed
+    const isOverwritten =
+      overwritesAll(this.schema, accepted, others) &&
+      !dropsAny(this.schema, accepted, this.#reads.missing)
+    return isOverwritten ? changed : []
+  }
+
   /** Whether the schema makes the value of other fields alone. */
   isComputed(difference: Difference): boolean {
     if (this.#hasGuessedObject) return false
@@ -131,7 +154,8 @@ export class SchemaTrial {
   #isSurelyOverwritten(place: Place): boolean {
     if (!this.#isOverwritten(place)) return false
     if (this.#isRead(place)) return typeof place.value === 'boolean'
-    return place.parent !== undefined && !this.#reads.mayCopy(place.parent)
+    const { parent } = place
+    return parent !== undefined && !this.#reads.mayCopy(parent) && !this.#reads.ignores(parent)
   }
 
   #isRead(place: Place): boolean {
@@ -322,6 +346,7 @@ export class SchemaTrial {
   /** Other text gives another output, a number next to the output stays, or a list only loses items. */
   #isNoFallback({ place, output }: Difference): boolean {
     const { value } = place
+    if (typeof value === 'number' && output === String(value)) return true
     if (Array.isArray(value) && Array.isArray(output)) {
       const given = new Set(value.map(digestOf))
       return output.length > 0 && output.every((item) => given.has(digestOf(item)))

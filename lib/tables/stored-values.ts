@@ -62,11 +62,9 @@ export function applySchema(
   const placesOf = (differences: readonly Difference[]) => differences.map(({ place }) => place)
   const changed = stored.filter(({ output }) => output !== undefined)
   trial.suspect(placesOf(changed))
-  const unconverted = new Set(
-    accepted.filter(
-      (each, at) => mayBeUnconverted(each, verdicts[at]) && trial.isUnconverted(each),
-    ),
-  )
+  const unconverted = new Set(trial.settledOf(stored))
+  for (const [at, each] of accepted.entries())
+    if (mayBeUnconverted(each, verdicts[at]) && trial.isUnconverted(each)) unconverted.add(each)
   const suspects = changed.filter((each) => !unconverted.has(each))
   if (unconverted.size > 0) trial.suspect(placesOf(suspects))
   const kept = [...run.refused]

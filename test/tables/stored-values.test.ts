@@ -1,7 +1,9 @@
 import { createHash, randomUUID } from 'node:crypto'
+import { type } from 'arktype'
 import t from 'tap'
 import * as v from 'valibot'
 import { z } from 'zod'
+import { z as z3 } from 'zod/v3'
 import { RowImport } from '#lib/service/rows/import.js'
 import { HeapRowStore } from '#lib/tables/heap-store.js'
 import { codeOf, exportOf, importTo, open, simulate, withRows } from './support.js'
@@ -372,6 +374,115 @@ t.test('a write applies a new formula to a declared field', async (t) => {
   const { rows, write } = withRow(rowFor(100), { n: 150 }).deploy({ row: rowFor(200) })
   write(() => rows.update(1, (old) => ({ ...old, n: 20 })), true, [20])
   t.strictSame(rows.get(1), { n: 20, isLow: true, tier: 'basic' })
+})
+
+const fieldsOf = (lib) => ({
+  ...{ n: lib.number(), state: lib.string(), rate: lib.number().optional() },
+  ...{ owner: lib.string().nullish(), isOn: lib.boolean().optional() },
+})
+const valibotFields = {
+  ...{ n: v.number(), state: v.string(), rate: v.optional(v.number()) },
+  ...{ owner: v.nullish(v.string()), isOn: v.optional(v.boolean()) },
+}
+const arkFields = {
+  ...{ n: 'number', state: 'string', 'rate?': 'number' },
+  ...{ 'owner?': 'string | null', 'isOn?': 'boolean' },
+}
+const inList = (item) => z.object({ items: z.array(item).optional() })
+/** Schemas with a transform of each object in a list. */
+const transforming = {
+  Zod: (run) => inList(z.object(fieldsOf(z)).transform(run)),
+  'Zod 3': (run) => z3.object({ items: z3.array(z3.object(fieldsOf(z3)).transform(run)) }),
+  'a loose object': (run) => inList(z.looseObject({}).transform(run)),
+  preprocess: (run) => inList(z.preprocess(run, z.object(fieldsOf(z)))),
+  overwrite: (run) => inList(z.object(fieldsOf(z)).overwrite(run)),
+  Valibot: (run) => v.object({ items: v.array(v.pipe(v.object(valibotFields), v.transform(run))) }),
+  ArkType: (run) => type({ items: type(arkFields).pipe(run).or('null').array() }),
+}
+const item = { n: 100, state: 'paused' }
+
+/** The rows after a write and after a migration, which both pass every value on. */
+function passedOn(former, next, input) {
+  const written = withRow(former, input).deploy({ row: next })
+  written.write(({ rows }) => rows.update(1, (old) => ({ ...old })))
+  const migrated = withRow(former, input).deploy({ row: next, version: 2, migrate: (old) => old })
+  return [written.rows.get(1), migrated.rows.get(1)]
+}
+
+for (const [name, rowFor] of Object.entries(transforming)) {
+  t.test(`fields that a transform sets follow a new formula, with ${name}`, async (t) => {
+    const former = rowFor((each) => ({ ...each, rate: 1, owner: 'ann', isOn: true }))
+    for (const [run, expected] of [
+      [(each) => ({ ...each, rate: 2 }), { rate: 2 }],
+      [(each) => ({ ...each, owner: each.state === 'own' ? 'bo' : null }), { owner: null }],
+      [(each) => ({ ...each, rate: 2, isOn: each.state === 'on' }), { rate: 2, isOn: false }],
+      [(each) => ({ ...each, n: Math.min(each.n, 9), isOn: !each.state }), { n: 9, isOn: false }],
+      [({ rate: _, ...each }) => ({ ...each, rate: 2 }), { rate: 2 }],
+      [(each) => ({ ...each, rate: undefined }), { rate: undefined }],
+    ]) {
+      const wanted = { ...item, rate: 1, owner: 'ann', isOn: true, ...expected }
+      for (const row of passedOn(former, rowFor(run), { items: [item] }))
+        t.strictSame(row, JSON.parse(JSON.stringify({ items: [wanted] })), String(run))
+    }
+  })
+
+  t.test(`a transform's lookup replaces no stored value, with ${name}`, async (t) => {
+    const names = { paused: 'Paused' }
+    const convert = (copy) => Object.assign(copy, { state: names[copy.state] ?? 'Other' })
+    for (const run of [
+      (each) => ({ ...each, state: names[each.state] ?? 'Other' }),
+      ({ state, ...each }) => ({ ...each, state: state === 'paused' ? 'Paused' : 'Other' }),
+      ({ n, ...each }) => ({ ...each, n, state: each.state === 'paused' ? 'Paused' : 'Other' }),
+      (each) => convert({ ...each }),
+      (each) => ({ ...each, state: names[each.state] }),
+    ]) {
+      const row = rowFor(run)
+      if (name === 'preprocess' && !String(run).match(/Other|convert/)) continue
+      for (const found of passedOn(row, row, { items: [item] }))
+        t.strictSame(found, { items: [{ n: 100, state: 'Paused' }] }, String(run))
+    }
+  })
+}
+
+t.test('an object that a transform sets follows a new formula', async (t) => {
+  for (const fields of [{}, { meta: z.object({ rate: z.number() }).optional() }]) {
+    const rowFor = (rate) =>
+      z.object({ n: z.number(), ...fields }).transform((each) => ({ ...each, meta: { rate } }))
+    for (const row of passedOn(rowFor(1), rowFor(2), { n: 1 }))
+      t.strictSame(row, { n: 1, meta: { rate: 2 } })
+  }
+})
+
+t.test('a new normalization or fallback applies to a value that a write passes on', async (t) => {
+  for (const [value, stored, expected] of [
+    [z.string().toLowerCase(), 'A', 'a'],
+    [z.coerce.number(), '5', 5],
+    [z.coerce.string(), 5, '5'],
+    [z.enum(['new', 'done']).catch('new'), 'old', 'new'],
+    [z.any().transform(() => 2), 1, 2],
+  ]) {
+    for (const row of passedOn(z.any(), z.object({ value }), { value: stored }))
+      t.strictSame(row, { value: expected })
+  }
+})
+
+t.test('no stored value is replaced because its input is gone', async (t) => {
+  const withHash = ({ password, ...rest }) => ({ ...rest, hash: password ? hash(password) : null })
+  const parse = (text) => (typeof text === 'string' ? { city: text, zip: 0 } : { city: '', zip: 0 })
+  const words = [z.literal('de').transform(() => 'Germany'), z.any().transform(() => 'Other')]
+  for (const [row, input] of [
+    [z.looseObject({}).transform(withHash), { n: 1, password: 'secret' }],
+    [z.object({ n: z.number(), password: note }).transform(withHash), { n: 1, password: 'secret' }],
+    [z.object({ at: z.any().transform(parse) }), { at: 'Oslo' }],
+    [z.object({ land: z.union(words) }), { land: 'de' }],
+    [z.object({ isOn: z.stringbool().catch(false) }), { isOn: 'yes' }],
+  ]) {
+    const { update } = withRow(row, input)
+    t.strictSame(
+      update((old) => ({ ...old })),
+      row.parse(input),
+    )
+  }
 })
 
 t.test('an optional lookup or flag keeps its stored value', async (t) => {

@@ -2,7 +2,7 @@
 
 import type { ImportBatch } from '../../api/rows.js'
 import type { StandardSchema } from '../../api/service.js'
-import { type Checked, check, fieldOf, isRecord } from '../../tables/checks.js'
+import { type Checked, check, copyOf, fieldOf, isRecord } from '../../tables/checks.js'
 import { keyError } from '../../tables/keys.js'
 import { isEqual } from '../../tables/places.js'
 import { TableError } from '../../tables/table-error.js'
@@ -12,7 +12,6 @@ import { type CsvRecord, valueColumnOf } from './cells.js'
 import { type Doubts, mayBeDoubted, type Source } from './doubts.js'
 import { FieldNames } from './field-names.js'
 import { areAllPlain, Fitting, type FittingRules } from './fitting.js'
-import { copyOf } from './probes.js'
 import { describeUnfit } from './refusals.js'
 import { type TypedCells, TypedColumns } from './typed-columns.js'
 

@@ -7,8 +7,16 @@ import type { StandardSchema } from '../../api/service.js'
 import { looseNameOf } from '../../operator/text/cells.js'
 import { fieldOf, isContainer } from '../../tables/checks.js'
 import { isEqual } from '../../tables/places.js'
+import {
+  apply,
+  type Definition,
+  definitionOf,
+  fieldIn,
+  innerOf,
+  kindOf,
+} from '../../tables/schema-definitions.js'
 import { attempt } from '../../util/attempt.js'
-import { type Coercion, copyOf } from './probes.js'
+import type { Coercion } from './probes.js'
 
 /**
  * The coercion that gets the value, or null in its place. `nullable` if the schema takes null without one.
@@ -20,8 +28,6 @@ interface Place {
   readonly value: unknown
   readonly path: readonly string[]
 }
-
-type Definition = ReturnType<typeof definitionOf>
 
 const takingNull = /^(null|nullable|nullish)$/
 const wrappers = /^(optional|nullable|nullish|default)$/
@@ -129,10 +135,6 @@ export function hasFallback(field: Field | undefined): boolean {
   return inner !== undefined && hasFallback({ schema: Object(inner), value })
 }
 
-function apply(transform: (...args: unknown[]) => unknown, value: unknown): unknown {
-  return transform(copyOf(value), { addIssue() {}, issues: [], path: [] })
-}
-
 function ofStages({ schema, value }: Field): Declared {
   let current = value
   let declared: Declared = 'unknown'
@@ -160,31 +162,4 @@ function stagesOf(schema: unknown, value: unknown): readonly Definition[] {
   const stages = stagesOf(inner, value)
   if (def.effect?.type === 'preprocess') return [def.effect, ...stages]
   return def.effect ? [...stages, def.effect] : stages
-}
-
-function definitionOf(schema: unknown) {
-  const { _zod, _def } = Object(schema)
-  return Object(_zod?.def ?? _def ?? schema)
-}
-
-function kindOf(def: Definition): string {
-  return String(def.typeName?.slice('Zod'.length) ?? def.type).toLowerCase()
-}
-
-function innerOf(def: Definition, value: unknown): unknown {
-  if (def.typeName === 'ZodBranded') return def.type
-  if (def.options)
-    return [...def.options].find((each) => {
-      const result = each?.['~standard']?.validate(copyOf(value))
-      return result && !result.issues
-    })
-  return def.in ?? def.innerType ?? def.schema ?? def.wrapped ?? def.getter?.()
-}
-
-function fieldIn(def: Definition, name: string): unknown {
-  const fields =
-    typeof def.shape === 'function' ? def.shape() : (def.shape ?? def.entries ?? def.items)
-  if (fields && Object.hasOwn(fields, name)) return fields[name]
-  const item = def.typeName === 'ZodArray' ? def.type : (def.element ?? def.item)
-  return item ?? def.valueType ?? def.value ?? def.catchall ?? def.rest
 }

@@ -5,9 +5,8 @@
 
 import type { StandardSchema } from '../../api/service.js'
 import { looseNameOf } from '../../operator/text/cells.js'
-import { check } from '../../tables/checks.js'
+import { check, copyOf } from '../../tables/checks.js'
 import { attempt } from '../../util/attempt.js'
-import { copyOf } from './probes.js'
 
 /** A library reads these to learn what kind of object it has. */
 const builtIn: readonly string[] = ['then', 'catch', 'constructor', 'toJSON', '__proto__']

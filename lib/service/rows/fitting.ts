@@ -6,20 +6,19 @@
 import { types } from 'node:util'
 import type { DecimalMark } from '../../api/rows.js'
 import type { StandardSchema } from '../../api/service.js'
-import { type Checked, check, fieldOf, type Issue, isContainer } from '../../tables/checks.js'
+import {
+  type Checked,
+  check,
+  copyOf,
+  fieldOf,
+  type Issue,
+  isContainer,
+} from '../../tables/checks.js'
 import { differencesOf, isEqual, stepsOf } from '../../tables/places.js'
 import { attempt } from '../../util/attempt.js'
 import { Definitions, declaredOf, hasFallback } from './definitions.js'
 import { type Conversion, misreadingOf } from './misreadings.js'
-import {
-  anyText,
-  type Coercion,
-  coercionOf,
-  copyOf,
-  type Probe,
-  refused,
-  untried,
-} from './probes.js'
+import { anyText, type Coercion, coercionOf, type Probe, refused, untried } from './probes.js'
 import { isNullWord, meaningsOf } from './spellings.js'
 
 /** Each further run of the schema costs as much as the record is long. */

@@ -1,7 +1,6 @@
 /** Learns how a schema treats one value of a row. It does not say, so it is *probed* with other values. */
 
 import { types } from 'node:util'
-import { isContainer } from '../../tables/checks.js'
 import { attempt } from '../../util/attempt.js'
 
 /** A probe's result if the schema refuses its value. */
@@ -21,15 +20,6 @@ const byHint: Readonly<Record<string, Coercion>> = {
   number: 'number',
   string: 'string',
   default: 'date',
-}
-
-/** Each run of a schema gets one, because a `preprocess` may change its argument. Only containers are copied. */
-export function copyOf(value: unknown): unknown {
-  if (!isContainer(value)) return value
-  if (Array.isArray(value)) return value.map(copyOf)
-  const copy = { ...value }
-  for (const name in copy) if (typeof copy[name] === 'object') copy[name] = copyOf(copy[name])
-  return copy
 }
 
 /**
