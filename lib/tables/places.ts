@@ -35,6 +35,11 @@ export function stepsOf({ parent, step }: Place): Step[] {
   return parent ? [...stepsOf(parent), step] : []
 }
 
+/** The field of the row itself that holds this place. */
+export function outermostOf(place: Place): Place {
+  return place.parent?.parent ? outermostOf(place.parent) : place
+}
+
 /** The fields that lead to a place. It is the same for all items of a list. */
 export function pathOf(place: Place): string {
   return stepsOf(place)

@@ -101,12 +101,19 @@ export function readsOf(schema: StandardSchema, row: unknown): Reads {
   }
 }
 
-/** Whether the schema takes one of the `missing` fields and leaves it out, so that no stored row shows if it was given. */
-export function dropsAny(schema: StandardSchema, row: unknown, missing: readonly Place[]): boolean {
+/**
+ * Whether the schema takes one of the `missing` fields and leaves it out, so that no stored row shows if it was given.
+ * `inDoubt` is the answer for a field in which it accepts no sample.
+ */
+export function dropsAny(
+  schema: StandardSchema,
+  row: unknown,
+  { missing, inDoubt = true }: { readonly missing: readonly Place[]; readonly inDoubt?: boolean },
+): boolean {
   const kinds = new Map(missing.map((place) => [pathOf(place), place]))
   return [...kinds.values()].some((place) => {
     const [run] = runsWith(schema, row, place)
-    return run !== undefined && (finderOf(run.output)(place) ?? undefined) === undefined
+    return run ? (finderOf(run.output)(place) ?? undefined) === undefined : inDoubt
   })
 }
 

@@ -1,22 +1,11 @@
 /**
- * Finds the stage of a Zod, Valibot or ArkType schema that replaces a value, and whether that stage uses the value.
- * The outputs of the whole schema cannot tell a computed field from a lookup that gives its fallback.
+ * Follows a value through the stages of a Zod, Valibot or ArkType schema, to see whether a function of the application
+ * converts it. The outputs of the whole schema cannot tell a computed field from a lookup that gives its fallback.
  */
 
-import type { StandardSchema } from '../api/service.js'
 import { attempt } from '../util/attempt.js'
-import { check, copyOf, isRecord } from './checks.js'
-import {
-  childOf,
-  childrenOf,
-  finderOf,
-  idOf,
-  isEqual,
-  type Place,
-  rootOf,
-  stepsOf,
-  withValues,
-} from './places.js'
+import { copyOf } from './checks.js'
+import { childOf, childrenOf, finderOf, isEqual, type Place, rootOf, stepsOf } from './places.js'
 import {
   contextOfTransform,
   type Definition,
@@ -25,41 +14,35 @@ import {
   innerOf,
   kindOf,
 } from './schema-definitions.js'
-import { dropsAny, readsOf } from './schema-reads.js'
+import { ignoresAll, outputOf, Transform } from './transform-use.js'
 
-const plainKinds = /^(enum|nativeenum|literal|picklist|string|number|boolean)$/
+const plainKinds =
+  /^(enum|nativeenum|literal|picklist|string|number|bigint|boolean|date|any|unknown)$/
+const valibotNormalizers = /^(trim|trim_start|trim_end|to_lower_case|to_upper_case|normalize)$/
 const knownStages = new WeakMap<object, readonly unknown[] | undefined>()
 
-/** A function in a schema's definition, as a schema of its own. */
-class Transform implements StandardSchema {
-  readonly '~standard': StandardSchema['~standard']
-  readonly source: string
-
-  constructor(written: unknown, run: (value: unknown) => unknown) {
-    this.source = String(written)
-    this['~standard'] = { validate: (value) => ({ value: run(value) }) }
-  }
+/**
+ * Whether the schema only overwrites these places, coerces them, gives them a `catch` value, or changes their case or
+ * spacing. False for any definition that is not known.
+ */
+export function convertsNone(schema: unknown, value: unknown, places: readonly Place[]): boolean {
+  return places.length === 0 || attempt(() => convertsNoneIn(schema, value, places)) === true
 }
 
-/** Whether the schema sets all these places whatever they hold. False for any definition that is not known. */
-export function overwritesAll(schema: unknown, value: unknown, places: readonly Place[]): boolean {
-  return places.length === 0 || attempt(() => overwritesIn(schema, value, places)) === true
-}
-
-function overwritesIn(schema: unknown, value: unknown, places: readonly Place[]): boolean {
-  if (schema instanceof Transform) {
-    const outer = places.map((place) => placeAt(value, stepsOf(place).slice(0, 1)))
-    return [outer, places].some((each) => attempt(() => ignoresAll(schema, value, each)))
-  }
+function convertsNoneIn(schema: unknown, value: unknown, places: readonly Place[]): boolean {
+  if (schema instanceof Transform) return schema.isNormalizer || ignoresAll(schema, value, places)
   const def = definitionOf(schema)
   const isWhole = places.some(({ parent }) => parent === undefined)
-  if (isWhole && (kindOf(def) === 'catch' || 'fallback' in def)) return isPlain(schema)
+  if (kindOf(def) === 'catch' || 'fallback' in def) return isWhole && isPlain(schema)
   const stages = stagesOf(schema)
-  if (stages) return overwritesInStages(stages, value, places)
+  if (stages) return convertsNoneInStages(stages, value, places)
+  if (isWhole && plainKinds.test(kindOf(def))) return true
+  // An ArkType without morphs is its own input type.
+  if (def.inner && def.in.equals(schema)) return true
   // The branches of a union may be the entries of a lookup.
   if (isWhole && (def.options ?? def.inner?.branches)) return false
   const inner = def.inner ? branchOf(def, value) : innerOf(def, value)
-  if (inner) return overwritesAll(inner, value, places)
+  if (inner) return convertsNone(inner, value, places)
   if (isWhole) return false
   const children = new Map(childrenOf(rootOf(value)).map((child) => [child.step, child.value]))
   const groups = new Map<Place['step'], Place[]>()
@@ -69,106 +52,38 @@ function overwritesIn(schema: unknown, value: unknown, places: readonly Place[])
     groups.set(step, group)
     group.push(placeAt(children.get(step), rest))
   }
-  return [...groups].every(([step, group]) =>
-    overwritesAll(partOf(def, String(step)), children.get(step), group),
-  )
+  return [...groups].every(([step, group]) => {
+    const part = partOf(def, String(step))
+    return part ? convertsNone(part, children.get(step), group) : isObject(def)
+  })
 }
 
-/** The first stage that changes a value decides. */
-function overwritesInStages(
+/** A value that two stages change may be refused by the first only because the second has made it. */
+function convertsNoneInStages(
   stages: readonly unknown[],
   value: unknown,
   places: readonly Place[],
 ): boolean {
   let [input, open] = [value, places]
+  const changed = new Set<number>()
   for (const stage of stages) {
-    const output = outputOf(Object(stage), copyOf(input))
-    const find = finderOf(output)
-    const stays = (place: Place) => isEqual(place.value, find(place))
-    const changed = open.filter((place) => !stays(place))
-    if (!overwritesAll(stage, input, changed)) return false
-    open = open.filter(stays)
-    if (open.length === 0) return true
-    input = output
-  }
-  return false
-}
-
-function ignoresAll(transform: Transform, value: unknown, places: readonly Place[]): boolean {
-  if (/^\(\s*\)\s*=>/.test(transform.source)) return places.every(({ parent }) => !parent)
-  if (places.some(({ parent }) => !parent)) return false
-  const find = finderOf(outputOf(transform, copyOf(value)))
-  const givesSame = (input: unknown) => {
-    const other = finderOf(outputOf(transform, input))
-    return places.every((place) => isEqual(find(place), other(place)))
-  }
-  const hidden = places.map((place) => ({ place, mayRead: discards(transform.source, place) }))
-  // This value and the source show most reads in a copy of the row, which no getter sees.
-  const opaque = new Proxy({}, { get: () => fail() })
-  const opaqueValues = places.map((place) => [place, opaque] as const)
-  return (
-    places.every(({ step }) => typeof step === 'string' && !mentionsRead(transform.source, step)) &&
-    readsOnlyOthers(value, hidden, givesSame) &&
-    givesSame(withValues(copyOf(value), opaqueValues)) &&
-    !dropsAny(transform, value, readsOf(transform, value).missing)
-  )
-}
-
-/** A function that reads no other field either has replaced the whole object, as by a default. */
-function readsOnlyOthers(
-  value: unknown,
-  hidden: readonly { readonly place: Place; readonly mayRead: boolean }[],
-  run: (input: unknown) => boolean,
-): boolean {
-  const copy = copyOf(value)
-  const find = finderOf(copy)
-  const mayRead = new Map(hidden.map((each) => [idOf(each.place), each.mayRead]))
-  const owners = new Map(hidden.map(({ place: { parent } }) => [parent && find(parent), parent]))
-  const unread = new Set(owners.keys())
-  for (const [owner, parent] of owners) {
-    if (!isRecord(owner) || parent === undefined) return false
-    for (const place of childrenOf({ ...parent, value: owner })) {
-      const isHidden = mayRead.has(idOf(place))
-      const get = () => {
-        if (isHidden) return mayRead.get(idOf(place)) ? undefined : fail()
-        unread.delete(owner)
-        return place.value
-      }
-      const set = (next: unknown) =>
-        Object.defineProperty(owner, place.step, { value: next, enumerable: true, writable: true })
-      Object.defineProperty(owner, place.step, { get, set, enumerable: !isHidden })
+    const present = open.filter((place) => place.value !== undefined)
+    if (!convertsNone(stage, input, stage instanceof Transform ? open : present)) return false
+    input = outputOf(Object(stage), copyOf(input))
+    const find = finderOf(input)
+    for (const [at, place] of open.entries()) {
+      if (stage instanceof Transform || isEqual(place.value, find(place))) continue
+      if (changed.has(at)) return false
+      changed.add(at)
     }
+    open = open.map((place) => ({ ...place, value: find(place) }))
   }
-  return run(copy) && unread.size === 0
+  return true
 }
 
-/** `.field` or `['field']`, unless it is assigned to. */
-function mentionsRead(source: string, field: string): boolean {
-  return [`.${field}`, `['${field}']`, `["${field}"]`].some((access) =>
-    source
-      .split(access)
-      .slice(1)
-      .some((after) => !/^([\w$]|\s*=[^=])/.test(after)),
-  )
-}
-
-/** As `({ total, ...rest }) =>` does, if it never uses `total`. */
-function discards(source: string, { parent, step }: Place): boolean {
-  const [, names = '', body = ''] = /^\(\s*\{([\w$\s,:.]*)\}(.*)/s.exec(source) ?? []
-  const pairs = names.split(',').map((each) => each.split(':').map((name) => name.trim()))
-  const variable = pairs.find(([name]) => name === step)?.at(-1)
-  const words: string[] = body.replace(/[{,]\s*[\w$]+:/g, ' ').match(/[\w$]+/g) ?? []
-  return parent?.parent === undefined && variable !== undefined && !words.includes(variable)
-}
-
-function fail(): never {
-  throw new Error('the schema has used the value')
-}
-
-function outputOf(schema: StandardSchema, value: unknown): unknown {
-  const checked = check(schema, value)
-  if (checked.problem !== undefined) throw new Error(checked.problem)
-  return checked.value
+/** It removes or passes on a field that it does not declare. */
+function isObject(def: Definition): boolean {
+  return def.inner?.structure !== undefined || /object$/.test(kindOf(def))
 }
 
 function placeAt(value: unknown, steps: readonly Place['step'][]): Place {
@@ -211,13 +126,15 @@ function readStages(schema: unknown): readonly unknown[] | undefined {
   if (def.effect?.type === 'preprocess') return [stageOf(def.effect.transform), def.schema]
   const run = def.effect?.transform ?? def.transform
   const stages = [def.in ?? (def.effect && def.schema), run && stageOf(run), def.out]
-  return run || def.out ? stages.filter(Boolean) : undefined
+  const unwrap = (each: unknown) =>
+    kindOf(definitionOf(each)) === 'transform' ? stageOf(definitionOf(each).transform) : each
+  return run || def.out ? stages.filter(Boolean).map(unwrap) : undefined
 }
 
 function stagesOfValibot(item: Definition): unknown[] {
   if (item.kind !== 'transformation') return item.kind === 'schema' ? [item] : []
   const run = (value: unknown) => item['~run']({ typed: true, value }, {}).value
-  return [new Transform(item.operation ?? item['~run'], run)]
+  return [new Transform(item.operation ?? item['~run'], run, valibotNormalizers.test(item.type))]
 }
 
 function branchOf({ inner }: Definition, value: unknown): unknown {

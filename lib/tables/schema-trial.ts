@@ -23,7 +23,7 @@ import {
   withValues,
 } from './places.js'
 import { dropsAny, overwrites, type Reads, readsOf, unreadOf } from './schema-reads.js'
-import { overwritesAll } from './schema-stages.js'
+import { convertsNone } from './schema-stages.js'
 import { extrapolate, isClose, type Patch } from './stand-in-guesses.js'
 import { runSchema, type SchemaRun } from './stand-ins.js'
 import { shifted, variationsOf, withMoreItems } from './variations.js'
@@ -94,8 +94,8 @@ export class SchemaTrial {
   }
 
   /**
-   * Those of `stored` that take the output because the schema is idempotent: it normalizes or overwrites each of them,
-   * and would then leave them alone. It is all or none, since a field may be computed from one that is converted again.
+   * Those of `stored` that take the output because the schema converts none of them, and would then
+   * leave them alone. It is all or none, since a field may be computed from one that is converted again.
    */
   settledOf(stored: readonly Difference[]): readonly Difference[] {
     const { accepted, output, replaced } = this.#run
@@ -105,14 +105,13 @@ export class SchemaTrial {
       value !== undefined || Object.hasOwn(Object(parent && find(parent)), step)
     const changed = stored.filter((each) => isSet(each) && !this.isTimeStamp(each))
     if (changed.some((each) => each.output !== undefined && this.changesAgain(each))) return []
-    const others = changed
-      .filter((each) => each.output === undefined || !this.#isNoFallback(each))
-      .map(({ place }) => place)
-    if (others.length === 0) return changed
-    const isOverwritten =
-      overwritesAll(this.schema, accepted, others) &&
-      !dropsAny(this.schema, accepted, this.#reads.missing)
-    return isOverwritten ? changed : []
+    const places = changed.map(({ place }) => place)
+    const isSettled =
+      places.length > 0 &&
+      convertsNone(this.schema, accepted, places) &&
+      // `convertsNone` has asked each transform about the fields that it reads.
+      !dropsAny(this.schema, accepted, { missing: this.#reads.missing, inDoubt: false })
+    return isSettled ? changed : []
   }
 
   /** Whether the schema makes the value of other fields alone. */
@@ -179,9 +178,7 @@ export class SchemaTrial {
     const patch = inverseOf(repeated)
     const probe = this.#probeWith(patch)
     const isInverse = repeated.every(({ place }) => isClose(place.value, probe.find(place)))
-    return (
-      isInverse && !dropsAny(this.schema, this.#run.accepted, this.#reads.missing) && probe.find
-    )
+    return isInverse && !dropsAny(this.schema, this.#run.accepted, this.#reads) && probe.find
   }
 
   /** Whether other fields can be computed from the output: it is a hash of a hash, or computed itself. */
@@ -346,7 +343,6 @@ export class SchemaTrial {
   /** Other text gives another output, a number next to the output stays, or a list only loses items. */
   #isNoFallback({ place, output }: Difference): boolean {
     const { value } = place
-    if (typeof value === 'number' && output === String(value)) return true
     if (Array.isArray(value) && Array.isArray(output)) {
       const given = new Set(value.map(digestOf))
       return output.length > 0 && output.every((item) => given.has(digestOf(item)))

@@ -416,7 +416,7 @@ for (const [name, rowFor] of Object.entries(transforming)) {
       [(each) => ({ ...each, rate: 2 }), { rate: 2 }],
       [(each) => ({ ...each, owner: each.state === 'own' ? 'bo' : null }), { owner: null }],
       [(each) => ({ ...each, rate: 2, isOn: each.state === 'on' }), { rate: 2, isOn: false }],
-      [(each) => ({ ...each, n: Math.min(each.n, 9), isOn: !each.state }), { n: 9, isOn: false }],
+      [(each) => ({ ...each, rate: Math.min(each.n, 9), isOn: false }), { rate: 9, isOn: false }],
       [({ rate: _, ...each }) => ({ ...each, rate: 2 }), { rate: 2 }],
       [(each) => ({ ...each, rate: undefined }), { rate: undefined }],
     ]) {
@@ -456,6 +456,7 @@ t.test('an object that a transform sets follows a new formula', async (t) => {
 t.test('a new normalization or fallback applies to a value that a write passes on', async (t) => {
   for (const [value, stored, expected] of [
     [z.string().toLowerCase(), 'A', 'a'],
+    [z.email().toLowerCase(), 'A@b.org', 'a@b.org'],
     [z.coerce.number(), '5', 5],
     [z.coerce.string(), 5, '5'],
     [z.enum(['new', 'done']).catch('new'), 'old', 'new'],
@@ -466,13 +467,57 @@ t.test('a new normalization or fallback applies to a value that a write passes o
   }
 })
 
+t.test('a conversion that settles after a second pass does not get one', async (t) => {
+  const names = { de: 'Germany', us: 'United States' }
+  const lookUp = (code) => names[code] ?? code
+  const text = (convert) => z.string().transform(convert)
+  const land = z.enum(['de', 'us']).catch('us')
+  for (const [value, input] of [
+    [land.transform(lookUp), 'de'],
+    [
+      z.object({ land }).transform((each) => ({ ...each, land: lookUp(each.land) })),
+      { land: 'de' },
+    ],
+    [z.string().catch('1').pipe(z.coerce.number()), '7'],
+    [z.string().trim().toLowerCase().transform(lookUp), 'DE'],
+    [v.pipe(v.string(), v.toLowerCase(), v.transform(lookUp)), 'DE'],
+    [type('string.lower').pipe(lookUp), 'DE'],
+    [text((code) => names[code] ?? code.toUpperCase()), 'de'],
+    [text((name) => name.replace(/\.\w+$/, '')), 'report.v2.pdf'],
+    [text(decodeURIComponent), 'a%2526b'],
+    [z.number().transform((n) => (n > 1 ? n / 100 : n)), 150],
+  ]) {
+    const { vendor } = value['~standard']
+    const row = { zod: z.object, valibot: v.object, arktype: type }[vendor]({ value })
+    const { rows, update } = withRow(row, { value: input })
+    const stored = rows.get(1)
+    t.strictSame(
+      update((old) => ({ ...old })),
+      stored,
+    )
+  }
+})
+
+t.test('a field stays that is computed from the former value of another', async (t) => {
+  const row = z.object({ card: z.string(), brand: note }).transform((each) => ({
+    ...{ brand: each.card.startsWith('41') ? 'visa' : 'other' },
+    card: each.card.slice(-4),
+  }))
+  t.equal(withRow(row, { card: '41110000' }).update((old) => ({ ...old })).brand, 'visa')
+})
+
 t.test('no stored value is replaced because its input is gone', async (t) => {
   const withHash = ({ password, ...rest }) => ({ ...rest, hash: password ? hash(password) : null })
   const parse = (text) => (typeof text === 'string' ? { city: text, zip: 0 } : { city: '', zip: 0 })
+  const withAddress = z.object({ n: z.number(), at: z.object({ city: z.string() }).optional() })
+  const withCity = (none) =>
+    withAddress.transform(({ at, ...rest }) => ({ ...rest, city: at?.city.trim() ?? none }))
   const words = [z.literal('de').transform(() => 'Germany'), z.any().transform(() => 'Other')]
   for (const [row, input] of [
     [z.looseObject({}).transform(withHash), { n: 1, password: 'secret' }],
     [z.object({ n: z.number(), password: note }).transform(withHash), { n: 1, password: 'secret' }],
+    [withCity(null), { n: 1, at: { city: 'Rome' } }],
+    [withCity(undefined), { n: 1, at: { city: 'Rome' } }],
     [z.object({ at: z.any().transform(parse) }), { at: 'Oslo' }],
     [z.object({ land: z.union(words) }), { land: 'de' }],
     [z.object({ isOn: z.stringbool().catch(false) }), { isOn: 'yes' }],
