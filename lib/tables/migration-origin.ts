@@ -9,10 +9,11 @@ import {
   type Finder,
   finderOf,
   isEqual,
+  isReform,
   type Place,
   withValues,
 } from './places.js'
-import { isReform, type SchemaTrial } from './schema-trial.js'
+import type { SchemaTrial } from './schema-trial.js'
 import { SourceRow } from './source-row.js'
 import type { Origin, Verdict } from './stored-values.js'
 

@@ -124,6 +124,12 @@ export function finderOf(row: unknown): Finder {
   return find
 }
 
+/** Also true for a field that is set to undefined. */
+export function hasPlace(find: Finder, place: Place): boolean {
+  const { parent, step } = place
+  return find(place) !== undefined || Object.hasOwn(Object(parent && find(parent)), step)
+}
+
 /** Decides the usual write without any allocation. If it is false, `differencesOf` may still find none. */
 export function hasAllOf(output: unknown, input: unknown): boolean {
   if (output === input) return true
@@ -186,6 +192,22 @@ export function isEqual(one: unknown, other: unknown): boolean {
   if (typeof one !== 'object' || typeof other !== 'object') return Object.is(one, other)
   if (types.isDate(one) && types.isDate(other)) return Object.is(+one, +other)
   return isDeepStrictEqual(one, other)
+}
+
+/** Another type, case, spacing, rounding or order. Null and 0 are also what a schema falls back to. */
+export function isReform(value: unknown, output: unknown): boolean {
+  if (output === undefined || output === null) return false
+  if (typeOf(value) !== typeOf(output)) return true
+  if (typeof value === 'number' && typeof output === 'number')
+    return output !== 0 && Math.abs(output - value) < 1
+  if (typeof value === 'string') return bareText(value) === bareText(String(output))
+  if (!Array.isArray(value) || !Array.isArray(output)) return false
+  const [given, returned] = [new Set(value.map(digestOf)), new Set(output.map(digestOf))]
+  return given.size === returned.size && [...given].every((each) => returned.has(each))
+}
+
+function bareText(text: string): string {
+  return text.normalize('NFKC').toUpperCase().replace(/\s/g, '')
 }
 
 /** As by a schema that adds a prefix to the keys of a dictionary, or changes their case. */

@@ -4,8 +4,17 @@
  */
 
 import { attempt } from '../util/attempt.js'
-import { copyOf } from './checks.js'
-import { childOf, childrenOf, finderOf, isEqual, type Place, rootOf, stepsOf } from './places.js'
+import { copyOf, isContainer } from './checks.js'
+import {
+  childOf,
+  finderOf,
+  hasPlace,
+  isEqual,
+  isReform,
+  type Place,
+  rootOf,
+  stepsOf,
+} from './places.js'
 import {
   contextOfTransform,
   type Definition,
@@ -16,74 +25,98 @@ import {
 } from './schema-definitions.js'
 import { ignoresAll, outputOf, Transform } from './transform-use.js'
 
-const plainKinds =
-  /^(enum|nativeenum|literal|picklist|string|number|bigint|boolean|date|any|unknown)$/
+const wordKinds = /^(enum|nativeenum|literal|picklist)$/
 const valibotNormalizers = /^(trim|trim_start|trim_end|to_lower_case|to_upper_case|normalize)$/
 const knownStages = new WeakMap<object, readonly unknown[] | undefined>()
 
-/**
- * Whether the schema only overwrites these places, coerces them, gives them a `catch` value, or changes their case or
- * spacing. False for any definition that is not known.
- */
-export function convertsNone(schema: unknown, value: unknown, places: readonly Place[]): boolean {
-  return places.length === 0 || attempt(() => convertsNoneIn(schema, value, places)) === true
+interface Part {
+  readonly value: unknown
+  /** The schema changes each of these. */
+  readonly places: readonly Place[]
+  /** A transform or default around this part may have made the value, so that the part's own schema has never seen it. */
+  readonly isEnclosed?: boolean
 }
 
-function convertsNoneIn(schema: unknown, value: unknown, places: readonly Place[]): boolean {
-  if (schema instanceof Transform) return schema.isNormalizer || ignoresAll(schema, value, places)
+/**
+ * Whether the schema changes these places only in ways that never change its own output: a transform overwrites them,
+ * or their own schema coerces them, changes their case or spacing, or replaces an unknown word. False in any doubt.
+ */
+export function convertsNone(schema: unknown, part: Part): boolean {
+  return part.places.length === 0 || attempt(() => convertsNoneIn(schema, part)) === true
+}
+
+function convertsNoneIn(schema: unknown, part: Part): boolean {
+  const { value, places } = part
   const def = definitionOf(schema)
   const isWhole = places.some(({ parent }) => parent === undefined)
-  if (kindOf(def) === 'catch' || 'fallback' in def) return isWhole && isPlain(schema)
+  if (isWhole && !part.isEnclosed && isIdempotent(schema, value)) return true
+  if (hasFallback(def)) return false
   const stages = stagesOf(schema)
-  if (stages) return convertsNoneInStages(stages, value, places)
-  if (isWhole && plainKinds.test(kindOf(def))) return true
-  // An ArkType without morphs is its own input type.
-  if (def.inner && def.in.equals(schema)) return true
-  // The branches of a union may be the entries of a lookup.
-  if (isWhole && (def.options ?? def.inner?.branches)) return false
-  const inner = def.inner ? branchOf(def, value) : innerOf(def, value)
-  if (inner) return convertsNone(inner, value, places)
-  if (isWhole) return false
-  const children = new Map(childrenOf(rootOf(value)).map((child) => [child.step, child.value]))
-  const groups = new Map<Place['step'], Place[]>()
+  if (stages) return overwritesAll(stages, part)
+  const isEnclosed = part.isEnclosed || kindOf(def) === 'default'
+  // Another branch may have made the value.
+  if (def.options && !(def.discriminator ?? def.key)) return false
+  const inner = def.inner ? onlyBranchOf(def) : innerOf(def, value)
+  if (inner) return convertsNone(inner, { value, places, isEnclosed })
+  if (isWhole || !isContainer(value)) return false
+  const groups = new Map<string, Place[]>()
   for (const place of places) {
-    const [step = '', ...rest] = stepsOf(place)
-    const group = groups.get(step) ?? []
-    groups.set(step, group)
-    group.push(placeAt(children.get(step), rest))
+    const [step, ...rest] = stepsOf(place)
+    const group = groups.get(String(step)) ?? []
+    groups.set(String(step), group)
+    group.push(placeAt(value[String(step)], rest))
   }
-  return [...groups].every(([step, group]) => {
-    const part = partOf(def, String(step))
-    return part ? convertsNone(part, children.get(step), group) : isObject(def)
-  })
+  return [...groups].every(([name, group]) =>
+    convertsNone(partOf(def, name), { value: value[name], places: group, isEnclosed }),
+  )
 }
 
-/** A value that two stages change may be refused by the first only because the second has made it. */
-function convertsNoneInStages(
-  stages: readonly unknown[],
-  value: unknown,
-  places: readonly Place[],
-): boolean {
+function isIdempotent(schema: unknown, value: unknown): boolean {
+  const def = definitionOf(schema)
+  const stages = stagesOf(schema)
+  const output = outputOf(Object(schema), value)
+  // A refinement around it has made the change.
+  if (isEqual(value, output)) return false
+  if (hasFallback(def))
+    return !stages && wordKinds.test(kindOf(definitionOf(def.innerType ?? schema)))
+  const isPlain = (each: unknown) =>
+    each instanceof Transform ? each.isNormalizer : isSimpleType(each)
+  return value !== null && (stages ?? [schema]).every(isPlain) && isReform(value, output)
+}
+
+function isSimpleType(schema: unknown): boolean {
+  const def = definitionOf(schema)
+  if (def.inner) return def.extends('string') && !stagesOf(schema) && !def.inner.branches
+  return /^(string|number|bigint|boolean|date)$/.test(kindOf(def)) && !hasFallback(def)
+}
+
+function hasFallback(def: Definition): boolean {
+  return kindOf(def) === 'catch' || 'fallback' in def
+}
+
+/** Some transform sets each place, and none uses its value. */
+function overwritesAll(stages: readonly unknown[], { value, places }: Part): boolean {
   let [input, open] = [value, places]
-  const changed = new Set<number>()
+  const set = new Set<number>()
   for (const stage of stages) {
-    const present = open.filter((place) => place.value !== undefined)
-    if (!convertsNone(stage, input, stage instanceof Transform ? open : present)) return false
-    input = outputOf(Object(stage), copyOf(input))
-    const find = finderOf(input)
-    for (const [at, place] of open.entries()) {
-      if (stage instanceof Transform || isEqual(place.value, find(place))) continue
-      if (changed.has(at)) return false
-      changed.add(at)
-    }
+    const output = outputOf(Object(stage), copyOf(input))
+    const find = finderOf(output)
+    const isSet = (place: Place) =>
+      hasPlace(find, place) && (place.value === undefined || !isEqual(place.value, find(place)))
+    const isSafe =
+      stage instanceof Transform
+        ? ignoresAll(stage, input, open)
+        : convertsNone(stage, {
+            value: input,
+            places: open.filter((place) => place.value !== undefined && isSet(place)),
+            isEnclosed: true,
+          })
+    if (!isSafe) return false
+    for (const [at, place] of open.entries()) if (isSet(place)) set.add(at)
     open = open.map((place) => ({ ...place, value: find(place) }))
+    input = output
   }
-  return true
-}
-
-/** It removes or passes on a field that it does not declare. */
-function isObject(def: Definition): boolean {
-  return def.inner?.structure !== undefined || /object$/.test(kindOf(def))
+  return set.size === places.length
 }
 
 function placeAt(value: unknown, steps: readonly Place['step'][]): Place {
@@ -92,14 +125,6 @@ function placeAt(value: unknown, steps: readonly Place['step'][]): Place {
     (parent, step) => childOf(parent, step, find(childOf(parent, step, undefined))),
     rootOf(value),
   )
-}
-
-/** Whether it only checks a simple value. */
-function isPlain(schema: unknown): boolean {
-  const def = definitionOf(schema)
-  const inner = def.innerType ?? def.wrapped
-  if (stagesOf(schema)?.some((stage) => stage instanceof Transform)) return false
-  return inner ? isPlain(inner) : plainKinds.test(kindOf(def))
 }
 
 function stagesOf(schema: unknown): readonly unknown[] | undefined {
@@ -137,13 +162,15 @@ function stagesOfValibot(item: Definition): unknown[] {
   return [new Transform(item.operation ?? item['~run'], run, valibotNormalizers.test(item.type))]
 }
 
-function branchOf({ inner }: Definition, value: unknown): unknown {
-  return inner.branches?.find((each: Definition) => each.allows(value))
+/** Of an ArkType union, apart from constants such as null. */
+function onlyBranchOf({ inner }: Definition): unknown {
+  const branches = inner.branches?.filter(({ kind }: Definition) => kind !== 'unit')
+  return branches?.length === 1 ? branches[0] : undefined
 }
 
 function partOf(def: Definition, name: string): unknown {
   const parts = def.inner?.structure
   if (parts === undefined) return fieldIn(def, name)
   const field = parts.props.find(({ key }: Definition) => key === name) ?? parts.index?.[0]
-  return field?.value ?? parts.sequence?.variadic
+  return field?.value ?? (parts.sequence?.prefix ? undefined : parts.sequence?.variadic)
 }

@@ -11,8 +11,10 @@ import {
   digestOf,
   type Finder,
   finderOf,
+  hasPlace,
   idOf,
   isEqual,
+  isReform,
   isWithin,
   leavesOf,
   type Place,
@@ -101,14 +103,12 @@ export class SchemaTrial {
     const { accepted, output, replaced } = this.#run
     if (replaced.length > 0) return []
     const find = finderOf(output)
-    const isSet = ({ place: { parent, step }, output: value }: Difference) =>
-      value !== undefined || Object.hasOwn(Object(parent && find(parent)), step)
-    const changed = stored.filter((each) => isSet(each) && !this.isTimeStamp(each))
+    const changed = stored.filter((each) => hasPlace(find, each.place) && !this.isTimeStamp(each))
     if (changed.some((each) => each.output !== undefined && this.changesAgain(each))) return []
     const places = changed.map(({ place }) => place)
     const isSettled =
       places.length > 0 &&
-      convertsNone(this.schema, accepted, places) &&
+      convertsNone(this.schema, { value: accepted, places }) &&
       // `convertsNone` has asked each transform about the fields that it reads.
       !dropsAny(this.schema, accepted, { missing: this.#reads.missing, inDoubt: false })
     return isSettled ? changed : []
@@ -411,18 +411,6 @@ export class SchemaTrial {
   }
 }
 
-/** Another type, case, spacing, rounding or order. Null and 0 are also what a schema falls back to. */
-export function isReform(value: unknown, output: unknown): boolean {
-  if (output === undefined || output === null) return false
-  if (typeOf(value) !== typeOf(output)) return true
-  if (typeof value === 'number' && typeof output === 'number')
-    return output !== 0 && Math.abs(output - value) < 1
-  if (typeof value === 'string') return bareText(value) === bareText(String(output))
-  if (!Array.isArray(value) || !Array.isArray(output)) return false
-  const [given, returned] = [new Set(value.map(digestOf)), new Set(output.map(digestOf))]
-  return given.size === returned.size && [...given].every((each) => returned.has(each))
-}
-
 /** The inputs that would give the stored numbers. */
 function inverseOf(repeated: readonly Difference[]): Patch {
   return repeated.flatMap(({ place, output }) => {
@@ -434,10 +422,6 @@ function inverseOf(repeated: readonly Difference[]): Patch {
 
 function fieldOfIssue({ path }: Issue): unknown {
   return path.findLast((step) => typeof step === 'string')
-}
-
-function bareText(text: string): string {
-  return text.normalize('NFKC').toUpperCase().replace(/\s/g, '')
 }
 
 function neighbourOf(value: unknown, step: number): number | undefined {

@@ -467,10 +467,15 @@ t.test('a new normalization or fallback applies to a value that a write passes o
   }
 })
 
-t.test('a conversion that settles after a second pass does not get one', async (t) => {
+t.test('a stored value stays, although a second pass would leave its result alone', async (t) => {
   const names = { de: 'Germany', us: 'United States' }
   const lookUp = (code) => names[code] ?? code
   const text = (convert) => z.string().transform(convert)
+  const orOther = (code) => names[code] ?? 'other'
+  const asJson = (each) => JSON.parse(JSON.stringify(each))
+  const byObject = z
+    .object({ n: z.number(), by: note })
+    .transform((each) => ({ ...each, by: 'object' }))
   const land = z.enum(['de', 'us']).catch('us')
   for (const [value, input] of [
     [land.transform(lookUp), 'de'],
@@ -478,6 +483,32 @@ t.test('a conversion that settles after a second pass does not get one', async (
       z.object({ land }).transform((each) => ({ ...each, land: lookUp(each.land) })),
       { land: 'de' },
     ],
+    [land.transform((code) => code.toUpperCase()), 'de'],
+    [
+      z3
+        .string()
+        .regex(/^[a-z]+$/)
+        .toUpperCase()
+        .catch('US'),
+      'de',
+    ],
+    [z.coerce.date().catch(null), 'never'],
+    [z.string().toLowerCase().default('N/A'), undefined],
+    [z.object({ at: z.date().nullable().catch(null) }).transform(asJson), { at: new Date(5) }],
+    [z.string().check((run) => void Object.assign(run, { value: orOther(run.value) })), 'de'],
+    [
+      z
+        .object({ at: note })
+        .superRefine((each) => void Object.assign(each, { at: orOther(each.at) })),
+      { at: 'de' },
+    ],
+    [z.map(text(orOther), z.number()), new Map([['de', 1]])],
+    [z.union([text(() => ({ n: 1, by: 'text' })), byObject]), 'a'],
+    [
+      v.intersect([v.object({}), v.object({ at: v.pipe(v.string(), v.transform(orOther)) })]),
+      { at: 'de' },
+    ],
+    [type(['string', type('string').pipe(orOther)]), ['a', 'de']],
     [z.string().catch('1').pipe(z.coerce.number()), '7'],
     [z.string().trim().toLowerCase().transform(lookUp), 'DE'],
     [v.pipe(v.string(), v.toLowerCase(), v.transform(lookUp)), 'DE'],
@@ -488,7 +519,8 @@ t.test('a conversion that settles after a second pass does not get one', async (
     [z.number().transform((n) => (n > 1 ? n / 100 : n)), 150],
   ]) {
     const { vendor } = value['~standard']
-    const row = { zod: z.object, valibot: v.object, arktype: type }[vendor]({ value })
+    const zod = '_zod' in value ? z.object : z3.object
+    const row = { zod, valibot: v.object, arktype: type }[vendor]({ value })
     const { rows, update } = withRow(row, { value: input })
     const stored = rows.get(1)
     t.strictSame(
