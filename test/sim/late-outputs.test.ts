@@ -38,3 +38,28 @@ t.test('a late delivery that has not failed justifies no retry', async (t) => {
     t.match(violations(between, retry), /^S3: .* had not listed it/)
   }
 })
+
+t.test(
+  'an election justifies one marked repeat of what the replaced primary still sends',
+  async (t) => {
+    const violationsOf = (electedEpoch, ...repeats) => {
+      const found = []
+      const check = new OutputCheck({
+        findings: { report: (rule, text) => found.push(`${rule}: ${text}`) },
+        clock: { now: () => 0 },
+        largest: { inFlight: 1 },
+        settings: { deliverTimeoutMs: 1_000 },
+      })
+      check.onElection(electedEpoch)
+      check.begun('b', { ...output, epoch: 2, isRepeat: false })
+      for (const each of repeats) check.begun('a', each)
+      check.checkRepeats()
+      return found.join('\n')
+    }
+    t.equal(violationsOf(3, retry), '')
+    t.match(violationsOf(2, retry), /^S3: .* had not listed it/)
+    t.match(violationsOf(3, retry, retry), /^S3: .* had not listed it/)
+    t.match(violationsOf(3, { ...retry, isRepeat: false }), /^S3: .* without a repeat mark/)
+    t.match(violationsOf(3, { ...retry, digest: 8 }), /^S3: .* different bytes/)
+  },
+)

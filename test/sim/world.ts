@@ -524,6 +524,8 @@ export class World<State = unknown> extends EventEmitter {
     if (event.role !== 'primary') return
     this.doubts.becamePrimary(name)
     if (event.cause === 'recovered') this.outputs.onColdStart()
+    if (event.cause === 'recovered' && this.settings.copies === 2)
+      this.outputs.onElection(event.epoch)
   }
 
   /** A failed disk that has missed a pairing and the loss of that standby looks like an old copy. */

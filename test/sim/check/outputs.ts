@@ -16,6 +16,7 @@ import type { Findings } from './violation.js'
 /** One number of one channel of one history. */
 interface Numbered {
   readonly digest: number
+  readonly epoch: number
   /** The newest attempt. */
   by: string
   atMs: number
@@ -58,6 +59,8 @@ export class OutputCheck {
   /** Per history, the highest epoch that has started a delivery. */
   readonly #highestEpochs = new Map<string, number>()
   #coldStartAt = -1
+  /** The epochs that began with an election. */
+  readonly #elected = new Set<number>()
   count = 0
   /** Outputs begun once more, by whomever. */
   repeats = 0
@@ -87,8 +90,14 @@ export class OutputCheck {
     else this.#again(before, { by, output, what })
     this.#lateAttempts.delete(attemptKey(by, output))
     this.#checkFirstOfEpoch(channel, output, what)
-    const { digest, number } = output
-    channel.numbers.set(number, { digest, by, atMs: this.#world.clock.now(), hasFailed: false })
+    const { digest, number, epoch } = output
+    channel.numbers.set(number, {
+      digest,
+      epoch,
+      by,
+      atMs: this.#world.clock.now(),
+      hasFailed: false,
+    })
     channel.highest = Math.max(channel.highest, number)
   }
 
@@ -128,6 +137,10 @@ export class OutputCheck {
   /** A disk does not know the last deliveries, so any earlier output may be repeated, with a mark. */
   onColdStart(): void {
     this.#coldStartAt = this.#world.clock.now()
+  }
+
+  onElection(epoch: number): void {
+    this.#elected.add(epoch)
   }
 
   /** PROTOCOL.md: "It marks all its pending outputs as repeats." */
@@ -210,6 +223,8 @@ export class OutputCheck {
     // A host's clock may run slightly fast.
     const isOver = before.hasFailed || clock.now() - before.atMs >= 0.99 * settings.deliverTimeoutMs
     if ((before.by === by && isOver) || before.atMs < this.#coldStartAt) return
+    // As in `#isLate`, but the replaced primary has sent it before its successor's first output.
+    if (before.by !== by && before.epoch < output.epoch && this.#elected.has(output.epoch)) return
     if (this.#lateAttempts.get(attemptKey(by, output))) return
     this.#repeats.push({ what, by, channel: output.channel, number: output.number })
   }
