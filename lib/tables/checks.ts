@@ -2,6 +2,7 @@
 
 import { inspect } from 'node:util'
 import type { SchemaIssue, StandardSchema } from '../api/service.js'
+import { attempt } from '../util/attempt.js'
 import { isThenable } from '../util/thenable.js'
 
 const maxIssues = 3
@@ -33,6 +34,11 @@ export function check(schema: StandardSchema, value: unknown): Checked {
   }
   if (!('issues' in result && result.issues)) return { value: Object(result).value }
   return refusalOf(Array.from(result.issues, (issue) => issueOf(issue, [])))
+}
+
+/** A further run, which leaves `value` as it is. Undefined if the schema throws. */
+export function checkCopy(schema: StandardSchema, value: unknown): Checked | undefined {
+  return attempt(() => check(schema, snapshotOf(value)))
 }
 
 /** The standard has no issues of a union's branches, so these are those of Zod, Valibot and ArkType. */
@@ -86,5 +92,25 @@ export function copyOf(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(copyOf)
   const copy = { ...value }
   for (const name in copy) if (typeof copy[name] === 'object') copy[name] = copyOf(copy[name])
+  return copy
+}
+
+/** Copies the plain containers that a schema could modify. Unlike `copyOf`, it shares frozen ones and instances. */
+export function snapshotOf(value: unknown): unknown {
+  try {
+    return copyUnfrozen(value)
+  } catch {
+    // The encoder reports a cycle.
+    return value
+  }
+}
+
+function copyUnfrozen(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null || Object.isFrozen(value)) return value
+  const prototype = Object.getPrototypeOf(value)
+  if (Array.isArray(value)) return prototype === Array.prototype ? value.map(copyUnfrozen) : value
+  if (prototype !== Object.prototype) return value
+  const copy: Record<string, unknown> = { ...value }
+  for (const name in copy) if (typeof copy[name] === 'object') copy[name] = copyUnfrozen(copy[name])
   return copy
 }

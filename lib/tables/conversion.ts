@@ -4,7 +4,7 @@ import { reasonOf } from '../api/errors.js'
 import type { ByteString } from '../ports/rows.js'
 import { attempt } from '../util/attempt.js'
 import { isThenable } from '../util/thenable.js'
-import { check, describeKey, fieldOf } from './checks.js'
+import { check, checkCopy, describeKey, fieldOf } from './checks.js'
 import { inventionIn, mistakeIn } from './expiry-time.js'
 import { decodeKey, keyError } from './keys.js'
 import { MigrationOrigin } from './migration-origin.js'
@@ -77,7 +77,7 @@ export class RowConversion {
     ] as const
     for (const [name, stored] of parts) {
       const schema = this.#declared[name]
-      const checked = schema && attempt(() => check(schema, stored))
+      const checked = schema && checkCopy(schema, stored)
       if (checked === undefined) continue
       const found = checked.problem === undefined ? differencesOf(stored, checked.value) : []
       const changed = found.find(({ output }) => output !== undefined)

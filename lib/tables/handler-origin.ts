@@ -65,6 +65,16 @@ export class HandlerOrigin implements Origin {
     return isInStoredObject(place) && this.#mayHaveDropped
   }
 
+  passesOn(input: Place, field: Place): boolean {
+    const isIn = (seen: SeenRow) => sourceOf(seen).placesLike(input).length > 0
+    const isStored =
+      isInStoredObject(input) ||
+      this.#ownRows.all.some(isIn) ||
+      this.#otherHolders(input, true).some(isIn)
+    // A caller that sends both has probably read them.
+    return isStored && (this.#mentionOf(input) !== 'named' || this.#mentionOf(field) === 'named')
+  }
+
   judge(differences: readonly Difference[], trial: SchemaTrial): Verdict[] {
     const isSearched = differences.length <= maxSearchedValues
     const matches = differences.map((each) => this.#matchOf(each, trial, isSearched))

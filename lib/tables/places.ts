@@ -6,7 +6,7 @@ import { fieldOf, isRecord } from './checks.js'
 import { encodeRow } from './rows.js'
 
 /** A field's name, or a position among `itemsOf`. */
-type Step = string | number
+export type Step = string | number
 
 /** A value, and where it is in a row. */
 export interface Place {
@@ -33,6 +33,13 @@ export function childOf(parent: Place, step: Step, value: unknown): Place {
 
 export function stepsOf({ parent, step }: Place): Step[] {
   return parent ? [...stepsOf(parent), step] : []
+}
+
+export function placeAt(row: unknown, steps: readonly Step[], find: Finder = finderOf(row)): Place {
+  return steps.reduce(
+    (parent, step) => childOf(parent, step, find(childOf(parent, step, undefined))),
+    rootOf(row),
+  )
 }
 
 /** The field of the row itself that holds this place. */

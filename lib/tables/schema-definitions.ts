@@ -14,6 +14,11 @@ export function kindOf(def: Definition): string {
   return String(def.typeName?.slice('Zod'.length) ?? def.type).toLowerCase()
 }
 
+/** Whether it gives a fixed value for whatever it refuses. */
+export function hasFallback(def: Definition): boolean {
+  return kindOf(def) === 'catch' || 'fallback' in def
+}
+
 export function innerOf(def: Definition, value: unknown): unknown {
   if (def.typeName === 'ZodBranded') return def.type
   if (def.options)

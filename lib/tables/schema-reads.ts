@@ -2,7 +2,7 @@
 
 import type { StandardSchema } from '../api/service.js'
 import { attempt } from '../util/attempt.js'
-import { check, isRecord } from './checks.js'
+import { check, checkCopy, isRecord, snapshotOf } from './checks.js'
 import {
   childOf,
   childrenOf,
@@ -25,7 +25,7 @@ export function unreadOf(
 ): ReadonlySet<string> {
   const fields = places.filter(({ step, parent }) => parent && typeof step === 'string')
   const copy = withValues(
-    row,
+    snapshotOf(row),
     fields.map((place) => [place, place.value]),
   )
   const find = finderOf(copy)
@@ -124,7 +124,7 @@ export function overwrites(
   { place, isRead }: { readonly place: Place; readonly isRead: boolean },
 ): boolean {
   const outputWith = (value: unknown) =>
-    finderOf(Object(attempt(() => check(schema, withValues(row, [[place, value]])))).value)(place)
+    finderOf(Object(checkCopy(schema, withValues(row, [[place, value]]))).value)(place)
   const set = outputWith(place.value)
   if (typeof place.value !== 'boolean' && !isEqual(set, outputWith(undefined))) return false
   const types = new Set(place.value === null ? [] : [typeOf(place.value)])
@@ -144,7 +144,7 @@ function* runsWith(
   const inputs = new Set([...commonInputs, 'on', 'yes', 'true', false, new Date(0), [], {}])
   let hasHints = false
   for (const input of inputs) {
-    const checked = attempt(() => check(schema, withValues(row, [[place, input]])))
+    const checked = checkCopy(schema, withValues(row, [[place, input]]))
     if (checked === undefined) continue
     if (checked.problem === undefined) yield { input, output: checked.value }
     else if (!hasHints)

@@ -5,21 +5,13 @@
 
 import { attempt } from '../util/attempt.js'
 import { copyOf, isContainer } from './checks.js'
-import {
-  childOf,
-  finderOf,
-  hasPlace,
-  isEqual,
-  isReform,
-  type Place,
-  rootOf,
-  stepsOf,
-} from './places.js'
+import { finderOf, hasPlace, isEqual, isReform, type Place, placeAt, stepsOf } from './places.js'
 import {
   contextOfTransform,
   type Definition,
   definitionOf,
   fieldIn,
+  hasFallback,
   innerOf,
   kindOf,
 } from './schema-definitions.js'
@@ -90,10 +82,6 @@ function isSimpleType(schema: unknown): boolean {
   return /^(string|number|bigint|boolean|date)$/.test(kindOf(def)) && !hasFallback(def)
 }
 
-function hasFallback(def: Definition): boolean {
-  return kindOf(def) === 'catch' || 'fallback' in def
-}
-
 /** Some transform sets each place, and none uses its value. */
 function overwritesAll(stages: readonly unknown[], { value, places }: Part): boolean {
   let [input, open] = [value, places]
@@ -119,15 +107,7 @@ function overwritesAll(stages: readonly unknown[], { value, places }: Part): boo
   return set.size === places.length
 }
 
-function placeAt(value: unknown, steps: readonly Place['step'][]): Place {
-  const find = finderOf(value)
-  return steps.reduce(
-    (parent, step) => childOf(parent, step, find(childOf(parent, step, undefined))),
-    rootOf(value),
-  )
-}
-
-function stagesOf(schema: unknown): readonly unknown[] | undefined {
+export function stagesOf(schema: unknown): readonly unknown[] | undefined {
   const key = Object(schema)
   if (!knownStages.has(key)) knownStages.set(key, readStages(schema))
   return knownStages.get(key)
@@ -168,7 +148,7 @@ function onlyBranchOf({ inner }: Definition): unknown {
   return branches?.length === 1 ? branches[0] : undefined
 }
 
-function partOf(def: Definition, name: string): unknown {
+export function partOf(def: Definition, name: string): unknown {
   const parts = def.inner?.structure
   if (parts === undefined) return fieldIn(def, name)
   const field = parts.props.find(({ key }: Definition) => key === name) ?? parts.index?.[0]

@@ -3,7 +3,8 @@
 import { types } from 'node:util'
 import type { StandardSchema } from '../api/service.js'
 import { attempt } from '../util/attempt.js'
-import { check, type Issue, isRecord, type Refusal, refusalOf } from './checks.js'
+import { checkCopy, type Issue, isRecord, type Refusal, refusalOf, snapshotOf } from './checks.js'
+import { LostInputs, type PassesOn } from './lost-inputs.js'
 import {
   type Difference,
   descendantsOf,
@@ -40,6 +41,9 @@ const nearStep = 2
 /** Shows the two bounds of a clamp that is narrower than `nearStep`. */
 const farStep = 1e15
 
+/** The last one is for a fallback. */
+const blanks = [undefined, '', '\0']
+
 /** A run in which some values were others. */
 interface Probe {
   readonly output: unknown
@@ -57,6 +61,7 @@ interface SecondPass {
 export class SchemaTrial {
   readonly schema: StandardSchema
   readonly #run: SchemaRun
+  readonly #passesOn: PassesOn
   #repeated: Finder | undefined
   #second: SecondPass | 'refused' | undefined
   /** The values that may be stored ones. */
@@ -71,10 +76,13 @@ export class SchemaTrial {
   #withVariations: readonly Probe[] | undefined
   #withOtherStandIns: readonly Probe[] | undefined
   #withNeighbours: readonly Probe[] | undefined
+  #lostInputs: LostInputs | undefined
+  #defaults: ReadonlySet<string> | undefined
 
-  constructor(schema: StandardSchema, run: SchemaRun) {
+  constructor(schema: StandardSchema, run: SchemaRun, passesOn: PassesOn) {
     this.schema = schema
     this.#run = run
+    this.#passesOn = passesOn
   }
 
   /** The methods below `isRandom` are about these places. */
@@ -86,7 +94,7 @@ export class SchemaTrial {
 
   /** Whether the same input gives another output each time, as with a salted hash. */
   isRandom({ place, output }: Difference): boolean {
-    this.#repeated ??= finderOf(Object(attempt(() => check(this.schema, this.#run.accepted))).value)
+    this.#repeated ??= finderOf(Object(checkCopy(this.schema, this.#run.accepted)).value)
     return !isEqual(output, this.#repeated(place))
   }
 
@@ -106,12 +114,37 @@ export class SchemaTrial {
     const changed = stored.filter((each) => hasPlace(find, each.place) && !this.isTimeStamp(each))
     if (changed.some((each) => each.output !== undefined && this.changesAgain(each))) return []
     const places = changed.map(({ place }) => place)
-    const isSettled =
-      places.length > 0 &&
-      convertsNone(this.schema, { value: accepted, places }) &&
-      // `convertsNone` has asked each transform about the fields that it reads.
-      !dropsAny(this.schema, accepted, { missing: this.#reads.missing, inDoubt: false })
-    return isSettled ? changed : []
+    const isSettled = places.length > 0 && convertsNone(this.schema, { value: accepted, places })
+    return isSettled ? changed.filter((each) => !this.mayBeOwnOutput(each)) : []
+  }
+
+  /** Whether the schema may have made the value from an input that the row does not show, such as a missing one. */
+  mayBeOwnOutput({ place }: Difference): boolean {
+    const { input, accepted, differences } = this.#run
+    this.#defaults ??= this.#findDefaults()
+    if (isWithin(place, this.#defaults)) return true
+    this.#lostInputs ??= new LostInputs(
+      this.schema,
+      { input, accepted, passesOn: this.#passesOn },
+      differences.map((each) => each.place),
+    )
+    return this.#lostInputs.affect(place)
+  }
+
+  /** The IDs of the changed values, and of those around them, that the schema gives for a missing, empty or invalid one. */
+  #findDefaults(): ReadonlySet<string> {
+    const found = new Set<string>()
+    const changed = this.#run.differences.filter(({ output }) => output !== undefined)
+    let places = changed.map(({ place }) => place)
+    while (places.length > 0) {
+      for (const blank of blanks) {
+        const probe = this.#probeWith(places.map((place) => [place, blank]))
+        for (const place of places)
+          if (isEqual(place.value, probe.find(place))) found.add(idOf(place))
+      }
+      places = [...new Set(places.flatMap(({ parent }) => (parent?.parent ? [parent] : [])))]
+    }
+    return found
   }
 
   /** Whether the schema makes the value of other fields alone. */
@@ -214,7 +247,7 @@ export class SchemaTrial {
   findBrokenRule(repeated: readonly Difference[]): Refusal | undefined {
     const patch = inverseOf(repeated)
     if (patch.length === 0) return undefined
-    const checked = attempt(() => check(this.schema, withValues(this.#run.accepted, patch)))
+    const checked = checkCopy(this.schema, withValues(this.#run.accepted, patch))
     if (checked?.problem === undefined) return undefined
     const fields = new Set<unknown>(patch.map(([{ field }]) => field))
     const issues = checked.issues.filter(
@@ -247,10 +280,10 @@ export class SchemaTrial {
       })?.place
   }
 
-  /** A value of the output that comes from a guessed stand-in, and is neither `kept` nor that of `input`. */
-  findInvented(input: unknown, kept: readonly Place[]): Place | undefined {
+  /** A value of the output that comes from a guessed stand-in, and is neither `kept` nor that of the input. */
+  findInvented(kept: readonly Place[]): Place | undefined {
     if (this.#run.replaced.length === 0) return undefined
-    const given = finderOf(input)
+    const given = finderOf(this.#run.input)
     return this.#standInProbes
       .flatMap((probe) => this.#changedBy(probe, kept))
       .find((place) => !isEqual(place.value, given(place)))
@@ -258,11 +291,11 @@ export class SchemaTrial {
 
   /**
    * A field that the schema may have computed from a guessed object, list or date. That may lack the stored one's parts,
-   * so no other guess shows what depends on them. If `isUnchanged`, the fields that `input` has are right.
+   * so no other guess shows what depends on them. If `isUnchanged`, the fields that the input has are right.
    */
-  findUnproven(input: unknown, isUnchanged: boolean): Place | undefined {
+  findUnproven(isUnchanged: boolean): Place | undefined {
     if (!this.#hasGuessedObject) return undefined
-    const { accepted, output, replaced } = this.#run
+    const { input, accepted, output, replaced } = this.#run
     const [given, ids] = [finderOf(input), new Set(replaced.map(idOf))]
     const fields = isUnchanged ? [] : descendantsOf(rootOf(accepted))
     const unread = unreadOf(this.schema, accepted, fields)
@@ -312,6 +345,10 @@ export class SchemaTrial {
    * type or length than the outputs, or the schema normalizes it and then leaves it alone.
    */
   isUnconverted(difference: Difference): boolean {
+    return this.#seemsUnconverted(difference) && !this.mayBeOwnOutput(difference)
+  }
+
+  #seemsUnconverted(difference: Difference): boolean {
     const { place, output } = difference
     const { value } = place
     const isText = typeof value === 'string' && typeof output === 'string'
@@ -388,7 +425,7 @@ export class SchemaTrial {
     const { accepted, output } = this.#run
     let patch = wanted
     for (let round = 0; round < 2 && patch.length > 0; round += 1) {
-      const checked = attempt(() => check(this.schema, withValues(accepted, patch)))
+      const checked = checkCopy(this.schema, withValues(accepted, patch))
       if (checked === undefined) break
       if (checked.problem === undefined) {
         const changed = new Set(patch.map(([place]) => idOf(place)))
@@ -401,7 +438,7 @@ export class SchemaTrial {
   }
 
   #passAgain(): SecondPass | 'refused' {
-    const run = attempt(() => runSchema(this.schema, this.#run.output, () => true))
+    const run = attempt(() => runSchema(this.schema, snapshotOf(this.#run.output), () => true))
     if (run === undefined || run.problem !== undefined) return 'refused'
     const signatureAt = ({ field, value }: Place) => signatureOf(field, value)
     return {

@@ -2,7 +2,7 @@
 
 import type { StandardSchema } from '../api/service.js'
 import { attempt } from '../util/attempt.js'
-import { check, type Issue } from './checks.js'
+import { checkCopy, type Issue, snapshotOf } from './checks.js'
 import {
   type Difference,
   descendantsOf,
@@ -93,9 +93,7 @@ export class SourceRow {
     // The row no longer fits, but the schema still refuses a symbol in a field that it knows.
     const { field } = place
     if (!this.#known.has(field) && this.#known.size < maxProbedFields) {
-      const checked = attempt(() =>
-        check(this.schema, withValues(this.#tried, [[place, Symbol()]])),
-      )
+      const checked = checkCopy(this.schema, withValues(this.#tried, [[place, Symbol()]]))
       const names = ({ path, branches }: Issue): boolean =>
         path.at(-1) === field || branches.flat().some(names)
       this.#known.set(field, checked?.problem !== undefined && checked.issues.some(names))
@@ -137,7 +135,7 @@ export class SourceRow {
 }
 
 function changesOf(schema: StandardSchema, row: unknown): Changes | 'unknown' {
-  const run = attempt(() => runSchema(schema, row, () => true))
+  const run = attempt(() => runSchema(schema, snapshotOf(row), () => true))
   if (run === undefined || run.problem !== undefined) return 'unknown'
   const changes = new Map<string, Set<string>>()
   const note = ({ field, value }: Place, output: unknown) => {

@@ -1,6 +1,6 @@
 /**
- * Guesses from the source of a function whether it compares or modifies a row. Running it cannot
- * show that in time: it runs once, and must get either an object or its copy beforehand.
+ * Guesses from the source of a function what it does with a row. Running a handler cannot show in time
+ * whether it compares or modifies one: it runs once, and must get either an object or its copy beforehand.
  */
 
 export type AnyFunction = (...args: never[]) => unknown
@@ -54,8 +54,26 @@ export function scanSource(target: AnyFunction): SourceScan {
   return result
 }
 
+/**
+ * The fields of its parameter that `(row) => ({ ...row, field: formula })` uses in that formula.
+ * Undefined for a function of any other form, and if the formula uses the row as a whole.
+ */
+export function fieldsInFormula(source: string, field: string): ReadonlySet<string> | undefined {
+  const all = tokensOf(source.slice(0, maxSourceLength))
+  const tokens = markParameter(all)
+  const text = ` ${tokens.join(' ')} `
+  const head = /^ (\) )?=> (\( |\{ return )\{ /.exec(text)?.[0]
+  if (head === undefined || assignment.test(text)) return undefined
+  const properties = argumentsAt(tokens, head.trim().split(' ').length)
+  const start = properties.findLastIndex((each) => each.startsWith(`${field} : `))
+  // A later spread or computed name may set it too.
+  const formula = properties.slice(start).filter((each, at) => at === 0 || !/^[\w$]+ : /.test(each))
+  if (start < 0 || formula.some((each) => /#(?! \??\. [\w$])/.test(each))) return undefined
+  return new Set(formula.join(' ').match(/(?<=# \??\. )\S+/g))
+}
+
 /** A string, a regular expression and each text of a template become `0`. */
-function tokensOf(source: string): string[] {
+export function tokensOf(source: string): string[] {
   const tokens: string[] = []
   const isInTemplate: boolean[] = []
   token.lastIndex = 0
@@ -84,7 +102,7 @@ function scan(tokens: readonly string[]): SourceScan {
   const text = ` ${tokens.join(' ')} `
   const modifies = (part: string) => assignment.test(part) || mutator.test(part)
   const initials = tokens.flatMap((each, at) =>
-    each === 'update' && tokens[at + 1] === '(' ? [thirdArgument(tokens, at + 2)] : [],
+    each === 'update' && tokens[at + 1] === '(' ? [argumentsAt(tokens, at + 2)[2] ?? ''] : [],
   )
   return {
     modifies: modifies(text),
@@ -96,16 +114,17 @@ function scan(tokens: readonly string[]): SourceScan {
   }
 }
 
-function thirdArgument(tokens: readonly string[], start: number): string {
-  const found: string[] = []
-  for (let at = start, depth = 0, commas = 0; at < tokens.length; at += 1) {
+/** The parts between commas, up to the closing bracket. */
+function argumentsAt(tokens: readonly string[], start: number): string[] {
+  const found: string[][] = [[]]
+  for (let at = start, depth = 0; at < tokens.length; at += 1) {
     const each = tokens[at] ?? ''
     if ('([{'.includes(each)) depth += 1
     else if (')]}'.includes(each) && --depth < 0) break
-    if (each === ',' && depth === 0) commas += 1
-    else if (commas === 2) found.push(each)
+    if (each === ',' && depth === 0) found.push([])
+    else found.at(-1)?.push(each)
   }
-  return found.join(' ')
+  return found.map((each) => each.join(' '))
 }
 
 /** Whether the variable or path `name` is compared with something that could be the same object. */

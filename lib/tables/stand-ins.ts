@@ -7,15 +7,16 @@
  */
 
 import type { StandardSchema } from '../api/service.js'
-import { attempt } from '../util/attempt.js'
 import {
   type Checked,
   check,
+  checkCopy,
   fieldOf,
   type Issue,
   isRecord,
   type Refusal,
   refusalOf,
+  snapshotOf,
 } from './checks.js'
 import {
   childOf,
@@ -48,9 +49,12 @@ import {
 } from './stand-in-guesses.js'
 
 const maxRounds = 100
+const unknownKey = 'zz0'
 
 export interface SchemaRun {
-  /** The row with its stand-ins. */
+  /** The row as it was before the schema ran, which may have modified it. */
+  readonly input: unknown
+  /** That with its stand-ins. */
   readonly accepted: unknown
   readonly output: unknown
   readonly differences: readonly Difference[]
@@ -79,20 +83,22 @@ const none: ReadonlySet<Difference> = new Set()
 /** Only a value for which `isStored` holds gets a stand-in. */
 export function runSchema(
   schema: StandardSchema,
-  row: unknown,
+  given: unknown,
   isStored: (place: Place) => boolean,
 ): SchemaRun | Refusal {
+  const row = snapshotOf(given)
   let first: Checked
   try {
-    first = check(schema, row)
+    first = check(schema, given)
   } catch (error) {
     const found = new StandIns({ schema, row, isStored, aim: 'container' }).run(thrown)
     if (found.problem === undefined) return found
     throw error
   }
   if (first.problem === undefined) {
-    const differences = hasAllOf(first.value, row) ? nothing : differencesOf(row, first.value)
-    return { accepted: row, output: first.value, differences, replaced: nothing, refused: none }
+    const differences = hasAllOf(first.value, row) ? nothing : changesOf(schema, row, first.value)
+    const output = first.value
+    return { input: row, accepted: row, output, differences, replaced: nothing, refused: none }
   }
   const run = (aim: Aim) => new StandIns({ schema, row, isStored, aim }).run(first)
   const hasUnion = first.issues.some(({ branches }) => branches.length > 0)
@@ -107,6 +113,39 @@ export function runSchema(
     if (other.problem === undefined) return other
   }
   return found
+}
+
+/** A dictionary whose keys the schema converts counts as one value. */
+function changesOf(
+  schema: StandardSchema,
+  row: unknown,
+  output: unknown,
+  isWhole?: (place: Place) => boolean,
+): Difference[] {
+  const differences = differencesOf(row, output, isWhole)
+  const find = finderOf(output)
+  const paths = new Map<string, boolean>()
+  for (const { place, output: other } of differences) {
+    const { parent, value } = place
+    if (other !== undefined || parent === undefined || paths.has(pathOf(parent))) continue
+    const keys = Object.keys(Object(find(parent)))
+    if (keys.every((key) => fieldOf(parent.value, key) !== undefined)) continue
+    const keysFor = (more: object) => {
+      const checked = checkCopy(schema, withValues(row, [[parent, more]]))
+      return Object.keys(Object(finderOf(Object(checked).value)(parent)))
+    }
+    const [without, withOther] = [keysFor({}), keysFor({ [unknownKey]: value })]
+    paths.set(
+      pathOf(parent),
+      withOther.some((key) => key !== unknownKey && !without.includes(key)),
+    )
+  }
+  if (![...paths.values()].includes(true)) return differences
+  return differencesOf(
+    row,
+    output,
+    (place) => (isRecord(place.value) && paths.get(pathOf(place))) || (isWhole?.(place) ?? false),
+  )
 }
 
 /**
@@ -167,7 +206,7 @@ class StandIns {
   }
 
   #try(patch: Patch): Checked {
-    return attempt(() => check(this.#schema, withValues(this.#row, patch))) ?? thrown
+    return checkCopy(this.#schema, withValues(this.#row, patch)) ?? thrown
   }
 
   #causesOf(issues: readonly Issue[]): readonly Issue[] {
@@ -328,10 +367,11 @@ class StandIns {
     const patch = this.#patch
     const ids = new Set(patch.map(([place]) => idOf(place)))
     const hasStandIn = (place: Place) => ids.has(idOf(place))
-    const differences = differencesOf(this.#row, output, hasStandIn)
+    const differences = changesOf(this.#schema, this.#row, output, hasStandIn)
     const refused = new Set(differences.filter(({ place }) => hasStandIn(place)))
     const replaced = patch.map(([place]) => place)
-    return { accepted: withValues(this.#row, patch), output, differences, replaced, refused }
+    const input = this.#row
+    return { input, accepted: withValues(input, patch), output, differences, replaced, refused }
   }
 }
 

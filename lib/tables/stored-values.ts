@@ -7,6 +7,7 @@
 
 import type { StandardSchema } from '../api/service.js'
 import type { Refusal } from './checks.js'
+import type { PassesOn } from './lost-inputs.js'
 import { type Difference, labelOfPlace, type Place, withValues } from './places.js'
 import { SchemaTrial } from './schema-trial.js'
 import { runSchema } from './stand-ins.js'
@@ -26,6 +27,8 @@ export interface Origin {
   readonly isUnchanged?: boolean
   /** Whether a value that the schema refuses is a stored one. */
   has(place: Place): boolean
+  /** The default is `has`. */
+  readonly passesOn?: PassesOn
   /** One verdict for each of `differences`. */
   judge(differences: readonly Difference[], trial: SchemaTrial): readonly Verdict[]
 }
@@ -55,7 +58,11 @@ export function applySchema(
   if (run.problem !== undefined) return run
   if (run.differences.length === 0 && run.replaced.length === 0)
     return { value: run.output, kept: nothing }
-  const trial = new SchemaTrial(schema, run)
+  const trial = new SchemaTrial(
+    schema,
+    run,
+    (place, field) => origin.passesOn?.(place, field) ?? origin.has(place),
+  )
   const accepted = run.differences.filter((each) => !run.refused.has(each))
   const verdicts = origin.judge(accepted, trial)
   const stored = accepted.filter((_, at) => verdicts[at] !== 'new')
@@ -80,9 +87,9 @@ export function applySchema(
   const dependent =
     repeated.length > 0 && (trial.findDependent() ?? trial.findMiscomputed(repeated))
   if (dependent) return refusalOf(dependent, 'entangled')
-  const invented = trial.findInvented(input, placesOf(kept))
+  const invented = trial.findInvented(placesOf(kept))
   if (invented) return refusalOf(invented, 'entangled')
-  const unproven = trial.findUnproven(input, origin.isUnchanged === true)
+  const unproven = trial.findUnproven(origin.isUnchanged === true)
   if (unproven) return refusalOf(unproven, 'entangled')
   const broken = trial.findBrokenRule(repeated)
   if (broken) return broken
@@ -97,7 +104,10 @@ function mayBeUnconverted({ output }: Difference, verdict: Verdict = 'new'): boo
 function takesOutput(difference: Difference, verdict: Verdict, trial: SchemaTrial): boolean {
   if (verdict === 'new' || difference.output === undefined) return verdict === 'new'
   if (verdict !== 'stored or unconverted' && trial.isTimeStamp(difference)) return true
-  return trial.isComputed(difference)
+  // The write has changed an input of an entangled field, so its stored value is outdated in any case.
+  return (
+    trial.isComputed(difference) && (verdict === 'entangled' || !trial.mayBeOwnOutput(difference))
+  )
 }
 
 function refusalOf(place: Place, verdict: keyof typeof problems): Pick<Refusal, 'problem'> {

@@ -11,10 +11,11 @@ import {
   outermostOf,
   type Place,
   pathOf,
-  rootOf,
+  stepsOf,
   withValues,
 } from './places.js'
-import { dropsAny, overwrites, readsOf } from './schema-reads.js'
+import { overwrites } from './schema-reads.js'
+import { fieldsInFormula, tokensOf } from './source-scan.js'
 
 const normalizing = /^\(?(\w+)\)?\s*=>\s*\1(\.(trim|toLowerCase|toUpperCase|normalize)\(\w*\))+$/
 
@@ -29,6 +30,25 @@ export class Transform implements StandardSchema {
     this.source = String(written)
     this.isNormalizer = isNormalizer || normalizing.test(this.source)
     this['~standard'] = { validate: (value) => ({ value: run(value) }) }
+  }
+
+  /** Whether it may compute `field` from `input`. Both are places in `value`, where `input` may be missing. */
+  mayUse(value: unknown, input: Place, field: Place): boolean {
+    const [name] = stepsOf(input)
+    if (this.source === '' || name === undefined) return true
+    const used = fieldsInFormula(this.source, String(outermostOf(field).step))
+    if (used && !used.has(String(name))) return false
+    const usual = finderOf(outputOf(this, copyOf(value)))(field)
+    const givesSame = (other: unknown) => isEqual(usual, finderOf(outputOf(this, other))(field))
+    const filled = withValues(value, [[input, input.value ?? null]])
+    return !attempt(() => isUnread(this, { value: filled, places: [input] }, givesSame))
+  }
+
+  /** False only if it spreads its argument, and never names the field. */
+  maySet(field: string): boolean {
+    const tokens = tokensOf(this.source)
+    const isNamed = tokens.some((each, at) => each === field && !/\.$/.test(tokens[at - 1] ?? ''))
+    return isNamed || !tokens.includes('...')
   }
 }
 
@@ -46,11 +66,7 @@ export function ignoresAll(
   const passesOn = (input: unknown) => outputOf(transform, input) !== undefined
   if (passed.length > 0 && !isUnread(transform, { value, places: passed }, passesOn)) return false
   if (passed.length === places.length) return true
-  return (
-    [set.map(outermostOf), set].some((each) => attempt(() => setsAll(transform, value, each))) &&
-    !dropsAny(transform, value, readsOf(transform, value)) &&
-    !childrenOf(rootOf(value)).some((field) => converts(transform, value, field))
-  )
+  return [set.map(outermostOf), set].some((each) => attempt(() => setsAll(transform, value, each)))
 }
 
 function setsAll(transform: Transform, value: unknown, places: readonly Place[]): boolean {
@@ -70,26 +86,6 @@ function setsAll(transform: Transform, value: unknown, places: readonly Place[])
       overwrites(transform, copyOf(value), { place, isRead: false }),
     )
   )
-}
-
-/** Whether it may have changed this field after computing others from it. The former value is then gone. */
-function converts(transform: Transform, value: unknown, field: Place): boolean {
-  const outputFor = (other: unknown) =>
-    finderOf(attempt(() => outputOf(transform, copyOf(withValues(value, [[field, other]])))))(field)
-  const runs = unusualLike(field.value)
-    .map((input) => ({ input, output: outputFor(input) }))
-    .filter(({ output }) => output !== undefined)
-  const usual = outputFor(field.value)
-  return (
-    runs.some(({ output }) => !isEqual(output, usual)) &&
-    runs.some(({ input, output }) => !isEqual(output, input))
-  )
-}
-
-function unusualLike(value: unknown): readonly unknown[] {
-  if (typeof value === 'number') return [-value - 0.125, 1e15]
-  if (typeof value === 'string') return [` Aa-0 ${value}.a0 `, '']
-  return Array.isArray(value) ? [[...value, ...value].reverse(), []] : []
 }
 
 /** `run` gets a value that hides the places. A function that reads no other field has replaced the whole object, as by a default. */

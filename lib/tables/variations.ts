@@ -2,8 +2,7 @@
 
 import { types } from 'node:util'
 import type { StandardSchema } from '../api/service.js'
-import { attempt } from '../util/attempt.js'
-import { check } from './checks.js'
+import { checkCopy } from './checks.js'
 import { type Place, withValues } from './places.js'
 import { type Patch, wordsIn } from './stand-in-guesses.js'
 
@@ -30,10 +29,21 @@ export function* variationsOf(
     row,
     patchOf(({ value }) => (typeof value === 'string' ? '\0' : undefined)),
   )
-  const checked = attempt(() => check(schema, refused))
+  const checked = checkCopy(schema, refused)
   const issues = checked?.problem === undefined ? [] : checked.issues
   const choices = new Map(issues.map(({ path, message }) => [path.at(-1), wordsIn(message)]))
   for (let at = 0; at < maxChoices; at += 1) yield patchOf(({ field }) => choices.get(field)?.[at])
+}
+
+/** Values that a schema is likely to change if it normalizes, rounds, clamps or shortens such a value. */
+export function unusualLike(value: unknown): readonly unknown[] {
+  if (typeof value === 'number') return [-value - 1, value + 0.125, -value - 0.125, 1e15]
+  if (typeof value === 'bigint') return [-value - 1n, 10n ** 15n]
+  if (typeof value === 'string')
+    return [` Aa-0 ${value}.a0 `, '', value.toUpperCase(), value.toLowerCase(), value + value]
+  if (types.isDate(value)) return [new Date(value.getTime() + 1), farDate, new Date(0)]
+  if (value === null) return ['', 'a', 0, 1]
+  return Array.isArray(value) ? [[...value, ...value].reverse(), [...value, ''], []] : []
 }
 
 /** Another value of the same format, for a schema that refuses a distant one. */

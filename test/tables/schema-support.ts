@@ -30,8 +30,12 @@ export const withAnn = (more?) =>
 
 /** The rows after a write and after a migration, which both pass every value on. */
 export function passedOn(former, next, input) {
-  const written = withRow(former, input).deploy({ row: next })
+  const written = withRow(former, structuredClone(input)).deploy({ row: next })
   written.write(({ rows }) => rows.update(1, (old) => ({ ...old })))
-  const migrated = withRow(former, input).deploy({ row: next, version: 2, migrate: (old) => old })
+  const migrated = withRow(former, structuredClone(input)).deploy({
+    row: next,
+    version: 2,
+    migrate: (old) => old,
+  })
   return [written.rows.get(1), migrated.rows.get(1)]
 }

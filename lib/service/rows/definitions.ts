@@ -12,6 +12,7 @@ import {
   type Definition,
   definitionOf,
   fieldIn,
+  hasFallback,
   innerOf,
   kindOf,
 } from '../../tables/schema-definitions.js'
@@ -126,19 +127,19 @@ export function strictTypeOf(row: StandardSchema, field: string): string | undef
   })
 }
 
-/** Whether it gives a fixed value for whatever it refuses. */
-export function hasFallback(field: Field | undefined): boolean {
+/** Whether its schema, or one that it wraps, has a fallback. */
+export function fallsBack(field: Field | undefined): boolean {
   const { schema, value } = field ?? {}
   const def = definitionOf(schema)
-  if (kindOf(def) === 'catch' || 'fallback' in def) return true
+  if (hasFallback(def)) return true
   const inner = attempt(() => innerOf(def, value))
-  return inner !== undefined && hasFallback({ schema: Object(inner), value })
+  return inner !== undefined && fallsBack({ schema: Object(inner), value })
 }
 
 function ofStages({ schema, value }: Field): Declared {
   let current = value
   let declared: Declared = 'unknown'
-  for (const stage of stagesOf(schema, value)) {
+  for (const stage of definitionsFor(schema, value)) {
     const [kind, convert] = [kindOf(stage), stage.operation ?? stage.transform]
     const name = stage.coerce ? kind : /^to_(\w+)/.exec(kind)?.[1]
     const coercion = coercions.get(name) ?? coercions.get(convert)
@@ -152,14 +153,14 @@ function ofStages({ schema, value }: Field): Declared {
   return declared
 }
 
-/** The steps that `value` passes in order. */
-function stagesOf(schema: unknown, value: unknown): readonly Definition[] {
+/** The definitions that `value` passes in order, including wrappers. */
+function definitionsFor(schema: unknown, value: unknown): readonly Definition[] {
   const def = definitionOf(schema)
   const pipe: unknown[] | undefined = def.out ? [def.in, def.out] : def.pipe
-  if (Array.isArray(pipe)) return pipe.flatMap((each) => stagesOf(each, value))
+  if (Array.isArray(pipe)) return pipe.flatMap((each) => definitionsFor(each, value))
   const inner = value === null && takingNull.test(kindOf(def)) ? undefined : innerOf(def, value)
   if (inner === undefined) return [def]
-  const stages = stagesOf(inner, value)
+  const stages = definitionsFor(inner, value)
   if (def.effect?.type === 'preprocess') return [def.effect, ...stages]
   return def.effect ? [...stages, def.effect] : stages
 }

@@ -16,7 +16,7 @@ import {
 } from '../../tables/checks.js'
 import { differencesOf, isEqual, stepsOf } from '../../tables/places.js'
 import { attempt } from '../../util/attempt.js'
-import { Definitions, declaredOf, hasFallback } from './definitions.js'
+import { Definitions, declaredOf, fallsBack } from './definitions.js'
 import { type Conversion, misreadingOf } from './misreadings.js'
 import { anyText, type Coercion, coercionOf, type Probe, refused, untried } from './probes.js'
 import { isNullWord, meaningsOf } from './spellings.js'
@@ -235,7 +235,7 @@ export class Fitting {
       coercion,
       fallback,
       declared,
-      hasFallback: () => hasFallback(field()),
+      hasFallback: () => fallsBack(field()),
     }
   }
 

@@ -1,0 +1,184 @@
+import { type } from 'arktype'
+import t from 'tap'
+import * as v from 'valibot'
+import { z } from 'zod'
+import { z as z3 } from 'zod/v3'
+import { HeapRowStore } from '#lib/tables/heap-store.js'
+import { invalid, note, passedOn, withRow } from './schema-support.js'
+import { exportOf, importTo, open } from './support.js'
+
+async function assertStays(t, row, input) {
+  const primary = withRow(row, structuredClone(input))
+  const stored = primary.rows.get(1)
+  const copy = open(new HeapRowStore(), { row })
+  importTo(copy, await exportOf(primary))
+  t.strictSame([...passedOn(row, row, input), copy.rows.get(1)], [stored, stored, stored])
+}
+
+const withKind = (each) => ({ ...each, kind: each.amount < 0 ? 'debit' : 'credit' })
+const withoutSign = (each) => ({ ...each, amount: Math.abs(each.amount) })
+const book = (each) => withoutSign(withKind(each))
+const entry = z.object({ amount: z.number(), kind: note, note })
+const valibotEntry = v.object({ amount: v.number(), note: v.optional(v.string()) })
+/** Each stores the sign of `amount` in `kind`. */
+const bookings = {
+  'one transform': entry.transform(book),
+  'two transforms': entry.transform(withKind).transform(withoutSign),
+  'a preprocess': z.preprocess(withKind, entry.extend({ amount: z.number().transform(Math.abs) })),
+  'an object literal': entry.transform((each) => ({
+    ...each,
+    amount: Math.abs(each.amount),
+    kind: each.amount < 0 ? 'debit' : 'credit',
+  })),
+  'an intersection': z.object({ note }).and(entry.omit({ note: true }).transform(book)),
+  'Zod 3': z3.object({ amount: z3.number(), note: z3.string().optional() }).transform(book),
+  Valibot: v.pipe(valibotEntry, v.transform(book)),
+  ArkType: type({ amount: 'number' }).pipe(book),
+  'another library': { '~standard': { validate: (each) => ({ value: book(each) }) } },
+}
+for (const [name, row] of Object.entries(bookings)) {
+  t.test(`a field stays until its changed input is given again, with ${name}`, async (t) => {
+    await assertStays(t, row, { amount: -5 })
+    for (const patch of [{ note: 'x' }, { amount: 7 }, { amount: 5 }, { amount: -7 }]) {
+      const { update } = withRow(row, { amount: -5 })
+      t.strictSame(
+        update((old) => ({ ...old, ...patch }), patch),
+        book({ amount: -5, ...patch }),
+      )
+    }
+  })
+}
+
+t.test('a whole row from a caller is refused if it may hold a changed input', async (t) => {
+  const { update, rows } = withRow(bookings['one transform'], { amount: -5 })
+  const given = { ...rows.get(1), note: 'x' }
+  t.throws(() => update(() => given, given), invalid)
+})
+
+t.test('each item of a list keeps or computes its own field', async (t) => {
+  const items = [-1, -2].map((amount) => ({ amount }))
+  for (const list of [
+    z.array(entry.transform(book)),
+    z.array(entry).transform((all) => all.map(book)),
+    z.array(entry.transform(withKind)).transform((all) => all.map(withoutSign)),
+  ]) {
+    const { update } = withRow(z.object({ items: list }), { items })
+    const change = ({ items: [first, second] }) => ({ items: [first, { ...second, amount: 9 }] })
+    t.strictSame(update(change, [9]).items, [{ amount: -1 }, { amount: 9 }].map(book))
+  }
+})
+
+const name = z.string()
+const legacy = z.object({ full: name }).transform(({ full }) => ({ name: full, source: 'legacy' }))
+const present = z.object({ name, source: note }).transform((each) => ({ ...each, source: 'api' }))
+const lostInputs = {
+  'a list before its repeats are removed': [
+    z.object({ tags: z.array(name) }).transform(({ tags }) => ({
+      count: tags.length,
+      tags: [...new Set(tags)],
+    })),
+    { tags: ['a', 'a', 'b'] },
+  ],
+  'text before a change of case': [
+    z.preprocess(
+      (each) => ({ ...each, shown: each.name }),
+      z.object({ name: name.toLowerCase(), shown: name }),
+    ),
+    { name: 'Ann' },
+  ],
+  'a dropped option': [
+    z
+      .object({ net: z.number(), discount: z.number().optional() })
+      .transform(({ net, discount = 0 }) => ({ net, total: net - discount })),
+    { net: 9, discount: 2 },
+  ],
+  'a dropped field with a default': [
+    z
+      .object({ net: z.number(), discount: z.number().default(0) })
+      .transform(({ net, discount }) => ({ net, total: net - discount })),
+    { net: 9, discount: 2 },
+  ],
+  'a prefix that no other value shows': [
+    z.object({ card: name, n: z.number() }).transform(({ card, n }) => ({
+      ...{ n, fee: card.startsWith('4111') ? n : 2 * n },
+      card: card.slice(-4),
+    })),
+    { card: '41110000', n: 3 },
+  ],
+  'another such field': [
+    z.object({ items: z.array(entry.transform(book)) }).transform(({ items }) => ({
+      items,
+      score: items.length + items.filter(({ kind }) => kind === 'debit').length,
+    })),
+    { items: [{ amount: -1 }] },
+  ],
+  'the branch of a union': [z.union([legacy, present]), { full: 'Ann' }],
+  'the branch of a union that replaces its discriminator': [
+    z.discriminatedUnion('v', [
+      z.object({ v: z.literal(1) }).transform(() => ({ v: 2, source: 'legacy' })),
+      z.object({ v: z.literal(2) }).transform((each) => ({ ...each, source: 'api' })),
+    ]),
+    { v: 1 },
+  ],
+}
+for (const [name, [row, input]] of Object.entries(lostInputs))
+  t.test(`a field stays that is computed from ${name}`, (t) => assertStays(t, row, input))
+
+t.test('a default or fallback stays, although the schema would convert it', async (t) => {
+  const counted = z.object({ n: z.number() }).transform(({ n }) => ({ n, text: `${n} items` }))
+  for (const [value, input] of [
+    [z.coerce.date().default(null), undefined],
+    [z.coerce.date().catch(null), 'never'],
+    [z.string().toLowerCase().default('N/A'), undefined],
+    [z.number().positive().catch(1).default(0), undefined],
+    [z.coerce.string().transform((text) => text || null), ''],
+    [counted.default({ n: 0, text: 'empty' }), undefined],
+  ])
+    await assertStays(t, z.object({ value }), { value: input })
+})
+
+const names = { de: 'Germany', us: 'United States' }
+const lookUp = (each) => Object.assign(each, { land: names[each.land] ?? 'other' })
+
+t.test('a schema that modifies its input converts no stored value', async (t) => {
+  for (const row of [
+    z.preprocess(lookUp, z.object({ land: name })),
+    v.pipe(v.any(), v.transform(lookUp)),
+    type({ land: 'string' }).narrow((each) => Boolean(lookUp(each))),
+    { '~standard': { validate: (each) => ({ value: lookUp(each) }) } },
+  ]) {
+    await assertStays(t, row, { land: 'de' })
+    const input = { land: 'us' }
+    const { update } = withRow(row, input)
+    t.strictSame(input, { land: names.us }, "the handler's object is modified, as in 0.5.0")
+    t.equal(update((old) => ({ ...old, land: 'de' })).land, names.de)
+  }
+})
+
+t.test('a dictionary whose keys are looked up gains no key', async (t) => {
+  const key = name.transform((code) => names[code] ?? 'other')
+  await assertStays(t, z.object({ by: z.record(key, z.number()) }), { by: { de: 1, us: 2 } })
+})
+
+t.test('a new formula applies beside an input that it does not use', async (t) => {
+  const order = z.object({ n: z.number(), mail: name, secret: note })
+  const ofKind = (kind) => order.extend({ kind: z.literal(kind) })
+  const withTotal = (rate) => (each) => ({ ...each, total: each.n * rate })
+  const lower = (each) => ({ ...each, mail: each.mail.toLowerCase() })
+  for (const rowFor of [
+    (rate) =>
+      order.transform((each) => ({ ...each, mail: each.mail.trim(), total: each.n * rate })),
+    (rate) => order.transform((each) => ({ ...each, mail: each.mail.trim(), total: rate })),
+    (rate) => order.transform(withTotal(rate)).transform(lower),
+    (rate) => order.transform(({ secret: _, ...each }) => withTotal(rate)(each)),
+    (rate) =>
+      order
+        .extend({ mail: name.toLowerCase() })
+        .transform((each) => ({ ...each, total: each.mail.length * rate })),
+    (rate) => z.union(['b', 'a'].map((kind) => ofKind(kind).transform(withTotal(rate)))),
+  ]) {
+    const input = { n: 3, mail: 'A@b.org', kind: 'a' }
+    for (const row of passedOn(rowFor(1), rowFor(2), input))
+      t.strictSame(row, rowFor(2).parse(input), String(rowFor))
+  }
+})
