@@ -163,12 +163,23 @@ export class HandlerOrigin implements Origin {
     const { read, all } = this.#ownRows
     const own = read && matchIn(read, true)
     if (own) return own
-    // Another type, case or spacing is no repeated conversion of another row's value.
+    // Another type, case or spacing is no repeated conversion of another row's value, unless the schema has made that.
     const isText = typeof place.value === 'string'
     const isHarmless =
       (isText || typeof place.value !== typeof output) && isReform(place.value, output)
-    const others = isHarmless ? [] : this.#otherHolders(place, isRemoved)
+    const others = isHarmless
+      ? this.#makersOf(difference, trial)
+      : this.#otherHolders(place, isRemoved)
     return first([...others, ...all], true) ?? first([...all, ...others], false)
+  }
+
+  /** The other rows with this value, if it may be a default or a computed field of theirs. The cheapest test comes first. */
+  #makersOf(difference: Difference, trial: SchemaTrial): readonly SeenRow[] {
+    const { place } = difference
+    if (!this.#rows.database.seen.hasOtherThan(this.#ownRows.read)) return []
+    if (!isInStoredObject(place) && this.#mentionOf(place)) return []
+    const holders = this.#otherHolders(place, true)
+    return holders.length > 0 && trial.mayBeOwnOutput(difference) ? holders : []
   }
 
   #otherHolders(place: Place, isInPlace: boolean): readonly SeenRow[] {

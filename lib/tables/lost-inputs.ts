@@ -14,6 +14,7 @@ import {
   hasPlace,
   idOf,
   isEqual,
+  isReform,
   type Place,
   pathOf,
   placeAt,
@@ -73,6 +74,7 @@ export class LostInputs {
   readonly #lostKinds = new Map<string, Place>()
   /** By stage and kind of field, so that a list needs no more runs than one item. */
   readonly #inputs = new Map<unknown, Map<string, readonly Input[]>>()
+  readonly #passedOn = new Map<string, boolean>()
   readonly #sizes = new Map<unknown, number>()
 
   /** `fields` are the places that the schema changes. */
@@ -179,9 +181,13 @@ export class LostInputs {
   #isLost(loss: Input['loss'], steps: readonly Step[], field: Place): boolean {
     const place = placeAt(this.#row.input, steps, this.#written)
     if (loss === 'computed') return this.affect(place)
-    return place.value === undefined
-      ? loss === 'dropped'
-      : loss === 'changed' && this.#row.passesOn(place, field)
+    if (place.value === undefined || loss === 'dropped')
+      return place.value === undefined && loss === 'dropped'
+    // A whole list may be the input of each of its items.
+    const id = `${idOf(place)} ${field.field}`
+    const isPassedOn = this.#passedOn.get(id) ?? this.#row.passesOn(place, field)
+    this.#passedOn.set(id, isPassedOn)
+    return isPassedOn
   }
 
   /** The values that the field may depend on, and that the tail does not pass on as they are. */
@@ -232,9 +238,16 @@ export class LostInputs {
         .filter(mayUse)
         .map((place): Input => ({ steps: stepsOf(place), loss: 'computed' })),
     ]
+    // A lookup that gives its fallback seems not to depend on the field's own value.
+    const mayLookUp =
+      typeof field.value !== 'boolean' &&
+      usual(field) !== undefined &&
+      !isReform(field.value, usual(field)) &&
+      setter?.reads(at.value, field)
+    if (inputs.length === 0 && !mayLookUp) return inputs
     // Nothing suggests that a field which is converted itself has further inputs.
-    const isConverted = inputs.length > 0 && changeOf(field) !== undefined
-    return isConverted ? inputs.filter(({ isProven }) => isProven) : inputs
+    if (changeOf(field)) return inputs.filter(({ isProven }) => isProven)
+    return mayLookUp ? [{ steps, loss: 'changed' }] : inputs
   }
 
   /** Moves `steps` into the items of lists and dictionaries that `other` is in. */

@@ -15,6 +15,8 @@ export interface Place {
   readonly field: string
   readonly step: Step
   readonly parent: Place | undefined
+  /** Remembered by `idOf`. */
+  id: string | undefined
 }
 
 export interface Difference {
@@ -24,15 +26,24 @@ export interface Difference {
 }
 
 export function rootOf(value: unknown): Place {
-  return { value, field: '', step: '', parent: undefined }
+  return { value, field: '', step: '', parent: undefined, id: '' }
 }
 
 export function childOf(parent: Place, step: Step, value: unknown): Place {
-  return { value, field: typeof step === 'string' ? step : parent.field, step, parent }
+  return {
+    value,
+    field: typeof step === 'string' ? step : parent.field,
+    step,
+    parent,
+    id: undefined,
+  }
 }
 
 export function stepsOf({ parent, step }: Place): Step[] {
-  return parent ? [...stepsOf(parent), step] : []
+  if (parent === undefined) return []
+  const steps = stepsOf(parent)
+  steps.push(step)
+  return steps
 }
 
 export function placeAt(row: unknown, steps: readonly Step[], find: Finder = finderOf(row)): Place {
@@ -108,7 +119,9 @@ export function leavesOf(place: Place, found: Place[] = []): Place[] {
 }
 
 export function idOf(place: Place): string {
-  return JSON.stringify(stepsOf(place))
+  const { parent, step } = place
+  place.id ??= `${parent && idOf(parent)}${typeof step === 'string' ? `.${step.length}:` : '/'}${step}`
+  return place.id
 }
 
 /** Whether the place, or one around it, has one of these IDs. */

@@ -137,10 +137,15 @@ export class SchemaTrial {
     const changed = this.#run.differences.filter(({ output }) => output !== undefined)
     let places = changed.map(({ place }) => place)
     while (places.length > 0) {
-      for (const blank of blanks) {
-        const probe = this.#probeWith(places.map((place) => [place, blank]))
-        for (const place of places)
-          if (isEqual(place.value, probe.find(place))) found.add(idOf(place))
+      const samples = new Map(places.map((place) => [pathOf(place), place]))
+      const probes = blanks.map((blank) =>
+        this.#probeWith(Array.from(samples.values(), (place) => [place, blank])),
+      )
+      for (const place of places) {
+        const sample = samples.get(pathOf(place)) ?? place
+        const isGiven = ({ changed, find }: Probe) =>
+          changed.has(idOf(sample)) && isEqual(place.value, find(sample))
+        if (probes.some(isGiven)) found.add(idOf(place))
       }
       places = [...new Set(places.flatMap(({ parent }) => (parent?.parent ? [parent] : [])))]
     }

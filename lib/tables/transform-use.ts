@@ -14,7 +14,7 @@ import {
   stepsOf,
   withValues,
 } from './places.js'
-import { overwrites } from './schema-reads.js'
+import { overwrites, unreadOf } from './schema-reads.js'
 import { fieldsInFormula, tokensOf } from './source-scan.js'
 
 const normalizing = /^\(?(\w+)\)?\s*=>\s*\1(\.(trim|toLowerCase|toUpperCase|normalize)\(\w*\))+$/
@@ -42,6 +42,13 @@ export class Transform implements StandardSchema {
     const givesSame = (other: unknown) => isEqual(usual, finderOf(outputOf(this, other))(field))
     const filled = withValues(value, [[input, input.value ?? null]])
     return !attempt(() => isUnread(this, { value: filled, places: [input] }, givesSame))
+  }
+
+  /** Whether it asks for this field by name. */
+  reads(value: unknown, field: Place): boolean {
+    if (this.source === '' || field.value === undefined || typeof field.step !== 'string')
+      return false
+    return !discards(this.source, field) && !unreadOf(this, value, [field]).has(idOf(field))
   }
 
   /** False only if it spreads its argument, and never names the field. */

@@ -12,7 +12,9 @@ async function assertStays(t, row, input) {
   const stored = primary.rows.get(1)
   const copy = open(new HeapRowStore(), { row })
   importTo(copy, await exportOf(primary))
-  t.strictSame([...passedOn(row, row, input), copy.rows.get(1)], [stored, stored, stored])
+  primary.write(({ rows }) => rows.set(2, { ...rows.get(1) }))
+  const found = [...passedOn(row, row, input), copy.rows.get(1), primary.rows.get(2)]
+  t.strictSame(found, [stored, stored, stored, stored])
 }
 
 const withKind = (each) => ({ ...each, kind: each.amount < 0 ? 'debit' : 'credit' })
@@ -104,6 +106,12 @@ const lostInputs = {
       card: card.slice(-4),
     })),
     { card: '41110000', n: 3 },
+  ],
+  'its own former value, with another field as the fallback': [
+    z
+      .object({ land: note, other: name })
+      .transform((each) => ({ ...each, land: each.land === 'de' ? 'Germany' : each.other })),
+    { land: 'de', other: 'unknown' },
   ],
   'another such field': [
     z.object({ items: z.array(entry.transform(book)) }).transform(({ items }) => ({
