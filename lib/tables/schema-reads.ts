@@ -37,8 +37,10 @@ export function unreadOf(
         unread.delete(idOf(place))
         return place.value
       }
+      const set = (value: unknown) =>
+        Object.defineProperty(owners[at], place.step, { value, enumerable: true, writable: true })
       // A schema that copies unknown fields must not find it.
-      Object.defineProperty(owners[at], place.step, { get, enumerable: false })
+      Object.defineProperty(owners[at], place.step, { get, set, enumerable: false })
     }
     return check(schema, copy)
   })

@@ -178,6 +178,11 @@ t.test('a new formula applies beside an input that it does not use', async (t) =
       order.transform((each) => ({ ...each, mail: each.mail.trim(), total: each.n * rate })),
     (rate) => order.transform((each) => ({ ...each, mail: each.mail.trim(), total: rate })),
     (rate) => order.transform(withTotal(rate)).transform(lower),
+    (rate) =>
+      z.preprocess(
+        (each) => Object.assign(each, { total: each.n * rate }),
+        order.extend({ total: z.number() }),
+      ),
     (rate) => order.transform(({ secret: _, ...each }) => withTotal(rate)(each)),
     (rate) =>
       order
@@ -187,6 +192,6 @@ t.test('a new formula applies beside an input that it does not use', async (t) =
   ]) {
     const input = { n: 3, mail: 'A@b.org', kind: 'a' }
     for (const row of passedOn(rowFor(1), rowFor(2), input))
-      t.strictSame(row, rowFor(2).parse(input), String(rowFor))
+      t.strictSame(row, rowFor(2).parse({ ...input }), String(rowFor))
   }
 })
