@@ -63,3 +63,32 @@ t.test(
     t.match(violationsOf(3, { ...retry, digest: 8 }), /^S3: .* different bytes/)
   },
 )
+
+/** a is elected in epoch 3, and b is the replaced primary. Each of `sent` is a sender and an output. */
+function afterElection(...sent) {
+  const found = []
+  const check = new OutputCheck({
+    findings: { report: (rule, text) => found.push(`${rule}: ${text}`) },
+    clock: { now: () => 0 },
+    arbiters: { size: 1 },
+    largest: { inFlight: 1 },
+    settings: { deliverTimeoutMs: 1_000, copies: 2 },
+  })
+  check.onColdStart()
+  check.onElection(3)
+  for (const [by, each] of sent)
+    check.begun(by, { ...(by === 'a' ? retry : { ...output, epoch: 2 }), ...each })
+  check.checkRepeats()
+  return found.join('\n')
+}
+
+t.test('whoever repeats a late output must mark it, and send the same bytes', async (t) => {
+  const late = [['a'], ['b', { number: 2 }]]
+  t.equal(afterElection(...late, ['b', { number: 2, isRepeat: true }], ['a', { number: 2 }]), '')
+  t.match(afterElection(...late, ['b', { number: 2 }]), /^S3: .* without a repeat mark/)
+  t.match(
+    afterElection(...late, ['a', { number: 2, isRepeat: false }]),
+    /^S3: .* without a repeat mark/,
+  )
+  t.match(afterElection(...late, ['a', { number: 2, digest: 8 }]), /^S3: .* different bytes/)
+})

@@ -26,6 +26,8 @@ interface Numbered {
 interface Channel {
   readonly name: string
   readonly numbers: Map<number, Numbered>
+  /** The digests of the numbers that a replaced primary has sent before its successor. */
+  readonly late: Map<number, number>
   highest: number
   /** First number of each epoch, as its envelopes say. */
   epoch: number
@@ -78,7 +80,10 @@ export class OutputCheck {
     const what = `${output.channel} ${output.number} of epoch ${output.epoch}`
     const highest = this.#highestEpochs.get(output.history) ?? 0
     if (output.epoch < highest && this.#isLate(channel, output)) {
+      if (this.#lateAttempts.has(attemptKey(by, output)))
+        this.#checkRepeat(output.digest, output, what)
       this.#lateAttempts.set(attemptKey(by, output), false)
+      channel.late.set(output.number, output.digest)
       return
     }
     if (output.epoch < highest) {
@@ -199,12 +204,15 @@ export class OutputCheck {
     const key = `${history} ${name}`
     const known = this.#channels.get(key)
     if (known) return known
-    const channel = { name, numbers: new Map(), highest: 0, epoch, firstOfEpoch }
+    const channel = { name, numbers: new Map(), late: new Map(), highest: 0, epoch, firstOfEpoch }
     this.#channels.set(key, channel)
     return channel
   }
 
-  #first(channel: Channel, { number }: Output, what: string): void {
+  #first(channel: Channel, output: Output, what: string): void {
+    const { number } = output
+    const late = channel.late.get(number)
+    if (late !== undefined) this.#checkRepeat(late, output, what)
     if (number !== channel.highest + 1) {
       this.#findings.report('S4', `${what} was sent directly after ${channel.highest}`)
     }
@@ -215,18 +223,27 @@ export class OutputCheck {
     { by, output, what }: { readonly by: string; readonly output: Output; readonly what: string },
   ): void {
     this.repeats += 1
-    if (!output.isRepeat) this.#findings.report('S3', `${what} was resent without a repeat mark`)
-    if (before.digest !== output.digest)
-      this.#findings.report('S3', `${what} was resent with different bytes`)
+    this.#checkRepeat(before.digest, output, what)
     // Its own attempt has failed, or has not settled in time; any other must have been listed.
     const { clock, settings } = this.#world
     // A host's clock may run slightly fast.
     const isOver = before.hasFailed || clock.now() - before.atMs >= 0.99 * settings.deliverTimeoutMs
     if ((before.by === by && isOver) || before.atMs < this.#coldStartAt) return
-    // As in `#isLate`, but the replaced primary has sent it before its successor's first output.
-    if (before.by !== by && before.epoch < output.epoch && this.#elected.has(output.epoch)) return
+    if (before.by !== by && this.#isBeforeElected(before, output)) return
     if (this.#lateAttempts.get(attemptKey(by, output))) return
     this.#repeats.push({ what, by, channel: output.channel, number: output.number })
+  }
+
+  /** As in `#isLate`, but the replaced primary has sent it before its successor's first output. */
+  #isBeforeElected(sent: Numbered, { epoch }: Output): boolean {
+    // TWO-COPIES.md: "Both may deliver the outputs and run the effects of calls that were answered before."
+    return sent.epoch < epoch && this.#elected.has(epoch)
+  }
+
+  #checkRepeat(digest: number, output: Output, what: string): void {
+    if (!output.isRepeat) this.#findings.report('S3', `${what} was resent without a repeat mark`)
+    if (digest !== output.digest)
+      this.#findings.report('S3', `${what} was resent with different bytes`)
   }
 
   /**
