@@ -92,3 +92,7 @@ t.test('whoever repeats a late output must mark it, and send the same bytes', as
   )
   t.match(afterElection(...late, ['a', { number: 2, digest: 8 }]), /^S3: .* different bytes/)
 })
+
+t.test('a replaced primary may be ahead of an elected one by more than inFlight', async (t) => {
+  t.equal(afterElection(['b'], ['b', { number: 2 }], ['a'], ['a', { number: 2 }]), '')
+})

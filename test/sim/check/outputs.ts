@@ -254,7 +254,11 @@ export class OutputCheck {
     const { epoch, firstOfEpoch, number } = output
     if (epoch > channel.epoch) {
       const beyond = channel.numbers.get(firstOfEpoch + this.#world.largest.inFlight)
-      if (beyond !== undefined && beyond.atMs >= this.#coldStartAt) {
+      if (
+        beyond !== undefined &&
+        beyond.atMs >= this.#coldStartAt &&
+        !this.#isBeforeElected(beyond, output)
+      ) {
         const text = `${what} has firstOfEpoch ${firstOfEpoch}, after ${channel.highest}`
         this.#findings.report('S3', text)
       }
