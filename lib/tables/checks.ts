@@ -5,6 +5,7 @@ import type { SchemaIssue, StandardSchema } from '../api/service.js'
 import { attempt } from '../util/attempt.js'
 import { isThenable } from '../util/thenable.js'
 
+const maxDepth = 100
 const maxIssues = 3
 const maxTextLength = 200
 const maxShownLength = 80
@@ -86,31 +87,41 @@ export function isContainer(value: unknown): value is Record<string, unknown> {
   return Array.isArray(value) || isRecord(value)
 }
 
-/** Each run of a schema gets one, because a `preprocess` may change its argument. Only containers are copied. */
+/** Each run of a schema gets one, because a `preprocess` may change its argument. */
 export function copyOf(value: unknown): unknown {
-  if (!isContainer(value)) return value
+  if (!isContainer(value)) return snapshotOf(value)
   if (Array.isArray(value)) return value.map(copyOf)
   const copy = { ...value }
   for (const name in copy) if (typeof copy[name] === 'object') copy[name] = copyOf(copy[name])
   return copy
 }
 
-/** Copies the plain containers that a schema could modify. Unlike `copyOf`, it shares frozen ones and instances. */
+/** Copies what a schema could modify. Unlike `copyOf`, it keeps instances, and frozen objects stay frozen. */
 export function snapshotOf(value: unknown): unknown {
   try {
-    return copyUnfrozen(value)
+    return copyMutable(value)
   } catch {
-    // The encoder reports a cycle.
+    // The encoder reports a cycle, unless the schema drops it.
     return value
   }
 }
 
-function copyUnfrozen(value: unknown): unknown {
-  if (typeof value !== 'object' || value === null || Object.isFrozen(value)) return value
+function copyMutable(value: unknown, depth = 0): unknown {
+  if (typeof value !== 'object' || value === null) return value
+  if (depth > maxDepth) throw new RangeError('too deep')
+  const inner = (part: unknown) => copyMutable(part, depth + 1)
   const prototype = Object.getPrototypeOf(value)
-  if (Array.isArray(value)) return prototype === Array.prototype ? value.map(copyUnfrozen) : value
-  if (prototype !== Object.prototype) return value
-  const copy: Record<string, unknown> = { ...value }
-  for (const name in copy) if (typeof copy[name] === 'object') copy[name] = copyUnfrozen(copy[name])
-  return copy
+  let copy: object
+  if (prototype === Object.prototype || prototype === null) {
+    const fields: Record<string, unknown> = { ...value }
+    for (const name in fields)
+      if (typeof fields[name] === 'object') fields[name] = inner(fields[name])
+    copy = fields
+  } else if (prototype === Array.prototype) copy = Array.prototype.map.call(value, inner)
+  else if (value instanceof Date) copy = new Date(value)
+  else if (value instanceof Map)
+    copy = new Map(Array.from(value, ([key, each]) => [key, inner(each)]))
+  else if (value instanceof Set) copy = new Set(Array.from(value, inner))
+  else return value
+  return Object.isFrozen(value) ? Object.freeze(copy) : copy
 }

@@ -7,7 +7,7 @@ import type { Mention } from './call-values.js'
 import { fieldOf, isRecord } from './checks.js'
 import type { RowConversion } from './conversion.js'
 import type { Database } from './database.js'
-import { type Difference, isEqual, isReform, leavesOf, type Place } from './places.js'
+import { type Difference, idOf, isEqual, isReform, leavesOf, type Place } from './places.js'
 import { versionOfRow } from './rows.js'
 import type { DeclaredTable } from './schema.js'
 import { type SchemaTrial, uniqueLength } from './schema-trial.js'
@@ -66,13 +66,18 @@ export class HandlerOrigin implements Origin {
   }
 
   passesOn(input: Place, field: Place): boolean {
-    const isIn = (seen: SeenRow) => sourceOf(seen).placesLike(input).length > 0
-    const isStored =
-      isInStoredObject(input) ||
-      this.#ownRows.all.some(isIn) ||
-      this.#otherHolders(input, true).some(isIn)
+    if (isInStoredObject(input)) return true
+    // Another item of a list may have the same input.
+    const isBeside = idOf(input.parent ?? input) === idOf(field.parent ?? field)
+    const isSame = ({ parent }: Place) =>
+      !isBeside || input === field || isEqual(fieldOf(parent?.value, field.field), field.value)
+    const holds = (seen: SeenRow) => sourceOf(seen).placesLike(input).some(isSame)
+    const seen = this.#ownRows.all.find(holds) ?? this.#otherHolders(input, true).find(holds)
+    if (seen === undefined) return false
+    const mention = this.#mentionOf(input)
+    if (mention === undefined || mention === 'unnamed' || input === field) return true
     // A caller that sends both has probably read them.
-    return isStored && (this.#mentionOf(input) !== 'named' || this.#mentionOf(field) === 'named')
+    return this.#mentionOf(field) === 'named' || this.#isElsewhere(input, { seen })
   }
 
   judge(differences: readonly Difference[], trial: SchemaTrial): Verdict[] {
@@ -173,12 +178,16 @@ export class HandlerOrigin implements Origin {
     return first([...others, ...all], true) ?? first([...all, ...others], false)
   }
 
-  /** The other rows with this value, if it may be a default or a computed field of theirs. The cheapest test comes first. */
+  /** The rows that it is copied from, if it may be a default or a computed field of theirs. The cheapest test comes first. */
   #makersOf(difference: Difference, trial: SchemaTrial): readonly SeenRow[] {
     const { place } = difference
     if (!this.#rows.database.seen.hasOtherThan(this.#ownRows.read)) return []
     if (!isInStoredObject(place) && this.#mentionOf(place)) return []
-    const holders = this.#otherHolders(place, true)
+    const holders = this.#otherHolders(place, true).filter(
+      (seen) =>
+        isInStoredObject(place) ||
+        this.#isCopy(place, { places: sourceOf(seen).placesLike(place) }),
+    )
     return holders.length > 0 && trial.mayBeOwnOutput(difference) ? holders : []
   }
 
@@ -210,7 +219,7 @@ export class HandlerOrigin implements Origin {
   }
 
   /** The written object has the stored one's fields, or most of them if the code spreads it. */
-  #isCopy(place: Place, { places }: Match): boolean {
+  #isCopy(place: Place, { places }: Pick<Match, 'places'>): boolean {
     const [copy, stored] = [place.parent?.value, places[0]?.parent?.value]
     if (!isRecord(stored)) return false
     this.#shares ??= new Map()
@@ -221,7 +230,7 @@ export class HandlerOrigin implements Origin {
   }
 
   /** The row has the value more often than the stored one, so an argument has gone to another place. */
-  #isElsewhere(place: Place, { seen }: Match): boolean {
+  #isElsewhere(place: Place, { seen }: Pick<Match, 'seen'>): boolean {
     let root = place
     while (root.parent) root = root.parent
     this.#written ??= new SourceRow(root.value, seen.schema)

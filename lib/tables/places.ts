@@ -25,6 +25,10 @@ export interface Difference {
   readonly output: unknown
 }
 
+const maxFields = 64
+const maxRepeats = 4
+const dictionaries = new WeakMap<object, boolean>()
+
 export function rootOf(value: unknown): Place {
   return { value, field: '', step: '', parent: undefined, id: '' }
 }
@@ -63,6 +67,24 @@ export function pathOf(place: Place): string {
   return stepsOf(place)
     .filter((step) => typeof step === 'string')
     .join('.')
+}
+
+/** Like `pathOf`, but also the same for all entries of a large dictionary. */
+export function kindOfPlace({ parent, step }: Place): string {
+  return parent ? `${kindOfPlace(parent)}.${isCollection(parent.value) ? '' : step}` : ''
+}
+
+/** Whether its parts are alike, as are those of an object with very many fields, or with several objects of one shape. */
+export function isCollection(value: unknown): boolean {
+  if (!isRecord(value)) return value !== undefined
+  if (!dictionaries.has(value)) {
+    const parts = Object.values(value)
+    const shapes = new Set(
+      parts.map((part, at) => (isRecord(part) ? Object.keys(part).join() : at)),
+    )
+    dictionaries.set(value, parts.length > maxFields || parts.length > maxRepeats * shapes.size)
+  }
+  return dictionaries.get(value) === true
 }
 
 /** Names a place in a message. */
@@ -154,6 +176,7 @@ export function hasPlace(find: Finder, place: Place): boolean {
 export function hasAllOf(output: unknown, input: unknown): boolean {
   if (output === input) return true
   if (typeof input !== 'object' || typeof output !== 'object' || !input || !output) return false
+  if (input instanceof Date) return isEqual(input, output)
   if (Array.isArray(input)) {
     const isAlike = Array.isArray(output) && output.length === input.length
     return isAlike && input.every((item, at) => hasAllOf(output[at], item))

@@ -24,10 +24,8 @@ export function unreadOf(
   places: readonly Place[],
 ): ReadonlySet<string> {
   const fields = places.filter(({ step, parent }) => parent && typeof step === 'string')
-  const copy = withValues(
-    snapshotOf(row),
-    fields.map((place) => [place, place.value]),
-  )
+  const values = fields.map((place) => [place, place.value] as const)
+  const copy = snapshotOf(withValues(row, values))
   const find = finderOf(copy)
   const owners = fields.map(({ parent }) => parent && find(parent))
   const unread = new Set(fields.map(idOf))
@@ -35,7 +33,7 @@ export function unreadOf(
     for (const [at, place] of fields.entries()) {
       const get = () => {
         unread.delete(idOf(place))
-        return place.value
+        return snapshotOf(place.value)
       }
       const set = (value: unknown) =>
         Object.defineProperty(owners[at], place.step, { value, enumerable: true, writable: true })
@@ -94,7 +92,7 @@ export function readsOf(schema: StandardSchema, row: unknown): Reads {
     })
   }
   // `structuredClone` throws for a proxy.
-  const checked = attempt(() => check(schema, watch(rootOf(row))))
+  const checked = attempt(() => check(schema, watch(rootOf(snapshotOf(row)))))
   const hasFailed = checked === undefined || checked.problem !== undefined
   return {
     missing: [...missing.values()],

@@ -17,9 +17,9 @@ import {
   isEqual,
   isReform,
   isWithin,
+  kindOfPlace,
   leavesOf,
   type Place,
-  pathOf,
   rootOf,
   signatureOf,
   typeOf,
@@ -113,9 +113,9 @@ export class SchemaTrial {
     const find = finderOf(output)
     const changed = stored.filter((each) => hasPlace(find, each.place) && !this.isTimeStamp(each))
     if (changed.some((each) => each.output !== undefined && this.changesAgain(each))) return []
+    const open = changed.filter((each) => !this.mayBeOwnOutput(each))
     const places = changed.map(({ place }) => place)
-    const isSettled = places.length > 0 && convertsNone(this.schema, { value: accepted, places })
-    return isSettled ? changed.filter((each) => !this.mayBeOwnOutput(each)) : []
+    return open.length > 0 && convertsNone(this.schema, { value: accepted, places }) ? open : []
   }
 
   /** Whether the schema may have made the value from an input that the row does not show, such as a missing one. */
@@ -131,18 +131,31 @@ export class SchemaTrial {
     return this.#lostInputs.affect(place)
   }
 
+  /** A value that the schema has computed from its own result for a field that is `kept` because of a lost input. */
+  findComputedFromLost(kept: readonly Place[]): Place | undefined {
+    const lost = this.#lostInputs
+    return lost && kept.some((place) => lost.affect(place)) ? lost.miscomputed : undefined
+  }
+
+  /** Whether it may replace a stored value although the write has changed none of its inputs. */
+  isComputedAgain(difference: Difference): boolean {
+    // Either question takes many runs, but the second may have its answer already.
+    if (this.#lostInputs && this.mayBeOwnOutput(difference)) return false
+    return this.isComputed(difference) && !this.mayBeOwnOutput(difference)
+  }
+
   /** The IDs of the changed values, and of those around them, that the schema gives for a missing, empty or invalid one. */
   #findDefaults(): ReadonlySet<string> {
     const found = new Set<string>()
     const changed = this.#run.differences.filter(({ output }) => output !== undefined)
     let places = changed.map(({ place }) => place)
     while (places.length > 0) {
-      const samples = new Map(places.map((place) => [pathOf(place), place]))
+      const samples = new Map(places.map((place) => [kindOfPlace(place), place]))
       const probes = blanks.map((blank) =>
         this.#probeWith(Array.from(samples.values(), (place) => [place, blank])),
       )
       for (const place of places) {
-        const sample = samples.get(pathOf(place)) ?? place
+        const sample = samples.get(kindOfPlace(place)) ?? place
         const isGiven = ({ changed, find }: Probe) =>
           changed.has(idOf(sample)) && isEqual(place.value, find(sample))
         if (probes.some(isGiven)) found.add(idOf(place))
@@ -178,7 +191,7 @@ export class SchemaTrial {
     const isRead = this.#isRead(place)
     // A flag may be converted in a copy of the row, where no read shows.
     if (!isRead && typeof place.value !== 'boolean') return true
-    const path = pathOf(place)
+    const path = kindOfPlace(place)
     const isOverwritten =
       this.#overwritten.get(path) ??
       (typeof place.step === 'string' &&

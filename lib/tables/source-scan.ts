@@ -39,6 +39,7 @@ const notLiteral = String.raw`(?!(null|undefined|true|false|void|-|\d\w*) )`
 
 /** A longer source is not scanned, so its function gets a copy. */
 const maxSourceLength = 65_536
+const maxLiterals = 16
 const maxScans = 1_000
 const scans = new Map<string, SourceScan>()
 
@@ -70,6 +71,26 @@ export function fieldsInFormula(source: string, field: string): ReadonlySet<stri
   const formula = properties.slice(start).filter((each, at) => at === 0 || !/^[\w$]+ : /.test(each))
   if (start < 0 || formula.some((each) => /#(?! \??\. [\w$])/.test(each))) return undefined
   return new Set(formula.join(' ').match(/(?<=# \??\. )\S+/g))
+}
+
+/** Its first strings and numbers, and for each simple regular expression a text that matches. */
+export function literalsIn(source: string): (string | number)[] {
+  const found = new Set<string | number>()
+  for (const [text, , literal] of source.slice(0, maxSourceLength).matchAll(new RegExp(token))) {
+    if (literal?.startsWith('/')) found.add(textMatching(literal.slice(1, -1)))
+    else if (literal) found.add(literal.slice(1, -1))
+    else if (/^\d+$/.test(text)) found.add(Number(text))
+  }
+  return [...found].slice(0, maxLiterals)
+}
+
+function textMatching(pattern: string): string {
+  const samples: Record<string, string> = { w: 'a', d: '1', s: ' ', D: '-', W: '-', b: '' }
+  return pattern.replace(
+    /\\(.)|\[\^.*?\]|\[(.).*?\]|\(\?:|\{.*?\}|\|[^)]*|[$^()?*+]/g,
+    (all, escaped?: string, first?: string) =>
+      escaped ? (samples[escaped] ?? escaped) : (first ?? (all.startsWith('[') ? '!' : '')),
+  )
 }
 
 /** A string, a regular expression and each text of a template become `0`. */

@@ -28,6 +28,7 @@ import {
   idOf,
   isEqual,
   isWithin,
+  kindOfPlace,
   leavesOf,
   type Place,
   pathOf,
@@ -124,10 +125,10 @@ function changesOf(
 ): Difference[] {
   const differences = differencesOf(row, output, isWhole)
   const find = finderOf(output)
-  const paths = new Map<string, boolean>()
+  const kinds = new Map<string, boolean>()
   for (const { place, output: other } of differences) {
     const { parent, value } = place
-    if (other !== undefined || parent === undefined || paths.has(pathOf(parent))) continue
+    if (other !== undefined || parent === undefined || kinds.has(kindOfPlace(parent))) continue
     const keys = Object.keys(Object(find(parent)))
     if (keys.every((key) => fieldOf(parent.value, key) !== undefined)) continue
     const keysFor = (more: object) => {
@@ -135,16 +136,17 @@ function changesOf(
       return Object.keys(Object(finderOf(Object(checked).value)(parent)))
     }
     const [without, withOther] = [keysFor({}), keysFor({ [unknownKey]: value })]
-    paths.set(
-      pathOf(parent),
+    kinds.set(
+      kindOfPlace(parent),
       withOther.some((key) => key !== unknownKey && !without.includes(key)),
     )
   }
-  if (![...paths.values()].includes(true)) return differences
+  if (![...kinds.values()].includes(true)) return differences
   return differencesOf(
     row,
     output,
-    (place) => (isRecord(place.value) && paths.get(pathOf(place))) || (isWhole?.(place) ?? false),
+    (place) =>
+      (isRecord(place.value) && kinds.get(kindOfPlace(place))) || (isWhole?.(place) ?? false),
   )
 }
 

@@ -87,7 +87,7 @@ export function applySchema(
   const dependent =
     repeated.length > 0 && (trial.findDependent() ?? trial.findMiscomputed(repeated))
   if (dependent) return refusalOf(dependent, 'entangled')
-  const invented = trial.findInvented(placesOf(kept))
+  const invented = trial.findInvented(placesOf(kept)) ?? trial.findComputedFromLost(placesOf(kept))
   if (invented) return refusalOf(invented, 'entangled')
   const unproven = trial.findUnproven(origin.isUnchanged === true)
   if (unproven) return refusalOf(unproven, 'entangled')
@@ -104,10 +104,7 @@ function mayBeUnconverted({ output }: Difference, verdict: Verdict = 'new'): boo
 function takesOutput(difference: Difference, verdict: Verdict, trial: SchemaTrial): boolean {
   if (verdict === 'new' || difference.output === undefined) return verdict === 'new'
   if (verdict !== 'stored or unconverted' && trial.isTimeStamp(difference)) return true
-  // The write has changed an input of an entangled field, so its stored value is outdated in any case.
-  return (
-    trial.isComputed(difference) && (verdict === 'entangled' || !trial.mayBeOwnOutput(difference))
-  )
+  return verdict === 'entangled' ? trial.isComputed(difference) : trial.isComputedAgain(difference)
 }
 
 function refusalOf(place: Place, verdict: keyof typeof problems): Pick<Refusal, 'problem'> {

@@ -51,11 +51,13 @@ export class Transform implements StandardSchema {
     return !discards(this.source, field) && !unreadOf(this, value, [field]).has(idOf(field))
   }
 
-  /** False only if it spreads its argument, and never names the field. */
+  /** Whether its source gives the field another value than `row.field`. */
   maySet(field: string): boolean {
     const tokens = tokensOf(this.source)
-    const isNamed = tokens.some((each, at) => each === field && !/\.$/.test(tokens[at - 1] ?? ''))
-    return isNamed || !tokens.includes('...')
+    return tokens.some(
+      (each, at) =>
+        each === field && /^[:=]$/.test(tokens[at + 1] ?? '') && tokens[at + 4] !== field,
+    )
   }
 }
 

@@ -35,14 +35,25 @@ export function* variationsOf(
   for (let at = 0; at < maxChoices; at += 1) yield patchOf(({ field }) => choices.get(field)?.[at])
 }
 
-/** Values that a schema is likely to change if it normalizes, rounds, clamps or shortens such a value. */
-export function unusualLike(value: unknown): readonly unknown[] {
-  if (typeof value === 'number') return [-value - 1, value + 0.125, -value - 0.125, 1e15]
+/** Values that a schema is likely to treat differently, or to normalize, round, clamp or shorten. `literals` are from its source. */
+export function unusualLike(
+  value: unknown,
+  literals: readonly (string | number)[],
+): readonly unknown[] {
+  const texts = literals.filter((each) => typeof each === 'string')
+  const numbers = literals.flatMap((each) => (typeof each === 'number' ? [each, each + 1] : []))
+  if (typeof value === 'number')
+    return [-value - 1, value + 0.125, -value - 0.125, 1e15, ...numbers]
   if (typeof value === 'bigint') return [-value - 1n, 10n ** 15n]
-  if (typeof value === 'string')
-    return [` Aa-0 ${value}.a0 `, '', value.toUpperCase(), value.toLowerCase(), value + value]
+  if (typeof value === 'boolean') return [!value]
+  if (typeof value === 'string') {
+    const cases = [value.toUpperCase(), value.toLowerCase()]
+    const joined = texts.flatMap((text) => [text, text + value, value + text])
+    return [` Aa-0 ${value}.a0 `, '', value + value, ...cases, ...joined]
+  }
   if (types.isDate(value)) return [new Date(value.getTime() + 1), farDate, new Date(0)]
-  if (value === null) return ['', 'a', 0, 1]
+  if (value === null || value === undefined)
+    return ['', 'a', 'Aa-0'.repeat(8), 0, 1, far, true, ...literals]
   return Array.isArray(value) ? [[...value, ...value].reverse(), [...value, ''], []] : []
 }
 

@@ -57,6 +57,65 @@ t.test('a whole row from a caller is refused if it may hold a changed input', as
   t.throws(() => update(() => given, given), invalid)
 })
 
+t.test("an item's input is told from an equal one of another item", async (t) => {
+  const row = z.object({ items: z.array(entry.transform(book)) })
+  const kindsAfter = (change, args) =>
+    withRow(row, { items: [{ amount: -5 }, { amount: 7 }] })
+      .update(({ items }) => ({ items: change(items) }), args)
+      .items.map(({ kind }) => kind)
+  const added = { amount: 5 }
+  for (const append of [
+    (all) => [...all, added],
+    (all) => [...all.map((each) => ({ ...each })), added],
+  ])
+    t.strictSame(kindsAfter(append, added), ['debit', 'credit', 'credit'])
+  t.strictSame(
+    kindsAfter(([first, second]) => [{ ...first, amount: first.amount + 2 }, second]),
+    ['credit', 'credit'],
+  )
+})
+
+t.test('a field follows any input that the write changes', async (t) => {
+  const row = z
+    .object({ count: z.number(), max: z.number() })
+    .transform(({ count, max }) => ({ max, isOver: count > max, count: Math.min(count, max) }))
+  t.equal(withRow(row, { count: 15, max: 10 }).update((old) => ({ ...old, max: 20 })).isOver, false)
+  const [amount] = [5]
+  const { update } = withRow(bookings['one transform'], { amount: -5 })
+  t.equal(update((old) => ({ ...old, amount }), amount).kind, 'credit')
+})
+
+t.test('a write fails if it would compute a sum from fields that it keeps', async (t) => {
+  const row = z.object({ items: z.array(entry.transform(book)) }).transform(({ items }) => ({
+    items,
+    balance: items.reduce(
+      (sum, { kind, amount }) => sum + (kind === 'debit' ? -amount : amount),
+      0,
+    ),
+  }))
+  const { update } = withRow(row, { items: [{ amount: -5 }] })
+  t.throws(() => update((old) => ({ ...old, items: [...old.items, { amount: 9 }] })), invalid)
+  t.throws(() => update(({ items }) => ({ items })), invalid)
+})
+
+t.test('the runs of a schema do not grow with the entries of a dictionary', async (t) => {
+  const runsFor = (length) => {
+    let runs = 0
+    const row = z.object({ by: z.record(z.string(), entry) }).transform(({ by }) => {
+      runs += 1
+      return { by: Object.fromEntries(Object.entries(by).map(([key, each]) => [key, book(each)])) }
+    })
+    const by = Object.fromEntries(
+      Array.from({ length }, (_, at) => [`k${at}`, { amount: -1 - at }]),
+    )
+    const { update } = withRow(row, { by })
+    runs = 0
+    t.equal(update((old) => ({ ...old })).by.k9.kind, 'debit')
+    return runs
+  }
+  t.equal(runsFor(200), runsFor(10))
+})
+
 t.test('each item of a list keeps or computes its own field', async (t) => {
   const items = [-1, -2].map((amount) => ({ amount }))
   for (const list of [
@@ -106,6 +165,13 @@ const lostInputs = {
       card: card.slice(-4),
     })),
     { card: '41110000', n: 3 },
+  ],
+  'a prefix that is removed': [
+    z.object({ url: name }).transform(({ url }) => ({
+      isSecure: url.startsWith('https'),
+      url: url.replace(/^https?:\/\//, ''),
+    })),
+    { url: 'https://a.org' },
   ],
   'its own former value, with another field as the fallback': [
     z
@@ -163,6 +229,14 @@ t.test('a schema that modifies its input converts no stored value', async (t) =>
   }
 })
 
+t.test('a schema that modifies a date converts no stored one', async (t) => {
+  const until = z.date().transform((date) => new Date(date.setUTCDate(date.getUTCDate() + 30)))
+  await assertStays(t, z.object({ until, inner: z.object({ until }) }), {
+    until: new Date(0),
+    inner: { until: new Date(5) },
+  })
+})
+
 t.test('a dictionary whose keys are looked up gains no key', async (t) => {
   const key = name.transform((code) => names[code] ?? 'other')
   await assertStays(t, z.object({ by: z.record(key, z.number()) }), { by: { de: 1, us: 2 } })
@@ -178,6 +252,22 @@ t.test('a new formula applies beside an input that it does not use', async (t) =
       order.transform((each) => ({ ...each, mail: each.mail.trim(), total: each.n * rate })),
     (rate) => order.transform((each) => ({ ...each, mail: each.mail.trim(), total: rate })),
     (rate) => order.transform(withTotal(rate)).transform(lower),
+    (rate) => order.transform((each) => lower(withTotal(rate)(each))),
+    (rate) => order.transform(({ n, mail }) => ({ n, mail: mail.trim(), isBig: n * rate > 4 })),
+    (rate) => order.transform((each) => withTotal(rate)({ ...each, n: Math.round(each.n) })),
+    (rate) =>
+      z
+        .object({ items: z.array(z.object({ n: z.number() })) })
+        .transform(({ items }) => ({ items: items.map(withTotal(rate)) })),
+    (rate) =>
+      z.discriminatedUnion(
+        'kind',
+        ['b', 'a'].map((word) =>
+          ofKind(word).transform(({ kind, n }) => ({ kind, n, mail: '', total: n * rate })),
+        ),
+      ),
+    (rate) =>
+      z.union([z.object({ m: name }), order].map((each) => each.transform(withTotal(rate)))),
     (rate) =>
       z.preprocess(
         (each) => Object.assign(each, { total: each.n * rate }),
@@ -190,7 +280,7 @@ t.test('a new formula applies beside an input that it does not use', async (t) =
         .transform((each) => ({ ...each, total: each.mail.length * rate })),
     (rate) => z.union(['b', 'a'].map((kind) => ofKind(kind).transform(withTotal(rate)))),
   ]) {
-    const input = { n: 3, mail: 'A@b.org', kind: 'a' }
+    const input = { n: 3, mail: 'A@b.org', kind: 'a', items: [{ n: 1 }] }
     for (const row of passedOn(rowFor(1), rowFor(2), input))
       t.strictSame(row, rowFor(2).parse({ ...input }), String(rowFor))
   }
