@@ -3,6 +3,7 @@
 import type { StandardSchema } from '../api/service.js'
 import { attempt } from '../util/attempt.js'
 import { copyOf, isRecord } from './checks.js'
+import { literalsIn } from './formula-source.js'
 import {
   childrenOf,
   type Finder,
@@ -20,7 +21,6 @@ import {
   withValues,
 } from './places.js'
 import { dropsAny, readsOf } from './schema-reads.js'
-import { literalsIn } from './source-scan.js'
 import { outputOf, Transform } from './transform-use.js'
 import { unusualLike } from './variations.js'
 
@@ -112,13 +112,23 @@ class Formula {
     const isProven = runs.some(({ find }) => !isEqual(find(field), this.#usual(field)))
     if (place.value === undefined || this.#usual(place) === undefined)
       return { steps, fate: 'dropped', isProven }
-    if (!this.#isChanged(place, runs))
-      return isProven ? { steps, fate: 'kept', isProven } : undefined
+    if (!isProven) {
+      if (this.#isChanged(place, runs)) return { steps, fate: 'changed', isProven }
+      return this.#isNamed(place) ? { steps, fate: 'kept', isProven } : undefined
+    }
     const isLossy = runs.some(({ input, find }) => {
-      const again = isEqual(input, find(place)) ? undefined : this.#runWith(place, find(place))
+      const output = find(place)
+      const again =
+        output === undefined || isEqual(input, output) ? undefined : this.#runWith(place, output)
       return again && !isEqual(find(field), again(field))
     })
-    return { steps, fate: isProven && !isLossy ? 'kept' : 'changed', isProven }
+    return { steps, fate: isLossy ? 'changed' : 'kept', isProven }
+  }
+
+  /** As in `a && b`, an input may have no effect beside the present values of the others. */
+  #isNamed(place: Place): boolean {
+    const isOwnFormula = this.#field.parent?.parent === undefined
+    return isOwnFormula && this.#tail.setter?.namesFor(this.#field)?.has(place.field) === true
   }
 
   /** A value that the stages overwrite, whatever it is, does not count. */
@@ -159,7 +169,9 @@ function samplesOf(place: Place, [next, ...rest]: readonly Step[]): Place[] {
 /** A copy with the first items of each list or dictionary, and with the place at `steps`. */
 function shortened(value: unknown, [next, ...rest]: readonly Step[]): unknown {
   const part = (each: unknown, step: Step) => shortened(each, step === next ? rest : [])
-  if (Array.isArray(value)) return value.slice(0, maxItems + Number(next ?? 0)).map(part)
+  if (Array.isArray(value)) return value.slice(0, maxItems + (Number(next) || 0)).map(part)
+  if (next === undefined && value instanceof Set) return new Set([...value].slice(0, maxItems))
+  if (next === undefined && value instanceof Map) return new Map([...value].slice(0, maxItems))
   if (!isRecord(value)) return value
   const isWanted = ([name]: [string, unknown], at: number) =>
     at < maxItems || name === next || !isCollection(value)

@@ -172,11 +172,10 @@ export class LostInputs {
       const isStored = (input: Input) =>
         this.#isStored(input.fate, [...outer, ...beside(tail.value, input.steps, steps)], field)
       const proven = inputs.filter(({ isProven }) => isProven)
-      // A field follows any input that the write has changed. Only one without a known input is kept on suspicion.
-      const isLost =
-        proven.length > 0
-          ? proven.some(({ fate }) => fate !== 'kept') && proven.every(isStored)
-          : inputs.some(isStored)
+      const kept = inputs.filter(({ fate }) => fate === 'kept')
+      const lost = (proven.length > 0 ? proven : inputs).filter(({ fate }) => fate !== 'kept')
+      // A field follows any input that the write has changed. Only one without a proven input is kept on suspicion.
+      const isLost = lost.some(isStored) && proven.every(isStored) && kept.every(isStored)
       if (isLost) this.#lose(field)
     }
   }

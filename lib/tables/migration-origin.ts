@@ -40,6 +40,13 @@ export class MigrationOrigin implements Origin {
     )
   }
 
+  passesOn(input: Place): boolean {
+    // An equal flag in another field is no sign of a rename.
+    return typeof input.value === 'boolean'
+      ? this.#source.placesLike(input).length > 0
+      : this.has(input)
+  }
+
   judge(differences: readonly Difference[], trial: SchemaTrial): Verdict[] {
     let find: Finder | undefined
     const probe: Finder = (place) => {

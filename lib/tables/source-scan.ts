@@ -22,7 +22,7 @@ const string = /"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'/
 const regExp = /\/(?<=[(,=:!&|?>]\s{0,8}\/)(?:\\.|[^\\/\n])+\//
 const plain =
   /[\w$\u00aa-\uffff]+|[!=]==?|[<>]=|=>|\?\.|\.{3}|\+\+|--|(?:\*\*|&&|\|\||\?\?|[-+*/%&|^])?=|\S/
-const token = new RegExp(
+export const token: RegExp = new RegExp(
   `(${comment.source})|(${string.source}|${regExp.source})|${plain.source}`,
   'g',
 )
@@ -30,7 +30,7 @@ const templateText = /(?:\\[\s\S]|\$(?!\{)|[^`\\$])*(`|\$\{|$)/y
 
 // These patterns match tokens with one space between them. The first parameter is `#`.
 const assignment = /(\. \S+|\]) ([^\s!=<>]*=|\+\+|--) |(\+\+|--) \S+ [.[]|(?<!\. )\bdelete /
-const mutator =
+export const mutator: RegExp =
   /\. (assign|push|pop|shift|unshift|splice|sort|reverse|fill|add|clear|set(?!Timer)[A-Z]\w*|write\w*) \(/
 const parameterPath = /(\+\+ |-- |delete |\. assign \( )?#( \??\. \S+| \[ [^\]]* \])* \S+ /g
 const redeclaration =
@@ -38,8 +38,7 @@ const redeclaration =
 const notLiteral = String.raw`(?!(null|undefined|true|false|void|-|\d\w*) )`
 
 /** A longer source is not scanned, so its function gets a copy. */
-const maxSourceLength = 65_536
-const maxLiterals = 16
+export const maxSourceLength = 65_536
 const maxScans = 1_000
 const scans = new Map<string, SourceScan>()
 
@@ -53,44 +52,6 @@ export function scanSource(target: AnyFunction): SourceScan {
     scans.set(source, result)
   }
   return result
-}
-
-/**
- * The fields of its parameter that `(row) => ({ ...row, field: formula })` uses in that formula.
- * Undefined for a function of any other form, and if the formula uses the row as a whole.
- */
-export function fieldsInFormula(source: string, field: string): ReadonlySet<string> | undefined {
-  const all = tokensOf(source.slice(0, maxSourceLength))
-  const tokens = markParameter(all)
-  const text = ` ${tokens.join(' ')} `
-  const head = /^ (\) )?=> (\( |\{ return )\{ /.exec(text)?.[0]
-  if (head === undefined || assignment.test(text)) return undefined
-  const properties = argumentsAt(tokens, head.trim().split(' ').length)
-  const start = properties.findLastIndex((each) => each.startsWith(`${field} : `))
-  // A later spread or computed name may set it too.
-  const formula = properties.slice(start).filter((each, at) => at === 0 || !/^[\w$]+ : /.test(each))
-  if (start < 0 || formula.some((each) => /#(?! \??\. [\w$])/.test(each))) return undefined
-  return new Set(formula.join(' ').match(/(?<=# \??\. )\S+/g))
-}
-
-/** Its first strings and numbers, and for each simple regular expression a text that matches. */
-export function literalsIn(source: string): (string | number)[] {
-  const found = new Set<string | number>()
-  for (const [text, , literal] of source.slice(0, maxSourceLength).matchAll(new RegExp(token))) {
-    if (literal?.startsWith('/')) found.add(textMatching(literal.slice(1, -1)))
-    else if (literal) found.add(literal.slice(1, -1))
-    else if (/^\d+$/.test(text)) found.add(Number(text))
-  }
-  return [...found].slice(0, maxLiterals)
-}
-
-function textMatching(pattern: string): string {
-  const samples: Record<string, string> = { w: 'a', d: '1', s: ' ', D: '-', W: '-', b: '' }
-  return pattern.replace(
-    /\\(.)|\[\^.*?\]|\[(.).*?\]|\(\?:|\{.*?\}|\|[^)]*|[$^()?*+]/g,
-    (all, escaped?: string, first?: string) =>
-      escaped ? (samples[escaped] ?? escaped) : (first ?? (all.startsWith('[') ? '!' : '')),
-  )
 }
 
 /** A string, a regular expression and each text of a template become `0`. */
@@ -112,7 +73,7 @@ export function tokensOf(source: string): string[] {
 }
 
 /** Returns the tokens after the first parameter. */
-function markParameter(tokens: readonly string[]): string[] {
+export function markParameter(tokens: readonly string[]): string[] {
   const start = tokens[1] === '=>' ? 0 : tokens.indexOf('(') + 1
   const name = /^[\w$]+$/.test(tokens[start] ?? '') ? tokens[start] : undefined
   const isParameter = (at: number) => tokens[at] === name && !/^\??\.$/.test(tokens[at - 1] ?? '')
@@ -136,7 +97,7 @@ function scan(tokens: readonly string[]): SourceScan {
 }
 
 /** The parts between commas, up to the closing bracket. */
-function argumentsAt(tokens: readonly string[], start: number): string[] {
+export function argumentsAt(tokens: readonly string[], start: number): string[] {
   const found: string[][] = [[]]
   for (let at = start, depth = 0; at < tokens.length; at += 1) {
     const each = tokens[at] ?? ''

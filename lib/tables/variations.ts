@@ -2,13 +2,14 @@
 
 import { types } from 'node:util'
 import type { StandardSchema } from '../api/service.js'
-import { checkCopy } from './checks.js'
+import { checkCopy, isRecord } from './checks.js'
 import { type Place, withValues } from './places.js'
 import { type Patch, wordsIn } from './stand-in-guesses.js'
 
 /** A schema may count up to a number, or through the days up to a date. */
 const far = 100_000
 const farDate = new Date('2100-01-01')
+const longList = 300
 const maxChoices = 8
 
 /** Patches that cross a threshold, remove or fill a value, empty a list, or choose another word of an enum. */
@@ -49,12 +50,29 @@ export function unusualLike(
   if (typeof value === 'string') {
     const cases = [value.toUpperCase(), value.toLowerCase()]
     const joined = texts.flatMap((text) => [text, text + value, value + text])
-    return [` Aa-0 ${value}.a0 `, '', value + value, ...cases, ...joined]
+    return [
+      ` Aa-0 ${value}.a0 `,
+      '',
+      value + value,
+      value.replace(/Z$/, '+02:00'),
+      ...cases,
+      ...joined,
+    ]
   }
   if (types.isDate(value)) return [new Date(value.getTime() + 1), farDate, new Date(0)]
   if (value === null || value === undefined)
     return ['', 'a', 'Aa-0'.repeat(8), 0, 1, far, true, ...literals]
-  return Array.isArray(value) ? [[...value, ...value].reverse(), [...value, ''], []] : []
+  if (value instanceof Map) return [new Map()]
+  if (value instanceof Set)
+    return [new Set(), new Set([...value].flatMap((each) => [each, ...unusualLike(each, [])]))]
+  if (isRecord(value))
+    return [
+      { ...value, other: 0 },
+      { ...value, other: '' },
+    ]
+  if (!Array.isArray(value)) return []
+  const long = Array.from({ length: longList }, (_, at) => value[at % value.length] ?? 0)
+  return [[...value, ...value].reverse(), [...value, ''], [], long]
 }
 
 /** Another value of the same format, for a schema that refuses a distant one. */

@@ -85,6 +85,31 @@ t.test('a field follows any input that the write changes', async (t) => {
   t.equal(update((old) => ({ ...old, amount }), amount).kind, 'credit')
 })
 
+t.test(
+  'a field follows an input that another condition hides, and no field that is only listed',
+  async (t) => {
+    const row = entry
+      .extend({ isApproved: z.boolean() })
+      .transform(({ amount, isApproved, note }) => ({
+        note,
+        isApproved,
+        isOpen: amount < 0 && !isApproved,
+        amount: Math.abs(amount),
+      }))
+    const isOpenAfter = (patch) =>
+      withRow(row, { amount: -5, isApproved: false }).update((old) => ({ ...old, ...patch }), patch)
+        .isOpen
+    t.strictSame([{ isApproved: true }, { note: 'x' }].map(isOpenAfter), [false, true])
+    const migrate = (old) => ({ ...old, isApproved: true })
+    const { rows } = withRow(row, { amount: -5, isApproved: false }).deploy({
+      row,
+      version: 2,
+      migrate,
+    })
+    t.equal(rows.get(1).isOpen, false)
+  },
+)
+
 t.test('a write fails if it would compute a sum from fields that it keeps', async (t) => {
   const row = z.object({ items: z.array(entry.transform(book)) }).transform(({ items }) => ({
     items,
@@ -165,6 +190,18 @@ const lostInputs = {
       card: card.slice(-4),
     })),
     { card: '41110000', n: 3 },
+  ],
+  'a unit that is replaced': [
+    z
+      .object({ unit: name, n: z.number() })
+      .transform(({ unit, n }) => ({ n, given: unit, unit: 'g' })),
+    { unit: 'kg', n: 1 },
+  ],
+  'a list before it is cut': [
+    z
+      .object({ all: z.array(name) })
+      .transform(({ all }) => ({ n: all.length, all: all.slice(0, 20) })),
+    { all: Array.from({ length: 25 }, String) },
   ],
   'a prefix that is removed': [
     z.object({ url: name }).transform(({ url }) => ({
@@ -252,6 +289,11 @@ t.test('a new formula applies beside an input that it does not use', async (t) =
       order.transform((each) => ({ ...each, mail: each.mail.trim(), total: each.n * rate })),
     (rate) => order.transform((each) => ({ ...each, mail: each.mail.trim(), total: rate })),
     (rate) => order.transform(withTotal(rate)).transform(lower),
+    (rate) =>
+      order.extend({ items: z.array(z.any()) }).transform((each) => {
+        const mail = each.mail.trim()
+        return { ...each, mail, has: each.items.some((item) => item.n === rate) }
+      }),
     (rate) => order.transform((each) => lower(withTotal(rate)(each))),
     (rate) => order.transform(({ n, mail }) => ({ n, mail: mail.trim(), isBig: n * rate > 4 })),
     (rate) => order.transform((each) => withTotal(rate)({ ...each, n: Math.round(each.n) })),
