@@ -1,6 +1,6 @@
 /** Applies the `row` and `key` schemas of a table. */
 
-import { inspect } from 'node:util'
+import { inspect, types } from 'node:util'
 import type { SchemaIssue, StandardSchema } from '../api/service.js'
 import { attempt } from '../util/attempt.js'
 import { isThenable } from '../util/thenable.js'
@@ -118,7 +118,7 @@ function copyMutable(value: unknown, depth = 0): unknown {
       if (typeof fields[name] === 'object') fields[name] = inner(fields[name])
     copy = fields
   } else if (prototype === Array.prototype) copy = Array.prototype.map.call(value, inner)
-  else if (value instanceof Date) copy = new Date(value)
+  else if (types.isDate(value)) copy = new Date(value.getTime())
   else if (value instanceof Map)
     copy = new Map(Array.from(value, ([key, each]) => [key, inner(each)]))
   else if (value instanceof Set) copy = new Set(Array.from(value, inner))

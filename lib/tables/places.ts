@@ -176,12 +176,12 @@ export function hasPlace(find: Finder, place: Place): boolean {
 export function hasAllOf(output: unknown, input: unknown): boolean {
   if (output === input) return true
   if (typeof input !== 'object' || typeof output !== 'object' || !input || !output) return false
-  if (input instanceof Date) return isEqual(input, output)
   if (Array.isArray(input)) {
     const isAlike = Array.isArray(output) && output.length === input.length
     return isAlike && input.every((item, at) => hasAllOf(output[at], item))
   }
-  if (input.constructor !== Object || output.constructor !== Object) return false
+  if (input.constructor !== Object || output.constructor !== Object)
+    return types.isDate(input) && isEqual(input, output)
   // Any object can be indexed by its own keys.
   const given = input as Record<string, unknown>
   // The same holds for the output.

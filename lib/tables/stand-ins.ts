@@ -36,6 +36,7 @@ import {
   signatureOf,
   withValues,
 } from './places.js'
+import { mayModifyInput } from './schema-definitions.js'
 import {
   commonInputs,
   extrapolate,
@@ -87,7 +88,7 @@ export function runSchema(
   given: unknown,
   isStored: (place: Place) => boolean,
 ): SchemaRun | Refusal {
-  const row = snapshotOf(given)
+  const row = mayModifyInput(schema) ? snapshotOf(given) : given
   let first: Checked
   try {
     first = check(schema, given)

@@ -4,6 +4,7 @@ import * as v from 'valibot'
 import { z } from 'zod'
 import { z as z3 } from 'zod/v3'
 import { HeapRowStore } from '#lib/tables/heap-store.js'
+import { mayModifyInput } from '#lib/tables/schema-definitions.js'
 import { invalid, note, passedOn, withRow } from './schema-support.js'
 import { exportOf, importTo, open } from './support.js'
 
@@ -264,6 +265,36 @@ t.test('a schema that modifies its input converts no stored value', async (t) =>
     t.strictSame(input, { land: names.us }, "the handler's object is modified, as in 0.5.0")
     t.equal(update((old) => ({ ...old, land: 'de' })).land, names.de)
   }
+})
+
+t.test('only a schema whose functions get no object runs without a copy of the row', async (t) => {
+  const same = (each) => each
+  const recursive = z.object({
+    get next() {
+      return recursive.optional()
+    },
+  })
+  for (const lib of [z, z3]) {
+    const rowWith = (part) =>
+      lib.object({ all: lib.array(lib.union([lib.null(), part]).optional()) })
+    for (const part of [
+      lib.date(),
+      lib.any(),
+      lib.string().transform(same),
+      lib.enum(['a']).refine(same),
+    ])
+      t.notOk(mayModifyInput(rowWith(part)))
+    for (const part of [
+      ...[lib.date().transform(same), lib.date().refine(same), lib.any().superRefine(same)],
+      ...[lib.preprocess(same, lib.string()), lib.custom(same), lib.lazy(() => lib.any())],
+      ...[lib.record(lib.string(), lib.custom(same)), lib.tuple([]).rest(lib.custom(same))],
+      lib.object({}).catchall(lib.custom(same)),
+    ])
+      t.ok(mayModifyInput(rowWith(part)))
+  }
+  t.notOk(mayModifyInput(v.object({ all: v.array(v.optional(v.pipe(v.string(), v.trim()))) })))
+  for (const row of [v.object({ at: v.pipe(v.date(), v.check(same)) }), type({}), recursive])
+    t.ok(mayModifyInput(row))
 })
 
 t.test('a schema that modifies a date converts no stored one', async (t) => {
