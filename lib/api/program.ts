@@ -116,6 +116,8 @@ export interface HandlerGuard {
   refusalOf(handler: HandlerRun): string | undefined
   /** A hang or crash in `run` names `handler`. Runs must not be nested. */
   run<Result>(handler: HandlerRun, run: () => Result): Result
+  /** Runs work of the library within the running call. For some seconds, its time does not count as a hang. */
+  runExempt<Result>(work: () => Result): Result
 }
 
 export interface ReadGuard {

@@ -30,6 +30,7 @@ import { type CallMark, frameOf } from '../wire/call-mark.js'
 import { supports } from '../wire/capabilities.js'
 import { coreInputsFromServer } from './core-inputs.js'
 import { Handover } from './handover.js'
+import { HangExemption } from './hang-exemption.js'
 import { InvariantWatch } from './invariant-watch.js'
 import { LoopMarks } from './loop-marks.js'
 import { headStartHeartbeats, Negotiation } from './negotiation.js'
@@ -109,6 +110,11 @@ export class Assembly<State> implements LoopPort {
     this.#clock = server.clock
     this.#heartbeatMs = core.heartbeatMs
     this.#blocks = new AnnouncedBlocks(server.clock, (ms) => this.#heartbeat?.announceBlock(ms))
+    this.marks.exemption = new HangExemption({
+      clock: server.clock,
+      announceBlock: (maxMs) => this.announceBlock(maxMs),
+      hangAfterMs: () => this.server.agreement.hangAfterMs,
+    })
     const { storage } = server
     const isGateOpen = () => this.#unit?.isGateOpen() ?? false
     const invariants = new InvariantWatch(server.clock, {
@@ -293,12 +299,17 @@ export class Assembly<State> implements LoopPort {
     return this.marks.runHandler(handler, mark, run)
   }
 
+  runExempt<Result>(work: () => Result): Result {
+    return this.marks.runExempt(work)
+  }
+
   now(): number {
     return this.#clock.now()
   }
 
+  /** Without exempt work, which is a stall that the user should learn of. */
   get announcedMs(): number {
-    return this.#blocks.totalMs
+    return this.#blocks.totalMs - (this.marks.exemption?.totalMs ?? 0)
   }
 
   announceBlock(maxMs: number): () => void {

@@ -4,10 +4,12 @@ import type { HandlerRun, NamedCall } from '../api/program.js'
 import type { HeartbeatPort } from '../ports/heartbeat.js'
 import type { WatchdogPort } from '../ports/server.js'
 import { type CallMark, markOfCall, markOfRead } from '../wire/call-mark.js'
+import type { HangExemption } from './hang-exemption.js'
 
 export class LoopMarks {
   heartbeat: HeartbeatPort | undefined
   watchdog: WatchdogPort | undefined
+  exemption: HangExemption | undefined
   /** An older peer would take a call's mark for the number of a frame. */
   doesPeerReadCalls = false
   #frameNo = 0
@@ -58,6 +60,10 @@ export class LoopMarks {
     }
   }
 
+  runExempt<Result>(work: () => Result): Result {
+    return this.exemption && this.#marked ? this.exemption.run(work) : work()
+  }
+
   #enterRead(call: NamedCall): void {
     this.#readCount = (this.#readCount + 1) | 0
     this.#enter(call, markOfRead(call, this.#readCount))
@@ -65,12 +71,14 @@ export class LoopMarks {
 
   #leave(): void {
     this.#marked = undefined
+    this.exemption?.reset()
     this.heartbeat?.markFrame(this.#frameNo)
     this.watchdog?.leave()
   }
 
   #enter(call: NamedCall | HandlerRun, mark: CallMark): void {
     this.#marked = 'other'
+    this.exemption?.reset()
     if (this.doesPeerReadCalls) this.heartbeat?.markCall(mark)
     this.watchdog?.enter(call, mark)
   }

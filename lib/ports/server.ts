@@ -56,6 +56,8 @@ export interface LoopPort {
   isPeerStalled?(): boolean
   /** Runs a handler on tables under `mark`. */
   runHandler?<Result>(handler: HandlerRun, mark: CallMark, run: () => Result): Result
+  /** See `HandlerGuard.runExempt`. */
+  runExempt?<Result>(work: () => Result): Result
   /** Monotonic time in milliseconds. */
   now?(): number
   /**

@@ -5,6 +5,7 @@ import type { ByteString } from '../ports/rows.js'
 import { attempt } from '../util/attempt.js'
 import { isThenable } from '../util/thenable.js'
 import { check, checkCopy, describeKey, fieldOf } from './checks.js'
+import type { Contents } from './contents.js'
 import { inventionIn, mistakeIn } from './expiry-time.js'
 import { decodeKey, keyError } from './keys.js'
 import { MigrationOrigin } from './migration-origin.js'
@@ -32,12 +33,12 @@ interface Source {
 export class RowConversion {
   readonly #declared: DeclaredTable
   readonly #label: string
-  readonly #rowBytes: number
+  readonly #database: Pick<Contents, 'limits' | 'guard'>
 
-  constructor(declared: DeclaredTable, rowBytes: number) {
+  constructor(declared: DeclaredTable, database: Pick<Contents, 'limits' | 'guard'>) {
     this.#declared = declared
     this.#label = labelOfTable(declared)
-    this.#rowBytes = rowBytes
+    this.#database = database
   }
 
   /** The output of the `key` schema. Throws `ERR_HOTPAIR_TABLE_KEY`. */
@@ -60,7 +61,7 @@ export class RowConversion {
   checkRow(input: unknown, { key, origin, onKept }: Source): unknown {
     const schema = this.#declared.row
     if (schema === undefined) return input
-    const checked = applySchema(schema, input, origin)
+    const checked = applySchema(schema, input, origin, this.#database.guard)
     if (!('value' in checked)) {
       const text = `the row ${describeKey(decodeKey(key))} does not fit ${this.#label}: ${checked.problem}`
       throw new TableError('ERR_HOTPAIR_ROW_INVALID', text)
@@ -114,8 +115,9 @@ export class RowConversion {
 
   encode(row: unknown): ByteString {
     const value = encodeRow(row, this.#declared.version)
-    if (value.length <= this.#rowBytes) return value
-    const text = `a row of ${value.length} bytes in ${this.#label} exceeds limits.rowBytes (${this.#rowBytes})`
+    const { rowBytes } = this.#database.limits
+    if (value.length <= rowBytes) return value
+    const text = `a row of ${value.length} bytes in ${this.#label} exceeds limits.rowBytes (${rowBytes})`
     throw new TableError('ERR_HOTPAIR_ROW_TOO_LARGE', text)
   }
 

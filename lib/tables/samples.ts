@@ -23,7 +23,8 @@ export interface RowSample {
   readonly after: string
 }
 
-export function samplesOf({ store, schema, bindings, limits }: Contents): readonly RowSample[] {
+export function samplesOf(database: Contents): readonly RowSample[] {
+  const { store, schema, bindings } = database
   return [...schema.values()].flatMap((declared) => {
     const space = bindings.get(declared.name)?.space
     if (space === undefined) return []
@@ -36,7 +37,7 @@ export function samplesOf({ store, schema, bindings, limits }: Contents): readon
         .filter(([, value]) => versionOfRow(value) < declared.version)
         .slice(0, sampledRows)
     }
-    const conversion = new RowConversion(declared, limits.rowBytes)
+    const conversion = new RowConversion(declared, database)
     return Array.from(
       new Map([...oldRowsAt(false), ...oldRowsAt(true).reverse()]),
       ([key, value]) => ({

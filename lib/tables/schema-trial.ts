@@ -281,6 +281,7 @@ export class SchemaTrial {
 
   /** A value that would be another if the schema had got the inputs of the stored numbers. */
   findMiscomputed(kept: readonly Difference[]): Place | undefined {
+    if (inverseOf(kept).length === 0) return undefined
     const repeated = kept.filter(({ place }) => !this.#isOverwritten(place))
     const patch = inverseOf(repeated)
     const { output, find, changed } = this.#probeWith(patch)

@@ -82,17 +82,39 @@ const thrown: Refusal = { problem: 'the schema has thrown', fields: [], issues: 
 const nothing: readonly never[] = []
 const none: ReadonlySet<Difference> = new Set()
 
+/** The only run that most rows need. */
+export interface FirstRun {
+  /** The row as it was before the schema ran. */
+  readonly row: unknown
+  readonly checked: Checked
+  /** What the schema has thrown, if `checked` says so. */
+  readonly error?: unknown
+}
+
+export function runOnce(schema: StandardSchema, given: unknown): FirstRun {
+  const row = mayModifyInput(schema) ? snapshotOf(given) : given
+  try {
+    return { row, checked: check(schema, given) }
+  } catch (error) {
+    return { row, checked: thrown, error }
+  }
+}
+
 /** Only a value for which `isStored` holds gets a stand-in. */
 export function runSchema(
   schema: StandardSchema,
   given: unknown,
   isStored: (place: Place) => boolean,
 ): SchemaRun | Refusal {
-  const row = mayModifyInput(schema) ? snapshotOf(given) : given
-  let first: Checked
-  try {
-    first = check(schema, given)
-  } catch (error) {
+  return completeRun(schema, runOnce(schema, given), isStored)
+}
+
+export function completeRun(
+  schema: StandardSchema,
+  { row, checked: first, error }: FirstRun,
+  isStored: (place: Place) => boolean,
+): SchemaRun | Refusal {
+  if (first === thrown) {
     const found = new StandIns({ schema, row, isStored, aim: 'container' }).run(thrown)
     if (found.problem === undefined) return found
     throw error

@@ -5,12 +5,13 @@
  * that value is a stored one, which is then put back.
  */
 
+import type { HandlerGuard } from '../api/program.js'
 import type { StandardSchema } from '../api/service.js'
 import type { Refusal } from './checks.js'
 import type { PassesOn } from './lost-inputs.js'
-import { type Difference, labelOfPlace, type Place, withValues } from './places.js'
+import { type Difference, hasAllOf, labelOfPlace, type Place, withValues } from './places.js'
 import { SchemaTrial } from './schema-trial.js'
-import { runSchema } from './stand-ins.js'
+import { completeRun, type FirstRun, runOnce } from './stand-ins.js'
 
 export type Verdict =
   | 'new'
@@ -49,12 +50,27 @@ export const storedOrigin: Origin = {
   judge: (differences) => differences.map(() => 'stored or unconverted'),
 }
 
+/** All runs but the first are exempt from the hang detection of `guard`, since a large row needs seconds for them. */
 export function applySchema(
   schema: StandardSchema,
   input: unknown,
   origin: Origin,
+  guard?: Pick<HandlerGuard, 'runExempt'>,
 ): Converted | Pick<Refusal, 'problem'> {
-  const run = runSchema(schema, input, (place) => origin.has(place))
+  const first = runOnce(schema, input)
+  const { row, checked } = first
+  if (checked.problem === undefined && hasAllOf(checked.value, row))
+    return { value: checked.value, kept: nothing }
+  const keep = () => keepStoredValues(schema, first, origin)
+  return guard ? guard.runExempt(keep) : keep()
+}
+
+function keepStoredValues(
+  schema: StandardSchema,
+  first: FirstRun,
+  origin: Origin,
+): Converted | Pick<Refusal, 'problem'> {
+  const run = completeRun(schema, first, (place) => origin.has(place))
   if (run.problem !== undefined) return run
   if (run.differences.length === 0 && run.replaced.length === 0)
     return { value: run.output, kept: nothing }

@@ -72,7 +72,7 @@ export class TableRows {
   constructor(database: Database, declared: DeclaredTable) {
     this.database = database
     this.declared = declared
-    this.conversion = new RowConversion(declared, database.limits.rowBytes)
+    this.conversion = new RowConversion(declared, database)
     this.label = labelOfTable(declared)
     this.migration = migrationOf(declared)
     this.#isWatched = database.isDevelopment && Boolean(declared.row ?? declared.key)

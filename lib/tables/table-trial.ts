@@ -107,7 +107,7 @@ export class TableTrial {
     this.space = stored.space
     this.#database = database
     this.#declared = declared
-    this.#conversion = new RowConversion(declared, database.limits.rowBytes)
+    this.#conversion = new RowConversion(declared, database)
     this.#indexes = [
       ...own,
       ...stored.indexes.filter((each) => !own.some((one) => hasFields(one, each))),

@@ -18,6 +18,16 @@ const smallHeap = {
 const source = `import { longQuery, table } from '${import.meta.resolve('hotpair/service')}'
 import { AsyncResource } from 'node:async_hooks'
 const pause = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300)
+let runMs = 0
+const validate = ({ cents, note }) => {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, runMs)
+  return { value: { cents: 100 * cents, note } }
+}
+function annotate({ prices }, ms) {
+  prices.set(1, { cents: 5 })
+  runMs = ms
+  return prices.update(1, (row) => ({ ...row, note: 'slow' }))
+}
 function grow() {
   pause()
   ;(globalThis.buffers ??= []).push(Buffer.alloc(160e6, 1))
@@ -39,8 +49,12 @@ function add({ rows }, how) {
   return count
 }
 export default {
-  tables: { rows: table(), holds: table({ expires: { field: 'at', onExpire: () => process.exit(9) } }) },
-  commands: { add, hold: ({ holds }, key) => holds.set(key, { at: 0 }), later: (_, how, ctx) => ctx.setTimer(how, 50) },
+  tables: {
+    rows: table(),
+    holds: table({ expires: { field: 'at', onExpire: () => process.exit(9) } }),
+    prices: table({ row: { '~standard': { version: 1, vendor: 'test', validate } } }),
+  },
+  commands: { add, annotate, hold: ({ holds }, key) => holds.set(key, { at: 0 }), later: (_, how, ctx) => ctx.setTimer(how, 50) },
   onTimer: (tables, { name }) => void add(tables, name),
   queries: {
     long: longQuery(async ({ rows }, how) => {
@@ -95,6 +109,13 @@ t.test('a fatal command stops only the primary, and a signal refuses nothing', a
     t.equal(await client.call('add', { pid: child.pid, signal }), 7 + at, signal)
     child.kill('SIGCONT')
   }
+})
+
+t.test('the further runs of a schema that converts values are no hang', async (t) => {
+  const { pair, client } = await setUp(t)
+  const { primary } = await pair.untilPaired()
+  const row = await client.call('annotate', shortTiming.windowMs / 4)
+  t.same([row, pair.roleOf(primary)], [{ cents: 500, note: 'slow' }, 'primary'])
 })
 
 t.test('a solo primary with storage needs one restart, or none', async (t) => {

@@ -470,6 +470,33 @@ t.test('unknown fields follow their objects when those move', async (t) => {
   }
 })
 
+t.test('only the first run of a schema counts for hang detection', async (t) => {
+  const runs = { counted: 0, exempt: 0 }
+  let kind = 'counted'
+  const count = (value) => {
+    runs[kind] += 1
+    return value
+  }
+  const runExempt = (work) => {
+    kind = 'exempt'
+    const result = work()
+    kind = 'counted'
+    return result
+  }
+  const fields = [
+    [z.number(), 5, false],
+    [cents, 5, true],
+    [z.string().transform(Number), '5', true],
+  ]
+  for (const [field, price, isExempt] of fields) {
+    const { update, database } = withRow(z.preprocess(count, z.object({ price: field })), { price })
+    database.guard = { runExempt }
+    Object.assign(runs, { counted: 0, exempt: 0 })
+    update((old) => ({ ...old }))
+    t.same([runs.counted, runs.exempt > 0], [1, isExempt])
+  }
+})
+
 t.test('the schema runs a fixed number of times, however many values are kept', async (t) => {
   const runsFor = (length) => {
     let runs = 0

@@ -115,6 +115,11 @@ export class TableSuspects extends Suspects implements HandlerGuard {
     }
   }
 
+  runExempt<Result>(work: () => Result): Result {
+    const { loop } = this.#options
+    return loop.runExempt ? loop.runExempt(work) : work()
+  }
+
   #add(mark: CallMark, ms: number): Entry {
     const kind = handlerKindOf(mark)
     // No caller ever gives up on these, so they would end a process each time that the refusal expired.

@@ -1,0 +1,59 @@
+/**
+ * Keeps the library's own work within a call from counting as a hang (docs/PROTOCOL.md#hang-detection).
+ *
+ * The end of an announced block restarts the stall time. A loop around exempt work would therefore never be found,
+ * so both the exempt time of a call and the rest of its time have a limit.
+ */
+
+import type { ClockPort } from '../ports/clock.js'
+
+export const maxExemptMs = 10_000
+
+interface ExemptionParts {
+  readonly clock: Pick<ClockPort, 'now'>
+  announceBlock(maxMs: number): () => void
+  hangAfterMs(): number
+}
+
+export class HangExemption {
+  /** The exempt time of all calls. */
+  totalMs = 0
+  readonly #parts: ExemptionParts
+  /** Since the first exempt work of the running call. */
+  #call: { readonly since: number; exemptMs: number } | undefined
+  #endBlock: (() => void) | undefined
+
+  constructor(parts: ExemptionParts) {
+    this.#parts = parts
+  }
+
+  run<Result>(work: () => Result): Result {
+    if (this.#endBlock) return work()
+    const { clock, announceBlock, hangAfterMs } = this.#parts
+    const startedAt = clock.now()
+    this.#call ??= { since: startedAt, exemptMs: 0 }
+    const call = this.#call
+    const leftMs = maxExemptMs - call.exemptMs
+    if (leftMs <= 0 || startedAt - call.since - call.exemptMs >= hangAfterMs()) return work()
+    this.#endBlock = announceBlock(leftMs)
+    try {
+      return work()
+    } finally {
+      const tookMs = Math.min(leftMs, clock.now() - startedAt)
+      call.exemptMs += tookMs
+      this.totalMs += tookMs
+      this.#end()
+    }
+  }
+
+  /** A call begins or ends. An interrupt may have skipped the end of its block. */
+  reset(): void {
+    this.#call = undefined
+    this.#end()
+  }
+
+  #end(): void {
+    this.#endBlock?.()
+    this.#endBlock = undefined
+  }
+}

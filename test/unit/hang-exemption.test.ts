@@ -1,0 +1,84 @@
+/** The library's own work within a call is an announced block, but cannot hide a hang. */
+
+import t from 'tap'
+import { HangExemption, maxExemptMs } from '#lib/assembly/hang-exemption.js'
+import { LoopMarks } from '#lib/assembly/loop-marks.js'
+import { AnnouncedBlocks } from '#lib/unit/announced-blocks.js'
+
+const hangAfterMs = 500
+const command = { kind: 'command', name: 'add', input: '' }
+const query = { kind: 'query', name: 'all', args: '' }
+
+/** `stallMs` is what heartbeats would report for a turn that began at time 0. */
+function setUp() {
+  let [now, blockUntil] = [0, 0]
+  const clock = { now: () => now }
+  const blocks = new AnnouncedBlocks(clock, (ms) => {
+    blockUntil = now + ms
+  })
+  const announceBlock = (ms) => blocks.announce(ms)
+  const marks = new LoopMarks()
+  marks.exemption = new HangExemption({ clock, announceBlock, hangAfterMs: () => hangAfterMs })
+  const stallMs = () => Math.max(0, now - blockUntil)
+  const spend = (ms) => {
+    now += ms
+    return stallMs()
+  }
+  const exempt = (ms) => marks.runExempt(() => spend(ms))
+  const handle = (run) => marks.runHandler(command, { high: 0, low: 0 }, run)
+  return { marks, clock, stallMs, spend, exempt, handle }
+}
+
+t.test('exempt work is no stall, and the code after it is one', async (t) => {
+  const { marks, spend, exempt, handle } = setUp()
+  handle(() => t.same([spend(100), exempt(3_000), exempt(3_000), spend(600)], [100, 0, 0, 600]))
+  t.equal(marks.exemption.totalMs, 6_000)
+})
+
+t.test('each call has its own limit, and work outside a call has none', async (t) => {
+  const { marks, exempt, handle } = setUp()
+  handle(() => t.equal(exempt(maxExemptMs), 0))
+  handle(() => t.equal(exempt(maxExemptMs + 700), 700))
+  marks.markRead(query)
+  t.equal(exempt(maxExemptMs), 0)
+  marks.markRead(undefined)
+  t.equal(exempt(700), 700)
+})
+
+t.test('an endless loop around exempt work is a hang', async (t) => {
+  const hungAfter = (ownMs, exemptMs) => {
+    const { clock, stallMs, spend, exempt, handle } = setUp()
+    handle(() => {
+      while (stallMs() < hangAfterMs && clock.now() < 10 * maxExemptMs) {
+        exempt(exemptMs)
+        spend(ownMs)
+      }
+    })
+    return clock.now()
+  }
+  t.equal(hungAfter(100, 0), 900)
+  t.equal(hungAfter(50, 50), 1_500)
+  t.equal(hungAfter(0, 100), maxExemptMs + hangAfterMs)
+})
+
+t.test('nested or failing work ends its block once', async (t) => {
+  const { marks, spend, exempt, handle } = setUp()
+  handle(() => {
+    t.same(
+      marks.runExempt(() => [exempt(1_000), spend(1_000)]),
+      [0, 0],
+    )
+    t.throws(() => marks.runExempt(() => JSON.parse('')))
+    t.equal(spend(600), 600)
+  })
+  t.equal(marks.exemption.totalMs, 2_000)
+})
+
+t.test('the end of a call ends a block whose work was interrupted', async (t) => {
+  const { marks, spend } = setUp()
+  marks.markRead(query)
+  marks.runExempt(() => {
+    marks.markRead(undefined)
+    t.equal(spend(600), 600)
+  })
+})
