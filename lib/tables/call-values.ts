@@ -7,10 +7,15 @@ import { attempt } from '../util/attempt.js'
 import { digestOf, leavesOf, type Place, rootOf, signatureOf } from './places.js'
 import type { AnyFunction } from './source-scan.js'
 
+const word = String.raw`[\w$\u00aa-\uffff]+`
+const words = new RegExp(word, 'g')
 /** `name: row.name` passes a value on, and `row.name` alone reads one. */
-const passedOn = /([\w$]+)\s*:\s*[\w$]+(?:\??\.[\w$]+)*?\??\.\1\s*(?=[,}])|(?<!\.)\.[\w$]+/g
-const literalField =
-  /([\w$]+)['"]?\s*[:=]\s*(?:(['"`])([^'"`]{0,256})\2|(-?\d[\d_.]*n?|true|false))/g
+const passedOn = new RegExp(
+  String.raw`(${word})\s*:\s*${word}(?:\??\.${word})*?\??\.\1\s*(?=[,}])|(?<!\.)\.${word}`,
+  'g',
+)
+const literalValue = `(?:(['"\`])([^'"\`]{0,256})\\2|(-?\\d[\\d_.]*n?|true|false))`
+const literalField = new RegExp(String.raw`(${word})['"]?\s*[:=]\s*${literalValue}`, 'g')
 /** A call of a function that is no method, or a computed name. */
 const helperCall = /(?<![.\w$]|^)(?!(?:if|for|while|switch|catch|function|return)\b)[\w$]+\(|\]\s*:/
 const maxSourceLength = 65_536
@@ -86,7 +91,7 @@ export class CallValues {
     const code = this.#codes.get(source) ?? {
       isOpen: helperCall.test(source),
       spreads: source.includes('...'),
-      names: new Set(source.replace(passedOn, ' ').match(/[\w$]+/g)),
+      names: new Set(source.replace(passedOn, ' ').match(words)),
       literals: new Set(
         Array.from(
           source.matchAll(literalField),

@@ -13,6 +13,12 @@ const maxLiterals = 16
 /** These make a statement depend on others in ways that are not followed. */
 const branching = / (if|for|while|switch|try|let|var|function|\+\+|--|[^\s!=<>]+=|\] =) /
 const statementStart = /^(const|return|delete|;)$/
+/** A statement such as `hash.update(row.text)`, whose effect is not followed. */
+const otherStatement = /(^ => \{|;) (?!(const|return|delete|\}|# \. \S+ =) )/
+/** The patterns of this file would split such a name. */
+const unusualName = /[\\\u00aa-\uffff]/
+
+type Formulas = ReadonlyMap<string, readonly string[]>
 
 /**
  * The names in the formula of `field`, and in those of the constants and assigned fields that it uses. They include
@@ -29,11 +35,20 @@ export function namesInFormula(source: string, field: string): ReadonlySet<strin
   for (const formula of open) {
     if (/#(?! \??\. [\w$])/.test(formula)) return undefined
     for (const name of formula.match(/[\w$]+/g) ?? []) {
-      if (!names.has(name)) open.push(...(formulas.get(name) ?? []))
+      if (!names.has(name)) open.push(...sourcesOf(name, formulas))
       names.add(name)
     }
   }
   return names
+}
+
+/** The formulas of a constant or assigned field, and those that may modify it by a call. */
+function sourcesOf(name: string, formulas: Formulas): readonly string[] {
+  const own = formulas.get(name)
+  if (own === undefined) return []
+  const it = name.replaceAll('$', '\\$')
+  const call = new RegExp(`(^|[^.] )${it}( \\??\\. \\S+)+ \\(|[(,] ${it} [,)]`)
+  return [...own, ...[...formulas.values()].flat().filter((formula) => call.test(formula))]
 }
 
 /** The tokens from the arrow on. `#` is the row, or the rest of a destructured one. */
@@ -50,13 +65,15 @@ function bodyOf(source: string): readonly string[] | undefined {
   const isStraight =
     !branching.test(text) &&
     !mutator.test(text) &&
+    !otherStatement.test(text) &&
+    !unusualName.test(text) &&
     !/ const [[{]/.test(text) &&
     text.split(' return ').length <= 2
   return isStraight ? tokens : undefined
 }
 
 /** By the name of a constant, or of a field of the row. A conditional or other assignment counts as a use of the whole row. */
-function assignmentsIn(tokens: readonly string[]): ReadonlyMap<string, readonly string[]> {
+function assignmentsIn(tokens: readonly string[]): Formulas {
   const formulas = new Map<string, string[]>()
   const isAssigned = (at: number) => tokens[at] === '#' && tokens[at + 3] === '='
   for (const [at, each] of tokens.entries()) {

@@ -11,6 +11,9 @@ t.test('the formula of a field names the fields that it reads', async (t) => {
     ['(r, ctx) => { const x = r.a\n const f = x + 1; return { ...r, f, b: r.b } }', 'a'],
     ['(r) => { r.b = r.a\n r.f = r.b\n r.c = r.c + 1\n return r }', 'ab'],
     ['(r) => ({ ...r, f: 2 })', ''],
+    ['(r) => { const x = r.a; const y = x + r.b; delete r.c; return { f: x, y }; }', 'a'],
+    ['(r) => { const h = hash()\n const n = 1\n h.update(r.a)\n return { f: h.digest() } }', 'a'],
+    ['(r) => { const x = {}; const n = fill(x, r.b); return { f: x, n } }', 'b'],
   ])
     t.equal(
       fields.filter((name) => namesInFormula(source, 'f').has(name)).join(''),
@@ -32,6 +35,10 @@ t.test('a formula that may use any field is not read', async (t) => {
     '(r) => { const copy = { ...r }; return { f: copy[name] } }',
     '(r) => { const x = {}; x.y = r.a; return { f: x.y } }',
     '(r) => { const all = []; all.push(r.a); return { f: all } }',
+    '(r) => { const h = hash(); h.update(r.a); return { f: h.digest() } }',
+    '(r) => { shared.update(r.a); return { f: shared.digest() } }',
+    '(r) => ({ f: r.höhe < 0 })',
+    String.raw`(r) => ({ f: r.h\u00F6he < 0 })`,
     '(r) => { if (r.a) r.f = 1; return r }',
     '(r) => { r.a && (r.f = 1); return r }',
     '(r) => { r.f += r.a; return r }',

@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto'
 import { type } from 'arktype'
 import t from 'tap'
 import * as v from 'valibot'
@@ -122,6 +123,19 @@ t.test('a write fails if it would compute a sum from fields that it keeps', asyn
   const { update } = withRow(row, { items: [{ amount: -5 }] })
   t.throws(() => update((old) => ({ ...old, items: [...old.items, { amount: 9 }] })), invalid)
   t.throws(() => update(({ items }) => ({ items })), invalid)
+})
+
+t.test('a field stays whose input is used by a statement, or has a non-ASCII name', async (t) => {
+  const account = z.object({ password: z.string().default('') }).transform(({ password }) => {
+    const digest = createHash('sha256')
+    digest.update(password)
+    return { hash: digest.digest('hex') }
+  })
+  await assertStays(t, account, { password: 'secret' })
+  const level = z
+    .object({ höhe: z.number() })
+    .transform((row) => ({ isBelow: row.höhe < 0, höhe: Math.abs(row.höhe) }))
+  await assertStays(t, level, { höhe: -5 })
 })
 
 t.test('the runs of a schema do not grow with the entries of a dictionary', async (t) => {

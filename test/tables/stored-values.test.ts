@@ -140,6 +140,15 @@ t.test('a value that may be stored or new is refused', async (t) => {
   t.equal(rows.get(2).credit, 50_000, "the caller's value is new in another row")
 })
 
+t.test('a literal is recognized in a field with a non-ASCII name', async (t) => {
+  const { update } = withRow(z.object({ größe: cents }), { größe: 5 })
+  t.throws(() => update((row) => ({ ...row, größe: 500 })), invalid)
+  t.strictSame(
+    update((row) => ({ größe: row.größe })),
+    { größe: 500 },
+  )
+})
+
 t.test('an item that may be a stored one or a new one is refused', async (t) => {
   const { update } = withRow(z.object({ prices: z.array(cents) }), { prices: [1, 100] })
   const euros = 100
