@@ -284,7 +284,7 @@ export class TableTrial {
   #convert(row: TriedRow): ByteString | undefined {
     const { key, value, isRepeat } = row
     try {
-      const after = this.#conversion.migrate(key, value, (kept) => this.#noteKept(row, kept))
+      const after = this.#conversion.migrate(key, value, this.#keptNoterOf(row))
       const message = this.#conversion.ambiguityOf(value)
       if (message)
         this.#note(row, { kind: 'migrate', subject: 'version', isFailure: this.#isMixed, message })
@@ -315,7 +315,7 @@ export class TableTrial {
   #checkRow(row: TriedRow): void {
     const { key, value: before } = row
     try {
-      const onKept = (kept: Difference) => this.#noteKept(row, kept)
+      const onKept = this.#keptNoterOf(row)
       const after = this.#conversion.encode(
         this.#conversion.checkRow(decodeRow(before), { key, origin: storedOrigin, onKept }),
       )
@@ -353,8 +353,17 @@ export class TableTrial {
     this.#note(row, { kind: 'schema', subject, isFailure, message })
   }
 
-  #noteKept(row: TriedRow, { place, output }: Difference): void {
-    const path = pathOf(place)
+  /** The items of a list count as one row. */
+  #keptNoterOf(row: TriedRow): (kept: Difference) => void {
+    const noted = new Set<string>()
+    return ({ place, output }) => {
+      const path = pathOf(place)
+      if (!noted.has(path)) this.#noteKept(row, path, output)
+      noted.add(path)
+    }
+  }
+
+  #noteKept(row: TriedRow, path: string, output: unknown): void {
     const field = JSON.stringify(path)
     const message =
       output === undefined

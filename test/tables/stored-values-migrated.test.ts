@@ -5,6 +5,18 @@ import { HeapRowStore } from '#lib/tables/heap-store.js'
 import { ann, cents, hash, invalid, user, withAnn, withRow } from './schema-support.js'
 import { exportOf, importTo, open } from './support.js'
 
+t.test('a finding counts a row once, however many of its items are kept', async (t) => {
+  const row = z.object({ prices: z.array(cents) })
+  const { status } = withRow(row, { prices: [2, 3, 4] }).deploy({
+    ...{ row, version: 2 },
+    migrate: (old) => old,
+  })
+  t.strictSame(
+    status.findings.map(({ rows, keys }) => [rows, keys]),
+    [[1, ['1']]],
+  )
+})
+
 t.test('migrate passes stored values on, and its constants are new', async (t) => {
   const stateWith = (row, migrate) => withAnn().deploy({ row, version: 2, migrate })
   const row = z.object({ login: user.omit({ credit: true }), credit: cents, bonus: cents })
