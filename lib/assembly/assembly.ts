@@ -113,6 +113,7 @@ export class Assembly<State> implements LoopPort {
     this.marks.exemption = new HangExemption({
       clock: server.clock,
       announceBlock: (maxMs) => this.announceBlock(maxMs),
+      tellWatchdog: (maxMs) => this.marks.watchdog?.exempt?.(maxMs),
       hangAfterMs: () => this.server.agreement.hangAfterMs,
     })
     const { storage } = server

@@ -12,6 +12,8 @@ export const maxExemptMs = 10_000
 interface ExemptionParts {
   readonly clock: Pick<ClockPort, 'now'>
   announceBlock(maxMs: number): () => void
+  /** See `WatchdogPort.exempt`. */
+  tellWatchdog(maxMs: number): void
   hangAfterMs(): number
 }
 
@@ -29,13 +31,14 @@ export class HangExemption {
 
   run<Result>(work: () => Result): Result {
     if (this.#endBlock) return work()
-    const { clock, announceBlock, hangAfterMs } = this.#parts
+    const { clock, announceBlock, tellWatchdog, hangAfterMs } = this.#parts
     const startedAt = clock.now()
     this.#call ??= { since: startedAt, exemptMs: 0 }
     const call = this.#call
     const leftMs = maxExemptMs - call.exemptMs
     if (leftMs <= 0 || startedAt - call.since - call.exemptMs >= hangAfterMs()) return work()
     this.#endBlock = announceBlock(leftMs)
+    tellWatchdog(leftMs)
     try {
       return work()
     } finally {
@@ -53,7 +56,9 @@ export class HangExemption {
   }
 
   #end(): void {
-    this.#endBlock?.()
+    if (this.#endBlock === undefined) return
+    this.#parts.tellWatchdog(0)
+    this.#endBlock()
     this.#endBlock = undefined
   }
 }

@@ -105,6 +105,7 @@ export class CallWatchdog implements WatchdogPort {
     words[at.high] = high
     words[at.low] = low
     words[at.hangAfterMs] = this.#hangAfterMs()
+    words[at.exemptMs] = 0
     this.#ticket = (this.#ticket % maxTicket) + 1
     // No fence is needed: the thread reads the other words only after a long wait, or a signal.
     words[at.ticket] = this.#ticket
@@ -112,6 +113,10 @@ export class CallWatchdog implements WatchdogPort {
 
   leave(): void {
     this.#words[this.#at.ticket] = 0
+  }
+
+  exempt(maxMs: number): void {
+    this.#words[this.#at.exemptMs] = Math.ceil(maxMs)
   }
 
   run(read: () => void): boolean {

@@ -661,6 +661,7 @@ export interface CallWordFacts {
   readonly high: number
   readonly low: number
   readonly hangAfterMs: number
+  readonly exemptMs: number
   readonly count: number
 }
 

@@ -32,6 +32,8 @@ export interface WatchdogPort {
   /** The call runs until the next `enter` or `leave`. */
   enter(call: NamedCall | HandlerRun, mark: CallMark): void
   leave(): void
+  /** The call does not age for up to `maxMs`. 0 ends that. */
+  exempt?(maxMs: number): void
   /** Runs the entered call. Returns false if it was interrupted shortly before `hangAfterMs`. */
   run(read: () => void): boolean
   followCallbacks?(owner: CallbackOwner): Following

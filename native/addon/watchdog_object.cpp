@@ -136,6 +136,7 @@ void register_watchdog(Napi::Env env, Napi::Object exports, Napi::Object facts) 
   add("high", offsetof(CallWords, high));
   add("low", offsetof(CallWords, low));
   add("hangAfterMs", offsetof(CallWords, hang_after_ms));
+  add("exemptMs", offsetof(CallWords, exempt_ms));
   add("count", sizeof(CallWords));
   indexes.Freeze();
   facts["callWords"] = indexes;

@@ -33,6 +33,8 @@ struct CallWords {
   SharedWord high;
   SharedWord low;
   SharedWord hang_after_ms;
+  // Unless it is 0, the call does not age for up to this long. It changes while the call runs.
+  SharedWord exempt_ms;
 };
 
 class CallWatchdog {

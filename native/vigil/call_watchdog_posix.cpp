@@ -96,6 +96,8 @@ void CallWatchdog::on_crash(const void* self, int signal) noexcept {
 void CallWatchdog::run() {
   std::uint32_t watched = 0;
   Nanos age{};
+  std::uint32_t exempt_ms = 0;
+  Instant exempt_until{};
   while (phase_.load(kOrder) == kWatching) {
     const Nanos limit = Nanos::millis(options_.words->hang_after_ms.load(kOrder));
     const Nanos tick = std::clamp(limit / kTicksPerHang, kMinTick, kMaxTick);
@@ -105,11 +107,18 @@ void CallWatchdog::run() {
     watch_growth(ticket);
     if (std::exchange(watched, ticket) != ticket || ticket == 0) {
       age = Nanos{0};
+      exempt_ms = 0;
       overdue_.store(0, kOrder);
       retract();
       continue;
     }
-    age = age + std::min(monotonic_now() - before, tick + tick);
+    const Instant now = monotonic_now();
+    const std::uint32_t announced = options_.words->exempt_ms.load(kOrder);
+    if (std::exchange(exempt_ms, announced) != announced) {
+      exempt_until = now + Nanos::millis(announced);
+    }
+    if (announced != 0 && now < exempt_until) continue;
+    age = age + std::min(now - before, tick + tick);
     if (age >= limit && !is_reported_) report("has not returned within hangAfterMs");
     if (age < limit - limit / 4) continue;
     overdue_.store(ticket, kOrder);

@@ -123,6 +123,27 @@ t.test('with init, a slow query, timer and done are named', async (t) => {
     t.match(await dev.line(new RegExp(`^${name} took`)), { type: 'note' })
 })
 
+t.test('a write that is slow because of its schema names that cause', async (t) => {
+  const dev = new Dev(
+    t,
+    `import { table } from 'hotpair/service'
+    ${block}
+    let runs = 0
+    const validate = ({ cents }) => (++runs === 3 && block(), { value: { cents: 100 * cents } })
+    export default {
+      tables: { prices: table({ row: { '~standard': { version: 1, vendor: 'test', validate } } }) },
+      commands: {
+        fill: ({ prices }) => prices.set(1, { cents: 5 }),
+        copy: ({ prices }) => ((runs = 0), prices.update(1, (row) => ({ ...row }))),
+      },
+    }`,
+  )
+  await dev.start()
+  await dev.post('commands/fill')
+  await dev.post('commands/copy')
+  t.match(await dev.line(/^command "copy" took/), { message: /because a schema converts values/ })
+})
+
 const counter = (head: string) => `${head}
 export default { init: () => ({ count: 0 }), commands: { add: (state) => (state.count += step) } }`
 

@@ -7,14 +7,15 @@ import { promisify } from 'node:util'
 import t from 'tap'
 import { CallWatchdog } from '#lib/member/call-watchdog.js'
 
-function open(t, hangAfterMs: number): (read: () => void) => boolean {
+function open(t, hangAfterMs: number) {
   const program = { code: '', calls: { commands: [], queries: [] } }
   const watchdog = new CallWatchdog({ program, folder: undefined, hangAfterMs: () => hangAfterMs })
   t.teardown(() => watchdog.close())
-  return (read) => {
+  const run = (read: () => void): boolean => {
     watchdog.enter({ kind: 'query', name: 'search', args: '' }, { high: 0, low: 0 })
     return watchdog.run(read)
   }
+  return Object.assign(run, { exempt: (maxMs) => watchdog.exempt(maxMs) })
 }
 
 function spin(ms: number): void {
@@ -87,6 +88,27 @@ t.test('no asynchronous context outlasts an interrupt', async (t) => {
 t.test('the time of a frozen process does not count', async (t) => {
   const script = `sleep 0.1; kill -STOP ${process.pid}; sleep 1.5; kill -CONT ${process.pid}; sleep 0.05`
   t.ok(open(t, 2_000)(() => spawnSync('sh', ['-c', script])))
+})
+
+t.test('exempt time does not count, until it ends or runs out', async (t) => {
+  const wait = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
+  const run = open(t, 500)
+  let hasWaited = false
+  const isDone = run(() => {
+    run.exempt(3_600_000)
+    wait(700)
+    hasWaited = true
+    run.exempt(0)
+    wait()
+  })
+  t.same([hasWaited, isDone], [true, false])
+  const short = open(t, 10)
+  t.notOk(
+    short(() => {
+      short.exempt(50)
+      wait()
+    }),
+  )
 })
 
 t.test('nothing is interrupted while a debugger may attach', async (t) => {

@@ -116,6 +116,7 @@ t.test('the further runs of a schema that converts values are no hang', async (t
   const { primary } = await pair.untilPaired()
   const row = await client.call('annotate', shortTiming.windowMs / 4)
   t.same([row, pair.roleOf(primary)], [{ cents: 500, note: 'slow' }, 'primary'])
+  t.notMatch(pair.running[primary].err, 'has not returned')
 })
 
 t.test('a solo primary with storage needs one restart, or none', async (t) => {

@@ -18,7 +18,11 @@ function setUp() {
   })
   const announceBlock = (ms) => blocks.announce(ms)
   const marks = new LoopMarks()
-  marks.exemption = new HangExemption({ clock, announceBlock, hangAfterMs: () => hangAfterMs })
+  const told = []
+  marks.exemption = new HangExemption({
+    ...{ clock, announceBlock, hangAfterMs: () => hangAfterMs },
+    tellWatchdog: (ms) => told.push(ms),
+  })
   const stallMs = () => Math.max(0, now - blockUntil)
   const spend = (ms) => {
     now += ms
@@ -26,13 +30,14 @@ function setUp() {
   }
   const exempt = (ms) => marks.runExempt(() => spend(ms))
   const handle = (run) => marks.runHandler(command, { high: 0, low: 0 }, run)
-  return { marks, clock, stallMs, spend, exempt, handle }
+  return { marks, told, clock, stallMs, spend, exempt, handle }
 }
 
 t.test('exempt work is no stall, and the code after it is one', async (t) => {
-  const { marks, spend, exempt, handle } = setUp()
+  const { marks, told, spend, exempt, handle } = setUp()
   handle(() => t.same([spend(100), exempt(3_000), exempt(3_000), spend(600)], [100, 0, 0, 600]))
   t.equal(marks.exemption.totalMs, 6_000)
+  t.same(told, [maxExemptMs, 0, maxExemptMs - 3_000, 0])
 })
 
 t.test('each call has its own limit, and work outside a call has none', async (t) => {

@@ -18,6 +18,8 @@ export class HandlerTimer implements WatchdogPort {
   readonly #note: (message: string) => void
   readonly #reported = new RepeatFilter()
   #running: { readonly handler: Handler; readonly at: number; readonly usedMs: number } | undefined
+  #exemptMs = 0
+  #exemptSince = 0
 
   constructor(note: (message: string) => void) {
     this.#note = note
@@ -25,7 +27,13 @@ export class HandlerTimer implements WatchdogPort {
 
   enter(handler: Handler): void {
     this.leave()
+    this.#exemptMs = 0
     this.#running = { handler, at: systemClock.now(), usedMs: processorMs() }
+  }
+
+  exempt(maxMs: number): void {
+    if (maxMs > 0) this.#exemptSince = systemClock.now()
+    else this.#exemptMs += systemClock.now() - this.#exemptSince
   }
 
   leave(): void {
@@ -36,13 +44,16 @@ export class HandlerTimer implements WatchdogPort {
     if (tookMs < slowMs) return
     const wasAtBreakpoint = inspector?.url() !== undefined && processorMs() - usedMs < tookMs / 2
     if (wasAtBreakpoint || !this.#reported.admits(labelOf(handler), at)) return
+    const took = `${labelOf(handler)} took ${Math.round(tookMs)} ms`
+    if (tookMs - this.#exemptMs < slowMs)
+      return this.#note(
+        `${took}, because a schema converts values. In production, all other calls wait meanwhile. Convert values in the handler, or make the rows smaller`,
+      )
     const effect =
       handler.kind === 'query'
         ? `a query is interrupted after ${slowMs} ms, or causes a failover. Read less, use a longQuery on tables`
         : `${defaultHangAfterMs} ms cause a failover. Split the work into several calls`
-    this.#note(
-      `${labelOf(handler)} took ${Math.round(tookMs)} ms. In production, ${effect}, or raise hangAfterMs`,
-    )
+    this.#note(`${took}. In production, ${effect}, or raise hangAfterMs`)
   }
 
   /** For a handler that the member does not mark. Its time ends with the frame. */
