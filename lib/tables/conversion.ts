@@ -84,7 +84,7 @@ export class RowConversion {
       const changed = found.find(({ output }) => output !== undefined)
       const detail = checked.problem ?? (changed && labelOfPlace(changed.place))
       if (detail === undefined) continue
-      return `the ${name} schema of ${this.#label} ${changed ? 'changes' : 'refuses'} its own output (${detail}). Stored values stay as they are, but a value that you compute from one counts as input again. Convert values in the handler instead`
+      return `the ${name} schema of ${this.#label} ${changed ? 'changes' : 'refuses'} its own output (${detail}). A write may then convert a stored value again, and does convert one that you compute from it. Convert values in the handler instead`
     }
     return undefined
   }
