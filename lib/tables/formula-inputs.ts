@@ -128,7 +128,7 @@ class Formula {
   /** As in `a && b`, an input may have no effect beside the present values of the others. */
   #isNamed(place: Place): boolean {
     const isOwnFormula = this.#field.parent?.parent === undefined
-    return isOwnFormula && this.#tail.setter?.namesFor(this.#field)?.has(place.field) === true
+    return isOwnFormula && this.#tail.setter?.namesFor(this.#field).has(place.field) === true
   }
 
   /** A value that the stages overwrite, whatever it is, does not count. */

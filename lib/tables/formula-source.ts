@@ -12,34 +12,42 @@ import {
 const maxLiterals = 16
 /** These make a statement depend on others in ways that are not followed. */
 const branching = / (if|for|while|switch|try|let|var|function|\+\+|--|[^\s!=<>]+=|\] =) /
-const statementStart = /^(const|return|delete|;)$/
+const statementStart = /^(const|let|var|return|delete|if|for|while|switch|try|throw|;)$/
 /** A statement such as `hash.update(row.text)`, whose effect is not followed. */
 const otherStatement = /(^ => \{|;) (?!(const|return|delete|\}|# \. \S+ =) )/
-/** The patterns of this file would split such a name. */
-const unusualName = /[\\\u00aa-\uffff]/
+const wholeRow = /#(?! \??\. [\w$])/
 
 type Formulas = ReadonlyMap<string, readonly string[]>
 
-/**
- * The names in the formula of `field`, and in those of the constants and assigned fields that it uses. They include
- * every field of the row that it reads. Undefined if it uses the row as a whole, or the function is not straight code.
- */
-export function namesInFormula(source: string, field: string): ReadonlySet<string> | undefined {
-  const tokens = bodyOf(source)
-  if (tokens === undefined) return undefined
+export interface FormulaNames {
+  has(name: string): boolean
+  /** They include every field of the row that the formula reads. */
+  readonly isComplete: boolean
+}
+
+/** The names in the formula of `field`, and in those of the constants and assigned fields that it uses. */
+export function namesInFormula(source: string, field: string): FormulaNames {
+  const tokens = bodyOf(source) ?? []
   const formulas = assignmentsIn(tokens)
-  const returned = returnedFormula(tokens, field)
-  if (returned === undefined || (returned.length === 0 && !formulas.has(field))) return undefined
+  const returned = returnedFormula(tokens, asciiOf(field))
+  const open = returned ? [...returned, ...(formulas.get(asciiOf(field)) ?? [])] : []
   const names = new Set<string>()
-  const open = [...returned, ...(formulas.get(field) ?? [])]
-  for (const formula of open) {
-    if (/#(?! \??\. [\w$])/.test(formula)) return undefined
+  for (const formula of open)
     for (const name of formula.match(/[\w$]+/g) ?? []) {
       if (!names.has(name)) open.push(...sourcesOf(name, formulas))
       names.add(name)
     }
-  }
-  return names
+  const isComplete =
+    open.length > 0 && isStraight(tokens) && !open.some((formula) => wholeRow.test(formula))
+  return { has: (name) => names.has(asciiOf(name)), isComplete }
+}
+
+/** One spelling for a letter and its escape, which the patterns of this file take for part of a name. */
+function asciiOf(text: string): string {
+  return text.replace(
+    /[\u00aa-\uffff]|\\u([\da-f]{4})/gi,
+    (letter, code?: string) => `$u${code ? Number.parseInt(code, 16) : letter.charCodeAt(0)}_`,
+  )
 }
 
 /** The formulas of a constant or assigned field, and those that may modify it by a call. */
@@ -54,22 +62,19 @@ function sourcesOf(name: string, formulas: Formulas): readonly string[] {
 /** The tokens from the arrow on. `#` is the row, or the rest of a destructured one. */
 function bodyOf(source: string): readonly string[] | undefined {
   if (source.length > maxSourceLength) return undefined
-  const all = tokensOf(source)
+  const all = tokensOf(asciiOf(source))
   const arrow = all.indexOf('=>')
   const head = all.slice(0, arrow).join(' ')
   // A default or another name for a field is not followed.
   if (!/^(\( )?([\w$]+|\{[\w$ ,.]*\})( , [\w$]+)?( \))?$/.test(head)) return undefined
   const row = /^(?:\( )?([\w$]+)|\.{3} ([\w$]+)/.exec(head)
   const tokens = markParameter([row?.[1] ?? row?.[2] ?? '_', ...all.slice(arrow)])
+  return tokens.indexOf('return') === tokens.lastIndexOf('return') ? tokens : undefined
+}
+
+function isStraight(tokens: readonly string[]): boolean {
   const text = ` ${tokens.join(' ')} `
-  const isStraight =
-    !branching.test(text) &&
-    !mutator.test(text) &&
-    !otherStatement.test(text) &&
-    !unusualName.test(text) &&
-    !/ const [[{]/.test(text) &&
-    text.split(' return ').length <= 2
-  return isStraight ? tokens : undefined
+  return ![branching, mutator, otherStatement, / const [[{]|\\/].some((each) => each.test(text))
 }
 
 /** By the name of a constant, or of a field of the row. A conditional or other assignment counts as a use of the whole row. */

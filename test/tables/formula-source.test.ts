@@ -1,7 +1,10 @@
 import t from 'tap'
 import { literalsIn, namesInFormula } from '#lib/tables/formula-source.js'
 
-const fields = ['a', 'b', 'c']
+function namesIn(source) {
+  const { has, isComplete } = namesInFormula(source, 'f')
+  return [['a', 'b', 'c', 'höhe'].filter(has).join(''), isComplete]
+}
 
 t.test('the formula of a field names the fields that it reads', async (t) => {
   for (const [source, expected] of [
@@ -14,15 +17,23 @@ t.test('the formula of a field names the fields that it reads', async (t) => {
     ['(r) => { const x = r.a; const y = x + r.b; delete r.c; return { f: x, y }; }', 'a'],
     ['(r) => { const h = hash()\n const n = 1\n h.update(r.a)\n return { f: h.digest() } }', 'a'],
     ['(r) => { const x = {}; const n = fill(x, r.b); return { f: x, n } }', 'b'],
+    ['(r) => ({ f: r.höhe < 0, g: r.a })', 'höhe'],
+    [String.raw`(r) => ({ f: r.h\u00F6he < 0 })`, 'höhe'],
+    ['(ö) => { const größe = ö.a; const grüße = ö.b; return { f: größe, grüße } }', 'a'],
   ])
-    t.equal(
-      fields.filter((name) => namesInFormula(source, 'f').has(name)).join(''),
-      expected,
-      source,
-    )
+    t.strictSame(namesIn(source), [expected, true], source)
 })
 
-t.test('a formula that may use any field is not read', async (t) => {
+t.test('a formula that may use any field still names some', async (t) => {
+  for (const source of [
+    '(r) => { check(r.b); return { ...r, f: r.a } }',
+    '(r) => { const x = r.a\n if (!r.b) throw r.c\n return { ...r, f: x } }',
+    '(r) => ({ ...r, f: r.a && total(r), g: r.b })',
+  ])
+    t.strictSame(namesIn(source), ['a', false], source)
+})
+
+t.test('a formula that may use any field rules out none', async (t) => {
   for (const source of [
     '(r) => ({ ...r, f: total(r) })',
     '(r) => ({ f: 1, ...more(r) })',
@@ -37,8 +48,7 @@ t.test('a formula that may use any field is not read', async (t) => {
     '(r) => { const all = []; all.push(r.a); return { f: all } }',
     '(r) => { const h = hash(); h.update(r.a); return { f: h.digest() } }',
     '(r) => { shared.update(r.a); return { f: shared.digest() } }',
-    '(r) => ({ f: r.höhe < 0 })',
-    String.raw`(r) => ({ f: r.h\u00F6he < 0 })`,
+    String.raw`(r) => ({ f: r.h\u{F6}he < 0 })`,
     '(r) => { if (r.a) r.f = 1; return r }',
     '(r) => { r.a && (r.f = 1); return r }',
     '(r) => { r.f += r.a; return r }',
@@ -46,7 +56,7 @@ t.test('a formula that may use any field is not read', async (t) => {
     '(r) => (r.a ? { f: 1 } : { f: 2 })',
     'function (r) { return { f: r.a } }',
   ])
-    t.equal(namesInFormula(source, 'f'), undefined, source)
+    t.notOk(namesInFormula(source, 'f').isComplete, source)
 })
 
 t.test('the literals of a source include a match of each regular expression', async (t) => {

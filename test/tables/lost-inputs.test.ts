@@ -1,3 +1,4 @@
+import { ok } from 'node:assert'
 import { createHash } from 'node:crypto'
 import { type } from 'arktype'
 import t from 'tap'
@@ -123,6 +124,27 @@ t.test('a write fails if it would compute a sum from fields that it keeps', asyn
   const { update } = withRow(row, { items: [{ amount: -5 }] })
   t.throws(() => update((old) => ({ ...old, items: [...old.items, { amount: 9 }] })), invalid)
   t.throws(() => update(({ items }) => ({ items })), invalid)
+})
+
+t.test('a field follows a hidden input whatever else its transform does', async (t) => {
+  const account = z.object({ isActive: z.boolean(), note, password: z.string().optional() })
+  for (const transform of [
+    ({ password, ...row }) => {
+      ok(row.note)
+      return { ...row, canLogIn: row.isActive && Boolean(password) }
+    },
+    ({ password, ...row }) => {
+      if (!row.note) throw new Error('no note')
+      return { ...row, canLogIn: row.isActive && Boolean(password) }
+    },
+    ({ password, ...row }) => ({ ...row, größe: 1, canLogIn: row.isActive && Boolean(password) }),
+  ]) {
+    const stored = { isActive: true, note: 'a', password: 'secret' }
+    const after = (patch) =>
+      withRow(account.transform(transform), stored).update((old) => ({ ...old, ...patch }), patch)
+    t.equal(after({ isActive: false }).canLogIn, false)
+    t.equal(after({ note: 'b' }).canLogIn, true)
+  }
 })
 
 t.test('a field stays whose input is used by a statement, or has a non-ASCII name', async (t) => {
