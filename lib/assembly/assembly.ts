@@ -112,8 +112,10 @@ export class Assembly<State> implements LoopPort {
     this.#blocks = new AnnouncedBlocks(server.clock, (ms) => this.#heartbeat?.announceBlock(ms))
     this.marks.exemption = new HangExemption({
       clock: server.clock,
-      announceBlock: (maxMs) => this.announceBlock(maxMs),
-      tellWatchdog: (maxMs) => this.marks.watchdog?.exempt?.(maxMs),
+      setBlock: (maxMs) => {
+        this.#blocks.set(this.marks, maxMs)
+        this.marks.watchdog?.exempt?.(maxMs)
+      },
       hangAfterMs: () => this.server.agreement.hangAfterMs,
     })
     const { storage } = server

@@ -6,14 +6,12 @@
  */
 
 import type { ClockPort } from '../ports/clock.js'
-
-export const maxExemptMs = 10_000
+import { maxExemptMs } from '../server/replica/quarantine.js'
 
 interface ExemptionParts {
   readonly clock: Pick<ClockPort, 'now'>
-  announceBlock(maxMs: number): () => void
-  /** See `WatchdogPort.exempt`. */
-  tellWatchdog(maxMs: number): void
+  /** Announces a block to the heartbeat thread and the watchdog. 0 ends it, and may be repeated. */
+  setBlock(maxMs: number): void
   hangAfterMs(): number
 }
 
@@ -23,22 +21,23 @@ export class HangExemption {
   readonly #parts: ExemptionParts
   /** Since the first exempt work of the running call. */
   #call: { readonly since: number; exemptMs: number } | undefined
-  #endBlock: (() => void) | undefined
+  /** Set from before a block's start until after its end, since a query may be interrupted anywhere. */
+  #isBlocked = false
 
   constructor(parts: ExemptionParts) {
     this.#parts = parts
   }
 
   run<Result>(work: () => Result): Result {
-    if (this.#endBlock) return work()
-    const { clock, announceBlock, tellWatchdog, hangAfterMs } = this.#parts
+    if (this.#isBlocked) return work()
+    const { clock, setBlock, hangAfterMs } = this.#parts
     const startedAt = clock.now()
     this.#call ??= { since: startedAt, exemptMs: 0 }
     const call = this.#call
     const leftMs = maxExemptMs - call.exemptMs
     if (leftMs <= 0 || startedAt - call.since - call.exemptMs >= hangAfterMs()) return work()
-    this.#endBlock = announceBlock(leftMs)
-    tellWatchdog(leftMs)
+    this.#isBlocked = true
+    setBlock(leftMs)
     try {
       return work()
     } finally {
@@ -56,9 +55,7 @@ export class HangExemption {
   }
 
   #end(): void {
-    if (this.#endBlock === undefined) return
-    this.#parts.tellWatchdog(0)
-    this.#endBlock()
-    this.#endBlock = undefined
+    if (this.#isBlocked) this.#parts.setBlock(0)
+    this.#isBlocked = false
   }
 }

@@ -12,7 +12,7 @@ export class AnnouncedBlocks {
   readonly #clock: ClockPort
   /** Receives the milliseconds until the last block ends, or 0 if there is none. */
   readonly #report: (ms: number) => void
-  readonly #deadlines = new Set<{ readonly at: number }>()
+  readonly #deadlines = new Map<object, number>()
   #totalMs = 0
   /** The span that is announced and not yet in `#totalMs`. */
   #from = 0
@@ -30,21 +30,26 @@ export class AnnouncedBlocks {
 
   /** Announces a block of at most `maxMs`. Returns an idempotent function that ends it early. */
   announce(maxMs: number): () => void {
-    const deadline = { at: this.#clock.now() + maxMs }
-    this.#deadlines.add(deadline)
-    this.#update()
+    const owner = {}
+    this.set(owner, maxMs)
     return () => {
-      if (this.#deadlines.delete(deadline)) this.#update()
+      if (this.#deadlines.has(owner)) this.set(owner, 0)
     }
+  }
+
+  /** Replaces the block of `owner`. 0 ends it, even if an interrupt has cut the last call short. */
+  set(owner: object, maxMs: number): void {
+    this.#deadlines.set(owner, this.#clock.now() + maxMs)
+    this.#update()
   }
 
   #update(): void {
     const now = this.#clock.now()
     let last: number = now
-    for (const deadline of this.#deadlines) {
+    for (const [owner, deadline] of this.#deadlines) {
       // A block that was never ended expires at its deadline.
-      if (deadline.at <= now) this.#deadlines.delete(deadline)
-      else last = Math.max(last, deadline.at)
+      if (deadline <= now) this.#deadlines.delete(owner)
+      else last = Math.max(last, deadline)
     }
     this.#totalMs += Math.min(now, this.#until) - this.#from
     this.#from = now

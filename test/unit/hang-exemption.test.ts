@@ -1,8 +1,11 @@
 /** The library's own work within a call is an announced block, but cannot hide a hang. */
 
+import { runInNewContext } from 'node:vm'
 import t from 'tap'
-import { HangExemption, maxExemptMs } from '#lib/assembly/hang-exemption.js'
+import { HangExemption } from '#lib/assembly/hang-exemption.js'
 import { LoopMarks } from '#lib/assembly/loop-marks.js'
+import { TableSuspects } from '#lib/server/machine/suspect-handlers.js'
+import { maxExemptMs, patienceMs } from '#lib/server/replica/quarantine.js'
 import { AnnouncedBlocks } from '#lib/unit/announced-blocks.js'
 
 const hangAfterMs = 500
@@ -10,18 +13,22 @@ const command = { kind: 'command', name: 'add', input: '' }
 const query = { kind: 'query', name: 'all', args: '' }
 
 /** `stallMs` is what heartbeats would report for a turn that began at time 0. */
-function setUp() {
+function setUp(beforeReport = () => {}) {
   let [now, blockUntil] = [0, 0]
   const clock = { now: () => now }
   const blocks = new AnnouncedBlocks(clock, (ms) => {
+    beforeReport(ms)
     blockUntil = now + ms
   })
-  const announceBlock = (ms) => blocks.announce(ms)
   const marks = new LoopMarks()
   const told = []
   marks.exemption = new HangExemption({
-    ...{ clock, announceBlock, hangAfterMs: () => hangAfterMs },
-    tellWatchdog: (ms) => told.push(ms),
+    clock,
+    hangAfterMs: () => hangAfterMs,
+    setBlock(ms) {
+      blocks.set(marks, ms)
+      told.push(ms)
+    },
   })
   const stallMs = () => Math.max(0, now - blockUntil)
   const spend = (ms) => {
@@ -30,7 +37,7 @@ function setUp() {
   }
   const exempt = (ms) => marks.runExempt(() => spend(ms))
   const handle = (run) => marks.runHandler(command, { high: 0, low: 0 }, run)
-  return { marks, told, clock, stallMs, spend, exempt, handle }
+  return { marks, blocks, told, clock, stallMs, spend, exempt, handle }
 }
 
 t.test('exempt work is no stall, and the code after it is one', async (t) => {
@@ -87,3 +94,48 @@ t.test('the end of a call ends a block whose work was interrupted', async (t) =>
     t.equal(spend(600), 600)
   })
 })
+
+for (const [moment, reportedMs] of Object.entries({ begins: maxExemptMs, ends: 0 }))
+  t.test(`an interrupt while a block ${moment} leaves none open`, async (t) => {
+    let isArmed = true
+    const { marks, blocks, spend, exempt } = setUp((ms) => {
+      if (!isArmed || ms !== reportedMs) return
+      isArmed = false
+      for (;;);
+    })
+    marks.markRead(query)
+    const interrupted = () => runInNewContext('exempt(0)', { exempt }, { timeout: 200 })
+    t.throws(interrupted, { code: 'ERR_SCRIPT_EXECUTION_TIMEOUT' })
+    marks.markRead(undefined)
+    t.equal(spend(600), 600)
+    blocks.announce(1)()
+    t.equal(spend(600), 600)
+  })
+
+t.test(
+  'a handler from which the peer has returned may take as long, exempt work included',
+  async (t) => {
+    const { marks, blocks, clock, spend } = setUp()
+    let mark: unknown
+    const loop = {
+      announceBlock: (ms) => blocks.announce(ms),
+      runExempt: (work) => marks.runExempt(work),
+      runHandler(handler, given, run) {
+        mark = given
+        return marks.runHandler(handler, given, run)
+      },
+    }
+    const suspects = new TableSuspects({ loop, now: clock.now })
+    const ms = maxExemptMs + hangAfterMs + patienceMs
+    const convert = () => suspects.run(command, () => suspects.runExempt(() => spend(ms)))
+    t.equal(convert(), hangAfterMs + patienceMs)
+    suspects.onPeerHung(0, mark, false)
+    suspects.onPeerResumed()
+    t.same([convert(), spend(600)], [0, 600])
+    t.equal(
+      suspects.run(command, () => spend(ms)),
+      ms - 2 * patienceMs,
+      'no more without such work',
+    )
+  },
+)

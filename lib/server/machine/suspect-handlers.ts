@@ -14,7 +14,13 @@ import {
   markOfHandler,
   partsOf,
 } from '../../wire/call-mark.js'
-import { maxEntries, patienceMs, pauseFactor, quarantineMs } from '../replica/quarantine.js'
+import {
+  maxEntries,
+  maxExemptMs,
+  patienceMs,
+  pauseFactor,
+  quarantineMs,
+} from '../replica/quarantine.js'
 import { Suspects, type SuspectsOptions } from '../replica/suspects.js'
 
 /** Beyond this, a native checksum is faster than a hash in JavaScript. */
@@ -44,6 +50,8 @@ export class TableSuspects extends Suspects implements HandlerGuard {
   #hang: { readonly entry: Entry; readonly since: number } | undefined
   #awaitedUntil: number | undefined
   #count = 0
+  /** Set while a slow handler runs. Each function ends an announced block. */
+  #slowRun: { readonly end: () => void; endExempt?: () => void } | undefined
 
   constructor(options: SuspectsOptions) {
     super(options)
@@ -107,16 +115,20 @@ export class TableSuspects extends Suspects implements HandlerGuard {
     const { loop } = this.#options
     this.#count = (this.#count + 1) | 0
     const mark = markOf(handler, this.#count)
-    const endBlock = this.#find(mark)?.isSlow ? loop.announceBlock(2 * patienceMs) : undefined
+    if (this.#find(mark)?.isSlow) this.#slowRun = { end: loop.announceBlock(2 * patienceMs) }
     try {
       return loop.runHandler ? loop.runHandler(handler, mark, run) : run()
     } finally {
-      endBlock?.()
+      this.#slowRun?.end()
+      this.#slowRun?.endExempt?.()
+      this.#slowRun = undefined
     }
   }
 
   runExempt<Result>(work: () => Result): Result {
     const { loop } = this.#options
+    // The peer's hang may have begun only after its exempt time.
+    if (this.#slowRun) this.#slowRun.endExempt ??= loop.announceBlock(maxExemptMs + 2 * patienceMs)
     return loop.runExempt ? loop.runExempt(work) : work()
   }
 

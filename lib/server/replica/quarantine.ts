@@ -14,6 +14,9 @@ export const pauseFactor = 10
 /** How long a logged query or a handler waits for the former primary to show that it ends. */
 export const patienceMs = 5_000
 
+/** How much of the library's own work in one call does not count as a hang. */
+export const maxExemptMs = 10_000
+
 export interface QuarantineEntry {
   readonly digest: number
   /** If only a query's digest is known, the first query with that digest becomes the call. */
