@@ -12,42 +12,91 @@ import {
 const maxLiterals = 16
 /** These make a statement depend on others in ways that are not followed. */
 const branching = / (if|for|while|switch|try|let|var|function|\+\+|--|[^\s!=<>]+=|\] =) /
-const statementStart = /^(const|let|var|return|delete|if|for|while|switch|try|throw|;)$/
+const statementStart = /^(const|return|delete|;)$/
 /** A statement such as `hash.update(row.text)`, whose effect is not followed. */
 const otherStatement = /(^ => \{|;) (?!(const|return|delete|\}|# \. \S+ =) )/
-const wholeRow = /#(?! \??\. [\w$])/
+/** The patterns of this file would split such a name. */
+const unusualName = /[\\\u00aa-\uffff]/
+const operandEnd = /^(?!(new|typeof|void|in|instanceof)$)[\w$#)\]}\u00aa-\uffff]/
+/** After an operand, these begin the next statement. */
+const operandStart = /^(?!(in|instanceof)$)([\w$#{~\u00aa-\uffff]|(!|\+\+|--)$)/
 
 type Formulas = ReadonlyMap<string, readonly string[]>
 
-export interface FormulaNames {
-  has(name: string): boolean
-  /** They include every field of the row that the formula reads. */
-  readonly isComplete: boolean
+interface Body {
+  /** From the arrow on. `#` is the row, or the rest of a destructured one. */
+  readonly tokens: readonly string[]
+  /** The destructured fields. */
+  readonly parameters: readonly string[]
 }
 
-/** The names in the formula of `field`, and in those of the constants and assigned fields that it uses. */
-export function namesInFormula(source: string, field: string): FormulaNames {
-  const tokens = bodyOf(source) ?? []
+/**
+ * Fields that the expression for `field` reads, itself or through variables and assigned fields. It may read others.
+ * In doubt a name is left out, because a write to a wrong one would replace the stored value.
+ */
+export function inputsInFormula(source: string, field: string): ReadonlySet<string> {
+  const { tokens = [], parameters = [] } = bodyOf(source) ?? {}
+  const returned = returnedFormula(tokens, field)
+  const own = returned ? (returned[0]?.split(' ') ?? ['#', '.', field]) : []
+  const inputs = new Set<string>()
+  // By the index at which each begins.
+  const expressions = new Map([[tokens.length, own]])
+  for (const [before, expression] of expressions)
+    for (const [at, name] of expression.entries()) {
+      const kind = kindOfName(expression, at)
+      if (kind === undefined) continue
+      const starts = [...tokens.keys()]
+        .filter((to) => tokens[to] === name && tokens[to + 1] === '=')
+        .flatMap((to) => (kindOfName(tokens, to) === kind ? [to + 2] : []))
+      if (kind === 'field' || (parameters.includes(name) && starts.length === 0)) inputs.add(name)
+      // Two blocks may each have a variable of this name.
+      if (kind === 'variable' && starts.length > 1) continue
+      for (const start of starts)
+        if (start < before) expressions.set(start, expressionAt(tokens, start))
+    }
+  return inputs
+}
+
+/** Undefined for a property of anything but the row, and for a key in an object literal. */
+function kindOfName(tokens: readonly string[], at: number): 'field' | 'variable' | undefined {
+  const previous = tokens[at - 1] ?? ''
+  if (/^\??\.$/.test(previous)) return tokens[at - 2] === '#' ? 'field' : undefined
+  return /^[{,]$/.test(previous) && tokens[at + 1] === ':' ? undefined : 'variable'
+}
+
+/** It ends early at a template, whose texts look like operands. */
+function expressionAt(tokens: readonly string[], start: number): string[] {
+  let [end, depth] = [start, 0]
+  for (; end < tokens.length; end += 1) {
+    const each = tokens[end] ?? ''
+    const isNext = operandEnd.test(tokens[end - 1] ?? '') && operandStart.test(each)
+    if (depth === 0 && (isNext || /^[,;)\]}]$/.test(each))) break
+    if ('([{'.includes(each)) depth += 1
+    else if (')]}'.includes(each)) depth -= 1
+  }
+  return tokens.slice(start, end)
+}
+
+/**
+ * The names in the formula of `field`, and in those of the constants and assigned fields that it uses. They include
+ * every field of the row that it reads. Undefined if it uses the row as a whole, or the function is not straight code.
+ */
+export function namesInFormula(source: string, field: string): ReadonlySet<string> | undefined {
+  const tokens = bodyOf(source)?.tokens
+  if (tokens === undefined || !isStraight(tokens)) return undefined
   const formulas = assignmentsIn(tokens)
-  const returned = returnedFormula(tokens, asciiOf(field))
-  const open = returned ? [...returned, ...(formulas.get(asciiOf(field)) ?? [])] : []
+  const returned = returnedFormula(tokens, field)
+  if (returned === undefined || (returned.length === 0 && !formulas.has(field))) return undefined
   const names = new Set<string>()
-  for (const formula of open)
+  const open = [...returned, ...(formulas.get(field) ?? [])]
+  for (const formula of open) {
+    if (/#(?! \??\. [\w$])/.test(formula)) return undefined
     for (const name of formula.match(/[\w$]+/g) ?? []) {
       if (!names.has(name)) open.push(...sourcesOf(name, formulas))
       names.add(name)
     }
-  const isComplete =
-    open.length > 0 && isStraight(tokens) && !open.some((formula) => wholeRow.test(formula))
-  return { has: (name) => names.has(asciiOf(name)), isComplete }
-}
-
-/** One spelling for a letter and its escape, which the patterns of this file take for part of a name. */
-function asciiOf(text: string): string {
-  return text.replace(
-    /[\u00aa-\uffff]|\\u([\da-f]{4})/gi,
-    (letter, code?: string) => `$u${code ? Number.parseInt(code, 16) : letter.charCodeAt(0)}_`,
-  )
+  }
+  return names
 }
 
 /** The formulas of a constant or assigned field, and those that may modify it by a call. */
@@ -59,22 +108,24 @@ function sourcesOf(name: string, formulas: Formulas): readonly string[] {
   return [...own, ...[...formulas.values()].flat().filter((formula) => call.test(formula))]
 }
 
-/** The tokens from the arrow on. `#` is the row, or the rest of a destructured one. */
-function bodyOf(source: string): readonly string[] | undefined {
+function bodyOf(source: string): Body | undefined {
   if (source.length > maxSourceLength) return undefined
-  const all = tokensOf(asciiOf(source))
+  const all = tokensOf(source)
   const arrow = all.indexOf('=>')
   const head = all.slice(0, arrow).join(' ')
   // A default or another name for a field is not followed.
   if (!/^(\( )?([\w$]+|\{[\w$ ,.]*\})( , [\w$]+)?( \))?$/.test(head)) return undefined
   const row = /^(?:\( )?([\w$]+)|\.{3} ([\w$]+)/.exec(head)
   const tokens = markParameter([row?.[1] ?? row?.[2] ?? '_', ...all.slice(arrow)])
-  return tokens.indexOf('return') === tokens.lastIndexOf('return') ? tokens : undefined
+  const parameters = /\{(.*)\}/.exec(head)?.[1]?.match(/[\w$]+/g) ?? []
+  const hasOneResult = tokens.indexOf('return') === tokens.lastIndexOf('return')
+  return hasOneResult ? { tokens, parameters } : undefined
 }
 
 function isStraight(tokens: readonly string[]): boolean {
   const text = ` ${tokens.join(' ')} `
-  return ![branching, mutator, otherStatement, / const [[{]|\\/].some((each) => each.test(text))
+  const obstacles = [branching, mutator, otherStatement, unusualName, / const [[{]/]
+  return !obstacles.some((each) => each.test(text))
 }
 
 /** By the name of a constant, or of a field of the row. A conditional or other assignment counts as a use of the whole row. */

@@ -1,10 +1,7 @@
 import t from 'tap'
-import { literalsIn, namesInFormula } from '#lib/tables/formula-source.js'
+import { inputsInFormula, literalsIn, namesInFormula } from '#lib/tables/formula-source.js'
 
-function namesIn(source) {
-  const { has, isComplete } = namesInFormula(source, 'f')
-  return [['a', 'b', 'c', 'höhe'].filter(has).join(''), isComplete]
-}
+const fields = ['a', 'b', 'c']
 
 t.test('the formula of a field names the fields that it reads', async (t) => {
   for (const [source, expected] of [
@@ -17,23 +14,15 @@ t.test('the formula of a field names the fields that it reads', async (t) => {
     ['(r) => { const x = r.a; const y = x + r.b; delete r.c; return { f: x, y }; }', 'a'],
     ['(r) => { const h = hash()\n const n = 1\n h.update(r.a)\n return { f: h.digest() } }', 'a'],
     ['(r) => { const x = {}; const n = fill(x, r.b); return { f: x, n } }', 'b'],
-    ['(r) => ({ f: r.höhe < 0, g: r.a })', 'höhe'],
-    [String.raw`(r) => ({ f: r.h\u00F6he < 0 })`, 'höhe'],
-    ['(ö) => { const größe = ö.a; const grüße = ö.b; return { f: größe, grüße } }', 'a'],
   ])
-    t.strictSame(namesIn(source), [expected, true], source)
+    t.equal(
+      fields.filter((name) => namesInFormula(source, 'f').has(name)).join(''),
+      expected,
+      source,
+    )
 })
 
-t.test('a formula that may use any field still names some', async (t) => {
-  for (const source of [
-    '(r) => { check(r.b); return { ...r, f: r.a } }',
-    '(r) => { const x = r.a\n if (!r.b) throw r.c\n return { ...r, f: x } }',
-    '(r) => ({ ...r, f: r.a && total(r), g: r.b })',
-  ])
-    t.strictSame(namesIn(source), ['a', false], source)
-})
-
-t.test('a formula that may use any field rules out none', async (t) => {
+t.test('a formula that may use any field is not read', async (t) => {
   for (const source of [
     '(r) => ({ ...r, f: total(r) })',
     '(r) => ({ f: 1, ...more(r) })',
@@ -48,7 +37,8 @@ t.test('a formula that may use any field rules out none', async (t) => {
     '(r) => { const all = []; all.push(r.a); return { f: all } }',
     '(r) => { const h = hash(); h.update(r.a); return { f: h.digest() } }',
     '(r) => { shared.update(r.a); return { f: shared.digest() } }',
-    String.raw`(r) => ({ f: r.h\u{F6}he < 0 })`,
+    '(r) => ({ f: r.höhe < 0 })',
+    String.raw`(r) => ({ f: r.h\u00F6he < 0 })`,
     '(r) => { if (r.a) r.f = 1; return r }',
     '(r) => { r.a && (r.f = 1); return r }',
     '(r) => { r.f += r.a; return r }',
@@ -56,7 +46,27 @@ t.test('a formula that may use any field rules out none', async (t) => {
     '(r) => (r.a ? { f: 1 } : { f: 2 })',
     'function (r) { return { f: r.a } }',
   ])
-    t.notOk(namesInFormula(source, 'f').isComplete, source)
+    t.equal(namesInFormula(source, 'f'), undefined, source)
+})
+
+t.test('the inputs of a formula are only those in its own expression', async (t) => {
+  for (const source of [
+    '(r) => { check(r.b); return { ...r, f: r?.a } }',
+    '(r) => { const x = r.a\n if (!r.b) throw r.c\n return { ...r, f: x } }',
+    '(r) => { const f = new Date(r.a) || "x"\n check(r.b)\n return { ...r, f } }',
+    'r=>{const x=hash(r.a),y=r.b;return{f:x,y}}',
+    '(r) => { const x = 1; const f = hash(x, r.a); const g = hash(x, r.b); return { f, g } }',
+    '(r) => ({ f: r.a.b + other.c, größe: r.b, ...(r.c && more) })',
+    '({ a, b, c }) => ({ b, c, f: pick({ b: a }).c })',
+    '(r) => { if (r.b) { const x = r.b } const x = 1; return { f: r.a + x } }',
+    '(r) => { if (r.c) { r.f = r.a } else { check(r.b) }\n r.a = r.b\n return r }',
+    '(r) => { const größe = r.a\n const grüße = r.b\n return { f: größe && total(r), grüße } }',
+  ])
+    t.strictSame(
+      fields.filter((name) => inputsInFormula(source, 'f').has(name)),
+      ['a'],
+      source,
+    )
 })
 
 t.test('the literals of a source include a match of each regular expression', async (t) => {

@@ -147,6 +147,22 @@ t.test('a field follows a hidden input whatever else its transform does', async 
   }
 })
 
+t.test('a write to a field that only another formula reads keeps a hash', async (t) => {
+  const sha = (...parts) => createHash('sha256').update(parts.join()).digest('hex')
+  const row = z.object({ note, password: z.string().default('') }).transform((each) => {
+    const salt = 'x'
+    const hash = sha(salt, each.password)
+    const avatar = sha(salt, each.note)
+    return { note: each.note, hash, avatar }
+  })
+  const patch = { note: 'b' }
+  const { update } = withRow(row, { note: 'a', password: 'secret' })
+  t.strictSame(
+    update((old) => ({ ...old, ...patch }), patch),
+    { note: 'b', hash: sha('x', 'secret'), avatar: sha('x', 'b') },
+  )
+})
+
 t.test('a field stays whose input is used by a statement, or has a non-ASCII name', async (t) => {
   const account = z.object({ password: z.string().default('') }).transform(({ password }) => {
     const digest = createHash('sha256')
