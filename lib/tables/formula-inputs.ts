@@ -3,7 +3,7 @@
 import type { StandardSchema } from '../api/service.js'
 import { attempt } from '../util/attempt.js'
 import { copyOf, isRecord } from './checks.js'
-import { inputsInFormula, literalsIn } from './formula-source.js'
+import { literalsIn } from './formula-source.js'
 import {
   childrenOf,
   type Finder,
@@ -59,7 +59,6 @@ class Formula {
   readonly #field: Place
   readonly #usual: Finder
   readonly #literals: readonly (string | number)[]
-  #named: ReadonlySet<string> | undefined
 
   constructor(tail: Tail, steps: readonly Step[]) {
     const { stages, value } = tail
@@ -128,10 +127,8 @@ class Formula {
 
   /** As in `a && b`, an input may have no effect beside the present values of the others. */
   #isNamed(place: Place): boolean {
-    const { parent, step } = this.#field
-    if (parent?.parent !== undefined) return false
-    this.#named ??= inputsInFormula(this.#tail.setter?.source ?? '', String(step))
-    return this.#named.has(place.field)
+    const isOwnFormula = this.#field.parent?.parent === undefined
+    return isOwnFormula && this.#tail.setter?.namesFor(this.#field)?.used.has(place.field) === true
   }
 
   /** A value that the stages overwrite, whatever it is, does not count. */

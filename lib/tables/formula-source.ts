@@ -17,82 +17,41 @@ const statementStart = /^(const|return|delete|;)$/
 const otherStatement = /(^ => \{|;) (?!(const|return|delete|\}|# \. \S+ =) )/
 /** The patterns of this file would split such a name. */
 const unusualName = /[\\\u00aa-\uffff]/
-const operandEnd = /^(?!(new|typeof|void|in|instanceof)$)[\w$#)\]}\u00aa-\uffff]/
-/** After an operand, these begin the next statement. */
-const operandStart = /^(?!(in|instanceof)$)([\w$#{~\u00aa-\uffff]|(!|\+\+|--)$)/
 
 type Formulas = ReadonlyMap<string, readonly string[]>
 
-interface Body {
-  /** From the arrow on. `#` is the row, or the rest of a destructured one. */
-  readonly tokens: readonly string[]
-  /** The destructured fields. */
-  readonly parameters: readonly string[]
+export interface FormulaNames {
+  /** In the formula, and in those of the constants and assigned fields that it uses. A write to one computes the field again. */
+  readonly used: ReadonlySet<string>
+  /** These include every field of the row that it may read. Undefined if that is unknown. */
+  readonly possible: ReadonlySet<string> | undefined
 }
 
-/**
- * Fields that the expression for `field` reads, itself or through variables and assigned fields. It may read others.
- * In doubt a name is left out, because a write to a wrong one would replace the stored value.
- */
-export function inputsInFormula(source: string, field: string): ReadonlySet<string> {
-  const { tokens = [], parameters = [] } = bodyOf(source) ?? {}
-  const returned = returnedFormula(tokens, field)
-  const own = returned ? (returned[0]?.split(' ') ?? ['#', '.', field]) : []
-  const inputs = new Set<string>()
-  // By the index at which each begins.
-  const expressions = new Map([[tokens.length, own]])
-  for (const [before, expression] of expressions)
-    for (const [at, name] of expression.entries()) {
-      const kind = kindOfName(expression, at)
-      if (kind === undefined) continue
-      const starts = [...tokens.keys()]
-        .filter((to) => tokens[to] === name && tokens[to + 1] === '=')
-        .flatMap((to) => (kindOfName(tokens, to) === kind ? [to + 2] : []))
-      if (kind === 'field' || (parameters.includes(name) && starts.length === 0)) inputs.add(name)
-      // Two blocks may each have a variable of this name.
-      if (kind === 'variable' && starts.length > 1) continue
-      for (const start of starts)
-        if (start < before) expressions.set(start, expressionAt(tokens, start))
-    }
-  return inputs
-}
-
-/** Undefined for a property of anything but the row, and for a key in an object literal. */
-function kindOfName(tokens: readonly string[], at: number): 'field' | 'variable' | undefined {
-  const previous = tokens[at - 1] ?? ''
-  if (/^\??\.$/.test(previous)) return tokens[at - 2] === '#' ? 'field' : undefined
-  return /^[{,]$/.test(previous) && tokens[at + 1] === ':' ? undefined : 'variable'
-}
-
-/** It ends early at a template, whose texts look like operands. */
-function expressionAt(tokens: readonly string[], start: number): string[] {
-  let [end, depth] = [start, 0]
-  for (; end < tokens.length; end += 1) {
-    const each = tokens[end] ?? ''
-    const isNext = operandEnd.test(tokens[end - 1] ?? '') && operandStart.test(each)
-    if (depth === 0 && (isNext || /^[,;)\]}]$/.test(each))) break
-    if ('([{'.includes(each)) depth += 1
-    else if (')]}'.includes(each)) depth -= 1
-  }
-  return tokens.slice(start, end)
-}
-
-/**
- * The names in the formula of `field`, and in those of the constants and assigned fields that it uses. They include
- * every field of the row that it reads. Undefined if it uses the row as a whole, or the function is not straight code.
- */
-export function namesInFormula(source: string, field: string): ReadonlySet<string> | undefined {
-  const tokens = bodyOf(source)?.tokens
-  if (tokens === undefined || !isStraight(tokens)) return undefined
+/** Undefined if the formula of `field` uses the row as a whole, or the function is not straight code. */
+export function namesInFormula(source: string, field: string): FormulaNames | undefined {
+  const tokens = bodyOf(source)
+  if (tokens === undefined) return undefined
   const formulas = assignmentsIn(tokens)
   const returned = returnedFormula(tokens, field)
   if (returned === undefined || (returned.length === 0 && !formulas.has(field))) return undefined
+  const own = [...returned, ...(formulas.get(field) ?? [])]
+  const used = namesFrom(own, (name) => formulas.get(name) ?? [])
+  const text = ` ${tokens.join(' ')} `
+  const isOpaque = otherStatement.test(text) || unusualName.test(text)
+  const possible = isOpaque ? undefined : namesFrom(own, (name) => sourcesOf(name, formulas))
+  return used && { used, possible }
+}
+
+function namesFrom(
+  own: readonly string[],
+  formulasOf: (name: string) => readonly string[],
+): ReadonlySet<string> | undefined {
   const names = new Set<string>()
-  const open = [...returned, ...(formulas.get(field) ?? [])]
+  const open = [...own]
   for (const formula of open) {
     if (/#(?! \??\. [\w$])/.test(formula)) return undefined
     for (const name of formula.match(/[\w$]+/g) ?? []) {
-      if (!names.has(name)) open.push(...sourcesOf(name, formulas))
+      if (!names.has(name)) open.push(...formulasOf(name))
       names.add(name)
     }
   }
@@ -108,7 +67,8 @@ function sourcesOf(name: string, formulas: Formulas): readonly string[] {
   return [...own, ...[...formulas.values()].flat().filter((formula) => call.test(formula))]
 }
 
-function bodyOf(source: string): Body | undefined {
+/** The tokens from the arrow on. `#` is the row, or the rest of a destructured one. */
+function bodyOf(source: string): readonly string[] | undefined {
   if (source.length > maxSourceLength) return undefined
   const all = tokensOf(source)
   const arrow = all.indexOf('=>')
@@ -117,15 +77,13 @@ function bodyOf(source: string): Body | undefined {
   if (!/^(\( )?([\w$]+|\{[\w$ ,.]*\})( , [\w$]+)?( \))?$/.test(head)) return undefined
   const row = /^(?:\( )?([\w$]+)|\.{3} ([\w$]+)/.exec(head)
   const tokens = markParameter([row?.[1] ?? row?.[2] ?? '_', ...all.slice(arrow)])
-  const parameters = /\{(.*)\}/.exec(head)?.[1]?.match(/[\w$]+/g) ?? []
-  const hasOneResult = tokens.indexOf('return') === tokens.lastIndexOf('return')
-  return hasOneResult ? { tokens, parameters } : undefined
-}
-
-function isStraight(tokens: readonly string[]): boolean {
   const text = ` ${tokens.join(' ')} `
-  const obstacles = [branching, mutator, otherStatement, unusualName, / const [[{]/]
-  return !obstacles.some((each) => each.test(text))
+  const isStraight =
+    !branching.test(text) &&
+    !mutator.test(text) &&
+    !/ const [[{]/.test(text) &&
+    text.split(' return ').length <= 2
+  return isStraight ? tokens : undefined
 }
 
 /** By the name of a constant, or of a field of the row. A conditional or other assignment counts as a use of the whole row. */

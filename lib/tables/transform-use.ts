@@ -3,7 +3,7 @@
 import type { StandardSchema } from '../api/service.js'
 import { attempt } from '../util/attempt.js'
 import { check, copyOf, isRecord } from './checks.js'
-import { namesInFormula } from './formula-source.js'
+import { type FormulaNames, namesInFormula } from './formula-source.js'
 import {
   childrenOf,
   finderOf,
@@ -26,7 +26,7 @@ export class Transform implements StandardSchema {
   /** It only changes the case or spacing of text. */
   readonly isNormalizer: boolean
   readonly source: string
-  readonly #names = new Map<string, ReadonlySet<string> | undefined>()
+  readonly #names = new Map<string, FormulaNames | undefined>()
 
   constructor(written: unknown, run: (value: unknown) => unknown, isNormalizer = false) {
     this.source = String(written)
@@ -34,7 +34,8 @@ export class Transform implements StandardSchema {
     this['~standard'] = { validate: (value) => ({ value: run(value) }) }
   }
 
-  #namesFor(field: Place): ReadonlySet<string> | undefined {
+  /** See `namesInFormula`. */
+  namesFor(field: Place): FormulaNames | undefined {
     const name = String(outermostOf(field).step)
     if (!this.#names.has(name)) this.#names.set(name, namesInFormula(this.source, name))
     return this.#names.get(name)
@@ -44,8 +45,8 @@ export class Transform implements StandardSchema {
   mayUse(value: unknown, input: Place, field: Place): boolean {
     const [name] = stepsOf(input)
     if (this.source === '' || name === undefined) return true
-    const used = this.#namesFor(field)
-    if (used && !used.has(String(name))) return false
+    const possible = this.namesFor(field)?.possible
+    if (possible && !possible.has(String(name))) return false
     const usual = finderOf(outputOf(this, copyOf(value)))(field)
     const givesSame = (other: unknown) => isEqual(usual, finderOf(outputOf(this, other))(field))
     const filled = withValues(value, [[input, input.value ?? null]])

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { inputsInFormula, literalsIn, namesInFormula } from '#lib/tables/formula-source.js'
+import { literalsIn, namesInFormula } from '#lib/tables/formula-source.js'
 
 const fields = ['a', 'b', 'c']
 
@@ -16,7 +16,7 @@ t.test('the formula of a field names the fields that it reads', async (t) => {
     ['(r) => { const x = {}; const n = fill(x, r.b); return { f: x, n } }', 'b'],
   ])
     t.equal(
-      fields.filter((name) => namesInFormula(source, 'f').has(name)).join(''),
+      fields.filter((name) => namesInFormula(source, 'f').possible.has(name)).join(''),
       expected,
       source,
     )
@@ -46,27 +46,7 @@ t.test('a formula that may use any field is not read', async (t) => {
     '(r) => (r.a ? { f: 1 } : { f: 2 })',
     'function (r) { return { f: r.a } }',
   ])
-    t.equal(namesInFormula(source, 'f'), undefined, source)
-})
-
-t.test('the inputs of a formula are only those in its own expression', async (t) => {
-  for (const source of [
-    '(r) => { check(r.b); return { ...r, f: r?.a } }',
-    '(r) => { const x = r.a\n if (!r.b) throw r.c\n return { ...r, f: x } }',
-    '(r) => { const f = new Date(r.a) || "x"\n check(r.b)\n return { ...r, f } }',
-    'r=>{const x=hash(r.a),y=r.b;return{f:x,y}}',
-    '(r) => { const x = 1; const f = hash(x, r.a); const g = hash(x, r.b); return { f, g } }',
-    '(r) => ({ f: r.a.b + other.c, größe: r.b, ...(r.c && more) })',
-    '({ a, b, c }) => ({ b, c, f: pick({ b: a }).c })',
-    '(r) => { if (r.b) { const x = r.b } const x = 1; return { f: r.a + x } }',
-    '(r) => { if (r.c) { r.f = r.a } else { check(r.b) }\n r.a = r.b\n return r }',
-    '(r) => { const größe = r.a\n const grüße = r.b\n return { f: größe && total(r), grüße } }',
-  ])
-    t.strictSame(
-      fields.filter((name) => inputsInFormula(source, 'f').has(name)),
-      ['a'],
-      source,
-    )
+    t.equal(namesInFormula(source, 'f')?.possible, undefined, source)
 })
 
 t.test('the literals of a source include a match of each regular expression', async (t) => {

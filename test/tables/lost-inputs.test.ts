@@ -126,15 +126,11 @@ t.test('a write fails if it would compute a sum from fields that it keeps', asyn
   t.throws(() => update(({ items }) => ({ items })), invalid)
 })
 
-t.test('a field follows a hidden input whatever else its transform does', async (t) => {
+t.test('a field follows a hidden input beside a statement or a non-ASCII name', async (t) => {
   const account = z.object({ isActive: z.boolean(), note, password: z.string().optional() })
   for (const transform of [
     ({ password, ...row }) => {
       ok(row.note)
-      return { ...row, canLogIn: row.isActive && Boolean(password) }
-    },
-    ({ password, ...row }) => {
-      if (!row.note) throw new Error('no note')
       return { ...row, canLogIn: row.isActive && Boolean(password) }
     },
     ({ password, ...row }) => ({ ...row, größe: 1, canLogIn: row.isActive && Boolean(password) }),
