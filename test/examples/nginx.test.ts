@@ -168,6 +168,8 @@ t.test('a page behind nginx', { skip, timeout: 300_000 }, async (t) => {
   await pair.kill(lost)
   const host = startProcess(t, ['python3', '-c', lostHost, pair.http[lost].split(':')[1]])
   await tell('1')
+  // A connection of nginx could otherwise take the only place in the host's queue.
+  await eventually(() => host.out, 'the host is lost')
   proxy.child.kill('SIGCONT')
   t.equal(await step('add'), '10 watches at 4', 'after a kill')
   await pair.untilStatus(left, ({ service }) => service.viewers.used === 11)
@@ -177,7 +179,6 @@ t.test('a page behind nginx', { skip, timeout: 300_000 }, async (t) => {
   })
   t.same(news, [1, 2], 'an EventSource resumes before its first event')
 
-  await eventually(() => host.out, 'the host is lost')
   // A new nginx has no failure on record.
   proxy.child.kill()
   await proxy.ended
