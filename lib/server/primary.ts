@@ -265,7 +265,7 @@ export class Primary<State> {
     this.#epoch = undefined
     this.dropStream()
     if (accepted !== undefined) this.#soloLog.endEpoch(accepted)
-    this.#sequencer.clearWakeUp()
+    this.#sequencer.reset()
     this.seriesChange?.close()
     this.seriesChange = undefined
     this.delivery.clear()
@@ -367,6 +367,7 @@ export class Primary<State> {
     this.commit()
     // The application may have closed the member from a callback.
     if (!this.isActive) return
+    if (isGateOpen) this.#sequencer.endTurn(this.#wake)
     this.#sequencer.setWakeUp(this.#wake)
     if (!isGateOpen || !this.#sequencer.hasWork) return
     // Work is left. If throttled, the acknowledgement or delivery that makes room schedules a turn.

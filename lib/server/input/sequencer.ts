@@ -2,9 +2,9 @@
  * Chooses the primary's next frame from the due timers and the `InputQueue`, and so fixes the order
  * in which both members process them. Duplicates and gaps are filtered out here.
  *
- * Timers go first but take at most half of a turn, so that a chain of timers cannot starve inputs.
- * A timer may be cleared between the numbering and the processing of its frame; the replica checks
- * for that (docs/PROTOCOL.md#timers).
+ * Timers go first. So that they cannot starve inputs, they get at most half of a turn's frames, and
+ * pause after they have used up the time of many turns. A timer may be cleared between the numbering and
+ * the processing of its frame; the replica checks for that (docs/PROTOCOL.md#timers).
  */
 
 import { InputError } from '../../api/errors.js'
@@ -19,6 +19,10 @@ import type { Input, InputQueue } from './queue.js'
 const minWakeUpMs = 1
 /** Pair time follows the wall clock only slowly, and reading that passes through the determinism guard. */
 const wallReadMs = 10
+/** How long timers and steps may keep other work waiting before they pause. */
+const maxHoldMs = 500
+/** The length of that pause, as a share of `maxHoldMs` or of a longer turn. */
+const pauseShare = 1 / 4
 
 export class Sequencer<State> {
   /** The last input came from the follower, whose service answers it only after processing it. */
@@ -37,8 +41,12 @@ export class Sequencer<State> {
   #turnStamp: number | undefined
   /** A turn takes one step of the work in the background. */
   #dueStep: Uint8Array | undefined
-  /** The last turn has had no time or room left after its step. */
-  #hasEndedWithStep = false
+  /** What the last turn has had no time or room left after. */
+  #endedWith: 'step' | 'timer' | undefined
+  /** The duration of the latest turns that all ended so while an input was waiting. */
+  #heldMs = 0
+  /** Set while timers and steps pause. */
+  #pause: Timer | undefined
   #areTimersStopped = false
   /** Wakes the primary when the earliest timer is due, at the pair time `due`. */
   #wakeUp: { readonly due: number; readonly timer: Timer } | undefined
@@ -84,23 +92,37 @@ export class Sequencer<State> {
     }
     this.#turnStamp = undefined
     // Steps that each take a whole turn would otherwise hold up all other work.
-    this.#dueStep = this.#hasEndedWithStep && this.#isOtherWorkDue() ? undefined : this.#step()
-    this.#hasEndedWithStep = false
+    this.#dueStep = this.#endedWith === 'step' && this.#isOtherWorkDue() ? undefined : this.#step()
+    this.#endedWith = undefined
+  }
+
+  /** Begins a pause of timers and steps if one is due, and calls `wake` at its end. */
+  endTurn(wake: () => void): void {
+    const tookMs = this.#endedWith ? this.#clock.now() - this.#turnStartedAt : 0
+    this.#heldMs = this.#endedWith && this.#queue.hasDue(this.#replica) ? this.#heldMs + tookMs : 0
+    // One long turn has also held up the I/O that brings inputs, answers them and lets a peer join.
+    if (Math.max(tookMs, this.#heldMs) < maxHoldMs) return
+    this.#heldMs = 0
+    this.#pause = this.#clock.setTimer(millis(pauseShare * Math.max(maxHoldMs, tookMs)), () => {
+      this.#pause = undefined
+      wake()
+    })
   }
 
   /** A cheap stand-in for a call of `next` that would find no work. Returns false if there may be some. */
   endIfIdle(): boolean {
     if (this.mayHaveWork) return false
-    this.#hasEndedWithStep = false
+    this.#endedWith = undefined
     return true
   }
 
   /** Returns the next frame, numbered `frameNo`, or undefined if there is no work. */
   next(frameNo: number): LoggedFrame | undefined {
     const step = this.#dueStep
-    this.#hasEndedWithStep = step !== undefined
+    const timer = step ? undefined : this.#nextTimer(frameNo)
+    this.#endedWith = step ? 'step' : timer && 'timer'
     if (step) return this.own(frameNo, step)
-    const frame = this.#nextTimer(frameNo) ?? this.#nextInput(frameNo)
+    const frame = timer ?? this.#nextInput(frameNo)
     return frame && this.#soloLog.addFrame(frame)
   }
 
@@ -124,7 +146,7 @@ export class Sequencer<State> {
   setWakeUp(wake: () => void): void {
     const due = this.#areTimersStopped ? undefined : this.#replica.timers.earliest
     if (due === this.#wakeUp?.due) return
-    this.clearWakeUp()
+    this.#clearWakeUp()
     if (due === undefined) return
     const remainingMs = due - this.#replica.clock.stamp(this.#clock.now(), this.#clock.wall())
     if (remainingMs <= 0) return
@@ -135,19 +157,32 @@ export class Sequencer<State> {
     this.#wakeUp = { due, timer }
   }
 
-  clearWakeUp(): void {
-    this.#wakeUp?.timer.clear()
-    this.#wakeUp = undefined
+  /** Call when this member stops being primary. */
+  reset(): void {
+    this.#clearWakeUp()
+    this.#pause?.clear()
+    this.#pause = undefined
+    this.#heldMs = 0
   }
 
   /** Permanently stops turning timers into frames. */
   stopTimers(): void {
     this.#areTimersStopped = true
-    this.clearWakeUp()
+    this.reset()
+  }
+
+  #clearWakeUp(): void {
+    this.#wakeUp?.timer.clear()
+    this.#wakeUp = undefined
+  }
+
+  /** Neither timers nor steps may run. */
+  get #takesOnlyInputs(): boolean {
+    return this.#areTimersStopped || this.#pause !== undefined
   }
 
   #step(): Uint8Array | undefined {
-    return this.#areTimersStopped ? undefined : this.#replica.nextStep
+    return this.#takesOnlyInputs ? undefined : this.#replica.nextStep
   }
 
   #isOtherWorkDue(): boolean {
@@ -155,7 +190,7 @@ export class Sequencer<State> {
   }
 
   #isTimerDue(): boolean {
-    if (this.#areTimersStopped || this.#replica.timers.size === 0) return false
+    if (this.#takesOnlyInputs || this.#replica.timers.size === 0) return false
     const { earliest } = this.#replica.timers
     return (
       earliest !== undefined &&
@@ -172,7 +207,7 @@ export class Sequencer<State> {
 
   #nextTimer(frameNo: number): LoggedFrame | undefined {
     const { timers } = this.#replica
-    if (timers.size === 0 || this.#areTimersStopped || this.#timerBudget === 0) return undefined
+    if (timers.size === 0 || this.#takesOnlyInputs || this.#timerBudget === 0) return undefined
     if (!this.#replica.admits('timer')) return undefined
     const stamp = this.#stamp()
     const entry = timers.takeDue(stamp)
