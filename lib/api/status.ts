@@ -1,13 +1,16 @@
 /** The parts of `Member.status()` and `Member.beatStatistics()`. Types only. */
 
-/** Whether the standby could take over now. */
+/** Whether calls are answered, and the standby could take over now. */
 export interface Readiness {
   readonly isReady: boolean
   /** The reason, for people: which member is in sync, or what is missing. The text may change. */
   readonly because: string
   /** Whether it could if there were no `problems`. Absent for a member before 0.4.0. */
   readonly isInSync?: boolean
-  /** Calls wait for the peer or the arbiter, for longer than a failover takes. Absent likewise. */
+  /**
+   * Calls wait for the peer, the arbiter or the primary's event loop, for longer than a failover takes.
+   * Absent likewise.
+   */
   readonly isBlocked?: boolean
 }
 

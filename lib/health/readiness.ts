@@ -30,6 +30,8 @@ interface Conditions {
   readonly isOverdue?: boolean
   /** The standby's event loop has not answered for `ackTimeoutMs`. */
   readonly isStandbyBlocked?: boolean
+  /** The primary's event loop has not run for longer than a failover takes. */
+  readonly isPrimaryBlocked?: boolean
 }
 
 /** What `canServe` depends on besides the core's state. */
@@ -103,12 +105,16 @@ export function readinessOf(state: State, self: MemberId, conditions: Conditions
   const prevents = preventedBy(problems, state.role === 'primary' ? self : peerOf(self))
   const waits = isBlocked(state, self, conditions)
   const isInSync = isReady && !waits
-  const prefix = waits ? 'calls wait for the peer or the arbiter: ' : ''
+  const waitsForLoop = isInSync && conditions.isPrimaryBlocked === true
+  const cause = waits
+    ? 'the peer or the arbiter'
+    : `the blocked event loop of member ${peerOf(self)}`
+  const prefix = waits || waitsForLoop ? `calls wait for ${cause}: ` : ''
   return {
-    isReady: isInSync && !prevents(...essentials),
+    isReady: isInSync && !waitsForLoop && !prevents(...essentials),
     because: [prefix + because, ...reportsOf(problems)].join('; '),
     isInSync,
-    isBlocked: waits,
+    isBlocked: waits || waitsForLoop,
   }
 }
 

@@ -65,8 +65,10 @@ function judgeWithPrimary(lead: View, views: readonly View[]): PairHealth {
   const prevents = preventedBy(problems, primary)
   const wouldPrevent = preventedBy(problems, peerOf(primary))
   const notReady = [lead, ...views].find(({ readiness }) => !readiness.isReady)
-  const isDown = prevents('calls') || (lead.role === 'primary' && lead.readiness.isBlocked)
-  const isUnexplained = notReady !== undefined && !prevents(...essentials)
+  const isBlocked = lead.role === 'primary' && lead.readiness.isBlocked
+  const isDown = prevents('calls') || isBlocked || views.some(seesBlockedPrimary)
+  const isUnexplained =
+    notReady !== undefined && !seesBlockedPrimary(notReady) && !prevents(...essentials)
   const isInSync = views.every(showsSync) && !isUnexplained
 
   let failover: PairHealth['failover'] = prevents('rejoin') ? 'once' : 'yes'
@@ -90,6 +92,11 @@ function judgeWithPrimary(lead: View, views: readonly View[]): PairHealth {
   if (canSwitchOver && (hasNewerStandby || prevents('calls', 'connections', 'effects')))
     return { ...health, remedy: 'switchover' }
   return prevents('broker') && !isDown ? { ...health, blockedBy: 'broker' } : health
+}
+
+/** Otherwise a standby waits only when it has lost touch with the primary, which may serve without it. */
+function seesBlockedPrimary({ readiness }: View): boolean {
+  return readiness.isBlocked === true && readiness.isInSync === true
 }
 
 /** Before 0.4.0, `readiness` did not tell a problem from a standby that is out of sync. */

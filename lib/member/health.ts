@@ -11,24 +11,26 @@ import { programOf } from '../api/program.js'
 import type { Config } from '../config/index.js'
 import type { State as CoreState } from '../core/state.js'
 import { isInterrupted } from '../health/readiness.js'
+import type { HeartbeatView } from '../native/heartbeat.js'
 import type { Timer } from '../ports/clock.js'
-import type { HeartbeatState } from '../ports/heartbeat.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import { systemClock } from '../runtime/clock.js'
 import type { Server } from '../server/server.js'
 import { millis, peerOf } from '../util/branded.js'
 import { clientsKey, connectorKey } from '../wire/settings.js'
 import { findAccessDifference, findAccessProblem } from './client-access.js'
+import { LoopTicks } from './loop-ticks.js'
 import { StateCheck } from './state-check.js'
 
 interface HealthOwner<State> {
   readonly server: Server<State>
   readonly state: CoreState
-  readonly heartbeat: HeartbeatState | undefined
+  readonly heartbeat: HeartbeatView | undefined
   readonly arbitration: { readonly problems: ProblemMessages }
   readonly resources: { readonly problems: ProblemMessages }
   readonly settingDifferences: string | undefined
   announceBlock(atMostMs: number): () => void
+  setCounters(counters: Uint8Array): void
   fault(error: PairError): void
 }
 
@@ -68,6 +70,7 @@ export class Health<State> {
   isBrokerLost = false
   readonly #config: Config<State>
   readonly #owner: HealthOwner<State>
+  readonly #loopTicks = new LoopTicks()
   #stateCheck: StateCheck | undefined
   #timer: Timer | undefined
   #published: ProblemMessages = {}
@@ -134,8 +137,25 @@ export class Health<State> {
   /** Calls have been waiting for longer than a failover takes. */
   get isOverdue(): boolean {
     const since = this.#interruptedSince
-    const limitMs = this.#owner.server.agreement.windowMs + failoverMarginMs
-    return since !== undefined && systemClock.now() - since > limitMs && this.#isInterrupted
+    const waitedMs = since === undefined ? 0 : systemClock.now() - since
+    return waitedMs > this.#failoverMs && this.#isInterrupted
+  }
+
+  /** The event loop of this standby's primary has not run for longer than a failover takes. */
+  get isPrimaryBlocked(): boolean {
+    return this.#watchPrimary() > this.#failoverMs
+  }
+
+  get #failoverMs(): number {
+    return this.#owner.server.agreement.windowMs + failoverMarginMs
+  }
+
+  /** Returns for how long the primary's event loop is known to be blocked. */
+  #watchPrimary(): number {
+    const { state, server } = this.#owner
+    if (state.role !== 'standby' || !server.versions.peerSupports('loopTicks')) return 0
+    const { heartbeat } = this.#owner
+    return heartbeat ? this.#loopTicks.readPeer(heartbeat) : 0
   }
 
   /** The event loop of this primary's standby has not answered for `ackTimeoutMs`. */
@@ -211,6 +231,8 @@ export class Health<State> {
     this.#timer = systemClock.setTimer(publishEveryMs, () => this.#publish(), 'periodic')
     if (this.#isInterrupted) this.#interruptedSince ??= systemClock.now()
     else this.#interruptedSince = undefined
+    this.#loopTicks.tick(this.#owner)
+    this.#watchPrimary()
     this.#watchStandby()
     if (!this.#isIdle || ++this.#skippedTicks >= idleTicks) this.share()
   }

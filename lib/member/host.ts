@@ -26,7 +26,7 @@ import { setTrap, type TrapHandle } from '../globals/determinism-guard.js'
 import { coldStartReason } from '../health/readiness.js'
 import { preventedBy } from '../health/table.js'
 import { SystemMemory } from '../memory/system.js'
-import type { Heartbeat } from '../native/heartbeat.js'
+import type { Heartbeat, HeartbeatView } from '../native/heartbeat.js'
 import { noStatistics } from '../native/heartbeat-statistics.js'
 import { nativeLinks } from '../native/link.js'
 import { loadBinding } from '../native/load.js'
@@ -35,7 +35,6 @@ import { type KeyedRegion, openRegion } from '../native/region.js'
 import { nativeSnapshot } from '../native/snapshot.js'
 import { Certificates } from '../peer/certificates.js'
 import { Peer } from '../peer/peer.js'
-import type { HeartbeatState } from '../ports/heartbeat.js'
 import type { PeerHandlers } from '../ports/peer.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import { loopIdleMs, systemClock, wallText } from '../runtime/clock.js'
@@ -218,8 +217,12 @@ export class Host<State> {
   }
 
   /** What the heartbeat thread knows of the peer. Undefined until it runs. */
-  get heartbeat(): HeartbeatState | undefined {
+  get heartbeat(): HeartbeatView | undefined {
     return this.#heartbeat?.view()
+  }
+
+  setCounters(counters: Uint8Array): void {
+    this.#heartbeat?.setCounters(counters)
   }
 
   get unit(): Status['unit'] {

@@ -35,6 +35,7 @@ export function statusOf<State>(
     isClosing: host.isClosing,
     isOverdue: host.health.isOverdue,
     isStandbyBlocked: host.health.isStandbyBlocked,
+    isPrimaryBlocked: host.health.isPrimaryBlocked,
   }
   return {
     pair,

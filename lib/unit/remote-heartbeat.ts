@@ -177,6 +177,10 @@ export class RemoteHeartbeat implements HeartbeatPort {
     this.#current?.announce(presence)
   }
 
+  setCounters(counters: Uint8Array): void {
+    this.#current?.setCounters(counters)
+  }
+
   probe(): void {
     this.#current?.probe()
   }

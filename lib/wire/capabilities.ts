@@ -42,6 +42,8 @@ const firstVersions = {
   displacedRivals: 6,
   /** A member can pair with one that has `storage.copies: 2`. */
   twoCopies: 6,
+  /** Heartbeats carry a count that the event loop advances. */
+  loopTicks: 6,
 } as const
 
 export type Capability = keyof typeof firstVersions

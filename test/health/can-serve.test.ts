@@ -134,7 +134,7 @@ t.test('an interruption is overdue only if it lasts, and only while it does', as
     shareProblems() {},
     replicator: { probe: { watch() {} } },
   }
-  const owner = { server, state: bereft, arbitration: {}, resources: {} }
+  const owner = { server, state: bereft, arbitration: {}, resources: {}, setCounters() {} }
   const health: Health<unknown> = Reflect.construct(Health, [{ app: {}, stateCheckMs: 0 }, owner])
   health.start()
   t.teardown(() => health.close())

@@ -118,6 +118,22 @@ t.test('a pair whose primary waits for its peer or the arbiter is down', async (
   t.has(having([], { isOverdue: true }).outlook, { state: 'down' })
 })
 
+t.test('a pair whose standby sees a blocked primary is down, and could fail over', async (t) => {
+  const b = { readiness: readinessOf(standby(), 'b', { isPrimaryBlocked: true }) }
+  const { members } = pairOf({}, b)
+  for (const a of [members.a, gone]) {
+    const outlook = pairHealthOf({ ...members, a })
+    t.match(outlook, {
+      state: 'down',
+      primary: 'a',
+      failover: 'yes',
+      because: 'blocked event loop',
+    })
+  }
+  const cutOff = having([], { isOverdue: true }).members
+  t.has(pairHealthOf({ ...cutOff, a: gone }), { state: 'at-risk' }, 'the primary may serve alone')
+})
+
 t.test('members of other releases are judged by their roles and known problems', async (t) => {
   const failoverOf = (kind, more = {}) => {
     const readiness = { isReady: false, because: '' }

@@ -1,6 +1,7 @@
 // suite: integration, alone
 /** Handlers on tables that never end, end their process, or misuse it. */
 
+import { rmSync } from 'node:fs'
 import { connect } from 'hotpair/client'
 import t from 'tap'
 import { failureOf } from '../service/support.js'
@@ -17,9 +18,12 @@ const smallHeap = {
 
 const source = `import { longQuery, table } from '${import.meta.resolve('hotpair/service')}'
 import { AsyncResource } from 'node:async_hooks'
+import { existsSync } from 'node:fs'
 const pause = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300)
 let runMs = 0
+let held = { runs: 0 }
 const validate = ({ cents, note }) => {
+  if (held.file && ++held.runs > 1) while (existsSync(held.file)) pause()
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, runMs)
   return { value: { cents: 100 * cents, note } }
 }
@@ -27,6 +31,13 @@ function annotate({ prices }, ms) {
   prices.set(1, { cents: 5 })
   runMs = ms
   return prices.update(1, (row) => ({ ...row, note: 'slow' }))
+}
+function annotateAfter(tables, { file, pid }) {
+  tables.prices.set(1, { cents: 5 })
+  if (pid === process.pid) held = { file, runs: 0 }
+  tables.prices.update(1, (row) => ({ ...row, note: 'held' }))
+  held = { runs: 0 }
+  return add(tables)
 }
 function grow() {
   pause()
@@ -54,7 +65,7 @@ export default {
     holds: table({ expires: { field: 'at', onExpire: () => process.exit(9) } }),
     prices: table({ row: { '~standard': { version: 1, vendor: 'test', validate } } }),
   },
-  commands: { add, annotate, hold: ({ holds }, key) => holds.set(key, { at: 0 }), later: (_, how, ctx) => ctx.setTimer(how, 50) },
+  commands: { add, annotate, annotateAfter, hold: ({ holds }, key) => holds.set(key, { at: 0 }), later: (_, how, ctx) => ctx.setTimer(how, 50) },
   onTimer: (tables, { name }) => void add(tables, name),
   queries: {
     long: longQuery(async ({ rows }, how) => {
@@ -117,6 +128,28 @@ t.test('the further runs of a schema that converts values are no hang', async (t
   const row = await client.call('annotate', shortTiming.windowMs / 4)
   t.same([row, pair.roleOf(primary)], [{ cents: 500, note: 'slow' }, 'primary'])
   t.notMatch(pair.running[primary].err, 'has not returned')
+})
+
+t.test('the pair is down during long further runs, and loses no call to a stop', async (t) => {
+  const { pair, client } = await setUp(t, { operator: {}, storage: { sync: 'always' } })
+  const ends = {
+    'their end': (_id, file) => rmSync(file),
+    'a clean stop': (id, file) => Promise.all([pair.stop(id), rmSync(file)]),
+    'a kill': (id) => pair.kill(id),
+  }
+  for (const [at, [name, end]] of Object.entries(ends).entries()) {
+    const { primary, standby } = await pair.untilPaired()
+    const readiness = async () => (await pair.client(standby).memberStatus()).readiness
+    await eventually(async () => (await readiness()).isReady)
+    const file = pair.write('held', '')
+    const reply = client.call('annotateAfter', { file, pid: pair.running[primary].child.pid })
+    const blocked = await eventually(readiness, name, { accept: ({ isBlocked }) => isBlocked })
+    t.has(blocked, { isReady: false, isInSync: true })
+    t.equal(await pair.probe(standby, '/readyz'), 200, 'the standby could serve')
+    await end(primary, file)
+    t.equal(await reply, at + 1, name)
+    if (name === 'a clean stop') pair.start(primary)
+  }
 })
 
 t.test('a solo primary with storage needs one restart, or none', async (t) => {

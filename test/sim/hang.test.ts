@@ -99,6 +99,28 @@ t.test('a block that was announced is no hang', async (t) => {
   t.match(world.takeovers, [{ verdict: 'hung' }], 'but one that lasts longer is')
 })
 
+t.test('a fault within an announced block loses nothing, and leaves a primary', async (t) => {
+  const faults = {
+    'a kill': (world) => world.kill('a'),
+    'a lost standby': (world) => world.kill('b'),
+    'a stop of the standby': (world) => world.beginClose('b'),
+    'a broken link': (world) => world.pair.breakLink(),
+    'a pause of the standby': (world) => world.pause('b', 2 * windowMs),
+  }
+  for (const [name, fail] of Object.entries(faults)) {
+    for (const hasArbiter of [false, true]) {
+      const world = await paired({ pace: 0.1, hasArbiter })
+      world.pair.member('a')?.heartbeat.announceBlock(10_000)
+      world.pair.block('a', 4_000)
+      await world.run(1_000)
+      fail(world)
+      await world.run(4_000)
+      t.equal(world.pair.primary?.id, name === 'a kill' ? 'b' : 'a', name)
+      await assertClean(t, world, name)
+    }
+  }
+})
+
 t.test('if the standby dies after requesting a step-down, the former primary waits', async (t) => {
   const world = await paired({ pace: 0.2 })
   world.pair.block('a', 6 * hangAfterMs)
