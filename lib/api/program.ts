@@ -118,6 +118,8 @@ export interface HandlerGuard {
   run<Result>(handler: HandlerRun, run: () => Result): Result
   /** Runs work of the library within the running call. For some seconds, its time does not count as a hang. */
   runExempt<Result>(work: () => Result): Result
+  /** Begins a series of handlers. Returns a function that says whether other work should come first by now. */
+  beginSlice?(): () => boolean
 }
 
 export interface ReadGuard {

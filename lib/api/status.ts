@@ -1,6 +1,6 @@
 /** The parts of `Member.status()` and `Member.beatStatistics()`. Types only. */
 
-/** Whether calls are answered, and the standby could take over now. */
+/** Whether the standby could take over now. */
 export interface Readiness {
   readonly isReady: boolean
   /** The reason, for people: which member is in sync, or what is missing. The text may change. */

@@ -14,6 +14,9 @@ import { isAlive } from '../core/transition.js'
 import { type MemberId, peerOf } from '../util/branded.js'
 import { essentials, preventedBy } from './table.js'
 
+/** What a failover may take after its verdict, for the arbiter's grant and the record. */
+export const failoverMarginMs = 1_000
+
 type Primary = Extract<State, { role: 'primary' }>
 
 /** What readiness depends on besides the core's state. */
@@ -105,16 +108,16 @@ export function readinessOf(state: State, self: MemberId, conditions: Conditions
   const prevents = preventedBy(problems, state.role === 'primary' ? self : peerOf(self))
   const waits = isBlocked(state, self, conditions)
   const isInSync = isReady && !waits
-  const waitsForLoop = isInSync && conditions.isPrimaryBlocked === true
-  const cause = waits
-    ? 'the peer or the arbiter'
-    : `the blocked event loop of member ${peerOf(self)}`
-  const prefix = waits || waitsForLoop ? `calls wait for ${cause}: ` : ''
+  const { isPrimaryBlocked = false } = conditions
+  const cause = isPrimaryBlocked
+    ? `the blocked event loop of member ${peerOf(self)}`
+    : 'the peer or the arbiter'
+  const prefix = waits || isPrimaryBlocked ? `calls wait for ${cause}: ` : ''
   return {
-    isReady: isInSync && !waitsForLoop && !prevents(...essentials),
+    isReady: isInSync && !prevents(...essentials),
     because: [prefix + because, ...reportsOf(problems)].join('; '),
     isInSync,
-    isBlocked: waits || waitsForLoop,
+    isBlocked: waits || isPrimaryBlocked,
   }
 }
 

@@ -2,7 +2,7 @@
 
 import type { Status } from '../api/member.js'
 import { type MemberId, peerOf } from '../util/branded.js'
-import { reasonsOf } from './readiness.js'
+import { failoverMarginMs, reasonsOf } from './readiness.js'
 import { essentials, preventedBy } from './table.js'
 
 /** Whether the pair serves, and would survive the loss of its primary. */
@@ -65,10 +65,10 @@ function judgeWithPrimary(lead: View, views: readonly View[]): PairHealth {
   const prevents = preventedBy(problems, primary)
   const wouldPrevent = preventedBy(problems, peerOf(primary))
   const notReady = [lead, ...views].find(({ readiness }) => !readiness.isReady)
-  const isBlocked = lead.role === 'primary' && lead.readiness.isBlocked
-  const isDown = prevents('calls') || isBlocked || views.some(seesBlockedPrimary)
-  const isUnexplained =
-    notReady !== undefined && !seesBlockedPrimary(notReady) && !prevents(...essentials)
+  const blocked = views.find(seesBlockedPrimary)
+  const isBlocked = blocked !== undefined || (lead.role === 'primary' && lead.readiness.isBlocked)
+  const isDown = prevents('calls') || isBlocked
+  const isUnexplained = notReady !== undefined && !prevents(...essentials)
   const isInSync = views.every(showsSync) && !isUnexplained
 
   let failover: PairHealth['failover'] = prevents('rejoin') ? 'once' : 'yes'
@@ -85,7 +85,7 @@ function judgeWithPrimary(lead: View, views: readonly View[]): PairHealth {
     mayStepDown || (hasSuccessor && canClaim && !prevents('switchover', 'calls'))
 
   const state = isDown ? 'down' : notReady || prevents('room') ? 'at-risk' : 'ok'
-  const { because } = (notReady ?? lead).readiness
+  const { because } = (blocked ?? notReady ?? lead).readiness
   const health: PairHealth = { state, primary, ruler: primary, because, failover, canSwitchOver }
   if (failover !== 'yes') return health
   const hasNewerStandby = prevents('tables') && !wouldPrevent('tables')
@@ -94,9 +94,10 @@ function judgeWithPrimary(lead: View, views: readonly View[]): PairHealth {
   return prevents('broker') && !isDown ? { ...health, blockedBy: 'broker' } : health
 }
 
-/** Otherwise a standby waits only when it has lost touch with the primary, which may serve without it. */
-function seesBlockedPrimary({ readiness }: View): boolean {
-  return readiness.isBlocked === true && readiness.isInSync === true
+/** A follower also waits when it has lost touch with the primary, which may then serve without it. */
+function seesBlockedPrimary({ readiness, peer }: View): boolean {
+  if (!readiness.isBlocked || peer?.role !== 'primary') return false
+  return peer.condition === 'alive' && peer.vouchAgeMs > failoverMarginMs
 }
 
 /** Before 0.4.0, `readiness` did not tell a problem from a standby that is out of sync. */

@@ -10,7 +10,7 @@ import {
 import { programOf } from '../api/program.js'
 import type { Config } from '../config/index.js'
 import type { State as CoreState } from '../core/state.js'
-import { isInterrupted } from '../health/readiness.js'
+import { failoverMarginMs, isInterrupted } from '../health/readiness.js'
 import type { HeartbeatView } from '../native/heartbeat.js'
 import type { Timer } from '../ports/clock.js'
 import type { UntimedEvent } from '../ports/runtime.js'
@@ -39,8 +39,6 @@ const publishEveryMs = millis(200)
 const idleTicks = 5
 /** Heartbeats report no stall before this part of `hangAfterMs` (`Vouch::patience` in the addon). */
 const unreportedStallShare = 1 / 4
-/** What a failover may take after its verdict, for the arbiter's grant and the record. */
-const failoverMarginMs = 1_000
 
 /** The other kinds have events of their own, or are not errors. */
 const faultCodes: { readonly [Kind in ProblemKind]?: ErrorCode } = {
@@ -141,9 +139,10 @@ export class Health<State> {
     return waitedMs > this.#failoverMs && this.#isInterrupted
   }
 
-  /** The event loop of this standby's primary has not run for longer than a failover takes. */
-  get isPrimaryBlocked(): boolean {
-    return this.#watchPrimary() > this.#failoverMs
+  /** For how long the event loop of this follower's primary has not run, or 0 if a failover may take longer. */
+  get primaryBlockedMs(): number {
+    const blockedMs = this.#watchPrimary()
+    return blockedMs > this.#failoverMs ? Math.ceil(blockedMs) : 0
   }
 
   get #failoverMs(): number {
@@ -153,7 +152,8 @@ export class Health<State> {
   /** Returns for how long the primary's event loop is known to be blocked. */
   #watchPrimary(): number {
     const { state, server } = this.#owner
-    if (state.role !== 'standby' || !server.versions.peerSupports('loopTicks')) return 0
+    const isFollower = state.role === 'standby' || state.role === 'loading'
+    if (!isFollower || !server.versions.peerSupports('loopTicks')) return 0
     const { heartbeat } = this.#owner
     return heartbeat ? this.#loopTicks.readPeer(heartbeat) : 0
   }

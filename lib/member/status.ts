@@ -20,7 +20,7 @@ export function statusOf<State>(
   const { pair, member } = config
   const { state, server, heartbeat, arbitration } = host
   const { peer } = state
-  const { problems } = host.health
+  const { problems, primaryBlockedMs } = host.health
   const { mixed } = server
   const isLinked = state.link !== undefined
   const stallMs = heartbeat?.peerLoopStallMs ?? 0
@@ -35,7 +35,7 @@ export function statusOf<State>(
     isClosing: host.isClosing,
     isOverdue: host.health.isOverdue,
     isStandbyBlocked: host.health.isStandbyBlocked,
-    isPrimaryBlocked: host.health.isPrimaryBlocked,
+    isPrimaryBlocked: primaryBlockedMs > 0,
   }
   return {
     pair,
@@ -60,7 +60,7 @@ export function statusOf<State>(
       condition: isHung ? 'hung' : peer.condition,
       silentMs: Math.max(0, monotonicMs() - (heartbeat?.heardAtMs ?? 0)),
       // A crash inside a frame is reported as the largest stall, which is not a duration.
-      vouchAgeMs: stallMs === crashAgeMs ? 0 : stallMs,
+      vouchAgeMs: stallMs === crashAgeMs ? 0 : Math.max(stallMs, primaryBlockedMs),
     },
     isLinked,
     dataLink: server.peer.link && (server.peer.link.acknowledger ? 'native' : 'stream'),

@@ -49,6 +49,8 @@ export class Primary<State> {
   areOutputsHeld = false
   /** The highest `committed` that has taken effect in this epoch, or -1. */
   accepted = -1
+  /** Pairing is complete. */
+  hasStandby = false
   /** Set after a start without comparing the disks, until this member stops being primary. */
   seriesChange: SeriesChange | undefined
   readonly #reads: Pick<ServerContext<State>, 'updateReads' | 'hasReads'>
@@ -220,6 +222,7 @@ export class Primary<State> {
     this.#hasFollowerTwoCopies = false
     this.#gathering.isCrowded = false
     this.#lastNumbered = this.#replica.frameNo
+    this.hasStandby = mode === 'paired'
     this.delivery.isBoundByNotices = mode === 'paired'
     const { inFlight } = this.#agreed.current
     this.delivery.inFlight = Math.min(inFlight, this.#replica.limits.inFlight ?? inFlight)
@@ -301,6 +304,7 @@ export class Primary<State> {
     }
     const outputs = () => [...ledger.channels].flatMap(outputsOf)
     if (this.#outbound) this.#soloLog.addUnacknowledged(this.#outbound.unacknowledged, outputs)
+    this.hasStandby = false
     this.verification.end()
     this.#outbound?.close()
     this.#outbound = undefined
@@ -357,7 +361,7 @@ export class Primary<State> {
     const now = this.#options.clock.now()
     // Notices leave with the first frames, so that their acknowledgement travels meanwhile.
     this.#reportProgress(now)
-    if (isGateOpen) this.#runBatches(now)
+    const endedAt = isGateOpen ? this.#runBatches(now) : undefined
     this.#reportProgress(now)
     this.#outbound?.pump()
     if (this.#outbound?.isProgressWaiting) this.#reportProgressSoon()
@@ -367,7 +371,7 @@ export class Primary<State> {
     this.commit()
     // The application may have closed the member from a callback.
     if (!this.isActive) return
-    if (isGateOpen) this.#sequencer.endTurn(this.#wake)
+    if (endedAt !== undefined) this.#sequencer.endTurn(endedAt, this.hasStandby, this.#wake)
     this.#sequencer.setWakeUp(this.#wake)
     if (!isGateOpen || !this.#sequencer.hasWork) return
     // Work is left. If throttled, the acknowledgement or delivery that makes room schedules a turn.
@@ -384,24 +388,26 @@ export class Primary<State> {
     return this.#replica.suspects.isAwaitingPeer
   }
 
-  /** Numbers, replicates and processes batches until the turn's frames or time are used up. */
-  #runBatches(now: Instant): void {
+  /** Numbers, replicates and processes batches until the turn's frames or time are used up. Returns the time at their end. */
+  #runBatches(now: Instant): Instant {
     let remaining = this.#flowControl.framesForTurn(this.delivery.room)
     this.#sequencer.beginTurn(remaining, now)
     // Deliveries may have made room for outputs that did not fit into the outbox before.
     this.flushOutputs()
-    for (let at = now; remaining > 0 && this.isActive && elapsed(now, at) < turnMs; ) {
-      if (!this.#sequencer.mayHaveWork || this.#isAwaitingPeer()) return
-      if (this.#flowControl.mustWaitForLink(this.#outbound, !this.isSolo)) return
+    let at = now
+    while (remaining > 0 && this.isActive && elapsed(now, at) < turnMs) {
+      if (!this.#sequencer.mayHaveWork || this.#isAwaitingPeer()) break
+      if (this.#flowControl.mustWaitForLink(this.#outbound, !this.isSolo)) break
       const first = this.#lastNumbered
       const maxFrames = Math.min(remaining, this.#flowControl.maxPerBatch)
       at =
         this.#replica.machine.traits.replicates === 'outcomes'
           ? this.#executeBatch(maxFrames, now)
           : this.#runBatch(maxFrames, now)
-      if (this.#lastNumbered === first) return
+      if (this.#lastNumbered === first) break
       remaining -= this.#lastNumbered - first
     }
+    return at
   }
 
   /** Returns the time at its end. */

@@ -74,7 +74,10 @@ export class Jobs {
     const { space } = table
     const touched = new Set<number>()
     let { failures, error, code } = progress
+    const isSpent = database.guard?.beginSlice?.()
+    let count = 0
     const from = this.#batch(space, progress.from, (key, before) => {
+      if (count++ > 0 && isSpent?.()) return 'stop'
       let after = before
       try {
         after = database.runGuarded(rows.migration, () => rows.upgrade(key, before))

@@ -236,12 +236,14 @@ export class TableTrial {
   /** Tries up to `limit` rows that have changed, and as many further ones. */
   advance(limit: number): void {
     const { store } = this.#database
+    const isSpent = this.#database.guard?.beginSlice?.()
     let remaining = limit
     for (const key of this.#changedKeys) {
       if (remaining-- === 0) break
       this.#changedKeys.delete(key)
       const value = store.get(this.space, key)
       if (value !== undefined) this.#try({ key, value, isRepeat: true })
+      if (isSpent?.()) break
     }
     const pass = this.#pass
     if (pass.from === undefined) return
@@ -251,6 +253,7 @@ export class TableTrial {
       const [key = '', value = ''] = [rows[at], rows[at + 1]]
       this.#try({ key, value, isRepeat: false })
       range.from = successorOf(key)
+      if (isSpent?.()) break
     }
     pass.from = store.scan(this.space, { ...range, limit: 1 }).length > 0 ? range.from : undefined
     if (pass.from !== undefined) return

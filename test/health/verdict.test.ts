@@ -118,20 +118,21 @@ t.test('a pair whose primary waits for its peer or the arbiter is down', async (
   t.has(having([], { isOverdue: true }).outlook, { state: 'down' })
 })
 
-t.test('a pair whose standby sees a blocked primary is down, and could fail over', async (t) => {
-  const b = { readiness: readinessOf(standby(), 'b', { isPrimaryBlocked: true }) }
-  const { members } = pairOf({}, b)
-  for (const a of [members.a, gone]) {
-    const outlook = pairHealthOf({ ...members, a })
-    t.match(outlook, {
-      state: 'down',
-      primary: 'a',
-      failover: 'yes',
-      because: 'blocked event loop',
-    })
+t.test('a pair whose follower sees a blocked primary is down', async (t) => {
+  const outlookOf = (conditions, peer, a?) => {
+    const readiness = readinessOf(standby(), 'b', conditions)
+    const { members } = pairOf({}, { readiness, peer: { role: 'primary', ...peer } })
+    return pairHealthOf({ ...members, ...(a && { a }) })
   }
-  const cutOff = having([], { isOverdue: true }).members
-  t.has(pairHealthOf({ ...cutOff, a: gone }), { state: 'at-risk' }, 'the primary may serve alone')
+  const stalled = { condition: 'alive', vouchAgeMs: 2_000 }
+  const down = { state: 'down', primary: 'a', because: 'blocked event loop' }
+  for (const a of [undefined, gone]) {
+    t.match(outlookOf({ isPrimaryBlocked: true }, stalled, a), { ...down, failover: 'yes' })
+    const withoutArbiter = { isPrimaryBlocked: true, isArbiterUnreachable: true }
+    t.match(outlookOf(withoutArbiter, stalled, a), { ...down, failover: 'no' })
+  }
+  const cutOff = outlookOf({ isOverdue: true }, { ...stalled, vouchAgeMs: 0 }, gone)
+  t.equal(cutOff.state, 'at-risk', 'the primary may serve alone')
 })
 
 t.test('members of other releases are judged by their roles and known problems', async (t) => {

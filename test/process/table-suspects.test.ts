@@ -4,6 +4,7 @@
 import { rmSync } from 'node:fs'
 import { connect } from 'hotpair/client'
 import t from 'tap'
+import { judge } from '#lib/health/verdict.js'
 import { failureOf } from '../service/support.js'
 import { ids, ProcessPair } from '../support/process-pair.js'
 import { eventually, shortTiming, soon } from '../support/timing.js'
@@ -139,12 +140,12 @@ t.test('the pair is down during long further runs, and loses no call to a stop',
   }
   for (const [at, [name, end]] of Object.entries(ends).entries()) {
     const { primary, standby } = await pair.untilPaired()
-    const readiness = async () => (await pair.client(standby).memberStatus()).readiness
-    await eventually(async () => (await readiness()).isReady)
+    const outlook = async () => judge([await pair.client(standby).memberStatus()])
+    await eventually(async () => (await outlook()).state === 'ok')
     const file = pair.write('held', '')
     const reply = client.call('annotateAfter', { file, pid: pair.running[primary].child.pid })
-    const blocked = await eventually(readiness, name, { accept: ({ isBlocked }) => isBlocked })
-    t.has(blocked, { isReady: false, isInSync: true })
+    const blocked = await eventually(outlook, name, { accept: ({ state }) => state === 'down' })
+    t.has(blocked, { primary, failover: 'yes' })
     t.equal(await pair.probe(standby, '/readyz'), 200, 'the standby could serve')
     await end(primary, file)
     t.equal(await reply, at + 1, name)

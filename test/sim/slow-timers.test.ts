@@ -1,9 +1,9 @@
 // suite: integration, computing
-/** A timer that is due again whenever it ends leaves time for inputs, and still fires once for each setting. */
+/** Slow timers and handlers leave time for calls and joins. Timers keep their order, and fire once. */
 
 import t from 'tap'
 import { millis, peerOf } from '#lib/util/branded.js'
-import { simulate } from '../tables/support.js'
+import { fill, simulate, withRows } from '../tables/support.js'
 import { withApp } from './scripted.js'
 
 /** Each tick uses up a turn. The members share one virtual processor. */
@@ -36,11 +36,11 @@ const faults = {
 }
 
 for (const [name, fail] of Object.entries(faults)) {
-  t.test(`inputs and timers both go on after ${name}, before or in a pause`, async (t) => {
-    for (const isPaused of [false, true]) {
+  t.test(`inputs and timers both go on after ${name}`, async (t) => {
+    for (const hasAnswered of [false, true]) {
       const { world, feed, isAnswered } = await ticking()
       feed()
-      if (isPaused) t.ok(await isAnswered(2))
+      if (hasAnswered) t.ok(await isAnswered(2))
       fail(world, world.pair.primary.id)
       feed()
       t.ok(await isAnswered(3))
@@ -54,29 +54,78 @@ for (const [name, fail] of Object.entries(faults)) {
   })
 }
 
-t.test('timers do not pause while no input waits', async (t) => {
-  const { world } = await ticking()
-  world.kill(peerOf(world.pair.primary.id))
-  await world.run(1_000)
-  const before = world.stateOf().ticks.length
-  await world.run(2_400)
-  t.ok(world.stateOf().ticks.length - before >= 199)
+/** No turn counts as a hang. */
+const patient = { windowMs: 20_000, hangAfterMs: 20_000, latencyMs: 5 }
+
+t.test('a call does not overtake the timers that were due when it arrived', async (t) => {
+  for (const [count, ms] of [
+    [400, 3],
+    [4, 600],
+  ]) {
+    const onTimer = ({ rows }, { name }) => {
+      rows.set(name, 'closed')
+      pair.clock.spend(ms)
+    }
+    const { pair, write, read } = await simulate({ onTimer }, patient)
+    await write((_tables, ctx) => {
+      for (let at = 0; at < count; at += 1) ctx.setTimer(`auction ${at}`, 100)
+    })
+    while ((await read(({ rows }) => rows.size)) === 0) await pair.advance(10)
+    t.equal(await write(({ rows }) => rows.size), count)
+  }
 })
 
-t.test('between two runs of a very slow timer, calls are answered and a peer joins', async (t) => {
+t.test('between the runs of a very slow timer, calls are answered', async (t) => {
   let runs = 0
   const onTimer = (_tables, _timer, ctx) => {
     ctx.setTimer('slow', 100)
     runs += 1
     pair.clock.spend(4_000)
   }
-  const timing = { windowMs: 20_000, hangAfterMs: 20_000, latencyMs: 5 }
-  const { pair, write, standby } = await simulate({ onTimer }, timing)
+  const { pair, write } = await simulate({ onTimer }, patient)
   await write((_tables, ctx) => ctx.setTimer('slow', 0))
-  await pair.until(() => runs === 1)
-  pair.restart(standby())
+  await pair.until(() => runs === 2)
   for (let key = 0; key < 5; key += 1) await write(({ rows }) => void rows.set(key, key))
+  t.equal(runs, 2)
+  await pair.until(() => runs === 4)
+})
+
+t.test('between very slow commands, a peer joins', async (t) => {
+  let runs = 0
+  const { pair, on, standby } = await simulate({}, patient)
+  const slow = () => {
+    runs += 1
+    pair.clock.spend(2_000)
+  }
+  const id = standby()
+  pair.kill(id)
+  await pair.advance(1_000)
+  let answers = 0
+  const call = async () => {
+    await on(pair.connect()).write(slow)
+    answers += 1
+  }
+  for (let count = 0; count < 6; count += 1) void call()
+  await pair.until(() => runs === 2)
+  pair.start(id)
   await pair.until(() => pair.isPaired)
-  t.equal(runs, 1)
-  await pair.until(() => runs === 3)
+  t.equal(runs, 2)
+  await pair.until(() => answers === 6)
+})
+
+t.test('a slow migrate lets calls run between its rows', async (t) => {
+  let rows = 0
+  const { pair, write, install, switchover, standby } = await simulate({}, patient)
+  await write(fill(100, () => ({})))
+  const next = standby()
+  const migrate = (row) => {
+    if (pair.primary === next) rows += 1
+    pair.clock.spend(30)
+    return row
+  }
+  await install(withRows({ version: 2, migrate }))
+  await switchover()
+  await pair.until(() => rows > 0)
+  t.ok((await write(() => rows)) < 100)
+  await pair.until(() => rows === 100)
 })

@@ -2,9 +2,10 @@
  * Chooses the primary's next frame from the due timers and the `InputQueue`, and so fixes the order
  * in which both members process them. Duplicates and gaps are filtered out here.
  *
- * Timers go first. So that they cannot starve inputs, they get at most half of a turn's frames, and
- * pause after they have used up the time of many turns. A timer may be cleared between the numbering and
- * the processing of its frame; the replica checks for that (docs/PROTOCOL.md#timers).
+ * Timers go first. So that a chain of them cannot starve inputs, they get at most half of a turn's
+ * frames, and an input that they have kept waiting goes before those that become due later.
+ * A timer may be cleared between the numbering and the processing of its frame; the replica checks
+ * for that (docs/PROTOCOL.md#timers).
  */
 
 import { InputError } from '../../api/errors.js'
@@ -14,15 +15,12 @@ import type { LoggedFrame } from '../replica/frame-log.js'
 import type { Replica } from '../replica/replica.js'
 import type { SoloLog } from '../replica/solo-log.js'
 import type { Input, InputQueue } from './queue.js'
+import { TurnPause } from './turn-pause.js'
 
 /** The shortest wait for a timer that is nearly due. With none, the primary would spin. */
 const minWakeUpMs = 1
 /** Pair time follows the wall clock only slowly, and reading that passes through the determinism guard. */
 const wallReadMs = 10
-/** How long timers and steps may keep other work waiting before they pause. */
-const maxHoldMs = 500
-/** The length of that pause, as a share of `maxHoldMs` or of a longer turn. */
-const pauseShare = 1 / 4
 
 export class Sequencer<State> {
   /** The last input came from the follower, whose service answers it only after processing it. */
@@ -32,6 +30,7 @@ export class Sequencer<State> {
   readonly #clock: ClockPort
   readonly #soloLog: SoloLog
   readonly #hasOlderPeer: () => boolean
+  readonly #pause: TurnPause
   /** How many more timer frames the current turn may have. */
   #timerBudget = 0
   /** The start of the turn on the monotonic clock. All its frames share this time. */
@@ -41,12 +40,12 @@ export class Sequencer<State> {
   #turnStamp: number | undefined
   /** A turn takes one step of the work in the background. */
   #dueStep: Uint8Array | undefined
-  /** What the last turn has had no time or room left after. */
-  #endedWith: 'step' | 'timer' | undefined
-  /** The duration of the latest turns that all ended so while an input was waiting. */
-  #heldMs = 0
-  /** Set while timers and steps pause. */
-  #pause: Timer | undefined
+  /** The last turn has had no time or room left after its step. */
+  #hasEndedWithStep = false
+  /** The name of the timer in the turn's last frame. */
+  #lastTimer: string | undefined
+  /** The inputs that a timer has passed at the pair time `stamp`. It ends with the turn that begins to take them. */
+  #passed: { readonly stamp: number; count: number; isBegun: boolean } | undefined
   #areTimersStopped = false
   /** Wakes the primary when the earliest timer is due, at the pair time `due`. */
   #wakeUp: { readonly due: number; readonly timer: Timer } | undefined
@@ -67,6 +66,7 @@ export class Sequencer<State> {
     this.#replica = replica
     this.#queue = queue
     this.#clock = clock
+    this.#pause = new TurnPause(clock)
     this.#soloLog = soloLog
     this.#hasOlderPeer = hasOlderPeer
   }
@@ -92,37 +92,38 @@ export class Sequencer<State> {
     }
     this.#turnStamp = undefined
     // Steps that each take a whole turn would otherwise hold up all other work.
-    this.#dueStep = this.#endedWith === 'step' && this.#isOtherWorkDue() ? undefined : this.#step()
-    this.#endedWith = undefined
+    this.#dueStep = this.#hasEndedWithStep && this.#isOtherWorkDue() ? undefined : this.#step()
+    this.#hasEndedWithStep = false
+    this.#lastTimer = undefined
+    if (this.#passed?.isBegun) this.#passed = undefined
   }
 
-  /** Begins a pause of timers and steps if one is due, and calls `wake` at its end. */
-  endTurn(wake: () => void): void {
-    const tookMs = this.#endedWith ? this.#clock.now() - this.#turnStartedAt : 0
-    this.#heldMs = this.#endedWith && this.#queue.hasDue(this.#replica) ? this.#heldMs + tookMs : 0
-    // One long turn has also held up the I/O that brings inputs, answers them and lets a peer join.
-    if (Math.max(tookMs, this.#heldMs) < maxHoldMs) return
-    this.#heldMs = 0
-    this.#pause = this.#clock.setTimer(millis(pauseShare * Math.max(maxHoldMs, tookMs)), () => {
-      this.#pause = undefined
-      wake()
-    })
+  /** Begins a pause if one is needed, and calls `wake` at its end. `endedAt` is the end of the last frame. */
+  endTurn(endedAt: Instant, hasStandby: boolean, wake: () => void): void {
+    const pauseMs = this.#pause.measure(this.#turnStartedAt, endedAt)
+    if (pauseMs === 0) return
+    const { timers, clock } = this.#replica
+    const stamp = clock.stamp(endedAt, this.#clock.wall())
+    if (this.#lastTimer !== undefined && timers.due(this.#lastTimer, stamp))
+      this.#pause.begin('timers', pauseMs, wake)
+    else if (!hasStandby) this.#pause.begin('everything', pauseMs, wake)
   }
 
   /** A cheap stand-in for a call of `next` that would find no work. Returns false if there may be some. */
   endIfIdle(): boolean {
     if (this.mayHaveWork) return false
-    this.#endedWith = undefined
+    this.#hasEndedWithStep = false
     return true
   }
 
   /** Returns the next frame, numbered `frameNo`, or undefined if there is no work. */
   next(frameNo: number): LoggedFrame | undefined {
+    if (this.#pause.holds === 'everything') return undefined
     const step = this.#dueStep
-    const timer = step ? undefined : this.#nextTimer(frameNo)
-    this.#endedWith = step ? 'step' : timer && 'timer'
+    this.#hasEndedWithStep = step !== undefined
     if (step) return this.own(frameNo, step)
-    const frame = timer ?? this.#nextInput(frameNo)
+    const frame = this.#nextTimer(frameNo) ?? this.#nextInput(frameNo)
+    this.#lastTimer = frame?.kind === 'timer' ? frame.source : undefined
     return frame && this.#soloLog.addFrame(frame)
   }
 
@@ -160,15 +161,14 @@ export class Sequencer<State> {
   /** Call when this member stops being primary. */
   reset(): void {
     this.#clearWakeUp()
-    this.#pause?.clear()
-    this.#pause = undefined
-    this.#heldMs = 0
+    this.#pause.end()
+    this.#passed = undefined
   }
 
   /** Permanently stops turning timers into frames. */
   stopTimers(): void {
     this.#areTimersStopped = true
-    this.reset()
+    this.#clearWakeUp()
   }
 
   #clearWakeUp(): void {
@@ -177,20 +177,21 @@ export class Sequencer<State> {
   }
 
   /** Neither timers nor steps may run. */
-  get #takesOnlyInputs(): boolean {
-    return this.#areTimersStopped || this.#pause !== undefined
+  get #areTimersHeld(): boolean {
+    return this.#areTimersStopped || this.#pause.holds !== undefined
   }
 
   #step(): Uint8Array | undefined {
-    return this.#takesOnlyInputs ? undefined : this.#replica.nextStep
+    return this.#areTimersHeld ? undefined : this.#replica.nextStep
   }
 
   #isOtherWorkDue(): boolean {
+    if (this.#pause.holds === 'everything') return false
     return this.#queue.hasDue(this.#replica) || this.#isTimerDue()
   }
 
   #isTimerDue(): boolean {
-    if (this.#takesOnlyInputs || this.#replica.timers.size === 0) return false
+    if (this.#areTimersHeld || this.#replica.timers.size === 0) return false
     const { earliest } = this.#replica.timers
     return (
       earliest !== undefined &&
@@ -207,12 +208,15 @@ export class Sequencer<State> {
 
   #nextTimer(frameNo: number): LoggedFrame | undefined {
     const { timers } = this.#replica
-    if (timers.size === 0 || this.#takesOnlyInputs || this.#timerBudget === 0) return undefined
+    if (timers.size === 0 || this.#areTimersHeld || this.#timerBudget === 0) return undefined
     if (!this.#replica.admits('timer')) return undefined
     const stamp = this.#stamp()
-    const entry = timers.takeDue(stamp)
+    if (this.#passed && !this.#queue.hasDue(this.#replica)) this.#passed = undefined
+    const entry = timers.takeDue(this.#passed?.stamp ?? stamp)
     if (entry === undefined) return undefined
     this.#timerBudget -= 1
+    const count = this.#queue.waitingCount
+    if (count > 0) this.#passed ??= { stamp, count, isBegun: false }
     const { name, setting, data } = entry
     return { frameNo, stamp, kind: 'timer', source: name, seq: setting, data }
   }
@@ -221,6 +225,8 @@ export class Sequencer<State> {
     const gate = this.#replica
     for (let input = this.#queue.shift(gate); input; input = this.#queue.shift(gate)) {
       const { source, seq, data } = input
+      if (this.#passed) this.#passed.isBegun = true
+      if (this.#passed && --this.#passed.count === 0) this.#passed = undefined
       if (source !== undefined && !this.#admit(input, source, frameNo - 1)) continue
       const stamp = this.#stamp()
       const given: LoggedFrame = { frameNo, stamp, kind: 'input', source: source ?? '', seq, data }

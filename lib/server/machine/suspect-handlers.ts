@@ -26,6 +26,9 @@ import { Suspects, type SuspectsOptions } from '../replica/suspects.js'
 /** Beyond this, a native checksum is faster than a hash in JavaScript. */
 const maxHashedLength = 256
 
+/** Only a slow `migrate` or schema takes this long for a batch of rows. */
+const maxSliceMs = 50
+
 const consequences = {
   command: 'the same call is refused for up to 10 minutes',
   onTimer: 'that timer fails on this member',
@@ -130,6 +133,11 @@ export class TableSuspects extends Suspects implements HandlerGuard {
     // The peer's hang may have begun only after its exempt time.
     if (this.#slowRun) this.#slowRun.endExempt ??= loop.announceBlock(maxExemptMs + 2 * patienceMs)
     return loop.runExempt ? loop.runExempt(work) : work()
+  }
+
+  beginSlice(): () => boolean {
+    const endsAt = this.#options.now() + maxSliceMs
+    return () => this.#options.now() >= endsAt
   }
 
   #add(mark: CallMark, ms: number): Entry {
