@@ -6,6 +6,7 @@
  */
 
 import { statfs } from 'node:fs/promises'
+import { setFlagsFromString } from 'node:v8'
 import { ConfigError, reasonOf } from '../../api/errors.js'
 import { blockingWitnessFiles, witnessFiles } from '../../arbiter/witness/files.js'
 import { lockFolder } from '../../arbiter/witness/folder.js'
@@ -15,6 +16,7 @@ import { commandAddressWaitMs, waitForOwnAddress } from '../../member/own-addres
 import { loadBinding, requireServerPlatform } from '../../native/load.js'
 import { checkProcess, serveChecks } from '../../operator/probes.js'
 import { systemClock } from '../../runtime/clock.js'
+import { attempt } from '../../util/attempt.js'
 import { parseFlags, parseOrExit } from '../args.js'
 import { readSettings } from '../config-file.js'
 import { ignoreOutputErrors, printError, printJson, printWarning } from '../output.js'
@@ -55,6 +57,9 @@ export async function witnessCommand(args: readonly string[]): Promise<void> {
     if (!quiet) printJson(event)
   }
   ignoreOutputErrors()
+  // The buffers of a log tail are freed by minor collections, which a growing young generation makes rare.
+  // Other runtimes lack the flag.
+  attempt(() => setFlagsFromString('--semi-space-growth-factor=1'))
   const witness = new Witness({
     clock: systemClock,
     files: pairs.length === 1 && !probes ? blockingWitnessFiles : witnessFiles,
