@@ -49,8 +49,6 @@ export class Primary<State> {
   areOutputsHeld = false
   /** The highest `committed` that has taken effect in this epoch, or -1. */
   accepted = -1
-  /** Pairing is complete. */
-  hasStandby = false
   /** Set after a start without comparing the disks, until this member stops being primary. */
   seriesChange: SeriesChange | undefined
   readonly #reads: Pick<ServerContext<State>, 'updateReads' | 'hasReads'>
@@ -222,7 +220,6 @@ export class Primary<State> {
     this.#hasFollowerTwoCopies = false
     this.#gathering.isCrowded = false
     this.#lastNumbered = this.#replica.frameNo
-    this.hasStandby = mode === 'paired'
     this.delivery.isBoundByNotices = mode === 'paired'
     const { inFlight } = this.#agreed.current
     this.delivery.inFlight = Math.min(inFlight, this.#replica.limits.inFlight ?? inFlight)
@@ -304,7 +301,6 @@ export class Primary<State> {
     }
     const outputs = () => [...ledger.channels].flatMap(outputsOf)
     if (this.#outbound) this.#soloLog.addUnacknowledged(this.#outbound.unacknowledged, outputs)
-    this.hasStandby = false
     this.verification.end()
     this.#outbound?.close()
     this.#outbound = undefined
@@ -371,7 +367,7 @@ export class Primary<State> {
     this.commit()
     // The application may have closed the member from a callback.
     if (!this.isActive) return
-    if (endedAt !== undefined) this.#sequencer.endTurn(endedAt, this.hasStandby, this.#wake)
+    if (endedAt !== undefined) this.#sequencer.endTurn(endedAt, this.#wake)
     this.#sequencer.setWakeUp(this.#wake)
     if (!isGateOpen || !this.#sequencer.hasWork) return
     // Work is left. If throttled, the acknowledgement or delivery that makes room schedules a turn.

@@ -236,7 +236,7 @@ export class TableTrial {
   /** Tries up to `limit` rows that have changed, and as many further ones. */
   advance(limit: number): void {
     const { store } = this.#database
-    const isSpent = this.#database.guard?.beginSlice?.()
+    let isSpent = this.#database.guard?.beginSlice?.()
     let remaining = limit
     for (const key of this.#changedKeys) {
       if (remaining-- === 0) break
@@ -249,6 +249,8 @@ export class TableTrial {
     if (pass.from === undefined) return
     const range = { from: pass.from, to: afterAll, reverse: false }
     const rows = store.scan(this.space, { ...range, limit })
+    // Frequent changes must not use up the time of the pass.
+    isSpent = this.#database.guard?.beginSlice?.()
     for (let at = 0; at < rows.length; at += 2) {
       const [key = '', value = ''] = [rows[at], rows[at + 1]]
       this.#try({ key, value, isRepeat: false })

@@ -75,19 +75,23 @@ t.test('a call does not overtake the timers that were due when it arrived', asyn
   }
 })
 
-t.test('between the runs of a very slow timer, calls are answered', async (t) => {
-  let runs = 0
-  const onTimer = (_tables, _timer, ctx) => {
-    ctx.setTimer('slow', 100)
-    runs += 1
-    pair.clock.spend(4_000)
+t.test('a chain of very slow timers lets calls through, in order with other timers', async (t) => {
+  for (const nameOf of [() => 'job', (run) => `job ${run}`]) {
+    let runs = 0
+    const onTimer = ({ rows }, { name }, ctx) => {
+      if (name === 'close') return void rows.set('auction', 'closed')
+      runs += 1
+      ctx.setTimer(nameOf(runs), 100)
+      pair.clock.spend(4_000)
+    }
+    const { pair, write } = await simulate({ onTimer }, patient)
+    await write((_tables, ctx) => [ctx.setTimer(nameOf(0), 0), ctx.setTimer('close', 6_000)])
+    await pair.until(() => runs === 2)
+    t.equal(await write(({ rows }) => rows.get('auction')), 'closed')
+    const before = runs
+    for (let key = 0; key < 5; key += 1) await write(({ rows }) => void rows.set(key, key))
+    t.equal(runs - before, 5, 'each call waits for one run')
   }
-  const { pair, write } = await simulate({ onTimer }, patient)
-  await write((_tables, ctx) => ctx.setTimer('slow', 0))
-  await pair.until(() => runs === 2)
-  for (let key = 0; key < 5; key += 1) await write(({ rows }) => void rows.set(key, key))
-  t.equal(runs, 2)
-  await pair.until(() => runs === 4)
 })
 
 t.test('between very slow commands, a peer joins', async (t) => {
@@ -128,4 +132,19 @@ t.test('a slow migrate lets calls run between its rows', async (t) => {
   await pair.until(() => rows > 0)
   t.ok((await write(() => rows)) < 100)
   await pair.until(() => rows === 100)
+})
+
+t.test('the pass of a slow rehearsal advances while many rows change', async (t) => {
+  const { pair, write, install } = await simulate({}, patient)
+  await write(fill(300, (key) => ({ key })))
+  const tried = new Set()
+  const migrate = (row) => {
+    tried.add(row.key)
+    pair.clock.spend(5)
+    return row
+  }
+  await install(withRows({ version: 2, migrate }))
+  await pair.until(() => tried.size >= 30)
+  for (let round = 0; round < 50; round += 1) await write(fill(30, (key) => ({ key, round })))
+  t.equal(tried.size, 300)
 })

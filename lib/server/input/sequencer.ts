@@ -42,8 +42,6 @@ export class Sequencer<State> {
   #dueStep: Uint8Array | undefined
   /** The last turn has had no time or room left after its step. */
   #hasEndedWithStep = false
-  /** The name of the timer in the turn's last frame. */
-  #lastTimer: string | undefined
   /** The inputs that a timer has passed at the pair time `stamp`. It ends with the turn that begins to take them. */
   #passed: { readonly stamp: number; count: number; isBegun: boolean } | undefined
   #areTimersStopped = false
@@ -94,19 +92,12 @@ export class Sequencer<State> {
     // Steps that each take a whole turn would otherwise hold up all other work.
     this.#dueStep = this.#hasEndedWithStep && this.#isOtherWorkDue() ? undefined : this.#step()
     this.#hasEndedWithStep = false
-    this.#lastTimer = undefined
     if (this.#passed?.isBegun) this.#passed = undefined
   }
 
   /** Begins a pause if one is needed, and calls `wake` at its end. `endedAt` is the end of the last frame. */
-  endTurn(endedAt: Instant, hasStandby: boolean, wake: () => void): void {
-    const pauseMs = this.#pause.measure(this.#turnStartedAt, endedAt)
-    if (pauseMs === 0) return
-    const { timers, clock } = this.#replica
-    const stamp = clock.stamp(endedAt, this.#clock.wall())
-    if (this.#lastTimer !== undefined && timers.due(this.#lastTimer, stamp))
-      this.#pause.begin('timers', pauseMs, wake)
-    else if (!hasStandby) this.#pause.begin('everything', pauseMs, wake)
+  endTurn(endedAt: Instant, wake: () => void): void {
+    this.#pause.afterTurn(this.#turnStartedAt, endedAt, wake)
   }
 
   /** A cheap stand-in for a call of `next` that would find no work. Returns false if there may be some. */
@@ -118,12 +109,11 @@ export class Sequencer<State> {
 
   /** Returns the next frame, numbered `frameNo`, or undefined if there is no work. */
   next(frameNo: number): LoggedFrame | undefined {
-    if (this.#pause.holds === 'everything') return undefined
+    if (this.#areInputsHeld) return undefined
     const step = this.#dueStep
     this.#hasEndedWithStep = step !== undefined
     if (step) return this.own(frameNo, step)
     const frame = this.#nextTimer(frameNo) ?? this.#nextInput(frameNo)
-    this.#lastTimer = frame?.kind === 'timer' ? frame.source : undefined
     return frame && this.#soloLog.addFrame(frame)
   }
 
@@ -178,7 +168,14 @@ export class Sequencer<State> {
 
   /** Neither timers nor steps may run. */
   get #areTimersHeld(): boolean {
-    return this.#areTimersStopped || this.#pause.holds !== undefined
+    return this.#areTimersStopped || this.#pause.isActive
+  }
+
+  /** A pause lets only those inputs through that no timer must precede, so that they are answered in it. */
+  get #areInputsHeld(): boolean {
+    if (!this.#pause.isActive) return false
+    const { earliest = Number.POSITIVE_INFINITY } = this.#replica.timers
+    return this.#passed === undefined || earliest <= this.#passed.stamp
   }
 
   #step(): Uint8Array | undefined {
@@ -186,7 +183,7 @@ export class Sequencer<State> {
   }
 
   #isOtherWorkDue(): boolean {
-    if (this.#pause.holds === 'everything') return false
+    if (this.#areInputsHeld) return false
     return this.#queue.hasDue(this.#replica) || this.#isTimerDue()
   }
 

@@ -7,12 +7,10 @@ import type { ClockPort, Timer } from '../../ports/clock.js'
 import { type Instant, millis } from '../../util/branded.js'
 
 const longTurnMs = 500
-/** The length of a pause, as a share of the turns before it. */
+/** The length of a pause, as a share of the shorter turn before it. */
 const pauseShare = 1 / 4
 
 export class TurnPause {
-  /** `timers` includes the steps of maintenance. Undefined between pauses. */
-  holds: 'timers' | 'everything' | undefined
   readonly #clock: ClockPort
   #timer: Timer | undefined
   #lastLong = { endedAt: Number.NEGATIVE_INFINITY, tookMs: 0 }
@@ -21,23 +19,20 @@ export class TurnPause {
     this.#clock = clock
   }
 
-  /**
-   * Call at the end of each turn. Returns the length of the pause that it deserves, or 0. One long
-   * turn deserves none, because it may only be a pause of the process.
-   */
-  measure(startedAt: Instant, endedAt: Instant): number {
+  get isActive(): boolean {
+    return this.#timer !== undefined
+  }
+
+  /** May begin a pause. One long turn does not, because the process may only have been stopped. */
+  afterTurn(startedAt: Instant, endedAt: Instant, onEnd: () => void): void {
     const tookMs = endedAt - startedAt
-    if (tookMs < longTurnMs) return 0
+    if (tookMs < longTurnMs) return
     const last = this.#lastLong
     this.#lastLong = { endedAt, tookMs }
     const shorterMs = Math.min(tookMs, last.tookMs)
-    return startedAt - last.endedAt < shorterMs ? pauseShare * shorterMs : 0
-  }
-
-  begin(holds: 'timers' | 'everything', ms: number, onEnd: () => void): void {
+    if (startedAt - last.endedAt >= shorterMs) return
     this.end()
-    this.holds = holds
-    this.#timer = this.#clock.setTimer(millis(ms), () => {
+    this.#timer = this.#clock.setTimer(millis(pauseShare * shorterMs), () => {
       this.end()
       onEnd()
     })
@@ -46,6 +41,5 @@ export class TurnPause {
   end(): void {
     this.#timer?.clear()
     this.#timer = undefined
-    this.holds = undefined
   }
 }
