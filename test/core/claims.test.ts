@@ -125,6 +125,18 @@ t.test('a primary that may live is left the first claim', (t) => {
   t.end()
 })
 
+t.test('a closing primary without storage leaves the claim to a standby that seems gone', (t) => {
+  const paired = primary({ mode: 'paired', kept: keptByA })
+  const closing = { ...asA, isClosing: true }
+  const { state, effects } = decide(paired, gone, closing)
+  t.equal(asked(effects), undefined)
+  const restarted = heard(presence({ role: 'starting' }), 0n, newborn)
+  t.ok(asked(decide(state, restarted, closing).effects), 'until it has restarted')
+  t.ok(asked(decide(paired, unheard, closing).effects), 'it waits for an unreachable one')
+  t.ok(asked(decide(paired, gone, { ...closing, hasStorage: true }).effects))
+  t.end()
+})
+
 t.test('a stalled standby may claim: the record shows whether it was superseded', (t) => {
   const { effects } = decide(standby({ kept: keptByB, distrustsBefore: 9n }), gone, asB)
   t.ok(asked(effects))

@@ -88,6 +88,29 @@ for (const [outage, begin] of Object.entries(outages)) {
   }
 }
 
+t.test('the standby takes over if a firewall refuses it during the close', async (t) => {
+  for (const ms of [-0.2, -3, -6, -9]) {
+    const { world, load } = await counting({ hasArbiter: true, linkDelayMs: 5, arbiterMs: 30 })
+    await closeAt(world, ms, () => {
+      world.partition()
+      for (const id of ['a', 'b']) world.pair.reject(id)
+      world.arbiter.hold('b', 100)
+    })
+    assertTakenOver(t, world, load.answered, `refused after ${-ms} ms`)
+  }
+})
+
+t.test('a standby that restarts during the close gets the state', async (t) => {
+  const { world, load } = await counting({ hasArbiter: true, hangAfterMs: 60_000 })
+  world.pair.member('b').block()
+  world.beginClose('a')
+  await world.run(50)
+  world.kill('b')
+  world.start('b')
+  await world.until(() => !world.pair.member('a') && roleOf(world, 'b') === 'primary', 8_000)
+  assertTakenOver(t, world, load.answered, 'it has joined first')
+})
+
 t.test('a standby that stalls while the last deliveries end takes over', async (t) => {
   for (const unitA of [false, true]) {
     const { world, load } = await counting({ unitA })

@@ -184,6 +184,9 @@ function onHeard(
   if (hasUnusedOffer && state.mode !== 'paired')
     return state.twoCopies ? claimSolo(state, event, config) : goSolo(state, config)
   const isFollower = incarnation === state.mirror
+  // The standby has restarted, so it has no use for a claim that was left to it.
+  if (state.mode === 'paired' && !isFollower && leavesClaimToStandby(config))
+    return onStandbyLost(state, event, config)
   if (state.mode === 'paired' && isFollower && hasSteppedDown(presence, state.epoch)) {
     if (config.hasArbiter && requiresClaim(state, presence, state.epoch))
       return onStandbyLost(state, event, config)
@@ -323,7 +326,16 @@ export function onStandbyLost(
     return stepDownAndFence(state, config, 'peer-lost')
   }
   if (isSuperseded(state, config)) return stepDownAndFence(state, config, 'higher-epoch')
+  if (state.peer?.condition === 'process-gone' && leavesClaimToStandby(config)) return stay(state)
   return claimSolo(state, event, config)
+}
+
+/**
+ * A closing member does not wait for a peer that is gone, and without storage its state ends with it. If a
+ * firewall has caused that verdict, a claim would exclude the only other copy.
+ */
+function leavesClaimToStandby({ hasArbiter, isClosing, hasStorage }: CoreConfig): boolean {
+  return hasArbiter && isClosing === true && !hasStorage
 }
 
 /** Claims a new epoch with only this member in sync. */
