@@ -16,6 +16,7 @@
  */
 
 import type { SwitchoverOutcome } from '../api/events.js'
+import { isForLostPeer } from '../core/claims.js'
 import type { CoreInput } from '../core/event.js'
 import { holdsLastCopy, isPeerCutOff, isPeerJoining, isPeerReturning } from '../core/last-copy.js'
 import { isInSplitBrain, isRivalIdle } from '../core/roles/split-brain.js'
@@ -287,6 +288,11 @@ export class Handover<State> {
       isPeerJoining: isPeerJoining(state, config) && !sender.isStuck && !request.isPeerRefused?.(),
       mayPeerReturn:
         (isLossRecent && isPeerCutOff(state, config)) || isPeerReturning(state, config),
+      awaitsClaim:
+        this.#isPaired &&
+        isForLostPeer(state.claim) &&
+        counts.pending > 0 &&
+        !request.isArbiterUnavailable(),
       isPeerStalled: clock.now() - stop.peerFitAt > maxUnfitMs,
       isUnanswered: reliesOnStandby && !this.#hasAnswered(stop.probeNo),
       ackTimeoutMs: config.ackTimeout,

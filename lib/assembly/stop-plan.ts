@@ -35,6 +35,8 @@ export interface StopFacts {
   readonly isPeerJoining: boolean
   /** The peer has been unreachable for less than `timeoutMs`, or is back and the roles are not settled. */
   readonly mayPeerReturn: boolean
+  /** Outputs are pending until the arbiter, which is available, lets this member continue alone. */
+  readonly awaitsClaim: boolean
   /** The peer is no standby, and has been unable to become one for a while. */
   readonly isPeerStalled: boolean
   /** This member has a standby whose event loop has not answered since calls were refused. */
@@ -61,7 +63,7 @@ export function nextStopStep(phase: StopPhase, facts: StopFacts): StopStep {
   if (facts.isHandingOver) return 'wait'
   if (phase === 'passing')
     return facts.isFenced && hasTime && waitedMs < closingDrainMs ? 'wait' : 'refuse-calls'
-  if (facts.mayPeerReturn && hasTime && !isStored(facts)) return 'wait'
+  if ((facts.mayPeerReturn || facts.awaitsClaim) && hasTime && !isStored(facts)) return 'wait'
 
   const maySwitch = hasTried ? hasTime && !facts.isAcknowledged : hasTime || facts.isReady
   const isDue =

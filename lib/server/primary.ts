@@ -279,6 +279,8 @@ export class Primary<State> {
   /** Stops turning timers into frames. A closing member leaves them to its peer. */
   stopTimers(): void {
     this.#sequencer.stopTimers()
+    // Inputs may have waited for the end of a pause.
+    if (this.queue.waitingCount > 0) this.schedule()
   }
 
   /** Sends every further frame to `outbound`, which replaces any previous stream. */

@@ -125,17 +125,20 @@ t.test('a primary that may live is left the first claim', (t) => {
   t.end()
 })
 
-t.test('a closing primary without storage leaves the claim to a standby that seems gone', (t) => {
-  const paired = primary({ mode: 'paired', kept: keptByA })
-  const closing = { ...asA, isClosing: true }
-  const { state, effects } = decide(paired, gone, closing)
-  t.equal(asked(effects), undefined)
-  const restarted = heard(presence({ role: 'starting' }), 0n, newborn)
-  t.ok(asked(decide(state, restarted, closing).effects), 'until it has restarted')
-  t.ok(asked(decide(paired, unheard, closing).effects), 'it waits for an unreachable one')
-  t.ok(asked(decide(paired, gone, { ...closing, hasStorage: true }).effects))
-  t.end()
-})
+t.test(
+  'a closing primary without storage leaves the first claim to a standby that seems gone',
+  (t) => {
+    const delayOf = (event, more = {}) => {
+      const config = { ...asA, isClosing: true, window: millis(300), ...more }
+      return asked(decide(primary({ mode: 'paired', kept: keptByA }), event, config).effects)?.delay
+    }
+    t.equal(delayOf(gone), 300 + 2 * headStart)
+    t.equal(delayOf(gone, { window: millis(10_000) }), 2_000)
+    t.equal(delayOf(unheard), 0, 'it waits for an unreachable one instead')
+    t.equal(delayOf(gone, { hasStorage: true }), 0)
+    t.end()
+  },
+)
 
 t.test('a stalled standby may claim: the record shows whether it was superseded', (t) => {
   const { effects } = decide(standby({ kept: keptByB, distrustsBefore: 9n }), gone, asB)

@@ -33,7 +33,7 @@ const arbiters = {
 
 /** `a` is the primary, and answers an input every 20 ms. While `isStuck`, no delivery ends. */
 async function counting(options = {}) {
-  const load = { answered: 0, isStuck: false }
+  const load = { answered: 0, delivered: 0, isStuck: false }
   const world = withApp({
     ...{ nativeLinks: 1, pollsWhilePaused: false, ackTimeoutMs: 200, ...options },
     app: () => ({
@@ -42,7 +42,7 @@ async function counting(options = {}) {
         state.count += 1
         ctx.send(data)
       },
-      deliver: () => (load.isStuck ? new Promise(() => {}) : undefined),
+      deliver: () => (load.isStuck ? new Promise(() => {}) : void load.delivered++),
     }),
   })
   const a = world.pair.start('a')
@@ -90,14 +90,29 @@ for (const [outage, begin] of Object.entries(outages)) {
 
 t.test('the standby takes over if a firewall refuses it during the close', async (t) => {
   for (const ms of [-0.2, -3, -6, -9]) {
-    const { world, load } = await counting({ hasArbiter: true, linkDelayMs: 5, arbiterMs: 30 })
+    const { world, load } = await counting({ hasArbiter: true, linkDelayMs: 5, arbiterMs: 5 })
     await closeAt(world, ms, () => {
       world.partition()
       for (const id of ['a', 'b']) world.pair.reject(id)
-      world.arbiter.hold('b', 100)
+      world.arbiter.hold('b', 40)
     })
     assertTakenOver(t, world, load.answered, `refused after ${-ms} ms`)
   }
+})
+
+t.test('all outputs are delivered if the standby dies during the close', async (t) => {
+  const { world, load } = await counting({ hasArbiter: true, arbiterMs: 30, inFlight: 4 })
+  const a = world.pair.member('a')
+  world.pause('b', 60_000)
+  const replies = Promise.all(Array.from({ length: 20 }, () => a.receive(Uint8Array.of(1))))
+  const before = load.delivered
+  await world.run(1)
+  world.beginClose('a')
+  await world.run(3)
+  world.kill('b')
+  t.ok(await world.until(() => !world.pair.member('a'), 1_000))
+  t.equal((await replies).length, 20)
+  t.ok(load.delivered - before >= 20)
 })
 
 t.test('a standby that restarts during the close gets the state', async (t) => {

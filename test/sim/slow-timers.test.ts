@@ -117,6 +117,24 @@ t.test('between very slow commands, a peer joins', async (t) => {
   await pair.until(() => answers === 6)
 })
 
+t.test('a primary that closes in a pause answers its queued inputs', async (t) => {
+  const app = () => ({
+    init: () => ({}),
+    process: (_state, { data }) => world.clock.spend(millis(1_000 * data[0])),
+  })
+  const world = withApp({ app, windowMs: 60_000, hangAfterMs: 60_000 })
+  await world.pairUp()
+  const { primary } = world.pair
+  const replies = []
+  for (const seconds of [12, 12, 0]) {
+    replies.push(primary.receive(Uint8Array.of(seconds)))
+    await world.run(1)
+  }
+  const settled = Promise.allSettled(replies)
+  await world.close(primary.id)
+  t.same(new Set((await settled).map(({ status }) => status)), new Set(['fulfilled']))
+})
+
 t.test('a slow migrate lets calls run between its rows', async (t) => {
   let rows = 0
   const { pair, write, install, switchover, standby } = await simulate({}, patient)

@@ -7,7 +7,7 @@
  */
 
 import type { RoleCause } from '../../api/events.js'
-import type { Epoch, Incarnation } from '../../util/branded.js'
+import { type Epoch, type Incarnation, type Millis, millis } from '../../util/branded.js'
 import { diskEpochOf, hasTail } from '../../util/claim-id.js'
 import {
   arbiterRecord,
@@ -15,6 +15,7 @@ import {
   isSuperseded,
   mayClaim,
   needsSecondDisk,
+  noDelay,
   readIfUnknown,
 } from '../claims.js'
 import type { Effect, Transition } from '../effect.js'
@@ -50,6 +51,9 @@ import {
 } from './pairing.js'
 import { enterSplitBrain, rivalOf } from './split-brain.js'
 import { beginSwitchover, cancelSwitchover, onDrained } from './switchover.js'
+
+/** Bounds the time that a dead standby adds to a close. */
+const maxClosingDelayMs = 2_000
 
 export function onPrimary(
   state: PrimaryState,
@@ -184,9 +188,6 @@ function onHeard(
   if (hasUnusedOffer && state.mode !== 'paired')
     return state.twoCopies ? claimSolo(state, event, config) : goSolo(state, config)
   const isFollower = incarnation === state.mirror
-  // The standby has restarted, so it has no use for a claim that was left to it.
-  if (state.mode === 'paired' && !isFollower && leavesClaimToStandby(config))
-    return onStandbyLost(state, event, config)
   if (state.mode === 'paired' && isFollower && hasSteppedDown(presence, state.epoch)) {
     if (config.hasArbiter && requiresClaim(state, presence, state.epoch))
       return onStandbyLost(state, event, config)
@@ -326,16 +327,7 @@ export function onStandbyLost(
     return stepDownAndFence(state, config, 'peer-lost')
   }
   if (isSuperseded(state, config)) return stepDownAndFence(state, config, 'higher-epoch')
-  if (state.peer?.condition === 'process-gone' && leavesClaimToStandby(config)) return stay(state)
   return claimSolo(state, event, config)
-}
-
-/**
- * A closing member does not wait for a peer that is gone, and without storage its state ends with it. If a
- * firewall has caused that verdict, a claim would exclude the only other copy.
- */
-function leavesClaimToStandby({ hasArbiter, isClosing, hasStorage }: CoreConfig): boolean {
-  return hasArbiter && isClosing === true && !hasStorage
 }
 
 /** Claims a new epoch with only this member in sync. */
@@ -346,7 +338,16 @@ export function claimSolo(
 ): Transition<State> {
   if (!mayClaim(state, config)) return readIfUnknown(state)
   const record = recordOf(state.history, nextOwnEpoch(state, config), config)
-  return claim(state, { type: 'go-solo' }, record, event)
+  return claim(state, { type: 'go-solo' }, record, event, delayOfClaim(state, config))
+}
+
+/**
+ * A closing member does not wait for a peer that is gone, and without storage its state ends with it. If a
+ * firewall has caused that verdict, the standby has the only other copy, and its claim must come first.
+ */
+function delayOfClaim({ peer }: PrimaryState, config: CoreConfig): Millis {
+  if (!config.isClosing || config.hasStorage || peer?.condition !== 'process-gone') return noDelay
+  return millis(Math.min(maxClosingDelayMs, config.window + 2 * config.headStart))
 }
 
 /**

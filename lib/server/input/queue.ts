@@ -62,6 +62,7 @@ export class InputQueue {
   readonly #postponed = new Deque<Input>()
   readonly #uncommitted = new Deque<Uncommitted>()
   #waitingBytes = 0
+  #arrivals = 0
   /** Of those, the bytes of `#postponed`. They may wait for long, and must leave room for calls. */
   #postponedBytes = 0
   /** Duplicates and rejections make no frames, so flow control does not bound them; this does. */
@@ -74,6 +75,11 @@ export class InputQueue {
   /** The inputs that are not numbered yet. */
   get waitingCount(): number {
     return this.#waiting.length + this.#postponed.length
+  }
+
+  /** How many inputs have ever been queued. */
+  get arrivals(): number {
+    return this.#arrivals
   }
 
   get waitingBytes(): number {
@@ -98,6 +104,7 @@ export class InputQueue {
     }
     this.#waitingBytes += size
     this.#waiting.push(input)
+    this.#arrivals += 1
   }
 
   /** Removes the next input to be numbered. Pass it to one of the three `await` methods. */
@@ -112,6 +119,13 @@ export class InputQueue {
   /** Whether `shift` would return an input. */
   hasDue(gate: InputGate): boolean {
     return this.#dueLine(gate) !== undefined
+  }
+
+  /** Whether `shift` would return one of the first `arrivals` inputs, or a postponed one. */
+  hasDueAmong(arrivals: number, gate: InputGate): boolean {
+    const line = this.#dueLine(gate)
+    if (line !== this.#waiting) return line !== undefined
+    return this.#arrivals - line.length < arrivals
   }
 
   #dueLine(gate: InputGate): Deque<Input> | undefined {

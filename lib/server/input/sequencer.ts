@@ -43,7 +43,7 @@ export class Sequencer<State> {
   /** The last turn has had no time or room left after its step. */
   #hasEndedWithStep = false
   /** The inputs that a timer has passed at the pair time `stamp`. It ends with the turn that begins to take them. */
-  #passed: { readonly stamp: number; count: number; isBegun: boolean } | undefined
+  #passed: { readonly stamp: number; readonly arrivals: number; isBegun: boolean } | undefined
   #areTimersStopped = false
   /** Wakes the primary when the earliest timer is due, at the pair time `due`. */
   #wakeUp: { readonly due: number; readonly timer: Timer } | undefined
@@ -97,7 +97,7 @@ export class Sequencer<State> {
 
   /** Begins a pause if one is needed, and calls `wake` at its end. `endedAt` is the end of the last frame. */
   endTurn(endedAt: Instant, wake: () => void): void {
-    this.#pause.afterTurn(this.#turnStartedAt, endedAt, wake)
+    if (!this.#areTimersStopped) this.#pause.afterTurn(this.#turnStartedAt, endedAt, wake)
   }
 
   /** A cheap stand-in for a call of `next` that would find no work. Returns false if there may be some. */
@@ -155,10 +155,10 @@ export class Sequencer<State> {
     this.#passed = undefined
   }
 
-  /** Permanently stops turning timers into frames. */
+  /** Permanently stops turning timers into frames, and pausing. */
   stopTimers(): void {
     this.#areTimersStopped = true
-    this.#clearWakeUp()
+    this.reset()
   }
 
   #clearWakeUp(): void {
@@ -175,7 +175,12 @@ export class Sequencer<State> {
   get #areInputsHeld(): boolean {
     if (!this.#pause.isActive) return false
     const { earliest = Number.POSITIVE_INFINITY } = this.#replica.timers
-    return this.#passed === undefined || earliest <= this.#passed.stamp
+    return !this.#passed || !this.#hasPassedInput || earliest <= this.#passed.stamp
+  }
+
+  get #hasPassedInput(): boolean {
+    const passed = this.#passed
+    return passed !== undefined && this.#queue.hasDueAmong(passed.arrivals, this.#replica)
   }
 
   #step(): Uint8Array | undefined {
@@ -208,12 +213,12 @@ export class Sequencer<State> {
     if (timers.size === 0 || this.#areTimersHeld || this.#timerBudget === 0) return undefined
     if (!this.#replica.admits('timer')) return undefined
     const stamp = this.#stamp()
-    if (this.#passed && !this.#queue.hasDue(this.#replica)) this.#passed = undefined
+    if (!this.#hasPassedInput) this.#passed = undefined
     const entry = timers.takeDue(this.#passed?.stamp ?? stamp)
     if (entry === undefined) return undefined
     this.#timerBudget -= 1
-    const count = this.#queue.waitingCount
-    if (count > 0) this.#passed ??= { stamp, count, isBegun: false }
+    const { waitingCount, arrivals } = this.#queue
+    if (waitingCount > 0) this.#passed ??= { stamp, arrivals, isBegun: false }
     const { name, setting, data } = entry
     return { frameNo, stamp, kind: 'timer', source: name, seq: setting, data }
   }
@@ -223,7 +228,6 @@ export class Sequencer<State> {
     for (let input = this.#queue.shift(gate); input; input = this.#queue.shift(gate)) {
       const { source, seq, data } = input
       if (this.#passed) this.#passed.isBegun = true
-      if (this.#passed && --this.#passed.count === 0) this.#passed = undefined
       if (source !== undefined && !this.#admit(input, source, frameNo - 1)) continue
       const stamp = this.#stamp()
       const given: LoggedFrame = { frameNo, stamp, kind: 'input', source: source ?? '', seq, data }

@@ -97,3 +97,16 @@ t.test('drain returns the unanswered inputs, oldest first', (t) => {
   t.strictSame(numbered.answers, [], 'the caller answers it now')
   t.end()
 })
+
+t.test('a postponed input does not make a later one count among the earlier arrivals', (t) => {
+  const queue = new InputQueue(10_000)
+  const [held, early, late] = [1, 2, 3].map((seq) => new TestInput(undefined, seq))
+  const gate = { admits: (input) => input !== held }
+  for (const input of [held, early]) queue.push(input)
+  const { arrivals } = queue
+  queue.push(late)
+  t.equal(queue.hasDueAmong(arrivals, gate), true)
+  t.equal(queue.shift(gate), early)
+  t.same([queue.hasDueAmong(arrivals, gate), queue.hasDue(gate)], [false, true])
+  t.end()
+})
