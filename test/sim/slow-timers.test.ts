@@ -135,6 +135,55 @@ t.test('a primary that closes in a pause answers its queued inputs', async (t) =
   t.same(new Set((await settled).map(({ status }) => status)), new Set(['fulfilled']))
 })
 
+/** An input is a name, the milliseconds that it takes, and timers with a delay and the same two. */
+async function recording() {
+  const app = () => ({
+    init: () => ({ order: [] }),
+    process(state, { data }, ctx) {
+      const [name, ms = 0, ...timers] = JSON.parse(Buffer.from(data))
+      state.order.push(name)
+      for (const [delayMs, ...timer] of timers) ctx.setTimer(timer[0], delayMs, encode(timer))
+      if (state === world.stateOf(primary)) world.clock.spend(millis(ms))
+    },
+  })
+  const encode = (value) => Buffer.from(JSON.stringify(value))
+  const world = withApp({ app, windowMs: 60_000, hangAfterMs: 60_000 })
+  await world.pairUp()
+  const { primary } = world.pair
+  const send = (input, ...position) => primary.receive(encode(input), ...position)
+  const order = () => world.stateOf(world.pair.member(peerOf(primary.id))).order
+  return { world, primary, send, order }
+}
+
+t.test('a close in a pause runs the due timers before the queued inputs', async (t) => {
+  const { world, primary, send, order } = await recording()
+  for (const input of [
+    ['set', 0, [3_000, 'deadline']],
+    ['slow', 2_000],
+    ['slow', 2_000],
+    ['bid'],
+  ]) {
+    void send(input)
+    await world.run(1)
+  }
+  await world.close(primary.id)
+  await world.run(1_000)
+  t.same(order(), ['set', 'slow', 'slow', 'deadline', 'bid'])
+})
+
+t.test('a duplicate that a timer has passed lets no later input overtake a timer', async (t) => {
+  const { world, primary, send, order } = await recording()
+  const first = () => send(['set', 30, [100, 'job', 200], [180, 'deadline']], 'source', 1)
+  void first()
+  await world.run(40)
+  world.clock.spend(millis(80))
+  void first()
+  await world.until(() => world.stateOf(primary).order.includes('job'), 1_000, 0.001)
+  void send(['bid'])
+  await world.run(1_000)
+  t.same(order(), ['set', 'job', 'deadline', 'bid'])
+})
+
 t.test('a slow migrate lets calls run between its rows', async (t) => {
   let rows = 0
   const { pair, write, install, switchover, standby } = await simulate({}, patient)

@@ -113,8 +113,12 @@ export class Sequencer<State> {
     const step = this.#dueStep
     this.#hasEndedWithStep = step !== undefined
     if (step) return this.own(frameNo, step)
-    const frame = this.#nextTimer(frameNo) ?? this.#nextInput(frameNo)
-    return frame && this.#soloLog.addFrame(frame)
+    // A duplicate or a gap makes no frame, and a timer may have to precede the input after it.
+    do {
+      const frame = this.#nextTimer(frameNo) ?? this.#nextInput(frameNo)
+      if (frame) return this.#soloLog.addFrame(frame)
+    } while (!this.#areInputsHeld && this.#queue.hasDue(this.#replica))
+    return undefined
   }
 
   /** Whether this turn has a waiting input or a due timer. */
@@ -155,10 +159,15 @@ export class Sequencer<State> {
     this.#passed = undefined
   }
 
-  /** Permanently stops turning timers into frames, and pausing. */
+  /** Permanently stops pausing, and turning timers into frames. Those that a pause has held still precede its inputs. */
   stopTimers(): void {
+    if (this.#areTimersStopped) return
+    const wasPaused = this.#pause.isActive
     this.#areTimersStopped = true
     this.reset()
+    if (!wasPaused) return
+    const stamp = this.#replica.clock.stamp(this.#clock.now(), this.#clock.wall())
+    this.#passed = { stamp, arrivals: this.#queue.arrivals, isBegun: false }
   }
 
   #clearWakeUp(): void {
@@ -166,9 +175,8 @@ export class Sequencer<State> {
     this.#wakeUp = undefined
   }
 
-  /** Neither timers nor steps may run. */
   get #areTimersHeld(): boolean {
-    return this.#areTimersStopped || this.#pause.isActive
+    return this.#areTimersStopped ? !this.#hasPassedInput : this.#pause.isActive
   }
 
   /** A pause lets only those inputs through that no timer must precede, so that they are answered in it. */
@@ -184,7 +192,7 @@ export class Sequencer<State> {
   }
 
   #step(): Uint8Array | undefined {
-    return this.#areTimersHeld ? undefined : this.#replica.nextStep
+    return this.#areTimersStopped || this.#pause.isActive ? undefined : this.#replica.nextStep
   }
 
   #isOtherWorkDue(): boolean {
@@ -224,22 +232,20 @@ export class Sequencer<State> {
   }
 
   #nextInput(frameNo: number): LoggedFrame | undefined {
-    const gate = this.#replica
-    for (let input = this.#queue.shift(gate); input; input = this.#queue.shift(gate)) {
-      const { source, seq, data } = input
-      if (this.#passed) this.#passed.isBegun = true
-      if (source !== undefined && !this.#admit(input, source, frameNo - 1)) continue
-      const stamp = this.#stamp()
-      const given: LoggedFrame = { frameNo, stamp, kind: 'input', source: source ?? '', seq, data }
-      // An older peer runs a request of its own as it has submitted it, whatever the frame holds.
-      const isFixed = input.isForwarded === true && this.#hasOlderPeer()
-      const frame = isFixed ? given : this.#replica.suspects.screen(given)
-      if (source !== undefined) this.#replica.sources.record(source, seq, frameNo, data)
-      this.#queue.awaitCommit(input, frameNo)
-      this.isForwarded = input.isForwarded === true
-      return frame
-    }
-    return undefined
+    const input = this.#queue.shift(this.#replica)
+    if (input === undefined) return undefined
+    const { source, seq, data } = input
+    if (this.#passed) this.#passed.isBegun = true
+    if (source !== undefined && !this.#admit(input, source, frameNo - 1)) return undefined
+    const stamp = this.#stamp()
+    const given: LoggedFrame = { frameNo, stamp, kind: 'input', source: source ?? '', seq, data }
+    // An older peer runs a request of its own as it has submitted it, whatever the frame holds.
+    const isFixed = input.isForwarded === true && this.#hasOlderPeer()
+    const frame = isFixed ? given : this.#replica.suspects.screen(given)
+    if (source !== undefined) this.#replica.sources.record(source, seq, frameNo, data)
+    this.#queue.awaitCommit(input, frameNo)
+    this.isForwarded = input.isForwarded === true
+    return frame
   }
 
   /** Returns true if `input` is the next one of its source. Otherwise queues its answer. */
