@@ -258,9 +258,9 @@ export class SimMember<App> implements SimEndOwner {
     this.#assembly.handover.cancel()
   }
 
-  close(refuseCalls: () => void = () => {}): void {
+  close(refuseCalls: () => void = () => {}, timeoutMs: number = closeTimeoutMs): void {
     const isArbiterUnavailable = () => this.#isArbiterDown
-    this.#assembly.handover.stop({ timeoutMs: closeTimeoutMs, isArbiterUnavailable, refuseCalls })
+    this.#assembly.handover.stop({ timeoutMs, isArbiterUnavailable, refuseCalls })
   }
 
   /** SIGKILL. */

@@ -100,19 +100,44 @@ t.test('the standby takes over if a firewall refuses it during the close', async
   }
 })
 
-t.test('all outputs are delivered if the standby dies during the close', async (t) => {
-  const { world, load } = await counting({ hasArbiter: true, arbiterMs: 30, inFlight: 4 })
-  const a = world.pair.member('a')
-  world.pause('b', 60_000)
-  const replies = Promise.all(Array.from({ length: 20 }, () => a.receive(Uint8Array.of(1))))
-  const before = load.delivered
-  await world.run(1)
-  world.beginClose('a')
-  await world.run(3)
-  world.kill('b')
-  t.ok(await world.until(() => !world.pair.member('a'), 1_000))
-  t.equal((await replies).length, 20)
-  t.ok(load.delivered - before >= 20)
+t.test('the standby takes over if only the closing primary is refused', async (t) => {
+  for (const windowMs of [500, 3_000]) {
+    const times = { heartbeatMs: 100, windowMs, ackTimeoutMs: windowMs, hangAfterMs: windowMs }
+    const { world, load } = await counting({ hasArbiter: true, linkDelayMs: 5, ...times })
+    load.isStuck = true
+    await world.run(30)
+    await closeAt(world, -0.2, () => {
+      world.partition()
+      world.pair.reject('a')
+    })
+    assertTakenOver(t, world, load.answered, `with a window of ${windowMs} ms`)
+  }
+})
+
+t.test('with an arbiter, outputs are delivered if the standby dies during the close', async (t) => {
+  const cases = [{}, { timeoutMs: 200, windowMs: 500 }, { windowMs: 30_000 }, { linkEndsMs: 30 }]
+  for (const each of cases) {
+    const { timeoutMs, linkEndsMs = 0, ...options } = each
+    const { world, load } = await counting({
+      hasArbiter: true,
+      arbiterMs: 30,
+      inFlight: 4,
+      ...options,
+    })
+    const a = world.pair.member('a')
+    world.pause('b', 60_000)
+    const replies = Promise.all(Array.from({ length: 20 }, () => a.receive(Uint8Array.of(1))))
+    const before = load.delivered
+    await world.run(1)
+    world.beginClose('a', timeoutMs)
+    await world.run(3)
+    if (linkEndsMs > 0) world.pair.breakLink()
+    await world.run(linkEndsMs)
+    world.kill('b')
+    t.ok(await world.until(() => !world.pair.member('a'), closeTimeoutMs))
+    t.equal((await replies).length, 20)
+    t.ok(load.delivered - before >= 20, JSON.stringify(each))
+  }
 })
 
 t.test('a standby that restarts during the close gets the state', async (t) => {

@@ -293,7 +293,7 @@ export class World<State = unknown> extends EventEmitter {
     for (const arbiter of this.arbiters.values()) arbiter.forget()
   }
 
-  beginClose(id: MemberId): void {
+  beginClose(id: MemberId, timeoutMs?: number): void {
     const member = this.pair.member(id)
     this.note(`close ${id}`)
     this.onFault({ do: 'close' }, id)
@@ -302,7 +302,7 @@ export class World<State = unknown> extends EventEmitter {
       this.closing.add(member)
       this.network?.onClosing(id)
     }
-    member.act(() => member.close(onClosing))
+    member.act(() => member.close(onClosing, timeoutMs))
   }
 
   /** Resolves once the processes have exited. */
