@@ -27,7 +27,7 @@ import type { UntimedEvent } from '../ports/runtime.js'
 import type { Runtime } from '../runtime/runtime.js'
 import type { Server } from '../server/server.js'
 import { comparesBeforeAck, expectsEqualState } from '../server/verification/policy.js'
-import { type Epoch, instant, millis } from '../util/branded.js'
+import { type Epoch, millis } from '../util/branded.js'
 import {
   closingDrainMs,
   isStored,
@@ -49,8 +49,6 @@ const redirectShare = 0.25
 const maxHeldOutputMs = 5
 /** How long an attempt or a stop waits for a peer that is cut off, hangs or cannot write. */
 const maxUnfitMs = 2_000
-/** The link of a dead peer ends up to this long before the verdict. */
-const maxVerdictLagMs = 100
 
 type SwitchoverEvent = Extract<UntimedEvent, { type: 'switchover' }>
 
@@ -123,7 +121,6 @@ export class Handover<State> {
   /** The last attempt was a `step-down`. */
   #hasChecked = false
   #peerLostAt = Number.NEGATIVE_INFINITY
-  #linkLostAt = Number.NEGATIVE_INFINITY
   /** Until when a member that has stepped down from `epoch` waits for the takeover. */
   #takeover: { readonly epoch: Epoch; readonly deadline: number } | undefined
 
@@ -186,7 +183,6 @@ export class Handover<State> {
   /** Call it after each step of the core, before its effects. */
   onStep(input: CoreInput, to: CoreState): void {
     if (input.type === 'found') this.#peerLostAt = this.#parts.clock.now()
-    if (input.type === 'link-down') this.#linkLostAt = this.#parts.clock.now()
     // A closing member leaves a split brain before it has announced its work. Otherwise a peer with
     // answered calls of its own might yield to it, or halt.
     const hasMetRival = to.role === 'fenced' && isInSplitBrain(to) && to.weight === undefined
@@ -240,6 +236,7 @@ export class Handover<State> {
       stop.peerFitAt = clock.now()
     const facts = this.#stopFacts(stop)
     const step = nextStopStep(stop.phase, facts)
+    if (this.isClosing) runtime.reconfigure({ isDiscarding: !isStored(facts) })
     if (step === 'stop') {
       if (facts.isHandingOver && this.#preparing) this.#fail('standby-lost')
       const { state, config } = runtime
@@ -249,10 +246,9 @@ export class Handover<State> {
       return runtime.post({ type: 'close-asked' })
     }
     if (step === 'refuse-calls') {
-      const { since } = this.#enter('closing', request)
-      const closeDeadline = isStored(facts) ? undefined : instant(since + request.timeoutMs)
+      this.#enter('closing', request)
       request.refuseCalls()
-      runtime.reconfigure({ isClosing: true, closeDeadline })
+      runtime.reconfigure({ isClosing: true })
       return next()
     }
     if (step === 'pass-outputs') {
@@ -293,22 +289,17 @@ export class Handover<State> {
       isPeerJoining: isPeerJoining(state, config) && !sender.isStuck && !request.isPeerRefused?.(),
       mayPeerReturn:
         (isLossRecent && isPeerCutOff(state, config)) || isPeerReturning(state, config),
-      awaitsClaim: counts.pending > 0 && this.#expectsClaim && !request.isArbiterUnavailable(),
+      awaitsClaim:
+        this.#isPaired &&
+        isForLostPeer(state.claim) &&
+        counts.pending > 0 &&
+        !request.isArbiterUnavailable(),
       isPeerStalled: clock.now() - stop.peerFitAt > maxUnfitMs,
       isUnanswered: reliesOnStandby && !this.#hasAnswered(stop.probeNo),
       ackTimeoutMs: config.ackTimeout,
       hasStorage: server.storage !== undefined,
       isDiskFailing: Boolean(causes['storage-failing'] ?? causes['storage-blocking']),
     }
-  }
-
-  /** Whether this paired primary has claimed to continue alone, or a verdict may be about to make it. */
-  get #expectsClaim(): boolean {
-    const { clock, runtime } = this.#parts
-    const { claim, link } = runtime.state
-    if (!this.#isPaired || !runtime.config.hasArbiter) return false
-    const isVerdictDue = link === undefined && clock.now() - this.#linkLostAt < maxVerdictLagMs
-    return isVerdictDue || isForLostPeer(claim)
   }
 
   /** Asks if necessary. Where that is impossible, no thread acknowledges, and heartbeats must do. */

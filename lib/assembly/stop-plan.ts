@@ -63,7 +63,9 @@ export function nextStopStep(phase: StopPhase, facts: StopFacts): StopStep {
   if (facts.isHandingOver) return 'wait'
   if (phase === 'passing')
     return facts.isFenced && hasTime && waitedMs < closingDrainMs ? 'wait' : 'refuse-calls'
-  if ((facts.mayPeerReturn || facts.awaitsClaim) && hasTime && !isStored(facts)) return 'wait'
+  // Without the claim, the drain would spend that time on outputs that cannot leave.
+  const mayBeGranted = facts.awaitsClaim && waitedMs < timeoutMs + closingDrainMs
+  if (((facts.mayPeerReturn && hasTime) || mayBeGranted) && !isStored(facts)) return 'wait'
 
   const maySwitch = hasTried ? hasTime && !facts.isAcknowledged : hasTime || facts.isReady
   const isDue =

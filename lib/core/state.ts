@@ -544,8 +544,8 @@ export interface CoreConfig {
   readonly hasTwoCopies?: boolean
   /** A clean stop has begun, and inputs are refused. */
   readonly isClosing?: boolean
-  /** When that stop gives up waiting. Set only if the state is on no working disk. */
-  readonly closeDeadline?: Instant | undefined
+  /** That stop will discard the state, which is on no working disk. */
+  readonly isDiscarding?: boolean
   /** Digest of the settings that must match. */
   readonly settings: bigint
   /** How long a starting member listens for its peer before it may begin a history. */

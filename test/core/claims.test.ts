@@ -129,14 +129,13 @@ t.test(
   'a closing primary without storage leaves the first claim to a standby that seems gone',
   (t) => {
     const delayOf = (event, more = {}) => {
-      const config = { ...asA, closeDeadline: instant(20_001), window: millis(300), ...more }
+      const config = { ...asA, isDiscarding: true, window: millis(300), ...more }
       return asked(decide(primary({ mode: 'paired', kept: keptByA }), event, config).effects)?.delay
     }
     t.equal(delayOf(gone), 300 + 2 * headStart)
-    t.equal(delayOf(gone, { window: millis(30_000) }), 10_000, 'half of the time that is left')
-    t.equal(delayOf(gone, { closeDeadline: instant(1) }), delayOf(gone), 'nothing waits for it')
+    t.equal(delayOf(gone, { window: millis(10_000) }), 10_000 + 2 * headStart)
     t.equal(delayOf(unheard), 0, 'it waits for an unreachable one instead')
-    t.equal(delayOf(gone, { closeDeadline: undefined }), 0)
+    t.equal(delayOf(gone, { isDiscarding: false }), 0)
     t.end()
   },
 )

@@ -100,24 +100,69 @@ t.test('the standby takes over if a firewall refuses it during the close', async
   }
 })
 
+/** A close begins while outputs are pending, and the standby has not answered when this resolves. */
+async function closingWithOutputs(windowMs, timeoutMs) {
+  const times = { heartbeatMs: 100, windowMs, ackTimeoutMs: windowMs, hangAfterMs: windowMs }
+  const { world, load } = await counting({ hasArbiter: true, linkDelayMs: 5, ...times })
+  load.isStuck = true
+  await world.run(30)
+  world.beginClose('a', timeoutMs)
+  await world.run(0.2)
+  world.partition()
+  const isOver = () => !world.pair.member('a') && roleOf(world, 'b') === 'primary'
+  return { world, load, end: () => world.until(isOver, 8_000) }
+}
+
 t.test('the standby takes over if only the closing primary is refused', async (t) => {
   for (const windowMs of [500, 3_000]) {
-    const times = { heartbeatMs: 100, windowMs, ackTimeoutMs: windowMs, hangAfterMs: windowMs }
-    const { world, load } = await counting({ hasArbiter: true, linkDelayMs: 5, ...times })
-    load.isStuck = true
-    await world.run(30)
-    await closeAt(world, -0.2, () => {
-      world.partition()
+    for (const timeoutMs of [200, 1_000, closeTimeoutMs]) {
+      const { world, load, end } = await closingWithOutputs(windowMs, timeoutMs)
       world.pair.reject('a')
-    })
-    assertTakenOver(t, world, load.answered, `with a window of ${windowMs} ms`)
+      await end()
+      assertTakenOver(t, world, load.answered, JSON.stringify({ windowMs, timeoutMs }))
+    }
   }
 })
 
+t.test('the standby takes over if its link ends just before it is found unreachable', async (t) => {
+  const { world, load } = await counting({ hasArbiter: true, linkDelayMs: 5 })
+  load.isStuck = true
+  await world.run(30)
+  await closeAt(world, -7, () => {
+    world.pair.breakLink()
+    world.partition()
+  })
+  assertTakenOver(t, world, load.answered, 'the primary has made no claim')
+})
+
+t.test('the standby takes over from a refused primary whose disk is failing', async (t) => {
+  const world = createWorld({
+    ...withStorage,
+    kind: 'app',
+    hasArbiter: true,
+    linkDelayMs: 5,
+    nativeLinks: 1,
+  })
+  world.start('a')
+  await world.run(400)
+  await world.pairUp()
+  world.failDisk('a', 'full', 60_000)
+  await world.run(1_500)
+  t.equal(roleOf(world, 'a'), 'primary')
+  await closeAt(world, -0.2, () => {
+    world.partition()
+    world.pair.reject('a')
+  })
+  t.same([roleOf(world, 'a'), roleOf(world, 'b')], [undefined, 'primary'])
+})
+
 t.test('with an arbiter, outputs are delivered if the standby dies during the close', async (t) => {
-  const cases = [{}, { timeoutMs: 200, windowMs: 500 }, { windowMs: 30_000 }, { linkEndsMs: 30 }]
-  for (const each of cases) {
-    const { timeoutMs, linkEndsMs = 0, ...options } = each
+  for (const each of [
+    {},
+    { timeoutMs: 200, windowMs: 500 },
+    { timeoutMs: 2_000, windowMs: 2_000 },
+  ]) {
+    const { timeoutMs, ...options } = each
     const { world, load } = await counting({
       hasArbiter: true,
       arbiterMs: 30,
@@ -131,10 +176,8 @@ t.test('with an arbiter, outputs are delivered if the standby dies during the cl
     await world.run(1)
     world.beginClose('a', timeoutMs)
     await world.run(3)
-    if (linkEndsMs > 0) world.pair.breakLink()
-    await world.run(linkEndsMs)
     world.kill('b')
-    t.ok(await world.until(() => !world.pair.member('a'), closeTimeoutMs))
+    t.ok(await world.until(() => !world.pair.member('a'), (options.windowMs ?? 0) + 1_000))
     t.equal((await replies).length, 20)
     t.ok(load.delivered - before >= 20, JSON.stringify(each))
   }

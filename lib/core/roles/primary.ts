@@ -335,19 +335,16 @@ export function claimSolo(
 ): Transition<State> {
   if (!mayClaim(state, config)) return readIfUnknown(state)
   const record = recordOf(state.history, nextOwnEpoch(state, config), config)
-  return claim(state, { type: 'go-solo' }, record, event, delayOfClaim(state, event, config))
+  return claim(state, { type: 'go-solo' }, record, event, delayOfClaim(state, config))
 }
 
 /**
  * A closing member does not wait for a peer that is gone, and without storage its state ends with it. If a
  * firewall has caused that verdict, the standby has the only other copy, and its claim must come first.
- * Half of the time that is left remains for this claim, which pending outputs need.
  */
-function delayOfClaim({ peer }: PrimaryState, { now }: Event, config: CoreConfig): Millis {
-  const { closeDeadline, window, headStart } = config
-  if (closeDeadline === undefined || peer?.condition !== 'process-gone') return noDelay
-  const fullMs = window + 2 * headStart
-  return millis(now < closeDeadline ? Math.min(fullMs, (closeDeadline - now) / 2) : fullMs)
+function delayOfClaim({ peer }: PrimaryState, config: CoreConfig): Millis {
+  if (!config.isDiscarding || peer?.condition !== 'process-gone') return noDelay
+  return millis(config.window + 2 * config.headStart)
 }
 
 /**
