@@ -392,7 +392,7 @@ export class Assembly<State> implements LoopPort {
       arbiter: {
         read: () => this.#claims?.read(),
         claim: (...args) => this.#claims?.claim(...args),
-        withdraw: () => this.#claims?.withdraw(),
+        withdraw: (endsDelay) => this.#claims?.withdraw(endsDelay),
         close: () => this.#claims?.close(),
       },
       stopped: () => {

@@ -16,9 +16,14 @@
  */
 
 import type { SwitchoverOutcome } from '../api/events.js'
-import { isForLostPeer } from '../core/claims.js'
 import type { CoreInput } from '../core/event.js'
-import { holdsLastCopy, isPeerCutOff, isPeerJoining, isPeerReturning } from '../core/last-copy.js'
+import {
+  hasClaimedAfterExit,
+  holdsLastCopy,
+  isPeerCutOff,
+  isPeerJoining,
+  isPeerReturning,
+} from '../core/last-copy.js'
 import { isInSplitBrain, isRivalIdle } from '../core/roles/split-brain.js'
 import type { State as CoreState } from '../core/state.js'
 import { noEpoch } from '../core/transition.js'
@@ -236,7 +241,7 @@ export class Handover<State> {
       stop.peerFitAt = clock.now()
     const facts = this.#stopFacts(stop)
     const step = nextStopStep(stop.phase, facts)
-    if (this.isClosing) runtime.reconfigure({ isDiscarding: !isStored(facts) })
+    runtime.reconfigure({ isDiscarding: !isStored(facts) })
     if (step === 'stop') {
       if (facts.isHandingOver && this.#preparing) this.#fail('standby-lost')
       const { state, config } = runtime
@@ -290,10 +295,7 @@ export class Handover<State> {
       mayPeerReturn:
         (isLossRecent && isPeerCutOff(state, config)) || isPeerReturning(state, config),
       awaitsClaim:
-        this.#isPaired &&
-        isForLostPeer(state.claim) &&
-        counts.pending > 0 &&
-        !request.isArbiterUnavailable(),
+        hasClaimedAfterExit(state) && counts.pending > 0 && !request.isArbiterUnavailable(),
       isPeerStalled: clock.now() - stop.peerFitAt > maxUnfitMs,
       isUnanswered: reliesOnStandby && !this.#hasAnswered(stop.probeNo),
       ackTimeoutMs: config.ackTimeout,

@@ -35,7 +35,7 @@ export interface StopFacts {
   readonly isPeerJoining: boolean
   /** The peer has been unreachable for less than `timeoutMs`, or is back and the roles are not settled. */
   readonly mayPeerReturn: boolean
-  /** Outputs are pending until the arbiter, which is available, lets this member continue alone. */
+  /** The standby has exited, and outputs wait until the available arbiter lets this member continue alone. */
   readonly awaitsClaim: boolean
   /** The peer is no standby, and has been unable to become one for a while. */
   readonly isPeerStalled: boolean

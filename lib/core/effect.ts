@@ -71,9 +71,9 @@ export type InstantEffect =
     }
   /**
    * Cancel the pending claim and report `withdrawn` if it certainly has not been and will not be
-   * applied. Otherwise it runs to completion.
+   * applied. Otherwise it runs to completion. `endsDelay`: do not wait for the end of its `delay`.
    */
-  | { readonly type: 'withdraw-claim' }
+  | { readonly type: 'withdraw-claim'; readonly endsDelay?: true }
   /** Write `permit` to the disk in the background. */
   | { readonly type: 'store-permit'; readonly permit: Permit }
   /** Report `permit-removed` once no restart can find a permit. */

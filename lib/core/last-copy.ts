@@ -36,6 +36,19 @@ export function isPeerReturning(state: State, config: CoreConfig): boolean {
   return state.role === 'primary' && isForLostPeer(state.claim)
 }
 
+/** Whether this primary is closing without a disk, and its pending claim would exclude the standby. */
+export function mayExcludeLastCopy(state: State, { isDiscarding }: CoreConfig): boolean {
+  return isDiscarding === true && state.role === 'primary' && isForLostPeer(state.claim)
+}
+
+/** Whether this primary has claimed to continue without a standby that seems dead or has restarted. */
+export function hasClaimedAfterExit(state: State): boolean {
+  if (state.role !== 'primary' || state.mode !== 'paired') return false
+  const { peer, mirror, claim } = state
+  const hasExited = peer?.condition === 'process-gone' || peer?.incarnation !== mirror
+  return hasExited && isForLostPeer(claim)
+}
+
 function canHoldState(presence: Presence, { settings }: CoreConfig): boolean {
   return presence.role !== 'stopped' && presence.settings === settings && !isFromObserver(presence)
 }

@@ -544,7 +544,7 @@ export interface CoreConfig {
   readonly hasTwoCopies?: boolean
   /** A clean stop has begun, and inputs are refused. */
   readonly isClosing?: boolean
-  /** That stop will discard the state, which is on no working disk. */
+  /** A clean stop has been requested, and will discard the state, which is on no working disk. */
   readonly isDiscarding?: boolean
   /** Digest of the settings that must match. */
   readonly settings: bigint

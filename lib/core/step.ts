@@ -10,6 +10,7 @@ import { type Epoch, epochOf, type Incarnation, peerOf } from '../util/branded.j
 import { claimedEpoch, isForLostPeer } from './claims.js'
 import type { Effect, Transition } from './effect.js'
 import type { ArbiterEvent, Event, RoleEvent, TimerName } from './event.js'
+import { mayExcludeLastCopy } from './last-copy.js'
 import { revokePermit, updatePermit } from './permits.js'
 import { extendStepDownToClaim, presenceOf } from './presence.js'
 import { emitResync, newResync } from './resync.js'
@@ -234,11 +235,19 @@ function onHeartbeat(
     const highest = Math.max(current.highest, event.presence.epoch, event.presence.renounced)
     const lost = newResync(isNewIncarnation ? undefined : former?.presence, event.presence)
     const resync = lost ? [emitResync(peerOf(config.self), lost)] : []
-    // The peer was only unreachable and is back, so a claim caused by its loss is obsolete.
-    const isBack = current.peer?.condition === 'unreachable' && isForLostPeer(current.claim)
-    const effects: Effect[] = isBack ? [...resync, { type: 'withdraw-claim' }] : resync
+    const effects = [...resync, ...withdrawOnReturn(current, config)]
     return go({ ...current, peer, highest: epochOf(highest) }, ...effects)
   })
+}
+
+/** Withdraws a claim that was caused by the loss of the peer, which has now been heard. */
+function withdrawOnReturn(state: State, config: CoreConfig): Effect[] {
+  const condition = state.peer?.condition
+  if (condition === 'unreachable' && isForLostPeer(state.claim)) return [{ type: 'withdraw-claim' }]
+  // A standby that was refused stays in sync. One that has restarted must join before the close ends,
+  // so the claim is made again without a delay.
+  const isDelayed = condition === 'process-gone' && mayExcludeLastCopy(state, config)
+  return isDelayed ? [{ type: 'withdraw-claim', endsDelay: true }] : []
 }
 
 function processGone(event: Event, incarnation: Incarnation): Event {
@@ -321,6 +330,8 @@ function stop(
     ? stay(stopped)
     : revokePermit(stopped, config)
   const effects: Effect[] = [{ type: 'stop-input' }, ...removal]
+  // A stopped member cannot use a grant.
+  if (mayExcludeLastCopy(state, config)) effects.push({ type: 'withdraw-claim' })
   if (state.role === 'primary' && trigger === 'close-asked') effects.push({ type: 'settle' })
   effects.push({ type: 'close-gate' })
   if (state.role === 'primary') effects.push({ type: 'demote' })

@@ -66,7 +66,7 @@ interface ArbiterRequestsPort {
     delay: Millis,
     log?: LogPoint,
   ): void
-  withdraw(): void
+  withdraw(endsDelay?: boolean): void
   close(): void
 }
 

@@ -45,6 +45,8 @@ interface PendingClaim {
   readonly id: bigint
   /** The core has withdrawn the claim. */
   isWithdrawn: boolean
+  /** No attempt has begun. */
+  isDelayed: boolean
   /** An attempt may have been applied, or still may be. */
   isInDoubt: boolean
   /** Makes one more attempt at once. Undefined once the claim is answered. */
@@ -164,7 +166,12 @@ export class ArbiterClaims {
   ): void {
     const { arbiter, post } = this.#options
     const { claim } = next
-    const pending: PendingClaim = { id: claim, isWithdrawn: false, isInDoubt: false }
+    const pending: PendingClaim = {
+      id: claim,
+      isWithdrawn: false,
+      isDelayed: true,
+      isInDoubt: false,
+    }
     this.#lastClaim = pending
     const swap = async (signal: AbortSignal) => {
       if (!pending.repeat || (pending.isWithdrawn && !pending.isInDoubt)) return undefined
@@ -191,7 +198,10 @@ export class ArbiterClaims {
       else post({ type: 'refused', claim, found: outcome.found })
     }
     pending.repeat = () => void swap(signal).then(onReply, () => {})
-    const start = () => this.#retry(swap, onReply)
+    const start = () => {
+      pending.isDelayed = false
+      this.#retry(swap, onReply)
+    }
     if (delay === 0) start()
     else this.#afterHeadStart(delay, start)
   }
@@ -206,9 +216,15 @@ export class ArbiterClaims {
     })
   }
 
-  /** Drops the latest claim before its next attempt, unless an earlier attempt is in doubt. */
-  withdraw(): void {
-    if (this.#lastClaim) this.#lastClaim.isWithdrawn = true
+  /**
+   * Drops the latest claim before its next attempt, unless an earlier attempt is in doubt.
+   * With `endsDelay`, one that waits for its first attempt is dropped at once.
+   */
+  withdraw(endsDelay = false): void {
+    const last = this.#lastClaim
+    if (last === undefined) return
+    last.isWithdrawn = true
+    if (endsDelay && last.isDelayed) last.repeat?.()
   }
 
   /** Repeats `request` until it is answered, or until this object or the arbiter is closed. */

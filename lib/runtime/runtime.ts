@@ -213,7 +213,7 @@ export class Runtime {
       case 'claim':
         return this.#ports.arbiter?.claim(effect.expected, effect.next, effect.delay, effect.log)
       case 'withdraw-claim':
-        return this.#ports.arbiter?.withdraw()
+        return this.#ports.arbiter?.withdraw(effect.endsDelay)
       case 'stop':
         this.#ports.arbiter?.close()
         for (const name of [...this.#timers.keys()]) this.#clearTimer(name)

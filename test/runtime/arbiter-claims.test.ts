@@ -125,3 +125,27 @@ t.test('a position is written once per interval, and a failed write is repeated'
   await pass(1_000)
   t.equal(stored.swaps, 4)
 })
+
+t.test('a withdrawal can end the delay of a claim, but not an attempt', async (t) => {
+  const replies = []
+  const swap = (expected, next) =>
+    new Promise((resolve) =>
+      expected === next ? resolve({ isSwapped: true }) : replies.push(resolve),
+    )
+  const { claims, stored, posted, pass } = open({ arbiter: { swap } })
+  claims.claim(stored.record, { ...stored.record, claim: 2n }, 500)
+  claims.withdraw(true)
+  await pass(1)
+  t.same(posted, [{ type: 'withdrawn', claim: 2n }])
+  await pass(1_000)
+  t.same([replies.length, posted.length], [0, 1], 'it is never sent')
+
+  claims.claim(stored.record, { ...stored.record, claim: 3n }, 500)
+  await pass(600)
+  claims.withdraw(true)
+  await pass(1)
+  t.same([replies.length, posted.length], [1, 1], 'a sent claim awaits its reply')
+  replies[0]({ isSwapped: true })
+  await pass(1)
+  t.same(posted.slice(1), [{ type: 'granted', claim: 3n }])
+})

@@ -14,6 +14,15 @@ const outageMs = 500
 const closeTimeoutMs = 20_000
 const later = (world, ms, action) => world.clock.setTimer(millis(ms), action)
 
+const timesOf = (windowMs) => ({
+  heartbeatMs: 100,
+  windowMs,
+  ackTimeoutMs: windowMs,
+  hangAfterMs: windowMs,
+})
+const untilTakenOver = (world) =>
+  world.until(() => !world.pair.member('a') && roleOf(world, 'b') === 'primary', 8_000)
+
 const outages = {
   'a stall': (world) => world.pause('b', outageMs),
   'a partition': (world) => {
@@ -68,7 +77,7 @@ async function closeAt(world, ms, beginOutage) {
   first()
   await world.run(Math.abs(ms))
   second()
-  await world.until(() => !world.pair.member('a') && roleOf(world, 'b') === 'primary', 8_000)
+  await untilTakenOver(world)
 }
 
 function assertTakenOver(t, world, answered, what) {
@@ -102,15 +111,13 @@ t.test('the standby takes over if a firewall refuses it during the close', async
 
 /** A close begins while outputs are pending, and the standby has not answered when this resolves. */
 async function closingWithOutputs(windowMs, timeoutMs) {
-  const times = { heartbeatMs: 100, windowMs, ackTimeoutMs: windowMs, hangAfterMs: windowMs }
-  const { world, load } = await counting({ hasArbiter: true, linkDelayMs: 5, ...times })
+  const { world, load } = await counting({ hasArbiter: true, linkDelayMs: 5, ...timesOf(windowMs) })
   load.isStuck = true
   await world.run(30)
   world.beginClose('a', timeoutMs)
   await world.run(0.2)
   world.partition()
-  const isOver = () => !world.pair.member('a') && roleOf(world, 'b') === 'primary'
-  return { world, load, end: () => world.until(isOver, 8_000) }
+  return { world, load, end: () => untilTakenOver(world) }
 }
 
 t.test('the standby takes over if only the closing primary is refused', async (t) => {
@@ -123,6 +130,73 @@ t.test('the standby takes over if only the closing primary is refused', async (t
     }
   }
 })
+
+t.test('the standby takes over if the firewall is repaired during the close', async (t) => {
+  // At 750 ms, a granted claim would leave no time for a join.
+  for (const timeoutMs of [0, 500, 750, closeTimeoutMs]) {
+    const { world, load, end } = await closingWithOutputs(500, timeoutMs)
+    world.pair.reject('a')
+    later(world, 100, () => world.reconnect())
+    await end()
+    assertTakenOver(t, world, load.answered, `closeTimeoutMs is ${timeoutMs}`)
+  }
+})
+
+t.test('a primary that has stopped does not send its delayed claim', async (t) => {
+  const { world, load, end } = await closingWithOutputs(500, closeTimeoutMs)
+  world.pair.reject('a')
+  later(world, 400, () => world.arbiter.restart(1_000))
+  await end()
+  assertTakenOver(t, world, load.answered, 'the arbiter has restarted meanwhile')
+})
+
+t.test('a slow claim after a pause of the standby does not prolong the close', async (t) => {
+  for (const [timeoutMs, arbiterMs] of [
+    [0, 400],
+    [300, 600],
+    [1_000, 1_500],
+  ]) {
+    const times = { ...timesOf(500), ackTimeoutMs: 2_000, arbiterTimeoutMs: 2_000 }
+    const { world, load } = await counting({ hasArbiter: true, ...times })
+    load.isStuck = true
+    await world.run(40)
+    world.arbiter.hold('a', arbiterMs)
+    world.pause('b', 700)
+    t.ok(await world.until(() => world.pair.member('a').state.claim !== undefined, 2_000, 1))
+    world.beginClose('a', timeoutMs)
+    await untilTakenOver(world)
+    assertTakenOver(t, world, load.answered, `closeTimeoutMs is ${timeoutMs}`)
+  }
+})
+
+t.test(
+  'the standby takes over from a service that is refused while it passes outputs',
+  async (t) => {
+    for (const ms of [0.2, 200, 1_900]) {
+      const world = createWorld({
+        ...withStorage,
+        ...timesOf(500),
+        kind: 'service',
+        sync: undefined,
+        paceMs: 30,
+        hasArbiter: true,
+        nativeLinks: 1,
+        linkDelayMs: 5,
+      })
+      world.start('a')
+      await world.until(() => roleOf(world, 'a') === 'primary')
+      await world.pairUp()
+      await world.run(500)
+      world.sink.isDown = true
+      await world.run(100)
+      await closeAt(world, -ms, () => {
+        world.partition()
+        world.pair.reject('a')
+      })
+      t.same([roleOf(world, 'a'), roleOf(world, 'b')], [undefined, 'primary'], `after ${ms} ms`)
+    }
+  },
+)
 
 t.test('the standby takes over if its link ends just before it is found unreachable', async (t) => {
   const { world, load } = await counting({ hasArbiter: true, linkDelayMs: 5 })
@@ -184,14 +258,32 @@ t.test('with an arbiter, outputs are delivered if the standby dies during the cl
 })
 
 t.test('a standby that restarts during the close gets the state', async (t) => {
-  const { world, load } = await counting({ hasArbiter: true, hangAfterMs: 60_000 })
-  world.pair.member('b').block()
-  world.beginClose('a')
-  await world.run(50)
+  for (const timeoutMs of [closeTimeoutMs, 2_000]) {
+    for (const isStuck of [false, true]) {
+      const { world, load } = await counting({ hasArbiter: true, ...timesOf(3_000) })
+      load.isStuck = isStuck
+      await world.run(40)
+      world.pair.member('b').block()
+      world.beginClose('a', timeoutMs)
+      await world.run(50)
+      world.kill('b')
+      world.start('b')
+      await untilTakenOver(world)
+      assertTakenOver(t, world, load.answered, JSON.stringify({ timeoutMs, isStuck }))
+    }
+  }
+})
+
+t.test('a standby whose host reboots during the close gets the state', async (t) => {
+  const { world, load } = await counting({ hasArbiter: true, ...timesOf(3_000) })
+  world.beginClose('a', 4_000)
+  world.partition()
   world.kill('b')
+  await world.run(1_000)
   world.start('b')
-  await world.until(() => !world.pair.member('a') && roleOf(world, 'b') === 'primary', 8_000)
-  assertTakenOver(t, world, load.answered, 'it has joined first')
+  world.reconnect()
+  await untilTakenOver(world)
+  assertTakenOver(t, world, load.answered, 'its heartbeat has ended the delay of the claim')
 })
 
 t.test('a standby that stalls while the last deliveries end takes over', async (t) => {
