@@ -58,7 +58,7 @@ async function counting(options = {}) {
   await world.run(300)
   await world.pairUp()
   const feed = () => {
-    if (world.pair.member('a') !== a) return
+    if (world.pair.member('a') !== a || world.closing.has(a)) return
     a.receive(Uint8Array.of(1)).then(
       () => load.answered++,
       () => {},
