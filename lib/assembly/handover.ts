@@ -21,6 +21,7 @@ import {
   hasClaimedAfterExit,
   holdsLastCopy,
   isPeerCutOff,
+  isPeerExcluded,
   isPeerJoining,
   isPeerReturning,
 } from '../core/last-copy.js'
@@ -126,6 +127,8 @@ export class Handover<State> {
   /** The last attempt was a `step-down`. */
   #hasChecked = false
   #peerLostAt = Number.NEGATIVE_INFINITY
+  /** The last verdict was `process-gone` for the standby, during the stop. A firewall may have caused it. */
+  #isLossDoubted = false
   /** Until when a member that has stepped down from `epoch` waits for the takeover. */
   #takeover: { readonly epoch: Epoch; readonly deadline: number } | undefined
 
@@ -187,7 +190,10 @@ export class Handover<State> {
 
   /** Call it after each step of the core, before its effects. */
   onStep(input: CoreInput, to: CoreState): void {
-    if (input.type === 'found') this.#peerLostAt = this.#parts.clock.now()
+    if (input.type === 'found') {
+      this.#peerLostAt = this.#parts.clock.now()
+      this.#isLossDoubted = this.#stop !== undefined && hasClaimedAfterExit(to)
+    }
     // A closing member leaves a split brain before it has announced its work. Otherwise a peer with
     // answered calls of its own might yield to it, or halt.
     const hasMetRival = to.role === 'fenced' && isInSplitBrain(to) && to.weight === undefined
@@ -280,6 +286,8 @@ export class Handover<State> {
       server.isPrimary && versions.policy.handover !== 'drained' && !request.hasBrokerOutput
     const reliesOnStandby = this.isClosing && this.#isPaired && !holdsLastCopy(state)
     const isLossRecent = clock.now() - this.#peerLostAt < request.timeoutMs
+    const mayBeAlive =
+      isPeerCutOff(state, config) || (this.#isLossDoubted && isPeerExcluded(state, config))
     return {
       waitedMs: stop.phase === 'serving' ? 0 : clock.now() - stop.since,
       timeoutMs: request.timeoutMs,
@@ -292,8 +300,7 @@ export class Handover<State> {
       isReady: this.#isReady,
       hasQueuedInput: counts.waiting > 0,
       isPeerJoining: isPeerJoining(state, config) && !sender.isStuck && !request.isPeerRefused?.(),
-      mayPeerReturn:
-        (isLossRecent && isPeerCutOff(state, config)) || isPeerReturning(state, config),
+      mayPeerReturn: (isLossRecent && mayBeAlive) || isPeerReturning(state, config),
       awaitsClaim:
         hasClaimedAfterExit(state) && counts.pending > 0 && !request.isArbiterUnavailable(),
       isPeerStalled: clock.now() - stop.peerFitAt > maxUnfitMs,

@@ -33,7 +33,7 @@ export interface StopFacts {
   readonly hasQueuedInput: boolean
   /** The peer is on its way to becoming the standby, and has neither failed nor been refused. */
   readonly isPeerJoining: boolean
-  /** The peer has been unreachable for less than `timeoutMs`, or is back and the roles are not settled. */
+  /** The peer was lost less than `timeoutMs` ago and may be alive, or is back and the roles are not settled. */
   readonly mayPeerReturn: boolean
   /** The standby has exited, and outputs wait until the available arbiter lets this member continue alone. */
   readonly awaitsClaim: boolean

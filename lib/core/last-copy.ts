@@ -25,15 +25,23 @@ export function isPeerCutOff({ role, peer }: State, config: CoreConfig): boolean
   return isUnreachable && canHoldState(peer.presence, config)
 }
 
+/** Whether this primary has continued without a peer that could take the state if it were not gone. */
+export function isPeerExcluded(state: State, config: CoreConfig): boolean {
+  const { peer } = state
+  const isSolo = state.role === 'primary' && state.mode === 'solo'
+  return isSolo && peer?.condition === 'process-gone' && canHoldState(peer.presence, config)
+}
+
 /**
- * Whether a lost peer is back, but a claim from that time is not decided yet, or a split brain in which
- * the peer may already have yielded.
+ * Whether a lost peer is back, but a claim or a request to step down from that time is not decided yet,
+ * or a split brain in which the peer may already have yielded.
  */
 export function isPeerReturning(state: State, config: CoreConfig): boolean {
   const { peer } = state
   if (peer?.condition !== 'alive' || !canHoldState(peer.presence, config)) return false
   if (state.role === 'fenced') return isInSplitBrain(state) && state.weight !== undefined
-  return state.role === 'primary' && isForLostPeer(state.claim)
+  if (state.role !== 'primary') return false
+  return isForLostPeer(state.claim) || (state.mode === 'paired' && state.hasAsked)
 }
 
 /** Whether this primary is closing without a disk, and its pending claim would exclude the standby. */

@@ -142,6 +142,34 @@ t.test('the standby takes over if the firewall is repaired during the close', as
   }
 })
 
+t.test('a refused standby that was asked to step down gets the state again', async (t) => {
+  for (let ms = 1_500; ms < 1_600; ms += 10) {
+    const times = { ...timesOf(3_000), ackTimeoutMs: 1_000, linkDelayMs: 30, heartbeatDelayMs: 30 }
+    const { world, load } = await counting({ hasArbiter: true, ...times })
+    load.isStuck = true
+    await world.run(41)
+    await closeAt(world, -0.2, () => {
+      world.partition()
+      world.pair.reject('a')
+      later(world, ms, () => world.reconnect())
+    })
+    assertTakenOver(t, world, load.answered, `repaired after ${ms} ms`)
+  }
+})
+
+t.test('a primary whose delayed claim has won waits for the standby', async (t) => {
+  const { world, load } = await counting({ hasArbiter: true, linkDelayMs: 5, ...timesOf(500) })
+  load.isStuck = true
+  await world.run(50)
+  await closeAt(world, -0.2, () => {
+    // The standby still hears the primary, so it makes no claim.
+    world.pair.cutFrom('b')
+    world.pair.reject('a')
+    later(world, 3_000, () => world.reconnect())
+  })
+  assertTakenOver(t, world, load.answered, 'it has joined after the repair')
+})
+
 t.test('a primary that has stopped does not send its delayed claim', async (t) => {
   const { world, load, end } = await closingWithOutputs(500, closeTimeoutMs)
   world.pair.reject('a')
@@ -251,9 +279,10 @@ t.test('with an arbiter, outputs are delivered if the standby dies during the cl
     world.beginClose('a', timeoutMs)
     await world.run(3)
     world.kill('b')
-    t.ok(await world.until(() => !world.pair.member('a'), (options.windowMs ?? 0) + 1_000))
+    const areDelivered = () => load.delivered - before >= 20
+    t.ok(await world.until(areDelivered, (options.windowMs ?? 0) + 1_000), JSON.stringify(each))
     t.equal((await replies).length, 20)
-    t.ok(load.delivered - before >= 20, JSON.stringify(each))
+    t.ok(await world.until(() => !world.pair.member('a'), timeoutMs ?? closeTimeoutMs))
   }
 })
 
