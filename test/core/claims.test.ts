@@ -140,6 +140,18 @@ t.test(
   },
 )
 
+t.test('that delayed claim is withdrawn by a heartbeat, and when the primary stops', (t) => {
+  const config = { ...asA, isDiscarding: true }
+  const { state } = decide(primary({ mode: 'paired', kept: keptByA }), gone, config)
+  const withdrawal = (event, own = config) =>
+    decide(state, event, own).effects.find(({ type }) => type === 'withdraw-claim')
+  t.same(withdrawal(heard(followingPresence())), { type: 'withdraw-claim', endsDelay: true })
+  t.ok(withdrawal({ type: 'close-asked' }))
+  t.notOk(withdrawal(heard(followingPresence()), asA), 'only without a working disk')
+  t.notOk(withdrawal({ type: 'close-asked' }, asA))
+  t.end()
+})
+
 t.test('a stalled standby may claim: the record shows whether it was superseded', (t) => {
   const { effects } = decide(standby({ kept: keptByB, distrustsBefore: 9n }), gone, asB)
   t.ok(asked(effects))

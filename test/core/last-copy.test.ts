@@ -1,7 +1,14 @@
 /** When closing a member would discard the state, and when it is worth waiting for the peer. */
 
 import t from 'tap'
-import { holdsLastCopy, isPeerCutOff, isPeerJoining, isPeerReturning } from '#lib/core/last-copy.js'
+import {
+  hasClaimedAfterExit,
+  holdsLastCopy,
+  isPeerCutOff,
+  isPeerExcluded,
+  isPeerJoining,
+  isPeerReturning,
+} from '#lib/core/last-copy.js'
 import { observerDraw } from '#lib/core/presence.js'
 import {
   a,
@@ -57,9 +64,38 @@ for (const [name, state, isCutOff, isReturning] of [
   ['the primary of a standby', standby({ peer: silent(followingPresence()) }), false, false],
   ['a peer that is back during a claim', primary({ peer: alive, claim }), false, true],
   ['a peer without a claim', primary({ peer: alive }), false, false],
+  [
+    'a standby that is asked to step down',
+    primary({ mode: 'paired', hasAsked: true }),
+    false,
+    true,
+  ],
+  ['the living primary of a standby', standby({ peer: alive }), false, false],
   ['a rival that knows the work', fenced({ peer: alive, met: 8, weight: {} }), false, true],
   ['a rival that does not', fenced({ peer: alive, met: 8 }), false, false],
   ['the peer of a fenced member', fenced({ peer: alive }), false, false],
 ] as const) {
   t.strictSame([isPeerCutOff(state, a), isPeerReturning(state, a)], [isCutOff, isReturning], name)
+}
+
+const restarted = peer(presence(), { incarnation: 99n })
+const claiming = (seen) => primary({ mode: 'paired', peer: seen, claim })
+const solo = (seen) => primary({ mode: 'solo', peer: seen })
+const stopped = peer(presence({ role: 'stopped' }), { condition: 'process-gone' })
+
+for (const [name, state, hasClaimed, isExcluded] of [
+  ['a claim after the verdict', claiming(dead), true, false],
+  ['a claim after a restart', claiming(restarted), true, false],
+  ['a claim for an unreachable standby', claiming(silent(followingPresence())), false, false],
+  ['a verdict without a claim', primary({ mode: 'paired', peer: dead }), false, false],
+  ['a granted claim', solo(dead), false, true],
+  ['a peer that is back', solo(alive), false, false],
+  ['a peer that has closed', solo(stopped), false, false],
+  ['the claim of a standby', standby({ peer: dead, claim }), false, false],
+] as const) {
+  t.strictSame(
+    [hasClaimedAfterExit(state), isPeerExcluded(state, a)],
+    [hasClaimed, isExcluded],
+    name,
+  )
 }
