@@ -15,7 +15,7 @@ const orders = createOrders(defaultEntries)
 
 function echo(socket: Socket): void {
   socket.on('error', () => {})
-  socket.on('data', (chunk) => socket.write(chunk))
+  socket.on('data', (chunk: Buffer) => socket.write(chunk))
 }
 
 // What an engineer writes who knows that a system call costs more than a message: the answers to
@@ -23,7 +23,7 @@ function echo(socket: Socket): void {
 function answer(socket: Socket): void {
   socket.on('error', () => {})
   const messages = new Messages()
-  socket.on('data', (chunk) => {
+  socket.on('data', (chunk: Buffer) => {
     socket.cork()
     messages.push(chunk, (id) => {
       updateOrder(orders, id)

@@ -49,6 +49,7 @@ export class RegionPair {
       this.receiver.ask<Received>('receive', { ask, basis }),
       this.sender.ask<Sent>('send', { ask, percentASecond }),
     ])
+    // biome-ignore lint/complexity/useMathMinMax: these are bigints
     const began = sent.beganAt < received.beganAt ? sent.beganAt : received.beganAt
     const { bytes, holdMs, rounds } = sent
     const { installMs } = received

@@ -145,7 +145,7 @@ async function handle(command: Command): Promise<void> {
       return report({ type: 'ready', call: command.call, isReady: isReady() })
     case 'close':
       await close()
-      process.disconnect()
+      process.disconnect?.()
   }
 }
 
@@ -158,7 +158,7 @@ process.on('message', (command: Command) => {
   handle(command).catch((error: unknown) => {
     reportError(error)
     process.exitCode = 1
-    process.disconnect()
+    process.disconnect?.()
   })
 })
 // Ctrl-C signals the whole process group. Let the main process shut the members down.

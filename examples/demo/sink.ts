@@ -108,7 +108,7 @@ export class Sink {
     socket.on('close', () => this.#sockets.delete(socket))
     socket.on('error', () => {})
     let rest: Buffer = Buffer.alloc(0)
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       try {
         rest = this.#takeAll(socket, rest.length === 0 ? chunk : Buffer.concat([rest, chunk]))
       } catch (error) {

@@ -63,7 +63,7 @@ export async function serveDev(port: number, parts: DevParts): Promise<number> {
   })
   const server = createServer({ noDelay: true }, (socket) => {
     socket.on('error', () => {})
-    socket.once('data', (head) => {
+    socket.once('data', (head: Buffer) => {
       socket.pause().unshift(head)
       // A client's first message begins with a small 32-bit length, and a request with letters.
       if (head.subarray(0, 4).includes(0)) return parts.forwarder.forwardClient(socket)

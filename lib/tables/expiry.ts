@@ -71,6 +71,7 @@ export class Expiry {
       const to = range.before(before)
       if (failed === undefined) return this.#scan(range, { from, to, limit })
       return [
+        // biome-ignore lint/complexity/useMathMinMax: these are strings
         ...this.#scan(range, { from, to: failed.from < to ? failed.from : to, limit }),
         ...this.#scan(range, { from: failed.to, to, limit }),
       ]

@@ -38,6 +38,7 @@ export function parseRange(options: RangeOptions<unknown>, codec: BoundCodec): S
   const last = first + afterAll
   const from = options.from === undefined ? first : codec.bound(options.from)
   const to = options.to === undefined ? last : codec.bound(options.to)
+  // biome-ignore lint/complexity/useMathMinMax: these are strings
   return { from: from > first ? from : first, to: to < last ? to : last, reverse, limit }
 }
 

@@ -76,7 +76,7 @@ export async function rowsCommand(args: readonly string[]): Promise<void> {
   const options = parseOrExit(() => parseOptions(args), usage)
   if (options === 'help') return console.log(usage)
   const { query, format, output, backup, clients, isForSpreadsheet } = options
-  process.stdout.on('error', (error) => {
+  process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     // The reader may leave, as with `| head`, but a full disk is a failure.
     if (error.code !== 'EPIPE') reportFailure(error)
     process.exit()

@@ -87,7 +87,7 @@ class Runner {
     if (this.#lock?.hasWaiters) return this.#lock.release(change)
     this.#isBusy = change !== undefined
     if (change !== undefined) this.#run(change)
-    else if (this.#isClosing && process.connected) process.disconnect()
+    else if (this.#isClosing && process.connected) process.disconnect?.()
     else this.#lock?.release()
   }
 
