@@ -239,15 +239,7 @@ export interface SwitchoverEvent {
  * - `dropped`, `refused`: the primary stopped replicating, or refused to resume on a new link.
  */
 export type ResyncReason =
-  | 'gap'
-  | 'divergence'
-  | 'overflow'
-  | 'lag'
-  | 'state'
-  | 'protocol'
-  | 'asked'
-  | 'dropped'
-  | 'refused'
+  'gap' | 'divergence' | 'overflow' | 'lag' | 'state' | 'protocol' | 'asked' | 'dropped' | 'refused'
 
 /**
  * The standby lost sync and needs a new state transfer. Both members emit this; the primary learns

@@ -451,9 +451,7 @@ export interface Limits {
 
 /** The option `arbiter` (docs/ARBITERS.md). */
 export type ArbiterOption =
-  | 'none'
-  | { readonly witness: WitnessArbiter }
-  | { readonly etcd: EtcdArbiter }
+  'none' | { readonly witness: WitnessArbiter } | { readonly etcd: EtcdArbiter }
 
 /** The built-in arbiter, `hotpair witness`, running on a third host. */
 export interface WitnessArbiter {

@@ -24,8 +24,7 @@ export const tablesSetting = 'tables 1'
 
 /** What a primary could make its next frame of. */
 export type WaitingWork =
-  | 'timer'
-  | { readonly source?: string | undefined; readonly data: Uint8Array }
+  'timer' | { readonly source?: string | undefined; readonly data: Uint8Array }
 
 /** A service with tables, whose handlers run on the primary alone (docs/PROTOCOL.md#tables). */
 export interface TableProgram<State = unknown> {

@@ -195,8 +195,7 @@ type Starts<Values extends readonly unknown[]> = number extends Values['length']
 
 /** An array stands for several fields, so one that is a field's value must be wrapped. */
 type Lookup<Values extends readonly unknown[]> =
-  | Exclude<Values[0], readonly unknown[]>
-  | Starts<Values>
+  Exclude<Values[0], readonly unknown[]> | Starts<Values>
 
 interface CheckedRange<Bound, Prefix> extends Pick<RangeOptions, 'reverse' | 'limit'> {
   readonly from?: Bound | undefined

@@ -138,7 +138,7 @@ function buildChain(
   // A renewed authority may be listed twice; prefer the one that expires later.
   const all = [...trusted, ...presented].sort((x, y) => validityOf(y).until - validityOf(x).until)
   const chain = [presented[0]]
-  for (let last = presented[0]; chain.length <= all.length; ) {
+  for (let last = presented[0]; chain.length <= all.length;) {
     if (isSignedBy(last, last)) {
       const isTrusted = trusted.some(({ fingerprint256 }) => fingerprint256 === last.fingerprint256)
       return isTrusted ? chain : undefined

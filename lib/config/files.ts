@@ -84,7 +84,7 @@ export function readBounded(path: string | URL, maxBytes: number): Buffer {
   try {
     const buffer = Buffer.alloc(65_536)
     const chunks: Buffer[] = []
-    for (let total = 0; total <= maxBytes; ) {
+    for (let total = 0; total <= maxBytes;) {
       const count = readSync(descriptor, buffer)
       if (count === 0) return Buffer.concat(chunks)
       chunks.push(Buffer.from(buffer.subarray(0, count)))

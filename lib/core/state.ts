@@ -523,12 +523,7 @@ export interface StoppedState extends CommonState {
 }
 
 export type State =
-  | StartingState
-  | LoadingState
-  | StandbyState
-  | PrimaryState
-  | FencedState
-  | StoppedState
+  StartingState | LoadingState | StandbyState | PrimaryState | FencedState | StoppedState
 
 /** The options that the core depends on. Timing, policies and the arbiter may change at a handshake. */
 export interface CoreConfig {

@@ -169,7 +169,7 @@ class NativeOutbox implements OutboxPort {
     const records: OutboxRecord[] = []
     const view = this.#view
     const copy = this.#buffer.slice(0, size)
-    for (let at = 0; at < size; ) {
+    for (let at = 0; at < size;) {
       const length = view.getUint32(at + lengthAt, true)
       const begin = at + recordHeaderBytes
       const low = view.getUint32(at + numberAt, true)

@@ -97,7 +97,7 @@ function snapshotOf(handle: RowSnapshotHandle): RowSnapshot {
 /** Slicing one string saves four Node-API calls per entry. A slice keeps the whole string alive. */
 function keysAndValuesOf(records: ByteString): ByteString[] {
   const found: ByteString[] = []
-  for (let at = 0; at < records.length; ) {
+  for (let at = 0; at < records.length;) {
     const keyAt = at + 8
     const valueAt = keyAt + uint16At(records, at + 2)
     at = valueAt + uint16At(records, at + 4) + (uint16At(records, at + 6) << 16)

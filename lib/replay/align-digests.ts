@@ -18,7 +18,7 @@ export function alignDigests(results: readonly Result[], logged: readonly number
   const costs = costsOf(results, own, logged)
   const cost = (at: number, other: number) => costs[at * width + other] ?? 0
   const edits: Edit[] = []
-  for (let [at, other] = [0, 0]; at < own.length || other < logged.length; ) {
+  for (let [at, other] = [0, 0]; at < own.length || other < logged.length;) {
     const isChanged = own[at] !== logged[other]
     const isPaired = cost(at, other) === cost(at + 1, other + 1) + Number(isChanged)
     if (at < own.length && other < logged.length && isPaired) {

@@ -139,7 +139,7 @@ export class SimLinkThread implements Acknowledger {
     if (piece === undefined) return
     const { buffer, byteOffset, length } = piece.bytes
     const view = new DataView(buffer, byteOffset, length)
-    for (let at = 0; at < length; ) {
+    for (let at = 0; at < length;) {
       const size = packetHeaderBytes + view.getUint32(at, true)
       const packet = new Uint8Array(buffer, byteOffset + at, size)
       this.#queue.push(packet)

@@ -81,7 +81,7 @@ export class FileCheck {
       this.offset = storageStart.length
     }
     this.#nextBytes = 0
-    for (let at = this.offset - base; at + blockHeaderBytes <= piece.length; ) {
+    for (let at = this.offset - base; at + blockHeaderBytes <= piece.length;) {
       const bytes = blockHeaderBytes + view.getUint32(at, true)
       const expected = view.getUint32(at + 4, true)
       // Zeros would pass as an empty block.

@@ -101,7 +101,7 @@ export class LogFeed implements TransferMethod {
 
   /** Sends the log in rounds, each with what was written during the one before, until little is left. */
   async catchUp(): Promise<void> {
-    for (let previous = Number.POSITIVE_INFINITY; ; ) {
+    for (let previous = Number.POSITIVE_INFINITY; ;) {
       const bytes = this.#bytesLeft + this.#source.log.queuedBytes
       // If the rounds stop shrinking, the primary's throttle must let the follower catch up.
       if (bytes < lastRoundBytes || bytes > 0.75 * previous) return
@@ -145,7 +145,7 @@ export class LogFeed implements TransferMethod {
     let reading: Promise<Uint8Array> | undefined
     try {
       const reader = await this.#inTime(opening)
-      for (let at = Math.max(storageStart.length, from); at < to; ) {
+      for (let at = Math.max(storageStart.length, from); at < to;) {
         reading = reader.read(at, Math.min(messageBytes, to - at), this.#readBuffer)
         const bytes = await this.#inTime(reading)
         if (bytes.length === 0) throw new Error(`${path} is truncated`)

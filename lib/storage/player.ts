@@ -199,7 +199,7 @@ export class LogPlayer<State> {
   /** Each round frees room in the outbox for outputs that a later round can mark. */
   #markSent(marks: readonly SentMark[]): void {
     const { ledger } = this.#replica
-    for (let hasAdvanced = true; hasAdvanced; ) {
+    for (let hasAdvanced = true; hasAdvanced;) {
       hasAdvanced = false
       ledger.store()
       for (const { channel: index, number, digest } of marks) {

@@ -121,7 +121,7 @@ async function* readPages(
 ): AsyncGenerator<FileBlock, number> {
   const buffers = [new Uint8Array(pageReadBytes), new Uint8Array(pageReadBytes)]
   let at = offset
-  for (let reading = read(at, pageReadBytes, buffers[0]); ; ) {
+  for (let reading = read(at, pageReadBytes, buffers[0]); ;) {
     const blocks = storageBlocks(crc32c, at)
     const pages: FileBlock[] = []
     blocks.push(await reading)

@@ -50,7 +50,7 @@ export class TailFetch<State> {
     const { ask, clock, store } = this.#parts
     const read = (cursor: TailCursor | undefined) => ask({ type: 'read', frames, cursor })
     let storing: Promise<void> | undefined
-    for (let reading: Promise<TailReply> | undefined = read(undefined); reading && !this.#fork; ) {
+    for (let reading: Promise<TailReply> | undefined = read(undefined); reading && !this.#fork;) {
       const { blocks, cursor }: TailReply = await reading
       reading = cursor && read(cursor)
       // The loop may end before these are awaited.

@@ -105,7 +105,7 @@ export function keyOfTable({ space }: StoredTable): ByteString {
 export function readCatalog(store: RowStore): Catalog {
   const tables = new Map<string, StoredTable>()
   let head: Omit<Catalog, 'tables'> = { limits: undefined, writer: undefined }
-  for (let from = ''; ; ) {
+  for (let from = ''; ;) {
     const [key, value] = store.scan(catalogSpace, { from, to: afterAll, reverse: false, limit: 1 })
     if (key === undefined || value === undefined) return { ...head, tables }
     const { writer, ...entry } = Object(decodeRow(value))

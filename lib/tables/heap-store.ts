@@ -227,7 +227,7 @@ function isBefore(a: Place | undefined, b: Place): boolean {
 /** Binary search for the first index below `length` at which `holds` is false. */
 function countWhile(length: number, holds: (index: number) => boolean): number {
   let low = 0
-  for (let high = length; low < high; ) {
+  for (let high = length; low < high;) {
     const middle = (low + high) >>> 1
     if (holds(middle)) low = middle + 1
     else high = middle

@@ -179,7 +179,7 @@ export function tagsOfType(type: string): readonly [first: ByteString, last: Byt
 /** Where each of the joined values begins, and each element of an array among them. */
 export function valueOffsetsOf(bytes: ByteString): number[] {
   const offsets: number[] = []
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     if (bytes[at] !== tags.end) offsets.push(at)
     at = bytes[at] === tags.array ? at + 1 : endOfValue(bytes, at)
   }

@@ -60,7 +60,7 @@ export function* iterate<Item>(
   let { from, to, limit: remaining } = range
   // What lies beyond the last entry that the query has taken cannot change its result.
   let read: ReadRange | undefined
-  for (let size = firstBatch; space !== undefined && remaining > 0 && from < to; ) {
+  for (let size = firstBatch; space !== undefined && remaining > 0 && from < to;) {
     const { revision } = database
     const batch = database.store.scan(space, {
       from,

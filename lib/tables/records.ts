@@ -38,7 +38,7 @@ export function recordOf(
 export function parseRecords(bytes: Uint8Array): RowRecord[] | undefined {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   const records: RowRecord[] = []
-  for (let at = 0; at < buffer.length; ) {
+  for (let at = 0; at < buffer.length;) {
     const keyAt = at + recordHeaderBytes
     if (keyAt > buffer.length) return undefined
     const valueAt = keyAt + buffer.readUInt16LE(at + 2)
@@ -62,7 +62,7 @@ export function forEachKey(
   visit: (space: number, key: ByteString) => void,
 ): void {
   const u16At = (at: number) => records.charCodeAt(at) | (records.charCodeAt(at + 1) << 8)
-  for (let at = 0; at < records.length; ) {
+  for (let at = 0; at < records.length;) {
     const valueAt = at + recordHeaderBytes + u16At(at + 2)
     const length = u16At(at + 4) + 0x1_0000 * u16At(at + 6)
     visit(u16At(at), records.slice(at + recordHeaderBytes, valueAt))

@@ -56,8 +56,7 @@ export type SimulatedRole = SimMember<unknown>['role'] | 'down'
 
 /** The parts of an application that the simulation uses. A complete application is accepted. */
 export type SimulatedApp<State> =
-  | Omit<PlainApp<State>, OutsideHooks>
-  | Omit<SharedApp<State>, OutsideHooks>
+  Omit<PlainApp<State>, OutsideHooks> | Omit<SharedApp<State>, OutsideHooks>
 
 type OutsideHooks = 'deliver' | 'wasReceived' | 'prepare'
 

@@ -242,7 +242,7 @@ export class SharedStream {
     const { watch, signal = connection.closing.signal } = change.entry ?? {}
     const isObsolete = () =>
       this.#connection !== connection || connection.closing.signal.aborted || signal.aborted
-    for (let misses = 0, failures = 0; !isObsolete(); ) {
+    for (let misses = 0, failures = 0; !isObsolete();) {
       if (misses === maxMisses) return false
       const result = await this.#send(connection, change, changeTimeoutMs * (failures + 1))
       if (isObsolete()) break

@@ -56,7 +56,7 @@ export function checkJournalStart(start: Uint8Array): string | undefined {
  */
 export function* readJournalEntries(read: ReadAt): Generator<JournalEntry, number> {
   const blocks = new BlockReader(readJournalEntry, crc32c, journalStart.length)
-  for (let at = blocks.offset; !blocks.isDamaged; ) {
+  for (let at = blocks.offset; !blocks.isDamaged;) {
     const bytes = read(at, readBytes)
     if (bytes.length === 0) break
     at += bytes.length

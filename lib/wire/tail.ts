@@ -195,7 +195,7 @@ export function encodeTailBlock(block: TailBlock, crc32c: Crc32c, spare?: Buffer
 /** The intact blocks at the start of `bytes`. They are views of it. */
 export function* decodeTailBlocks(bytes: Uint8Array, crc32c: Crc32c): Generator<TailBlock> {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-  for (let at = 0; at + headerBytes + fieldBytes <= buffer.length; ) {
+  for (let at = 0; at + headerBytes + fieldBytes <= buffer.length;) {
     const [start, length] = [at + headerBytes, buffer.readUInt32LE(at + 4)]
     const body = buffer.subarray(start, start + length)
     const isWhole = length >= fieldBytes && body.length === length

@@ -90,7 +90,7 @@ export function arbiterContract(name: string, world: ArbiterWorld): void {
     let isDone = false
     let newest = 0
     const reading = (async () => {
-      for (let last = 0; !isDone; ) {
+      for (let last = 0; !isDone;) {
         const floor = Math.max(last, newest)
         const epoch = (await reader.read())?.epoch ?? 0
         if (epoch < floor) t.fail(`read ${epoch} after ${floor}`)

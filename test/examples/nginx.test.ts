@@ -91,7 +91,7 @@ async function runPage(url: string): Promise<void> {
     },
     news: async () => news,
   }
-  for (let result = null; ; ) {
+  for (let result = null; ;) {
     const response = await fetch('/step', { headers: { result: JSON.stringify(result ?? null) } })
     result = await steps[await response.text()]().catch(String)
   }

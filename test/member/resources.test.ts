@@ -45,7 +45,7 @@ function watch(changes = {}) {
   }
   /** Returns the kinds of the problems afterwards. */
   const run = (ms: number) => {
-    for (const end = now + ms; now < end; ) stall(0)
+    for (const end = now + ms; now < end;) stall(0)
     return Object.keys(resources.problems)
   }
   /** The loop works for `ms`, and then waits for the next tick. Returns the length of that tick. */

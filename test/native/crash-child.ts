@@ -11,11 +11,7 @@ import { openHeartbeat } from '#lib/native/heartbeat.js'
 import { heartbeatOptions, presenceOf } from './heartbeat-options.js'
 
 export type Fault =
-  | 'unreachable'
-  | 'out-of-bounds'
-  | 'out-of-bounds-in-worker'
-  | 'overflow'
-  | 'abort'
+  'unreachable' | 'out-of-bounds' | 'out-of-bounds-in-worker' | 'overflow' | 'abort'
 
 // (module (func (export "f") unreachable))
 const unreachable = [

@@ -14,7 +14,7 @@ const everything = { from: '', to: '\xff'.repeat(20_000), reverse: false, limit:
 
 function readAll(snapshot: RowSnapshot, pageBytes = 100_000): Buffer[] {
   const pages: Buffer[] = []
-  for (let size = pageBytes; ; ) {
+  for (let size = pageBytes; ;) {
     const page = Buffer.alloc(size)
     const length = snapshot.read(page)
     if (length === 0) break

@@ -19,7 +19,7 @@ function open(t, hangAfterMs: number) {
 }
 
 function spin(ms: number): void {
-  for (const end = performance.now() + ms; performance.now() < end; );
+  for (const end = performance.now() + ms; performance.now() < end;);
 }
 
 t.test('a loop or a wait is interrupted, and an exception passes', async (t) => {

@@ -22,7 +22,7 @@ t.setTimeout(600_000)
 async function produce({ manager, client }, index, records, pace) {
   const stored = () =>
     persist('the input stream answers', () => manager.streams.info(`site_in_${index}`))
-  for (let next = 0; next < records.length; ) {
+  for (let next = 0; next < records.length;) {
     const publishing = records.slice(next, next + batch).map(({ key, text }, at) => {
       return client.publish(`site.key.${key}`, text, { expect: { lastSequence: next + at } })
     })

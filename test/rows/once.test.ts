@@ -99,7 +99,7 @@ t.test(
     let checks = 0
     // Each row takes a frame.
     const slow = z.number().refine(() => {
-      for (const end = performance.now() + 9; performance.now() < end; );
+      for (const end = performance.now() + 9; performance.now() < end;);
       return ++checks < 20
     })
     const { post, write, read } = await openSender(t, { parts: withRows({ row: slow }) })
@@ -130,7 +130,7 @@ t.test('a switchover within a batch undoes no answered call', async (t) => {
   let [checks, isDone] = [0, false]
   // Slow rows spread the batch over many frames.
   const slow = z.number().refine(() => {
-    for (const end = performance.now() + 0.5; checks >= 1_000 && performance.now() < end; );
+    for (const end = performance.now() + 0.5; checks >= 1_000 && performance.now() < end;);
     return ++checks
   })
   const pair = await openRows(t, withRows({ row: slow }))

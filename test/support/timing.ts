@@ -42,7 +42,7 @@ export async function eventually<Value>(
   options: PollOptions<Value> = {},
 ): Promise<Value> {
   const { accept = Boolean, retryErrors, intervalMs, timeoutMs = deadlineMs, signal } = options
-  for (const start = performance.now(); ; ) {
+  for (const start = performance.now(); ;) {
     let last: unknown
     try {
       const value = await probe()

@@ -111,7 +111,7 @@ export async function exportOf({ database }): Promise<string[]> {
 /** Imports lines into the table `rows`. Throws for a bad one. */
 export function importTo({ database, write }, records: readonly string[]): void {
   const batch = new RowImport(database, { table: 'rows', keys: [], records })
-  for (let first = 0; first < records.length; ) {
+  for (let first = 0; first < records.length;) {
     const { count, failure } = write(() => batch.write(first, () => true))
     if (failure) throw Object.assign(new Error(failure.message), failure)
     first += count

@@ -53,7 +53,7 @@ async function follow(t, client) {
   const items = client.watch('added', { query })
   let { state } = await next(items)
   const check = async () => {
-    for (const count = await standby.call('add'); state < count; ) {
+    for (const count = await standby.call('add'); state < count;) {
       const item = await next(items)
       if (item.event !== ++state) return t.same(item, { event: state })
     }

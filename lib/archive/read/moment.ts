@@ -75,7 +75,7 @@ class PlanSearch {
     const onBreak = (edge: number) => void this.#edges.add(edge)
     const request = { at: at ?? Number.POSITIVE_INFINITY, damaged: this.damaged, onBreak }
     for (const generation of at === undefined ? this.#latest() : this.#covering(at)) {
-      for (let isNew = true; isNew; ) {
+      for (let isNew = true; isNew;) {
         try {
           return await planOf(this.#archive, generation, request)
         } catch (error) {

@@ -41,7 +41,7 @@ export class Archiver implements ArchiverPort {
   /** This shows missing permissions on a standby before it needs them. Rejects when it is closed. */
   async #keepChecking(): Promise<never> {
     const { clock } = this.#parts
-    for (let writeAt: number = clock.now(); ; ) {
+    for (let writeAt: number = clock.now(); ;) {
       const purpose = clock.now() >= writeAt ? 'write' : 'read'
       this.#isCheckDue = false
       await this.#tasks.retry(() => this.#identity.check(purpose))

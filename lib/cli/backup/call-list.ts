@@ -54,7 +54,7 @@ type Side = CallSearch & { readonly at: number }
 async function linesBefore(reader: CallReader, side: Side): Promise<Line[]> {
   const { at, windowMs, limit } = side
   let lines: Line[] = []
-  for (let doneMs = 0; doneMs < windowMs && lines.length < limit; ) {
+  for (let doneMs = 0; doneMs < windowMs && lines.length < limit;) {
     const nextMs = Math.min(windowMs, Math.max(firstWindowMs, 8 * doneMs))
     const earlier: Line[] = []
     for await (const calls of reader.callsIn({ from: at - nextMs + 1, to: at - doneMs })) {
@@ -108,7 +108,7 @@ async function describe(reader: CallReader, line: Line, span: Span): Promise<Cal
 /** It ends at the first frame that it finds before `span`. */
 async function firstOf(reader: CallReader, line: Line, span: Span): Promise<FoundCall> {
   let first: FoundCall = line
-  for (let known: FoundCall | undefined; first !== known && first.at >= span.from; ) {
+  for (let known: FoundCall | undefined; first !== known && first.at >= span.from;) {
     known = first
     const to = Math.floor(first.at)
     for await (const calls of reader.callsIn({ from: to - maxPauseMs, to })) {

@@ -143,7 +143,7 @@ async function listen(
   onChange: (report: UnitReport) => void,
 ): Promise<UnitHandle> {
   const deadline = systemClock.now() + replaceTimeoutMs
-  for (let isReplacing = false; ; ) {
+  for (let isReplacing = false; ;) {
     try {
       return openUnit(socket, serviceManager(process.env, process.pid), onChange)
     } catch (error) {

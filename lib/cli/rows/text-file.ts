@@ -90,7 +90,7 @@ export class TextFile {
   async *#pieces(): AsyncGenerator<string> {
     const buffer = Buffer.allocUnsafe(pieceBytes)
     let decoder: InstanceType<typeof TextDecoder> | undefined
-    for (let position = 0; position < this.stats.size; ) {
+    for (let position = 0; position < this.stats.size;) {
       const { bytesRead } = await this.#handle.read(buffer, 0, pieceBytes, position)
       const { size, mtimeMs } = await this.#handle.stat()
       if (bytesRead === 0 || size !== this.stats.size || mtimeMs !== this.stats.mtimeMs)

@@ -298,7 +298,7 @@ export class Subscriber implements Link {
 
   /** MQTT requires acknowledgements in the order of the messages. */
   #acknowledge(): void {
-    for (let first = this.#pending.first; first?.state === 'accepted'; ) {
+    for (let first = this.#pending.first; first?.state === 'accepted';) {
       const { packetId, ackType, input } = first
       this.#pending.shift()
       first = this.#pending.first

@@ -240,7 +240,8 @@ export function socketOf(connection: NatsConnection): Socket | undefined {
 /** The package removes all listeners when it closes. A late write error would then end the process. */
 function keepErrorListener(socket: Socket): void {
   const removeAll = socket.removeAllListeners.bind(socket)
-  socket.removeAllListeners = (...names: [name?: string | symbol]) => removeAll(...names).on('error', () => {})
+  socket.removeAllListeners = (...names: [name?: string | symbol]) =>
+    removeAll(...names).on('error', () => {})
 }
 
 function apiOf({ domain }: NatsConfig): string {

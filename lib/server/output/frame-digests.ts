@@ -55,7 +55,7 @@ export class FrameDigests {
   /** Removes and returns the digests of frames up to `frameNo`. */
   take(frameNo: number): readonly FrameDigest[] {
     const taken: FrameDigest[] = []
-    for (let next = this.#frames.first; next && next.frameNo <= frameNo; ) {
+    for (let next = this.#frames.first; next && next.frameNo <= frameNo;) {
       taken.push(next)
       this.#frames.shift()
       next = this.#frames.first

@@ -211,7 +211,7 @@ export class Ledger {
 
   /** The unsent outputs of `channel` from the number `first` on, copied from the outbox. */
   *pending(channel: Channel, first: number = channel.sent + 1): Generator<OutputItem> {
-    for (let number = first; ; ) {
+    for (let number = first; ;) {
       const items = this.read(channel, number, readBytes)
       if (items.length === 0) return
       number += items.length

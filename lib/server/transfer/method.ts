@@ -43,8 +43,7 @@ export interface TransferMethod {
 
 /** The pages that precede a snapshot, staged until they are installed. */
 export type ReceivedPages<State = unknown> =
-  | Pick<IncomingTransfer, 'arrived' | 'install'>
-  | IncomingPages<State>
+  Pick<IncomingTransfer, 'arrived' | 'install'> | IncomingPages<State>
 
 /** What a method uses of the `Replica`. */
 export interface TransferredReplica<State> {

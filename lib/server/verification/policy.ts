@@ -13,11 +13,7 @@
  * - `transfer-only`: the kinds of state differ. It is `results-before-ack` in which no frame can match.
  */
 export type VerificationMode =
-  | 'state-only'
-  | 'results-after-ack'
-  | 'results-before-ack'
-  | 'outputs-may-differ'
-  | 'transfer-only'
+  'state-only' | 'results-after-ack' | 'results-before-ack' | 'outputs-may-differ' | 'transfer-only'
 
 export interface VerificationPolicy {
   readonly mode: VerificationMode

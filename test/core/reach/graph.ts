@@ -69,7 +69,7 @@ export class Graph {
   markReaching(goals: readonly number[], reaches: Uint8Array): void {
     for (const goal of goals) reaches[goal] = 1
     // Most edges lead to a higher number, so a few passes from the end suffice.
-    for (let hasChanged = true; hasChanged; ) {
+    for (let hasChanged = true; hasChanged;) {
       hasChanged = false
       let end = this.#targets.length
       for (let state = this.size - 1; state >= 0; state -= 1) {

@@ -131,7 +131,7 @@ export class Pod {
   async #probe(container: Container): Promise<void> {
     const [{ readinessProbe: probe }] = this.manifest.spec.containers
     if (probe === undefined) return this.#report(true)
-    for (let failures = 0; !container.hasExited; ) {
+    for (let failures = 0; !container.hasExited;) {
       failures = (await this.passes(probe)) ? 0 : failures + 1
       const isReady = failures === 0 || (this.isReady && failures < probe.failureThreshold)
       if (isReady !== this.isReady) await this.#report(isReady)

@@ -62,10 +62,7 @@ const partitions = [
 ] as const satisfies readonly NetworkFaultName[]
 
 export type ServiceFault =
-  | keyof typeof processFaults
-  | (typeof partitions)[number]
-  | 'arbiter-killed'
-  | 'overlap'
+  keyof typeof processFaults | (typeof partitions)[number] | 'arbiter-killed' | 'overlap'
 
 export function serviceFaults(hasNetwork: boolean): readonly ServiceFault[] {
   const ofProcesses = Object.keys(processFaults) as ServiceFault[]

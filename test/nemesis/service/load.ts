@@ -86,7 +86,7 @@ export class Load {
     const isIdle = ({ pending }: Caller) => pending === 0
     await eventually(() => this.#callers.every(isIdle), 'no call is pending', { signal })
     let ids: string[] = []
-    for (let length = -1; length < ids.length; ) {
+    for (let length = -1; length < ids.length;) {
       length = ids.length
       const page = await this.#reader.query('page', length, { signal })
       ids = ids.concat(page.map((entry) => entry.id ?? entry))

@@ -12,7 +12,7 @@ const actions = {
   segv: () => process.kill(process.pid, 'SIGSEGV'),
   trap: () => process.kill(process.pid, 'SIGTRAP'),
   heap() {
-    for (const rows = []; ; ) rows.push(new Array(100_000).fill(0))
+    for (const rows = []; ;) rows.push(new Array(100_000).fill(0))
   },
   /** The first member to get here stays in the frame until the test kills it. */
   wait() {

@@ -26,7 +26,7 @@ function pauseMs(compactions = 0): number {
 
 /** Synchronous, so that a kill loses no line. */
 function say(line: object): void {
-  for (let isWritten = false; !isWritten; ) {
+  for (let isWritten = false; !isWritten;) {
     try {
       isWritten = writeSync(1, `${JSON.stringify(line)}\n`) > 0
     } catch (error) {

@@ -262,7 +262,7 @@ export class Judge {
   /** The frames that led to `state`, last first. */
   #lineOf(state: Link): { key: string; input: string | undefined }[] {
     const line = []
-    for (let key = keyOf(state); key !== '0:0'; ) {
+    for (let key = keyOf(state); key !== '0:0';) {
       const link = this.#links.get(key)
       if (link === undefined) {
         this.report('S5', `no frame has led to the state ${key}`)

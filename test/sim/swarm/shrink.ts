@@ -78,7 +78,7 @@ class Shrinker {
   async #dropSteps(): Promise<void> {
     let size = Math.ceil(this.#best.steps.length / 2)
     while (size >= 1) {
-      for (let at = 0; at < this.#best.steps.length; ) {
+      for (let at = 0; at < this.#best.steps.length;) {
         const { steps } = this.#best
         const fewer = [...steps.slice(0, at), ...steps.slice(at + size)]
         if (!(await this.#isBetter({ ...this.#best, steps: fewer }))) at += size

@@ -14,9 +14,7 @@ import type { KeyTable } from '../rules.js'
 
 /** The running handler: a command, `onTimer` or `onMessage`, or the `done` of this effect. */
 export type Origin =
-  | 'command'
-  | 'hook'
-  | { readonly key: string; readonly ticket: string | undefined }
+  'command' | 'hook' | { readonly key: string; readonly ticket: string | undefined }
 
 /** Those of one frame. Create it before the first handler runs. */
 export class Causes {
