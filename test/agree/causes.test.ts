@@ -9,7 +9,7 @@ const read = (path: string) => readFileSync(new URL(`../../../${path}`, import.m
 /** The members of a union of texts in lib/api/events.ts. */
 function unionOf(name: string): readonly string[] {
   const [, union = ''] =
-    new RegExp(`^export type ${name} =\\n((?: {2}\\| '[\\w-]+'\\n)+)`, 'm').exec(
+    new RegExp(`^export type ${name} =((?:[\\s|]+'[\\w-]+')+)`, 'm').exec(
       read('lib/api/events.ts'),
     ) ?? []
   return [...union.matchAll(/'([\w-]+)'/g)].map(([, word = '']) => word)
