@@ -60,7 +60,7 @@ t.test('every supported value comes back equal, and encodes the same again', asy
     deepStrictEqual(codec.decode(encoded), original)
     equal(codec.encode(codec.decode(encoded)), encoded)
   })
-  t.doesNotThrow(() => fc.assert(property, runs))
+  await t.resolves(fc.assert(property, runs))
 })
 
 t.test('the formats are fixed, because snapshots and journals hold them', async (t) => {
@@ -104,7 +104,7 @@ t.test('the decoder reads every input that passes the structure check', async (t
       return /key|malformed/.test(error.message)
     }
   })
-  t.doesNotThrow(() => fc.assert(property, runs))
+  await t.resolves(fc.assert(property, runs))
 })
 
 t.test('a damaged message is refused, or has the declared types', async (t) => {
@@ -130,7 +130,7 @@ t.test('a damaged message is refused, or has the declared types', async (t) => {
       }
     }),
   )
-  t.doesNotThrow(() => fc.assert(property, { numRuns: 5 * runs.numRuns }))
+  await t.resolves(fc.assert(property, { numRuns: 5 * runs.numRuns }))
   t.match(readFailure(codec, '!{"code":"NEW","message":"m"}'), {
     code: 'ERR_HOTPAIR_CLIENT_PROTOCOL',
     outcome: 'unknown',
@@ -172,7 +172,7 @@ t.test('calls and replies have the bytes of the library, and are read back', asy
     )
     deepStrictEqual(readResponse(codec, answered), response)
   })
-  t.doesNotThrow(() => fc.assert(property, { numRuns: runs.numRuns / 10 }))
+  await t.resolves(fc.assert(property, { numRuns: runs.numRuns / 10 }))
 })
 
 t.test('a request that is accepted means the same to the library', async (t) => {
@@ -183,7 +183,7 @@ t.test('a request that is accepted means the same to the library', async (t) => 
     if (request?.type !== 'calls') return
     deepStrictEqual(fieldsOfCalls(request).slice(0, 7), codec.messages.decode(bytes).slice(0, 7))
   })
-  t.doesNotThrow(() => fc.assert(property, { numRuns: 2 * runs.numRuns }))
+  await t.resolves(fc.assert(property, { numRuns: 2 * runs.numRuns }))
   for (const five of ['cc05', 'd10005', 'ca40a00000'])
     t.equal(readRequest(codec, Buffer.from(`9206${five}`, 'hex')).id, 5)
 })
@@ -201,6 +201,6 @@ t.test('short values are exactly JSON', async (t) => {
       attempt(() => JSON.parse(each)),
     )
   })
-  t.doesNotThrow(() => fc.assert(property, runs))
+  await t.resolves(fc.assert(property, runs))
   t.equal(codec.encode(-0), '0')
 })

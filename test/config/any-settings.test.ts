@@ -115,10 +115,10 @@ const mistake: fc.Arbitrary<(found: Json) => Json> = fc.oneof(
 
 t.setTimeout(60_000 + fuzzSeconds * 10_000)
 
-function holds(t: Test, one: Case, content: fc.Arbitrary<string | Uint8Array>): void {
+async function holds(t: Test, one: Case, content: fc.Arbitrary<string | Uint8Array>) {
   t.equal(tryRead(one, JSON.stringify(one.good)), 'taken', 'what is right is taken')
   const counts = { taken: 0, refused: 0 }
-  fc.assert(
+  await fc.assert(
     fc.property(content, (text) => {
       counts[tryRead(one, text)] += 1
     }),
@@ -131,7 +131,7 @@ for (const one of cases) {
   t.test(`the file of ${one.name}, with bytes that were changed`, async (t) => {
     const good = Buffer.from(JSON.stringify(one.good, undefined, 1))
     const changes = fc.array(change, { minLength: 1, maxLength: 3 })
-    holds(
+    await holds(
       t,
       one,
       changes.map((each) => changed(good, each)),
@@ -143,6 +143,6 @@ for (const one of cases) {
     const content = fc
       .tuple(place, mistake)
       .map(([where, change]) => JSON.stringify(put(one.good, where, change)))
-    holds(t, one, content)
+    await holds(t, one, content)
   })
 }

@@ -245,13 +245,13 @@ for (const [member, states] of [
   })
 }
 
-t.test('any sequence of events is decided, and keeps the invariants', (t) => {
+t.test('any sequence of events is decided, and keeps the invariants', async () => {
   const sequence = fc.array(fc.constantFrom(...inputs), { maxLength: 60 })
   const moment = fc.record({
     entropy: fc.bigInt({ min: 0n, max: 2n ** 128n - 1n }),
     wall: fc.integer({ min: -1, max: 8_640_000_000_000_000 }),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(
       sequence,
       moment,
@@ -272,7 +272,6 @@ t.test('any sequence of events is decided, and keeps the invariants', (t) => {
     ),
     { numRuns: 300 },
   )
-  t.end()
 })
 
 t.test('a member that stopped decides nothing any more', (t) => {

@@ -63,7 +63,7 @@ t.test('any board is decoded or rejected', async (t) => {
       counts.refused += 1
     }
   }
-  fc.assert(fc.property(words, decode), effort)
+  await fc.assert(fc.property(words, decode), effort)
   t.ok(counts.taken > 0 && counts.refused > 0, JSON.stringify(counts))
 })
 
@@ -93,7 +93,7 @@ t.test('any statistics, and their differences, have ordered quantiles', async ()
       }
     }
   })
-  fc.assert(property, effort)
+  await fc.assert(property, effort)
 })
 
 t.test('any peer marks decode to complete channels or to nothing', async () => {
@@ -102,5 +102,5 @@ t.test('any peer marks decode to complete channels or to nothing', async () => {
     assert.equal(marks === undefined, words.length < 2)
     assert.equal(marks?.channels.length ?? 0, Math.max(0, (words.length - 2) >> 1))
   })
-  fc.assert(property, effort)
+  await fc.assert(property, effort)
 })

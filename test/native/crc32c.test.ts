@@ -28,7 +28,7 @@ t.test('published vectors', async (t) => {
 
 t.test('both agree on any bytes, and the reference on joined parts', async () => {
   const input = fc.tuple(fc.uint8Array({ maxLength: 5000, size: 'max' }), fc.nat(16), fc.nat(5000))
-  fc.assert(
+  await fc.assert(
     fc.property(input, ([bytes, skip, cut]) => {
       const data = bytes.subarray(skip)
       const sum = crc32c(data)

@@ -168,7 +168,9 @@ t.test('the addon and the reference agree on any operations', async (t) => {
       ours.outbox.close()
     }
   }
-  fc.assert(fc.property(fc.array(step, { minLength: 20, maxLength: 120 }), run), { numRuns: 200 })
+  await fc.assert(fc.property(fc.array(step, { minLength: 20, maxLength: 120 }), run), {
+    numRuns: 200,
+  })
   for (const status of ['ok', 'full', 'gap', 'diverged']) {
     t.ok((outcomes.get(status) ?? 0) > 20, `the runs reach ${status} more than 20 times`)
   }

@@ -126,7 +126,7 @@ t.test('both stores agree on random operations', async () => {
   const property = fc.property(fc.array(steps, { maxLength: 120, size: 'max' }), (list) => {
     assert.deepEqual(resultsOf(openRowStore(), list), resultsOf(new HeapRowStore(), list))
   })
-  fc.assert(property, { numRuns: 60 })
+  await fc.assert(property, { numRuns: 60 })
 })
 
 for (const [name, open] of Object.entries({

@@ -32,7 +32,7 @@ t.test('both cut alike and take the chunks in any order', async () => {
     chunkBytes: fc.integer({ min: 1, max: 500 }),
     order: fc.array(fc.nat(), { minLength: 2000, maxLength: 2000 }),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(input, ({ snapshot, chunkBytes, order }) => {
       const chunks = cutAll(nativeSnapshot, snapshot, chunkBytes)
       assert.deepEqual(chunks, cutAll(referenceSnapshot, snapshot, chunkBytes))
@@ -53,7 +53,7 @@ t.test('both cut alike and take the chunks in any order', async () => {
 
 t.test('both give the same verdict on any chunks at any place', async () => {
   const piece = fc.record({ offset: fc.nat(110), data: fc.uint8Array({ maxLength: 30 }) })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(piece, { maxLength: 20 }), (pieces) => {
       const readers = ports.map(([, port]) => port.stage(100))
       for (const { offset, data } of pieces) {

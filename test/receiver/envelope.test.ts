@@ -69,7 +69,7 @@ t.test('an envelope survives a round trip', async (t) => {
     data: fc.uint8Array({ maxLength: 300 }),
     isRepeat: fc.boolean(),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fields, number, (some, first) => {
       const whole = envelope({ ...some, firstOfEpoch: Math.min(first, some.number) })
       const bytes = encodeEnvelope(whole)

@@ -250,7 +250,7 @@ t.test('behind the helper a channel is one stream, whatever arrives how often', 
       Array.from(handedOn, (_, index) => index + 1),
     )
   }
-  fc.assert(fc.property(fc.array(arrival, { maxLength: 30 }), run), { numRuns: 500 })
+  await fc.assert(fc.property(fc.array(arrival, { maxLength: 30 }), run), { numRuns: 500 })
   t.equal(seen.fork, 0)
   for (const type of ['new', 'known', 'gap', 'stale'] as const) {
     t.ok(seen[type] > 100, `${type} was met ${seen[type]} times`)

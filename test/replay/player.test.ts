@@ -106,7 +106,7 @@ t.test('a journal reproduces any sequence of replica operations', async (t) => {
     deepStrictEqual(held, [replica.current?.state, replica.timers.list()])
   }
   const operations = fc.array(operation, { minLength: 20, maxLength: 150, size: 'max' })
-  await fc.assert(fc.asyncProperty(operations, play), { numRuns: runs })
+  await fc.assert(fc.property(operations, play), { numRuns: runs })
   t.ok(files > 1.5 * runs, `${files} files in ${runs} runs`)
 })
 

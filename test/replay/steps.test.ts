@@ -51,7 +51,7 @@ t.test('entries in any order make steps in the order of the frames that are ther
   const framesIn = (list: readonly (JournalEntry | Step)[]) =>
     list.filter(({ type }) => type === 'frame').length
   let maxSteps = 0
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(entry, { minLength: 5, maxLength: 60, size: 'max' }), (entries) => {
       const behind = entries.slice(
         entries.findIndex(({ type }) => type === 'begin' || type === 'rename'),

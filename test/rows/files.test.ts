@@ -128,7 +128,7 @@ t.test('an unedited export comes back unchanged, or with a message', async (t) =
     fc.tuple(fc.constantFrom(z.object({ x, y }), undefined), key, fc.record({ x: one, y: other })),
   )
   const counts = { own: 0, copy: 0 }
-  for (const [schema, ...entry] of fc.sample(samples, { numRuns: 300, seed: 1 })) {
+  for (const [schema, ...entry] of await fc.sample(samples, { numRuns: 300, seed: 1 })) {
     const own = tableOf(t, { row: schema })
     own.put([entry])
     const { entries } = await own.import('id\n')
@@ -170,7 +170,7 @@ t.test('no separator begins a formula, and the escape is undone', async (t) => {
       !cells.some((each, at) => (at === 0 ? /^ *[-=@]/ : /^[ "]*([-=]|@.*\()/).test(each))
     )
   }
-  t.doesNotThrow(() => fc.assert(fc.property(text, isSafe), { numRuns: 5_000 }))
+  await t.resolves(fc.assert(fc.property(text, isSafe), { numRuns: 5_000 }))
   t.equal(unescapeFormula("IN ('a'; '-b')"), "IN ('a'; '-b')")
   const table = tableOf(t, {})
   table.put([['k', { amount: '-12.50', sum: '-1+2' }]])

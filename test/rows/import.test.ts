@@ -58,7 +58,7 @@ t.test('exported rows of every type are imported as equal rows', async (t) => {
   }))
   // Before Node.js 24, two invalid dates are not equal.
   const shown = (name) => rows.drain(name).then((all) => inspect(all, { depth: null }))
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.array(fc.tuple(key, value), { minLength: 20 }),
     async (entries) => {
       await rows.write((tables) => void entries.map((entry) => tables.rows.set(...entry)))

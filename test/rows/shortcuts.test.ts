@@ -65,16 +65,11 @@ t.test('lines without quotes are split as the parser would', async (t) => {
   const lines = fc.array(fc.array(cell, { minLength: 1, maxLength: 3 }), { maxLength: 3 })
   const header = fc.constantFrom(['id', 'x'], ['x', 'id'], ['id'], ['id', 'x', ''], ['id', ' x'])
   const tables = [tableOf(t, {}), tableOf(t, {})]
-  const property = fc.asyncProperty(
-    header,
-    lines,
-    fc.constantFrom(...',;\t|'),
-    async (...parts) => {
-      const [names, records, delimiter] = parts
-      const file = [names, ...records].map((each) => `${each.join(delimiter)}\n`).join('')
-      // Only the parser reads an empty line.
-      deepStrictEqual(await tables[0].import(file), await tables[1].import(`${file}\n`))
-    },
-  )
+  const property = fc.property(header, lines, fc.constantFrom(...',;\t|'), async (...parts) => {
+    const [names, records, delimiter] = parts
+    const file = [names, ...records].map((each) => `${each.join(delimiter)}\n`).join('')
+    // Only the parser reads an empty line.
+    deepStrictEqual(await tables[0].import(file), await tables[1].import(`${file}\n`))
+  })
   await t.resolves(fc.assert(property, { numRuns: 300 }))
 })

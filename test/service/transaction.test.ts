@@ -210,7 +210,7 @@ t.test('a commit equals the model, and a rollback the former state', async (t) =
     }
   })
   const numRuns = Number(process.env.RUNS ?? 600)
-  t.doesNotThrow(() => fc.assert(property, { numRuns, includeErrorInReport: true }))
+  await t.resolves(fc.assert(property, { numRuns }))
 })
 
 t.test('no program changes the state through a read-only view', async (t) => {
@@ -222,7 +222,7 @@ t.test('no program changes the state through a read-only view', async (t) => {
     transaction.rollBack()
     assert.deepEqual(describe(state), before)
   })
-  t.doesNotThrow(() => fc.assert(property, { numRuns: 200, includeErrorInReport: true }))
+  await t.resolves(fc.assert(property, { numRuns: 200 }))
 })
 
 t.test('only the entries that a handler touches are visited', async (t) => {

@@ -110,7 +110,7 @@ const difference: RegionBasis = { type: 'digests', withLive: true }
 t.test('the receiver gets the region as it was when the transfer finished', async (t) => {
   const page = fc.nat({ max: pages - 1 })
   await fc.assert(
-    fc.asyncProperty(fc.array(page, { maxLength: 60 }), async (writes) => {
+    fc.property(fc.array(page, { maxLength: 60 }), async (writes) => {
       const bench = new Bench()
       for (let index = 0; index < pages; index += 3) bench.write(index, 9)
       const { sent, taken } = await bench.load(nothing, { writes })

@@ -35,7 +35,7 @@ t.test('keys sort as their values do, decode to them, and can be joined', async 
     deepStrictEqual(decodeKey(first), one)
     equal(endOfValue(first + second, 0), first.length)
   })
-  t.doesNotThrow(() => fc.assert(property, { numRuns: 3_000 }))
+  await t.resolves(fc.assert(property, { numRuns: 3_000 }))
 })
 
 t.test('stored keys and rows have fixed bytes', async (t) => {

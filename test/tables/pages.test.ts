@@ -74,5 +74,5 @@ t.test('a damaged page is refused, or changes the digest that the metadata has',
       else notEqual(digest, store.digest())
     },
   )
-  t.doesNotThrow(() => fc.assert(property, { numRuns: 500 }))
+  await t.resolves(fc.assert(property, { numRuns: 500 }))
 })

@@ -35,7 +35,7 @@ t.test('the pages of a range are that range, and count is its length', async () 
       assert.equal(ordered.count({ ...range, limit }), Math.min(limit, expected.length))
     },
   )
-  fc.assert(property, { numRuns: 60 })
+  await fc.assert(property, { numRuns: 60 })
 })
 
 t.test("another range's cursor cannot lead outside this one", async (t) => {

@@ -14,7 +14,7 @@ const example = rowShape.chain((shape) =>
   fc.record({
     shape: fc.constant(shape),
     input: inputOf(shape),
-    picks: fc.infiniteStream(fc.nat()),
+    picks: fc.iterator(fc.nat(), { minLength: Infinity }),
     draw: fc.gen(),
   }),
 )
@@ -30,7 +30,7 @@ const change = ({ rows }, { path, value }) => rows.update(1, (row) => put(row, p
 for (const [name, library] of Object.entries(libraries)) {
   t.test(`${name}: a change of one field leaves every other stored value equal`, async (t) => {
     const counts = { changed: 0, refused: 0 }
-    const property = fc.asyncProperty(example, async ({ shape, input, picks, draw }) => {
+    const property = fc.property(example, async ({ shape, input, picks, draw }) => {
       const store = new HeapRowStore()
       const [former, next] = [schemaOf(library, shape), schemaOf(library, shape, ['note'])]
       let primary = open(store, { row: former })
@@ -88,7 +88,7 @@ for (const [name, library] of Object.entries(libraries)) {
         assert.deepEqual(empty.rows.get(1), stored)
       }
     })
-    await fc.assert(property, { numRuns, includeErrorInReport: true })
+    await fc.assert(property, { numRuns })
     t.ok(counts.changed > 8 * counts.refused, `few changes are refused: ${JSON.stringify(counts)}`)
   })
 }

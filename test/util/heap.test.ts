@@ -20,7 +20,7 @@ const operations = fc.array(
 const isEven = (value: number) => value % 2 === 0
 
 t.test('the minimum comes first, whatever came and went before', async () => {
-  fc.assert(
+  await fc.assert(
     fc.property(operations, (all) => {
       const heap = new Heap<number>((one, other) => one < other)
       let list: number[] = []

@@ -11,7 +11,7 @@ import { fc } from '../support/fast-check.js'
 export const fuzzSeconds = Number(process.env['FUZZ_SECONDS'] ?? 0)
 export const effort: fc.Parameters<unknown> =
   fuzzSeconds > 0
-    ? { numRuns: 2 ** 30, interruptAfterTimeLimit: fuzzSeconds * 1_000 }
+    ? { numRuns: 2 ** 30, plugins: [fc.interruptAfterTimeLimit(fuzzSeconds * 1_000)] }
     : { numRuns: 400 }
 
 /** At `at` so many bytes are taken away and others put in their place. */

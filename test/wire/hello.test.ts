@@ -76,7 +76,7 @@ const anyHello = fc.record(
 )
 
 t.test('a hello round-trips', async (t) => {
-  fc.assert(
+  await fc.assert(
     fc.property(anyHello, (hello) => {
       t.strictSame(decodeHello(bodyOf(encodeHello(hello))), hello)
     }),
@@ -92,7 +92,7 @@ t.test('no truncation of a hello is one', async (t) => {
 
 t.test('nothing that arrives makes decoding throw', async (t) => {
   const body = bodyOf(encodeHello(helloOf()))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(body.length - 1), fc.nat(255), fc.uint8Array(), (at, byte, bytes) => {
       const changed = Buffer.from(body)
       changed[at] = byte

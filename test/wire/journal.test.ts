@@ -130,7 +130,7 @@ function plain(entries: readonly JournalEntry[]): unknown {
 
 t.test('a journal survives a round trip, block by block', async () => {
   const blocks = fc.array(fc.array(entry, { minLength: 1, maxLength: 5 }), { maxLength: 4 })
-  fc.assert(
+  await fc.assert(
     fc.property(blocks, (written) => {
       const file = fileOf(...written.map((entries) => blockOf(bodyOf(entries))))
       const { entries, end } = read(file)
@@ -261,7 +261,7 @@ t.test('a block with something that is not understood is none', async (t) => {
 })
 
 t.test('arbitrary bytes never make the reader throw', async () => {
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       read(fileOf(blockOf(bytes)))
       read(fileOf(bytes))

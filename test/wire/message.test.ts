@@ -152,9 +152,9 @@ function bodyOf(written: Message): Uint8Array {
 
 const settings = { numRuns: 1_000 }
 
-t.test('every message survives a round trip', (t) => {
+t.test('every message survives a round trip', async (t) => {
   const seen = new Set<unknown>()
-  fc.assert(
+  await fc.assert(
     fc.property(message, (written) => {
       seen.add(bodyOf(written)[0])
       const read = readMessage(bodyOf(written))
@@ -163,7 +163,6 @@ t.test('every message survives a round trip', (t) => {
     settings,
   )
   t.equal(seen.size, Object.keys(messageType).length, 'every type was tried')
-  t.end()
 })
 
 /** Views become arrays, so that a Buffer and its bytes are the same. */
@@ -179,9 +178,9 @@ function plain(read: Message | undefined): unknown {
 /** Types whose last field is all the rest: cut there, they are shorter messages. */
 const openEnded = new Set<Message['type']>(['frame', 'chunk', 'forward'])
 
-t.test('a message that is cut short is refused, or is a shorter one', (t) => {
+t.test('a message that is cut short is refused, or is a shorter one', async (t) => {
   let refused = 0
-  fc.assert(
+  await fc.assert(
     fc.property(message, (written) => {
       const body = bodyOf(written)
       for (let length = 0; length < body.length; length += 1) {
@@ -193,11 +192,10 @@ t.test('a message that is cut short is refused, or is a shorter one', (t) => {
     { ...settings, numRuns: 300 },
   )
   t.ok(refused > 300, `${refused} were refused`)
-  t.end()
 })
 
-t.test('a message with bytes behind its end is refused', (t) => {
-  fc.assert(
+t.test('a message with bytes behind its end is refused', async (t) => {
+  await fc.assert(
     fc.property(message, (written) => {
       if (openEnded.has(written.type)) return
       const body = bodyOf(written)
@@ -208,19 +206,17 @@ t.test('a message with bytes behind its end is refused', (t) => {
     settings,
   )
   t.pass('none was taken')
-  t.end()
 })
 
-t.test('arbitrary bytes never make the reader throw', (t) => {
+t.test('arbitrary bytes never make the reader throw', async (t) => {
   const types = fc.constantFrom(...Object.values(messageType), 0, 1, 15, 29, 255)
-  fc.assert(
+  await fc.assert(
     fc.property(types, fc.uint8Array({ maxLength: 80 }), (type, rest) => {
       readMessage(Uint8Array.from([type, ...rest]))
     }),
     { ...settings, numRuns: 5_000 },
   )
   t.pass('5,000 bodies')
-  t.end()
 })
 
 t.test('an unknown type is no message', (t) => {

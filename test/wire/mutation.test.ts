@@ -235,24 +235,26 @@ function outcome({ decode, isDeclared }: Case, bytes: Uint8Array, around: number
 t.setTimeout(60_000 + fuzzSeconds * 20_000)
 
 for (const one of cases) {
-  t.test(`${one.name}: what was changed is taken or refused, and nothing around it seen`, (t) => {
-    for (const good of one.good) {
-      const taken = outcome(one, good, 0)
-      t.ok('is' in taken && taken.is !== undefined, 'what is right is taken')
-      t.ok(isDeepStrictEqual(taken, outcome(one, good, 255)), 'wherever it lies')
-    }
-    fc.assert(
-      fc.property(
-        fc.constantFrom(...one.good),
-        fc.array(change, { minLength: 1, maxLength: 4 }),
-        (good, changes) => {
-          const bytes = changed(good, changes)
-          const [first, second] = [outcome(one, bytes, 0), outcome(one, bytes, 255)]
-          if (!isDeepStrictEqual(first, second)) throw new Error('it has looked beyond its bytes')
-        },
-      ),
-      effort,
-    )
-    t.end()
-  })
+  t.test(
+    `${one.name}: what was changed is taken or refused, and nothing around it seen`,
+    async (t) => {
+      for (const good of one.good) {
+        const taken = outcome(one, good, 0)
+        t.ok('is' in taken && taken.is !== undefined, 'what is right is taken')
+        t.ok(isDeepStrictEqual(taken, outcome(one, good, 255)), 'wherever it lies')
+      }
+      await fc.assert(
+        fc.property(
+          fc.constantFrom(...one.good),
+          fc.array(change, { minLength: 1, maxLength: 4 }),
+          (good, changes) => {
+            const bytes = changed(good, changes)
+            const [first, second] = [outcome(one, bytes, 0), outcome(one, bytes, 255)]
+            if (!isDeepStrictEqual(first, second)) throw new Error('it has looked beyond its bytes')
+          },
+        ),
+        effort,
+      )
+    },
+  )
 }

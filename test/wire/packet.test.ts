@@ -71,7 +71,7 @@ function stream(...bodies: readonly (readonly number[])[]): Uint8Array {
 
 t.test('packets survive a round trip, wherever the stream is split', async (t) => {
   const cuts = fc.array(fc.nat(), { maxLength: 12 })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(packet, { maxLength: 10 }), cuts, (packets, cuts) => {
       const writer = new PacketWriter(limit)
       for (const { type, fields } of packets) {
@@ -243,7 +243,7 @@ t.test('numbers are little-endian, as docs/PROTOCOL.md draws them', async (t) =>
 })
 
 t.test('a body cut anywhere is never complete, and reading it never throws', async (t) => {
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(field, { minLength: 1, maxLength: 8 }), fc.nat(), (fields, cut) => {
       const writer = new PacketWriter(limit).begin(1)
       for (const one of fields) put(writer, one)

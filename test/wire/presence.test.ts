@@ -123,8 +123,8 @@ const some: Presence = {
   settings: 77n,
 }
 
-t.test('a presence round-trips', (t) => {
-  fc.assert(
+t.test('a presence round-trips', async (t) => {
+  await fc.assert(
     fc.property(presence, (said) => {
       const bytes = encodePresence(said)
       strictEqual(bytes.length, presenceBytes)
@@ -133,7 +133,6 @@ t.test('a presence round-trips', (t) => {
     settings,
   )
   t.pass('1,000 presences')
-  t.end()
 })
 
 t.test('a presence is read at any offset of a larger buffer', (t) => {
@@ -158,7 +157,7 @@ t.test('a stored state round-trips', async (t) => {
   const property = fc.property(storedState.map(startingWith), (said) => {
     deepStrictEqual(decodePresence(encodePresence(said)), said)
   })
-  t.doesNotThrow(() => fc.assert(property, { ...settings, numRuns: 300 }))
+  await t.resolves(fc.assert(property, { ...settings, numRuns: 300 }))
 })
 
 const storedEnd = { epoch: epochOf(101), frames: 0x0605_0403_0201, isComplete: true }
@@ -311,9 +310,9 @@ t.test('no history is sixteen zeros', (t) => {
   t.end()
 })
 
-t.test('arbitrary bytes never make the reader throw', (t) => {
+t.test('arbitrary bytes never make the reader throw', async (t) => {
   const blob = fc.uint8Array({ minLength: presenceBytes, maxLength: presenceBytes })
-  fc.assert(
+  await fc.assert(
     fc.property(blob, fc.integer({ min: 0, max: 7 }), (bytes, role) => {
       bytes.set([1, role, 0, 0, 0, 0, 0, 0])
       bytes.fill(0, 82, 84)
@@ -323,7 +322,6 @@ t.test('arbitrary bytes never make the reader throw', (t) => {
     settings,
   )
   t.pass('1,000 blobs')
-  t.end()
 })
 
 t.test('the quorum fields round-trip', async (t) => {

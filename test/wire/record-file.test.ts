@@ -20,7 +20,7 @@ function sealed(bytes: Buffer): Buffer {
 }
 
 t.test('a record file survives a round trip', async () => {
-  fc.assert(
+  await fc.assert(
     fc.property(by, pair, fc.uint8Array({ maxLength: 300 }), (who, name, content) => {
       deepStrictEqual(
         Uint8Array.from(decodeRecordFile(who, name, encodeRecordFile(who, name, content)) as never),
@@ -32,7 +32,7 @@ t.test('a record file survives a round trip', async () => {
 })
 
 t.test('arbitrary bytes never make the reader throw', async () => {
-  fc.assert(
+  await fc.assert(
     fc.property(by, fc.uint8Array({ maxLength: 300 }), (who, bytes) => {
       decodeRecordFile(who, 'line-4', bytes)
     }),

@@ -38,7 +38,7 @@ t.test('a record survives a round trip', async () => {
     ...record,
     inSync: new Set(record.inSync.map(({ member, incarnation }) => `${member} ${incarnation}`)),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(records, (record) => {
       const bytes = encodeRecord(record)
       strictEqual(bytes.length <= maxRecordBytes, true)
@@ -52,7 +52,7 @@ t.test('a record survives a round trip', async () => {
 
 t.test('records are equal exactly when their bytes are', async () => {
   const field = fc.constantFrom('history', 'epoch', 'primary', 'inSync', 'claim')
-  fc.assert(
+  await fc.assert(
     fc.property(records, records, field, (one, donor, key) => {
       const other = { ...one, [key]: donor[key] }
       const inSync = (record: ArbiterRecord) =>
@@ -163,7 +163,7 @@ t.test(
   async () => {
     const length = fc.integer({ min: 0, max: maxHolders + 1 }).map((count) => 52 + 16 * count)
     const blob = length.chain((bytes) => fc.uint8Array({ minLength: bytes, maxLength: bytes }))
-    fc.assert(
+    await fc.assert(
       fc.property(blob, fc.boolean(), (bytes, isNear) => {
         if (isNear) {
           bytes.set([1, 0, (bytes.length - 52) / 16, 0, 0, 0, 0, 0])

@@ -174,7 +174,7 @@ t.test('entries round-trip, however the file is split into chunks', async (t) =>
     deepStrictEqual(read.entries.map(withPlainBytes), entries)
     deepStrictEqual([read.intactBytes, read.isDamaged], [file.length, false])
   })
-  t.doesNotThrow(() => fc.assert(property, { numRuns: 200 }))
+  await t.resolves(fc.assert(property, { numRuns: 200 }))
 })
 
 function withPlainBytes(entry: StorageEntry): StorageEntry {

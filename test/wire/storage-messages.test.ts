@@ -120,7 +120,7 @@ t.test('every message round-trips', async (t) => {
     ]
     deepStrictEqual(messages.map(bodyOf).map(readMessage), messages)
   })
-  t.doesNotThrow(() => fc.assert(property, { numRuns: 200 }))
+  await t.resolves(fc.assert(property, { numRuns: 200 }))
 })
 
 t.test('a damaged message is rejected, or read as exactly its bytes', async (t) => {
@@ -129,5 +129,5 @@ t.test('a damaged message is rejected, or read as exactly its bytes', async (t) 
     const read = readMessage(body)
     if (read?.type === message.type) deepStrictEqual(bodyOf(read), body)
   })
-  t.doesNotThrow(() => fc.assert(property, effort))
+  await t.resolves(fc.assert(property, effort))
 })

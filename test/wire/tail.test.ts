@@ -109,7 +109,7 @@ t.test('requests, claims and replies round-trip', async (t) => {
     deepStrictEqual(held(decodeWitnessRequest(bodyOf(asked))), held(asked))
     deepStrictEqual(held(decodeWitnessResponse(bodyOf(answered))), held(answered))
   })
-  t.doesNotThrow(() => fc.assert(property, effort))
+  await t.resolves(fc.assert(property, effort))
 })
 
 t.test('a changed message never makes a decoder throw', async (t) => {
@@ -118,7 +118,7 @@ t.test('a changed message never makes a decoder throw', async (t) => {
     decodeWitnessRequest(changed(bodyOf(message), made))
     decodeWitnessResponse(changed(bodyOf(message), made))
   })
-  t.doesNotThrow(() => fc.assert(property, effort))
+  await t.resolves(fc.assert(property, effort))
 })
 
 t.test('messages and blocks have fixed bytes', async (t) => {
@@ -157,7 +157,7 @@ t.test('blocks round-trip at any offset of a buffer', async (t) => {
     const view = Buffer.concat([before, encoded(...blocks)]).subarray(before.length)
     deepStrictEqual(held(decoded(view)), held(blocks))
   })
-  t.doesNotThrow(() => fc.assert(property, effort))
+  await t.resolves(fc.assert(property, effort))
 })
 
 t.test('decoding ends before a block that is cut or has a flipped bit', async (t) => {

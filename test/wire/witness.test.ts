@@ -60,14 +60,14 @@ const held = (message: object | undefined) =>
   )
 
 t.test('messages round-trip, and decode only in their own direction', async () => {
-  fc.assert(
+  await fc.assert(
     fc.property(questions, (said) => {
       deepStrictEqual(held(decodeWitnessRequest(bodyOf(said))), held(said))
       strictEqual(decodeWitnessResponse(bodyOf(said)), undefined)
     }),
     settings,
   )
-  fc.assert(
+  await fc.assert(
     fc.property(answers, (said) => {
       deepStrictEqual(held(decodeWitnessResponse(bodyOf(said))), held(said))
       strictEqual(decodeWitnessRequest(bodyOf(said)), undefined)
@@ -77,7 +77,7 @@ t.test('messages round-trip, and decode only in their own direction', async () =
 })
 
 t.test('cut short, or with a byte too many, it is nothing', async () => {
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(questions, answers), (said) => {
       const body = bodyOf(said)
       for (let length = 0; length < body.length; length++) {
@@ -93,7 +93,7 @@ t.test('cut short, or with a byte too many, it is nothing', async () => {
 })
 
 t.test('arbitrary bytes never make the reader throw', async () => {
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), fc.integer({ min: 0, max: 9 }), (body, type) => {
       body[0] = type
       decodeWitnessRequest(body)

@@ -36,7 +36,7 @@ const members = { a: '127.0.0.1:7400', b: '127.0.0.1:7410' }
 const rest = { pair: 'test', member: 'a', members, arbiter: 'none', app } as const
 
 t.test('every recommendation is valid and safe', async () => {
-  fc.assert(
+  await fc.assert(
     fc.property(worstCases, (worst) => {
       const advice = recommend(worst)
       if (advice === undefined)
@@ -62,7 +62,7 @@ t.test('worse numbers never lead to tighter settings', async () => {
     isRealtime: one.isRealtime && other.isRealtime,
     isLong: one.isLong && other.isLong,
   })
-  fc.assert(
+  await fc.assert(
     fc.property(
       worstCases,
       worstCases,

@@ -171,7 +171,7 @@ t.test('a host that does worse never leads to tighter settings', async () => {
         { latenessMs: spans(late), loopMs: spans(loop) },
       ),
     )
-  fc.assert(
+  await fc.assert(
     fc.property(
       numbers,
       fc.constantFrom<keyof Numbers>('lost', 'jitter', 'trip', 'silence', 'late', 'loop'),

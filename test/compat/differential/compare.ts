@@ -93,7 +93,7 @@ export async function assertNoDifference(t, arbitrary, numRuns: number, compare)
     counts[reason] = (counts[reason] ?? 0) + 1
   }
   let shrinkUntil = Infinity
-  const property = fc.asyncProperty(arbitrary, async (value) => {
+  const property = fc.property(arbitrary, async (value) => {
     try {
       if (Date.now() < shrinkUntil) await compare(value, count)
     } catch (error) {
@@ -101,10 +101,12 @@ export async function assertNoDifference(t, arbitrary, numRuns: number, compare)
       throw error
     }
   })
-  const { failed, counterexample, errorInstance, seed } = await fc.check(property, { numRuns })
-  t.comment(JSON.stringify(counts, null, 1))
-  if (failed)
+  const onAllRunsComplete = ({ failed, counterexample, errorInstance, seed }) => {
+    t.comment(JSON.stringify(counts, null, 1))
+    if (!failed) return
     t.comment(`FUZZ_SEED=${seed}\n${inspect(counterexample[0], { depth: null, breakLength: 160 })}`)
-  t.error(errorInstance ?? undefined)
+    throw errorInstance
+  }
+  await fc.assert(property, { numRuns, plugins: [() => ({ onAllRunsComplete })] })
   t.ok(counts.compared > 5 * numRuns, 'accepted differences end few programs early')
 }

@@ -64,7 +64,7 @@ t.test('the member survives arbitrary bytes', async (t) => {
     'POST /switchover HTTP/1.1\r\nhost: here\r\ncontent-length: 2\r\nconnection: close\r\n\r\n{}',
   ].map((text) => Buffer.from(text))
   const changes = fc.array(change, { minLength: 1, maxLength: 4 })
-  const property = fc.asyncProperty(fc.constantFrom(...good), changes, async (one, some) => {
+  const property = fc.property(fc.constantFrom(...good), changes, async (one, some) => {
     await send(t, operator, changed(one, some))
   })
   await fc.assert(property, effort)
