@@ -226,12 +226,13 @@ export class Unit implements UnitPort {
 
   /** To the core, settings that the members can agree on look like its own. */
   #readPresence({ presence: bytes, peerIncarnation }: HeartbeatState): Presence | undefined {
-    const presence = decodePresence(bytes)
+    const presence = decodePresence(bytes, this.#fixedSettings)
     if (presence === undefined) return undefined
     const isStarting = presence.role === 'starting'
-    // The flag for two copies takes the place of the digest, so the handshake decides.
+    const { hasClaimPermit, honoursPermit, hasTwoCopies, repairNonce } = presence
+    // The quorum fields take the place of the digest, so the handshake decides.
     const isCompatible =
-      isStarting || presence.hasTwoCopies
+      isStarting || hasClaimPermit || honoursPermit || hasTwoCopies || repairNonce
         ? peerIncarnation === this.#compatiblePeer
         : presence.drawEcho === this.#fixedSettings && this.#fixedSettings !== 0n
     const settings = (isCompatible && this.#announced?.settings) || presence.settings

@@ -204,8 +204,12 @@ function storedAt(bytes: Buffer, epoch: Epoch): Partial<Presence> {
   return { stored: { kind, ...end, history, isSolo: hasFlag, ...notes }, inSync: undefined }
 }
 
-/** Returns undefined if `bytes` is not a valid presence of this version. */
-export function decodePresence(bytes: Uint8Array): Presence | undefined {
+/**
+ * Returns undefined if `bytes` is not a valid presence of this version. Without quorum fields, the draw
+ * echo may hold the digest of the fixed settings, and one digest in 256 begins like those fields.
+ * `fixedSettings` is the reader's digest, which a peer that can pair with it has too.
+ */
+export function decodePresence(bytes: Uint8Array, fixedSettings = 0n): Presence | undefined {
   if (bytes.length !== presenceBytes) return undefined
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   const role = roles[view.getUint8(1)]
@@ -225,6 +229,8 @@ export function decodePresence(bytes: Uint8Array): Presence | undefined {
   const weight = weightAt(view)
   if (weight === 'invalid') return undefined
   const inSync = view.getBigUint64(48, true)
+  const drawEcho = view.getBigUint64(40, true)
+  const hasDigest = role !== 'starting' && drawEcho === fixedSettings
   return {
     role,
     mode: modes[view.getUint8(2)],
@@ -232,7 +238,7 @@ export function decodePresence(bytes: Uint8Array): Presence | undefined {
     epoch,
     history: historyFromBytes(bytes.subarray(16, 32)),
     draw: view.getBigUint64(32, true),
-    drawEcho: view.getBigUint64(40, true),
+    drawEcho,
     inSync: inSync === 0n ? undefined : incarnationOf(inSync),
     renounced,
     claimed,
@@ -241,7 +247,7 @@ export function decodePresence(bytes: Uint8Array): Presence | undefined {
     weight,
     settings: view.getBigUint64(72, true),
     ...(role === 'starting' && storedAt(Buffer.from(bytes), epoch)),
-    ...quorumAt(Buffer.from(bytes), role),
+    ...(!hasDigest && quorumAt(Buffer.from(bytes), role)),
   }
 }
 

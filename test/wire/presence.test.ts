@@ -324,6 +324,14 @@ t.test('arbitrary bytes never make the reader throw', async (t) => {
   t.pass('1,000 blobs')
 })
 
+t.test('the digest of the fixed settings is not read as quorum fields', async (t) => {
+  const digest = 0xbbdb_b90b_3504_7f01n
+  const plain = { ...some, drawEcho: digest }
+  t.strictSame(decodePresence(encodePresence(plain), digest), plain)
+  const permitted: Presence = { ...plain, hasClaimPermit: true }
+  t.strictSame(decodePresence(encodePresence(permitted), digest), { ...permitted, drawEcho: 0n })
+})
+
 t.test('the quorum fields round-trip', async (t) => {
   const starting = startingWith({ kind: 'empty', lostEpoch: epochOf(3) })
   const consent = { epoch: epochOf(5), highest: epochOf(1_005) }
