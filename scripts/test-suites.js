@@ -31,7 +31,7 @@ const withCoverage = {
   NODE_OPTIONS: '--conditions=hotpair-modules',
   HOTPAIR_PREBUILD: root,
 }
-/** Saves 0.1 s a process from Node.js 22, but makes coverage imprecise. */
+/** Saves 0.1 s a process, but makes coverage imprecise. */
 const withCompileCache = { NODE_COMPILE_CACHE: join(root, '.cache/compiled') }
 /** With extra certificates, Node.js parses its whole trust store at each start: 0.1 s a process. */
 const offline = { NODE_EXTRA_CA_CERTS: undefined }
@@ -85,15 +85,14 @@ function sharingProcesses(chosen) {
 }
 
 /**
- * Simulations take a third less time on the current LTS. docs/TESTING.md explains the flag.
+ * docs/TESTING.md explains why simulations need this flag.
  *
  * @param {Job} job
- * @param {string | undefined} node
  * @returns {Job}
  */
-function simulatingOnLts(job, node) {
-  if (!node || !/^sim\/|\bseeds \d/.test(job.name)) return job
-  return { ...job, node, args: ['--no-turbo-fast-api-calls', ...job.args] }
+function withoutFastCalls(job) {
+  if (!/^sim\/|\bseeds \d/.test(job.name)) return job
+  return { ...job, args: ['--no-turbo-fast-api-calls', ...job.args] }
 }
 
 /** `.ci/install-tools full` puts the server there. */
@@ -102,8 +101,8 @@ const withNewerNats = files
   .filter(({ name }) => /^connectors\/nats-(connection|input|output)/.test(name))
   .map((file) => ({ ...jobOf(file), name: `${file.name} with a newer server`, env: newerNats }))
 
-/** The current LTS and newest release, the previous LTS, and the oldest supported version. */
-const quickOnEachNode = ['26', '24', '20'].map((major) => {
+/** The previous LTS, and the oldest supported version. */
+const quickOnOlderNodes = ['24', '20'].map((major) => {
   const bin = `/opt/hotpair-node${major}/bin`
   return {
     ...command(`quick suite on Node.js ${major}`, 'scripts/test.js'),
@@ -123,7 +122,7 @@ const integration = {
   background: [
     ...sharingProcesses(filesOf('integration').filter((file) => file.isComputing)),
     command('seeds 21 to 60', `${sim} --seed 21 --seeds 40`),
-  ].map((job) => simulatingOnLts(job, process.env['HOTPAIR_TEST_LTS'])),
+  ].map(withoutFastCalls),
 }
 
 /** @type {Readonly<Record<string, Suite>>} */
@@ -185,7 +184,8 @@ export const suites = {
       command('1,000 viewers over HTTP', 'build-dev/test/process/viewers.test.js 1'),
       command('Firefox behind nginx', 'build-dev/test/examples/nginx.test.js firefox'),
       ...withNewerNats,
-      ...quickOnEachNode,
+      { ...command('quick suite', 'scripts/test.js'), needsSummary: true },
+      ...quickOnOlderNodes,
       command('C++ without Node.js', 'scripts/ci-native.js plain'),
       command('AddressSanitizer', 'scripts/ci-native.js address'),
       command('ThreadSanitizer', 'scripts/ci-native.js thread'),
@@ -208,7 +208,7 @@ export const suites = {
       command('seeds 4 to 200 with an archive', `${sim} --archive --seed 4 --seeds 197`),
       command('seeds 4 to 200 with two copies', `${sim} --copies --seed 4 --seeds 197`),
       command('clang-tidy at full depth', 'scripts/clang-tidy.js --deep'),
-    ].map((job) => simulatingOnLts(job, '/opt/hotpair-node26/bin/node')),
+    ].map(withoutFastCalls),
   },
 }
 

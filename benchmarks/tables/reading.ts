@@ -2,7 +2,6 @@
 
 import { execFile } from 'node:child_process'
 import { appendFileSync, mkdirSync, rmSync } from 'node:fs'
-import { isBuiltin } from 'node:module'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
@@ -33,7 +32,7 @@ interface Trial extends Plan {
   readonly suffix: string
 }
 
-const hasSqlite = () => isInstalled('sqlite3') && isBuiltin('node:sqlite')
+const hasSqlite = () => isInstalled('sqlite3')
 
 function writeCsv(path: string, rows: number): void {
   appendFileSync(path, `key,${Object.keys(createOrder())}\n`)
@@ -117,9 +116,7 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
       ...target('times', ['import', 'sqlite3 .import'], 4),
       ...['export', 'import'].flatMap((name) => target('times', [name + large, name], 12)),
     ],
-    skipped: hasSqlite()
-      ? []
-      : [{ subject: 'SQLite', reason: 'it needs sqlite3, and Node.js 22.13 or later' }],
+    skipped: hasSqlite() ? [] : [{ subject: 'SQLite', reason: 'it needs sqlite3' }],
     notes: [],
   }
 }

@@ -157,13 +157,9 @@ t.test('a damaged state file stays until a reset, and --auth calls the module', 
   t.same([await callerOf('right'), await callerOf('bob')], ['ann', 'ERR_HOTPAIR_UNAUTHORIZED'])
 })
 
-const lts = process.env['HOTPAIR_TEST_LTS'] ?? ['/opt/hotpair-node26/bin/node'].find(existsSync)
-const skip = !lts && !process.features.typescript && 'this Node.js does not run TypeScript'
-
-t.test('TypeScript needs no settings', { skip }, async (t) => {
+t.test('TypeScript needs no settings', async (t) => {
   const typed = 'export default { init: () => ({}), commands: { one: (): number => 1 } }'
   const dev = new Dev(t, typed, 'app.ts')
-  dev.node = lts ?? process.execPath
   await dev.start()
   t.match(await dev.save(`${typed}\nlet a: = 1`), { message: 'app.ts:2' })
   t.equal(await dev.post('commands/one'), 1)

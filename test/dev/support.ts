@@ -10,7 +10,6 @@ import { eventually } from '../support/timing.js'
 
 export class Dev {
   readonly folder: string
-  node = process.execPath
   run: Running
   url = ''
   readonly #t: Test
@@ -42,7 +41,7 @@ export class Dev {
 
   spawn(...flags: string[]): Running {
     const args = ['--no-addons', cli, 'dev', this.#module, '--json', '--port', '0', ...flags]
-    const run = startProcess(this.#t, [this.node, ...args], { cwd: this.folder })
+    const run = startProcess(this.#t, [process.execPath, ...args], { cwd: this.folder })
     this.#t.teardown(() => run.child.kill() && run.ended)
     return run
   }

@@ -8,7 +8,7 @@ import { cases, imports, requires } from './jest-cases.js'
 
 t.setTimeout(600_000)
 const app = new Project()
-const tools = ['jest@30.5.2', 'ts-jest@29.4.15', 'typescript@5.9.3', '@types/node@20', 'zod@4']
+const tools = ['jest@30.5.2', 'ts-jest@29.4.16', 'typescript@5.9.3', '@types/node@20', 'zod@4']
 await app.run('npm', 'install', '--ignore-scripts', (await pack()).tarball, ...tools)
 const compilerOptions = {
   module: 'commonjs',

@@ -126,13 +126,13 @@ for (const [name, [program, ...flags]] of Object.entries(runtimes)) {
 }
 
 t.test('tsx in NODE_OPTIONS reaches the child processes', async (t) => {
-  const tsx = pathToFileURL(await installTool('tsx@4.23.16', 'tsx/dist/loader.mjs'))
+  const tsx = pathToFileURL(await installTool('tsx@4.23.18', 'tsx/dist/loader.mjs'))
   await assertRunsTypeScript(t, { NODE_OPTIONS: `--import ${tsx}` }, 'export enum Side { Buy }')
 })
 
 t.test('hotpair run uses the tsx of the project, unless Node.js can load the module', async (t) => {
   const project = new Project()
-  await project.run('npm', 'install', (await pack()).tarball, 'tsx@4.23.16')
+  await project.run('npm', 'install', (await pack()).tarball, 'tsx@4.23.18')
   project.write('tsconfig.json', '{ "compilerOptions": { "paths": { "@/*": ["./*"] } } }')
   project.write('side.ts', 'export enum Side { Buy = 7 }')
   const sourceOf = (head) => `import { defineService, table } from 'hotpair/service'
@@ -145,7 +145,7 @@ t.test('hotpair run uses the tsx of the project, unless Node.js can load the mod
     ['module', "import { Side } from '@/side'"],
     ['commonjs', "import { Side } from '@/side'"],
     // tsx would compile this to CommonJS, which has no top-level await.
-    ...(process.features.typescript ? [[undefined, 'const Side = await { Buy: 7 }']] : []),
+    [undefined, 'const Side = await { Buy: 7 }'],
   ]
   for (const [type, head] of cases) {
     project.write('package.json', JSON.stringify({ type }))
@@ -161,7 +161,7 @@ t.test('hotpair run uses the tsx of the project, unless Node.js can load the mod
 
 t.test('tsx is used for a file that only a condition of Node.js selects', async (t) => {
   const project = new Project()
-  await project.run('npm', 'install', (await pack()).tarball, 'tsx@4.23.16')
+  await project.run('npm', 'install', (await pack()).tarball, 'tsx@4.23.18')
   const imports = { '#side': { dev: './side.ts', default: './side.js' } }
   project.write('package.json', JSON.stringify({ type: 'module', imports }))
   project.write('side.ts', 'export enum Side { Buy = 7 }')
@@ -176,14 +176,13 @@ t.test('tsx is used for a file that only a condition of Node.js selects', async 
     '--config',
     pair.configOf('a'),
   ]
-  const node = '/opt/hotpair-node26/bin/node'
   for (const flags of [['-C', 'dev'], ['--conditions', 'dev'], ['--conditions=dev']])
-    t.equal(await project.run(node, ...flags, ...run), '7\n', flags.join(' '))
+    t.equal(await project.run('node', ...flags, ...run), '7\n', flags.join(' '))
 })
 
 t.test('a preload runs once, although tsx is installed', async (t) => {
   const project = new Project()
-  await project.run('npm', 'install', 'tsx@4.23.16')
+  await project.run('npm', 'install', 'tsx@4.23.18')
   const preload = project.write(
     'preload.cjs',
     "require('fs').appendFileSync(__dirname + '/runs', 'x')",
@@ -195,6 +194,6 @@ t.test('a preload runs once, although tsx is installed', async (t) => {
 })
 
 t.test('an installed tsx reaches the child processes', async (t) => {
-  const tsx = await installTool('tsx@4.23.16', 'tsx')
+  const tsx = await installTool('tsx@4.23.18', 'tsx')
   await assertRunsTypeScript(t, { NODE_PATH: dirname(tsx) }, 'export enum Side { Buy }')
 })

@@ -58,14 +58,9 @@ for (const connector of [mqtt({ url, output }), nats({ servers: url, output })])
 }
 `
 
-for (const version of ['this', 'the current LTS of']) {
+for (const version of ['this', 'the oldest supported']) {
   t.test(`the README, then npm ci, on ${version} Node.js`, async (t) => {
-    const name = `node-linux-${process.arch}`
-    const node =
-      version === 'this'
-        ? process.execPath
-        : (process.env['HOTPAIR_TEST_LTS'] ??
-          (await installTool(`${name}@26.15.1`, `${name}/bin/node`)))
+    const node = version === 'this' ? process.execPath : '/opt/hotpair-node20/bin/node'
     const app = new Project().withoutCompiler(node)
     await followReadme(t, app, tarball)
     await app.run('npm', 'ci')
@@ -135,7 +130,7 @@ t.test('pnpm 9', async (t) => {
 
 t.test('a bundle says to mark hotpair external, which works', async (t) => {
   const app = copyInstalled()
-  const esbuild = await installTool('esbuild@0.25.12', '.bin/esbuild')
+  const esbuild = await installTool('esbuild@0.28.2', '.bin/esbuild')
   const bundle = (...args) => app.run(esbuild, '--bundle', '--platform=node', ...args)
   const [imports, body] = readFileSync(app.quickStart(), 'utf8').split(/(?<=from 'hotpair')/)
   const operator =
