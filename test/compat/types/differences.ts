@@ -1,6 +1,6 @@
 /** Finds the generated uses that compile against a release, but not against this build. */
 
-import type { Program } from 'typescript/unstable/sync'
+import type { Program } from 'typescript/sync'
 import { aliasesOf, findSites, type Site, withParents } from './sites.js'
 import { emitsOf, helpers, type Use, usesOf } from './uses.js'
 import { current, startsOf, type Workspace } from './workspace.js'

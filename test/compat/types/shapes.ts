@@ -9,7 +9,7 @@ import {
   type Symbol as TsSymbol,
   type Type,
   TypeFlags,
-} from 'typescript/unstable/sync'
+} from 'typescript/sync'
 
 export interface Member {
   readonly name: string

@@ -3,13 +3,7 @@
  * parameters, results and type arguments. Each gets an alias that any other version can evaluate too.
  */
 
-import {
-  type Checker,
-  type Project,
-  SymbolFlags,
-  type Type,
-  TypeFlags,
-} from 'typescript/unstable/sync'
+import { type Checker, type Project, SymbolFlags, type Type, TypeFlags } from 'typescript/sync'
 import { type Member, type Shape, shapeOf, textOf } from './shapes.js'
 import { startsOf, type Workspace } from './workspace.js'
 

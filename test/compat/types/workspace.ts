@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process'
 import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { API, type Project } from 'typescript/unstable/sync'
+import { API, type Project, type Snapshot } from 'typescript/sync'
 
 const root = fileURLToPath(new URL('../../../..', import.meta.url))
 
@@ -37,7 +37,7 @@ export class Workspace {
   readonly #api: API
   #names = 0
   /** The last program, whose parsed files the next one shares. */
-  #open: string[] = []
+  #snapshot: Snapshot | undefined
 
   /** `folder` is empty. */
   constructor(folder: string) {
@@ -97,15 +97,12 @@ export class Workspace {
       `${this.#names++}.json`,
       JSON.stringify({ compilerOptions, files }),
     )
-    const snapshot = this.#api.updateSnapshot({ openProjects: [config], closeProjects: this.#open })
-    this.#open = [config]
-    try {
-      const project = snapshot.getProject(config)
-      if (!project) throw new Error(`the compiler has not opened ${config}`)
-      return read(project)
-    } finally {
-      snapshot.dispose()
-    }
+    const snapshot = this.#api.createSnapshot({ openProjects: [config] })
+    this.#snapshot?.dispose()
+    this.#snapshot = snapshot
+    const project = snapshot.getConfiguredProject(config)
+    if (!project) throw new Error(`the compiler has not opened ${config}`)
+    return read(project)
   }
 
   close(): void {
