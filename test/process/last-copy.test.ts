@@ -16,10 +16,10 @@ async function pairOf(t, changes = {}) {
   const ports = await portsOfPair()
   const env = { XDG_RUNTIME_DIR: temporaryFolder(t) }
   const members = {}
-  const start = (id) => {
+  const start = (id, heapMiB = 64) => {
     const times = { hangAfterMs: 60_000, ackTimeoutMs: 60_000 }
     const options = JSON.stringify(optionsOf(id, ports, undefined, { ...times, ...changes }))
-    const line = [process.execPath, '--max-old-space-size=64', program, options]
+    const line = [process.execPath, `--max-old-space-size=${heapMiB}`, program, options]
     const { child } = startProcess(
       t,
       ['sh', '-c', 'ulimit -c 0; ulimit -n 256; exec "$@"', 'sh', ...line],
@@ -38,9 +38,9 @@ async function pairOf(t, changes = {}) {
     await eventually(() => find('primary') && find('standby'), 'a pair', { timeoutMs: 150_000 })
     return [find('primary'), find('standby')]
   }
-  const restart = async ({ id, exit }) => {
+  const restart = async ({ id, exit }, heapMiB?: number) => {
     await exit
-    start(id)
+    start(id, heapMiB)
     return paired()
   }
   start('a')
@@ -82,7 +82,8 @@ for (const [name, input, times, victim, unsent] of [
     members[0].child.send({ input, times })
     await eventually(() => members[1].count === times, 'the inputs are replicated')
     members[victim].child.kill('SIGKILL')
-    const [primary, standby] = await restart(members[victim])
+    // Restored objects are larger, so a joining member needs the heap of docs/MEMORY.md#sizing.
+    const [primary, standby] = await restart(members[victim], input === 'grow' ? 90 : undefined)
     t.equal(primary.id, members[1 - victim].id)
     t.match(standby, { count: times, unsent })
   })
