@@ -24,6 +24,8 @@ import { selection } from './test-suites.js'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const reports = `${root}.cmake/reports`
+/** A test asks for an impossible buffer, and expects the allocation to fail. */
+const mayFail = 'allocator_may_return_null=1'
 const sanitizers = {
   address: {
     flag: 'address,undefined',
@@ -34,7 +36,7 @@ const sanitizers = {
     },
     // Node leaves memory of its own behind when it exits, so leaks are judged from the reports.
     envInNode: {
-      ASAN_OPTIONS: `detect_leaks=1:strict_string_checks=1:exitcode=0:log_path=${reports}/report`,
+      ASAN_OPTIONS: `detect_leaks=1:strict_string_checks=1:${mayFail}:exitcode=0:log_path=${reports}/report`,
     },
   },
   thread: {
@@ -43,7 +45,7 @@ const sanitizers = {
     env: { TSAN_OPTIONS: 'halt_on_error=1' },
     // Node itself is not built for the sanitizer, which sees half of its locks and calls that a
     // race. What the addon does is judged all the same, whichever thread it runs on.
-    envInNode: { TSAN_OPTIONS: 'halt_on_error=1:ignore_noninstrumented_modules=1' },
+    envInNode: { TSAN_OPTIONS: `halt_on_error=1:ignore_noninstrumented_modules=1:${mayFail}` },
   },
 }
 const kind = process.argv[2]
