@@ -7,12 +7,12 @@ import t from 'tap'
 import { settingsDigest } from '#lib/unit/keys.js'
 import { assertNothingLost, createWorld, started, stored, windowMs } from './scripted.js'
 
-/** A witness for which the digest begins like quorum fields with all flags. */
+/** A witness for which the digest begins like quorum fields with both permit flags. */
 function confusingWitness(): string {
   for (let port = 1; ; port += 1) {
     const arbiter = `witness ${port}`
     const digest = settingsDigest({ links: '', state: 'plain', timeZone: '', arbiter })
-    if ((digest & 0x07ffn) === 0x0701n) return arbiter
+    if ((digest & 0x07ffn) === 0x0301n) return arbiter
   }
 }
 
