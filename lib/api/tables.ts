@@ -61,8 +61,14 @@ export interface SteppedOptions<Row, Key extends TableKey>
 
 /** The argument of `table()` for a checked table. The schemas must be synchronous. */
 export interface CheckedOptions<Input, Row, Key extends TableKey, Indexes> {
-  /** A row is stored and found under its output. */
+  /** `set` and `update` store a row under its output. */
   readonly key?: StandardSchema<unknown, Key>
+  /**
+   * With `true`, `get`, `has` and `delete` apply `key` too. Otherwise they take stored keys. Unless
+   * it is `false`, one that misses a row for that reason warns, and may fail its command with
+   * `ERR_HOTPAIR_TABLE_KEY`.
+   */
+  readonly convertLookups?: boolean
   /** `set`, `update` and `migrate` store its output for new values. Stored ones are only checked. */
   readonly row: StandardSchema<Input, Row>
   readonly indexes?: Indexes

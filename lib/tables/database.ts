@@ -18,6 +18,7 @@ import type { Contents } from './contents.js'
 import { Dependents } from './dependents.js'
 import { Headroom } from './headroom.js'
 import { HeapRowStore } from './heap-store.js'
+import { MissedRows } from './missed-rows.js'
 import type { ReadSet } from './read-set.js'
 import { parseRecords } from './records.js'
 import { Rehearsal } from './rehearsal.js'
@@ -38,9 +39,10 @@ export interface RowMonitor {
 
 export interface KnownKeys {
   /** It has got some from a range, or as the key of an expired row. */
-  readonly isListed?: boolean
+  isListed: boolean
   /** The last one that it has found without a conversion. */
-  readonly lastKey?: ByteString
+  lastKey: ByteString | undefined
+  missedRows: MissedRows | undefined
 }
 
 export interface DatabaseOptions extends TableLimits, RoomLimits {
@@ -92,6 +94,7 @@ export class Database implements Contents {
   lastRefusal: { readonly storeBytes: number } | undefined
   /** Their bindings depend on which of their names has rows. */
   readonly #hasRenamedTables: boolean
+  #isCommand = false
   #catalog: Catalog | undefined
   #bindings: Bindings | undefined
   #seen: SeenRows | undefined
@@ -133,9 +136,22 @@ export class Database implements Contents {
     return this.#callValues
   }
 
-  onKeys(table: DeclaredTable, known: KnownKeys): void {
+  keysOf(table: DeclaredTable): KnownKeys {
     this.knownKeys ??= new Map()
-    this.knownKeys.set(table, { ...this.knownKeys.get(table), ...known })
+    let known = this.knownKeys.get(table)
+    if (known === undefined) {
+      known = { isListed: false, lastKey: undefined, missedRows: undefined }
+      this.knownKeys.set(table, known)
+    }
+    return known
+  }
+
+  /** Only a command is refused for a missed row. Any other handler has no caller, so its input would be lost. */
+  missedRowsOf(table: DeclaredTable): MissedRows | undefined {
+    if (!this.#isCommand) return undefined
+    const known = this.keysOf(table)
+    known.missedRows ??= new MissedRows()
+    return known.missedRows
   }
 
   get format(): Writer['format'] {
@@ -168,6 +184,7 @@ export class Database implements Contents {
     const transactionBytes = kind === 'maintenance' ? Infinity : this.limits.transactionBytes
     const limits = { transactionBytes, room: this.room, maxShare: maxShares[kind], isNet }
     const undo = kind === 'migration' ? undefined : new UndoLog(this.openStore)
+    this.#isCommand = kind === 'command'
     this.knownKeys = undefined
     this.lacksIndex = false
     this.obstacle = undefined
@@ -193,6 +210,7 @@ export class Database implements Contents {
   checkCommit(moreBytes: number): void {
     // The handler has caught the error, and gone on without the index.
     if (this.lacksIndex) throw this.awaitStep()
+    for (const { missedRows } of this.knownKeys?.values() ?? []) missedRows?.checkCommit()
     try {
       this.transaction?.checkCommit(moreBytes)
     } catch (error) {
@@ -211,6 +229,8 @@ export class Database implements Contents {
     const { transaction } = this
     this.transaction = undefined
     transaction?.end(hasSucceeded)
+    this.#isCommand = false
+    this.knownKeys = undefined
     this.handler = undefined
     this.args = undefined
     this.#seen = undefined

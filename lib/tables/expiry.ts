@@ -127,7 +127,7 @@ export class Expiry {
     rows.put(key, undefined)
     if (onExpire === undefined) return undefined
     rows.database.handler = onExpire
-    rows.database.onKeys(rows.declared, { isListed: true, lastKey: key })
+    Object.assign(rows.database.keysOf(rows.declared), { isListed: true, lastKey: key })
     const returned = onExpire(tables, [decodeKey(key), row], ctx)
     // A promise fails the handler.
     if (isThenable(returned)) return returned

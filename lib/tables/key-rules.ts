@@ -5,6 +5,7 @@ import { attempt } from '../util/attempt.js'
 import { check, describeKey } from './checks.js'
 import type { KnownKeys } from './database.js'
 import { encodeKey, keyError } from './keys.js'
+import type { MissedRows } from './missed-rows.js'
 import { isEqual } from './places.js'
 import type { TableRows } from './table-rows.js'
 
@@ -12,36 +13,81 @@ export class KeyRules {
   readonly #rows: TableRows
   /** The last key that the schema has left alone, since a write usually follows a read of its row. */
   #plainKey: unknown = Number.NaN
+  #hasWarned = false
 
   constructor(rows: TableRows) {
     this.#rows = rows
   }
 
-  /** A key that the schema refuses finds only a row that is stored under it. */
-  forRead(key: unknown): ByteString {
+  forLookup(key: unknown, method: 'get' | 'has' | 'delete'): ByteString {
     const rows = this.#rows
-    const schema = rows.declared.key
-    if (schema === undefined || key === this.#plainKey) return rows.encodeKey(key)
-    const checked = attempt(() => check(schema, key))
-    if (checked === undefined || checked.problem !== undefined)
-      return this.#asStored(rows.encodeKey(key))
-    // A coercion would turn a caller's missing argument into the key 0.
-    const isInvented = key === null || (key === '' && typeof checked.value !== 'string')
-    if (isInvented || this.#isPlain(key, checked.value)) return rows.encodeKey(key)
-    const converted = attempt(() => encodeKey(checked.value)) ?? rows.encodeKey(key)
+    const { declared, database } = rows
+    if (declared.key === undefined) return rows.encodeKey(key)
+    if (declared.convertLookups) return this.#forConvertedLookup(key)
+    const given = rows.encodeKey(key)
+    if (rows.find(given) !== undefined) {
+      database.keysOf(declared).lastKey = given
+      this.#missedRows?.onKnown(given)
+    } else if (declared.convertLookups === undefined) this.#onMiss(key, method)
+    return given
+  }
+
+  /** Reports a lookup that has missed the row which `set` stores under the same argument. */
+  #onMiss(key: unknown, method: 'get' | 'has' | 'delete'): void {
+    const rows = this.#rows
+    const output = this.#conversionOf(key)
+    const converted = output && attempt(() => encodeKey(output.value))
+    if (converted === undefined || rows.find(converted) === undefined) return
+    if (this.#missedRows?.isKnown(converted)) return
+    const problem = () =>
+      keyError(
+        `in ${rows.label}, ${method}() has missed the row that set() stores under the same argument, because only set() and update() convert their key; give the table convertLookups: true, or false if you pass stored keys`,
+      )
+    this.#missedRows?.onMissed(converted, method, problem)
+    if (this.#hasWarned) return
+    this.#hasWarned = true
+    rows.database.warn(problem())
+  }
+
+  /** A key that the schema refuses finds only a row that is stored under it. */
+  #forConvertedLookup(key: unknown): ByteString {
+    const rows = this.#rows
+    const output = this.#conversionOf(key)
+    if (output === undefined) return this.#asStored(rows.encodeKey(key))
+    const converted = attempt(() => encodeKey(output.value)) ?? rows.encodeKey(key)
     const given = this.#storedKey(key)
     if (given === undefined) return converted
     if (rows.find(converted) === undefined) return this.#asStored(given)
     // That row is older than the schema, and only this key leads to it.
-    if (this.#staysAs(checked.value)) return this.#asStored(given)
+    if (this.#staysAs(output.value)) return this.#asStored(given)
     if (this.#isListed) throw this.#ambiguityOf(key)
     return converted
   }
 
+  /** Undefined unless the schema makes another key of a lookup's argument. */
+  #conversionOf(key: unknown): { readonly value: unknown } | undefined {
+    const schema = this.#rows.declared.key
+    if (schema === undefined || key === this.#plainKey) return undefined
+    const checked = attempt(() => check(schema, key))
+    if (checked === undefined || checked.problem !== undefined) return undefined
+    // A coercion would turn a caller's missing argument into the key 0.
+    const isInvented = key === null || (key === '' && typeof checked.value !== 'string')
+    return isInvented || this.#isPlain(key, checked.value) ? undefined : checked
+  }
+
   /** Throws `ERR_HOTPAIR_TABLE_KEY`. */
-  forWrite(key: unknown): ByteString {
+  forWrite(key: unknown, method: 'set' | 'update'): ByteString {
+    if (this.#rows.declared.key === undefined) return this.#rows.encodeKey(key)
+    const encoded = this.#forCheckedWrite(key)
+    const missed = this.#missedRows
+    if (method === 'set') missed?.checkReplace(encoded)
+    missed?.onKnown(encoded)
+    return encoded
+  }
+
+  #forCheckedWrite(key: unknown): ByteString {
     const rows = this.#rows
-    if (rows.declared.key === undefined || key === this.#plainKey) return rows.encodeKey(key)
+    if (key === this.#plainKey) return rows.encodeKey(key)
     let output: unknown
     try {
       output = rows.conversion.checkKey(key)
@@ -59,6 +105,11 @@ export class KeyRules {
     if (isPassedOn && rows.find(converted) === undefined) return given
     if (this.#isListed || given === this.#foundKey) throw this.#ambiguityOf(key)
     return converted
+  }
+
+  get #missedRows(): MissedRows | undefined {
+    const { declared, database } = this.#rows
+    return declared.convertLookups === undefined ? database.missedRowsOf(declared) : undefined
   }
 
   get #isListed(): boolean {
@@ -88,7 +139,7 @@ export class KeyRules {
 
   #asStored(key: ByteString): ByteString {
     const { database, declared } = this.#rows
-    if (this.#rows.find(key) !== undefined) database.onKeys(declared, { lastKey: key })
+    if (this.#rows.find(key) !== undefined) database.keysOf(declared).lastKey = key
     return key
   }
 

@@ -44,6 +44,8 @@ export interface DeclaredTable {
   /** `migrate` takes a row, but not its version. */
   readonly ignoresVersion: boolean
   readonly key: StandardSchema | undefined
+  /** Undefined is like `false`, but reports a lookup that the conversion would have helped. */
+  readonly convertLookups: boolean | undefined
   /** With it, the table is *checked*. */
   readonly row: StandardSchema | undefined
   /** An index that is to be removed has a name and no declaration. */
@@ -53,7 +55,15 @@ export interface DeclaredTable {
 
 export type Schema = ReadonlyMap<string, DeclaredTable>
 
-const optionKeys = ['key', 'row', 'indexes', 'version', 'migrate', 'expires'] as const
+const optionKeys = [
+  'key',
+  'convertLookups',
+  'row',
+  'indexes',
+  'version',
+  'migrate',
+  'expires',
+] as const
 const maxTables = 256
 const maxIndexes = 16
 const maxFields = 8
@@ -152,8 +162,18 @@ function parseTable(
     migrate: version > 1 ? parseMigrate(`${key}.migrate`, options.migrate, version) : undefined,
     ignoresVersion: typeof options.migrate === 'function' && options.migrate.length === 1,
     key: parseStandardSchema(`${key}.key`, options.key),
+    convertLookups: parseConvertLookups(`${key}.convertLookups`, options),
     row: parseStandardSchema(`${key}.row`, options.row),
   }
+}
+
+function parseConvertLookups(
+  key: string,
+  options: Partial<Record<'key' | 'convertLookups', unknown>>,
+): boolean | undefined {
+  if (options.convertLookups === undefined) return undefined
+  if (options.key === undefined) throw new ConfigError(key, `${key} needs a key schema`)
+  return checkBoolean(key, options.convertLookups)
 }
 
 function parseExpiry(

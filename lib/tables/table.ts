@@ -94,7 +94,7 @@ class OrderedRows {
 
   #onListed(): void {
     const { declared, database } = this.#rows
-    if (declared.key) database.onKeys(declared, { isListed: true })
+    if (declared.key) database.keysOf(declared).isListed = true
   }
 
   #select(options: Options, use?: 'entries' | 'decoded rows'): Selection {
@@ -153,22 +153,22 @@ class Table extends OrderedRows implements Api.Table {
   }
 
   get(key: unknown): unknown {
-    return this.#rows.get(this.#keys.forRead(key))
+    return this.#rows.get(this.#keys.forLookup(key, 'get'))
   }
 
   has(key: unknown): boolean {
-    return this.#rows.find(this.#keys.forRead(key)) !== undefined
+    return this.#rows.find(this.#keys.forLookup(key, 'has')) !== undefined
   }
 
   set(key: unknown, row: unknown): void {
-    this.#rows.set(this.#keys.forWrite(key), row)
+    this.#rows.set(this.#keys.forWrite(key, 'set'), row)
   }
 
   update(key: unknown, change: (row: unknown) => unknown, initial?: unknown): unknown {
     const rows = this.#rows
     // Any other error would end the process if this is a late callback.
     rows.database.checkWritable()
-    const encoded = this.#keys.forWrite(key)
+    const encoded = this.#keys.forWrite(key, 'update')
     if (typeof change !== 'function') {
       throw new TypeError('update() takes a function, such as (row) => ({ ...row, isPaid: true })')
     }
@@ -191,7 +191,7 @@ class Table extends OrderedRows implements Api.Table {
   }
 
   delete(key: unknown): boolean {
-    return this.#rows.put(this.#keys.forRead(key), undefined)
+    return this.#rows.put(this.#keys.forLookup(key, 'delete'), undefined)
   }
 
   by(name: string): Api.TableIndex {

@@ -9,13 +9,6 @@ import { enterScratchFolder, jsonLines, keptFolder } from './support.js'
 
 export const facts = new Set()
 
-/** A released result that was wrong must be observed in its corrected form. */
-function corrected(fact: string): string {
-  // `has` missed the row that `set` had stored under the same argument.
-  const isOfHas = fact.startsWith("checked: set stores the schemas' output = ")
-  return isOfHas ? fact.replace(/,false]}$/, ',true]}') : fact
-}
-
 /**
  * Each line of a release's surface.json is a name, type, default or code observed in that release,
  * and a probe must observe it again. Additions are fine. The groups of probes run concurrently.
@@ -24,7 +17,7 @@ function corrected(fact: string): string {
 export function assertFacts(t, version, groups, isChecked = (_fact) => true) {
   enterScratchFolder()
   const all = JSON.parse(readFileSync(`${keptFolder(version)}surface.json`, 'utf8'))
-  const released = all.filter(isChecked).map(corrected)
+  const released = all.filter(isChecked)
   t.test(`${released.length} facts of ${version} hold`, { timeout: 300_000 }, async (t) => {
     const runAll = async (probes) => {
       for (const probe of Object.values(probes)) await probe(t, released)

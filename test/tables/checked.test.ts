@@ -25,7 +25,7 @@ t.test('a write stores the output of the schemas', async (t) => {
   const { rows, write } = withPosts(posts)
   write(() => rows.set('NEW', { owner: 'bob', at: '2030-01-01', extra: 1 }))
   const stored = { owner: 'bob', at: new Date('2030-01-01'), score: 0 }
-  t.strictSame([rows.get('new'), rows.get('NEW')], [stored, stored])
+  t.strictSame([rows.get('new'), rows.get('NEW')], [stored, undefined])
   const updated = write(() => rows.update('NEW', (row) => ({ ...row, at: 7, extra: 1 })))
   t.strictSame([updated, rows.get('new')], Array(2).fill({ ...stored, at: new Date(7) }))
 })
