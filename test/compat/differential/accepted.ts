@@ -50,10 +50,13 @@ function changesValues(schema, row): boolean {
 }
 const isWrite = (run) => ['set', 'update'].includes(run?.method)
 const repeats = (schema) => [schemas.doubling, schemas.parsing].includes(schema)
-const changesKey = (run) =>
-  run?.declared?.key &&
+/** A lookup has found nothing, by a key that `set` would convert. */
+const missesByKey = (run) =>
+  ['get', 'has', 'delete'].includes(run.method) &&
+  ['undefined', 'false'].includes(run.result) &&
+  run.declared?.key &&
   !run.index &&
-  run.declared.key.safeParse(run.args?.[0]).data !== run.args?.[0]
+  run.declared.key.safeParse(run.args[0]).data !== run.args[0]
 const hasDeclared = ({ history }, holds) =>
   history.some(({ definition }) => Object.values(definition.tables ?? {}).some(holds))
 
@@ -86,8 +89,12 @@ export const accepted = [
   },
   {
     against: ['0.5.0'],
-    reason: 'get, has and delete missed the row that set had stored under the same argument',
-    matches: ({ ours }) => ['get', 'has', 'delete'].includes(ours?.method) && changesKey(ours),
+    reason: 'a command replaced or failed to delete a row that its lookup had missed',
+    matches: ({ part, ours, shown }) =>
+      (part === 'answer'
+        ? ours.startsWith('ERR_HOTPAIR_TABLE_KEY')
+        : ours?.method === 'set' && ours.result === invalidKey) &&
+      [...shown.runs.values()].some(missesByKey),
   },
   {
     against: ['0.5.0'],
