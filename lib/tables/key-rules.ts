@@ -5,7 +5,6 @@ import { attempt } from '../util/attempt.js'
 import { check, describeKey } from './checks.js'
 import type { KnownKeys } from './database.js'
 import { encodeKey, keyError } from './keys.js'
-import type { MissedRows } from './missed-rows.js'
 import { isEqual } from './places.js'
 import type { TableRows } from './table-rows.js'
 
@@ -27,7 +26,7 @@ export class KeyRules {
     const given = rows.encodeKey(key)
     if (rows.find(given) !== undefined) {
       database.keysOf(declared).lastKey = given
-      this.#missedRows?.onKnown(given)
+      rows.missedRows?.onKnown(given)
     } else if (declared.convertLookups === undefined) this.#onMiss(key, method)
     return given
   }
@@ -37,16 +36,26 @@ export class KeyRules {
     const rows = this.#rows
     const output = this.#conversionOf(key)
     const converted = output && attempt(() => encodeKey(output.value))
-    if (converted === undefined || rows.find(converted) === undefined) return
-    if (this.#missedRows?.isKnown(converted)) return
-    const problem = () =>
+    const value = converted && rows.find(converted)
+    if (output === undefined || converted === undefined || value === undefined) return
+    const { missedRows } = rows
+    if (method !== 'delete' && missedRows?.isKnown(converted)) return
+    const error = () =>
       keyError(
         `in ${rows.label}, ${method}() has missed the row that set() stores under the same argument, because only set() and update() convert their key; give the table convertLookups: true, or false if you pass stored keys`,
       )
-    this.#missedRows?.onMissed(converted, method, problem)
+    const isChanged = () => rows.find(converted) !== value
+    if (missedRows && !this.#mayBeStored(key, output.value))
+      missedRows.onMissed(converted, method, { error, isChanged })
     if (this.#hasWarned) return
     this.#hasWarned = true
-    rows.database.warn(problem())
+    rows.database.warn(error())
+  }
+
+  /** After a change of units, the stored key of one row is often the argument for another. */
+  #mayBeStored(key: unknown, output: unknown): boolean {
+    if (typeof key === 'string' || typeof key !== typeof output) return false
+    return typeof key !== 'object' || !this.#staysAs(output)
   }
 
   /** A key that the schema refuses finds only a row that is stored under it. */
@@ -77,11 +86,11 @@ export class KeyRules {
 
   /** Throws `ERR_HOTPAIR_TABLE_KEY`. */
   forWrite(key: unknown, method: 'set' | 'update'): ByteString {
-    if (this.#rows.declared.key === undefined) return this.#rows.encodeKey(key)
+    const rows = this.#rows
+    if (rows.declared.key === undefined) return rows.encodeKey(key)
     const encoded = this.#forCheckedWrite(key)
-    const missed = this.#missedRows
-    if (method === 'set') missed?.checkReplace(encoded)
-    missed?.onKnown(encoded)
+    if (method === 'set') rows.missedRows?.onSet(encoded)
+    else rows.missedRows?.onKnown(encoded)
     return encoded
   }
 
@@ -98,6 +107,7 @@ export class KeyRules {
     }
     if (this.#isPlain(key, output)) return rows.encodeKey(key)
     const converted = rows.encodeKey(output)
+    if (rows.declared.convertLookups === false) return converted
     const given = this.#isListed || this.#foundKey !== undefined ? this.#storedKey(key) : undefined
     if (given === undefined || this.#staysAs(output)) return converted
     // A new number often equals a stored one.
@@ -105,11 +115,6 @@ export class KeyRules {
     if (isPassedOn && rows.find(converted) === undefined) return given
     if (this.#isListed || given === this.#foundKey) throw this.#ambiguityOf(key)
     return converted
-  }
-
-  get #missedRows(): MissedRows | undefined {
-    const { declared, database } = this.#rows
-    return declared.convertLookups === undefined ? database.missedRowsOf(declared) : undefined
   }
 
   get #isListed(): boolean {
@@ -152,7 +157,7 @@ export class KeyRules {
 
   #ambiguityOf(key: unknown): Error {
     return keyError(
-      `the key ${describeKey(key)} is stored in ${this.#rows.label}, but its schema would change it, so it may mean either row; convert keys in the handler, and give the table a schema that only checks`,
+      `the key ${describeKey(key)} is stored in ${this.#rows.label}, but its schema would change it, so it may mean either row; convert keys in the handler, or set convertLookups: false to look up stored keys and convert every written one`,
     )
   }
 }

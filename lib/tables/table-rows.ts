@@ -26,6 +26,7 @@ import {
   valuesOf,
 } from './index-entries.js'
 import { encodeKey } from './keys.js'
+import type { MissedRows } from './missed-rows.js'
 import { decodeRow, freeze, versionOfRow } from './rows.js'
 import {
   type DeclaredIndex,
@@ -91,6 +92,13 @@ export class TableRows {
       return stored
     const text = `${this.label} has version ${stored.version}, but this code knows only version ${version}; deploy the newer code`
     throw this.database.obstruct(new TableError('ERR_HOTPAIR_TABLE_VERSION', text))
+  }
+
+  /** Set in a command, if a lookup in this table can miss a row by mistake. */
+  get missedRows(): MissedRows | undefined {
+    const { declared, database } = this
+    const canMiss = declared.key !== undefined && declared.convertLookups === undefined
+    return canMiss ? database.missedRowsOf(declared) : undefined
   }
 
   /** For a read that depends on every row. */

@@ -126,6 +126,7 @@ class OrderedRows {
   }
 
   #rowOf(key: ByteString, value: ByteString | undefined, row?: unknown): unknown {
+    this.#rows.missedRows?.onKnown(key)
     if (row && value !== undefined) this.#rows.onSeen(key, value)
     if (row) return freeze(row)
     return value === undefined ? this.#rows.get(key) : this.#rows.decode(key, value)

@@ -2,6 +2,7 @@ import t from 'tap'
 import * as v from 'valibot'
 import { z } from 'zod'
 import { HeapRowStore } from '#lib/tables/heap-store.js'
+import { attempt } from '#lib/util/attempt.js'
 import { hash } from './schema-support.js'
 import { codeOf, exportOf, importTo, open, simulate, withRows } from './support.js'
 
@@ -27,7 +28,9 @@ t.test('a lookup takes its key as it is stored', async (t) => {
   t.strictSame(await all(), [['ann', 'second']])
   await write(({ rows }) => [rows.delete('Ann'), rows.set('Ann', 'third')])
   await write(({ rows }) => rows.set('Ann', `${rows.get('Ann') ?? rows.get('ann')}!`))
-  t.strictSame(await all(), [['ann', 'third!']])
+  await write(({ rows }) => rows.set('Ann', `${rows.get('Ann') ?? [...rows.values()][0]}?`))
+  await write(({ rows }) => rows.has('Ann') || rows.set('Ann', 'third!?'))
+  t.strictSame(await all(), [['ann', 'third!?']])
   t.strictSame(await write(({ rows }) => [rows.delete('Ann'), rows.delete('ann')]), [false, true])
 
   const cents = open(new HeapRowStore(), { key: z.number().transform((euros) => euros * 100) })
@@ -35,11 +38,26 @@ t.test('a lookup takes its key as it is stored', async (t) => {
   t.strictSame([cents.rows.get(100), cents.rows.get(10_000)], [1, 100])
 })
 
+t.test('a missed key that may be a stored one fails no command', async (t) => {
+  const cents = z.number().transform((euros) => euros * 100)
+  for (const [key, keyOf] of [
+    [cents, (n) => n],
+    [z.tuple([cents]), (n) => [n]],
+  ]) {
+    const { write, read } = await simulate(withRows({ key }))
+    await write(({ rows }) => [1, 100].map((euros) => rows.set(keyOf(euros), euros)))
+    const cancel = () => write(({ rows }) => rows.delete(keyOf(100)))
+    t.strictSame([await cancel(), await cancel()], [true, false])
+    t.strictSame(await read(({ rows }) => [...rows.values()]), [100])
+  }
+})
+
 t.test('a command fails if it replaces or fails to delete a row that it has missed', async (t) => {
   const { write, all } = await withAnn()
   for (const script of [
     ({ rows }) => rows.has('Ann') || rows.set('Ann', 'second'),
     ({ rows }) => rows.set('ann', rows.get('Ann') ?? 'second'),
+    ({ rows }) => attempt(() => rows.has('Ann') || rows.set('Ann', 'caught')),
     ({ rows }) => [rows.set('bob', 'second'), rows.delete('Ann')],
   ]) {
     await t.rejects(write(script), { ...codeOf('TABLE_KEY'), message: /convertLookups/ })
@@ -72,6 +90,9 @@ t.test('a missed row causes one warning, unless the table has convertLookups', a
     t.strictSame([rows.get('Bob'), rows.get('ann'), warnings], [undefined, 1, []])
     t.strictSame([rows.get('Ann'), rows.get('ANN'), warnings.length], [found, found, count])
   }
+  const { rows, write, warnings } = open(new HeapRowStore(), { key: lowerCase })
+  write(() => [rows.set('Ann', 1), rows.delete('Ann')])
+  t.match(warnings, [/delete\(\) has missed/])
 })
 
 t.test('with convertLookups: false, no command fails for a missed row', async (t) => {
@@ -79,11 +100,20 @@ t.test('with convertLookups: false, no command fails for a missed row', async (t
   t.equal(await write(({ rows }) => rows.delete('Ann')), false)
   await write(({ rows }) => rows.has('Ann') || rows.set('Ann', 'second'))
   t.strictSame(await all(), [['ann', 'second']])
+
+  const key = z.number().transform((n) => n + 1)
+  const next = open(new HeapRowStore(), { key, convertLookups: false })
+  next.write(({ rows }) => rows.set(0, 'first'))
+  next.write(({ rows }) => [...rows.keys()].map((each) => rows.set(each, rows.get(each))))
+  t.strictSame([...next.rows.keys()], [1, 2])
 })
 
 t.test('convertLookups is a boolean, and needs a key schema', async (t) => {
-  for (const options of [{ convertLookups: true }, { key: lowerCase, convertLookups: 'yes' }])
-    t.throws(() => open(new HeapRowStore(), options), codeOf('CONFIG'))
+  for (const [options, message] of [
+    [{ convertLookups: true }, /needs a key schema/],
+    [{ key: lowerCase, convertLookups: 'yes' }, /true or false|boolean/],
+  ])
+    t.throws(() => open(new HeapRowStore(), options), { ...codeOf('CONFIG'), message })
 })
 
 t.test('with convertLookups, every method finds the row that set has stored', async (t) => {

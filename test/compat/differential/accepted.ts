@@ -50,13 +50,13 @@ function changesValues(schema, row): boolean {
 }
 const isWrite = (run) => ['set', 'update'].includes(run?.method)
 const repeats = (schema) => [schemas.doubling, schemas.parsing].includes(schema)
-/** A lookup has found nothing, by a key that `set` would convert. */
-const missesByKey = (run) =>
-  ['get', 'has', 'delete'].includes(run.method) &&
-  ['undefined', 'false'].includes(run.result) &&
-  run.declared?.key &&
-  !run.index &&
-  run.declared.key.safeParse(run.args[0]).data !== run.args[0]
+/** A lookup has found nothing, although `set` would store its argument as the key of a row. */
+function missesRow(run, shown): boolean {
+  const isLookup = ['get', 'has', 'delete'].includes(run.method) && !run.index
+  if (!isLookup || run.value || !run.declared?.key) return false
+  const { data } = run.declared.key.safeParse(run.args[0])
+  return data !== run.args[0] && rowsOf({ shown, ours: run }).some(([key]) => key === data)
+}
 const hasDeclared = ({ history }, holds) =>
   history.some(({ definition }) => Object.values(definition.tables ?? {}).some(holds))
 
@@ -91,10 +91,9 @@ export const accepted = [
     against: ['0.5.0'],
     reason: 'a command replaced or failed to delete a row that its lookup had missed',
     matches: ({ part, ours, shown }) =>
-      (part === 'answer'
-        ? ours.startsWith('ERR_HOTPAIR_TABLE_KEY')
-        : ours?.method === 'set' && ours.result === invalidKey) &&
-      [...shown.runs.values()].some(missesByKey),
+      part === 'answer' &&
+      ours.startsWith('ERR_HOTPAIR_TABLE_KEY') &&
+      [...shown.runs.values()].some((run) => missesRow(run, shown)),
   },
   {
     against: ['0.5.0'],
