@@ -237,16 +237,7 @@ class ServiceHost<State> {
   #hasWarned = false
 
   constructor(service: ParsedService<State>, options: ServiceOptions, membersOnHost: number) {
-    const observer: Observer = {
-      claim: (frame) => this.#gateway.claim(frame),
-      monitorFrame: (root, frameNo) => this.#gateway.monitorFrame(root, frameNo),
-      onChange: () => this.#gateway.onChange(),
-      onMaintenance: () => this.#gateway.onMaintenance(),
-      afterStep: () => this.#gateway.afterStep(),
-      onEvents: () => this.#gateway.onEvents(),
-      onStarted: (...args) => this.#gateway.onStarted(...args),
-      onDone: (ticket, faults) => this.#gateway.onDone(ticket, faults),
-    }
+    const observer = this.#createObserver()
     const { config, access, exposed } = parseOptions(service, options, { observer, membersOnHost })
     const { inputBytes, queueBytes } = config.limits
     this.#access = access
@@ -314,6 +305,21 @@ class ServiceHost<State> {
     this.#certificate = tls && new CertificateWatcher(tls, { clock: systemClock, onFault })
     this.clientListener = access.listen && Listener.forClients(access, (each) => this.#accept(each))
     this.httpListener = access.http && Listener.forHttp(access, createHttpHandler(this.#httpTarget))
+  }
+
+  /** The gateway is made after the app that reports to it. */
+  #createObserver(): Observer {
+    return {
+      claim: (frame) => this.#gateway.claim(frame),
+      monitorFrame: (root, frameNo) => this.#gateway.monitorFrame(root, frameNo),
+      onChange: () => this.#gateway.onChange(),
+      onMaintenance: () => this.#gateway.onMaintenance(),
+      afterStep: () => this.#gateway.afterStep(),
+      isTailFull: () => this.#gateway.isTailFull(),
+      onEvents: () => this.#gateway.onEvents(),
+      onStarted: (...args) => this.#gateway.onStarted(...args),
+      onDone: (ticket, faults) => this.#gateway.onDone(ticket, faults),
+    }
   }
 
   get #status(): ServiceStatus {

@@ -220,6 +220,11 @@ export class TwoCopies<State> implements SecondCopy, SecondCopyPort {
     return this.#usedShare >= shares.full && this.#place === 'witness'
   }
 
+  get maxSubmittedBytes(): number {
+    if (this.#place !== 'witness' || !this.#tail) return Number.POSITIVE_INFINITY
+    return ((shares.last - shares.full) / 6) * this.#tail.quotaBytes
+  }
+
   get isCongested(): boolean {
     if (this.isWaived) return false
     const { quotaBytes = Number.POSITIVE_INFINITY } = this.#tail ?? {}

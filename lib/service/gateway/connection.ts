@@ -269,8 +269,9 @@ export class Connection implements LinkHandler, Subscriber, Applicant, RepliesOw
 
   /** The rest of the member's queue is left to the peer's clients. */
   #mustWait(): boolean {
-    const { submissions, queueBytes, callCount } = this.#shared
-    return callCount >= maxCallsPerTurn || submissions.bytes > queueBytes / 4
+    const { submissions, queueBytes, callCount, member } = this.#shared
+    if (callCount >= maxCallsPerTurn || submissions.bytes > queueBytes / 4) return true
+    return submissions.bytes > (member.server.secondCopy?.maxSubmittedBytes ?? Infinity)
   }
 
   readonly #submit = (): void => {

@@ -220,6 +220,10 @@ export class Gateway implements Observer {
     this.rows?.steps.afterStep()
   }
 
+  isTailFull(): boolean {
+    return this.load.isTailFull()
+  }
+
   onEvents(): void {
     this.#shared.polls.onChange()
   }

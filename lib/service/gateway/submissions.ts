@@ -14,6 +14,7 @@ import type { LongGuard, ReadGuard } from '../../api/program.js'
 import { Codec } from '../../calls/codec.js'
 import { type Request, requestTypes } from '../../calls/messages.js'
 import type { ClockPort } from '../../ports/clock.js'
+import type { SecondCopy } from '../../server/durability.js'
 import type { Input, InputResolver } from '../../server/input/queue.js'
 import type { Reads } from '../../server/reads/reads.js'
 import type { Switchover } from '../../server/switchover.js'
@@ -55,7 +56,7 @@ export interface ServiceMember {
       'add' | 'areAllowed' | 'accepted' | 'awaitsDisk' | 'pairTime'
     >
     readonly switchover?: Pick<Switchover<unknown>, 'clients'>
-    readonly secondCopy?: { readonly isHigh: boolean; readonly isFull: boolean } | undefined
+    readonly secondCopy?: Pick<SecondCopy, 'isHigh' | 'isFull' | 'maxSubmittedBytes'> | undefined
     readonly storage?: { sync(): Promise<unknown> } | undefined
   }
   receive(data: Uint8Array): Promise<Received>

@@ -12,6 +12,7 @@ import {
   retryReply,
   ticketOf,
 } from '../../calls/messages.js'
+import { placeholderName } from '../../calls/queueing.js'
 import type { FrameContext } from '../../server/replica/application.js'
 import { otherNamesOf } from '../declarations.js'
 import { bookkeepingOf, type Owner, ownerOf } from './bookkeeping.js'
@@ -134,9 +135,11 @@ export class FrameRun<State> {
     } catch (error) {
       return this.#runner.replies.malformed(error)
     }
-    return (
-      (key === '' ? undefined : this.#replyForKey(key, { name, args, digest })) ?? { args, digest }
-    )
+    const known = key === '' ? undefined : this.#replyForKey(key, { name, args, digest })
+    if (known !== undefined) return known
+    // The tail has filled since the call was submitted.
+    if (own || !this.#root.rows?.isTailFull) return { args, digest }
+    return this.#runner.replies.unknown(placeholderName('tail-full'), 'command')
   }
 
   /**

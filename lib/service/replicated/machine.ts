@@ -100,6 +100,8 @@ export interface Observer {
   onMaintenance?(): void
   /** Follows `onMaintenance` if this member has run that step itself. */
   afterStep?(): void
+  /** See `SecondCopy.isFull`. */
+  isTailFull?(): boolean
   /** The event log has changed. */
   onEvents(): void
   /** A handler has called `ctx.start`. */
@@ -148,11 +150,9 @@ export class Machine<State> {
   }
 
   /** Only the primary's own barriers change the catalog, each by one step of maintenance. */
-  #prepareTables(
-    { database, maintenance, outcome }: TableState,
-    frame: Frame,
-    ctx: FrameContext,
-  ): void {
+  #prepareTables(rows: TableState, frame: Frame, ctx: FrameContext): void {
+    const { database, maintenance, outcome } = rows
+    rows.isTailFull = !outcome?.isReplayed && this.#observer?.isTailFull?.() === true
     database.guard = ctx.readGuard?.handlers
     const { monitor } = this.#handlers
     const isStep = this.#isOwnBarrier(frame)

@@ -124,6 +124,7 @@ export class ServiceTables implements TableProgram<Root> {
       keptTimers: new Map(),
       ignoresMigrate,
       isPeerAfter05: () => this.#peerReadsQueue,
+      isTailFull: false,
       outcome: undefined,
     }
     return { state: tablesOf(database), tables: bookkeeping, rows }

@@ -6,7 +6,12 @@
 
 import { Codec } from '../../../calls/codec.js'
 import { type CallsRequest, callKinds, failureReply, isFailure } from '../../../calls/messages.js'
-import { type ShedReason, shedErrors, shedReasons } from '../../../calls/queueing.js'
+import {
+  placeholderName,
+  type ShedReason,
+  shedErrors,
+  shedReasons,
+} from '../../../calls/queueing.js'
 import { unknownReply } from '../../replicated/replies.js'
 
 const codec = new Codec()
@@ -22,12 +27,14 @@ const errors = {
   'tail-full': { code: 'ERR_HOTPAIR_OVERLOADED', text: tailFullText },
 } as const
 
-const nameOf = (reason: string) => `(hotpair: ${reason} under load)`
-
 const reasonsByReply: ReadonlyMap<string, Refusal> = new Map(
   [...shedReasons, 'tail-full' as const].flatMap((reason) =>
     ['command', 'query'].map(
-      (kind) => [unknownReply(codec, `${kind} ${JSON.stringify(nameOf(reason))}`), reason] as const,
+      (kind) =>
+        [
+          unknownReply(codec, `${kind} ${JSON.stringify(placeholderName(reason))}`),
+          reason,
+        ] as const,
     ),
   ),
 )
@@ -36,7 +43,7 @@ export function withPlaceholders(request: CallsRequest, reason: Refusal): CallsR
   const calls = request.calls.map((call) =>
     call.kind > callKinds.query
       ? call
-      : { kind: call.kind, name: nameOf(reason), args: '', key: '' },
+      : { kind: call.kind, name: placeholderName(reason), args: '', key: '' },
   )
   return { ...request, calls }
 }
