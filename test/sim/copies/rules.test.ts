@@ -367,8 +367,13 @@ t.test('a switchover waits until the disk of the primary has every frame', async
   const { world, serves, end, of } = await open()
   const { log } = of('a').server.storage
   // A failing timer then gives the only frames, which have neither a caller nor an output.
-  world.workload.isIdle = true
-  await world.run(400)
+  const isTimerFailing = () => of('a').server.replica.timers.has('flaky')
+  do {
+    world.workload.isIdle = false
+    assert.ok(await world.until(isTimerFailing, 20_000, 1))
+    world.workload.isIdle = true
+    await world.run(400)
+  } while (!isTimerFailing())
   world.failDisk('a', 'stalled', 800)
   assert.ok(await world.until(() => log.durable.frames < log.frames, 500, 1))
   world.clock.setTimer(millis(300), () => world.failDisk('a', undefined))
