@@ -64,7 +64,7 @@ export const requestMarginMs = 25_000
 const hints: Readonly<Record<string, string>> = {
   ERR_HOTPAIR_SWITCHOVER_STATE: "wait until 'hotpair status' shows OK",
   ERR_HOTPAIR_SWITCHOVER_TIMEOUT:
-    "check the receivers with 'hotpair events', or use a longer --deadline",
+    "check the receivers and the arbiter with 'hotpair events', or use a longer --deadline",
   ERR_HOTPAIR_SWITCHOVER_FAILED: "check the state of the peer with 'hotpair events'",
 }
 
