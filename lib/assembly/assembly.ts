@@ -8,6 +8,7 @@ import type { Orphans } from '../api/events.js'
 import type { CallbackOwner, Following, HandlerRun, NamedCall } from '../api/program.js'
 import { pairingRecord, positionSwap, recordedEpoch } from '../core/claims.js'
 import type { CoreInput } from '../core/event.js'
+import { noArbiter } from '../core/roles/new-witness.js'
 import type { CoreConfig } from '../core/state.js'
 import { step } from '../core/step.js'
 import type { PermitStore } from '../files/permit-store.js'
@@ -239,13 +240,23 @@ export class Assembly<State> implements LoopPort {
       this.runtime.reconfigure({ permitKind: isAlways ? 'claim' : 'consent' })
     const [permit, vote] = [this.permits?.inherited, this.votes?.inherited]
     if (this.votes?.damage) this.#owner.fault(this.votes.damage)
+    const formerWitness = this.#formerWitness()
     const inherited = {
       ...(remembered && { remembered }),
       ...(permit && { permit }),
       ...(vote && { vote }),
+      ...(formerWitness && { formerWitness }),
     }
     this.post({ type: 'opened', ...inherited })
     this.#unit?.poll()
+  }
+
+  /** A disk that names no witness yet gets the configured one. */
+  #formerWitness(): string | undefined {
+    const { votes, negotiation } = this
+    if (!votes || !this.runtime.config.hasTwoCopies) return undefined
+    if (votes.witness === undefined) votes.storeWitness(negotiation.arbiter)
+    return votes.witness === negotiation.arbiter ? undefined : votes.witness
   }
 
   /** The heartbeat thread has something to report. */
@@ -379,7 +390,11 @@ export class Assembly<State> implements LoopPort {
         store: (permit) => this.permits?.store(permit),
         remove: (onRemoved) => this.permits?.remove(onRemoved),
       },
-      votes: { store: (...args) => this.votes?.store(...args) },
+      votes: {
+        store: (...args) => this.votes?.store(...args),
+        storeWitness: (isCurrent) =>
+          this.votes?.storeWitness(isCurrent ? this.negotiation.arbiter : noArbiter),
+      },
       server: wraps.server?.(this.server) ?? this.server,
       unit: {
         announce: (presence) => this.#unit?.announce(presence),

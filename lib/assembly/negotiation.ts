@@ -4,7 +4,8 @@
  */
 
 import { tablesSetting } from '../api/program.js'
-import { noArbiter, shouldChangeArbiter } from '../core/roles/new-arbiter.js'
+import { shouldChangeArbiter } from '../core/roles/new-arbiter.js'
+import { noArbiter } from '../core/roles/new-witness.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { PeerHello } from '../ports/peer.js'
 import type { ServerOptions } from '../ports/server.js'
@@ -60,14 +61,17 @@ export class Negotiation<State> {
     const { server, configured, runtime } = this.#parts
     const peer = server.peerHello?.settings
     if (peer === undefined) return undefined
-    const { self } = runtime.config
+    const { self, hasTwoCopies } = runtime.config
     const used = { ...server.agreement, arbiter: this.arbiter }
     const own = new Map(Object.entries({ ...configured, arbiter: this.#configuredArbiter }))
     const texts = Object.entries(used)
       .filter(([key]) => peer[key] !== undefined && peer[key] !== String(own.get(key)))
       .map(([key, value]) => {
         const isOpen = key === 'arbiter' && !this.sharesArbiter
-        const result = isOpen ? 'they do not pair until both have the same' : `both use ${value}`
+        const remedy = hasTwoCopies ? 'are restarted with' : 'have'
+        const result = isOpen
+          ? `they do not pair until both ${remedy} the same`
+          : `both use ${value}`
         return `${key} is ${own.get(key)} on ${self} and ${peer[key]} on ${peerOf(self)}: ${result}`
       })
     return texts.length === 0 ? undefined : texts.join('; ')

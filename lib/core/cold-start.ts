@@ -21,7 +21,7 @@ import {
 } from '../util/branded.js'
 import { diskEpochOf, hasTail, positionOf } from '../util/claim-id.js'
 import { arbiterRecord, isAbandoned, isFirstRecord } from './claims.js'
-import { isFromObserver } from './presence.js'
+import { isFromObserver, mayVote } from './presence.js'
 import type {
   CoreConfig,
   InSyncMember,
@@ -153,10 +153,18 @@ export function usesTail(state: StartingState): boolean {
   const record = arbiterRecord(state)
   const other = peer?.condition === 'alive' ? peer.presence.stored : undefined
   if (!twoCopies || stored?.kind !== 'recovered' || !hasTail(record)) return false
+  if (twoCopies.formerWitness !== undefined) return false
   const isRestored = stored.isRestored || (other?.kind === 'recovered' && other.isRestored)
   // The tail has only the empty epoch of the member that has given way.
   const hasGivenWay = other?.kind === 'recovered' && (stored.hasGivenWay || other.hasGivenWay)
   return !isRestored && !hasGivenWay && record?.history === stored.history
+}
+
+/** Whether only the peer's vote may elect this member, because that proves that the peer has left the former witness. */
+export function needsVote({ twoCopies, stored, peer }: StartingState): boolean {
+  if (twoCopies?.formerWitness === undefined || !peer?.presence.hasTwoCopies) return false
+  // Calls that were answered from one disk are in no tail.
+  return [stored, peer.presence.stored].every((log) => mayVote(log) && !log.isSolo)
 }
 
 /** Whether a starting member waits because the records show a newer state than any disk has. */

@@ -80,6 +80,8 @@ export type InstantEffect =
   | { readonly type: 'remove-permit' }
   /** Write the vote to the disk, and report `vote-stored`. */
   | { readonly type: 'store-vote'; readonly vote: Epoch }
+  /** Notes the witness in use as the one whose tail continues the log, or none. A later vote implies it. */
+  | { readonly type: 'store-witness'; readonly isCurrent: boolean }
   /** Ask the witness once for the state of its tail, and report `tail-checked`. */
   | { readonly type: 'check-tail' }
   /** Bring the log closer to the witness's tail, if possible, and report `recovered`. */

@@ -39,6 +39,8 @@ export type CoreInput =
       readonly remembered?: PersistedState
       readonly permit?: Permit
       readonly vote?: Epoch
+      /** The witness that the disk names, if that is not the configured one. */
+      readonly formerWitness?: string
     }
   /** The answer to the effect `recover`. */
   | { readonly type: 'recovered'; readonly stored: StoredState }

@@ -94,6 +94,11 @@ export interface TwoCopies {
   readonly isWaived?: true
   /** It has stepped down because it could not commit, so its peer gets the first chance. */
   readonly isYielding?: true
+  /**
+   * Set from a change of the witness until the new one is known to be current, because it may have an
+   * outdated tail. The identity of the former one, or `noArbiter` once that is outdated too.
+   */
+  readonly formerWitness?: string
 }
 
 /** How far a starting member with two copies has come. */

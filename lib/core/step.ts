@@ -21,6 +21,7 @@ import { applyWaiver, cancelForce, onForceAsked, resumeForce } from './roles/for
 import { onLoading } from './roles/loading.js'
 import { onRecordLost, repairRecord } from './roles/lost-record.js'
 import { onArbiterChanged, recordAtNewArbiter } from './roles/new-arbiter.js'
+import { settleWitness } from './roles/new-witness.js'
 import {
   giveConsent,
   onArbiterReach,
@@ -79,7 +80,8 @@ export function step(state: State, received: Event, config: CoreConfig): Transit
   const elected = chain(released, (next) =>
     next.twoCopies ? runElection(next, event, config) : stay(next),
   )
-  const followed = chain(elected, (next) => followUp(next, event, config))
+  const noted = chain(elected, (next) => settleWitness(next, config))
+  const followed = chain(noted, (next) => followUp(next, event, config))
   const settled = chain(followed, (next) => updatePermit(next, config))
   return announceChanges(state, endSwitchover(state, applyWaiver(state, settled), event), config)
 }

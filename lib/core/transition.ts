@@ -214,8 +214,9 @@ export function withWaiver<Of extends CommonState>(state: Of): Of {
 
 /** An operator's choice of one copy ends when its primary pairs or steps down. */
 export function withoutWaiver<Of extends CommonState>(state: Of): Of {
-  const { twoCopies } = state
-  return twoCopies?.isWaived ? { ...state, twoCopies: { vote: twoCopies.vote } } : state
+  if (!state.twoCopies?.isWaived) return state
+  const { isWaived: _, isYielding: __, ...twoCopies } = state.twoCopies
+  return { ...state, twoCopies }
 }
 
 /** The frame in which the followed primary hung, only if its heartbeats named one. */

@@ -1,13 +1,14 @@
 /**
- * Keeps a member's last vote in its storage folder (docs/PROTOCOL.md#two-copies). Inside the envelope of
- * `wire/record-file.ts`, it is a little-endian u48.
+ * Keeps a member's last vote and its witness in its storage folder (docs/PROTOCOL.md#two-copies). Inside the
+ * envelope of `wire/record-file.ts`:
+ *
+ *     u48 vote, little-endian │ the witness's identity in UTF-8, or nothing
  *
  * Failed writes are retried but not reported: the log in the same folder does that.
  */
 
 import { PairError } from '../api/errors.js'
 import type { ClockPort } from '../ports/clock.js'
-import type { VotePort } from '../ports/runtime.js'
 import { type Epoch, epochOf, type MemberId, millis } from '../util/branded.js'
 import { decodeRecordFile, encodeRecordFile } from '../wire/record-file.js'
 import { AtomicFile, type Files } from './atomic-file.js'
@@ -25,14 +26,18 @@ interface VoteStoreOptions {
 const voteBytes = 6
 const retryMs = millis(1_000)
 
-export class VoteStore implements VotePort {
+export class VoteStore {
   /** What the former process has left, or 0. */
   inherited: Epoch = epochOf(0)
   /** Set if the file could not be used. The clock then stands in for it, since it gives the epochs. */
   damage: PairError | undefined
+  /** The one whose tail may continue the log. The disk may not have it yet. */
+  witness: string | undefined
   readonly #options: VoteStoreOptions
   readonly #file: AtomicFile
-  #wanted: { readonly vote: Epoch; readonly onStored: (vote: Epoch) => void } | undefined
+  #vote: Epoch = epochOf(0)
+  /** Set while the disk lacks something. A change replaces the object. */
+  #wanted: { readonly onStored: ((vote: Epoch) => void) | undefined } | undefined
   #isWriting = false
 
   private constructor(options: VoteStoreOptions) {
@@ -53,8 +58,11 @@ export class VoteStore implements VotePort {
     const bytes = await this.#read().catch(() => new Uint8Array(0))
     if (bytes === undefined) return
     const content = decodeRecordFile('vote', pair, bytes)
-    if (typeof content !== 'string' && content.length === voteBytes) {
-      this.inherited = epochOf(Buffer.from(content).readUIntLE(0, voteBytes))
+    if (typeof content !== 'string' && content.length >= voteBytes) {
+      const fields = Buffer.from(content)
+      this.inherited = epochOf(fields.readUIntLE(0, voteBytes))
+      this.#vote = this.inherited
+      this.witness = fields.toString('utf8', voteBytes) || undefined
       return
     }
     const text = `${this.#file.path} is damaged or cannot be read; this member writes it again. Check the disk`
@@ -67,8 +75,16 @@ export class VoteStore implements VotePort {
     return (await this.#file.peek()) && (await this.#file.load())
   }
 
+  /** See `VotePort`. */
   store(vote: Epoch, onStored: (vote: Epoch) => void): void {
-    this.#wanted = { vote, onStored }
+    this.#vote = vote
+    this.#wanted = { onStored }
+    this.#write()
+  }
+
+  storeWitness(identity: string): void {
+    this.witness = identity
+    this.#wanted = { onStored: this.#wanted?.onStored }
     this.#write()
   }
 
@@ -81,17 +97,18 @@ export class VoteStore implements VotePort {
     const { pair, clock } = this.#options
     const wanted = this.#wanted
     if (wanted === undefined || this.#isWriting) return
-    const content = Buffer.alloc(voteBytes)
+    const vote = this.#vote
+    const content = Buffer.concat([Buffer.alloc(voteBytes), Buffer.from(this.witness ?? '')])
     const next = () => {
       this.#isWriting = false
       this.#write()
     }
     const onSaved = () => {
       if (this.#wanted === wanted) this.#wanted = undefined
-      wanted.onStored(wanted.vote)
+      wanted.onStored?.(vote)
       next()
     }
-    content.writeUIntLE(wanted.vote, 0, voteBytes)
+    content.writeUIntLE(vote, 0, voteBytes)
     this.#isWriting = true
     this.#file.save(encodeRecordFile('vote', pair, content)).then(
       () => clock.defer(onSaved),

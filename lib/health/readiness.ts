@@ -9,6 +9,7 @@ import type { Problem } from '../api/problems.js'
 import type { Readiness } from '../api/status.js'
 import { awaitsTail } from '../core/roles/election.js'
 import { mayBeForced } from '../core/roles/force.js'
+import { noArbiter } from '../core/roles/new-witness.js'
 import type { StartingState, State } from '../core/state.js'
 import { isAlive } from '../core/transition.js'
 import { type MemberId, peerOf } from '../util/branded.js'
@@ -250,6 +251,11 @@ export function coldStartReason(
   if (theirs && theirs.role !== 'stopped')
     return `${subject} ${has}, and waits for ${other}, which is ${theirs.role}`
   if (phase !== 'waiting') return `${subject} ${has}, and is listening for ${other}`
+  const former = state.twoCopies?.formerWitness
+  if (former !== undefined && stored?.kind === 'recovered') {
+    const back = `, or start ${subject} with its former arbiter, ${former}, whose log tail may have answered calls`
+    return `${subject} ${has}, but its witness has changed; start ${other} with the same one${former === noArbiter ? '' : back}`
+  }
   if (awaitsTail(state))
     return `${subject} ${has}, and continues from the witness's log tail unless ${other} is still primary`
   if (stored?.kind === 'empty') {

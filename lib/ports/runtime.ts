@@ -48,6 +48,8 @@ export interface PermitPort {
 export interface VotePort {
   /** Calls `onStored` once the disk has this vote or a later one. */
   store(vote: Epoch, onStored: (vote: Epoch) => void): void
+  /** See the effect `store-witness`. */
+  storeWitness(isCurrent: boolean): void
 }
 
 /** A `PairEvent` without its timestamp. */

@@ -35,6 +35,7 @@ type RuntimeEffectType =
   | 'store-permit'
   | 'remove-permit'
   | 'store-vote'
+  | 'store-witness'
   | 'emit-role'
   | 'emit-mode'
   | 'emit-resync'

@@ -208,6 +208,8 @@ export class Runtime {
         return this.#ports.votes?.store(effect.vote, (vote) =>
           this.post({ type: 'vote-stored', vote }),
         )
+      case 'store-witness':
+        return this.#ports.votes?.storeWitness(effect.isCurrent)
       case 'read-arbiter':
         return this.#ports.arbiter?.read()
       case 'claim':

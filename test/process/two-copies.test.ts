@@ -15,7 +15,7 @@ import { join } from 'node:path'
 import { connect } from 'hotpair/client'
 import t from 'tap'
 import { ids, ProcessPair, peerOf, secret } from '../support/process-pair.js'
-import { eventually, shortTiming, soon } from '../support/timing.js'
+import { aloneTiming, eventually, shortTiming, soon } from '../support/timing.js'
 
 t.jobs = 2
 t.setTimeout(600_000)
@@ -26,6 +26,7 @@ export default {
   commands: {
     add: ({ rows }) => rows.update('count', (count) => count + 1, 0),
     fill: ({ rows }, text) => void rows.set('text', text),
+    grow: ({ rows }, count) => void rows.set('text', crypto.randomUUID().repeat(count)),
   },
   queries: { count: ({ rows }) => rows.get('count') ?? 0 },
 }`
@@ -182,6 +183,51 @@ t.test('near the quota, commands are refused and queries are answered', async (t
   const tails = () =>
     readdirSync(join(pair.folder, 'witness')).filter((name) => name.endsWith('.tail'))
   await eventually(() => tails().length === 1, 'the witness has removed the tail')
+})
+
+for (const [name, args] of [
+  ['fill', 'x'.repeat(20_000)],
+  ['grow', 500],
+]) {
+  t.test(`at the quota, 64 callers of ${name} all get an error that they can retry`, async (t) => {
+    const { pair, client, primary, standby } = await open(t, { tailBytes: 4_194_304 })
+    await pair.kill(standby)
+    await pair.untilStatus(primary, isAt('witness'))
+    const fillUp = async () => {
+      for (;;) await client.call(name, args)
+    }
+    const refusal = () => fillUp().catch(({ code, outcome }) => `${code} ${outcome}`)
+    const refusals = await Promise.all(Array.from({ length: 64 }, refusal))
+    t.strictSame([...new Set(refusals)], ['ERR_HOTPAIR_OVERLOADED not-executed'])
+    t.equal(await client.query('count'), 0)
+  })
+}
+
+t.test('a witness that the pair has left elects nobody from its old tail', async (t) => {
+  const { pair, client } = await open(t)
+  const calls = load(client)
+  const { arbiter: first } = pair.settings
+  await calls.advance()
+  await pair.kill('witness')
+  await pair.startWitness('second')
+  const { arbiter: second } = pair.settings
+  await pair.kill()
+  await pair.startBoth()
+  await calls.advance()
+  const { primary, standby } = await pair.roles()
+  await pair.stop(standby)
+  await calls.advance()
+  await pair.kill(primary)
+
+  await pair.startWitness()
+  Object.assign(pair.settings, { arbiter: first }, aloneTiming)
+  pair.start(standby)
+  await pair.untilStatus(standby, ({ readiness }) => /witness has changed/.test(readiness.because))
+  await pair.kill(standby)
+  pair.settings.arbiter = second
+  pair.start(standby)
+  await calls.advance()
+  await calls.check(t)
 })
 
 t.test('the option is turned on and off one member at a time', async (t) => {

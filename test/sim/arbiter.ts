@@ -73,6 +73,10 @@ export class SimArbiter {
     return this.#reference.read()
   }
 
+  get tail(): SimTail | undefined {
+    return this.#options.tail
+  }
+
   /** Whether the claimant cannot tell that `record` was not stored. */
   mayApply(record: ArbiterRecord | undefined): boolean {
     return this.#inDoubt.has(record?.claim)

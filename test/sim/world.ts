@@ -83,11 +83,9 @@ export class World<State = unknown> extends EventEmitter {
   readonly workload: Workload<State>
   readonly sink: Sink
   readonly disks: Readonly<Record<MemberId, SimStorageDisk>>
-  /** By identity. `arbiter` is the first. */
+  /** By identity. `arbiter` is the first, until `useWitness`. */
   readonly arbiters = new Map<string, SimArbiter>()
-  readonly arbiter: SimArbiter | undefined
-  /** Set with two copies. */
-  readonly tail: SimTail | undefined
+  arbiter: SimArbiter | undefined
   /** For the choices of a scripted test. */
   readonly random: () => number
   /** Connects clients to the service. Set by a workload that has one. */
@@ -145,10 +143,6 @@ export class World<State = unknown> extends EventEmitter {
     this.changeApp = options.wraps?.app
     this.disks = { a: disk('a'), b: disk('b') }
     this.copies = { a: settings.copies, b: settings.copies }
-    if (settings.copies === 2) {
-      const tailDisk = new SimStorageDisk(this.#delay('tail', diskMs), streamOf(seed, 'tail cut'))
-      this.tail = new SimTail(this.clock, tailDisk, settings.compactBytes / 4)
-    }
     this.arbiter = settings.hasArbiter ? this.#arbiterAt('witness') : undefined
     this.sink = new Sink(this)
     this.pair = new SimPair({ ...this.#pairOptions(), ...this.#callbacks() })
@@ -380,6 +374,24 @@ export class World<State = unknown> extends EventEmitter {
     return () => millis(ms * (0.5 + random()))
   }
 
+  /** Set with two copies. */
+  get tail(): SimTail | undefined {
+    return this.arbiter?.tail
+  }
+
+  /** Makes `identity` the witness that faults and checks concern, and that members start with. */
+  useWitness(identity: string): void {
+    this.note(`the members are set to use ${identity}`)
+    this.arbiter = this.#arbiterAt(identity)
+    for (const id of ids) this.overrides[id] = { ...this.overrides[id], arbiter: identity }
+  }
+
+  #newTail(): SimTail {
+    const { seed, diskMs, compactBytes } = this.settings
+    const disk = new SimStorageDisk(this.#delay('tail', diskMs), streamOf(seed, 'tail cut'))
+    return new SimTail(this.clock, disk, compactBytes / 4)
+  }
+
   #arbiterAt(identity: string): SimArbiter {
     const arbiter =
       this.arbiters.get(identity) ??
@@ -387,7 +399,7 @@ export class World<State = unknown> extends EventEmitter {
         clock: this.clock,
         delay: this.#delay('arbiter', this.settings.arbiterMs),
         timeoutMs: this.settings.arbiterTimeoutMs,
-        tail: this.tail,
+        tail: this.settings.copies === 2 ? this.#newTail() : undefined,
         pushesChanges: this.settings.arbiterPushes,
         pingDelay: this.settings.arbiterPushes
           ? this.#delay('ping', this.settings.arbiterMs)

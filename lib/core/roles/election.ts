@@ -12,7 +12,7 @@ import { type Epoch, epochOf } from '../../util/branded.js'
 import { diskEpochOf, positionOf } from '../../util/claim-id.js'
 import { comparePoints } from '../../util/log-point.js'
 import { arbiterRecord, claim, isInSync, isOwnEpoch, partnerOf } from '../claims.js'
-import { usesTail } from '../cold-start.js'
+import { needsVote, usesTail } from '../cold-start.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event } from '../event.js'
 import { mayVote } from '../presence.js'
@@ -27,6 +27,7 @@ import type {
   TailState,
 } from '../state.js'
 import { chain, fence, go, hasSteppedDown, recordOf, soloPrimary, stay } from '../transition.js'
+import { leaveFormerWitness } from './new-witness.js'
 import { stepDownAndFence } from './primary.js'
 import { becomePrimary, decideFromPeer, firstEpoch, recovering, startAgain } from './starting.js'
 
@@ -109,7 +110,8 @@ function campaign(state: Candidate, event: Event, config: CoreConfig): Transitio
     const proposal = openProposal(state, voter, config)
     if (proposal && voter.vote === proposal && state.twoCopies?.vote === proposal)
       return beginElected(state, recordOf(stored.history, proposal, config), undefined, config)
-    if (!proposal && isDue && (lacksWitness(state) || election.tail === 'failed'))
+    const isNeeded = lacksWitness(state) || election.tail === 'failed' || needsVote(state)
+    if (!proposal && isDue && isNeeded)
       return vote(
         state,
         firstEpoch(Math.max(state.highest, voter.highest), event, config),
@@ -158,10 +160,9 @@ function isPreferred(own: RecoveredState, other: RecoveredState, config: CoreCon
 /** No process of this member will use an earlier epoch once the vote is on its disk. */
 function vote(state: Candidate, epoch: Epoch, election: Election): Transition<State> {
   const withdrawal: Effect[] = state.claim ? [{ type: 'withdraw-claim' }] : []
-  return go(
-    { ...state, highest: epoch, election: { ...election, vote: epoch } },
-    { type: 'store-vote', vote: epoch },
-    ...withdrawal,
+  const voted = { ...state, highest: epoch, election: { ...election, vote: epoch } }
+  return chain(leaveFormerWitness(voted), (next) =>
+    go(next, { type: 'store-vote', vote: epoch }, ...withdrawal),
   )
 }
 

@@ -9,14 +9,14 @@ import type { Transition } from '../effect.js'
 import type { Event } from '../event.js'
 import { isFromObserver } from '../presence.js'
 import type { CoreConfig, PrimaryState, State } from '../state.js'
-import { go, nextOwnEpoch, recordOf, stay } from '../transition.js'
-
-export const noArbiter = 'none'
+import { chain, go, nextOwnEpoch, recordOf, stay } from '../transition.js'
+import { leaveWitness, noArbiter } from './new-witness.js'
 
 /**
  * Whether to adopt the arbiter that the incarnation `from` has named. Nobody else is in sync with a
  * solo primary, so no claim at the former arbiter can matter. A peer with a state in memory may have
- * the better one. An arbiter is given up only if both agree.
+ * the better one. An arbiter is given up only if both agree. With two copies, the former witness's tail
+ * could still elect the peer, so both members must restart (`new-witness.ts`).
  */
 export function shouldChangeArbiter(
   state: State,
@@ -26,6 +26,7 @@ export function shouldChangeArbiter(
   const { peer, link } = state
   if (arbiters.used === arbiters.peer || state.role !== 'primary' || state.mode !== 'solo')
     return false
+  if (needsSecondDisk(state)) return false
   if (!peer || link !== from || peer.incarnation !== from || isFromObserver(peer.presence))
     return false
   const isJoining = peer.presence.role === 'starting' || peer.presence.role === 'loading'
@@ -38,7 +39,8 @@ export function onArbiterChanged(state: State, config: CoreConfig): Transition<S
   const { hasNewArbiter: _, outage: __, ...rest } = state
   const next: PrimaryState = { ...rest, kept: undefined, claim: undefined }
   if (!config.hasArbiter) return go(next)
-  return go({ ...next, hasNewArbiter: true }, { type: 'read-arbiter' })
+  const adopted = go({ ...next, hasNewArbiter: true }, { type: 'read-arbiter' })
+  return chain(adopted, leaveWitness)
 }
 
 /**

@@ -22,6 +22,7 @@ import {
   isPermitted,
   mayBeginEmpty,
   mayResumeAlone,
+  needsVote,
   usesTail,
   wasLastPrimary,
 } from '../cold-start.js'
@@ -71,7 +72,7 @@ export function onStarting(
     case 'opened':
       return opened(
         {
-          ...withVote({ ...state, ...event.remembered }, event.vote, config),
+          ...withVote({ ...state, ...event.remembered }, event, config),
           ...(event.permit && { permit: event.permit }),
         },
         config,
@@ -232,12 +233,12 @@ export function startTimer({ startWindow }: CoreConfig): Effect {
 
 function withVote(
   state: StartingState,
-  stored: Epoch | undefined,
+  { vote = noEpoch, formerWitness }: Extract<Event, { type: 'opened' }>,
   config: CoreConfig,
 ): StartingState {
-  const vote = stored ?? noEpoch
   const highest = epochOf(Math.max(state.highest, vote))
-  return { ...state, highest, ...(config.hasTwoCopies && { twoCopies: { vote } }) }
+  const twoCopies = { vote, ...(formerWitness && { formerWitness }) }
+  return { ...state, highest, ...(config.hasTwoCopies && { twoCopies }) }
 }
 
 function opened(state: StartingState, config: CoreConfig): Transition<State> {
@@ -379,6 +380,7 @@ function tryResume(
   config: CoreConfig,
 ): Transition<State> {
   if (usesTail(state) && state.election?.tail !== 'closed') return stay(state)
+  if (needsVote(state)) return stay(state)
   const record = resumedRecord(state, stored, event, config)
   if (!config.hasArbiter) return beginAsFirst(state, record, config, 'recovered')
   if (state.kept === undefined) return go(state, startTimer(config))

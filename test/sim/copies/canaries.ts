@@ -168,6 +168,14 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
         : state,
     ),
   },
+  'former-witness-elects': {
+    breaks: 'S2',
+    firstSeed: 2,
+    ...inState((state) => {
+      const { formerWitness, ...twoCopies } = state.twoCopies ?? {}
+      return formerWitness === undefined ? state : { ...state, twoCopies }
+    }),
+  },
   'lost-tail-grants': { breaks: 'S2', firstSeed: 36, ...opensClosedTail(() => true) },
   'partial-tail-grants': {
     breaks: 'S2',

@@ -8,6 +8,7 @@ import { hasTail } from '#lib/util/claim-id.js'
 import { crc32c } from '#lib/wire/crc32c.js'
 import { findLastMark } from '#lib/wire/storage-entries.js'
 import { decodeTailBlocks } from '#lib/wire/tail.js'
+import type { SimArbiter } from '../arbiter.js'
 import { ids, type World } from '../world.js'
 
 const nowhere = { epoch: 0, frames: 0 }
@@ -17,7 +18,7 @@ export class TwoCopiesCheck {
   exposed = Number.POSITIVE_INFINITY
   readonly counts = {
     ...{ 'tail commits': 0, 'two parties': 0, 'one party': 0, 'lost disks': 0 },
-    ...{ fetches: 0, cuts: 0, votes: 0, forces: 0 },
+    ...{ fetches: 0, cuts: 0, votes: 0, forces: 0, moves: 0 },
   }
   readonly #world: World
   /** By epoch: the start of each epoch in its log. */
@@ -25,6 +26,8 @@ export class TwoCopiesCheck {
   /** By disk: what it had at its last revision. */
   readonly #read = new Map()
   #committed = nowhere
+  /** That of the primary which has committed last. */
+  #witness: SimArbiter
   /** The end of the tail, and the last epoch that the record had led to when it last got frames. */
   #uploaded = nowhere
   #uploadedIn = 0
@@ -37,6 +40,7 @@ export class TwoCopiesCheck {
     const { clock } = world
     const { onStep } = clock
     this.#world = world
+    this.#witness = world.arbiter
     clock.onStep = () => {
       onStep()
       this.#check()
@@ -57,18 +61,20 @@ export class TwoCopiesCheck {
   }
 
   #check(): void {
-    const { pair, disks, tail } = this.#world
+    const { pair, disks, arbiters } = this.#world
     const before = this.#committed
-    for (const { server, state } of pair.members) {
+    for (const { server, state, arbiter } of pair.members) {
       const { epoch, epochHistory, formerFrames } = server.replica
       if (epoch > 0 && !this.#lines.has(epoch)) this.#lines.set(epoch, epochHistory.epochs)
       const frames = formerFrames + server.reads.accepted
+      if (server.isPrimary && frames > this.#committed.frames) this.#witness = arbiters.get(arbiter)
       if (server.isPrimary && frames > 0) this.#onCommitted({ epoch, frames })
       this.#isMixed ||= !state.twoCopies
       // The promise ends with a primary that an operator has left with one copy.
       const isOneCopy = !state.twoCopies || state.twoCopies.isWaived
       if (server.isPrimary && isOneCopy) this.exposed = Number.POSITIVE_INFINITY
     }
+    const { tail } = this.#witness
     const seen = `${disks.a.revision} ${disks.b.revision} ${tail.disk.revision} ${this.#committed.frames}`
     if (seen !== this.#seen) this.#checkDisks(this.#committed !== before)
     this.#seen = seen
@@ -85,7 +91,7 @@ export class TwoCopiesCheck {
     const committed = this.#committed
     this.#checkUpload()
     // A switchover to a member with one copy deletes the tail, also if it is cancelled.
-    if (this.#isMixed && !hasTail(this.#world.arbiter.record))
+    if (this.#isMixed && !hasTail(this.#witness.record))
       this.exposed = Math.max(this.exposed, committed.frames)
     if (committed.frames <= this.exposed || (this.#hasLoss && !isNew)) return
     const held = ids.map((id) => this.#common(this.#logEnd(id), committed))
@@ -107,7 +113,7 @@ export class TwoCopiesCheck {
     const { end } = this.#tailEnd()
     const isNew = end.frames > this.#uploaded.frames && end.epoch >= this.#uploaded.epoch
     // The record of a cancelled switchover has an epoch that nobody begins.
-    const recorded = this.#world.arbiter.record?.epoch ?? 0
+    const recorded = this.#witness.record?.epoch ?? 0
     if (isNew)
       this.#uploadedIn = Math.max(0, ...[...this.#lines.keys()].filter((each) => each <= recorded))
     this.#uploaded = end
@@ -137,7 +143,7 @@ export class TwoCopiesCheck {
   }
 
   #tailEnd() {
-    return this.#readOnce(this.#world.tail.disk, (files) => {
+    return this.#readOnce(this.#witness.tail.disk, (files) => {
       const found = [...files]
         .filter(([path]) => path.endsWith('.tail'))
         .map(([path, bytes]) => ({ bytes, no: Number(path.split('.')[1]) }))

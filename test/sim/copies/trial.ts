@@ -18,6 +18,7 @@ import { ids, type Outcome, World } from '../world.js'
 import { TwoCopiesCheck } from './check.js'
 import { cancelSwitchover, Episodes } from './episodes.js'
 import { Losses } from './losses.js'
+import { Moves } from './moves.js'
 import { Parties, parties } from './parties.js'
 
 const roundsPerSeed = 4
@@ -80,6 +81,7 @@ class Rounds {
   readonly #parties: Parties
   readonly #episodes: Episodes
   readonly #losses: Losses
+  readonly #moves: Moves
   readonly #deployments: Deployments
   readonly #faults: Faults
 
@@ -89,6 +91,7 @@ class Rounds {
     this.#parties = new Parties(world, dice, check)
     this.#episodes = new Episodes(world, dice, check, this.#parties)
     this.#losses = new Losses(world, dice, check, this.#parties)
+    this.#moves = new Moves(world, dice, check, this.#parties)
     this.#faults = new Faults(world, dice)
     this.#deployments = new Deployments(world, dice, this.#faults)
   }
@@ -119,6 +122,7 @@ class Rounds {
     }
     if (this.#isClean) await all.untilSound()
     if (this.#isClean && world.settings.seed % 4 === 1) await this.#episodes.mixSettings()
+    if (this.#isClean && world.settings.seed % 4 === 2) await this.#moves.run()
     if (this.#isClean) await world.finish()
   }
 

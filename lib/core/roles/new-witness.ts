@@ -1,0 +1,42 @@
+/**
+ * How members with two copies change their witness (docs/PROTOCOL.md#changing-the-arbiter).
+ *
+ * A member and the former witness must never elect a primary beside its peer and the new one. So each
+ * member's disk names the one witness whose tail may continue its log. A member that starts with another
+ * is elected only by a vote, and both members store that they have no witness before they vote.
+ */
+
+import { arbiterRecord, isInSync, namesSelf } from '../claims.js'
+import type { Transition } from '../effect.js'
+import type { CoreConfig, State } from '../state.js'
+import { go, stay } from '../transition.js'
+
+export const noArbiter = 'none'
+
+/** No tail may continue this member's log until `settleWitness` finds the new witness current. */
+export function leaveWitness(state: State): Transition<State> {
+  if (state.twoCopies === undefined || state.twoCopies.formerWitness === noArbiter)
+    return stay(state)
+  const twoCopies = { ...state.twoCopies, formerWitness: noArbiter }
+  return go({ ...state, twoCopies }, { type: 'store-witness', isCurrent: false })
+}
+
+/** Until then, the member can be restarted with the former witness, whose tail may be the only other copy. */
+export function leaveFormerWitness(state: State): Transition<State> {
+  return state.twoCopies?.formerWitness === undefined ? stay(state) : leaveWitness(state)
+}
+
+/** Call after every event. */
+export function settleWitness(state: State, config: CoreConfig): Transition<State> {
+  if (state.twoCopies?.formerWitness === undefined) return stay(state)
+  const isFollowing = state.role === 'loading' && state.phase === 'catching-up'
+  if (!isFollowing && state.role !== 'primary' && state.role !== 'standby') return stay(state)
+  if (!isInSync(state) && !isRecorded(state, config)) return leaveWitness(state)
+  const { formerWitness: _, ...twoCopies } = state.twoCopies
+  return go({ ...state, twoCopies }, { type: 'store-witness', isCurrent: true })
+}
+
+function isRecorded(state: State, config: CoreConfig): boolean {
+  const record = arbiterRecord(state)
+  return state.role === 'primary' && record?.epoch === state.epoch && namesSelf(record, config)
+}

@@ -1,0 +1,81 @@
+/** With two copies, a changed witness elects nobody until it is current (docs/PROTOCOL.md#changing-the-arbiter). */
+
+import t from 'tap'
+import { shouldChangeArbiter } from '#lib/core/roles/new-arbiter.js'
+import { epochOf } from '#lib/util/branded.js'
+import { Core, exchange, recovered } from './disks.js'
+import { decide, loading, other, peer, presence, primary, standby } from './states.js'
+import {
+  a,
+  actions,
+  b,
+  candidate,
+  formerRecord,
+  idle,
+  ownRecord,
+  tailChecked,
+  twoCopies,
+  voter,
+} from './two-copies.js'
+
+const moved = { ...twoCopies, formerWitness: 'witness x:1' }
+const left = { ...twoCopies, formerWitness: 'none' }
+const notes = (effects) =>
+  effects.filter(({ type }) => type === 'store-witness').map(({ isCurrent }) => isCurrent)
+
+t.test('a member alone neither uses the new witness nor leaves the former one', async (t) => {
+  t.match(actions(candidate(), tailChecked()), [{ type: 'claim' }])
+  for (const input of [idle, tailChecked()])
+    t.strictSame(actions(candidate({ twoCopies: moved }), input), [])
+})
+
+t.test('both members leave the former witness before they vote', async (t) => {
+  const [first, second] = [a, b].map((config) =>
+    new Core(config)
+      .apply({ type: 'opened', formerWitness: moved.formerWitness })
+      .apply({ type: 'kept', kept: formerRecord })
+      .apply({ type: 'recovered', stored: recovered() }),
+  )
+  const vote = epochOf(1_001)
+  for (const core of [first, second]) {
+    exchange(first, second)
+    t.equal(first.state.role, 'starting')
+    t.strictSame(
+      core.effects.filter(({ type }) => ['store-witness', 'store-vote', 'claim'].includes(type)),
+      [
+        { type: 'store-witness', isCurrent: false },
+        { type: 'store-vote', vote },
+      ],
+    )
+    core.apply({ type: 'vote-stored', vote })
+  }
+  exchange(first, second)
+  t.match(first.state, { role: 'primary', epoch: vote, twoCopies: { formerWitness: 'none' } })
+})
+
+t.test('a log that has answered calls from one disk needs no vote', async (t) => {
+  const stored = recovered({ isSolo: true })
+  const state = candidate({ twoCopies: moved, stored, peer: peer(voter(recovered())) })
+  t.strictSame(actions(state, idle), [])
+})
+
+t.test('the new witness counts once it names this primary, or the member is in sync', async (t) => {
+  const noted = (state) => notes(actions(state, idle))
+  t.strictSame(noted(standby({ twoCopies: left })), [true])
+  t.strictSame(noted(primary({ twoCopies: left, kept: ownRecord })), [true])
+  t.strictSame(noted(primary({ twoCopies: left, kept: formerRecord })), [])
+  t.strictSame(noted(primary({ twoCopies: moved, kept: 'nothing' })), [false])
+  t.strictSame(noted(loading({ twoCopies: moved, phase: 'asking' })), [])
+  t.strictSame(noted(loading({ twoCopies: moved, phase: 'catching-up' })), [false])
+  t.strictSame(decide(standby({ twoCopies: left }), idle, a).state.twoCopies, twoCopies)
+})
+
+t.test('only a primary that was forced to one copy adopts the witness of its peer', async (t) => {
+  const solo = (more) =>
+    primary({ peer: peer(presence({ role: 'starting' })), twoCopies: { ...twoCopies, ...more } })
+  const arbiters = { used: 'x', configured: 'x', peer: 'y' }
+  t.notOk(shouldChangeArbiter(solo({}), arbiters, other))
+  const forced = solo({ isWaived: true })
+  t.ok(shouldChangeArbiter(forced, arbiters, other))
+  t.strictSame(notes(actions(forced, { type: 'arbiter-changed' })), [false])
+})
