@@ -388,5 +388,7 @@ function effectOf(key: string, a: MemberStatus, b: MemberStatus): string {
   }
   const [one, other] = [usedBy(a), usedBy(b)]
   if (one === undefined || other === undefined) return ''
-  return one === other ? `; both use ${one}` : '; they do not pair until both have the same'
+  if (one === other) return `; both use ${one}`
+  const hasTwoCopies = a.storage?.secondCopy || b.storage?.secondCopy
+  return `; they do not pair until both ${hasTwoCopies ? 'are restarted with' : 'have'} the same`
 }
