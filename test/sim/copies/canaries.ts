@@ -57,7 +57,6 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
   },
   'no-fetch': {
     breaks: 'S2',
-    firstSeed: 2,
     ...grantsAnyLog,
     wraps: changing((event) =>
       event.tail ? { ...event, tail: { ...event.tail, end: nowhere } } : event,
@@ -134,14 +133,14 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
   },
   'prune-before-commit': {
     breaks: 'S14',
-    firstSeed: 14,
+    firstSeed: 6,
     ...inMembers((copies) => {
       copies.untilSecured = async () => {}
     }),
   },
   'unconfirmed-read': {
     breaks: 'S2',
-    firstSeed: 24,
+    firstSeed: 19,
     ...inMembers((copies) => {
       const confirm = copies.confirm.bind(copies)
       copies.confirm = (onResult) => confirm(() => onResult(true))
@@ -176,10 +175,10 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
       return formerWitness === undefined ? state : { ...state, twoCopies }
     }),
   },
-  'lost-tail-grants': { breaks: 'S2', firstSeed: 36, ...opensClosedTail(() => true) },
+  'lost-tail-grants': { breaks: 'S2', firstSeed: 34, ...opensClosedTail(() => true) },
   'partial-tail-grants': {
     breaks: 'S2',
-    firstSeed: 85,
+    firstSeed: 34,
     ...opensClosedTail(({ isWritable }) => isWritable),
   },
   'solo-restores-record': {
