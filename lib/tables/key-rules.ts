@@ -39,7 +39,7 @@ export class KeyRules {
     const value = converted && rows.find(converted)
     if (output === undefined || converted === undefined || value === undefined) return
     const { missedRows } = rows
-    if (method !== 'delete' && missedRows?.isKnown(converted)) return
+    if (method !== 'delete' && missedRows?.isWritten(converted)) return
     const error = () =>
       keyError(
         `in ${rows.label}, ${method}() has missed the row that set() stores under the same argument, because only set() and update() convert their key; give the table convertLookups: true, or false if you pass stored keys`,

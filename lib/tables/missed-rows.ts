@@ -16,19 +16,19 @@ interface Miss {
 
 /** Of one table, in one command. All keys are stored ones. */
 export class MissedRows {
-  /** The rows that the command has read or written. It knows of them, whatever it misses. */
-  readonly #known = new Set<ByteString>()
+  /** The rows that the command knows of, whatever it misses, and whether it has written them. */
+  readonly #known = new Map<ByteString, boolean>()
   #unread: Map<ByteString, Miss> | undefined
   #undeleted: Map<ByteString, Miss> | undefined
   /** Those of `#unread` that `set` has written before they were known. */
   #replaced: Miss[] | undefined
 
-  isKnown(key: ByteString): boolean {
-    return this.#known.has(key)
+  isWritten(key: ByteString): boolean {
+    return this.#known.get(key) === true
   }
 
   onKnown(key: ByteString): void {
-    this.#known.add(key)
+    if (!this.#known.has(key)) this.#known.set(key, false)
   }
 
   onMissed(key: ByteString, method: 'get' | 'has' | 'delete', miss: Miss): void {
@@ -43,16 +43,16 @@ export class MissedRows {
 
   onSet(key: ByteString): void {
     const miss = this.#unread?.get(key)
-    if (miss && !this.isKnown(key)) {
+    if (miss && !this.#known.has(key)) {
       this.#replaced ??= []
       this.#replaced.push(miss)
     }
-    this.onKnown(key)
+    this.#known.set(key, true)
   }
 
   /** Throws `ERR_HOTPAIR_TABLE_KEY`. */
   checkCommit(): void {
     for (const miss of this.#replaced ?? []) if (miss.isChanged()) throw miss.error()
-    for (const [key, miss] of this.#undeleted ?? []) if (!this.isKnown(key)) throw miss.error()
+    for (const [key, miss] of this.#undeleted ?? []) if (!this.#known.has(key)) throw miss.error()
   }
 }

@@ -93,6 +93,10 @@ t.test('a missed row causes one warning, unless the table has convertLookups', a
   const { rows, write, warnings } = open(new HeapRowStore(), { key: lowerCase })
   write(() => [rows.set('Ann', 1), rows.delete('Ann')])
   t.match(warnings, [/delete\(\) has missed/])
+  const scanned = open(new HeapRowStore(), { key: lowerCase })
+  scanned.write(({ rows }) => rows.set('Ann', 1))
+  scanned.write(({ rows }) => [[...rows], rows.has('Ann')])
+  t.match(scanned.warnings, [/has\(\) has missed/])
 })
 
 t.test('with convertLookups: false, no command fails for a missed row', async (t) => {
