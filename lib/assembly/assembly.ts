@@ -251,12 +251,14 @@ export class Assembly<State> implements LoopPort {
     this.#unit?.poll()
   }
 
-  /** A disk that names no witness yet gets the configured one. */
+  /** With one copy, a member does not follow changes of the witness, so its disk may name none. */
   #formerWitness(): string | undefined {
     const { votes, negotiation } = this
-    if (!votes || !this.runtime.config.hasTwoCopies) return undefined
-    if (votes.witness === undefined) votes.storeWitness(negotiation.arbiter)
-    return votes.witness === negotiation.arbiter ? undefined : votes.witness
+    if (!votes) return undefined
+    if (this.runtime.config.hasTwoCopies)
+      return votes.witness === negotiation.arbiter ? undefined : (votes.witness ?? noArbiter)
+    if ((votes.witness ?? noArbiter) !== noArbiter) votes.storeWitness(noArbiter)
+    return undefined
   }
 
   /** The heartbeat thread has something to report. */

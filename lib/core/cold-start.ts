@@ -160,11 +160,18 @@ export function usesTail(state: StartingState): boolean {
   return !isRestored && !hasGivenWay && record?.history === stored.history
 }
 
-/** Whether only the peer's vote may elect this member, because that proves that the peer has left the former witness. */
-export function needsVote({ twoCopies, stored, peer }: StartingState): boolean {
-  if (twoCopies?.formerWitness === undefined || !peer?.presence.hasTwoCopies) return false
-  // Calls that were answered from one disk are in no tail.
-  return [stored, peer.presence.stored].every((log) => mayVote(log) && !log.isSolo)
+/**
+ * Whether only the peer's vote may elect this member, because a former witness's tail may have calls that its
+ * log lacks. The vote proves that the peer's log has none, and that the peer has left that witness too.
+ */
+export function needsVote(state: StartingState): boolean {
+  const { twoCopies, stored, peer } = state
+  if (twoCopies?.formerWitness === undefined || stored?.kind !== 'recovered') return false
+  // A primary with one copy has written no tail, and such members may be unable to vote.
+  if (stored.isSolo) return false
+  const other = storedOfPeer(state)
+  if (other.kind !== 'recovered' || other.isRestored) return true
+  return peer?.presence.hasTwoCopies === true && !other.isSolo && mayVote(stored) && mayVote(other)
 }
 
 /** Whether a starting member waits because the records show a newer state than any disk has. */
@@ -311,6 +318,7 @@ export function mayOverrulePeer(state: State, config: CoreConfig | undefined): b
   // A peer that reports an empty disk here has an outdated state.
   if (other?.kind === 'unusable' || other?.kind === 'empty') return own.kind !== 'empty'
   if (other?.kind !== 'recovered') return false
+  if (other.isRestored && needsVote(state)) return true
   if (own.kind !== 'empty' && areDisksBehindRecords(state)) return true
   return own.kind === 'recovered' ? isSplitBrain(own, other) : !reaches(other, own)
 }

@@ -39,7 +39,7 @@ export type CoreInput =
       readonly remembered?: PersistedState
       readonly permit?: Permit
       readonly vote?: Epoch
-      /** The witness that the disk names, if that is not the configured one. */
+      /** Set unless the disk names the configured witness. See `TwoCopies`. */
       readonly formerWitness?: string
     }
   /** The answer to the effect `recover`. */

@@ -96,7 +96,7 @@ export interface TwoCopies {
   readonly isYielding?: true
   /**
    * Set from a change of the witness until the new one is known to be current, because it may have an
-   * outdated tail. The identity of the former one, or `noArbiter` once that is outdated too.
+   * outdated tail. The identity of the former one, or `noArbiter` if that is unknown or outdated too.
    */
   readonly formerWitness?: string
 }

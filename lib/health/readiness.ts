@@ -7,6 +7,7 @@
 import type { Role } from '../api/events.js'
 import type { Problem } from '../api/problems.js'
 import type { Readiness } from '../api/status.js'
+import { needsVote } from '../core/cold-start.js'
 import { awaitsTail } from '../core/roles/election.js'
 import { mayBeForced } from '../core/roles/force.js'
 import { noArbiter } from '../core/roles/new-witness.js'
@@ -234,6 +235,9 @@ export function coldStartReason(
   const has = own?.kind === 'recovered' ? `has recovered ${own.frames} frames` : 'has an empty disk'
   if (theirs?.stored?.kind === 'recovering')
     return `${subject} ${has}, and ${other} is still recovering`
+  const isPeerActive = theirs !== undefined && !['starting', 'stopped'].includes(theirs.role)
+  if (needsVote(state) && !isPeerActive && !theirs?.ballot)
+    return `${subject} ${has}, but ${newWitnessReason(state, self)}`
   if (theirs?.stored?.kind === 'unusable') {
     return `${subject} ${has}, but ${other} may have more in files that it cannot use; repair those, or force a member`
   }
@@ -251,17 +255,21 @@ export function coldStartReason(
   if (theirs && theirs.role !== 'stopped')
     return `${subject} ${has}, and waits for ${other}, which is ${theirs.role}`
   if (phase !== 'waiting') return `${subject} ${has}, and is listening for ${other}`
-  const former = state.twoCopies?.formerWitness
-  if (former !== undefined && stored?.kind === 'recovered') {
-    const back = `, or start ${subject} with its former arbiter, ${former}, whose log tail may have answered calls`
-    return `${subject} ${has}, but its witness has changed; start ${other} with the same one${former === noArbiter ? '' : back}`
-  }
   if (awaitsTail(state))
     return `${subject} ${has}, and continues from the witness's log tail unless ${other} is still primary`
   if (stored?.kind === 'empty') {
     return `${subject} ${has}, and only ${other} can tell whether the pair is new; start ${other}`
   }
   return `${subject} ${has}, but ${other} may have a newer state; start ${other}, or force ${subject}`
+}
+
+/** The cause and the remedy when the peer cannot vote for a change of the witness. */
+function newWitnessReason({ twoCopies }: StartingState, self: MemberId): string {
+  const former = twoCopies?.formerWitness
+  const start = `start member ${peerOf(self)} with its disk and the same witness`
+  return former === noArbiter
+    ? `it has not paired with two copies and this witness yet; ${start}, or force member ${self}`
+    : `its witness has changed; ${start}, or start member ${self} with its former arbiter, ${former}, whose log tail may have answered calls`
 }
 
 /** The cause and the remedy when the records show a newer state than any disk has. */

@@ -230,7 +230,7 @@ export class SimMember<App> implements SimEndOwner {
         this.#assembly.store = store
         this.#assembly.permits = await PermitStore.open(place)
         const storage = this.#pair.options.storage?.(id)
-        const votes = storage?.copies === 2 && storage.disk.permits.filesOf(clock)
+        const votes = storage?.hasVoteFile && storage.disk.permits.filesOf(clock)
         if (votes) this.#assembly.votes = await VoteStore.open({ ...place, files: votes })
         this.act(() => this.#assembly.begin())
       },

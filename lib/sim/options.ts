@@ -41,6 +41,8 @@ export interface SimStorage
     /** Holds the vote, and the permit of a member that has no disk for its record. */
     readonly permits: SimDisk
   }
+  /** Needed if this member has or had two copies. */
+  readonly hasVoteFile?: boolean
 }
 
 /** What one member may have configured differently. */

@@ -1,9 +1,10 @@
 /** With two copies, a changed witness elects nobody until it is current (docs/PROTOCOL.md#changing-the-arbiter). */
 
 import t from 'tap'
+import { needsVote } from '#lib/core/cold-start.js'
 import { shouldChangeArbiter } from '#lib/core/roles/new-arbiter.js'
 import { epochOf } from '#lib/util/branded.js'
-import { Core, exchange, recovered } from './disks.js'
+import { Core, empty, exchange, force, recovered } from './disks.js'
 import { decide, loading, other, peer, presence, primary, standby } from './states.js'
 import {
   a,
@@ -53,10 +54,31 @@ t.test('both members leave the former witness before they vote', async (t) => {
   t.match(first.state, { role: 'primary', epoch: vote, twoCopies: { formerWitness: 'none' } })
 })
 
-t.test('a log that has answered calls from one disk needs no vote', async (t) => {
-  const stored = recovered({ isSolo: true })
-  const state = candidate({ twoCopies: moved, stored, peer: peer(voter(recovered())) })
-  t.strictSame(actions(state, idle), [])
+const beside = (stored, more = {}, own = recovered()) =>
+  candidate({ twoCopies: moved, stored: own, peer: peer({ ...voter(stored), ...more }) })
+
+t.test('only logs that were written with one copy need no vote', async (t) => {
+  t.ok(needsVote(beside(recovered())))
+  t.notOk(needsVote(beside(recovered(), { hasTwoCopies: undefined })))
+  for (const log of [recovered({ isSolo: true }), recovered({ isComplete: false })]) {
+    t.notOk(needsVote(beside(log)))
+    t.notOk(needsVote(beside(recovered(), {}, log)))
+  }
+})
+
+t.test('a member waits beside a new disk, until it is forced', async (t) => {
+  for (const disk of [empty, recovered({ frames: 10, isRestored: true })]) {
+    const [own, other] = [new Core(a), new Core(b)]
+    own.apply({ type: 'opened', formerWitness: moved.formerWitness })
+    own.apply({ type: 'kept', kept: undefined }).apply({ type: 'recovered', stored: recovered() })
+    other.apply({ type: 'opened', formerWitness: 'none' })
+    other.apply({ type: 'kept', kept: undefined }).apply({ type: 'recovered', stored: disk })
+    exchange(own, other)
+    t.strictSame([own.last('claim'), notes(own.effects)], [undefined, []])
+    t.strictSame(notes(other.effects), [true])
+    own.apply(force).apply({ type: 'kept', kept: undefined })
+    t.ok(own.last('claim'))
+  }
 })
 
 t.test('the new witness counts once it names this primary, or the member is in sync', async (t) => {

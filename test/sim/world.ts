@@ -425,6 +425,7 @@ export class World<State = unknown> extends EventEmitter {
       ...{ disk: this.disks[id], sync, compactBytes, maxQueuedBytes, onSuspect },
       ...(this.syncs[id] && { sync: this.syncs[id] }),
       ...(this.copies[id] === 2 && { copies: 2, sync: 'always' }),
+      hasVoteFile: this.settings.copies === 2 || this.copies[id] === 2,
       segmentBytes: this.settings.segmentBytes ?? compactBytes / 4,
       inlineStateBytes: sendsFiles ? 0 : undefined,
       buildSnapshot: compactsByReplay && kind !== 'shared' ? build : undefined,

@@ -29,11 +29,18 @@ export function leaveFormerWitness(state: State): Transition<State> {
 /** Call after every event. */
 export function settleWitness(state: State, config: CoreConfig): Transition<State> {
   if (state.twoCopies?.formerWitness === undefined) return stay(state)
+  if (isInSync(state) || isRecorded(state, config) || isNewDisk(state)) {
+    const { formerWitness: _, ...twoCopies } = state.twoCopies
+    return go({ ...state, twoCopies }, { type: 'store-witness', isCurrent: true })
+  }
   const isFollowing = state.role === 'loading' && state.phase === 'catching-up'
-  if (!isFollowing && state.role !== 'primary' && state.role !== 'standby') return stay(state)
-  if (!isInSync(state) && !isRecorded(state, config)) return leaveWitness(state)
-  const { formerWitness: _, ...twoCopies } = state.twoCopies
-  return go({ ...state, twoCopies }, { type: 'store-witness', isCurrent: true })
+  return isFollowing || state.role === 'primary' ? leaveWitness(state) : stay(state)
+}
+
+/** No tail continues an empty or restored log. */
+function isNewDisk(state: State): boolean {
+  const stored = state.role === 'starting' ? state.stored : undefined
+  return stored?.kind === 'empty' || (stored?.kind === 'recovered' && stored.isRestored === true)
 }
 
 function isRecorded(state: State, config: CoreConfig): boolean {

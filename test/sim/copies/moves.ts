@@ -43,10 +43,25 @@ export class Moves {
     this.#abandonTail()
     await world.run(dice.upTo(20, 3_000))
     former.setDown(false)
-    if (dice.oneOf(false, false, true)) return await this.#goBackAlone(other)
+    if (dice.oneOf(false, false, true)) {
+      if (dice.oneOf(false, true)) await this.#returnEmpty(id)
+      return await this.#goBackAlone(other)
+    }
     world.start(id)
     if (dice.oneOf(false, true)) return await this.#expectService('with the new witness')
     await this.#undoHalfway(id)
+  }
+
+  /** The former primary has lost its disk. Its peer must not continue with it. */
+  async #returnEmpty(id): Promise<void> {
+    const world = this.#world
+    world.cutPower(id)
+    world.disks[id].wipe()
+    world.pair.diskOf(id)?.wipe?.()
+    this.#parties.hasLoss = true
+    world.start(id)
+    await world.run(3_000)
+    await this.#stop(id)
   }
 
   /** The former primary stays down, and only the former witness has its last calls. */

@@ -115,6 +115,40 @@ t.test('a lost tail elects nobody who may lack its calls', async (t) => {
   await end()
 })
 
+for (const cause of ['a damaged vote file', 'a move with one copy']) {
+  t.test(`after ${cause}, a former witness elects nobody`, async (t) => {
+    const { world, check, serves, end } = await open()
+    const restartBoth = async () => {
+      if (world.pair.primary.id === 'b') world.switchover(2_000)
+      assert.ok(await world.until(() => world.pair.primary?.id === 'a' && world.pair.isPaired))
+      for (const id of ['b', 'a']) await world.close(id)
+      check.onLoss()
+      world.start(...ids)
+      assert.ok(await world.until(() => world.pair.isPaired), world.describe())
+      assert.ok(await serves())
+    }
+    world.copies.b = cause === 'a move with one copy' ? 1 : 2
+    await restartBoth()
+    world.useWitness('second witness')
+    await restartBoth()
+    if (world.pair.primary.id === 'b') world.switchover(2_000)
+    assert.ok(await world.until(() => world.pair.primary?.id === 'a' && world.pair.isPaired))
+    await world.close('b')
+    assert.ok(await serves())
+    world.cutPower('a')
+
+    const { permits } = world.disks.b
+    const votes = [...permits.files.keys()].find((path) => path.endsWith('.vote'))
+    if (world.copies.b === 2) permits.flip(votes, 200)
+    world.copies.b = 2
+    world.useWitness('witness')
+    world.start('b')
+    t.notOk(await serves(5_000))
+    check.onLoss()
+    await end()
+  })
+}
+
 t.test('a grant that arrives after the election of the peer commits nothing', async (t) => {
   const { world, serves, end } = await open({ hangAfterMs: 500 })
   const claims = () => world.arbiter.record?.primary === 'b'
