@@ -17,6 +17,8 @@ export interface SecondCopy {
   readonly isHigh: boolean
   /** The tail is so near its quota that commands are refused. */
   readonly isFull: boolean
+  /** The bytes that commands may still add before `isFull`, less those on their way to the tail. */
+  readonly roomBytes: number
   /** The size of the requests that may be under way. Each takes room in the tail, even if it is refused. */
   readonly maxSubmittedBytes: number
   /** Calls `onResult` with whether the witness has granted no later epoch than this primary's. */

@@ -315,7 +315,7 @@ class ServiceHost<State> {
       onChange: () => this.#gateway.onChange(),
       onMaintenance: () => this.#gateway.onMaintenance(),
       afterStep: () => this.#gateway.afterStep(),
-      isTailFull: () => this.#gateway.isTailFull(),
+      tailRoom: () => this.#gateway.tailRoom(),
       onEvents: () => this.#gateway.onEvents(),
       onStarted: (...args) => this.#gateway.onStarted(...args),
       onDone: (ticket, faults) => this.#gateway.onDone(ticket, faults),

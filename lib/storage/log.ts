@@ -301,6 +301,11 @@ export class StorageLog {
     this.#completed = 0
   }
 
+  /** The size of the entries that are in no block yet. */
+  get openBytes(): number {
+    return this.#entries.writer.byteLength
+  }
+
   #onBlockFull(): void {
     this.#endBlock()
     if (this.hasGap) return

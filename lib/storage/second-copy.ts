@@ -220,6 +220,12 @@ export class TwoCopies<State> implements SecondCopy, SecondCopyPort {
     return this.#usedShare >= shares.full && this.#place === 'witness'
   }
 
+  get roomBytes(): number {
+    if (this.#place !== 'witness' || !this.#tail) return Number.POSITIVE_INFINITY
+    const pending = this.recent.bytes + this.#parts.log.openBytes
+    return (shares.full - this.#usedShare) * this.#tail.quotaBytes - pending
+  }
+
   get maxSubmittedBytes(): number {
     if (this.#place !== 'witness' || !this.#tail) return Number.POSITIVE_INFINITY
     return ((shares.last - shares.full) / 6) * this.#tail.quotaBytes

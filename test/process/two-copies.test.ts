@@ -187,7 +187,7 @@ t.test('near the quota, commands are refused and queries are answered', async (t
 
 for (const [name, args] of [
   ['fill', 'x'.repeat(20_000)],
-  ['grow', 500],
+  ['grow', 1_500],
 ]) {
   t.test(`at the quota, 64 callers of ${name} all get an error that they can retry`, async (t) => {
     const { pair, client, primary, standby } = await open(t, { tailBytes: 4_194_304 })

@@ -220,8 +220,8 @@ export class Gateway implements Observer {
     this.rows?.steps.afterStep()
   }
 
-  isTailFull(): boolean {
-    return this.load.isTailFull()
+  tailRoom(): number | undefined {
+    return this.#shared.member.server.secondCopy?.roomBytes
   }
 
   onEvents(): void {

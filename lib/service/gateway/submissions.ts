@@ -56,7 +56,9 @@ export interface ServiceMember {
       'add' | 'areAllowed' | 'accepted' | 'awaitsDisk' | 'pairTime'
     >
     readonly switchover?: Pick<Switchover<unknown>, 'clients'>
-    readonly secondCopy?: Pick<SecondCopy, 'isHigh' | 'isFull' | 'maxSubmittedBytes'> | undefined
+    readonly secondCopy?:
+      | Pick<SecondCopy, 'isHigh' | 'isFull' | 'roomBytes' | 'maxSubmittedBytes'>
+      | undefined
     readonly storage?: { sync(): Promise<unknown> } | undefined
   }
   receive(data: Uint8Array): Promise<Received>

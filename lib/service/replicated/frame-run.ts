@@ -137,8 +137,9 @@ export class FrameRun<State> {
     }
     const known = key === '' ? undefined : this.#replyForKey(key, { name, args, digest })
     if (known !== undefined) return known
+    const { rows } = this.#root
+    if (own || !rows?.outcome || rows.outcome.bytes < rows.tailRoom) return { args, digest }
     // The tail has filled since the call was submitted.
-    if (own || !this.#root.rows?.isTailFull) return { args, digest }
     return this.#runner.replies.unknown(placeholderName('tail-full'), 'command')
   }
 

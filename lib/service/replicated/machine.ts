@@ -100,8 +100,8 @@ export interface Observer {
   onMaintenance?(): void
   /** Follows `onMaintenance` if this member has run that step itself. */
   afterStep?(): void
-  /** See `SecondCopy.isFull`. */
-  isTailFull?(): boolean
+  /** See `SecondCopy.roomBytes`. */
+  tailRoom?(): number | undefined
   /** The event log has changed. */
   onEvents(): void
   /** A handler has called `ctx.start`. */
@@ -152,7 +152,7 @@ export class Machine<State> {
   /** Only the primary's own barriers change the catalog, each by one step of maintenance. */
   #prepareTables(rows: TableState, frame: Frame, ctx: FrameContext): void {
     const { database, maintenance, outcome } = rows
-    rows.isTailFull = !outcome?.isReplayed && this.#observer?.isTailFull?.() === true
+    if (!outcome?.isReplayed) rows.tailRoom = this.#observer?.tailRoom?.() ?? Infinity
     database.guard = ctx.readGuard?.handlers
     const { monitor } = this.#handlers
     const isStep = this.#isOwnBarrier(frame)

@@ -54,6 +54,10 @@ export class Outcome {
     this.#notes = notes ?? []
   }
 
+  get bytes(): number {
+    return this.#bytes
+  }
+
   get isFull(): boolean {
     return this.#bytes > fullBytes
   }

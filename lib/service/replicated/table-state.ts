@@ -20,8 +20,8 @@ export interface TableState {
   ignoresMigrate(): boolean
   /** Unlike release 0.5.0, the last known peer would run `KeptWork`'s queue, and record imports. */
   isPeerAfter05(): boolean
-  /** `SecondCopy.isFull` at the start of the frame. */
-  isTailFull: boolean
+  /** `SecondCopy.roomBytes` at the start of the frame. */
+  tailRoom: number
   /** Set during a frame. */
   outcome: Outcome | undefined
 }

@@ -124,7 +124,7 @@ export class ServiceTables implements TableProgram<Root> {
       keptTimers: new Map(),
       ignoresMigrate,
       isPeerAfter05: () => this.#peerReadsQueue,
-      isTailFull: false,
+      tailRoom: Infinity,
       outcome: undefined,
     }
     return { state: tablesOf(database), tables: bookkeeping, rows }
