@@ -9,7 +9,7 @@ import type { CallbackOwner, Following, HandlerRun, NamedCall } from '../api/pro
 import { pairingRecord, positionSwap, recordedEpoch } from '../core/claims.js'
 import type { CoreInput } from '../core/event.js'
 import { noArbiter } from '../core/roles/new-witness.js'
-import type { CoreConfig } from '../core/state.js'
+import type { CoreConfig, State as CoreState } from '../core/state.js'
 import { step } from '../core/step.js'
 import type { PermitStore } from '../files/permit-store.js'
 import type { RecordStore } from '../files/record-store.js'
@@ -240,7 +240,7 @@ export class Assembly<State> implements LoopPort {
       this.runtime.reconfigure({ permitKind: isAlways ? 'claim' : 'consent' })
     const [permit, vote] = [this.permits?.inherited, this.votes?.inherited]
     if (this.votes?.damage) this.#owner.fault(this.votes.damage)
-    const formerWitness = this.#formerWitness()
+    const formerWitness = this.runtime.config.hasTwoCopies && this.#formerWitness()
     const inherited = {
       ...(remembered && { remembered }),
       ...(permit && { permit }),
@@ -251,14 +251,16 @@ export class Assembly<State> implements LoopPort {
     this.#unit?.poll()
   }
 
-  /** With one copy, a member does not follow changes of the witness, so its disk may name none. */
   #formerWitness(): string | undefined {
     const { votes, negotiation } = this
-    if (!votes) return undefined
-    if (this.runtime.config.hasTwoCopies)
-      return votes.witness === negotiation.arbiter ? undefined : (votes.witness ?? noArbiter)
-    if ((votes.witness ?? noArbiter) !== noArbiter) votes.storeWitness(noArbiter)
-    return undefined
+    if (!votes || votes.witness === negotiation.arbiter) return undefined
+    return votes.witness ?? noArbiter
+  }
+
+  /** With one copy, the core does not follow changes of the witness. A later process may have two again. */
+  #forgetFormerWitness({ role, twoCopies }: CoreState): void {
+    if (twoCopies || role === 'starting' || role === 'stopped') return
+    if ((this.#formerWitness() ?? noArbiter) !== noArbiter) this.votes?.storeWitness(noArbiter)
   }
 
   /** The heartbeat thread has something to report. */
@@ -383,6 +385,7 @@ export class Assembly<State> implements LoopPort {
         trace(...transition)
         this.handover.onStep(transition[1], transition[2])
         this.negotiation.check()
+        this.#forgetFormerWitness(transition[2])
         const expected = pairingRecord(transition[0], transition[2], this.runtime.config)
         if (expected) this.#claims?.expect(expected)
       },

@@ -154,10 +154,18 @@ export function usesTail(state: StartingState): boolean {
   const other = peer?.condition === 'alive' ? peer.presence.stored : undefined
   if (!twoCopies || stored?.kind !== 'recovered' || !hasTail(record)) return false
   if (twoCopies.formerWitness !== undefined) return false
-  const isRestored = stored.isRestored || (other?.kind === 'recovered' && other.isRestored)
   // The tail has only the empty epoch of the member that has given way.
   const hasGivenWay = other?.kind === 'recovered' && (stored.hasGivenWay || other.hasGivenWay)
-  return !isRestored && !hasGivenWay && record?.history === stored.history
+  return !stored.isRestored && !hasGivenWay && record?.history === stored.history
+}
+
+/** Whether this member has a restored backup, and its peer can continue from the tail, which may be later. */
+export function yieldsToTail(state: StartingState): boolean {
+  const { stored, peer } = state
+  const [other, record] = [storedOfPeer(state), arbiterRecord(state)]
+  if (stored?.kind !== 'recovered' || !stored.isRestored || !hasTail(record)) return false
+  const isCandidate = peer?.presence.hasTwoCopies === true && mayVote(other)
+  return isCandidate && other.history === record?.history
 }
 
 /**
@@ -168,7 +176,7 @@ export function needsVote(state: StartingState): boolean {
   const { twoCopies, stored, peer } = state
   if (twoCopies?.formerWitness === undefined || stored?.kind !== 'recovered') return false
   // A primary with one copy has written no tail, and such members may be unable to vote.
-  if (stored.isSolo) return false
+  if (stored.isSolo || stored.isRestored) return false
   const other = storedOfPeer(state)
   if (other.kind !== 'recovered' || other.isRestored) return true
   return peer?.presence.hasTwoCopies === true && !other.isSolo && mayVote(stored) && mayVote(other)

@@ -7,7 +7,7 @@
 import type { Role } from '../api/events.js'
 import type { Problem } from '../api/problems.js'
 import type { Readiness } from '../api/status.js'
-import { needsVote } from '../core/cold-start.js'
+import { needsVote, yieldsToTail } from '../core/cold-start.js'
 import { awaitsTail } from '../core/roles/election.js'
 import { mayBeForced } from '../core/roles/force.js'
 import { noArbiter } from '../core/roles/new-witness.js'
@@ -235,6 +235,8 @@ export function coldStartReason(
   const has = own?.kind === 'recovered' ? `has recovered ${own.frames} frames` : 'has an empty disk'
   if (theirs?.stored?.kind === 'recovering')
     return `${subject} ${has}, and ${other} is still recovering`
+  if (yieldsToTail(state) && theirs?.role === 'starting')
+    return `${subject} has a backup, but ${other} and the witness's log tail may have later calls; to go back to the backup, empty the storage folder of ${other}`
   const isPeerActive = theirs !== undefined && !['starting', 'stopped'].includes(theirs.role)
   if (needsVote(state) && !isPeerActive && !theirs?.ballot)
     return `${subject} ${has}, but ${newWitnessReason(state, self)}`
@@ -267,9 +269,10 @@ export function coldStartReason(
 function newWitnessReason({ twoCopies }: StartingState, self: MemberId): string {
   const former = twoCopies?.formerWitness
   const start = `start member ${peerOf(self)} with its disk and the same witness`
+  const force = `force member ${self} and give up any calls in a log tail`
   return former === noArbiter
-    ? `it has not paired with two copies and this witness yet; ${start}, or force member ${self}`
-    : `its witness has changed; ${start}, or start member ${self} with its former arbiter, ${former}, whose log tail may have answered calls`
+    ? `its disk does not show that it has used this witness with two copies; ${start}, or ${force}`
+    : `its witness has changed; ${start}, or start member ${self} with its former arbiter, ${former}, whose log tail may have answered calls; if both are lost, ${force}`
 }
 
 /** The cause and the remedy when the records show a newer state than any disk has. */

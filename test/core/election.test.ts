@@ -158,13 +158,29 @@ t.test('the tail is not used unless it can continue this log', async (t) => {
     'a record without a tail': { kept: soloRecord('a', 101) },
     'another history': { kept: { ...formerRecord, history: otherHistory } },
     'a restored log': { stored: recovered({ isRestored: true }) },
-    'a restored peer': { peer: peer(reporting(recovered({ isRestored: true }))) },
     'an empty disk': { stored: empty },
   }
   for (const [name, over] of Object.entries(cases)) {
     t.strictSame(actions(candidate(over), idle), [], name)
     t.strictSame(actions(candidate(over), tailChecked()), [], name)
   }
+})
+
+t.test('a later backup leaves the start to the peer and the tail', async (t) => {
+  const start = (kept, onB = recovered()) => {
+    const [restored, other] = [new Core(a), new Core(b)]
+    restored.start(recovered({ frames: 55, isRestored: true })).apply({ type: 'kept', kept })
+    other.start(onB).apply({ type: 'kept', kept })
+    exchange(restored, other)
+    return { restored, other }
+  }
+  const { restored, other } = start(formerRecord)
+  t.equal(restored.last('claim'), undefined)
+  other.apply(timer('election'), timer('election'))
+  other.apply(tailChecked({ end: { epoch: baseEpoch, frames: 60 } }))
+  t.ok(other.last('fetch-tail'))
+  t.ok(start(soloRecord('a', 101)).restored.last('claim'), 'unless the record has no tail')
+  t.ok(start(formerRecord, empty).restored.last('claim'), 'or both folders were emptied')
 })
 
 const electing: StartingState = {

@@ -81,6 +81,14 @@ t.test('a member waits beside a new disk, until it is forced', async (t) => {
   }
 })
 
+t.test('a restored backup needs no vote, also if it hears its peer first', async (t) => {
+  const [own, other] = [new Core(a), new Core(b).start(empty)]
+  own.apply({ type: 'opened', formerWitness: 'none' }).apply({ type: 'kept', kept: formerRecord })
+  exchange(own, other)
+  own.apply({ type: 'recovered', stored: recovered({ isRestored: true }) })
+  t.ok(own.last('claim'))
+})
+
 t.test('the new witness counts once it names this primary, or the member is in sync', async (t) => {
   const noted = (state) => notes(actions(state, idle))
   t.strictSame(noted(standby({ twoCopies: left })), [true])
