@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict'
 import t from 'tap'
+import { tablesOf } from '#lib/tables/table.js'
 import { millis } from '#lib/util/branded.js'
 import { ArchiveCheck } from '../archive/check.js'
 import { started, stored, storedPair } from '../scripted.js'
@@ -148,6 +149,46 @@ for (const cause of ['a damaged vote file', 'a move with one copy']) {
     await end()
   })
 }
+
+t.test('a replaced primary that is elected again repeats no batch of an import', async (t) => {
+  const { world, serves, end, of } = await open({ seed: 2 })
+  const keys = [1_000_000, 1_000_001]
+  const records = keys.map((key) => JSON.stringify({ key, row: {} }))
+  const batch = { format: 1, table: 'bills', keys: [], records, isFormer: true, isDryRun: false }
+  const send = (id) => {
+    const sent = { isOver: false }
+    const control = world.network.rowsOf(id)
+    const onEnd = () => (sent.isOver = true)
+    control.import(batch, new AbortController().signal).then(onEnd, onEnd)
+    return sent
+  }
+  world.kill('b')
+  assert.ok(await serves())
+  // The batch must not wait behind one of the workload's own import.
+  world.workload.isIdle = true
+  await world.run(3_000)
+  world.partition()
+  world.arbiter.cut('a', true)
+  world.start('b')
+  assert.ok(await world.until(() => of('b').role === 'primary'))
+  const first = send('b')
+  assert.ok(await world.until(() => first.isOver))
+  const client = world.network.connect(world.clock, 60_000, { members: ['b'] })
+  let isPaid = false
+  client.call('pay', keys[0]).then((result) => (isPaid = result))
+  assert.ok(await world.until(() => isPaid))
+
+  const again = send('a')
+  await world.run(50)
+  world.cutPower('b')
+  world.arbiter.cut('a', false)
+  assert.ok(await world.until(() => again.isOver))
+  world.workload.isIdle = false
+  assert.ok(await serves())
+  const { bills } = tablesOf(of('a').server.current.state.rows.database)
+  t.ok(bills.get(keys[0]).isPaid)
+  await end()
+})
 
 t.test('a grant that arrives after the election of the peer commits nothing', async (t) => {
   const { world, serves, end } = await open({ hangAfterMs: 500 })

@@ -49,6 +49,8 @@ export class FormerImports {
   #begunAt = -Infinity
   /** Infinite unless this member is the primary. */
   #primarySince = Infinity
+  /** Ends the last task of `#inTurn`. */
+  #task: AbortController | undefined
 
   constructor(parts: FormerParts) {
     this.#parts = parts
@@ -59,6 +61,23 @@ export class FormerImports {
     const { member, clock } = this.#parts
     if (member.role !== 'primary') this.#primarySince = Infinity
     else if (this.#primarySince === Infinity) this.#primarySince = clock.now()
+    try {
+      if (this.#task) this.#parts.database()
+    } catch (error) {
+      this.#task?.abort(error)
+      this.#task = undefined
+    }
+  }
+
+  /** A task decides by the state at its start. It ends with the role, since another primary may then write the batch. */
+  #inTurn<Result>(
+    signal: AbortSignal,
+    task: (signal: AbortSignal) => Promise<Result>,
+  ): Promise<Result> {
+    return this.#parts.writer.inTurn(() => {
+      this.#task = new AbortController()
+      return task(AbortSignal.any([signal, this.#task.signal]))
+    })
   }
 
   onSearch(): void {
@@ -74,24 +93,24 @@ export class FormerImports {
 
   /** A command checks a batch without records or columns first, and then every batch before it writes any. */
   async onCheck(batch: ImportBatch, signal: AbortSignal): Promise<void> {
-    const { writer, clock } = this.#parts
+    const { clock } = this.#parts
     if (batch.records.length === 0 && batch.columns === undefined) {
       this.#begunAt = clock.now()
       return void this.#searches.pop()
     }
     const [id, begunAt] = [idOf(batch), this.#begunAt]
-    await writer.inTurn(() => this.#markChecked(batch.table, id, signal))
+    await this.#inTurn(signal, (own) => this.#markChecked(batch.table, id, own))
     // An earlier search, as by a listing of the tables, would make this command's write look resent.
     const doubtedAt = (searchAge: number) => this.#doubtedCount(batch, id, searchAge)
     while (doubtedAt(this.#searchAgeAt(begunAt)) > doubtedAt(searchMs)) await this.#pause()
   }
 
-  async write(batch: ImportBatch, signal: AbortSignal): Promise<WriteAnswer> {
+  async write(batch: ImportBatch, request: AbortSignal): Promise<WriteAnswer> {
     const { writer, clock } = this.#parts
     const [id, arrivedAt] = [idOf(batch), clock.now()]
     if (this.#searchAgeAt(arrivedAt) < pollMs) await this.#pause()
     const searchAge = this.#searchAgeAt(arrivedAt)
-    return writer.inTurn(async () => {
+    return this.#inTurn(request, async (signal) => {
       const progress = this.#progressSince(this.#recordingOf(batch.table), id)
       if (progress === undefined || progress.isChecked) {
         const records = batch.records.slice(0, this.#doubtedCount(batch, id, searchAge))

@@ -92,9 +92,11 @@ export class ImportWriter {
     const stepOf = (database: Database): Step => ({
       identity: opening,
       run: () => ({ count: 0 }),
-      store: (_answer, now) => change(database, now),
+      // The frame may run long after it was submitted.
+      store: (_answer, now) => (signal?.aborted ? '' : change(database, now)),
     })
     await this.#run(stepOf, signal)
+    signal?.throwIfAborted()
   }
 
   async #run(stepOf: (database: Database) => Step, signal?: AbortSignal): Promise<WriteAnswer> {
