@@ -17,10 +17,6 @@ export const shedErrors: Readonly<Record<ShedReason, { code: ErrorCode; text: st
   },
 }
 
-/** No service has a handler with this name. A call that must not run is answered as if it had it. */
-export const placeholderName = (reason: ShedReason | 'tail-full'): string =>
-  `(hotpair: ${reason} under load)`
-
 /** The most that the time between two answers counts. */
 const maxGapMs = 250
 /**

@@ -14,7 +14,6 @@ import type { LongGuard, ReadGuard } from '../../api/program.js'
 import { Codec } from '../../calls/codec.js'
 import { type Request, requestTypes } from '../../calls/messages.js'
 import type { ClockPort } from '../../ports/clock.js'
-import type { SecondCopy } from '../../server/durability.js'
 import type { Input, InputResolver } from '../../server/input/queue.js'
 import type { Reads } from '../../server/reads/reads.js'
 import type { Switchover } from '../../server/switchover.js'
@@ -56,15 +55,21 @@ export interface ServiceMember {
       'add' | 'areAllowed' | 'accepted' | 'awaitsDisk' | 'pairTime'
     >
     readonly switchover?: Pick<Switchover<unknown>, 'clients'>
-    readonly secondCopy?:
-      | Pick<SecondCopy, 'isHigh' | 'isFull' | 'roomBytes' | 'maxSubmittedBytes'>
-      | undefined
+    readonly secondCopy?: TailUse | undefined
     readonly storage?: { sync(): Promise<unknown> } | undefined
   }
   receive(data: Uint8Array): Promise<Received>
   /** `receive` without a promise. The input's ID must be valid. */
   submit(input: Input): void
   report(error: PairError): void
+}
+
+/** See `SecondCopy`. */
+interface TailUse {
+  readonly isHigh: boolean
+  readonly isFull: boolean
+  readonly roomBytes: number
+  readonly maxSubmittedBytes: number
 }
 
 export interface Measured {

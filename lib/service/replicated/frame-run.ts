@@ -12,7 +12,6 @@ import {
   retryReply,
   ticketOf,
 } from '../../calls/messages.js'
-import { placeholderName } from '../../calls/queueing.js'
 import type { FrameContext } from '../../server/replica/application.js'
 import { otherNamesOf } from '../declarations.js'
 import { bookkeepingOf, type Owner, ownerOf } from './bookkeeping.js'
@@ -28,6 +27,7 @@ import type { Starts } from './effects/starts.js'
 import type { Handlers, ServiceState } from './handlers.js'
 import { addKey, isReleased, makeRoomForKey, settleKey } from './keys.js'
 import { runQuery } from './queries.js'
+import { placeholderName } from './replies.js'
 import { rulesAt } from './rules.js'
 import type { ScopeParts } from './runners/handler-scope.js'
 import { ObjectRunner } from './runners/object-runner.js'

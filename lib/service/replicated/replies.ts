@@ -42,6 +42,9 @@ export interface ReplyScope {
   encode(value: unknown): string
 }
 
+/** No service has a handler with this name. A call that must not run is answered as if it had it. */
+export const placeholderName = (reason: string): string => `(hotpair: ${reason} under load)`
+
 /** `what` names the command or query. */
 export function unknownReply(codec: Codec, what: string): string {
   const message = `the service has no ${what}`

@@ -6,13 +6,8 @@
 
 import { Codec } from '../../../calls/codec.js'
 import { type CallsRequest, callKinds, failureReply, isFailure } from '../../../calls/messages.js'
-import {
-  placeholderName,
-  type ShedReason,
-  shedErrors,
-  shedReasons,
-} from '../../../calls/queueing.js'
-import { unknownReply } from '../../replicated/replies.js'
+import { type ShedReason, shedErrors, shedReasons } from '../../../calls/queueing.js'
+import { placeholderName, unknownReply } from '../../replicated/replies.js'
 
 const codec = new Codec()
 
