@@ -159,7 +159,7 @@ export function usesTail(state: StartingState): boolean {
   return !stored.isRestored && !hasGivenWay && record?.history === stored.history
 }
 
-/** Whether this member has a restored backup, and its peer can continue from the tail, which may be later. */
+/** Whether this member has a restored backup, and its peer may continue from a later tail. */
 export function yieldsToTail(state: StartingState): boolean {
   const { stored, peer } = state
   const [other, record] = [storedOfPeer(state), arbiterRecord(state)]
@@ -327,6 +327,9 @@ export function mayOverrulePeer(state: State, config: CoreConfig | undefined): b
   if (other?.kind === 'unusable' || other?.kind === 'empty') return own.kind !== 'empty'
   if (other?.kind !== 'recovered') return false
   if (other.isRestored && needsVote(state)) return true
+  // The tail may be unusable, and no vote can replace it. The witness grants at most one claim.
+  const needsTail = yieldsToTail(state) || (usesTail(state) && !state.peer?.presence.ballot)
+  if (needsTail && state.outage === undefined) return true
   if (own.kind !== 'empty' && areDisksBehindRecords(state)) return true
   return own.kind === 'recovered' ? isSplitBrain(own, other) : !reaches(other, own)
 }

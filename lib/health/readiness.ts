@@ -236,7 +236,7 @@ export function coldStartReason(
   if (theirs?.stored?.kind === 'recovering')
     return `${subject} ${has}, and ${other} is still recovering`
   if (yieldsToTail(state) && theirs?.role === 'starting')
-    return `${subject} has a backup, but ${other} and the witness's log tail may have later calls; to go back to the backup, empty the storage folder of ${other}`
+    return `${subject} has a backup, but ${other} and the witness's log tail may have later calls; if ${other} cannot continue from that tail, force the member with more frames and give up the tail's calls`
   const isPeerActive = theirs !== undefined && !['starting', 'stopped'].includes(theirs.role)
   if (needsVote(state) && !isPeerActive && !theirs?.ballot)
     return `${subject} ${has}, but ${newWitnessReason(state, self)}`

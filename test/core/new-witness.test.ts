@@ -2,6 +2,7 @@
 
 import t from 'tap'
 import { needsVote } from '#lib/core/cold-start.js'
+import { mayBeForced } from '#lib/core/roles/force.js'
 import { shouldChangeArbiter } from '#lib/core/roles/new-arbiter.js'
 import { epochOf } from '#lib/util/branded.js'
 import { Core, empty, exchange, force, recovered } from './disks.js'
@@ -15,6 +16,7 @@ import {
   idle,
   ownRecord,
   tailChecked,
+  timer,
   twoCopies,
   voter,
 } from './two-copies.js'
@@ -87,6 +89,29 @@ t.test('a restored backup needs no vote, also if it hears its peer first', async
   exchange(own, other)
   own.apply({ type: 'recovered', stored: recovered({ isRestored: true }) })
   t.ok(own.last('claim'))
+})
+
+t.test('beside a restored backup, a member continues or can be forced', async (t) => {
+  const tails = {
+    closed: tailChecked({ isOpen: false }),
+    failing: { type: 'tail-checked', tail: undefined },
+  }
+  for (const frames of [45, 50, 55])
+    for (const formerWitness of [undefined, 'none', moved.formerWitness])
+      for (const [name, checked] of Object.entries(tails)) {
+        const kept = { type: 'kept', kept: formerRecord }
+        const restored = new Core(a).start(recovered({ frames, isRestored: true })).apply(kept)
+        const other = new Core(b).apply({ type: 'opened', formerWitness }, kept)
+        other.apply({ type: 'recovered', stored: recovered() })
+        exchange(restored, other)
+        other.apply(timer('election'), timer('election'), checked)
+        t.equal(restored.last('claim'), undefined)
+        const { state: waiting } = restored
+        if (!other.last('claim')) for (const core of [restored, other]) core.apply(force, kept)
+        const claims = [restored, other].filter((core) => core.last('claim'))
+        t.equal(claims.length, 1, `${frames} frames, ${formerWitness}, a ${name} tail`)
+        t.notOk(mayBeForced({ ...waiting, outage: 'lasting' }, a), 'but not without the witness')
+      }
 })
 
 t.test('the new witness counts once it names this primary, or the member is in sync', async (t) => {
