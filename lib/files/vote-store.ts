@@ -4,10 +4,10 @@
  *
  *     u48 vote, little-endian │ the witness's identity in UTF-8, or nothing
  *
- * Failed writes are retried but not reported: the log in the same folder does that.
+ * Failed writes are retried until one succeeds.
  */
 
-import { PairError } from '../api/errors.js'
+import { PairError, reasonOf } from '../api/errors.js'
 import type { ClockPort } from '../ports/clock.js'
 import { type Epoch, epochOf, type MemberId, millis } from '../util/branded.js'
 import { decodeRecordFile, encodeRecordFile } from '../wire/record-file.js'
@@ -33,6 +33,8 @@ export class VoteStore {
   damage: PairError | undefined
   /** The one whose tail may continue the log. The disk may not have it yet. */
   witness: string | undefined
+  /** Why the last write has failed. */
+  failure: string | undefined
   readonly #options: VoteStoreOptions
   readonly #file: AtomicFile
   #vote: Epoch = epochOf(0)
@@ -105,14 +107,19 @@ export class VoteStore {
     }
     const onSaved = () => {
       if (this.#wanted === wanted) this.#wanted = undefined
+      this.failure = undefined
       wanted.onStored?.(vote)
       next()
     }
+    const onFailed = (error: unknown) => {
+      if (this.#wanted === undefined) return
+      this.failure = `cannot write ${this.#file.path}: ${reasonOf(error)}`
+      clock.setTimer(retryMs, next, 'periodic')
+    }
     content.writeUIntLE(vote, 0, voteBytes)
     this.#isWriting = true
-    this.#file.save(encodeRecordFile('vote', pair, content)).then(
-      () => clock.defer(onSaved),
-      () => this.#wanted && clock.setTimer(retryMs, next, 'periodic'),
-    )
+    this.#file
+      .save(encodeRecordFile('vote', pair, content))
+      .then(() => clock.defer(onSaved), onFailed)
   }
 }

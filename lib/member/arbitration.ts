@@ -67,7 +67,12 @@ export class Arbitration<State> {
   }
 
   get problems(): ProblemMessages {
+    const { votes, runtime } = this.#assembly
+    const failure = runtime.config.hasTwoCopies && votes?.failure
     return {
+      ...(failure && {
+        'tail-failing': `after a restart, this member could not be elected: ${failure}; check the disk`,
+      }),
       'arbiter-unreachable': this.#whyUnreachable,
       'arbiter-unwritable': this.#claims?.writeFailure,
     }

@@ -15,6 +15,7 @@ import { join } from 'node:path'
 import { connect } from 'hotpair/client'
 import t from 'tap'
 import { ids, ProcessPair, peerOf, secret } from '../support/process-pair.js'
+import { hotpair } from '../support/processes.js'
 import { aloneTiming, eventually, shortTiming, soon } from '../support/timing.js'
 
 t.jobs = 2
@@ -228,6 +229,40 @@ t.test('a witness that the pair has left elects nobody from its old tail', async
   pair.start(standby)
   await calls.advance()
   await calls.check(t)
+})
+
+t.test('a restored backup can be forced if the tail is lost too', async (t) => {
+  const { pair, client, primary, standby } = await open(t)
+  const [backup, config] = [join(pair.folder, 'backup'), pair.configOf(primary)]
+  await pair.kill(standby)
+  for (const count of [1, 2, 3]) t.equal(await client.call('add'), count)
+  t.has(await hotpair(t, ['backup', backup, '--config', config]), { code: 0 })
+  await pair.kill([primary, 'witness'])
+  rmSync(join(pair.diskOf(primary), 'storage'), { recursive: true })
+  for (const name of readdirSync(pair.folder, { recursive: true }))
+    if (name.endsWith('.tail')) rmSync(join(pair.folder, name))
+  t.has(await hotpair(t, ['restore', backup, '--config', config]), { code: 0 })
+  await pair.startWitness()
+  for (const id of ids) pair.start(id)
+  await pair.untilStatus(primary, ({ readiness }) => /has a backup.*force/.test(readiness.because))
+  await pair.client(primary).switchover({ to: primary, force: true }, 30_000)
+  t.equal(await client.call('add'), 4)
+  await pair.untilPaired()
+})
+
+t.test('the pair is not ready while a vote file cannot be written', async (t) => {
+  const { pair, primary, standby } = await open(t)
+  await pair.stop(standby)
+  const [path] = newestIn(join(pair.diskOf(standby), 'storage'), '.vote')
+  rmSync(path)
+  mkdirSync(path)
+  pair.start(standby)
+  const isFailing = (status) => status.role === 'standby' && hasProblem('tail-failing')(status)
+  const { readiness } = await pair.untilStatus(standby, isFailing)
+  t.match(readiness, { isReady: false, because: /cannot write .*\.vote/ })
+  await pair.untilStatus(primary, hasProblem('tail-failing'))
+  rmSync(path, { recursive: true })
+  await pair.untilReady(standby)
 })
 
 t.test('the option is turned on and off one member at a time', async (t) => {
