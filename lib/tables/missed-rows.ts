@@ -16,19 +16,29 @@ interface Miss {
 
 /** Of one table, in one command. All keys are stored ones. */
 export class MissedRows {
-  /** The rows that the command knows of, whatever it misses, and whether it has written them. */
-  readonly #known = new Map<ByteString, boolean>()
+  /** The rows that the command knows of, whatever it misses. Only a miss moves them to `#index`. */
+  readonly #read: ByteString[] = []
+  readonly #written: ByteString[] = []
+  #index: Map<ByteString, boolean> | undefined
   #unread: Map<ByteString, Miss> | undefined
   #undeleted: Map<ByteString, Miss> | undefined
   /** Those of `#unread` that `set` has written before they were known. */
   #replaced: Miss[] | undefined
+
+  /** Whether the command has written each row that it knows of. */
+  get #known(): ReadonlyMap<ByteString, boolean> {
+    this.#index ??= new Map()
+    for (const key of this.#read.splice(0)) if (!this.#index.has(key)) this.#index.set(key, false)
+    for (const key of this.#written.splice(0)) this.#index.set(key, true)
+    return this.#index
+  }
 
   isWritten(key: ByteString): boolean {
     return this.#known.get(key) === true
   }
 
   onKnown(key: ByteString): void {
-    if (!this.#known.has(key)) this.#known.set(key, false)
+    this.#read.push(key)
   }
 
   onMissed(key: ByteString, method: 'get' | 'has' | 'delete', miss: Miss): void {
@@ -47,7 +57,7 @@ export class MissedRows {
       this.#replaced ??= []
       this.#replaced.push(miss)
     }
-    this.#known.set(key, true)
+    this.#written.push(key)
   }
 
   /** Throws `ERR_HOTPAIR_TABLE_KEY`. */
