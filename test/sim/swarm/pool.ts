@@ -41,9 +41,12 @@ export async function runSeeds(work: Work): Promise<Result[]> {
 }
 
 export function sumOf(results: readonly Result[], key: keyof Outcome['counts']): number {
-  return results.reduce((sum, { counts }) => sum + counts[key], 0)
+  return results.reduce((sum, { counts }) => sum + (counts[key] ?? 0), 0)
 }
 
 export function minOf(results: readonly Result[], key: keyof Outcome['counts']): number {
-  return results.reduce((min, { counts }) => Math.min(min, counts[key]), Number.POSITIVE_INFINITY)
+  return results.reduce(
+    (min, { counts }) => Math.min(min, counts[key] ?? 0),
+    Number.POSITIVE_INFINITY,
+  )
 }
