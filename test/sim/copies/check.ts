@@ -18,7 +18,7 @@ export class TwoCopiesCheck {
   exposed = Number.POSITIVE_INFINITY
   readonly counts = {
     ...{ 'tail commits': 0, 'two parties': 0, 'one party': 0, 'lost disks': 0 },
-    ...{ fetches: 0, cuts: 0, votes: 0, forces: 0, moves: 0 },
+    ...{ fetches: 0, cuts: 0, votes: 0, forces: 0, moves: 0, restores: 0 },
   }
   readonly #world: World
   /** By epoch: the start of each epoch in its log. */

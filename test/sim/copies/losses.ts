@@ -3,6 +3,7 @@
  * last calls is away, the two parties that are left must not continue without those.
  */
 
+import { backUp, restore } from '#lib/storage/backup.js'
 import { peerOf } from '#lib/util/branded.js'
 import type { Dice } from '../storage/dice.js'
 import type { World } from '../world.js'
@@ -87,6 +88,35 @@ export class Losses {
     if (party === 'witness') world.loseRecord()
     else world.reconnect()
     await this.#tempt(id, party)
+  }
+
+  /** The solo primary's disk is replaced by a backup, which lacks the last calls of the tail. */
+  async restoreBackup(): Promise<void> {
+    const [world, dice, all] = [this.#world, this.#dice, this.#parties]
+    const id = await this.#runSolo()
+    if (id === undefined) return
+    const disk = world.disks[id]
+    const place = { ...world.pair.member(id).server.storage.place, disk: disk.diskOf(world.clock) }
+    const [path, image] = [`${place.folder}/backup`, disk.image()]
+    await all.serves(dice.oneOf(3, 20))
+    world.cutPower(id)
+    this.#spoil(id, 'wipe')
+    disk.revert(image)
+    await this.#untilDone(backUp(place, { path, temporary: `${path}.new` }, () => {}))
+    const backup = disk.files.get(path).slice()
+    disk.revert(new Map([[path, backup]]))
+    await this.#untilDone(restore(place, { path, bytes: backup.length }, () => {}))
+    disk.delete(path)
+    this.#check.counts.restores += 1
+    all.repair(dice.oneOf(id, peerOf(id)))
+    await world.run(dice.upTo(1, 300, 3_000))
+    await this.#tempt(id, peerOf(id))
+  }
+
+  async #untilDone(work: Promise<unknown>): Promise<void> {
+    let isDone = false
+    const done = work.finally(() => (isDone = true))
+    await Promise.all([done, this.#world.until(() => isDone, 60_000, 0.5)])
   }
 
   /** Resolves with a primary that has committed calls with the tail. */
