@@ -27,7 +27,7 @@ import type {
   TailState,
 } from '../state.js'
 import { chain, fence, go, hasSteppedDown, recordOf, soloPrimary, stay } from '../transition.js'
-import { leaveFormerWitness } from './new-witness.js'
+import { prepareVote } from './new-witness.js'
 import { stepDownAndFence } from './primary.js'
 import { becomePrimary, decideFromPeer, firstEpoch, recovering, startAgain } from './starting.js'
 
@@ -161,7 +161,7 @@ function isPreferred(own: RecoveredState, other: RecoveredState, config: CoreCon
 function vote(state: Candidate, epoch: Epoch, election: Election): Transition<State> {
   const withdrawal: Effect[] = state.claim ? [{ type: 'withdraw-claim' }] : []
   const voted = { ...state, highest: epoch, election: { ...election, vote: epoch } }
-  return chain(leaveFormerWitness(voted), (next) =>
+  return chain(prepareVote(voted), (next) =>
     go(next, { type: 'store-vote', vote: epoch }, ...withdrawal),
   )
 }

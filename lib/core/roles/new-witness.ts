@@ -22,7 +22,7 @@ export function leaveWitness(state: State): Transition<State> {
 }
 
 /** Until then, the member can be restarted with the former witness, whose tail may be the only other copy. */
-export function leaveFormerWitness(state: State): Transition<State> {
+export function prepareVote(state: State): Transition<State> {
   return state.twoCopies?.formerWitness === undefined ? stay(state) : leaveWitness(state)
 }
 
