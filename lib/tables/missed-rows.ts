@@ -14,9 +14,12 @@ interface Miss {
   readonly isChanged: () => boolean
 }
 
+/** A loop may name the same rows millions of times. */
+const maxListed = 1_024
+
 /** Of one table, in one command. All keys are stored ones. */
 export class MissedRows {
-  /** The rows that the command knows of, whatever it misses. Only a miss moves them to `#index`. */
+  /** The rows that the command knows of, whatever it misses. Most commands never need `#index`. */
   readonly #read: ByteString[] = []
   readonly #written: ByteString[] = []
   #index: Map<ByteString, boolean> | undefined
@@ -26,7 +29,7 @@ export class MissedRows {
   #replaced: Miss[] | undefined
 
   /** Whether the command has written each row that it knows of. */
-  get #known(): ReadonlyMap<ByteString, boolean> {
+  #known(): ReadonlyMap<ByteString, boolean> {
     this.#index ??= new Map()
     for (const key of this.#read.splice(0)) if (!this.#index.has(key)) this.#index.set(key, false)
     for (const key of this.#written.splice(0)) this.#index.set(key, true)
@@ -34,11 +37,11 @@ export class MissedRows {
   }
 
   isWritten(key: ByteString): boolean {
-    return this.#known.get(key) === true
+    return this.#known().get(key) === true
   }
 
   onKnown(key: ByteString): void {
-    this.#read.push(key)
+    if (this.#read.push(key) === maxListed) this.#known()
   }
 
   onMissed(key: ByteString, method: 'get' | 'has' | 'delete', miss: Miss): void {
@@ -53,16 +56,16 @@ export class MissedRows {
 
   onSet(key: ByteString): void {
     const miss = this.#unread?.get(key)
-    if (miss && !this.#known.has(key)) {
+    if (miss && !this.#known().has(key)) {
       this.#replaced ??= []
       this.#replaced.push(miss)
     }
-    this.#written.push(key)
+    if (this.#written.push(key) === maxListed) this.#known()
   }
 
   /** Throws `ERR_HOTPAIR_TABLE_KEY`. */
   checkCommit(): void {
     for (const miss of this.#replaced ?? []) if (miss.isChanged()) throw miss.error()
-    for (const [key, miss] of this.#undeleted ?? []) if (!this.#known.has(key)) throw miss.error()
+    for (const [key, miss] of this.#undeleted ?? []) if (!this.#known().has(key)) throw miss.error()
   }
 }
