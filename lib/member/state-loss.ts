@@ -22,7 +22,10 @@ export class StateLoss {
   /** Called with the core's state after every transition. */
   onTransition(state: State, self: MemberId): void {
     if (this.#seenHistories === undefined) return
-    for (const source of [state.record, arbiterRecord(state), state.peer?.presence]) {
+    const peer = state.peer?.presence
+    // A backup may be of any history.
+    const isBackup = peer?.stored?.kind === 'recovered' && peer.stored.isRestored
+    for (const source of [state.record, arbiterRecord(state), isBackup ? undefined : peer]) {
       if (source?.history !== undefined) this.#seenHistories.add(source.history)
     }
     this.#unusedHistory = unusedHistory(state, self) ?? this.#unusedHistory
