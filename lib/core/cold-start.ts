@@ -164,8 +164,10 @@ export function yieldsToTail(state: StartingState): boolean {
   const { stored, peer } = state
   const [other, record] = [storedOfPeer(state), arbiterRecord(state)]
   if (stored?.kind !== 'recovered' || !stored.isRestored || !hasTail(record)) return false
-  const isCandidate = peer?.presence.hasTwoCopies === true && mayVote(other)
-  return isCandidate && other.history === record?.history
+  if (!state.twoCopies && !peer?.presence.hasTwoCopies) return false
+  // Its files may yet be repaired.
+  if (other.kind === 'unusable') return true
+  return other.kind === 'recovered' && !other.isRestored && other.history === record?.history
 }
 
 /**

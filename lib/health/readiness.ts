@@ -236,7 +236,7 @@ export function coldStartReason(
   if (theirs?.stored?.kind === 'recovering')
     return `${subject} ${has}, and ${other} is still recovering`
   if (yieldsToTail(state) && theirs?.role === 'starting')
-    return `${subject} has a backup, but ${other} and the witness's log tail may have later calls; if ${other} cannot continue from that tail, force the member with more frames and give up the tail's calls`
+    return `${subject} has a backup, but the witness's log tail may have later calls, and ${other} has not continued from it; check the witness and the settings and disk of ${other}, or force the member with the later state and give up those calls`
   const isPeerActive = theirs !== undefined && !['starting', 'stopped'].includes(theirs.role)
   if (needsVote(state) && !isPeerActive && !theirs?.ballot)
     return `${subject} ${has}, but ${newWitnessReason(state, self)}`

@@ -7,7 +7,13 @@ import { PairError } from '../api/errors.js'
 import type { ForceOptions } from '../api/member.js'
 import { compareStored } from '../core/cold-start.js'
 import { awaitsTail } from '../core/roles/election.js'
-import { awaitsSecondDisk, isDiskInTheWay, isWaiting, mayBeForced } from '../core/roles/force.js'
+import {
+  awaitsSecondDisk,
+  isDiskInTheWay,
+  isPeerWinning,
+  isWaiting,
+  mayBeForced,
+} from '../core/roles/force.js'
 import { awaitsConsent } from '../core/roles/outage.js'
 import type { State as CoreState } from '../core/state.js'
 import { isInterrupted } from '../health/readiness.js'
@@ -49,7 +55,9 @@ export async function force<State>(
     (!arbitration.isRecordLost || host.state.mode !== 'paired')
   const isWaiver = mayWaive(host)
   if (isRestoring && !isWaiver) return isDryRun ? undefined : untilRestored(host, signal)
-  if (!mayBeForced(host.state, host.coreConfig) && !awaitsConsent(host.state) && !isWaiver) {
+  const { state, coreConfig } = host
+  const isAllowed = mayBeForced(state, coreConfig) && !isPeerWinning(state, coreConfig)
+  if (!isAllowed && !awaitsConsent(state) && !isWaiver) {
     throw refusal(host.state, refusalReason(host))
   }
   if (isDryRun) return
@@ -147,6 +155,8 @@ function refusalReason<State>({ state, coreConfig, arbitration }: Host<State>): 
     return 'it does not need the arbiter yet; the primary restores the record, at the latest when the standby is stopped'
   }
   const isWinning = state.role === 'starting' && compareStored(state, coreConfig) === 'wins'
+  if (isWinning && state.twoCopies)
+    return 'its peer may still continue with the witness; start the witness, or stop the peer first'
   if (isWinning) return 'it has the better stored state, and needs only its arbiter to continue'
   if (state.peer?.presence.stored?.kind === 'recovered') {
     return 'its peer has a better stored state; force that member, or stop it and move its files away'

@@ -17,6 +17,7 @@ import {
   recovering,
   reporting,
   soloRecord,
+  unusable,
   windowEnd,
 } from './disks.js'
 import {
@@ -176,11 +177,30 @@ t.test('a later backup leaves the start to the peer and the tail', async (t) => 
   }
   const { restored, other } = start(formerRecord)
   t.equal(restored.last('claim'), undefined)
-  other.apply(timer('election'), timer('election'))
+  t.ok(other.last('check-tail'), 'at once')
   other.apply(tailChecked({ end: { epoch: baseEpoch, frames: 60 } }))
   t.ok(other.last('fetch-tail'))
+  for (const damaged of [recovered({ isComplete: false }), unusable()]) {
+    const { restored: waiting } = start(formerRecord, damaged)
+    t.equal(waiting.last('claim'), undefined, 'also beside a damaged log')
+    t.ok(waiting.apply(force, { type: 'kept', kept: formerRecord }).last('claim'))
+  }
   t.ok(start(soloRecord('a', 101)).restored.last('claim'), 'unless the record has no tail')
   t.ok(start(formerRecord, empty).restored.last('claim'), 'or both folders were emptied')
+})
+
+t.test('a backup waits for the tail unless neither member has two copies', async (t) => {
+  for (const [own, peers] of [
+    [true, false],
+    [false, true],
+    [false, false],
+  ]) {
+    const restored = new Core({ ...a, hasTwoCopies: own })
+    const other = new Core({ ...b, hasTwoCopies: peers }).start(recovered())
+    restored.start(recovered({ frames: 55, isRestored: true }))
+    exchange(restored.apply({ type: 'kept', kept: formerRecord }), other)
+    t.equal(restored.last('claim') === undefined, own || peers)
+  }
 })
 
 const electing: StartingState = {

@@ -211,7 +211,13 @@ export function forceText(pair: PairStatus, to: MemberId): string {
     ]),
     '',
     ...lossWarning(pair, to),
+    ...tailWarning(pair.members[to]),
   ].join('\n')
+}
+
+function tailWarning(target: PairStatus['members'][MemberId]): readonly string[] {
+  const mayLackTail = isSeen(target) && target.role === 'starting' && target.storage?.secondCopy
+  return mayLackTail ? ["Calls that only the witness's log tail has will be lost."] : []
 }
 
 function lossWarning({ members }: PairStatus, to: MemberId): readonly string[] {

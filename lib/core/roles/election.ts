@@ -172,7 +172,9 @@ function patienceOf({ peer, stored }: Candidate, config: CoreConfig): number {
   const { role, stored: other } = peer.presence
   if (peer.condition !== 'alive' || peer.hungIn !== undefined || role === 'stopped') return 0
   if (role === 'primary' || role === 'standby') return Number.POSITIVE_INFINITY
-  const isBetter = other?.kind === 'recovered' && !isPreferred(stored, other, config)
+  // A restored backup waits for this member.
+  const isBetter =
+    other?.kind === 'recovered' && !other.isRestored && !isPreferred(stored, other, config)
   return role === 'starting' && !isBetter && other?.kind !== 'recovering'
     ? 0
     : windowsToListen(config)

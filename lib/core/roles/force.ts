@@ -109,7 +109,7 @@ export function allowForFork(forced: Transition<State>, config: CoreConfig): Tra
 }
 
 /** After a split brain, the winner begins by itself unless `reunion` is `'halt'`. */
-function isPeerWinning(state: State, config: CoreConfig): boolean {
+export function isPeerWinning(state: State, config: CoreConfig): boolean {
   if (state.role !== 'starting' || state.peer?.condition !== 'alive') return false
   return compareStored(state, config) === 'loses'
 }
