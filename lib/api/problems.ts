@@ -61,6 +61,7 @@ export const problemKinds = [
   'tail-high',
   'tail-full',
   'tail-failing',
+  'vote-failing',
 ] as const
 
 /** The kind of a problem. docs/MONITORING.md#problems gives the cause and the remedy of each. */

@@ -93,6 +93,8 @@ const table: Readonly<Record<ProblemKind, Row>> = {
   'tail-full': { primary: ['room'] },
   // A new primary could commit nothing without its peer.
   'tail-failing': { primary: ['takeover', 'cleanStop'], standby: ['takeover', 'cleanStop'] },
+  // A member that is in sync takes over without its vote file.
+  'vote-failing': {},
 }
 
 /**

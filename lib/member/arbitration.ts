@@ -71,7 +71,7 @@ export class Arbitration<State> {
     const failure = runtime.config.hasTwoCopies && votes?.failure
     return {
       ...(failure && {
-        'tail-failing': `after a restart, this member could not be elected: ${failure}; check the disk`,
+        'vote-failing': `${failure}; after a restart, this member might not continue without its peer. Check the disk`,
       }),
       'arbiter-unreachable': this.#whyUnreachable,
       'arbiter-unwritable': this.#claims?.writeFailure,

@@ -51,6 +51,7 @@ const faultCodes: { readonly [Kind in ProblemKind]?: ErrorCode } = {
   'compaction-failing': 'ERR_HOTPAIR_STORAGE',
   'no-second-copy': 'ERR_HOTPAIR_SECOND_COPY',
   'tail-failing': 'ERR_HOTPAIR_SECOND_COPY',
+  'vote-failing': 'ERR_HOTPAIR_FOLDER',
   'archive-failing': 'ERR_HOTPAIR_ARCHIVE',
   'archive-behind': 'ERR_HOTPAIR_ARCHIVE',
 }

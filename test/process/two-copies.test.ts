@@ -245,24 +245,29 @@ t.test('a restored backup can be forced if the tail is lost too', async (t) => {
   await pair.startWitness()
   for (const id of ids) pair.start(id)
   await pair.untilStatus(primary, ({ readiness }) => /has a backup.*force/.test(readiness.because))
-  await pair.client(primary).switchover({ to: primary, force: true }, 30_000)
+  const force = (to) => pair.client(to).switchover({ to, force: true }, 30_000)
+  await pair.untilStatus(standby, ({ readiness }) => /which is starting/.test(readiness.because))
+  await t.rejects(force(standby), { code: 'ERR_HOTPAIR_FORCE', message: /better stored state/ })
+  await force(primary)
   t.equal(await client.call('add'), 4)
   await pair.untilPaired()
 })
 
-t.test('the pair is not ready while a vote file cannot be written', async (t) => {
+t.test('a vote file that cannot be written is reported, and blocks no switchover', async (t) => {
   const { pair, primary, standby } = await open(t)
   await pair.stop(standby)
   const [path] = newestIn(join(pair.diskOf(standby), 'storage'), '.vote')
   rmSync(path)
   mkdirSync(path)
   pair.start(standby)
-  const isFailing = (status) => status.role === 'standby' && hasProblem('tail-failing')(status)
-  const { readiness } = await pair.untilStatus(standby, isFailing)
-  t.match(readiness, { isReady: false, because: /cannot write .*\.vote/ })
-  await pair.untilStatus(primary, hasProblem('tail-failing'))
+  const { problems } = await pair.untilStatus(primary, hasProblem('vote-failing'))
+  t.match(problems, [{ member: standby, message: /cannot write .*\.vote/ }])
+  for (const to of [standby, primary]) {
+    await pair.untilReady(to)
+    t.has(await pair.client(peerOf(to)).switchover({ to }, 30_000), { isDone: true })
+  }
   rmSync(path, { recursive: true })
-  await pair.untilReady(standby)
+  await pair.untilStatus(standby, (status) => status.problems.length === 0)
 })
 
 t.test('the option is turned on and off one member at a time', async (t) => {
