@@ -18,23 +18,27 @@ export class StateLoss {
   /** Histories seen while this member was empty; undefined once it has had a state. */
   #seenHistories: Set<string> | undefined = new Set()
   #unusedHistory: string | undefined
+  /** That of this member's disk, and that of a backup which its peer has restored. */
+  #storedHistory: string | undefined
+  #backupHistory: string | undefined
 
   /** Called with the core's state after every transition. */
   onTransition(state: State, self: MemberId): void {
     if (this.#seenHistories === undefined) return
-    const peer = state.peer?.presence
-    // A backup may be of any history.
-    const isBackup = peer?.stored?.kind === 'recovered' && peer.stored.isRestored
-    for (const source of [state.record, arbiterRecord(state), isBackup ? undefined : peer]) {
+    for (const source of [state.record, arbiterRecord(state), state.peer?.presence]) {
       if (source?.history !== undefined) this.#seenHistories.add(source.history)
     }
     this.#unusedHistory = unusedHistory(state, self) ?? this.#unusedHistory
+    const [own, other] = [state.role === 'starting' && state.stored, state.peer?.presence.stored]
+    if (own && own.kind === 'recovered') this.#storedHistory = own.history
+    if (other?.kind === 'recovered' && other.isRestored) this.#backupHistory = other.history
   }
 
   /** The member has become primary or standby of `history`. Returns the fault to emit, if any. */
   onJoined(history: string | undefined, counts: ServerCounts, at: number): PairError | undefined {
+    const unusedBackup = history === this.#storedHistory ? this.#backupHistory : undefined
     const formerHistory = [...(this.#seenHistories ?? [])].findLast(
-      (each) => each !== history && each !== this.#unusedHistory,
+      (each) => each !== history && each !== this.#unusedHistory && each !== unusedBackup,
     )
     this.#seenHistories = undefined
     const isBuiltOnEarlierState = counts.whole > counts.frameNo + counts.lag
