@@ -211,12 +211,16 @@ export function forceText(pair: PairStatus, to: MemberId): string {
     ]),
     '',
     ...lossWarning(pair, to),
-    ...tailWarning(pair.members[to]),
+    ...tailWarning(pair, to),
   ].join('\n')
 }
 
-function tailWarning(target: PairStatus['members'][MemberId]): readonly string[] {
-  const mayLackTail = isSeen(target) && target.role === 'starting' && target.storage?.secondCopy
+function tailWarning({ members }: PairStatus, to: MemberId): readonly string[] {
+  const target = members[to]
+  const hasTwoCopies = Object.values(members).some(
+    (each) => isSeen(each) && each.storage?.secondCopy,
+  )
+  const mayLackTail = hasTwoCopies && isSeen(target) && target.role === 'starting'
   return mayLackTail ? ["Calls that only the witness's log tail has will be lost."] : []
 }
 

@@ -49,7 +49,7 @@ t.test('the command warns if the peer has more data or is unreachable', async (t
 
 t.test('with two copies, a starting member is warned of the tail', async (t) => {
   const storage = { state: 'ok', secondCopy: { tailBytes: 0, quotaBytes: 0 } }
-  const pair = pairOf({ ...fenced(5), role: 'starting', storage }, { ...fenced(5), storage })
+  const pair = pairOf({ ...fenced(5), role: 'starting' }, { ...fenced(5), storage })
   t.match(forceText(pair, 'a'), 'log tail')
   t.notMatch(forceText(pair, 'b'), 'log tail')
 })
