@@ -96,8 +96,12 @@ export class Losses {
     const id = await this.#runSolo()
     if (id === undefined) return
     const disk = world.disks[id]
-    const place = { ...world.pair.member(id).server.storage.place, disk: disk.diskOf(world.clock) }
+    const { storage, replica, reads } = world.pair.member(id).server
+    const place = { ...storage.place, disk: disk.diskOf(world.clock) }
     const [path, image] = [`${place.folder}/backup`, disk.image()]
+    const { frames } = storage.log
+    // TWO-COPIES.md: "A backup with calls that the pair has dropped does not join"
+    await world.until(() => replica.formerFrames + reads.accepted >= frames, 10_000, 0.5)
     await all.serves(dice.oneOf(3, 20))
     world.cutPower(id)
     this.#spoil(id, 'wipe')
