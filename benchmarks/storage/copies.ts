@@ -61,7 +61,9 @@ async function rates(stage: Stage, connections: number, { scale, signal }: Run):
   }
   const services = [await load(synced), await load(paired), await load(solo)]
   const what = `transfers, ${connections === 1 ? 'one connection' : `${connections} connections`}`
-  const { rows } = await compareRates({ what, services, peers: [] }, scale, signal)
+  // Blocks differ by a quarter, so five cannot show a difference of 5 %.
+  const blocks = { ...scale, n: countOf(scale, 20, 1) }
+  const { rows } = await compareRates({ what, services, peers: [] }, blocks, signal)
   const ratio = (own: Row | undefined, base: Row | undefined, bound: number) =>
     atLeast(
       `${what}: ${own?.subject} / ${base?.subject}`,
