@@ -33,6 +33,7 @@ import {
   edgeBytes,
   type FileBlock,
   readBlocks,
+  readError,
   readSnapshotFile,
 } from './read-blocks.js'
 
@@ -231,8 +232,8 @@ export class StorageFolder {
     const { end, hasMark } = yield* readBlocks(this.place, { ...segment, checksOffsets: true })
     if (end === segment.bytes && hasMark) return
     // Writes do not overlap, so a later one proves that this part had reached the disk.
-    const isTorn =
-      isLast && hasMark && ((await this.#lastMark(segment, end))?.syncedBytes ?? 0) <= end
+    const laterMark = () => this.#lastMark(segment, end).catch(unreadable(segment.path, end))
+    const isTorn = isLast && hasMark && ((await laterMark())?.syncedBytes ?? 0) <= end
     if (!isTorn) throw damageError(segment.path, end, 'a block is missing or fails its checksum')
     this.tornBytes = segment.bytes - end
     segment.bytes = end
@@ -287,7 +288,8 @@ export class StorageFolder {
       const { no, bytes } = note.log
       const log = this.chain.find((each) => each.no === no)
       if (log && log.bytes >= bytes) continue
-      if (!this.#fallsShortOf(note, await this.#lastFoundMark())) continue
+      const mark = await this.#lastFoundMark().catch(unreadable(this.place.folder, 0))
+      if (!this.#fallsShortOf(note, mark)) continue
       const what = log ? 'its intact part ends there' : 'the file is missing'
       throw damageError(
         this.pathOf(no, 'log'),
@@ -586,6 +588,12 @@ export class StorageFolder {
     await disk.sync(folder)
     this.#throwIfLost(losses)
     return stats
+  }
+}
+
+function unreadable(path: string, offset: number): (cause: unknown) => never {
+  return (cause) => {
+    throw readError(path, offset, cause)
   }
 }
 

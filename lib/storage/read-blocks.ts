@@ -44,6 +44,19 @@ export function damageError(path: string, offset: number, what: string): PairErr
   )
 }
 
+const readErrors = new WeakSet<object>()
+
+/** It counts as damage, but may pass. */
+export function readError(path: string, offset: number, cause: unknown): PairError {
+  const error = damageError(path, offset, `it cannot be read (${reasonOf(cause)})`)
+  readErrors.add(error)
+  return error
+}
+
+export function isReadError(error: unknown): boolean {
+  return error instanceof PairError && readErrors.has(error)
+}
+
 /** Yields the blocks of a snapshot or a backup. Returns whether it has a mark. */
 export async function* readSnapshotFile(
   place: ReadPlace,
@@ -61,7 +74,7 @@ export async function* readBlocks(
 ): AsyncGenerator<FileBlock, { end: number; hasMark: boolean; isEnded: boolean }> {
   let blocks = storageBlocks(crc32c, from)
   const unreadable = (cause: unknown) => {
-    throw damageError(path, blocks.offset, `it cannot be read (${reasonOf(cause)})`)
+    throw readError(path, blocks.offset, cause)
   }
   const reader = await disk.open(path).catch(unreadable)
   const isIntact = async (block: LongBlock) => {

@@ -1,7 +1,7 @@
 /**
  * A member's storage until it becomes primary or follows one: runs the `Recovery` and tells the core
  * what the disk holds. It starts over if an operator puts a newer state into the folder meanwhile,
- * or if the member has released its state for a transfer and then lost the primary.
+ * if a read error has passed, or if the member has released its state for a transfer and then lost the primary.
  */
 
 import { PairError } from '../api/errors.js'
@@ -20,7 +20,7 @@ import { StorageFolder } from './folder.js'
 import type { StorageLog } from './log.js'
 import { findLogEnd } from './log-end.js'
 import { LogPlayer } from './player.js'
-import type { FileBlock } from './read-blocks.js'
+import { type FileBlock, isReadError } from './read-blocks.js'
 import { continuedCodes, Recovery } from './recovery.js'
 
 /** The former code can still recover after these. */
@@ -28,6 +28,9 @@ const otherCodeErrors = ['ERR_HOTPAIR_RESULTS_DIFFER', 'ERR_HOTPAIR_STORAGE_VERS
 
 /** A recovery that has read nothing for this many windows counts as stalled. */
 const stalledChecks = 3
+
+/** After a read error, the files are tried again at this interval, but for at most a tenth of the time. */
+const rereadMs = 1_000
 
 interface StartupParts<State> {
   readonly context: Pick<ServerContext<State>, 'options' | 'events' | 'replica'>
@@ -55,6 +58,8 @@ interface Blocked {
   /** See `CommittedFrames`. */
   readonly committed: number | undefined
   readonly proceed: () => void
+  /** The read error has passed. */
+  isReadable?: boolean
 }
 
 type Phase<State> =
@@ -71,6 +76,7 @@ export class Startup<State> {
   /** The member has offered its state to a cold start, perhaps after following, and begun no epoch since. */
   #isOffered = false
   #progressTimer: Timer | undefined
+  #rereadTimer: Timer | undefined
   /** What the running recovery has announced. */
   #end: AnnouncedEnd | undefined
   /** Where the running recovery must end. */
@@ -146,6 +152,7 @@ export class Startup<State> {
   cancel(): void {
     this.#recovery?.cancel()
     this.#progressTimer?.clear()
+    this.#rereadTimer?.clear()
     this.blocked?.proceed()
     this.#phase = { type: 'done' }
   }
@@ -295,17 +302,50 @@ export class Startup<State> {
     await new Promise<void>((proceed) => {
       context.options.clock.defer(() => {
         if (recovery === undefined || recovery !== this.#recovery) return proceed()
-        this.#phase = {
-          type: 'blocked',
-          recovery,
-          blocked: { stored, error, mark, committed, proceed },
-        }
+        const blocked = { stored, error, mark, committed, proceed }
+        this.#phase = { type: 'blocked', recovery, blocked }
+        if (isReadError(error)) this.#rereadLater(blocked, rereadMs)
         flags.onUnusable(mark)
         log.keepFiles(error.code === 'ERR_HOTPAIR_STORAGE_DAMAGED')
         context.events.fault(error)
         context.events.recovered(stored)
       })
     })
+  }
+
+  #rereadLater(blocked: Blocked, delayMs: number): void {
+    const { clock } = this.#parts.context.options
+    this.#rereadTimer = clock.setTimer(
+      millis(delayMs),
+      () => void this.#reread(blocked),
+      'periodic',
+    )
+  }
+
+  /** Asks the core to start over once the files can be read. It may be busy, so this is repeated. */
+  async #reread(blocked: Blocked): Promise<void> {
+    const { options, events } = this.#parts.context
+    const startedAt = options.clock.now()
+    const isReadable = blocked.isReadable ?? (await this.#canRead(blocked))
+    options.clock.defer(() => {
+      if (blocked !== this.blocked) return
+      this.#rereadLater(blocked, Math.max(rereadMs, 9 * (options.clock.now() - startedAt)))
+      if (!isReadable) return
+      blocked.isReadable = true
+      events.diskChanged()
+    })
+  }
+
+  /** Other damage is left to the recovery, which may salvage the log up to there. */
+  async #canRead(blocked: Blocked): Promise<boolean> {
+    const { folder } = this.#parts
+    try {
+      for await (const _ of folder.read()) if (blocked !== this.blocked) return false
+      await folder.checkEnd()
+      return true
+    } catch (error) {
+      return !isReadError(error)
+    }
   }
 
   // Files that an operator brings

@@ -273,7 +273,13 @@ export class Storage<State> implements StoragePort<State> {
   }
 
   recover(isSalvaging: boolean): void {
-    if (this.#replica.isReleased) void this.#startup.recoverReleased(() => this.#stopLogging())
+    const isRepeated = this.#startup.blocked?.isReadable
+    if (isRepeated) {
+      this.#replica.release()
+      this.#replica.machine.clearPages()
+    }
+    if (isRepeated || this.#replica.isReleased)
+      void this.#startup.recoverReleased(() => this.#stopLogging())
     else this.#startup.recover(isSalvaging)
   }
 

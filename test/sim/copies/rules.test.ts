@@ -103,6 +103,24 @@ t.test('a member alone answers nothing until it is forced', async (t) => {
   t.equal(world.pair.primary.server.storage.status.secondCopy.at, 'standby')
 })
 
+t.test('a member continues once a read error of its recovery has passed', async (t) => {
+  for (const reads of [0, 8, 16, 17, 18, 19, 22]) {
+    const { world, serves, end, of } = await open()
+    await world.close('b')
+    assert.ok(await serves())
+    world.cutPower('a')
+    world.start('b')
+    assert.ok(await world.until(() => of('b').state.stored?.kind === 'recovering', 1_000, 0.05))
+    const { steps } = world.disks.b
+    await world.until(() => world.disks.b.steps >= steps + reads, 1_000, 0.05)
+    world.failDisk('b', 'broken', 20_000)
+    t.notOk(await serves(3_000))
+    world.failDisk('b', undefined)
+    t.ok(await serves(), `after ${reads} steps`)
+    await end()
+  }
+})
+
 t.test('a lost tail elects nobody who may lack its calls', async (t) => {
   const { world, check, serves, end } = await withFork()
   check.onLoss()
