@@ -29,8 +29,8 @@ const otherCodeErrors = ['ERR_HOTPAIR_RESULTS_DIFFER', 'ERR_HOTPAIR_STORAGE_VERS
 /** A recovery that has read nothing for this many windows counts as stalled. */
 const stalledChecks = 3
 
-/** After a read error, the files are tried again at this interval, but for at most a tenth of the time. */
-const rereadMs = 1_000
+/** After a read error, the files are tried again. The pause is longer after a long attempt. */
+const rereadMs = { least: 1_000, most: 5_000 }
 
 interface StartupParts<State> {
   readonly context: Pick<ServerContext<State>, 'options' | 'events' | 'replica'>
@@ -47,6 +47,8 @@ interface StartupParts<State> {
   readonly onBlock?: ((block: FileBlock, recovery: Recovery<State>) => void) | undefined
   /** The state is about to be reported, so the files matter from now on. */
   watchFiles(): void
+  /** Drops what a blocked recovery has loaded, and reads the files again. */
+  readonly startOver: () => void
 }
 
 /** A recovery that cannot continue. */
@@ -140,9 +142,19 @@ export class Startup<State> {
     if (this.#phase.type === 'unread' && this.#parts.folder.isEmpty) return this.#finish()
     if (this.#phase.type !== 'blocked') return this.hasRecovered ? this.#report() : this.#start()
     const { recovery, blocked } = this.#phase
+    if (blocked.isReadable) return this.#parts.startOver()
     if (!isSalvaging) return this.#parts.context.events.recovered(blocked.stored)
-    this.#phase = { type: 'recovering', recovery }
-    blocked.proceed()
+    const salvage = () => {
+      this.#phase = { type: 'recovering', recovery }
+      blocked.proceed()
+    }
+    if (!isReadError(blocked.error)) return salvage()
+    // The disk may have been repaired since the last attempt.
+    void this.#canRead(blocked).then((isReadable) =>
+      this.#parts.context.options.clock.defer(() => {
+        if (blocked === this.blocked) (isReadable ? this.#parts.startOver : salvage)()
+      }),
+    )
   }
 
   onEpoch(): void {
@@ -304,7 +316,7 @@ export class Startup<State> {
         if (recovery === undefined || recovery !== this.#recovery) return proceed()
         const blocked = { stored, error, mark, committed, proceed }
         this.#phase = { type: 'blocked', recovery, blocked }
-        if (isReadError(error)) this.#rereadLater(blocked, rereadMs)
+        if (isReadError(error)) this.#rereadLater(blocked, 0)
         flags.onUnusable(mark)
         log.keepFiles(error.code === 'ERR_HOTPAIR_STORAGE_DAMAGED')
         context.events.fault(error)
@@ -313,7 +325,8 @@ export class Startup<State> {
     })
   }
 
-  #rereadLater(blocked: Blocked, delayMs: number): void {
+  #rereadLater(blocked: Blocked, attemptMs: number): void {
+    const delayMs = Math.min(rereadMs.most, rereadMs.least + 9 * attemptMs)
     const { clock } = this.#parts.context.options
     this.#rereadTimer = clock.setTimer(
       millis(delayMs),
@@ -329,7 +342,7 @@ export class Startup<State> {
     const isReadable = blocked.isReadable ?? (await this.#canRead(blocked))
     options.clock.defer(() => {
       if (blocked !== this.blocked) return
-      this.#rereadLater(blocked, Math.max(rereadMs, 9 * (options.clock.now() - startedAt)))
+      this.#rereadLater(blocked, options.clock.now() - startedAt)
       if (!isReadable) return
       blocked.isReadable = true
       events.diskChanged()

@@ -165,7 +165,6 @@ export class Storage<State> implements StoragePort<State> {
       replaceLog: () => this.#tryRebase(() => this.#capture(), log.end),
       fault: (error) => this.#events.fault(error),
     })
-    const onReplayFailed = () => this.#upkeep.scrubber.hurry('all')
     const { storesBy } = replica.machine.traits
     const parts = {
       ...options,
@@ -174,7 +173,7 @@ export class Storage<State> implements StoragePort<State> {
       states,
       room: owner.room,
       turns: this.turns,
-      onReplayFailed,
+      onReplayFailed: () => this.#upkeep.scrubber.hurry('all'),
       untilSecured:
         secondCopy &&
         ((frames: number, signal: AbortSignal) => secondCopy.untilSecured(frames, signal)),
@@ -186,6 +185,7 @@ export class Storage<State> implements StoragePort<State> {
       matchedFrames: () => this.#matchedFrames,
       onRecovered: (...args) => this.#onRecovered(...args),
       onBlock: secondCopy && ((...args) => this.#onRecoveredBlock(...args)),
+      startOver: () => this.#startOver(),
       watchFiles: () => this.#beginWaiting(),
     })
     this.#outgoing = this.#createOutgoing()
@@ -273,14 +273,14 @@ export class Storage<State> implements StoragePort<State> {
   }
 
   recover(isSalvaging: boolean): void {
-    const isRepeated = this.#startup.blocked?.isReadable
-    if (isRepeated) {
-      this.#replica.release()
-      this.#replica.machine.clearPages()
-    }
-    if (isRepeated || this.#replica.isReleased)
-      void this.#startup.recoverReleased(() => this.#stopLogging())
+    if (this.#replica.isReleased) void this.#startup.recoverReleased(() => this.#stopLogging())
     else this.#startup.recover(isSalvaging)
+  }
+
+  #startOver(): void {
+    this.#replica.release()
+    this.#replica.machine.clearPages()
+    void this.#startup.recoverReleased(() => this.#stopLogging())
   }
 
   async #stopLogging(): Promise<void> {

@@ -121,6 +121,24 @@ t.test('a member continues once a read error of its recovery has passed', async 
   }
 })
 
+t.test('a force just after a read error has passed salvages nothing', async (t) => {
+  const { world, serves, end, of } = await open()
+  const { frames } = of('b').server.storage.log.durable
+  await world.close('b')
+  assert.ok(await serves())
+  world.cutPower('a')
+  world.start('b')
+  assert.ok(await world.until(() => of('b').server.replica.current, 1_000, 0.05))
+  world.failDisk('b', 'broken', 20_000)
+  assert.ok(await world.until(() => of('b').state.stored.isSalvageable, 500, 1))
+  world.failDisk('b', undefined)
+  world.force('b')
+  assert.ok(await world.until(() => of('b').state.stored?.kind === 'recovered', 500, 0.05))
+  t.ok(of('b').state.stored.isComplete && of('b').state.stored.frames >= frames)
+  t.ok(await serves())
+  await end()
+})
+
 t.test('a lost tail elects nobody who may lack its calls', async (t) => {
   const { world, check, serves, end } = await withFork()
   check.onLoss()
