@@ -159,29 +159,43 @@ export function usesTail(state: StartingState): boolean {
   return !stored.isRestored && !hasGivenWay && record?.history === stored.history
 }
 
-/** Whether this member has a restored backup, and its peer may continue from a later tail. */
+/**
+ * Whether this member has a restored backup, and its peer may continue from a later tail. The record
+ * proves nothing, because the tail may be at a former witness or on a volume that is not mounted.
+ */
 export function yieldsToTail(state: StartingState): boolean {
-  const { stored, peer } = state
-  const [other, record] = [storedOfPeer(state), arbiterRecord(state)]
-  if (stored?.kind !== 'recovered' || !stored.isRestored || !hasTail(record)) return false
-  if (!state.twoCopies && !peer?.presence.hasTwoCopies) return false
+  const { stored } = state
+  if (stored?.kind !== 'recovered' || !stored.isRestored || !mayKeepTwoCopies(state)) return false
+  const other = storedOfPeer(state)
   // Its files may yet be repaired.
-  if (other.kind === 'unusable') return true
-  return other.kind === 'recovered' && !other.isRestored && other.history === record?.history
+  return other.kind === 'unusable' || isOwnLog(other)
 }
 
 /**
- * Whether only the peer's vote may elect this member, because a former witness's tail may have calls that its
- * log lacks. The vote proves that the peer's log has none, and that the peer has left that witness too.
+ * Whether only the peer's vote may elect this member, because a tail that this witness lacks may have later
+ * calls. The vote proves that the peer's log has none, and that the peer has left a former witness too.
  */
 export function needsVote(state: StartingState): boolean {
-  const { twoCopies, stored, peer } = state
-  if (twoCopies?.formerWitness === undefined || stored?.kind !== 'recovered') return false
+  const { twoCopies, stored, peer, kept } = state
   // A primary with one copy has written no tail, and such members may be unable to vote.
-  if (stored.isSolo || stored.isRestored) return false
+  if (stored?.kind !== 'recovered' || stored.isSolo || stored.isRestored) return false
   const other = storedOfPeer(state)
-  if (other.kind !== 'recovered' || other.isRestored) return true
-  return peer?.presence.hasTwoCopies === true && !other.isSolo && mayVote(stored) && mayVote(other)
+  const hasMoved = twoCopies?.formerWitness !== undefined
+  if (isOwnLog(other)) {
+    const areVoters = peer?.presence.hasTwoCopies === true && mayVote(stored) && mayVote(other)
+    return hasMoved && areVoters && !other.isSolo
+  }
+  const isUnrecorded = kept !== undefined && arbiterRecord(state)?.history !== stored.history
+  return hasMoved || (isUnrecorded && mayKeepTwoCopies(state))
+}
+
+function mayKeepTwoCopies({ twoCopies, peer }: StartingState): boolean {
+  return twoCopies !== undefined || peer?.presence.hasTwoCopies === true
+}
+
+/** Whether a disk has what its member has logged, rather than something that has replaced that. */
+function isOwnLog(stored: StoredState): stored is RecoveredState {
+  return stored.kind === 'recovered' && !stored.isRestored && !stored.hasGivenWay
 }
 
 /** Whether a starting member waits because the records show a newer state than any disk has. */
@@ -328,7 +342,7 @@ export function mayOverrulePeer(state: State, config: CoreConfig | undefined): b
   // A peer that reports an empty disk here has an outdated state.
   if (other?.kind === 'unusable' || other?.kind === 'empty') return own.kind !== 'empty'
   if (other?.kind !== 'recovered') return false
-  if (other.isRestored && needsVote(state)) return true
+  if (needsVote(state) && !isOwnLog(storedOfPeer(state))) return true
   // The tail may be unusable, and no vote can replace it. The witness grants at most one claim.
   const needsTail = yieldsToTail(state) || (usesTail(state) && !state.peer?.presence.ballot)
   if (needsTail && state.outage === undefined) return true
@@ -398,7 +412,9 @@ function isOutdatedByRecords(state: StartingState, own: RecoveredState): boolean
  * proves nothing: it may be a replacement, or not mounted.
  */
 export function mayBeginEmpty(state: StartingState, config: CoreConfig): boolean {
-  const { peer } = state
+  const { peer, twoCopies } = state
+  // The witness's disk may be missing too, and a new history would replace its tail.
+  if (twoCopies) return false
   if (peer?.condition === 'alive' && isFromObserver(peer.presence)) {
     return !hasEarlierHistory(state, config)
   }

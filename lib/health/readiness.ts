@@ -236,9 +236,10 @@ export function coldStartReason(
   if (theirs?.stored?.kind === 'recovering')
     return `${subject} ${has}, and ${other} is still recovering`
   if (yieldsToTail(state) && theirs?.role === 'starting')
-    return `${subject} has a backup, but the witness's log tail may have later calls, and ${other} has not continued from it; check the witness and the settings and disk of ${other}, or force the member with the later state and give up those calls`
+    return `${subject} has a backup, but a log tail at this or a former witness may have later calls, and ${other} has not continued from it; check the witness's disk and the status of ${other}, or force the member with the later state and give up those calls`
   const isPeerActive = theirs !== undefined && !['starting', 'stopped'].includes(theirs.role)
-  if (needsVote(state) && !isPeerActive && !theirs?.ballot)
+  const mayVote = theirs?.ballot && !('hasGivenWay' in (theirs.stored ?? {}))
+  if (needsVote(state) && !isPeerActive && !mayVote)
     return `${subject} ${has}, but ${newWitnessReason(state, self)}`
   if (theirs?.stored?.kind === 'unusable') {
     return `${subject} ${has}, but ${other} may have more in files that it cannot use; repair those, or force a member`
@@ -265,11 +266,13 @@ export function coldStartReason(
   return `${subject} ${has}, but ${other} may have a newer state; start ${other}, or force ${subject}`
 }
 
-/** The cause and the remedy when the peer cannot vote for a change of the witness. */
+/** The cause and the remedy when the witness may lack the tail, and the peer cannot vote. */
 function newWitnessReason({ twoCopies }: StartingState, self: MemberId): string {
   const former = twoCopies?.formerWitness
   const start = `start member ${peerOf(self)} with its disk and the same witness`
   const force = `force member ${self} and give up any calls in a log tail`
+  if (former === undefined)
+    return `the witness has no record of that state; start the witness with the folder that it had, whose log tail may have answered calls, or ${start}; if both are lost, ${force}`
   return former === noArbiter
     ? `its disk does not show that it has used this witness with two copies; ${start}, or ${force}`
     : `its witness has changed; ${start}, or start member ${self} with its former arbiter, ${former}, whose log tail may have answered calls; if both are lost, ${force}`

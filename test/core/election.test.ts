@@ -185,8 +185,9 @@ t.test('a later backup leaves the start to the peer and the tail', async (t) => 
     t.equal(waiting.last('claim'), undefined, 'also beside a damaged log')
     t.ok(waiting.apply(force, { type: 'kept', kept: formerRecord }).last('claim'))
   }
-  t.ok(start(soloRecord('a', 101)).restored.last('claim'), 'unless the record has no tail')
-  t.ok(start(formerRecord, empty).restored.last('claim'), 'or both folders were emptied')
+  for (const kept of [soloRecord('a', 101), undefined])
+    t.equal(start(kept).restored.last('claim'), undefined, 'another witness may have the tail')
+  t.ok(start(formerRecord, empty).restored.last('claim'), 'unless both folders were emptied')
 })
 
 t.test('a backup waits for the tail unless neither member has two copies', async (t) => {

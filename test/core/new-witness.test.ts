@@ -1,11 +1,11 @@
 /** With two copies, a changed witness elects nobody until it is current (docs/PROTOCOL.md#changing-the-arbiter). */
 
 import t from 'tap'
-import { needsVote } from '#lib/core/cold-start.js'
+import { needsVote, yieldsToTail } from '#lib/core/cold-start.js'
 import { mayBeForced } from '#lib/core/roles/force.js'
 import { shouldChangeArbiter } from '#lib/core/roles/new-arbiter.js'
 import { epochOf } from '#lib/util/branded.js'
-import { Core, empty, exchange, force, recovered } from './disks.js'
+import { Core, empty, exchange, force, otherHistory, recovered } from './disks.js'
 import { decide, loading, other, peer, presence, primary, standby } from './states.js'
 import {
   a,
@@ -81,6 +81,57 @@ t.test('a member waits beside a new disk, until it is forced', async (t) => {
     own.apply(force).apply({ type: 'kept', kept: undefined })
     t.ok(own.last('claim'))
   }
+})
+
+const foreignRecord = { ...formerRecord, history: otherHistory }
+const gaveWay = recovered({ epoch: epochOf(102), history: otherHistory, hasGivenWay: true })
+
+t.test('a witness without the record lets only a force choose beside a new disk', async (t) => {
+  const backups = [45, 55].map((frames) => recovered({ frames, isRestored: true }))
+  const options = [
+    [true, true],
+    [true, false],
+    [false, true],
+  ]
+  for (const record of [undefined, foreignRecord])
+    for (const disk of [empty, ...backups])
+      for (const [onA, onB] of options) {
+        const kept = { type: 'kept', kept: record }
+        const own = new Core({ ...a, hasTwoCopies: onA }).start(recovered()).apply(kept)
+        const other = new Core({ ...b, hasTwoCopies: onB }).start(disk).apply(kept)
+        exchange(own, other)
+        t.strictSame([own.last('claim'), other.last('claim')], [undefined, undefined])
+        const later = disk.frames === 55 ? other : own
+        later.apply(force, kept)
+        later.apply({ type: 'granted', claim: later.last('claim').next.claim })
+        t.equal(later.state.role, 'primary')
+      }
+})
+
+t.test('an empty member begins a new pair only with its peer, or if it is forced', async (t) => {
+  const kept = { type: 'kept', kept: undefined }
+  const alone = (config) => new Core(config).start(empty).apply(kept, timer('start'))
+  t.ok(alone({ ...a, hasTwoCopies: false }).last('claim'))
+  t.equal(alone(a).last('claim'), undefined)
+  t.ok(alone(a).apply(force, kept).last('claim'))
+  const both = [alone(a), alone(b)]
+  exchange(...both)
+  t.equal(both.filter((core) => core.last('claim')).length, 1)
+})
+
+t.test('a member that has given way counts as a new disk', async (t) => {
+  const over = { kept: foreignRecord, peer: peer(voter(gaveWay)) }
+  t.ok(needsVote(candidate(over)))
+  t.ok(mayBeForced(candidate(over), a))
+  t.notOk(yieldsToTail(candidate({ ...over, stored: recovered({ isRestored: true }) })))
+})
+
+t.test('two logs are compared beside a witness without the record', async (t) => {
+  const [own, other] = [a, b].map((config) =>
+    new Core(config).start(recovered()).apply({ type: 'kept', kept: undefined }),
+  )
+  exchange(own, other)
+  t.ok(own.last('claim'))
 })
 
 t.test('a restored backup needs no vote, also if it hears its peer first', async (t) => {

@@ -7,6 +7,7 @@ import {
   mkdirSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   statSync,
   truncateSync,
@@ -252,6 +253,37 @@ t.test('a restored backup can be forced if the tail is lost too', async (t) => {
   t.equal(await client.call('add'), 4)
   await pair.untilPaired()
 })
+
+for (const disk of ['empty', 'restored']) {
+  t.test(`the pair waits for the witness's volume if the other holder is ${disk}`, async (t) => {
+    const { pair, client, primary, standby } = await open(t)
+    const [backup, folder] = [join(pair.folder, 'backup'), join(pair.folder, 'witness')]
+    await pair.kill(standby)
+    t.equal(await client.call('add'), 1)
+    t.has(await hotpair(t, ['backup', backup, '--config', pair.configOf(primary)]), { code: 0 })
+    t.equal(await client.call('add'), 2)
+    await pair.kill([primary, 'witness'])
+    rmSync(pair.diskOf(primary), { recursive: true })
+    if (disk === 'restored')
+      t.has(await hotpair(t, ['restore', backup, '--config', pair.configOf(primary)]), { code: 0 })
+    renameSync(folder, `${folder}.volume`)
+    await pair.startWitness()
+    Object.assign(pair.settings, aloneTiming)
+    const waits = (id, reason) =>
+      pair.untilStatus(id, ({ readiness }) => reason.test(readiness.because))
+    pair.start(primary)
+    await waits(primary, /; start member/)
+    pair.start(standby)
+    await waits(standby, /the witness has no record of that state/)
+
+    await pair.kill('witness')
+    rmSync(folder, { recursive: true })
+    renameSync(`${folder}.volume`, folder)
+    await pair.startWitness()
+    t.equal(await client.call('add'), 3)
+    await pair.untilPaired()
+  })
+}
 
 t.test('a vote file that cannot be written is reported, and blocks no switchover', async (t) => {
   const { pair, primary, standby } = await open(t)

@@ -118,7 +118,8 @@ function useGrant(
     case 'begin':
       if (purpose.cause === 'forced') {
         // The replaced record may be the reason why both members were waiting.
-        const isDue = isWaiting(state) && mayBeForced({ ...state, kept: expected }, config)
+        const kept = expected ?? 'nothing'
+        const isDue = isWaiting(state) && mayBeForced({ ...state, kept }, config)
         return isDue ? beginForced(state, record, config) : undefined
       }
       if (state.role === 'fenced') return beginFromState(state, record, config)
