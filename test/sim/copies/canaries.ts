@@ -175,6 +175,16 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
       return formerWitness === undefined ? state : { ...state, twoCopies }
     }),
   },
+  'backup-overrules-tail': {
+    breaks: 'S2',
+    firstSeed: 3,
+    ...inState((state) => {
+      const { stored, peer, kept } = state
+      if (!stored?.isRestored || kept !== 'nothing' || !peer?.presence.stored) return state
+      const presence = { ...peer.presence, stored: { kind: 'empty' } }
+      return { ...state, peer: { ...peer, presence } }
+    }),
+  },
   'lost-tail-grants': { breaks: 'S2', firstSeed: 34, ...opensClosedTail(() => true) },
   'partial-tail-grants': {
     breaks: 'S2',

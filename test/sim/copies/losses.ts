@@ -6,7 +6,7 @@
 import { backUp, restore } from '#lib/storage/backup.js'
 import { peerOf } from '#lib/util/branded.js'
 import type { Dice } from '../storage/dice.js'
-import type { World } from '../world.js'
+import { ids, type World } from '../world.js'
 import type { TwoCopiesCheck } from './check.js'
 import type { Episodes } from './episodes.js'
 import { type Parties, parties } from './parties.js'
@@ -90,11 +90,56 @@ export class Losses {
     await this.#tempt(id, party)
   }
 
-  /** The solo primary's disk is replaced by a backup, which lacks the last calls of the tail. */
-  async restoreBackup(): Promise<void> {
+  /** The solo primary's disk is replaced, and its peer may meet a witness that lacks the tail. */
+  async replaceDisk(): Promise<void> {
     const [world, dice, all] = [this.#world, this.#dice, this.#parties]
     const id = await this.#runSolo()
     if (id === undefined) return
+    const hasBackup = dice.oneOf(false, true, true)
+    if (hasBackup) await this.#restoreBackup(id)
+    else {
+      world.cutPower(id)
+      this.#spoil(id, 'wipe')
+    }
+    if (!hasBackup || dice.oneOf(false, true)) await this.#meetWithoutTail()
+    all.repair(dice.oneOf(id, peerOf(id)))
+    await world.run(dice.upTo(1, 300, 3_000))
+    await this.#tempt(id, peerOf(id))
+  }
+
+  /** Both members start beside another witness, or beside one whose volume is not mounted. */
+  async #meetWithoutTail(): Promise<void> {
+    const [world, dice] = [this.#world, this.#dice]
+    const { arbiter, tail } = world
+    const [putRecordBack, image] = [arbiter.copy(), tail.disk.image()]
+    const isMoved = dice.oneOf(false, true)
+    arbiter.setDown(true)
+    if (isMoved) world.useWitness('second witness')
+    else {
+      tail.disk.wipe()
+      world.loseRecord()
+      arbiter.setDown(false)
+    }
+    world.start(dice.oneOf(...ids))
+    await world.run(dice.upTo(1, 300, 3_000))
+    world.start(...ids)
+    await world.run(4_000)
+    if (world.pair.primary)
+      world.findings.report('S14', `${world.pair.primary.id} continues without the tail`)
+    if (isMoved) {
+      for (const each of ids) this.#stop(each)
+      world.useWitness('witness')
+    } else {
+      arbiter.setDown(true)
+      tail.disk.revert(image)
+      putRecordBack()
+    }
+    arbiter.setDown(false)
+  }
+
+  /** The backup lacks the last calls of the tail. */
+  async #restoreBackup(id): Promise<void> {
+    const [world, dice, all] = [this.#world, this.#dice, this.#parties]
     const disk = world.disks[id]
     const { storage, replica, reads } = world.pair.member(id).server
     const place = { ...storage.place, disk: disk.diskOf(world.clock) }
@@ -112,9 +157,6 @@ export class Losses {
     await this.#untilDone(restore(place, { path, bytes: backup.length }, () => {}))
     disk.delete(path)
     this.#check.counts.restores += 1
-    all.repair(dice.oneOf(id, peerOf(id)))
-    await world.run(dice.upTo(1, 300, 3_000))
-    await this.#tempt(id, peerOf(id))
   }
 
   async #untilDone(work: Promise<unknown>): Promise<void> {
