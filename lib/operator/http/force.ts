@@ -80,14 +80,15 @@ export async function forceSelf(
   const { role, counts, storage } = member.status()
   if (typeof peer !== 'string') checkForceAllowed(peer, role)
   const isEmpty = role === 'starting' && (storage === undefined || storage.state === 'empty')
-  const state = isEmpty ? 'empty state' : `a state of ${heldFrames({ counts, storage })} frames`
-  const [planned, done] = keepsHistory(role)
-    ? ['continue alone and keep its history', 'kept its history']
-    : [`start a new history from ${state}`, `started a new history from ${state}`]
+  const newHistory = (frames: number) =>
+    `a new history from ${isEmpty ? 'empty state' : `a state of ${frames} frames`}`
   const answer = { from: undefined, to }
   if (isDryRun === true) {
     const held = typeof peer === 'string' ? `unknown: ${peer}` : `${heldFrames(peer)} frames`
     const loss = `anything that only member ${peerOf(to)} holds would be lost (${held})`
+    const planned = keepsHistory(role)
+      ? 'continue alone and keep its history'
+      : `start ${newHistory(heldFrames({ counts, storage }))}`
     const says = `member ${to} would ${planned}; ${loss}`
     return { ...answer, isDone: false, epoch: undefined, tookMs: undefined, says }
   }
@@ -101,7 +102,11 @@ export async function forceSelf(
     timeout.abort(new PairError('ERR_HOTPAIR_ARBITER_UNKNOWN', message))
   })
   await member.force({ signal: timeout.signal }).finally(() => timer.clear())
-  const { epoch } = member.status()
+  // Files that were unusable may have been read further since.
+  const { epoch, counts: after } = member.status()
+  const done = keepsHistory(role)
+    ? 'kept its history'
+    : `started ${newHistory(after.whole - after.frameNo)}`
   const says = `member ${to} is primary in epoch ${epoch} and has ${done}`
   return { ...answer, isDone: true, epoch, tookMs: elapsed(startedAt, clock.now()), says }
 }
