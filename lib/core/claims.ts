@@ -267,6 +267,8 @@ export function applyRead<Of extends State>(
  * primary may replace any record of its history, and the first one of another.
  */
 function isRestored(state: State, kept: ArbiterRecord | undefined, config: CoreConfig): boolean {
+  if (kept && state.role === 'starting' && state.lostRecord)
+    return !isOlder(kept, state.lostRecord, config)
   if (kept === undefined || !('history' in state)) return false
   if (state.history !== kept.history) return isUnpairedPrimary(state) && isFirstRecord(kept)
   return isUnpairedPrimary(state) || (kept.epoch >= state.epoch && namesSelf(kept, config))
@@ -283,7 +285,13 @@ export function applyRefusal<Of extends State>(
   config: CoreConfig,
 ): Of {
   const hasRegressed = expected && (found === undefined || isOlder(found, expected, config))
-  return hasRegressed ? { ...state, kept: 'lost' } : applyRead(state, found, config)
+  return hasRegressed ? withLostRecord(state, expected) : applyRead(state, found, config)
+}
+
+/** `newest` is the last record that the arbiter is known to have had. */
+export function withLostRecord<Of extends State>(state: Of, newest: ArbiterRecord): Of {
+  const awaitsIt = state.role === 'starting' && state.twoCopies !== undefined
+  return { ...state, kept: 'lost', ...(awaitsIt && { lostRecord: newest }) }
 }
 
 /**

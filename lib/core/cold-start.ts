@@ -60,8 +60,11 @@ function earlierRecords(
 ): Record<'folder' | 'arbiter', PairRecord | undefined> {
   const unused = unusedHistory(state, self)
   const [folder, arbiter] = [state.record, arbiterRecord(state)]
+  // A crash can keep the folder from learning that one unused start has replaced another.
+  const isUnused =
+    folder?.history === unused ? !state.diskEpoch : unused !== undefined && state.diskEpoch === 0
   return {
-    folder: folder?.history === unused && !state.diskEpoch ? undefined : folder,
+    folder: isUnused ? undefined : folder,
     arbiter: arbiter?.history === unused ? undefined : arbiter,
   }
 }
@@ -175,7 +178,7 @@ export function yieldsToTail(state: StartingState): boolean {
  * Whether only the peer's vote may elect this member, because a tail that this witness lacks may have later
  * calls. The vote proves that the peer's log has none, and that the peer has left a former witness too.
  */
-export function needsVote(state: StartingState): boolean {
+export function needsVote(state: StartingState, self: MemberId): boolean {
   const { twoCopies, stored, peer, kept } = state
   // A primary with one copy has written no tail, and such members may be unable to vote.
   if (stored?.kind !== 'recovered' || stored.isSolo || stored.isRestored) return false
@@ -185,8 +188,11 @@ export function needsVote(state: StartingState): boolean {
     const areVoters = peer?.presence.hasTwoCopies === true && mayVote(stored) && mayVote(other)
     return hasMoved && areVoters && !other.isSolo
   }
-  const isUnrecorded = kept !== undefined && arbiterRecord(state)?.history !== stored.history
-  return hasMoved || (isUnrecorded && mayKeepTwoCopies(state))
+  const record = arbiterRecord(state)
+  // Its own grant of a new history, which its log lacks, has replaced the tail.
+  const isRecorded =
+    record?.history === stored.history || record?.inSync.every(({ member }) => member === self)
+  return hasMoved || (kept !== undefined && !isRecorded && mayKeepTwoCopies(state))
 }
 
 function mayKeepTwoCopies({ twoCopies, peer }: StartingState): boolean {
@@ -342,7 +348,7 @@ export function mayOverrulePeer(state: State, config: CoreConfig | undefined): b
   // A peer that reports an empty disk here has an outdated state.
   if (other?.kind === 'unusable' || other?.kind === 'empty') return own.kind !== 'empty'
   if (other?.kind !== 'recovered') return false
-  if (needsVote(state) && !isOwnLog(storedOfPeer(state))) return true
+  if (config && needsVote(state, config.self) && !isOwnLog(storedOfPeer(state))) return true
   // The tail may be unusable, and no vote can replace it. The witness grants at most one claim.
   const needsTail = yieldsToTail(state) || (usesTail(state) && !state.peer?.presence.ballot)
   if (needsTail && state.outage === undefined) return true

@@ -379,6 +379,8 @@ export interface StartingState extends ForceableState {
   /** See `PersistedState`. */
   readonly isDamaged?: true
   readonly election?: Election
+  /** With two copies, the record stays lost until the witness has this one again, or a later one. */
+  readonly lostRecord?: ArbiterRecord
 }
 
 /** A member that receives a state transfer. It never becomes primary from this role. */

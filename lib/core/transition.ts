@@ -141,8 +141,9 @@ function mayFollow(state: State, { presence: { epoch }, hungIn }: PeerView): boo
   if (hungIn !== undefined) return false
   if (state.role !== 'starting') return epoch >= state.epoch
   const { stored, kept } = state
-  if (stored?.kind === 'recovered') return epoch >= stored.epoch
-  return kept !== undefined && (typeof kept === 'string' || epoch >= kept.epoch)
+  if (stored?.kind === 'recovered' && epoch < stored.epoch) return false
+  if (stored?.kind === 'recovered' && !stored.isRestored) return true
+  return typeof kept === 'object' && epoch >= kept.epoch
 }
 
 /** Whether the peer took the pair for a new one, which this member's state in memory refutes. */

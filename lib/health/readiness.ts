@@ -239,7 +239,7 @@ export function coldStartReason(
     return `${subject} has a backup, but a log tail at this or a former witness may have later calls, and ${other} has not continued from it; check the witness's disk and the status of ${other}, or force the member with the later state and give up those calls`
   const isPeerActive = theirs !== undefined && !['starting', 'stopped'].includes(theirs.role)
   const mayVote = theirs?.ballot && !('hasGivenWay' in (theirs.stored ?? {}))
-  if (needsVote(state) && !isPeerActive && !mayVote)
+  if (needsVote(state, self) && !isPeerActive && !mayVote)
     return `${subject} ${has}, but ${newWitnessReason(state, self)}`
   if (theirs?.stored?.kind === 'unusable') {
     return `${subject} ${has}, but ${other} may have more in files that it cannot use; repair those, or force a member`
@@ -255,6 +255,8 @@ export function coldStartReason(
   if (lacksRecordedState && (theirs?.role === 'starting' || phase === 'waiting')) {
     return `${subject} ${has}, but ${missingStateReason(state, self)}`
   }
+  if (theirs?.role === 'primary' && lacksProofOfPrimary(state))
+    return `${subject} ${has}, and the witness has no record to show that ${other} is still the primary; start the witness with the folder that it had, or force ${other}`
   if (theirs && theirs.role !== 'stopped')
     return `${subject} ${has}, and waits for ${other}, which is ${theirs.role}`
   if (phase !== 'waiting') return `${subject} ${has}, and is listening for ${other}`
@@ -266,11 +268,17 @@ export function coldStartReason(
   return `${subject} ${has}, but ${other} may have a newer state; start ${other}, or force ${subject}`
 }
 
+function lacksProofOfPrimary({ twoCopies, stored, kept }: StartingState): boolean {
+  const isNew = stored?.kind !== 'recovered' || stored.isRestored === true
+  return twoCopies !== undefined && isNew && typeof kept === 'string'
+}
+
 /** The cause and the remedy when the witness may lack the tail, and the peer cannot vote. */
-function newWitnessReason({ twoCopies }: StartingState, self: MemberId): string {
+function newWitnessReason({ twoCopies, peer }: StartingState, self: MemberId): string {
   const former = twoCopies?.formerWitness
   const start = `start member ${peerOf(self)} with its disk and the same witness`
-  const force = `force member ${self} and give up any calls in a log tail`
+  const hasState = peer?.condition === 'alive' && !peer.presence.isBlank
+  const force = `force ${hasState ? 'the member with the later state' : `member ${self}`} and give up any calls in a log tail`
   if (former === undefined)
     return `the witness has no record of that state; start the witness with the folder that it had, whose log tail may have answered calls, or ${start}; if both are lost, ${force}`
   return former === noArbiter

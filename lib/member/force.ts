@@ -155,7 +155,7 @@ function refusalReason<State>({ state, coreConfig, arbitration }: Host<State>): 
     return 'it does not need the arbiter yet; the primary restores the record, at the latest when the standby is stopped'
   }
   const isWinning = state.role === 'starting' && compareStored(state, coreConfig) === 'wins'
-  if (isWinning && state.twoCopies)
+  if (isWinning && (state.twoCopies || state.peer?.presence.hasTwoCopies))
     return 'its peer may still continue with the witness; start the witness, or stop the peer first'
   if (isWinning) return 'it has the better stored state, and needs only its arbiter to continue'
   if (state.peer?.presence.stored?.kind === 'recovered') {

@@ -249,6 +249,9 @@ t.test('a first start that has stored nothing is repeated without an operator', 
     return [a, b].some(({ state }) => state.claim)
   }
   t.ok(begins(first, folder(0), folder(0)))
+  const second = { ...first, history: otherHistory, epoch: epochOf(baseEpoch + 2) }
+  t.ok(begins(second, folder(0), folder(0)), 'also if the folders have missed its repetition')
+  for (const diskEpoch of [baseEpoch, undefined]) t.notOk(begins(second, folder(diskEpoch)))
   t.notOk(begins(first, folder(baseEpoch)), 'unless a folder shows a stored state')
   t.notOk(begins({ ...first, claim: claimId(1n, baseEpoch) }, folder(0)), 'or the arbiter does')
   t.ok(restart('a', empty, first, folder(0)).apply(windowEnd).state.claim, 'also alone')

@@ -4,8 +4,9 @@ import t from 'tap'
 import { needsVote, yieldsToTail } from '#lib/core/cold-start.js'
 import { mayBeForced } from '#lib/core/roles/force.js'
 import { shouldChangeArbiter } from '#lib/core/roles/new-arbiter.js'
+import { coldStartReason } from '#lib/health/readiness.js'
 import { epochOf } from '#lib/util/branded.js'
-import { Core, empty, exchange, force, otherHistory, recovered } from './disks.js'
+import { Core, empty, exchange, force, otherHistory, recovered, soloRecord } from './disks.js'
 import { decide, loading, other, peer, presence, primary, standby } from './states.js'
 import {
   a,
@@ -60,11 +61,11 @@ const beside = (stored, more = {}, own = recovered()) =>
   candidate({ twoCopies: moved, stored: own, peer: peer({ ...voter(stored), ...more }) })
 
 t.test('only logs that were written with one copy need no vote', async (t) => {
-  t.ok(needsVote(beside(recovered())))
-  t.notOk(needsVote(beside(recovered(), { hasTwoCopies: undefined })))
+  t.ok(needsVote(beside(recovered()), a.self))
+  t.notOk(needsVote(beside(recovered(), { hasTwoCopies: undefined }), a.self))
   for (const log of [recovered({ isSolo: true }), recovered({ isComplete: false })]) {
-    t.notOk(needsVote(beside(log)))
-    t.notOk(needsVote(beside(recovered(), {}, log)))
+    t.notOk(needsVote(beside(log), a.self))
+    t.notOk(needsVote(beside(recovered(), {}, log), a.self))
   }
 })
 
@@ -83,7 +84,7 @@ t.test('a member waits beside a new disk, until it is forced', async (t) => {
   }
 })
 
-const foreignRecord = { ...formerRecord, history: otherHistory }
+const foreignRecord = { ...soloRecord('b', 100), history: otherHistory }
 const gaveWay = recovered({ epoch: epochOf(102), history: otherHistory, hasGivenWay: true })
 
 t.test('a witness without the record lets only a force choose beside a new disk', async (t) => {
@@ -121,9 +122,33 @@ t.test('an empty member begins a new pair only with its peer, or if it is forced
 
 t.test('a member that has given way counts as a new disk', async (t) => {
   const over = { kept: foreignRecord, peer: peer(voter(gaveWay)) }
-  t.ok(needsVote(candidate(over)))
+  t.ok(needsVote(candidate(over), a.self))
   t.ok(mayBeForced(candidate(over), a))
   t.notOk(yieldsToTail(candidate({ ...over, stored: recovered({ isRestored: true }) })))
+})
+
+t.test('its own grant of a new history does not make a member wait', async (t) => {
+  const kept = { ...soloRecord('a', 103), history: otherHistory }
+  t.notOk(needsVote(candidate({ kept }), 'a'))
+  t.ok(needsVote(candidate({ kept }), 'b'))
+})
+
+t.test('a waiting member uses the tail once the witness has its record again', async (t) => {
+  const newest = { ...formerRecord, epoch: epochOf(102) }
+  const core = new Core(a, candidate({ kept: newest }))
+  core.apply({ type: 'record-lost', found: undefined, newest })
+  t.match(coldStartReason(core.state, 'a'), /the witness has no record of that state/)
+  for (const kept of [undefined, formerRecord]) core.apply({ type: 'kept', kept })
+  t.equal(core.state.kept, 'lost', 'an old copy does not count')
+  core.apply({ type: 'kept', kept: newest }, tailChecked())
+  t.ok(core.last('claim'))
+})
+
+t.test('a new disk says why it does not follow a primary', async (t) => {
+  const view = peer(presence({ role: 'primary', hasTwoCopies: true }))
+  const reason = (kept) => coldStartReason(candidate({ stored: empty, kept, peer: view }), 'a')
+  t.match(reason('nothing'), /no record to show that member b is still the primary.*force member b/)
+  t.match(reason(formerRecord), /waits for member b, which is primary/)
 })
 
 t.test('two logs are compared beside a witness without the record', async (t) => {

@@ -305,15 +305,24 @@ t.test('a starting member follows a hung primary once that recovers', async (t) 
 t.test('a member does not follow a primary that it may have replaced', async (t) => {
   const later = epochOf(102)
   const blank = (kept) => starting({ twoCopies, stored: empty, kept })
+  const backup = recovered({ isRestored: true })
   const cases: readonly (readonly [string, State, boolean])[] = [
     ['a log of the same epoch', candidate(), true],
     ['a later log', candidate({ stored: recovered({ epoch: later }) }), false],
     ['a state of the same epoch', fenced({ twoCopies }), true],
     ['a later state', fenced({ twoCopies, epoch: later }), false],
     ['an empty disk, before the record is read', blank(undefined), false],
-    ['with no record', blank('nothing'), true],
+    ['with no record', blank('nothing'), false],
+    ['with a lost record', blank('lost'), false],
     ['with a record of the same epoch', blank(formerRecord), true],
     ['with a later record', blank(soloRecord('b', later)), false],
+    ['a backup', candidate({ stored: backup }), true],
+    ['a backup with no record', candidate({ stored: backup, kept: 'nothing' }), false],
+    [
+      'a backup with a later one',
+      candidate({ stored: backup, kept: soloRecord('b', later) }),
+      false,
+    ],
   ]
   const view = peer(leader())
   for (const [name, state, follows] of cases)

@@ -110,7 +110,8 @@ function campaign(state: Candidate, event: Event, config: CoreConfig): Transitio
     const proposal = openProposal(state, voter, config)
     if (proposal && voter.vote === proposal && state.twoCopies?.vote === proposal)
       return beginElected(state, recordOf(stored.history, proposal, config), undefined, config)
-    const isNeeded = lacksWitness(state) || election.tail === 'failed' || needsVote(state)
+    const isNeeded =
+      lacksWitness(state) || election.tail === 'failed' || needsVote(state, config.self)
     if (!proposal && isDue && isNeeded)
       return vote(
         state,

@@ -7,7 +7,7 @@
  */
 
 import { epochOf } from '../../util/branded.js'
-import { claim, isSuperseded, needsSecondDisk, partnerOf } from '../claims.js'
+import { claim, isSuperseded, needsSecondDisk, partnerOf, withLostRecord } from '../claims.js'
 import type { Transition } from '../effect.js'
 import type { Event } from '../event.js'
 import { revokePermit } from '../permits.js'
@@ -31,8 +31,9 @@ export function onRecordLost(
   config: CoreConfig,
 ): Transition<State> {
   const { found, newest } = event
-  if (state.role === 'starting') return doWithoutRecord(state, event, config)
   if (state.claim !== undefined) return stay(state)
+  if (state.role === 'starting')
+    return doWithoutRecord(state.twoCopies ? withLostRecord(state, newest) : state, event, config)
   // A standby that is superseded must not forget that.
   const isFollower = state.role === 'standby' || (state.role === 'loading' && state.twoCopies)
   if (isFollower && !isSuperseded(state, config)) return stay({ ...state, kept: 'lost' })
@@ -69,7 +70,7 @@ function doWithoutRecord(
   config: CoreConfig,
 ): Transition<State> {
   const { peer, permit } = state
-  if (peer?.condition !== 'alive' || state.claim !== undefined) return stay(state)
+  if (peer?.condition !== 'alive') return stay(state)
   if (peer.presence.consent) return decideFromPeer({ ...state, kept: 'lost' }, event, config)
   return permit?.kind === 'claim' ? revokePermit(state, config) : stay(state)
 }

@@ -381,7 +381,7 @@ function tryResume(
   config: CoreConfig,
 ): Transition<State> {
   if (usesTail(state) && state.election?.tail !== 'closed') return stay(state)
-  if (needsVote(state) || yieldsToTail(state)) return stay(state)
+  if (needsVote(state, config.self) || yieldsToTail(state)) return stay(state)
   const record = resumedRecord(state, stored, event, config)
   if (!config.hasArbiter) return beginAsFirst(state, record, config, 'recovered')
   if (state.kept === undefined) return go(state, startTimer(config))
