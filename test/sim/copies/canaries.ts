@@ -177,12 +177,22 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
   },
   'backup-overrules-tail': {
     breaks: 'S2',
-    firstSeed: 3,
+    firstSeed: 28,
     ...inState((state) => {
       const { stored, peer, kept } = state
       if (!stored?.isRestored || kept !== 'nothing' || !peer?.presence.stored) return state
       const presence = { ...peer.presence, stored: { kind: 'empty' } }
       return { ...state, peer: { ...peer, presence } }
+    }),
+  },
+  'new-disk-trusts-empty-witness': {
+    breaks: 'S1',
+    firstSeed: 68,
+    ...inState((state) => {
+      const { role, stored, kept, peer } = state
+      const isNew = role === 'starting' && (stored?.kind === 'empty' || stored?.isRestored)
+      if (!isNew || typeof kept !== 'string' || peer?.presence.role !== 'primary') return state
+      return { ...state, stored: { kind: 'recovered', epoch: 0, frames: 0 } }
     }),
   },
   'lost-tail-grants': { breaks: 'S2', firstSeed: 34, ...opensClosedTail(() => true) },

@@ -90,29 +90,38 @@ export class Losses {
     await this.#tempt(id, party)
   }
 
-  /** The solo primary's disk is replaced, and its peer may meet a witness that lacks the tail. */
-  async replaceDisk(): Promise<void> {
+  /**
+   * The primary's disk is replaced, and its peer may meet a witness that lacks the tail. That peer is down,
+   * is the standby, or still takes itself for the solo primary.
+   */
+  async replaceDisk(episodes: Episodes): Promise<void> {
     const [world, dice, all] = [this.#world, this.#dice, this.#parties]
-    const id = await this.#runSolo()
-    if (id === undefined) return
-    const hasBackup = dice.oneOf(false, true, true)
+    const peer = dice.oneOf('down', 'down', 'standby', 'replaced')
+    const before = {
+      down: () => this.#runSolo(),
+      standby: () => all.untilSound(),
+      replaced: () => episodes.isolateSolo(false),
+    }
+    if (!(await before[peer]())) return
+    const id = world.lastPrimary
+    const hasBackup = peer !== 'standby' && dice.oneOf(false, true, true)
     if (hasBackup) await this.#restoreBackup(id)
     else {
       world.cutPower(id)
       this.#spoil(id, 'wipe')
     }
-    if (!hasBackup || dice.oneOf(false, true)) await this.#meetWithoutTail()
+    if (!hasBackup || dice.oneOf(false, true))
+      await this.#meetWithoutTail(peer === 'down' && dice.oneOf(false, true))
     all.repair(dice.oneOf(id, peerOf(id)))
     await world.run(dice.upTo(1, 300, 3_000))
     await this.#tempt(id, peerOf(id))
   }
 
-  /** Both members start beside another witness, or beside one whose volume is not mounted. */
-  async #meetWithoutTail(): Promise<void> {
+  /** Both members run beside another witness, or beside one whose volume is not mounted. */
+  async #meetWithoutTail(isMoved: boolean): Promise<void> {
     const [world, dice] = [this.#world, this.#dice]
     const { arbiter, tail } = world
     const [putRecordBack, image] = [arbiter.copy(), tail.disk.image()]
-    const isMoved = dice.oneOf(false, true)
     arbiter.setDown(true)
     if (isMoved) world.useWitness('second witness')
     else {
@@ -123,9 +132,9 @@ export class Losses {
     world.start(dice.oneOf(...ids))
     await world.run(dice.upTo(1, 300, 3_000))
     world.start(...ids)
+    world.reconnect()
     await world.run(4_000)
-    if (world.pair.primary)
-      world.findings.report('S14', `${world.pair.primary.id} continues without the tail`)
+    if (world.pair.isPaired) world.findings.report('S14', 'the pair continues without the tail')
     if (isMoved) {
       for (const each of ids) this.#stop(each)
       world.useWitness('witness')

@@ -123,7 +123,8 @@ class Rounds {
     if (this.#isClean) await all.untilSound()
     if (this.#isClean && world.settings.seed % 4 === 1) await this.#episodes.mixSettings()
     if (this.#isClean && world.settings.seed % 4 === 2) await this.#moves.run()
-    if (this.#isClean && [3, 4].includes(world.settings.seed % 8)) await this.#losses.replaceDisk()
+    if (this.#isClean && [3, 4].includes(world.settings.seed % 8))
+      await this.#losses.replaceDisk(this.#episodes)
     if (this.#isClean) await world.finish()
   }
 
