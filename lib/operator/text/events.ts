@@ -30,7 +30,7 @@ const causes: Readonly<Record<RoleCause, string>> = {
   'peer-lost': 'the peer was lost',
   'deliver-stuck': 'deliveries did not settle',
   'broker-lost': 'only its peer can use the broker',
-  'disk-failed': 'its disk cannot be written',
+  'disk-failed': 'its disk, or a second one that it needs, cannot be written',
   closed: 'the member was closed',
   invariant: 'an internal invariant was violated',
   suspect: 'halted before the frame in which the peer hung',
