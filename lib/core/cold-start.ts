@@ -23,6 +23,7 @@ import { diskEpochOf, hasTail, positionOf } from '../util/claim-id.js'
 import { arbiterRecord, isAbandoned, isFirstRecord } from './claims.js'
 import { isFromObserver, mayVote } from './presence.js'
 import type {
+  ArbiterRecord,
   CoreConfig,
   InSyncMember,
   PairRecord,
@@ -189,10 +190,13 @@ export function needsVote(state: StartingState, self: MemberId): boolean {
     return hasMoved && areVoters && !other.isSolo
   }
   const record = arbiterRecord(state)
-  // Its own grant of a new history, which its log lacks, has replaced the tail.
-  const isRecorded =
-    record?.history === stored.history || record?.inSync.every(({ member }) => member === self)
+  const isRecorded = record?.history === stored.history || (record && isGrantForLog(record, self))
   return hasMoved || (kept !== undefined && !isRecorded && mayKeepTwoCopies(state))
+}
+
+/** Whether this member has claimed the record from a stored state, and so has replaced the tail. */
+function isGrantForLog({ inSync, claim }: ArbiterRecord, self: MemberId): boolean {
+  return Boolean(diskEpochOf(claim)) && inSync.every(({ member }) => member === self)
 }
 
 function mayKeepTwoCopies({ twoCopies, peer }: StartingState): boolean {

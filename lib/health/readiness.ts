@@ -252,11 +252,11 @@ export function coldStartReason(
   ) {
     return `${subject} ${has}, but both members ran solo (split brain); force the one to keep`
   }
+  if (theirs?.role === 'primary' && lacksProofOfPrimary(state))
+    return `${subject} ${has}, and the witness has no record to show that ${other} is still the primary; start the witness with the folder that it had, or force ${other}`
   if (lacksRecordedState && (theirs?.role === 'starting' || phase === 'waiting')) {
     return `${subject} ${has}, but ${missingStateReason(state, self)}`
   }
-  if (theirs?.role === 'primary' && lacksProofOfPrimary(state))
-    return `${subject} ${has}, and the witness has no record to show that ${other} is still the primary; start the witness with the folder that it had, or force ${other}`
   if (theirs && theirs.role !== 'stopped')
     return `${subject} ${has}, and waits for ${other}, which is ${theirs.role}`
   if (phase !== 'waiting') return `${subject} ${has}, and is listening for ${other}`

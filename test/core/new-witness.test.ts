@@ -6,6 +6,7 @@ import { mayBeForced } from '#lib/core/roles/force.js'
 import { shouldChangeArbiter } from '#lib/core/roles/new-arbiter.js'
 import { coldStartReason } from '#lib/health/readiness.js'
 import { epochOf } from '#lib/util/branded.js'
+import { claimId } from '#lib/util/claim-id.js'
 import { Core, empty, exchange, force, otherHistory, recovered, soloRecord } from './disks.js'
 import { decide, loading, other, peer, presence, primary, standby } from './states.js'
 import {
@@ -128,9 +129,20 @@ t.test('a member that has given way counts as a new disk', async (t) => {
 })
 
 t.test('its own grant of a new history does not make a member wait', async (t) => {
-  const kept = { ...soloRecord('a', 103), history: otherHistory }
-  t.notOk(needsVote(candidate({ kept }), 'a'))
-  t.ok(needsVote(candidate({ kept }), 'b'))
+  const grant = (diskEpoch) => {
+    const claim = claimId(1n, epochOf(diskEpoch), true)
+    return candidate({ kept: { ...soloRecord('a', 103), history: otherHistory, claim } })
+  }
+  t.notOk(needsVote(grant(101), 'a'))
+  t.ok(needsVote(grant(101), 'b'))
+  t.ok(needsVote(grant(0), 'a'), 'but that of a first start without its disk does')
+})
+
+t.test('a solo primary whose record is lost needs only one force', async (t) => {
+  const core = new Core(a, primary({ twoCopies, kept: ownRecord }))
+  core.apply({ type: 'record-lost', found: undefined, newest: ownRecord }, force)
+  t.match(core.state, { role: 'primary', twoCopies: { isWaived: true } })
+  t.equal(core.state.epoch, 1_001, 'above any epoch that the record may have had')
 })
 
 t.test('a waiting member uses the tail once the witness has its record again', async (t) => {

@@ -83,6 +83,11 @@ function waiveSecondDisk(
 ): Transition<State> {
   if (state.role === 'starting')
     return beginForced(withWaiver(state), forcedRecord(state, event, config), config)
+  if (state.role === 'primary' && state.repair) {
+    // The lost record may have had a later epoch, which the peer remembers.
+    const highest = epochOf(Math.max(state.highest, Math.floor(event.wall)))
+    return allowForFork(continueUnclaimed(withWaiver({ ...state, highest }), config), config)
+  }
   if (!mayClaim(state, config) || state.outage)
     return allowForFork(continueUnclaimed(withWaiver(state), config), config)
   const record = recordOf(state.history, nextOwnEpoch(state, config), config)
