@@ -163,7 +163,7 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
     firstSeed: 6,
     ...inState((state) =>
       state.stored?.kind === 'empty' && state.peer?.presence.role === 'primary'
-        ? { ...state, kept: 'nothing' }
+        ? { ...state, stored: { kind: 'recovered', epoch: 0, frames: 0 } }
         : state,
     ),
   },
