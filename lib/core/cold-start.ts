@@ -164,15 +164,22 @@ export function usesTail(state: StartingState): boolean {
 }
 
 /**
- * Whether this member has a restored backup, and its peer may continue from a later tail. The record
- * proves nothing, because the tail may be at a former witness or on a volume that is not mounted.
+ * Whether this member has a restored backup that continues only by `force()`. Its peer's disk and a tail may
+ * have later calls. Neither an empty disk nor the record refutes that, because a volume may not be mounted.
  */
-export function yieldsToTail(state: StartingState): boolean {
+export function isBackupHeld(state: StartingState): boolean {
   const { stored } = state
   if (stored?.kind !== 'recovered' || !stored.isRestored || !mayKeepTwoCopies(state)) return false
+  // That peer had every committed call as primary, and has found them all in this backup.
+  return !hasPeerGivenWay(state)
+}
+
+/** Whether such a backup has met a peer that will not continue in its place. */
+export function isBackupStranded(state: StartingState): boolean {
   const other = storedOfPeer(state)
-  // Its files may yet be repaired.
-  return other.kind === 'unusable' || isOwnLog(other)
+  const isPeerStarting =
+    state.peer?.condition === 'alive' && state.peer.presence.role === 'starting'
+  return isBackupHeld(state) && isPeerStarting && other.kind !== 'recovering' && !isOwnLog(other)
 }
 
 /**
@@ -354,7 +361,7 @@ export function mayOverrulePeer(state: State, config: CoreConfig | undefined): b
   if (other?.kind !== 'recovered') return false
   if (config && needsVote(state, config.self) && !isOwnLog(storedOfPeer(state))) return true
   // The tail may be unusable, and no vote can replace it. The witness grants at most one claim.
-  const needsTail = yieldsToTail(state) || (usesTail(state) && !state.peer?.presence.ballot)
+  const needsTail = isBackupHeld(state) || (usesTail(state) && !state.peer?.presence.ballot)
   if (needsTail && state.outage === undefined) return true
   if (own.kind !== 'empty' && areDisksBehindRecords(state)) return true
   return own.kind === 'recovered' ? isSplitBrain(own, other) : !reaches(other, own)

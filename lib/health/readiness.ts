@@ -7,7 +7,7 @@
 import type { Role } from '../api/events.js'
 import type { Problem } from '../api/problems.js'
 import type { Readiness } from '../api/status.js'
-import { needsVote, yieldsToTail } from '../core/cold-start.js'
+import { isBackupHeld, needsVote } from '../core/cold-start.js'
 import { awaitsTail } from '../core/roles/election.js'
 import { mayBeForced } from '../core/roles/force.js'
 import { noArbiter } from '../core/roles/new-witness.js'
@@ -235,8 +235,8 @@ export function coldStartReason(
   const has = own?.kind === 'recovered' ? `has recovered ${own.frames} frames` : 'has an empty disk'
   if (theirs?.stored?.kind === 'recovering')
     return `${subject} ${has}, and ${other} is still recovering`
-  if (yieldsToTail(state) && theirs?.role === 'starting')
-    return `${subject} has a backup, but a log tail at this or a former witness may have later calls, and ${other} has not continued from it; check the witness's disk and the status of ${other}, or force the member with the later state and give up those calls`
+  if (isBackupHeld(state) && theirs?.role === 'starting')
+    return `${subject} has a backup, but ${heldBackupReason(state, self)}`
   const isPeerActive = theirs !== undefined && !['starting', 'stopped'].includes(theirs.role)
   const mayVote = theirs?.ballot && !('hasGivenWay' in (theirs.stored ?? {}))
   if (needsVote(state, self) && !isPeerActive && !mayVote)
@@ -266,6 +266,14 @@ export function coldStartReason(
     return `${subject} ${has}, and only ${other} can tell whether the pair is new; start ${other}`
   }
   return `${subject} ${has}, but ${other} may have a newer state; start ${other}, or force ${subject}`
+}
+
+/** The cause and the remedy when a restored backup waits beside a starting peer. */
+function heldBackupReason({ peer }: StartingState, self: MemberId): string {
+  const other = `member ${peerOf(self)}`
+  return peer?.presence.stored?.kind === 'empty'
+    ? `${other} may have later calls on a volume that is not mounted; start ${other} with the folder that it had, or force member ${self} to continue from the backup and give up those calls`
+    : `a log tail at this or a former witness may have later calls, and ${other} has not continued from it; check the witness's disk and the status of ${other}, or force the member with the later state and give up those calls`
 }
 
 function lacksProofOfPrimary({ twoCopies, stored, kept }: StartingState): boolean {

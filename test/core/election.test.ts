@@ -1,6 +1,7 @@
 /** With two copies, any two of the three parties elect a primary (docs/PROTOCOL.md#two-copies). */
 
 import t from 'tap'
+import { isBackupStranded } from '#lib/core/cold-start.js'
 import type { CoreInput } from '#lib/core/event.js'
 import { presenceOf } from '#lib/core/presence.js'
 import { awaitsTail } from '#lib/core/roles/election.js'
@@ -177,6 +178,7 @@ t.test('a later backup leaves the start to the peer and the tail', async (t) => 
   }
   const { restored, other } = start(formerRecord)
   t.equal(restored.last('claim'), undefined)
+  t.notOk(isBackupStranded(restored.state))
   t.ok(other.last('check-tail'), 'at once')
   other.apply(tailChecked({ end: { epoch: baseEpoch, frames: 60 } }))
   t.ok(other.last('fetch-tail'))
@@ -187,17 +189,31 @@ t.test('a later backup leaves the start to the peer and the tail', async (t) => 
   }
   for (const kept of [soloRecord('a', 101), undefined])
     t.equal(start(kept).restored.last('claim'), undefined, 'another witness may have the tail')
-  t.ok(start(formerRecord, empty).restored.last('claim'), 'unless both folders were emptied')
+})
+
+t.test('a backup needs a force beside an empty or restored peer', async (t) => {
+  for (const onB of [empty, recovered({ isRestored: true })])
+    for (const kept of [formerRecord, soloRecord('a', 101), undefined]) {
+      const read = { type: 'kept', kept }
+      const restored = new Core(a).start(recovered({ frames: 55, isRestored: true })).apply(read)
+      const other = new Core(b).start(onB).apply(read)
+      t.notOk(isBackupStranded(restored.state), 'its peer is not known yet')
+      exchange(restored, other)
+      t.equal(restored.last('claim'), undefined, 'a volume may not be mounted')
+      t.ok(isBackupStranded(restored.state))
+      t.equal(other.apply(force, read).last('claim'), undefined)
+      t.ok(restored.apply(force, read).last('claim'))
+    }
 })
 
 t.test('a backup waits for the tail unless neither member has two copies', async (t) => {
-  for (const [own, peers] of [
-    [true, false],
-    [false, true],
-    [false, false],
-  ]) {
+  for (const [own, peers, onB] of [recovered(), empty].flatMap((disk) => [
+    [true, false, disk],
+    [false, true, disk],
+    [false, false, disk],
+  ])) {
     const restored = new Core({ ...a, hasTwoCopies: own })
-    const other = new Core({ ...b, hasTwoCopies: peers }).start(recovered())
+    const other = new Core({ ...b, hasTwoCopies: peers }).start(onB)
     restored.start(recovered({ frames: 55, isRestored: true }))
     exchange(restored.apply({ type: 'kept', kept: formerRecord }), other)
     t.equal(restored.last('claim') === undefined, own || peers)

@@ -1,7 +1,7 @@
 /** With two copies, a changed witness elects nobody until it is current (docs/PROTOCOL.md#changing-the-arbiter). */
 
 import t from 'tap'
-import { needsVote, yieldsToTail } from '#lib/core/cold-start.js'
+import { isBackupHeld, needsVote } from '#lib/core/cold-start.js'
 import { mayBeForced } from '#lib/core/roles/force.js'
 import { shouldChangeArbiter } from '#lib/core/roles/new-arbiter.js'
 import { coldStartReason } from '#lib/health/readiness.js'
@@ -125,7 +125,7 @@ t.test('a member that has given way counts as a new disk', async (t) => {
   const over = { kept: foreignRecord, peer: peer(voter(gaveWay)) }
   t.ok(needsVote(candidate(over), a.self))
   t.ok(mayBeForced(candidate(over), a))
-  t.notOk(yieldsToTail(candidate({ ...over, stored: recovered({ isRestored: true }) })))
+  t.notOk(isBackupHeld(candidate({ ...over, stored: recovered({ isRestored: true }) })))
 })
 
 t.test('its own grant of a new history does not make a member wait', async (t) => {
@@ -176,7 +176,9 @@ t.test('a restored backup needs no vote, also if it hears its peer first', async
   own.apply({ type: 'opened', formerWitness: 'none' }).apply({ type: 'kept', kept: formerRecord })
   exchange(own, other)
   own.apply({ type: 'recovered', stored: recovered({ isRestored: true }) })
-  t.ok(own.last('claim'))
+  t.match(coldStartReason(own.state, 'a'), /not mounted; start member b with .* force member a/)
+  t.ok(own.apply(force, { type: 'kept', kept: formerRecord }).last('claim'))
+  t.equal(own.state.twoCopies.formerWitness, undefined)
 })
 
 t.test('beside a restored backup, a member continues or can be forced', async (t) => {

@@ -254,6 +254,39 @@ t.test('a restored backup can be forced if the tail is lost too', async (t) => {
   await pair.untilPaired()
 })
 
+for (const remedy of ['mount', 'force']) {
+  t.test(`a restored backup beside an empty peer waits for a ${remedy}`, async (t) => {
+    const { pair, client, primary, standby } = await open(t)
+    const [backup, config] = [join(pair.folder, 'backup'), pair.configOf(primary)]
+    const volume = join(pair.diskOf(standby), 'storage')
+    await pair.kill(standby)
+    t.equal(await client.call('add'), 1)
+    t.has(await hotpair(t, ['backup', backup, '--config', config]), { code: 0 })
+    t.equal(await client.call('add'), 2)
+    await pair.kill(primary)
+    rmSync(join(pair.diskOf(primary), 'storage'), { recursive: true })
+    t.match(await hotpair(t, ['restore', backup, '--config', config]), {
+      code: 0,
+      out: `start both members and force member ${primary}`,
+    })
+    renameSync(volume, `${volume}.volume`)
+    for (const id of ids) pair.start(id)
+    await pair.untilStatus(primary, ({ readiness }) => /not mounted/.test(readiness.because))
+    await eventually(() => pair.faultCodes.includes('ERR_HOTPAIR_STORAGE_WAITING'), 'the fault')
+
+    if (remedy === 'force')
+      await pair.client(primary).switchover({ to: primary, force: true }, 30_000)
+    else {
+      await pair.kill(standby)
+      rmSync(volume, { recursive: true })
+      renameSync(`${volume}.volume`, volume)
+      pair.start(standby)
+    }
+    t.equal(await client.call('add'), remedy === 'force' ? 2 : 3)
+    await pair.untilPaired()
+  })
+}
+
 for (const disk of ['empty', 'restored']) {
   t.test(`the pair waits for the witness's volume if the other holder is ${disk}`, async (t) => {
     const { pair, client, primary, standby } = await open(t)

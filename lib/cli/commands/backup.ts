@@ -67,6 +67,7 @@ const restoreUsage = `usage: hotpair restore BACKUP --config FILE [--json]
 
 Copy BACKUP into the empty storage folder of a stopped member. The pair continues from it under a new
 history, unless the peer has a newer state. To go back in time, empty both folders first.
+With storage.copies: 2, it continues from the backup only once you force that member.
 
 A restored pair runs its timers and effects. To only read a backup's tables, use 'hotpair rows'.
 
@@ -194,13 +195,17 @@ async function copyToBackup(options: Options, onProgress: OnProgress): Promise<O
 }
 
 async function copyToFolder(options: Options, onProgress: OnProgress): Promise<Outcome> {
-  const { path, place, isPartition } = options
+  const { path, place, settings, isPartition } = options
   const file = await openBackup(place, path)
   if (isPartition) createFolder(dirname(place.folder))
   const lock = await openStorage(place, async () => {})
   const contents = await restore(place, file, onProgress).finally(() => lock.close())
   const message = `${path} is a snapshot of a storage folder and not a backup, so any logs that follow it were not restored; to include them, run hotpair backup on that folder and restore the result`
-  return { contents, warnings: contents.isSnapshot ? [{ kind: 'snapshot', message }] : [] }
+  const remark =
+    settings.config.storage?.copies === 2
+      ? `to continue from it, start both members and force member ${place.head.member}`
+      : undefined
+  return { contents, warnings: contents.isSnapshot ? [{ kind: 'snapshot', message }] : [], remark }
 }
 
 async function runCopy(name: keyof typeof commands, args: readonly string[]): Promise<void> {

@@ -16,6 +16,7 @@ import {
   checkAgainstFolder,
   compareStored,
   hasEverything,
+  isBackupHeld,
   isOverriding,
   isPeerBehind,
   isPeerGranted,
@@ -25,7 +26,6 @@ import {
   needsVote,
   usesTail,
   wasLastPrimary,
-  yieldsToTail,
 } from '../cold-start.js'
 import type { Effect, HistoryStart, Transition } from '../effect.js'
 import type { Event, RoleEvent } from '../event.js'
@@ -381,7 +381,7 @@ function tryResume(
   config: CoreConfig,
 ): Transition<State> {
   if (usesTail(state) && state.election?.tail !== 'closed') return stay(state)
-  if (needsVote(state, config.self) || yieldsToTail(state)) return stay(state)
+  if (needsVote(state, config.self) || isBackupHeld(state)) return stay(state)
   const record = resumedRecord(state, stored, event, config)
   if (!config.hasArbiter) return beginAsFirst(state, record, config, 'recovered')
   if (state.kept === undefined) return go(state, startTimer(config))

@@ -48,6 +48,20 @@ function inState(change): Pick<Canary, 'mode' | 'wraps'> {
   return { mode: 'copies', wraps: { step } }
 }
 
+/** A restored backup takes its peer for one that has given way to it, if `isDue`. */
+function startsBackup(isDue: (state, peers) => boolean): Pick<Canary, 'mode' | 'wraps'> {
+  const stored = { kind: 'recovered', epoch: 0, frames: 0, hasGivenWay: true }
+  const step = (own) => (state, event, config) => {
+    const isRestored = (event.stored ?? state.stored)?.isRestored
+    const change = (view) =>
+      isRestored && view?.presence?.stored && isDue(state, view.presence.stored)
+        ? { ...view, presence: { ...view.presence, stored } }
+        : view
+    return own({ ...state, peer: change(state.peer) }, change(event), config)
+  }
+  return { mode: 'copies', wraps: { step } }
+}
+
 export const copiesCanaries: Readonly<Record<string, Canary>> = {
   'commit-on-one-disk': {
     breaks: 'S13',
@@ -178,12 +192,12 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
   'backup-overrules-tail': {
     breaks: 'S2',
     firstSeed: 28,
-    ...inState((state) => {
-      const { stored, peer, kept } = state
-      if (!stored?.isRestored || kept !== 'nothing' || !peer?.presence.stored) return state
-      const presence = { ...peer.presence, stored: { kind: 'empty' } }
-      return { ...state, peer: { ...peer, presence } }
-    }),
+    ...startsBackup(({ kept }) => kept === 'nothing'),
+  },
+  'backup-overrules-empty-peer': {
+    breaks: 'S2',
+    firstSeed: 36,
+    ...startsBackup((_, { kind }) => kind === 'empty'),
   },
   'new-disk-trusts-empty-witness': {
     breaks: 'S1',

@@ -110,11 +110,26 @@ export class Losses {
       world.cutPower(id)
       this.#spoil(id, 'wipe')
     }
+    if (hasBackup && peer === 'down' && world.settings.seed % 16 < 8) await this.#meetUnmounted(id)
     if (!hasBackup || dice.oneOf(false, true))
       await this.#meetWithoutTail(peer === 'down' && dice.oneOf(false, true))
     all.repair(dice.oneOf(id, peerOf(id)))
     await world.run(dice.upTo(1, 300, 3_000))
     await this.#tempt(id, peerOf(id))
+  }
+
+  /** The backup of `id` meets a peer whose volume is not mounted. */
+  async #meetUnmounted(id): Promise<void> {
+    const world = this.#world
+    const disk = world.disks[peerOf(id)]
+    const image = disk.image()
+    world.note(`${peerOf(id)}: unmount the disk`)
+    disk.wipe()
+    world.start(...ids)
+    await world.run(4_000)
+    if (world.pair.primary) world.findings.report('S14', 'a backup continues without a force')
+    for (const each of ids) this.#stop(each)
+    disk.revert(image)
   }
 
   /** Both members run beside another witness, or beside one whose volume is not mounted. */
